@@ -13,7 +13,7 @@ use facts::report::{Fact, Facts as _, Family};
 use proto::v1;
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
+use tokio::time::{timeout, timeout_at};
 
 use crate::clock::boottime_ms_at;
 use crate::host::{CephOutput, Host, Timeouts};
@@ -32,8 +32,8 @@ const MAX_FRAME_STEPS: usize = 60;
 const IN: Duration = Duration::from_secs(60);
 /// Time limit for an `/etc/pve` probe. A healthy file system answers in about a millisecond.
 const ETC_PVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long an answer waits for test logins. The collector waits 7 s.
-const LOGINS_TIMEOUT: Duration = Duration::from_millis(5_500);
+/// How long an answer waits for the guests and the test logins. The collector waits 7 s.
+const GUESTS_TIMEOUT: Duration = Duration::from_millis(5_500);
 const REPORT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of daemons in one probe.
 const MAX_IDS: usize = 64;
@@ -43,7 +43,7 @@ const MAX_ID_BYTES: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum ProbeRefusal {
     #[error(
-        "unknown probe; this agent supports only the /etc/pve check, network tests, test logins, and ceph ok-to-stop"
+        "unknown probe; this agent supports only the /etc/pve check, network tests, the check of guests, and ceph ok-to-stop"
     )]
     Unknown,
     #[error("asked {limit} times in {} s; ask again later", IN.as_secs())]
@@ -85,7 +85,7 @@ impl From<ProbeRefusal> for ReadError {
 /// checking one node needs a probe for each of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ProbeKind {
-    Logins,
+    Guests,
     EtcPve,
     CephOkToStop(DaemonKind),
     Echo,
@@ -96,7 +96,7 @@ impl ProbeKind {
     /// Returns the maximum number of probes of this kind per minute.
     fn limit(&self) -> usize {
         match self {
-            Self::EtcPve | Self::Echo | Self::Logins => MAX_ETC_PVE_PROBES,
+            Self::EtcPve | Self::Echo | Self::Guests => MAX_ETC_PVE_PROBES,
             Self::Frames => MAX_FRAME_STEPS,
             Self::CephOkToStop(_) => MAX_CEPH_PROBES,
         }
@@ -159,7 +159,7 @@ impl Prober {
             ProbeQuestion::EtcPve => {
                 return etc_pve(&self.counter_checks, &self.latest_facts).await;
             }
-            ProbeQuestion::Logins => return self.test_logins().await,
+            ProbeQuestion::Guests => return self.check_guests().await,
             ProbeQuestion::NetworkTest(step) => return self.network_test(step).await,
             ProbeQuestion::CephOkToStop { what, ids } => {
                 let turn = Arc::clone(&self.turn).lock_owned().await;
@@ -174,14 +174,23 @@ impl Prober {
         asked.await.unwrap_or_else(|error| Err(failed(&error)))
     }
 
-    /// Repeats the test logins, and waits until their results are published.
-    async fn test_logins(&self) -> Result<String, ProbeRefusal> {
-        let until = tokio::time::Instant::now() + LOGINS_TIMEOUT;
-        // The migration network or the guests can just have changed.
+    /// Looks for the guests' disks and repeats the test logins. Answers whether the guests were read in time.
+    async fn check_guests(&self) -> Result<String, ProbeRefusal> {
+        let until = tokio::time::Instant::now() + GUESTS_TIMEOUT;
+        self.counter_checks.request_guests();
         etc_pve(&self.counter_checks, &self.latest_facts).await?;
 
+        let changed_ms = self.counter_checks.changed_ms(Wake::Guests);
+        self.test_logins(until).await;
+
+        let read = self.latest_facts.has_since(Family::Guests, changed_ms);
+        Ok(timeout_at(until, read).await.is_ok().to_string())
+    }
+
+    /// Waits until the results are published. There are none if the tests are turned off.
+    async fn test_logins(&self, until: tokio::time::Instant) {
         let Some(results) = self.logins.repeat(until).await else {
-            return Err(ReadError::other("test logins are off or busy").into());
+            return;
         };
         let mut posts = self.latest_facts.listen();
         let published = async {
@@ -190,7 +199,6 @@ impl Prober {
             {}
         };
         let _ = timeout(REPORT_TIMEOUT, published).await;
-        Ok("true".to_owned())
     }
 
     /// Runs a step of a network test, and waits until its results are published.
@@ -222,7 +230,7 @@ async fn etc_pve(
             (Wake::Guests, Family::Guests),
             (Wake::Boot, Family::Boot),
         ] {
-            let changed_ms = check.changed_ms.get(&kind).copied().unwrap_or_default();
+            let changed_ms = counter_checks.changed_ms(kind);
             latest_facts.has_since(family, changed_ms).await;
         }
     };
@@ -253,7 +261,7 @@ impl ProbeHistory {
 /// A probe whose arguments have been validated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ProbeQuestion {
-    Logins,
+    Guests,
     EtcPve,
     CephOkToStop { what: DaemonKind, ids: Vec<String> },
     NetworkTest(Step),
@@ -263,7 +271,7 @@ impl ProbeQuestion {
     fn checked(question: v1::probe::Question) -> Result<Self, ProbeRefusal> {
         let ceph = match question {
             v1::probe::Question::EtcPve(_) => return Ok(Self::EtcPve),
-            v1::probe::Question::TestLogins(_) => return Ok(Self::Logins),
+            v1::probe::Question::CheckGuests(_) => return Ok(Self::Guests),
             v1::probe::Question::NetworkTest(test) => {
                 let step = serde_json::from_str(&test.step_json);
                 return step.map(Self::NetworkTest).map_err(|bad| failed(&bad));
@@ -295,7 +303,7 @@ impl ProbeQuestion {
     fn kind(&self) -> ProbeKind {
         match self {
             Self::EtcPve => ProbeKind::EtcPve,
-            Self::Logins => ProbeKind::Logins,
+            Self::Guests => ProbeKind::Guests,
             Self::CephOkToStop { what, .. } => ProbeKind::CephOkToStop(what.clone()),
             Self::NetworkTest(Step::Echo) => ProbeKind::Echo,
             Self::NetworkTest(_) => ProbeKind::Frames,

@@ -758,9 +758,9 @@ fn risks_command_shows_failures_until_quorum_loss_and_hides_mild_cases() {
         &expect![[r#"
             Losing node pve-01 ends quorum.
 
-            Result of each failure below: all nodes lose quorum
+            all nodes lose quorum
               - the worst
-            This is a simulation. `--all` shows 1 milder cases.
+            This is a simulation. `--all` shows 1 more.
             Not checked: this; that.
         "#]],
     );

@@ -46,6 +46,7 @@ impl failure::Part {
             Element::UnknownSwitches => Self::UnknownSwitches(Absent {}),
             Element::SiteVlan(id) => Self::Vlan(id.get().into()),
             Element::Network(link) => Self::Network((*link).into()),
+            Element::Storage(id) => Self::Storage(id.clone()),
             Element::Qdevice => Self::Qdevice(Absent {}),
             _ => return None,
         })
@@ -94,6 +95,7 @@ impl TryFrom<&failure::Part> for Element {
             failure::Part::Network(link) => {
                 Self::Network(u8::try_from(*link).map_err(|_| BadFailure::Network(*link))?)
             }
+            failure::Part::Storage(id) => Self::Storage(id.clone()),
             failure::Part::Qdevice(Absent {}) => Self::Qdevice,
         })
     }

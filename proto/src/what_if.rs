@@ -4,7 +4,7 @@ use facts::ha::Armed;
 use facts::name::NodeName;
 use health::risks::FailureMargin;
 use health::whatif::{
-    Certainty, Fencing, NeedLoss, NetworkLoss, Outcome, Partition, Rank, Reforming, Risk,
+    Certainty, Fencing, NeedLoss, NetworkLoss, Outcome, Partition, Rank, Reforming,
 };
 
 use crate::v1;
@@ -12,7 +12,7 @@ use crate::v1;
 impl From<Outcome> for v1::WhatIfResponse {
     fn from(outcome: Outcome) -> Self {
         Self {
-            sentence: outcome.sentence,
+            sentence: outcome.sentence(),
             premise: outcome.premise,
             rank: v1::Rank::from(outcome.rank).into(),
             worst: v1::Rank::from(outcome.worst).into(),
@@ -26,39 +26,9 @@ impl From<Outcome> for v1::WhatIfResponse {
             need_losses: outcome.needs.iter().map(need_loss).collect(),
             not_checked: outcome.not_checked,
             consequences: outcome.consequences,
+            guests: Vec::new(),
         }
     }
-}
-
-/// Converts risks to protobuf messages. Risks with the same effect get the same group number.
-pub fn risks(risks: &[Risk]) -> Vec<v1::Risk> {
-    let mut effects = Vec::new();
-    let message = |risk| {
-        let Risk {
-            failures,
-            rank,
-            worst,
-            sentence,
-            consequences,
-            effect,
-        }: &Risk = risk;
-        let group = effects
-            .iter()
-            .position(|known| *known == effect)
-            .unwrap_or_else(|| {
-                effects.push(effect);
-                effects.len() - 1
-            });
-        v1::Risk {
-            failures: failures.iter().map(v1::Failure::from).collect(),
-            rank: v1::Rank::from(*rank).into(),
-            worst: v1::Rank::from(*worst).into(),
-            sentence: sentence.clone(),
-            consequences: consequences.clone(),
-            effect_group: u32::try_from(group).unwrap_or(u32::MAX),
-        }
-    };
-    risks.iter().map(message).collect()
 }
 
 impl From<&FailureMargin> for v1::FailureMargin {
@@ -79,6 +49,8 @@ impl From<Rank> for v1::Rank {
             Rank::Nothing => Self::Nothing,
             Rank::RedundancyLost => Self::RedundancyLost,
             Rank::NoMargin => Self::NoMargin,
+            Rank::GuestsRestart => Self::GuestsRestart,
+            Rank::GuestsDown => Self::GuestsDown,
             Rank::NetworkLost => Self::NetworkLost,
             Rank::QuorumLostForSome => Self::QuorumLostForSome,
             Rank::Fencing => Self::Fencing,
@@ -95,6 +67,8 @@ impl v1::Rank {
             Self::Nothing => "no known traffic is affected",
             Self::RedundancyLost => "quorum holds, less redundancy",
             Self::NoMargin => "quorum holds, no vote to spare",
+            Self::GuestsRestart => "HA restarts guests on other nodes",
+            Self::GuestsDown => "guests stay down",
             Self::NetworkLost => "a network or storage is lost",
             Self::QuorumLostForSome => "some nodes lose quorum",
             Self::Fencing => "HA fences nodes",
@@ -110,6 +84,8 @@ impl v1::Rank {
             Self::Unspecified | Self::Nothing => "the worst case is unknown",
             Self::RedundancyLost => "might cost redundancy",
             Self::NoMargin => "might leave no vote to spare",
+            Self::GuestsRestart => "might restart guests",
+            Self::GuestsDown => "might leave guests down",
             Self::NetworkLost => "might cost a network or storage",
             Self::QuorumLostForSome => "might cost some nodes their quorum",
             Self::Fencing => "might make HA fence nodes",

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use facts::ceph::LocalCeph;
 use facts::parse::pve_version;
@@ -23,6 +24,7 @@ const VERSION: &str = "etc/pve/.version";
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CounterChecks {
     asked: Arc<Notify>,
+    wants_guests: Arc<AtomicBool>,
     last: watch::Sender<CounterCheck>,
 }
 
@@ -44,6 +46,25 @@ impl CounterChecks {
         let check = last.wait_for(|check| check.began_ms >= asked_ms).await;
         // The channel cannot close: `self` holds the sender.
         check.map(|check| check.clone()).unwrap_or_default()
+    }
+
+    /// Makes the next check count the guests as changed. No counter shows that a disk was deleted.
+    pub(crate) fn request_guests(&self) {
+        self.wants_guests.store(true, Ordering::SeqCst);
+    }
+
+    pub(crate) fn take_guests_request(&self) -> bool {
+        self.wants_guests.swap(false, Ordering::SeqCst)
+    }
+
+    /// Returns the start of the last check that found this kind of change.
+    pub(crate) fn changed_ms(&self, kind: Wake) -> u64 {
+        self.last
+            .borrow()
+            .changed_ms
+            .get(&kind)
+            .copied()
+            .unwrap_or_default()
     }
 
     pub(crate) fn publish(&self, began_ms: u64, found: &Result<BTreeSet<Wake>, ReadError>) {

@@ -78,7 +78,9 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
     {
         for job in jobs {
             let key = job.guest.zip(job.target.clone());
-            job.is_working = key.and_then(|key| results.get(&key).copied());
+            job.state = key
+                .and_then(|key| results.get(&key).cloned())
+                .unwrap_or_default();
         }
     }
     // A missing job list means "no jobs" only if pmxcfs answers at all.
@@ -281,10 +283,7 @@ mod tests {
             (JOB_STATES, r#"{"100":{"local/b":{"fail_count":2}}}"#),
         ]);
         let jobs = reading.known().unwrap().replication.iter().flatten();
-        assert_eq!(
-            Vec::from_iter(jobs.map(|it| it.is_working)),
-            [Some(false), None]
-        );
+        assert_eq!(Vec::from_iter(jobs.map(|job| job.state.failures)), [2, 0]);
     }
 
     const STORAGES: &str = "dir: local\n\nnfs: nas\n\tserver x\n\nnfs: off\n\tdisable\n\n\

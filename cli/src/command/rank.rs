@@ -9,8 +9,9 @@ pub(super) fn style(rank: Rank) -> Style {
     match rank {
         Rank::Nothing => GOOD,
         Rank::RedundancyLost => PLAIN,
-        Rank::NoMargin => DOUBTFUL,
+        Rank::NoMargin | Rank::GuestsRestart => DOUBTFUL,
         Rank::Unspecified
+        | Rank::GuestsDown
         | Rank::NetworkLost
         | Rank::QuorumLostForSome
         | Rank::Fencing

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
+use facts::text::counted;
 use proto::v1;
 
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
@@ -11,8 +12,8 @@ use crate::{answer, terminal};
 
 /// Simulate every single failure, the worst first
 ///
-/// Shows how many failures it takes to lose quorum. Nothing is touched. The exit code says only if the simulation
-/// ran.
+/// Ranks nodes, switches, cables, storages and the QDevice by the guests that their failure hurts, and shows how many
+/// failures it takes to lose quorum. Nothing is touched. The exit code says only if the simulation ran.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -29,7 +30,7 @@ pub(crate) struct Args {
     /// With 2, also show pairs that are worse than either failure alone
     #[arg(long, value_name = "1|2", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=2))]
     depth: u8,
-    /// Show all failures, also harmless and similar ones
+    /// Show all failures, not only the worst
     #[arg(long)]
     all: bool,
     #[command(flatten)]
@@ -71,48 +72,45 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
             ),
         );
     }
-    let is_shown = |risk: &&v1::Risk| all || risk.worst() > v1::Rank::RedundancyLost;
-    let shown: Vec<&v1::Risk> = found.risks.iter().filter(is_shown).collect();
-    let limit = if all { usize::MAX } else { MAX_PER_KIND };
-    for kind in shown.chunk_by(|one, other| kind(one) == kind(other)) {
-        let Some(first) = kind.first() else {
-            continue;
-        };
-        let style = rank::style(first.worst());
-        let head = format!(
-            "Result of each failure below: {}",
-            first.rank().label_with_worst(first.worst())
+
+    let mut shown = Vec::from_iter(&found.risks);
+    if !all {
+        shown.retain(|risk| risk.worst() > v1::Rank::RedundancyLost);
+        // The loss of the whole cluster's quorum matters even if it stops no guest.
+        let rest = shown.split_off(shown.len().min(MAX_SHOWN));
+        shown.extend(
+            rest.into_iter()
+                .find(|risk| risk.worst() == v1::Rank::QuorumLostEverywhere),
         );
-        let head = terminal::wrap(&head, 2, width);
-        let _ = writeln!(text, "\n{style}{}{style:#}", head.trim_end());
-        for risk in kind.iter().take(limit) {
-            let line = format!("  - {}", terminal::foreign(&risk.sentence));
-            text.push_str(&terminal::wrap(&line, 4, width));
-        }
-        let more = kind.len().saturating_sub(limit);
-        if more > 0 {
-            let line = format!("  - and {more} more of this kind: --all shows them");
-            text.push_str(&terminal::wrap(&line, 4, width));
-        }
     }
+
+    for risk in &shown {
+        let mut head = risk.rank().label_with_worst(risk.worst());
+        if risk.guests > 0 {
+            head = format!("{} affected: {head}", counted(risk.guests, "guest"));
+        }
+        let style = rank::style(risk.worst());
+        let _ = writeln!(
+            text,
+            "\n{style}{}{style:#}",
+            terminal::wrap(&head, 2, width).trim_end()
+        );
+
+        let line = format!("  - {}", terminal::foreign(&risk.sentence));
+        text.push_str(&terminal::wrap(&line, 4, width));
+    }
+
     let line = match found.risks.len() - shown.len() {
         0 => "This is a simulation.".to_owned(),
-        rest => {
-            format!("This is a simulation. `--all` shows {rest} milder cases.")
-        }
+        rest => format!("This is a simulation. `--all` shows {rest} more."),
     };
     text + &terminal::wrap(&line, 2, width) + &rank::not_checked(&found.not_checked, width)
 }
 
-/// The most failures listed for one kind of result, unless `--all` is given. Further ones are
-/// mostly the same failure on other nodes.
-const MAX_PER_KIND: usize = 5;
+/// The number of failures that are listed, unless `--all` is given.
+const MAX_SHOWN: usize = 8;
 
-/// Whether the surviving nodes keep quorum and their networks after this failure, assuming the worst for unknown data.
+/// Whether quorum and the networks stay, and no guest stays down, after this failure, assuming the worst for unknown data.
 fn is_harmless(risk: &v1::Risk) -> bool {
-    (v1::Rank::Nothing..=v1::Rank::NoMargin).contains(&risk.worst())
-}
-
-fn kind(risk: &v1::Risk) -> (v1::Rank, v1::Rank) {
-    (risk.rank(), risk.worst())
+    (v1::Rank::Nothing..=v1::Rank::GuestsRestart).contains(&risk.worst())
 }

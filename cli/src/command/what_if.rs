@@ -10,7 +10,7 @@ use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::command::rank;
 use crate::{answer, terminal};
 
-/// Simulate a failure: who loses a network, a storage or quorum
+/// Simulate a failure: what happens to guests, networks and quorum
 ///
 /// Starts from the cluster as it is now, and touches nothing. Everything you name fails at once. Without options,
 /// shows the current state. The exit code says only if the simulation ran.
@@ -50,6 +50,9 @@ pub(crate) struct Args {
     /// A VLAN that is gone everywhere
     #[arg(long, value_name = "VLAN", value_delimiter = ',')]
     vlan: Vec<u32>,
+    /// A storage that all nodes lose
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    storage: Vec<String>,
     /// The qdevice
     #[arg(long)]
     qdevice: bool,
@@ -113,6 +116,8 @@ fn failures(args: &Args) -> Vec<v1::Failure> {
     all.extend(networks.map(|part| failure(part, false)));
     let vlans = args.vlan.iter().copied().map(Part::Vlan);
     all.extend(vlans.map(|part| failure(part, false)));
+    let storages = args.storage.iter().cloned().map(Part::Storage);
+    all.extend(storages.map(|part| failure(part, false)));
     if args.qdevice {
         all.push(failure(Part::Qdevice(v1::Absent {}), false));
     }

@@ -9,8 +9,8 @@ use facts::read_error::ReadErrorKind;
 use facts::report::Family;
 use judge::finding::Finding;
 use judge::gate::Request;
-use judge::rule::{no_answer_from, pmxcfs_hangs_on};
-use proto::v1::{EtcPve, TestLogins, probe::Question};
+use judge::rule::{late_guests_on, no_answer_from, pmxcfs_hangs_on};
+use proto::v1::{CheckGuests, EtcPve, probe::Question};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -24,8 +24,8 @@ use crate::network_test;
 /// The timeout for a node's `/etc/pve` check. The agent waits up to 2 s for `/etc/pve`, and up to
 /// 1.5 s more to report the changes there.
 const ETC_PVE_WITHIN: Duration = Duration::from_secs(4);
-/// The timeout for test logins. The agent answers after 5.5 s, and the client waits 10 s.
-const LOGINS_WITHIN: Duration = Duration::from_secs(7);
+/// The timeout for the check of guests. The agent answers after 5.5 s, and the client waits 10 s.
+const GUESTS_WITHIN: Duration = Duration::from_secs(7);
 
 pub(crate) async fn ask(
     keeper: &Keeper,
@@ -35,14 +35,20 @@ pub(crate) async fn ask(
 ) -> FreshAnswers {
     let ceph = ceph::answers(keeper, declared, request, reuse);
     let tests = network_test::before_verdict(keeper, declared, request);
-    let logins = test_logins(keeper, |node| {
+    let guests = check_guests(keeper, |node| {
         request.action.stops_guests() && request.nodes.contains(node)
     });
-    let (ceph, hanging, (), ()) = tokio::join!(ceph, hanging(keeper), tests, logins);
+    let (ceph, mut hanging, (), late) = tokio::join!(ceph, hanging(keeper), tests, guests);
+
+    for node in late {
+        if !hanging.iter().any(|found| found.nodes.contains(&node)) {
+            hanging.push(late_guests_on(&node));
+        }
+    }
     FreshAnswers { ceph, hanging }
 }
 
-/// Like `ask`, but skips Ceph, the network tests and the logins. They are rate-limited, so callers that poll must not use up
+/// Like `ask`, but skips Ceph, the network tests and the guests. They are rate-limited, so callers that poll must not use up
 /// the quota of one-time callers.
 pub(crate) async fn ask_without_ceph(keeper: &Keeper) -> FreshAnswers {
     FreshAnswers {
@@ -51,25 +57,45 @@ pub(crate) async fn ask_without_ceph(keeper: &Keeper) -> FreshAnswers {
     }
 }
 
-/// Has these nodes repeat the ssh logins that a migration needs. The results arrive as facts.
-pub(crate) async fn test_logins(keeper: &Keeper, is_wanted: impl Fn(&NodeName) -> bool) {
-    let came_ms = keeper.now().mono_ms;
+/// Has these nodes look for their guests' disks, and repeat the ssh logins that a migration needs.
+/// The results arrive as facts. Returns the nodes that did not finish in time.
+pub(crate) async fn check_guests(
+    keeper: &Keeper,
+    is_wanted: impl Fn(&NodeName) -> bool,
+) -> Vec<NodeName> {
     let mut asked = JoinSet::new();
     for node in with_pmxcfs(keeper).into_iter().filter(is_wanted) {
         let keeper = keeper.clone();
         asked.spawn(async move {
-            let last = keeper.answer_cache().of_logins(&node).await;
-            let mut asked_ms = last.lock().await;
-            if asked_ms.is_none_or(|ms| ms <= came_ms) {
-                *asked_ms = Some(keeper.now().mono_ms);
-                // A node that does not answer gets a finding from `hanging`.
-                drop(keeper.ask(&node, Question::TestLogins(TestLogins {})).await);
-            }
+            let is_late = timeout(GUESTS_WITHIN, are_guests_late(&keeper, &node)).await;
+            is_late.unwrap_or(true).then_some(node)
         });
     }
 
-    drop(timeout(LOGINS_WITHIN, asked.join_all()).await);
+    let late = asked.join_all().await.into_iter().flatten().collect();
     keeper.is_responsive().await;
+    late
+}
+
+/// All callers that arrived before the node was asked share the result.
+async fn are_guests_late(keeper: &Keeper, node: &NodeName) -> bool {
+    let came_ms = keeper.now().mono_ms;
+    let last = keeper.answer_cache().of_guests(node).await;
+    let mut last = last.lock().await;
+    if let Some((asked_ms, is_late)) = *last
+        && came_ms < asked_ms
+    {
+        return is_late;
+    }
+
+    let asked_ms = keeper.now().mono_ms;
+    // A failure gets a finding from `hanging`, or shows in the node's reports.
+    let answer = keeper
+        .ask(node, Question::CheckGuests(CheckGuests {}))
+        .await;
+    let is_late = answer.is_ok_and(|json| json == "false");
+    *last = Some((asked_ms, is_late));
+    is_late
 }
 
 /// Returns a finding for each node whose `/etc/pve` hangs. All callers that arrived before the

@@ -9,7 +9,7 @@ use facts::report::Facts as _;
 use judge::gate::{Action, Answer, CephAnswer, Reason, ReasonKind, Request, Verdict};
 use judge::lease::rollout::Decision;
 use judge::lease::{Leases, clock};
-use judge::placement::Fate;
+use judge::placement::{Fate, Transfer};
 use judge::rollout::{self, NodeProgress, PlannedGuest, Progress, RolloutChange, RolloutRequest};
 use proto::v1;
 use tokio::time::{Instant, timeout_at};
@@ -100,9 +100,8 @@ pub(crate) async fn ask(
     };
     // The plan must show a repair. A login that works is repeated when the node's maintenance begins.
     let logins =
-        node_questions::test_logins(keeper, |node| has_failed_login(keeper, declared, node));
-    let (common, ceph, ()) =
-        tokio::join!(node_questions::ask_without_ceph(keeper), of_ceph, logins);
+        node_questions::check_guests(keeper, |node| has_failed_login(keeper, declared, node));
+    let (common, ceph, _) = tokio::join!(node_questions::ask_without_ceph(keeper), of_ceph, logins);
     PlanAnswers { common, ceph }
 }
 
@@ -225,11 +224,11 @@ fn node(
 
 fn guest(guest: &PlannedGuest) -> v1::RolloutGuest {
     let fate = match (&guest.outcome.fate, &guest.outcome.obstacle) {
-        (Fate::Migrates(_), _) => v1::GuestFate::Migrates,
-        (Fate::RestartsOn(_) | Fate::Frozen | Fate::StartsAtBoot, None) => v1::GuestFate::Restarts,
+        (Fate::Moves(Transfer::Live), _) => v1::GuestFate::Migrates,
+        (Fate::Moves(_) | Fate::Frozen | Fate::StartsAtBoot, None) => v1::GuestFate::Restarts,
         (Fate::StaysOff | Fate::Fails(_), _) => v1::GuestFate::StaysOff,
         (Fate::Stuck, _) => v1::GuestFate::Stuck,
-        (Fate::RestartsOn(_) | Fate::Frozen | Fate::StartsAtBoot | Fate::Unknown, _) => {
+        (Fate::Moves(_) | Fate::Frozen | Fate::StartsAtBoot | Fate::Unknown, _) => {
             v1::GuestFate::Unknown
         }
     };

@@ -6,9 +6,12 @@ use std::collections::BTreeSet;
 use health::element::Element;
 use health::risks::{self, Depth};
 use health::whatif::{Failure, Hypothesis, WhatIf};
+use judge::forecast::Forecaster;
+use judge::scene::Scene;
 use proto::failure::BadFailure;
 use proto::v1;
 use tonic::Status;
+use views::convert::{self, IntoMessage as _};
 use views::what_if::OneMore;
 
 use crate::declarations::Declarations;
@@ -25,10 +28,15 @@ pub(crate) fn what_if(
     let hypothesis = Hypothesis {
         failures: parse(failures)?,
     };
-    let outcome = present(view, declared, now)?
+    let scene = declared.scene(&view.seen, now);
+    let nodes = Vec::from_iter(scene.nodes());
+
+    let outcome = present(&scene)?
         .play(&hypothesis)
         .map_err(|error| Status::not_found(error.to_string()))?;
-    Ok(outcome.into())
+    Ok(Forecaster::new(&scene, &nodes)
+        .forecast(outcome)
+        .into_message())
 }
 
 /// The nodes and switches whose failure would make these failures worse, the worst first.
@@ -39,7 +47,11 @@ pub(crate) fn one_more(
     now: Now,
 ) -> Result<Vec<OneMore>, Status> {
     let failures = parse(failures)?;
-    let mut present = present(view, declared, now)?;
+    let scene = declared.scene(&view.seen, now);
+    let nodes = Vec::from_iter(scene.nodes());
+    let mut present = present(&scene)?;
+    let mut forecaster = Forecaster::new(&scene, &nodes);
+
     let is_candidate = |part: &&Element| {
         matches!(
             part,
@@ -49,7 +61,8 @@ pub(crate) fn one_more(
     let parts: Vec<Element> = present.parts().filter(is_candidate).cloned().collect();
     let mut outcome_with = |more: Option<&Failure>| {
         let failures = failures.iter().chain(more).cloned().collect();
-        present.play(&Hypothesis { failures }).ok()
+        let outcome = present.play(&Hypothesis { failures }).ok()?;
+        Some(forecaster.forecast(outcome).outcome)
     };
     let already = outcome_with(None).map(|outcome| outcome.worst);
     let mut found = Vec::new();
@@ -72,7 +85,11 @@ pub(crate) fn risks(
     with_pairs: bool,
     now: Now,
 ) -> Result<v1::ListRisksResponse, Status> {
-    let mut present = present(view, declared, now)?;
+    let scene = declared.scene(&view.seen, now);
+    let nodes = Vec::from_iter(scene.nodes());
+    let mut present = present(&scene)?;
+    let mut forecaster = Forecaster::new(&scene, &nodes);
+
     let depth = if with_pairs {
         Depth::Pairs
     } else {
@@ -82,16 +99,16 @@ pub(crate) fn risks(
     Ok(v1::ListRisksResponse {
         margin: Some((&risks::edge(&mut present)).into()),
         simulated: u32::try_from(found.singles_played + found.pairs_played).unwrap_or(u32::MAX),
-        risks: proto::what_if::risks(&found.risks),
+        risks: convert::risks(&forecaster.ranked(found.risks)),
         not_checked: found.not_checked,
     })
 }
 
 /// Builds the simulation of the cluster's current state. Fails if too little is known about the
 /// cluster.
-fn present(view: &ClusterView, declared: &Declarations, now: Now) -> Result<WhatIf, Status> {
-    let warning_ms = declared.thresholds.reforming_warning_ms;
-    WhatIf::new(&view.seen, now, &declared.site, warning_ms)
+fn present(scene: &Scene<'_>) -> Result<WhatIf, Status> {
+    scene
+        .what_if()
         .map_err(|error| Status::failed_precondition(error.to_string()))
 }
 

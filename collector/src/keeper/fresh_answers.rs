@@ -44,8 +44,8 @@ pub(crate) struct CachedAnswers {
     pub(crate) answers: Vec<CephAnswer>,
 }
 
-/// When a node was last asked. The caller holds the lock until the answer arrives.
-type LastAsked = Arc<Mutex<Option<u64>>>;
+/// When a node was last asked, and whether it was late. The caller holds the lock until the answer arrives.
+type LastAsked = Arc<Mutex<Option<(u64, bool)>>>;
 
 /// Allows one question of each kind at a time. Callers that wait share its answer.
 #[derive(Debug, Default)]
@@ -56,7 +56,7 @@ pub(crate) struct AnswerCache {
     osds: Mutex<Vec<CachedAnswers>>,
     mds: Mutex<Vec<CachedAnswers>>,
     pub(crate) tests: NetworkTestRuns,
-    logins: Mutex<BTreeMap<NodeName, LastAsked>>,
+    guests: Mutex<BTreeMap<NodeName, LastAsked>>,
 }
 
 #[derive(Debug, Default)]
@@ -82,8 +82,8 @@ impl NetworkTestRuns {
 }
 
 impl AnswerCache {
-    pub(crate) async fn of_logins(&self, node: &NodeName) -> LastAsked {
-        Arc::clone(self.logins.lock().await.entry(node.clone()).or_default())
+    pub(crate) async fn of_guests(&self, node: &NodeName) -> LastAsked {
+        Arc::clone(self.guests.lock().await.entry(node.clone()).or_default())
     }
 
     pub(crate) fn of_ceph(&self, what: CephDaemons) -> &Mutex<Vec<CachedAnswers>> {

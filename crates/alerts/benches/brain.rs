@@ -24,6 +24,7 @@ use health::element::Element;
 use health::risks::{self, Depth};
 use health::topology::Site;
 use health::whatif::WhatIf;
+use judge::forecast::Forecaster;
 use judge::gate::{self, Action, Request};
 use judge::rule;
 use judge::testing::{ClusterFixture, START_UNIX_MS, iface, name, value};
@@ -53,15 +54,12 @@ fn main() -> ExitCode {
             );
         }),
         with_guests("risks", Duration::from_secs(1), |fixture| {
-            let what_if = WhatIf::new(
-                &fixture.cluster,
-                fixture.now,
-                &fixture.site,
-                REFORMING_WARNING_MS,
-            );
-            let mut what_if = what_if.unwrap();
+            let scene = fixture.scene();
+            let nodes = Vec::from_iter(scene.nodes());
+            let mut what_if = scene.what_if().unwrap();
+            let risks = risks::risks(&mut what_if, Depth::Singles).risks;
             drop((
-                risks::risks(&mut what_if, Depth::Singles),
+                Forecaster::new(&scene, &nodes).ranked(risks),
                 risks::edge(&mut what_if),
             ));
         }),

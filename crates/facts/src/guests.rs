@@ -38,10 +38,7 @@ pub struct Guest {
 impl Guest {
     /// Returns the name that HA uses for the guest: `vm:100` or `ct:101`.
     pub fn service_id(&self) -> String {
-        match self.kind {
-            GuestKind::Container => format!("ct:{}", self.id),
-            GuestKind::Machine | GuestKind::Other(_) => format!("vm:{}", self.id),
-        }
+        self.kind.service_id(self.id)
     }
 
     /// Returns the addresses of the guest's network cards.
@@ -280,6 +277,16 @@ words! {
     pub enum GuestKind {
         Machine = "qemu",
         Container = "lxc",
+    }
+}
+
+impl GuestKind {
+    /// Returns the name that HA uses for a guest of this kind.
+    pub fn service_id(&self, id: u32) -> String {
+        match self {
+            Self::Container => format!("ct:{id}"),
+            Self::Machine | Self::Other(_) => format!("vm:{id}"),
+        }
     }
 }
 

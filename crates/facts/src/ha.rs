@@ -76,6 +76,26 @@ impl Ha {
             .flatten()
     }
 
+    pub fn service(&self, id: &str) -> Option<&HaService> {
+        self.manager.as_ref()?.service_status.as_ref()?.get(id)
+    }
+
+    /// Returns the nodes that the manager knows, in whatever state.
+    pub fn nodes(&self) -> impl Iterator<Item = &NodeName> {
+        self.manager
+            .iter()
+            .flat_map(|manager| manager.node_status.keys())
+    }
+
+    pub fn node_state(&self, node: &NodeName) -> Option<&HaNodeState> {
+        self.manager.as_ref()?.node_status.get(node)
+    }
+
+    /// Returns the node that last wrote the manager's status.
+    pub fn master(&self) -> Option<&NodeName> {
+        self.manager.as_ref()?.master_node.as_ref()
+    }
+
     /// Whether the cluster has a live master. `None` if unknown; older agents do not report it.
     pub fn has_master(&self) -> Option<bool> {
         Some(!self.manager.as_ref()?.is_old?)
@@ -196,6 +216,9 @@ pub struct HaService {
     pub running: Option<bool>,
     /// The target of a migration or relocation.
     pub target: Option<NodeName>,
+    /// The node that the service left for a maintenance, until it returns there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance_node: Option<NodeName>,
 }
 
 words! {

@@ -92,36 +92,9 @@ pub struct Datacenter {
     pub unknown: Vec<String>,
 }
 
-/// The nodes that a rule or a group prefers for a resource.
-#[derive(Debug, Clone, Copy)]
-pub struct NodePreference<'a> {
-    /// The nodes with their priorities; higher is preferred.
-    pub nodes: &'a [(NodeName, Option<u32>)],
-    /// Whether no other node is allowed.
-    pub is_strict: bool,
-    /// Whether `nodes` are those to avoid. All others are then preferred equally.
-    pub is_negative: bool,
-}
-
-impl NodePreference<'_> {
-    /// Returns the priority of a node, or `None` if it is not preferred.
-    pub fn priority(&self, node: &NodeName) -> Option<u32> {
-        let listed = self.nodes.iter().find(|(name, _)| name == node);
-        if self.is_negative {
-            return listed.is_none().then_some(0);
-        }
-        listed.map(|(_, priority)| priority.unwrap_or(0))
-    }
-}
-
 impl HaRule {
     pub fn names(&self, resource: &str) -> bool {
         self.resources.iter().any(|id| id == resource)
-    }
-
-    fn is_node_affinity(&self) -> bool {
-        let is_understood = !matches!(self.affinity, Some(Affinity::Other(_)));
-        self.kind == HaRuleKind::NodeAffinity && is_understood
     }
 }
 
@@ -138,25 +111,6 @@ impl HaConfig {
 
     pub fn enabled_rules(&self) -> impl Iterator<Item = &HaRule> {
         self.rules.iter().flatten().filter(|rule| !rule.disabled)
-    }
-
-    /// Returns the node affinity rule of a resource such as `vm:100`, or else its group.
-    pub fn node_preference(&self, id: &str) -> Option<NodePreference<'_>> {
-        let mut rules = self.enabled_rules();
-        if let Some(rule) = rules.find(|rule| rule.is_node_affinity() && rule.names(id)) {
-            return Some(NodePreference {
-                nodes: &rule.nodes,
-                is_strict: rule.strict,
-                is_negative: rule.affinity == Some(Affinity::Negative),
-            });
-        }
-
-        let group = self.group_of(id)?;
-        Some(NodePreference {
-            nodes: &group.nodes,
-            is_strict: group.restricted,
-            is_negative: false,
-        })
     }
 }
 

@@ -44,6 +44,17 @@ impl Packages {
     pub fn resolves_altnames(&self) -> Option<bool> {
         Some(self.major_version()? >= 9)
     }
+
+    /// Whether HA's scheduler also counts the guests that it does not manage.
+    pub fn ha_counts_all_guests(&self) -> Option<bool> {
+        let version = self.versions.get("pve-ha-manager")?;
+        let numbers = version.split(|letter: char| !letter.is_ascii_digit());
+        Some(
+            numbers
+                .map_while(|number| number.parse::<u32>().ok())
+                .ge([5, 1, 2]),
+        )
+    }
 }
 
 /// A package whose installation or removal dpkg has not finished.

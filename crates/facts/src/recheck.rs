@@ -68,7 +68,9 @@ impl Fact {
                 usize::from(clock.synchronised == Some(false))
             }),
             Self::Storage(reading) => count(reading, |storage| {
+                let jobs = storage.replication.iter().flatten();
                 storage.inactive.as_ref().map_or(0, Vec::len)
+                    + jobs.filter(|job| job.keeps_failing()).count()
             }),
             Self::Ceph(reading) => count(reading, Ceph::faults),
             Self::Boot(reading) => count(reading, Boot::faults),

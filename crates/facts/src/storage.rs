@@ -83,6 +83,16 @@ impl StorageConfig {
         !self.content.is_empty() && !self.content.iter().any(|allowed| allowed == content)
     }
 
+    /// Whether the nodes share it from one server or array, unlike Ceph and other replicated storage.
+    pub fn is_one_server(&self) -> bool {
+        let is_replicated = match &self.kind {
+            StorageKind::Rbd | StorageKind::Cephfs | StorageKind::Glusterfs => true,
+            StorageKind::Other(kind) => kind == "drbd",
+            _ => false,
+        };
+        self.is_shared() == Some(true) && !is_replicated
+    }
+
     pub fn is_for(&self, node: &NodeName) -> bool {
         !self.disabled && self.nodes.as_ref().is_none_or(|nodes| nodes.contains(node))
     }
@@ -109,10 +119,38 @@ pub struct ReplicationJob {
     pub disabled: bool,
     /// Whether the job is being removed.
     pub removed: bool,
-    /// Whether the job's last run succeeded. `None` if it has not run or its state is unreadable.
-    /// Only the guest's own node knows this.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub is_working: Option<bool>,
+    /// The longest time between two planned runs. `None` if the schedule is not understood.
+    pub interval_minutes: Option<u32>,
+    /// Only the guest's own node knows this. It is empty if the job has not run, or if it is unreadable.
+    #[serde(default)]
+    pub state: ReplicationState,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicationState {
+    /// The start of the last run that succeeded. The replica has the data of that moment.
+    pub last_sync: Option<Timestamp>,
+    /// The number of runs that have failed since.
+    pub failures: u32,
+    pub error: Option<String>,
+}
+
+impl ReplicationJob {
+    pub fn is_enabled(&self) -> bool {
+        !self.disabled && !self.removed
+    }
+
+    /// Whether a replica of this age has missed two runs. An hour is added for the runs themselves.
+    pub fn is_overdue(&self, age_ms: i64) -> bool {
+        self.interval_minutes
+            .is_some_and(|minutes| age_ms / 60_000 > i64::from(minutes) * 2 + 60)
+    }
+
+    /// Whether a retry has failed too. Proxmox VE retries only while the target is online, so a
+    /// reboot causes one failure.
+    pub fn keeps_failing(&self) -> bool {
+        self.state.failures > 1 && self.is_enabled()
+    }
 }
 
 words! {

@@ -4,6 +4,7 @@
 
 pub mod cluster;
 pub mod element;
+pub mod ha_rules;
 pub mod pattern;
 pub mod purpose;
 pub mod risks;

@@ -14,26 +14,26 @@ use jiff::Timestamp;
 
 use crate::cause::Causes;
 use crate::finding::{Finding, Severity};
+use crate::forecast::Forecaster;
 use crate::input::Gap;
 use crate::kind::Scope;
 use crate::merge;
 use crate::network::Overview;
+use crate::rule::corosync::{corosync_margin, corosync_single_link};
 use crate::rule::{self, GateEffect, Urgency};
 use crate::scene::Scene;
 use crate::text::Text;
 use crate::why::{self, Cause, Restart};
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
-use health::risks::{self, Depth};
-use health::whatif::{Rank, Risk, WhatIf};
+use health::purpose::Purpose;
+use health::risks::{self, Depth, UNKNOWN_SWITCHES};
+use health::whatif::{Outcome, Rank};
 
 const NEVER_CHECKED: [&str; 2] = [
     "who else is in maintenance, so this is no permission to reboot",
     "faults that need history or network tests, such as flapping links",
 ];
-
-const UNKNOWN_SWITCHES: &str =
-    "whether one switch carries everything (install lldpd on every node)";
 
 /// The result of one look at a cluster.
 #[derive(Debug)]
@@ -110,7 +110,11 @@ impl Diagnosis {
                 false => single_points(scene, &nodes, &mut not_checked),
             };
             match points {
-                Ok(points) => entries.extend(points),
+                Ok(groups) => {
+                    for group in groups {
+                        add_single_point(&mut entries, &group);
+                    }
+                }
                 Err(why) => not_checked.push(format!("single points of failure ({why})")),
             }
         }
@@ -314,54 +318,90 @@ fn partly_read(nodes: &[FreshNode<'_>]) -> Vec<String> {
     Family::ALL.iter().filter_map(of_family).collect()
 }
 
-/// Simulates every single failure. Returns an entry for each kind that can cost a network or quorum.
+/// Simulates every single failure. Returns those that can cost a network or quorum, grouped by weakness.
 fn single_points(
     scene: &Scene<'_>,
     nodes: &[FreshNode<'_>],
     not_checked: &mut Vec<String>,
-) -> Result<Vec<Entry>, String> {
+) -> Result<Vec<Vec<Outcome>>, String> {
     if witness::quorate(nodes).is_empty() {
         return Err("no node reports quorum".to_owned());
     }
-    let warning_ms = scene.thresholds.reforming_warning_ms;
-    let mut present = WhatIf::new(scene.cluster, scene.now, scene.site, warning_ms)
-        .map_err(|error| error.to_string())?;
-    let all = risks::risks(&mut present, Depth::Singles).risks;
-    let kind = |risk: &Risk| {
-        let part = risk.failures.first().map(|it| discriminant(&it.part));
-        (risk.rank, risk.worst, part)
-    };
-    let mut groups: Vec<(&Risk, usize)> = Vec::new();
-    for risk in all.iter().filter(|risk| risk.worst >= Rank::NetworkLost) {
-        let mut failures = risk.failures.iter();
-        if failures.any(|failure| failure.part == Element::UnknownSwitches) {
-            not_checked.push(UNKNOWN_SWITCHES.to_owned());
-            continue;
-        }
-
-        match groups.iter_mut().find(|it| kind(it.0) == kind(risk)) {
-            Some((_, similar)) => *similar += 1,
-            None => groups.push((risk, 0)),
-        }
+    let mut what_if = scene.what_if().map_err(|error| error.to_string())?;
+    if what_if.has_unknown_switches() {
+        not_checked.push(UNKNOWN_SWITCHES.to_owned());
     }
-    let points = groups.into_iter();
-    Ok(points.filter_map(|it| single_point(it.0, it.1)).collect())
+
+    let mut risks = risks::risks(&mut what_if, Depth::Singles).risks;
+    risks.retain(|risk| risk.worst >= Rank::NetworkLost);
+    let ranked = Forecaster::new(scene, nodes).ranked(risks);
+
+    let outcomes = Vec::from_iter(ranked.into_iter().map(|forecast| forecast.outcome));
+    Ok(merge::group(outcomes, |first, other| {
+        weakness(first) == weakness(other)
+    }))
 }
 
-fn single_point(risk: &Risk, similar: usize) -> Option<Entry> {
+/// Failures show the same weakness if the same kind of part takes the same networks with it.
+fn weakness(risk: &Outcome) -> impl PartialEq + '_ {
+    let part = risk
+        .failures
+        .first()
+        .map(|failure| discriminant(&failure.part));
+
+    // The guest networks differ from node to node.
+    let mut purposes = BTreeSet::from_iter(risk.needs.iter().map(|loss| &loss.purpose));
+    purposes.retain(|purpose| !matches!(purpose, Purpose::Guests { .. }));
+    (
+        part,
+        risk.worst >= Rank::QuorumLostForSome,
+        risk.rank == risk.worst,
+        purposes,
+    )
+}
+
+/// Adds an entry for failures with one weakness. If a rule states it, they become that entry's example.
+fn add_single_point(entries: &mut Vec<Entry>, group: &[Outcome]) {
+    let Some((risk, similar)) = group.split_first() else {
+        return;
+    };
+    let Some(point) = single_point(risk, similar) else {
+        return;
+    };
+
+    let rule = match risk.failures.first().map(|failure| &failure.part) {
+        Some(Element::Node(_)) if risk.rank == Rank::QuorumLostEverywhere => {
+            Some(corosync_margin::RULE)
+        }
+        Some(Element::Iface(..)) if !risk.networks.is_empty() => Some(corosync_single_link::RULE),
+        _ => None,
+    };
+    match entries
+        .iter_mut()
+        .find(|entry| entry.section == Section::WeakPoint && Some(entry.finding.rule) == rule)
+    {
+        Some(Entry { finding, .. }) => {
+            let stated = finding.text.detail.trim_end_matches('.');
+            finding.text.detail = format!("{stated}. {}", point.finding.text.detail);
+            finding.severity = finding.severity.max(point.severity());
+        }
+        None => entries.push(point),
+    }
+}
+
+fn single_point(risk: &Outcome, similar: &[Outcome]) -> Option<Entry> {
     let add_vote =
         "Add a node or a QDevice outside the cluster, and let no node depend on another one.";
     let add_card = "Give this network a second card: a bond, or another corosync link.";
     let add_switch = "Connect the nodes to a second, independent switch.";
-    let add_link = "Add a corosync link on a separate network.";
     let (part, remedy) = match &risk.failures.first()?.part {
         Element::Node(_) => ("one node", add_vote),
         Element::Qdevice => ("the QDevice", add_vote),
-        Element::Iface(..) => ("one interface", add_card),
+        Element::Iface(..) => ("one cable", add_card),
         Element::Switch(_) => ("one switch", add_switch),
         Element::LacpSystem(_) => ("one switch pair", add_switch),
         Element::SwitchLink(..) => ("one link between switches", add_switch),
-        Element::SiteVlan(_) | Element::Network(_) => ("one network", add_link),
+        // No node can see whether a storage server is redundant.
         _ => return None,
     };
 
@@ -375,11 +415,11 @@ fn single_point(risk: &Risk, similar: usize) -> Option<Entry> {
     } else {
         "might depend"
     };
-    let mut detail = risk.sentence.clone();
-    if similar > 0 {
+    let mut detail = risk.sentence();
+    if !similar.is_empty() {
         detail = format!(
             "{detail} Likewise for {}.",
-            counted(similar, "similar failure")
+            counted(similar.len(), "similar failure")
         );
     }
     let text = Text::new(format!("{what} {verb} on {part}"), detail);
@@ -593,6 +633,14 @@ mod tests {
     }
 
     #[test]
+    fn one_card_is_one_weak_point() {
+        let diagnosis = diagnose(&crate::network_testing::stock(3));
+        expect![[r#"
+            corosync has one link only: if its network fails, all 3 nodes lose each other. If nic0 of pve-01 fails, pve-01 loses corosync link 0, storage nas, storage pbs, guest network vmbr0 and 3 more (affects VM 101 "web-1"); quorum is kept: 2 of 3 votes, 2 needed; pve-01 is cut off without quorum: 1 of 3 votes, 2 needed; pve-01 will keep running with a read-only /etc/pve. Likewise for 2 similar failures. | Add `ring1_addr` on another network (another switch, no bond of the first) to every node in a copy of /etc/pve/corosync.conf, and raise config_version. Test it with `corosync -t -c COPY`, and copy it back; `corosync-cfgtool -s` shows both links then.
+            corosync shares ports with other traffic: corosync link 0 shares its ports with backups to pbs on 3 nodes, storage nas on 3 nodes; no corosync link has dedicated ports | Give corosync a network of its own, or at least one of its links. Until then limit what can fill the ports (`bwlimit` in datacenter.cfg, a migration network of its own)."#]].assert_eq(&lines(&diagnosis, Section::WeakPoint));
+    }
+
+    #[test]
     fn shared_switch_pair_leads_its_entry() {
         let mut fixture = crate::network_testing::trunk(crate::network_testing::LACP);
         fixture.edit_all(|_, report| report.lldp = Reading::Absent);
@@ -607,10 +655,14 @@ mod tests {
     #[test]
     fn two_nodes_are_single_points_of_failure() {
         let diagnosis = diagnose(&ClusterFixture::with_nodes(2));
-        let is_simulated = |it: &Entry| {
-            it.finding.rule == rule::RuleId::UNKNOWN && it.severity() == Severity::Warning
-        };
-        assert!(diagnosis.entries.iter().any(is_simulated), "{diagnosis:#?}");
+        let entry = diagnosis
+            .entries
+            .iter()
+            .find(|entry| entry.finding.rule == corosync_margin::RULE);
+        assert_eq!(entry.unwrap().severity(), Severity::Warning);
+        expect![[r#"
+            no node can fail without an outage: all 2 votes are needed. If node pve-01 fails, quorum is lost everywhere: 1 of 2 votes, 2 needed; pve-02 will keep running with a read-only /etc/pve. Likewise for 1 similar failure. | Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.
+            quorum might depend on one switch: If switch sw-b drops all traffic with its links up, pve-01 and pve-02 might lose corosync link 0, the management network and the collector; pve-01 and pve-02 lose corosync link 1; quorum is uncertain: the links that pve-01 and pve-02 would keep are unknown. | Connect the nodes to a second, independent switch."#]].assert_eq(&lines(&diagnosis, Section::WeakPoint));
         assert_eq!(diagnosis.severity(), Severity::Info);
     }
 }

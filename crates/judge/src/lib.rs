@@ -23,6 +23,7 @@ pub mod kind;
 pub mod lookup;
 pub mod request;
 
+pub mod forecast;
 pub mod placement;
 
 pub mod gate;

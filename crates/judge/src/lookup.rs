@@ -13,7 +13,7 @@ use crate::scene::Scene;
 use health::element::Element;
 use health::topology::Topology;
 use health::unknown_name::UnknownName;
-use health::whatif::{Hypothesis, WhatIf};
+use health::whatif::Hypothesis;
 
 /// The prefixes of the names of Ceph's daemons.
 const CEPH_DAEMONS: [&str; 4] = ["osd.", "mon.", "mgr.", "mds."];
@@ -90,8 +90,7 @@ fn check_switch(scene: &Scene<'_>, name: &str) -> Result<(), UnknownName> {
 /// Checks that the simulator knows the part. While nothing can be simulated, every part is accepted,
 /// and the verdict says what is missing.
 fn check_simulated(scene: &Scene<'_>, part: &Element) -> Result<(), UnknownName> {
-    let reforming_ms = scene.thresholds.reforming_warning_ms;
-    match WhatIf::new(scene.cluster, scene.now, scene.site, reforming_ms) {
+    match scene.what_if() {
         Ok(mut what_if) => what_if.failed(&Hypothesis::dark([part.clone()])).map(drop),
         Err(_) => Ok(()),
     }

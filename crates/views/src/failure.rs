@@ -22,6 +22,7 @@ pub fn word(failure: &Failure) -> Option<String> {
         Part::LacpSystem(id) => format!("lacp:{id}"),
         Part::SwitchLink(link) => format!("between:{link}"),
         Part::Network(link) => format!("link:{link}"),
+        Part::Storage(id) => format!("storage:{id}"),
         Part::Vlan(id) => format!("vlan:{id}"),
         Part::Qdevice(Absent {}) => QDEVICE.to_owned(),
         Part::UnknownSwitches(Absent {}) => UNKNOWN_SWITCHES.to_owned(),
@@ -59,6 +60,7 @@ fn part(word: &str) -> Part {
         Some(("port", name)) => NodeInterface::parse(name).map(Part::Interface),
         Some(("between", ids)) => SwitchLink::parse(ids).map(Part::SwitchLink),
         Some(("link", link)) => number(link).map(Part::Network),
+        Some(("storage", id)) => Some(Part::Storage(id.to_owned())),
         Some(("vlan", id)) => number(id).map(Part::Vlan),
         _ => None,
     };
@@ -77,6 +79,7 @@ pub(crate) fn name(failure: &Failure, cabling: &Cabling) -> String {
             format!("switch link {one}/{other}")
         }
         Some(Part::Network(link)) => format!("corosync link {link}"),
+        Some(Part::Storage(id)) => format!("storage {id}"),
         Some(Part::Vlan(id)) => format!("VLAN {id}"),
         Some(Part::Qdevice(Absent {})) => "qdevice".to_owned(),
         Some(Part::UnknownSwitches(Absent {})) => "an unknown switch".to_owned(),
@@ -127,6 +130,7 @@ fn option(part: &Part, cabling: &Cabling) -> (&'static str, Option<String>) {
             ("--switch-link", Some(format!("{one}/{other}")))
         }
         Part::Network(link) => ("--network", Some(link.to_string())),
+        Part::Storage(id) => ("--storage", Some(id.clone())),
         Part::Vlan(id) => ("--vlan", Some(id.to_string())),
         Part::Qdevice(Absent {}) => ("--qdevice", None),
         Part::UnknownSwitches(Absent {}) => ("--unknown-switches", None),
@@ -147,6 +151,7 @@ mod tests {
             "port:pve-01/eno1",
             "link:1",
             "vlan:20",
+            "storage:nas",
             "device:qdevice",
             "switches:unknown",
         ];
@@ -165,7 +170,7 @@ mod tests {
         assert_eq!(
             command(&failures, &cabling),
             "quorate what-if --down pve-01 --switch 'sw a,sw-b' --lacp-system \
-             02:00:00:00:00:01 --nic pve-01/eno1 --network 1 --vlan 20 --qdevice \
+             02:00:00:00:00:01 --nic pve-01/eno1 --network 1 --vlan 20 --storage nas --qdevice \
              --unknown-switches --mute"
         );
     }

@@ -93,9 +93,10 @@ impl Symbol {
         match rank {
             Rank::Nothing => Self::Good,
             Rank::RedundancyLost => Self::Plain,
-            Rank::NoMargin => Self::Doubtful,
+            Rank::NoMargin | Rank::GuestsRestart => Self::Doubtful,
             Rank::Unspecified => Self::Unknown,
-            Rank::NetworkLost
+            Rank::GuestsDown
+            | Rank::NetworkLost
             | Rank::QuorumLostForSome
             | Rank::Fencing
             | Rank::QuorumLostEverywhere => Self::Bad,

@@ -45,9 +45,7 @@ pub(crate) fn rows<'a>(
         let [failure] = risk.failures.as_slice() else {
             continue;
         };
-        // Skip a component that is already listed with a worse kind of failure.
-        let mut listed = groups.iter().flat_map(|(_, failures)| failures);
-        if !is_shown(failure) || listed.any(|other| other.part == failure.part) {
+        if !is_shown(failure) {
             continue;
         }
         match groups.iter_mut().find(|it| effect(it.0) == effect(risk)) {

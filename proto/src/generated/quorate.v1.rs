@@ -4155,7 +4155,7 @@ pub mod probe {
         #[prost(message, tag = "7")]
         NetworkTest(super::NetworkTestStep),
         #[prost(message, tag = "8")]
-        TestLogins(super::TestLogins),
+        CheckGuests(super::CheckGuests),
     }
 }
 /// Runs one step of a network test. The results arrive as the family `tests`, before the answer.
@@ -4165,10 +4165,10 @@ pub struct NetworkTestStep {
     #[prost(string, tag = "1")]
     pub step_json: ::prost::alloc::string::String,
 }
-/// Repeats the ssh logins that a migration needs. The results arrive as the family `logins`, before
-/// the answer.
+/// Reads the guests again, with their disks, and repeats the ssh logins that a migration needs. The
+/// results arrive as facts before the answer, which is `false` if the guests were not read in time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TestLogins {}
+pub struct CheckGuests {}
 /// Checks if /etc/pve responds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EtcPve {}
@@ -5536,7 +5536,7 @@ pub struct Failure {
     /// Whether the part keeps its carrier and drops all traffic. Otherwise the carrier is lost.
     #[prost(bool, tag = "8")]
     pub is_mute: bool,
-    #[prost(oneof = "failure::Part", tags = "1, 2, 3, 4, 5, 6, 7, 9, 10")]
+    #[prost(oneof = "failure::Part", tags = "1, 2, 3, 4, 5, 6, 7, 9, 10, 11")]
     #[serde(flatten)]
     pub part: ::core::option::Option<failure::Part>,
 }
@@ -5569,6 +5569,9 @@ pub mod failure {
         LacpSystem(::prost::alloc::string::String),
         #[prost(message, tag = "10")]
         SwitchLink(super::SwitchLink),
+        /// A storage on all nodes, by its id in storage.cfg.
+        #[prost(string, tag = "11")]
+        Storage(::prost::alloc::string::String),
     }
 }
 /// The connection between two switches, each by its name or LLDP chassis id.
@@ -5641,6 +5644,42 @@ pub struct WhatIfResponse {
     /// The consequences alone, one clause each, for people: `quorum is kept: 7 of 8 votes, 5 needed`.
     #[prost(string, repeated, tag = "14")]
     pub consequences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The running guests that are affected, ordered by id.
+    #[prost(message, repeated, tag = "15")]
+    pub guests: ::prost::alloc::vec::Vec<GuestForecast>,
+}
+/// The effect of simulated failures on one guest.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestForecast {
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    #[prost(bool, tag = "2")]
+    pub is_container: bool,
+    #[prost(string, optional, tag = "3")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+    /// The node that it runs on now.
+    #[prost(string, tag = "4")]
+    pub node: ::prost::alloc::string::String,
+    #[prost(enumeration = "GuestEffect", tag = "5")]
+    #[serde(
+        rename = "effect",
+        serialize_with = "crate::json::field::word::<crate::v1::GuestEffect, _>"
+    )]
+    #[schemars(with = "crate::v1::GuestEffect")]
+    pub effect: i32,
+    /// The node on which HA restarts it. Not set if HA's choice cannot be predicted.
+    #[prost(string, optional, tag = "6")]
+    pub destination: ::core::option::Option<::prost::alloc::string::String>,
+    /// HA starts it within this time, counted from the failure.
+    #[prost(uint32, optional, tag = "7")]
+    pub restart_within_s: ::core::option::Option<u32>,
+    /// The age of the replica that it starts from. Newer changes to its disks are lost.
+    #[prost(uint64, optional, tag = "8")]
+    pub replica_age_ms: ::core::option::Option<u64>,
+    /// For people: why it stays down, or might.
+    #[prost(string, optional, tag = "9")]
+    pub reason: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// A storage, or a network other than corosync's, that running nodes lose.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -5737,7 +5776,7 @@ pub struct ListRisksResponse {
     /// The number of simulations, including those that `risks` leaves out.
     #[prost(uint32, tag = "2")]
     pub simulated: u32,
-    /// The worst first.
+    /// Those that hurt the most guests first. A guest that HA restarts counts less than any other.
     #[prost(message, repeated, tag = "3")]
     pub risks: ::prost::alloc::vec::Vec<Risk>,
     /// The things that no simulation can tell, for people.
@@ -5789,9 +5828,12 @@ pub struct Risk {
     /// The consequences alone, one clause each, for people: `quorum is kept: 7 of 8 votes, 5 needed`.
     #[prost(string, repeated, tag = "5")]
     pub consequences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Risks of one answer with the same number have the same effect on networks, storage, quorum and fencing.
+    /// Risks of one answer with the same number have the same effect on guests, networks, storage, quorum and fencing.
     #[prost(uint32, tag = "6")]
     pub effect_group: u32,
+    /// The number of running guests that stop or are cut off, or might be.
+    #[prost(uint32, tag = "7")]
+    pub guests: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetVerdictRequest {
@@ -6006,6 +6048,62 @@ impl AgentState {
         }
     }
 }
+/// The fate of a guest after simulated failures.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum GuestEffect {
+    #[serde(rename = "unknown")]
+    Unspecified = 0,
+    /// It stops, and HA starts it on another node.
+    #[serde(rename = "restarts")]
+    Restarts = 1,
+    /// It stops, and does not work again while the failure lasts.
+    #[serde(rename = "stays_down")]
+    StaysDown = 2,
+    /// It stops, and HA might fail to start it.
+    #[serde(rename = "might_stay_down")]
+    MightStayDown = 3,
+    /// Its node might be fenced.
+    #[serde(rename = "might_stop")]
+    MightStop = 4,
+    /// It runs on, without a network or a storage.
+    #[serde(rename = "cut_off")]
+    CutOff = 5,
+    /// It runs on, and might lose a network or a storage.
+    #[serde(rename = "might_be_cut_off")]
+    MightBeCutOff = 6,
+}
+impl GuestEffect {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "GUEST_EFFECT_UNSPECIFIED",
+            Self::Restarts => "GUEST_EFFECT_RESTARTS",
+            Self::StaysDown => "GUEST_EFFECT_STAYS_DOWN",
+            Self::MightStayDown => "GUEST_EFFECT_MIGHT_STAY_DOWN",
+            Self::MightStop => "GUEST_EFFECT_MIGHT_STOP",
+            Self::CutOff => "GUEST_EFFECT_CUT_OFF",
+            Self::MightBeCutOff => "GUEST_EFFECT_MIGHT_BE_CUT_OFF",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "GUEST_EFFECT_UNSPECIFIED" => Some(Self::Unspecified),
+            "GUEST_EFFECT_RESTARTS" => Some(Self::Restarts),
+            "GUEST_EFFECT_STAYS_DOWN" => Some(Self::StaysDown),
+            "GUEST_EFFECT_MIGHT_STAY_DOWN" => Some(Self::MightStayDown),
+            "GUEST_EFFECT_MIGHT_STOP" => Some(Self::MightStop),
+            "GUEST_EFFECT_CUT_OFF" => Some(Self::CutOff),
+            "GUEST_EFFECT_MIGHT_BE_CUT_OFF" => Some(Self::MightBeCutOff),
+            _ => None,
+        }
+    }
+}
 /// How bad an outcome is, from best to worst.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -6022,18 +6120,24 @@ pub enum Rank {
     /// Quorum holds, with no vote to spare.
     #[serde(rename = "no_margin")]
     NoMargin = 3,
+    /// Guests stop, and HA starts them on other nodes.
+    #[serde(rename = "guests_restart")]
+    GuestsRestart = 4,
+    /// Guests stop and stay down.
+    #[serde(rename = "guests_down")]
+    GuestsDown = 5,
     /// Quorum holds, but running nodes or guests lose a network or a storage.
     #[serde(rename = "network_lost")]
-    NetworkLost = 4,
+    NetworkLost = 6,
     /// Some nodes lose quorum.
     #[serde(rename = "quorum_lost_for_some")]
-    QuorumLostForSome = 5,
+    QuorumLostForSome = 7,
     /// HA resets nodes.
     #[serde(rename = "fencing")]
-    Fencing = 6,
+    Fencing = 8,
     /// All nodes lose quorum.
     #[serde(rename = "quorum_lost_everywhere")]
-    QuorumLostEverywhere = 7,
+    QuorumLostEverywhere = 9,
 }
 impl Rank {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -6046,6 +6150,8 @@ impl Rank {
             Self::Nothing => "RANK_NOTHING",
             Self::RedundancyLost => "RANK_REDUNDANCY_LOST",
             Self::NoMargin => "RANK_NO_MARGIN",
+            Self::GuestsRestart => "RANK_GUESTS_RESTART",
+            Self::GuestsDown => "RANK_GUESTS_DOWN",
             Self::NetworkLost => "RANK_NETWORK_LOST",
             Self::QuorumLostForSome => "RANK_QUORUM_LOST_FOR_SOME",
             Self::Fencing => "RANK_FENCING",
@@ -6059,6 +6165,8 @@ impl Rank {
             "RANK_NOTHING" => Some(Self::Nothing),
             "RANK_REDUNDANCY_LOST" => Some(Self::RedundancyLost),
             "RANK_NO_MARGIN" => Some(Self::NoMargin),
+            "RANK_GUESTS_RESTART" => Some(Self::GuestsRestart),
+            "RANK_GUESTS_DOWN" => Some(Self::GuestsDown),
             "RANK_NETWORK_LOST" => Some(Self::NetworkLost),
             "RANK_QUORUM_LOST_FOR_SOME" => Some(Self::QuorumLostForSome),
             "RANK_FENCING" => Some(Self::Fencing),

@@ -499,7 +499,9 @@ impl Agent {
 /// Answers that `/etc/pve` works and that the tests have run. The facts already have their results.
 fn answer_probe(question: Option<&Question>) -> Result<ProbeAnswer> {
     Ok(match question {
-        Some(Question::EtcPve(_) | Question::TestLogins(_)) => ProbeAnswer::Json("true".to_owned()),
+        Some(Question::EtcPve(_) | Question::CheckGuests(_)) => {
+            ProbeAnswer::Json("true".to_owned())
+        }
         Some(Question::NetworkTest(_)) => {
             ProbeAnswer::Json(serde_json::to_string(&StepAnswer::default())?)
         }

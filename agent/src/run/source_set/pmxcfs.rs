@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use facts::read_error::ReadError;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
+use tokio::time::sleep;
 
 use crate::clock::boottime_ms;
 use crate::host::{Host, Timeouts};
@@ -20,7 +20,6 @@ const ABSENT_POLL_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) async fn pmxcfs(timeouts: Timeouts, wakes: Wakes, counter_checks: CounterChecks) {
     let mut seen = CounterValues::default();
-    let mut is_requested = false;
     loop {
         let (timeouts, mut before) = (timeouts.clone(), std::mem::take(&mut seen));
         let (noticed, began_ms) = (Instant::now(), boottime_ms());
@@ -30,10 +29,9 @@ pub(super) async fn pmxcfs(timeouts: Timeouts, wakes: Wakes, counter_checks: Cou
         });
         let mut pause = EVERY;
         if let Ok((mut woken, now)) = checked.await {
-            // A verdict follows, and nothing announces that a guest's disk was deleted.
-            if is_requested
-                && now.counters.is_some()
+            if now.counters.is_some()
                 && let Ok(woken) = &mut woken
+                && counter_checks.take_guests_request()
             {
                 woken.insert(Wake::Guests);
             }
@@ -47,8 +45,9 @@ pub(super) async fn pmxcfs(timeouts: Timeouts, wakes: Wakes, counter_checks: Cou
             counter_checks.publish(began_ms, &woken);
             seen = now;
         }
-        is_requested = timeout(pause, counter_checks.wait_for_request())
-            .await
-            .is_ok();
+        tokio::select! {
+            () = sleep(pause) => {}
+            () = counter_checks.wait_for_request() => {}
+        }
     }
 }

@@ -118,8 +118,18 @@ async fn each_verdict_asks_its_nodes_to_log_in() {
     let other = agent(&keeper, "pve-02", None).await;
 
     for count in 1..=2 {
-        test_logins(&keeper, |node| node.as_str() == "pve-01").await;
+        check_guests(&keeper, |node| node.as_str() == "pve-01").await;
         assert_eq!(target.load(Ordering::Relaxed), count);
     }
     assert_eq!(other.load(Ordering::Relaxed), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn guests_that_are_read_too_late_are_reported() {
+    let keeper = keeper(Arc::new(Memory::new()), None);
+    agent(&keeper, "pve-01", Some(Answer::Json("true".to_owned()))).await;
+    agent(&keeper, "pve-02", Some(Answer::Json("false".to_owned()))).await;
+
+    let late = check_guests(&keeper, |_| true).await;
+    assert_eq!(late, [NodeName::new("pve-02").unwrap()]);
 }

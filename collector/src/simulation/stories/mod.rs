@@ -14,7 +14,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use health::element::Element;
-use health::whatif::{Failure, Hypothesis, WhatIf};
+use health::whatif::{Failure, Hypothesis};
+use judge::forecast::Forecaster;
 use judge::gate::{Action, Request};
 use site::{Node, Site, parse_duration};
 
@@ -244,10 +245,14 @@ impl Story {
         };
 
         let declared = collector.declarations();
-        let reforming_ms = declared.thresholds.reforming_warning_ms;
-        let answer = match WhatIf::new(&view.seen, now, &declared.site, reforming_ms) {
+        let scene = declared.scene(&view.seen, now);
+        let nodes = Vec::from_iter(scene.nodes());
+        let answer = match scene.what_if() {
             Ok(mut what_if) => match what_if.play(&hypothesis) {
-                Ok(outcome) => format!("{:?}\n          {}", outcome.rank, outcome.sentence),
+                Ok(outcome) => {
+                    let outcome = Forecaster::new(&scene, &nodes).forecast(outcome).outcome;
+                    format!("{:?}\n          {}", outcome.rank, outcome.sentence())
+                }
                 Err(error) => error.to_string(),
             },
             Err(error) => error.to_string(),

@@ -59,7 +59,8 @@ pub fn parse_rules(text: &str) -> Result<Parsed<Vec<HaRule>>, Unreadable> {
         rules.push(HaRule {
             id: section.id.to_owned(),
             resources: section.list("resources"),
-            disabled: section.flag("disable", &mut bad_lines) == Some(true),
+            // HA only asks whether the option exists, so `disable 0` disables too.
+            disabled: section.flag("disable", &mut bad_lines).is_some(),
             nodes: section.nodes("nodes", &mut bad_lines).unwrap_or_default(),
             strict: section.flag("strict", &mut bad_lines) == Some(true),
             affinity: section.text("affinity").map(Affinity::from),

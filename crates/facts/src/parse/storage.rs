@@ -10,11 +10,13 @@ use jiff::Timestamp;
 use crate::name::NodeName;
 use crate::parse::json::{Fields, object_of};
 use crate::parse::section_config::{properties, sections};
-use crate::storage::{ReplicationJob, StorageConfig, StorageKind, StorageSeen};
-use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
+use crate::storage::{ReplicationJob, ReplicationState, StorageConfig, StorageKind, StorageSeen};
+use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, escape_unprintable, lines};
 
 /// The maximum number of storage entries to parse.
 const MAX_ENTRIES: usize = 4096;
+/// The length of a replication error that is kept.
+const MAX_ERROR_CHARS: usize = 160;
 
 /// The options of `storage.cfg` that are read. Others can hold credentials.
 pub const READ_OPTIONS: &[&str] = &[
@@ -136,14 +138,41 @@ pub fn parse_replication(text: &str) -> Result<Parsed<Vec<ReplicationJob>>, Unre
             source: section.node("source", &mut bad_lines),
             disabled: section.flag("disable", &mut bad_lines) == Some(true),
             removed: section.text("remove_job").is_some(),
-            is_working: None,
+            interval_minutes: interval_minutes(
+                section.text("schedule").as_deref().unwrap_or("*/15"),
+            ),
+            state: ReplicationState::default(),
         });
     }
     Ok(bad_lines.with(jobs))
 }
 
-/// Whether the last replication succeeded, by guest and target node.
-pub type ReplicationResults = BTreeMap<(u32, NodeName), bool>;
+/// Returns an upper bound for the time between two events of a schedule such as `*/5`, `2,22:30` or
+/// `mon..fri 21:00`. One that has a date or an unknown word has none.
+fn interval_minutes(schedule: &str) -> Option<u32> {
+    const DAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
+
+    let mut minutes = 60;
+    for word in schedule
+        .to_lowercase()
+        .split(|letter: char| !letter.is_alphabetic())
+    {
+        minutes = minutes.max(match word {
+            "" | "minutely" | "hourly" => 60,
+            "daily" => 24 * 60,
+            _ if word == "weekly" || DAYS.contains(&word) => 7 * 24 * 60,
+            _ => return None,
+        });
+    }
+
+    if schedule.contains(':') && !schedule.starts_with("*:") {
+        minutes = minutes.max(24 * 60);
+    }
+    (!schedule.contains('-')).then_some(minutes)
+}
+
+/// The state of each replication job, by guest and target node.
+pub type ReplicationResults = BTreeMap<(u32, NodeName), ReplicationState>;
 
 /// Reads `pve-replication-state.json` (pve-guest-common, PVE/ReplicationState.pm):
 /// `{"100":{"local/pve-02":{"last_sync":1700000000,"fail_count":0}}}`.
@@ -166,13 +195,26 @@ pub fn parse_replication_state(text: &str) -> Result<Parsed<ReplicationResults>,
                 continue;
             };
             let mut fields = Fields::new(job, &mut bad_lines);
-            let has_failed = fields.number::<u64>("fail_count").is_some_and(|it| it > 0);
-            if has_failed || fields.number::<u64>("last_sync").is_some_and(|it| it > 0) {
-                results.insert((guest, target), !has_failed);
-            }
+            let state = ReplicationState {
+                last_sync: fields
+                    .timestamp("last_sync")
+                    .filter(|at| *at > Timestamp::UNIX_EPOCH),
+                failures: fields.number("fail_count").unwrap_or(0),
+                error: fields.text("error").map(|error| end_of(&error)),
+            };
+            results.insert((guest, target), state);
         }
     }
     Ok(bad_lines.with(results))
+}
+
+/// Shortens an error. It often quotes a long command first, and has the reason at its end.
+fn end_of(error: &str) -> String {
+    let error = escape_unprintable(error.trim());
+    match error.chars().count().saturating_sub(MAX_ERROR_CHARS) {
+        0 => error,
+        excess => format!("…{}", String::from_iter(error.chars().skip(excess))),
+    }
 }
 
 #[cfg(test)]
@@ -285,12 +327,27 @@ mod tests {
         let text = r#"{"100":{"local/a":{"last_sync":17,"fail_count":0},
             "local/b":{"last_sync":17,"fail_count":3,"error":"out of space"},
             "local/c":{"last_sync":0,"fail_count":0,"pid":9}}}"#;
-        let results = Vec::from_iter(whole(parse_replication_state(text)));
-        assert_eq!(
-            results,
-            [((100, node("a")), true), ((100, node("b")), false)]
-        );
+        let results = whole(parse_replication_state(text));
+        expect_test::expect![[r#"{(100, NodeName("a")): ReplicationState { last_sync: Some(1970-01-01T00:00:17Z), failures: 0, error: None }, (100, NodeName("b")): ReplicationState { last_sync: Some(1970-01-01T00:00:17Z), failures: 3, error: Some("out of space") }, (100, NodeName("c")): ReplicationState { last_sync: None, failures: 0, error: None }}"#]].assert_eq(&format!("{results:?}"));
         assert!(whole(parse_replication_state("")).is_empty());
+    }
+
+    #[test]
+    fn schedule_has_an_upper_bound() {
+        for (schedule, hours) in [
+            ("*/15", Some(1)),
+            ("*:0/5", Some(1)),
+            ("2,22:30", Some(24)),
+            ("Mon..Fri 7..18:00/15", Some(168)),
+            ("monthly", None),
+            ("sat *-1..7 15:00", None),
+        ] {
+            assert_eq!(
+                interval_minutes(schedule),
+                hours.map(|hours| hours * 60),
+                "{schedule}"
+            );
+        }
     }
 
     #[test]

@@ -57,7 +57,9 @@ impl fmt::Display for FailureMargin {
             ..=3 => enumerated(&self.names),
             _ => listed(&self.names),
         };
-        write!(f, " Losing {parts} {ends} it.")?;
+        if !self.parts.contains(&Element::UnknownSwitches) {
+            write!(f, " Losing {parts} {ends} it.")?;
+        }
         if self.at_most && self.unknown_ports > 0 {
             let ports = counted(self.unknown_ports, "port");
             write!(f, " The switch is unknown for {ports}.")?;

@@ -1,20 +1,23 @@
-//! Simulates and ranks all failures, and computes the failure margin.
-//!
-//! Ports with an unknown switch fail one by one, and also together as if they shared one switch.
+//! Simulates the failure of each node, switch, cable, storage and QDevice, and computes the failure
+//! margin.
 
 mod edge;
 #[cfg(test)]
 mod tests;
 
 use crate::element::Element;
-use crate::whatif::{FailureMode, Risk, WhatIf};
+use crate::whatif::{FailureMode, Outcome, WhatIf};
 
 pub use edge::{FailureMargin, edge};
 
+/// The limit of a simulation in which the switch behind some port is unknown.
+pub const UNKNOWN_SWITCHES: &str =
+    "whether one switch carries everything (install lldpd on every node)";
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Risks {
-    /// The simulated failures with their consequences, worst first.
-    pub risks: Vec<Risk>,
+    /// The simulated failures with their consequences, the worst for the cluster first.
+    pub risks: Vec<Outcome>,
     pub singles_played: usize,
     pub pairs_played: usize,
     /// The things that no simulation can tell, each as a noun phrase.
@@ -31,45 +34,49 @@ pub enum Depth {
 /// Simulates every single failure and, if requested, every pair. A pair is reported only if it is
 /// worse than each of its failures alone.
 pub fn risks(what_if: &mut WhatIf, depth: Depth) -> Risks {
-    let can_be_mute = |part: &Element| matches!(part, Element::Iface(..) | Element::Switch(_));
-    let mutes: Vec<bool> = what_if.parts().map(can_be_mute).collect();
-    let mut ranks = Vec::new();
     let mut all = Risks {
         risks: Vec::new(),
         singles_played: 0,
         pairs_played: 0,
         not_checked: what_if.not_checked(None),
     };
-    for (id, can_be_mute) in mutes.iter().enumerate() {
-        let dark = what_if.risk(&[(id, FailureMode::Dark)]);
-        let rank = (dark.worst, dark.rank);
+    if what_if.has_unknown_switches() {
+        all.not_checked.push(UNKNOWN_SWITCHES.to_owned());
+    }
+
+    let mut parts = Vec::from_iter(what_if.parts().cloned().enumerate());
+    parts.retain(|(_, part)| what_if.can_break(part));
+
+    let mut singles = Vec::new();
+    for (id, part) in parts {
+        let mut outcome = what_if.outcome_of(&[(id, FailureMode::Dark)]);
+        let rank = (outcome.worst, outcome.rank);
+        singles.push((id, rank));
         all.singles_played += 1;
-        all.risks.push(dark);
-        ranks.push(rank);
-        if *can_be_mute {
+
+        // Each part is listed once, with its worse way to fail.
+        if matches!(part, Element::Iface(..) | Element::Switch(_)) {
             all.singles_played += 1;
             if what_if.rank_of(&[(id, FailureMode::Mute)]) > rank {
-                all.risks.push(what_if.risk(&[(id, FailureMode::Mute)]));
+                outcome = what_if.outcome_of(&[(id, FailureMode::Mute)]);
             }
         }
+        all.risks.push(outcome);
     }
+
     if depth == Depth::Pairs {
-        for (id, alone) in ranks.iter().enumerate() {
-            for (other, other_alone) in ranks.iter().enumerate().skip(id + 1) {
+        for (index, &(id, alone)) in singles.iter().enumerate() {
+            for &(other, other_alone) in singles.iter().skip(index + 1) {
                 let pair = [(id, FailureMode::Dark), (other, FailureMode::Dark)];
                 all.pairs_played += 1;
-                if what_if.rank_of(&pair) > *alone.max(other_alone) {
-                    all.risks.push(what_if.risk(&pair));
+                if what_if.rank_of(&pair) > alone.max(other_alone) {
+                    all.risks.push(what_if.outcome_of(&pair));
                 }
             }
         }
     }
-    let order = |risk: &Risk| {
-        (
-            std::cmp::Reverse((risk.worst, risk.rank)),
-            risk.failures.len(),
-        )
-    };
-    all.risks.sort_by_key(order);
+
+    all.risks
+        .sort_by_key(|risk| std::cmp::Reverse((risk.worst, risk.rank)));
     all
 }

@@ -35,7 +35,7 @@ fn eight_ordinary_nodes_survive_every_single_failure() {
     assert_eq!(actual.risks[0].worst, Rank::RedundancyLost);
     let actual = risks(&mut what_if, Depth::Pairs);
     assert_eq!(actual.risks[0].rank, Rank::QuorumLostEverywhere);
-    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync links 0 and 1, the management network and the collector; quorum is lost everywhere: every node is isolated; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&actual.risks[0].sentence);
+    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync links 0 and 1, the management network and the collector; quorum is lost everywhere: every node is isolated; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&actual.risks[0].sentence());
     expect!["Quorum survives the loss of any one node or switch. Losing switch sw-a and switch sw-b ends it."].assert_eq(&edge(&mut what_if).to_string());
 }
 
@@ -71,7 +71,8 @@ fn unknown_switches_make_the_margin_an_upper_bound() {
             .clear()
     });
     let actual = edge(&mut what_if(&fixture, &Site::default()));
-    expect!["Quorum might not survive one failure. Losing the unknown switches might end it. The switch is unknown for 24 ports."].assert_eq(&actual.to_string());
+    expect!["Quorum might not survive one failure. The switch is unknown for 24 ports."]
+        .assert_eq(&actual.to_string());
 }
 
 #[test]

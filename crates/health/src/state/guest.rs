@@ -42,6 +42,21 @@ impl Guest {
         }
     }
 
+    /// Names the guest of an HA service, such as `vm:100`, that its node does not report.
+    pub fn of_service(node: &NodeName, service: &str) -> Self {
+        let kind = match service.split(':').next().unwrap_or_default() {
+            "vm" => GuestKind::Machine,
+            "ct" => GuestKind::Container,
+            other => GuestKind::from_word(other),
+        };
+        Self {
+            id: guest_id(service).unwrap_or_default(),
+            kind,
+            name: None,
+            node: node.clone(),
+        }
+    }
+
     /// Names the first few of `count` guests: `VM 101 "web", VM 102, CT 103 and 29 more`.
     pub fn name_some(guests: impl IntoIterator<Item = impl fmt::Display>, count: usize) -> String {
         let first = guests.into_iter().take(MAX_NAMED);

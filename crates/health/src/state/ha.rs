@@ -75,11 +75,7 @@ pub fn pmxcfs_hangs(node: &FreshNode<'_>) -> bool {
 /// Returns whether no live master leads the cluster according to this report. The master's own node
 /// is the first to know of a hanging pmxcfs.
 pub fn lacks_master(nodes: &[FreshNode<'_>], ha: &Ha) -> bool {
-    let master = ha
-        .manager
-        .as_ref()
-        .and_then(|manager| manager.master_node.as_ref());
-    let own = nodes.iter().find(|node| Some(node.name()) == master);
+    let own = nodes.iter().find(|node| Some(node.name()) == ha.master());
     ha.has_master() == Some(false) || own.is_some_and(pmxcfs_hangs)
 }
 
@@ -215,7 +211,7 @@ impl Health<'_> {
         let Some((witness, ha)) = best(&self.nodes) else {
             return self.unreported_ha_status();
         };
-        let Some((_, service)) = ha.services().find(|(name, _)| *name == id) else {
+        let Some(service) = ha.service(id) else {
             return Status::absent();
         };
 

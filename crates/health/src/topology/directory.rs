@@ -11,10 +11,11 @@ use super::Host;
 use super::graph::Reporter;
 use super::view::NodeView;
 use crate::cluster::{FreshNode, witness};
+use crate::ha_rules::HaRules;
 use crate::purpose::Purpose;
 use facts::ceph::{CephNetworks, DaemonKind};
 use facts::guests::{Guest, GuestNet};
-use facts::ha_config::{HaConfig, RequestedState};
+use facts::ha_config::RequestedState;
 use facts::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, LinkNumber, NodeName, VlanId, guest_of_interface};
 use facts::report::{Facts as _, Family};
@@ -81,6 +82,7 @@ impl GuestIndex {
     }
 
     fn add(&mut self, node: &Reporter<'_>, all: &[Reporter<'_>]) {
+        let rules = node.ha().map(HaRules::new).unwrap_or_default();
         let ha = node.ha().map(|ha| &ha.config);
         let resources = ha.into_iter().flat_map(|it| it.resources.iter().flatten());
         let started =
@@ -99,7 +101,7 @@ impl GuestIndex {
                 self.by_mac
                     .extend(card.hardware_address.clone().map(|mac| (mac, host)));
             }
-            let Some((ha, service)) = ha.zip(started.get(&guest.id)) else {
+            let Some(service) = started.get(&guest.id) else {
                 continue;
             };
             let networks = cards(guest).map(|(card, purpose)| (purpose, card.mtu_bytes));
@@ -108,7 +110,7 @@ impl GuestIndex {
                 self.managed.entry(purpose).or_default().push(HaGuest {
                     node: node.name().clone(),
                     id: guest.id,
-                    allowed: allowed_nodes(ha, service, all),
+                    allowed: allowed_nodes(&rules, service, all),
                     mtu_bytes,
                 });
             }
@@ -200,14 +202,15 @@ pub fn storages(guest: &Guest) -> impl Iterator<Item = &str> {
     used.filter_map(|disk| disk.storage.as_deref())
 }
 
-fn allowed_nodes(config: &HaConfig, service: &str, all: &[Reporter<'_>]) -> Option<Vec<NodeName>> {
-    let preference = config.node_preference(service)?;
-    if !preference.is_strict {
-        return None;
-    }
+fn allowed_nodes<'a>(
+    rules: &HaRules<'a>,
+    service: &'a str,
+    all: &[Reporter<'_>],
+) -> Option<Vec<NodeName>> {
+    let rule = rules.node_rule(service).filter(|rule| rule.is_strict)?;
 
     let names = all.iter().map(Reporter::name);
-    let allowed = names.filter(|name| preference.priority(name).is_some());
+    let allowed = names.filter(|name| rule.priority(name).is_some());
     Some(allowed.cloned().collect())
 }
 

@@ -73,7 +73,7 @@ impl Failures {
         *known = failure.max(*known);
     }
 
-    fn is_down(&self, node: &NodeName) -> bool {
+    pub(crate) fn is_down(&self, node: &NodeName) -> bool {
         self.nodes.contains(node) || self.absent.contains(node)
     }
 

@@ -614,7 +614,9 @@ fn have_same_structure(one: &Fact, other: &Fact) -> bool {
         pair.is_some_and(|(one, other)| is_same(one, other))
     }
     match (one, other) {
-        (Fact::Ha(one), Fact::Ha(other)) => both(one, other, |a, b| a.config == b.config),
+        (Fact::Ha(one), Fact::Ha(other)) => both(one, other, |a, b| {
+            a.config == b.config && a.nodes().eq(b.nodes())
+        }),
         (Fact::Bridges(one), Fact::Bridges(other)) => both(one, other, |a, b| {
             a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.has_same_settings(b))
         }),

@@ -10,9 +10,12 @@ use crate::purpose::Purpose;
 use crate::topology::{Failures, PortFailure, PortId, SwitchBasis, SwitchId, SwitchOf, Topology};
 use facts::name::{NodeName, is_guest_interface};
 use facts::report::Facts as _;
+use facts::storage::StorageConfig;
 
 /// The maximum number of links between switches that are listed.
 const MAX_SWITCH_LINKS: usize = 64;
+/// The maximum number of storages that are listed from one node's report.
+const MAX_STORAGES: usize = 256;
 
 pub(crate) type ItemId = usize;
 
@@ -68,7 +71,9 @@ impl Catalog {
             let label = format!("{} and {}", label(one), label(other));
             catalog.add(Element::SwitchLink(one.0.clone(), other.0.clone()), &label);
         }
+        catalog.add_storages(cluster, now, StorageConfig::is_one_server);
         catalog.ranked = catalog.items.len();
+        catalog.add_storages(cluster, now, |_| true);
         for (place, name) in present.names.iter().enumerate() {
             catalog.add(Element::Node(name.clone()), "").place = Some(place);
         }
@@ -100,6 +105,19 @@ impl Catalog {
             reason = "either listed before or just pushed"
         )]
         &mut self.items[id]
+    }
+
+    fn add_storages(&mut self, cluster: &Cluster, now: Now, counts: fn(&StorageConfig) -> bool) {
+        for node in cluster.fresh(now) {
+            let storages = node
+                .storage()
+                .and_then(|storage| storage.configured.as_ref());
+            for storage in storages.into_iter().flatten().take(MAX_STORAGES) {
+                if storage.is_for(node.name()) && counts(storage) {
+                    self.add(Element::Storage(storage.id.clone()), "");
+                }
+            }
+        }
     }
 
     fn add_paths(&mut self, topology: &Topology, counts: impl Fn(&Purpose) -> bool) {
@@ -176,7 +194,7 @@ impl Catalog {
                 }
                 Element::SiteVlan(vlan) => drop(failures.vlans.insert(*vlan)),
                 Element::Network(link) => drop(failures.networks.insert(*link)),
-                // The QDevice is outside the graph, and the catalogue has no other kinds.
+                // The QDevice and the storages are beyond the ends of all paths.
                 _ => {}
             }
         }

@@ -74,6 +74,7 @@ pub(super) fn kind_and_name(element: &Element) -> (&'static str, String) {
         Element::UnknownSwitches => ("unknown switch", String::new()),
         Element::SiteVlan(id) => ("VLAN", id.to_string()),
         Element::Network(link) => ("corosync network", link.to_string()),
+        Element::Storage(id) => ("storage", id.clone()),
         Element::Qdevice => ("qdevice", String::new()),
         other => ("element", other.to_string()),
     }

@@ -7,9 +7,11 @@ use super::catalog::ItemId;
 use super::failure::FailureMode;
 use super::mask::NodeMask;
 use super::present::MAX_LINKS;
+use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::{Effect, Failures, Host, PathState};
 use facts::name::NodeName;
+use facts::report::Facts as _;
 
 /// The paths that a set of simulated failures affects.
 #[derive(Debug, Clone, Default)]
@@ -103,7 +105,14 @@ impl WhatIf {
         let failures = self.failures(failed);
         let mut impact = self.impact_on_untraced(&failures);
         let mut losses = BTreeMap::new();
-        for effect in self.topology.graph.evaluate(&failures) {
+
+        let mut effects = self.topology.graph.evaluate(&failures);
+        for storage in self.failed_storages(failed, &failures) {
+            effects.retain(|effect| !std::ptr::eq(effect.need, storage.need));
+            effects.push(storage);
+        }
+
+        for effect in effects {
             let Some(place) = self.present.place(effect.node) else {
                 continue;
             };
@@ -123,6 +132,52 @@ impl WhatIf {
         }
         impact.needs = losses.into_values().collect();
         impact
+    }
+
+    /// Returns the effects of failed storages. A volume group fails with the storage that it is on.
+    fn failed_storages(
+        &self,
+        failed: &[(ItemId, FailureMode)],
+        failures: &Failures,
+    ) -> Vec<Effect<'_>> {
+        let mut ids = Vec::new();
+        for item in failed
+            .iter()
+            .filter_map(|(id, _)| self.catalog.items.get(*id))
+        {
+            if let Element::Storage(id) = &item.part {
+                ids.push(id);
+            }
+        }
+
+        let mut effects = Vec::new();
+        for (name, traced) in &self.topology.graph.nodes {
+            if ids.is_empty() || failures.is_down(name) {
+                continue;
+            }
+
+            let storages = self
+                .nodes
+                .get(name)
+                .and_then(|node| node.seen.storage()?.configured.as_ref());
+            for storage in storages.into_iter().flatten() {
+                let is_hit = storage
+                    .base
+                    .iter()
+                    .chain([&storage.id])
+                    .any(|id| ids.contains(&id));
+                if is_hit && let Some(need) = traced.storage(&storage.id) {
+                    effects.push(Effect {
+                        node: name,
+                        need,
+                        before: PathState::Up,
+                        after: PathState::Down,
+                        lost_peers: Vec::new(),
+                    });
+                }
+            }
+        }
+        effects
     }
 
     /// Marks the corosync links and qdevice connections of which the graph knows nothing.

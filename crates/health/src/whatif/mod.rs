@@ -40,8 +40,6 @@ pub use impact::NeedLoss;
 pub use outcome::{Fencing, NetworkLoss, Outcome, Partition, Rank, Reforming};
 pub use present::NotKnown;
 
-pub use rank::{Risk, RiskEffect};
-
 use catalog::{Catalog, Item, ItemId};
 use present::Present;
 
@@ -132,7 +130,7 @@ impl WhatIf {
         &self.topology
     }
 
-    /// Returns the parts whose failure is worth ranking. Single guest VLANs, unused interfaces and
+    /// Returns the parts that the cluster rests on. Single guest VLANs, unused interfaces and
     /// nodes that are down are left out, but can be simulated too.
     pub fn parts(&self) -> impl Iterator<Item = &Element> {
         let ranked = self.catalog.items.iter().take(self.catalog.ranked);
@@ -142,8 +140,7 @@ impl WhatIf {
     /// Simulates the failures in `hypothesis`. Fails if it names a part that does not exist.
     pub fn play(&mut self, hypothesis: &Hypothesis) -> Result<Outcome, UnknownName> {
         let failed = self.failed(hypothesis)?;
-        let result = self.simulate_failures(&failed);
-        Ok(self.outcome(&result))
+        Ok(self.outcome_of(&failed))
     }
 
     pub fn failed(

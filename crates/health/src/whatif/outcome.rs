@@ -2,7 +2,7 @@
 
 use super::mask::NodeMask;
 use super::play::PlayResult;
-use super::{Certainty, FENCES_AFTER_S, NeedLoss, WATCHDOG_MS, WhatIf};
+use super::{Certainty, FENCES_AFTER_S, Failure, NeedLoss, WATCHDOG_MS, WhatIf};
 use facts::ha::Armed;
 use facts::name::{LinkNumber, NodeName};
 
@@ -13,6 +13,9 @@ pub enum Rank {
     RedundancyLost,
     /// Quorum is kept, with no vote to spare.
     NoMargin,
+    /// Guests stop, and HA starts them again. Only a forecast for the guests has this rank or the next.
+    GuestsRestart,
+    GuestsDown,
     /// Quorum is kept, but running nodes or guests lose a network or a storage.
     NetworkLost,
     QuorumLostForSome,
@@ -69,13 +72,10 @@ pub struct Reforming {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outcome {
-    /// The outcome in one sentence.
-    pub sentence: String,
-    /// The first part of `sentence`, which names the failures: `switch sw-a dies`, or
-    /// `nothing fails`.
+    pub failures: Vec<Failure>,
+    /// The failures in words: `switch sw-a dies`, or `nothing fails`.
     pub premise: String,
-    /// The clauses of the second part of `sentence`, which give the result:
-    /// `quorum is kept: 8 of 8 votes, 5 needed`.
+    /// The result, in clauses: `quorum is kept: 8 of 8 votes, 5 needed`.
     pub consequences: Vec<String>,
     /// The severity that the outcome has for certain.
     pub rank: Rank,
@@ -98,7 +98,34 @@ pub struct Outcome {
     pub not_checked: Vec<String>,
 }
 
+impl Partition {
+    /// A quorate partition counts without its nodes, so that the losses of different nodes are alike.
+    fn effect(&self) -> impl PartialEq + '_ {
+        let nodes = (self.quorate != Certainty::Yes).then_some(&self.nodes);
+        (self.quorate, self.votes, self.needed, nodes)
+    }
+}
+
 impl Outcome {
+    /// Describes the failures and their consequence: `If switch sw-a dies, all eight nodes lose
+    /// corosync link 0; quorum is kept: 8 of 8 votes, 5 needed.`
+    pub fn sentence(&self) -> String {
+        let consequence = self.consequences.join("; ");
+        if self.failures.is_empty() {
+            return format!("Now {consequence}.");
+        }
+        format!("If {}, {consequence}.", self.premise)
+    }
+
+    /// Whether both do the same to networks, storage, quorum and fencing.
+    pub fn has_same_effect(&self, other: &Self) -> bool {
+        let partitions = self.camps.iter().map(Partition::effect);
+        self.networks == other.networks
+            && self.needs == other.needs
+            && self.fencing == other.fencing
+            && partitions.eq(other.camps.iter().map(Partition::effect))
+    }
+
     /// Whether some part of the cluster is quorate.
     pub fn is_quorum_kept(&self) -> Certainty {
         let answers = self.camps.iter().map(|camp| camp.quorate);
@@ -108,8 +135,14 @@ impl Outcome {
 
 impl WhatIf {
     pub(super) fn outcome(&self, result: &PlayResult) -> Outcome {
+        let mut failures = Vec::new();
+        for &(id, mode) in &result.failed {
+            let part = self.catalog.items.get(id).map(|item| item.part.clone());
+            failures.extend(part.map(|part| Failure { part, mode }));
+        }
+
         let mut outcome = Outcome {
-            sentence: String::new(),
+            failures,
             premise: self.premise(result),
             consequences: self.consequences(result),
             rank: result.rank,
@@ -124,7 +157,6 @@ impl WhatIf {
             trace: Vec::new(),
             unknown: self.unknowns(result),
         };
-        outcome.sentence = self.sentence(result, &outcome.consequences);
         outcome.trace = self.trace(result, &outcome);
         outcome
     }

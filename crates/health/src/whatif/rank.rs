@@ -1,52 +1,12 @@
 //! The simulator's interface for ranking risks.
 
-use facts::name::NodeName;
-
 use super::failure::FailureMode;
-use super::play::{PlayResult, RawPartition, UnknownReason};
-use super::{Certainty, Fencing, NeedLoss, NetworkLoss};
-use super::{Rank, WhatIf};
+use super::{Outcome, Rank, WhatIf};
 use crate::element::Element;
 use crate::purpose::Purpose;
-use crate::whatif::Failure;
 
 /// A failure, identified by the index of its part in [`WhatIf::parts`].
 pub(crate) type Known = (usize, FailureMode);
-
-/// One failure, or a pair that is worse than each of its failures alone.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Risk {
-    pub failures: Vec<Failure>,
-    /// The severity that the consequence has for certain.
-    pub rank: Rank,
-    /// The severity if everything unknown turns out badly.
-    pub worst: Rank,
-    /// The failures and their consequence in one sentence.
-    pub sentence: String,
-    /// The consequences, one clause each.
-    pub consequences: Vec<String>,
-    pub effect: RiskEffect,
-}
-
-/// The consequence of a failure as comparable data. Risks with equal effects can share a table row.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RiskEffect {
-    networks: Vec<NetworkLoss>,
-    needs: Vec<NeedLoss>,
-    partitions: Vec<PartitionEffect>,
-    fencing: Vec<Fencing>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct PartitionEffect {
-    quorate: Certainty,
-    votes: u32,
-    needed: u32,
-    doubt: Option<UnknownReason>,
-    /// The partition's nodes. Empty if it keeps quorum, so that failures of different nodes compare
-    /// as the same effect.
-    nodes: Vec<NodeName>,
-}
 
 impl WhatIf {
     pub(crate) fn id_of(&mut self, part: &Element) -> Option<usize> {
@@ -59,40 +19,34 @@ impl WhatIf {
         (result.worst, result.rank)
     }
 
-    pub(crate) fn risk(&mut self, failed: &[Known]) -> Risk {
+    pub(crate) fn outcome_of(&mut self, failed: &[Known]) -> Outcome {
         let result = self.simulate_failures(failed);
-        let failure = |(id, mode): &Known| {
-            let part = self.catalog.items.get(*id)?.part.clone();
-            Some(Failure { part, mode: *mode })
-        };
-        let consequences = self.consequences(&result);
-        Risk {
-            failures: failed.iter().filter_map(failure).collect(),
-            rank: result.rank,
-            worst: result.worst,
-            sentence: self.sentence(&result, &consequences),
-            consequences,
-            effect: self.effect(&result),
+        self.outcome(&result)
+    }
+
+    /// Whether this is a piece of hardware. A bridge, bond or VLAN does not fail by itself.
+    pub(crate) fn can_break(&self, part: &Element) -> bool {
+        match part {
+            Element::Iface(node, name) => self
+                .topology
+                .ports
+                .contains_key(&(node.clone(), name.clone())),
+            // A switch that only LACP shows can be a pair, so its LACP system stands for it.
+            Element::Switch(id) => !self
+                .parts()
+                .any(|other| matches!(other, Element::LacpSystem(system) if system == id)),
+            Element::Node(_)
+            | Element::LacpSystem(_)
+            | Element::SwitchLink(..)
+            | Element::Storage(_)
+            | Element::Qdevice => true,
+            _ => false,
         }
     }
 
-    fn effect(&self, result: &PlayResult) -> RiskEffect {
-        let partition = |raw: &RawPartition| PartitionEffect {
-            quorate: raw.vote.quorate,
-            votes: raw.vote.votes,
-            needed: raw.vote.needed,
-            doubt: raw.doubt,
-            nodes: match raw.vote.quorate {
-                Certainty::Yes => Vec::new(),
-                Certainty::No | Certainty::Unknown => self.names(&raw.nodes),
-            },
-        };
-        RiskEffect {
-            networks: self.networks(result),
-            needs: result.affected.needs.clone(),
-            partitions: result.camps.iter().map(partition).collect(),
-            fencing: self.fencing(result),
-        }
+    /// Whether a port in use leads to a switch that no node can identify.
+    pub fn has_unknown_switches(&self) -> bool {
+        self.parts().any(|part| *part == Element::UnknownSwitches)
     }
 
     /// Counts the ports below corosync addresses whose switch is unknown.

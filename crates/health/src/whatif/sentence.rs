@@ -31,16 +31,6 @@ struct Loss {
 }
 
 impl WhatIf {
-    /// Describes the failures and their consequence: `If switch sw-a dies, all eight nodes lose
-    /// corosync link 0; quorum is kept: 8 of 8 votes, 5 needed.`
-    pub(crate) fn sentence(&self, result: &PlayResult, consequences: &[String]) -> String {
-        let consequence = consequences.join("; ");
-        match result.failed.is_empty() {
-            true => format!("Now {consequence}."),
-            false => format!("If {}, {consequence}.", self.premise(result)),
-        }
-    }
-
     /// Describes each consequence in a clause: `all eight nodes lose corosync link 0`,
     /// `quorum is kept: 8 of 8 votes, 5 needed`.
     pub(super) fn consequences(&self, result: &PlayResult) -> Vec<String> {
@@ -622,11 +612,21 @@ impl WhatIf {
                     .to_owned(),
             );
         }
-        if any(|it| !matches!(it, Element::Node(_) | Element::Qdevice)) {
+        if any(|it| {
+            !matches!(
+                it,
+                Element::Node(_) | Element::Qdevice | Element::Storage(_)
+            )
+        }) {
             lines.push("manual mounts and other traffic outside Proxmox VE".to_owned());
         }
         if any(|it| matches!(it, Element::Node(_))) {
             lines.push("services that guests provide to other guests".to_owned());
+
+            let mut nodes = self.topology.graph.current();
+            if nodes.any(|(_, node)| node.need(&Purpose::CephPublic).is_some()) {
+                lines.push("whether Ceph keeps enough copies without a failed node".to_owned());
+            }
         }
         lines.extend(self.untraced_services(&parts));
         let nodes = self

@@ -117,7 +117,7 @@ fn simulating_no_failure_gives_the_current_state() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     let outcome = play(&fixture, []);
-    expect!["Now quorum is OK: 8 of 8 votes, 5 needed."].assert_eq(&outcome.sentence);
+    expect!["Now quorum is OK: 8 of 8 votes, 5 needed."].assert_eq(&outcome.sentence());
     assert_eq!(
         (outcome.rank, outcome.worst),
         (Rank::Nothing, Rank::Nothing)
@@ -131,10 +131,10 @@ fn losing_one_mlag_switch_cuts_only_unbonded_links() {
     without_ha(&mut fixture);
     let outcome = play(&fixture, [Failure::dark(switch("sw-a"))]);
     expect!["If switch sw-a dies, quorum is kept: 8 of 8 votes, 5 needed."]
-        .assert_eq(&outcome.sentence);
+        .assert_eq(&outcome.sentence());
     assert_eq!(outcome.rank, Rank::RedundancyLost);
     let outcome = play(&fixture, [Failure::dark(switch("sw-b"))]);
-    expect!["If switch sw-b dies, all eight nodes lose corosync link 1; quorum is kept: 8 of 8 votes, 5 needed."].assert_eq(&outcome.sentence);
+    expect!["If switch sw-b dies, all eight nodes lose corosync link 1; quorum is kept: 8 of 8 votes, 5 needed."].assert_eq(&outcome.sentence());
     expect!["Switch sw-b carries pve-01/eno2 and 15 ports more."].assert_eq(&outcome.trace[0]);
 }
 
@@ -144,7 +144,7 @@ fn losing_both_switches_fences_nodes_with_an_active_watchdog() {
     armed(&mut fixture, 6);
     let both = [Failure::dark(switch("sw-a")), Failure::dark(switch("sw-b"))];
     let outcome = play(&fixture, both);
-    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync links 0 and 1, the management network and the collector; quorum is lost everywhere: every node is isolated; pve-01..06 reset themselves (HA fencing) 44 s or more after corosync reports the loss; pve-07 and pve-08 will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&outcome.sentence);
+    expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync links 0 and 1, the management network and the collector; quorum is lost everywhere: every node is isolated; pve-01..06 reset themselves (HA fencing) 44 s or more after corosync reports the loss; pve-07 and pve-08 will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&outcome.sentence());
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
     assert_eq!(outcome.fencing.len(), 6);
     assert!(
@@ -161,7 +161,7 @@ fn node_failures_reduce_votes_until_quorum_is_lost() {
     without_ha(&mut fixture);
     let of = |many: u32| (1..=many).map(|id| Failure::dark(Element::Node(node_name(id))));
     expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed."]
-        .assert_eq(&play(&fixture, of(1)).sentence);
+        .assert_eq(&play(&fixture, of(1)).sentence());
     assert_eq!(play(&fixture, of(2)).rank, Rank::RedundancyLost);
     assert_eq!(play(&fixture, of(3)).rank, Rank::NoMargin);
     assert_eq!(play(&fixture, of(4)).rank, Rank::QuorumLostEverywhere);
@@ -178,7 +178,7 @@ fn losing_half_the_nodes_to_a_switch_costs_quorum() {
         ("right", &["pve-0[5-8]/eno[12]"]),
     ]);
     let outcome = play_at(&fixture, &site, [Failure::dark(switch("left"))]);
-    expect!["If switch left dies, pve-01..04 lose corosync link 0, the management network and the collector; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&outcome.sentence);
+    expect!["If switch left dies, pve-01..04 lose corosync link 0, the management network and the collector; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&outcome.sentence());
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
 }
 
@@ -199,7 +199,7 @@ fn partial_connectivity_is_unknown_unless_votes_are_too_few() {
     cut(&mut fixture, 1, 3, 0);
     let outcome = play(&fixture, [Failure::dark(Element::Network(1))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Unknown);
-    expect!["If corosync network 1 is gone, all eight nodes lose corosync link 1; quorum is uncertain: some connections between all eight nodes are missing, so it is unknown which of them stay together."].assert_eq(&outcome.sentence);
+    expect!["If corosync network 1 is gone, all eight nodes lose corosync link 1; quorum is uncertain: some connections between all eight nodes are missing, so it is unknown which of them stay together."].assert_eq(&outcome.sentence());
     let few = (5..=8).map(|id| Failure::dark(Element::Node(node_name(id))));
     let outcome = play(&fixture, few.chain([Failure::dark(Element::Network(1))]));
     assert_eq!(outcome.is_quorum_kept(), Certainty::No);
@@ -218,7 +218,7 @@ fn two_node_option_keeps_quorum_with_one_node() {
     });
     let outcome = play(&fixture, [Failure::dark(node("pve-01"))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
-    expect!["If node pve-01 fails, quorum is kept: 1 of 2 votes, two_node lets one be enough while at most two are there."].assert_eq(&outcome.sentence);
+    expect!["If node pve-01 fails, quorum is kept: 1 of 2 votes, two_node lets one be enough while at most two are there."].assert_eq(&outcome.sentence());
     let both = [Element::Network(0), Element::Network(1)].map(Failure::dark);
     let outcome = play(&fixture, both);
     assert_eq!(outcome.camps.len(), 2);
@@ -367,7 +367,7 @@ fn slow_regrouping_may_fence_despite_quorum() {
     armed(&mut fixture, 8);
     token(&mut fixture, 22_500, 27_000);
     let outcome = play(&fixture, [Failure::dark(node("pve-01"))]);
-    expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed; regrouping takes 49.5 s, so HA might reset pve-02..08 although quorum is kept."].assert_eq(&outcome.sentence);
+    expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed; regrouping takes 49.5 s, so HA might reset pve-02..08 although quorum is kept."].assert_eq(&outcome.sentence());
     assert_eq!(
         (outcome.rank, outcome.worst),
         (Rank::RedundancyLost, Rank::Fencing)
@@ -405,7 +405,7 @@ fn watchdog_in_unknown_state_counts_as_active() {
     let outcome = play(&fixture, [Failure::dark(port("pve-01", "bond0"))]);
     let fencing = &outcome.fencing[0];
     assert_eq!((fencing.armed, fencing.is_certain), (Armed::Unknown, false));
-    expect!["If bond0 of pve-01 fails, pve-01 loses corosync link 0, the management network and the collector; quorum is kept: 7 of 8 votes, 5 needed; pve-01 is cut off without quorum: 1 of 8 votes, 5 needed; pve-01 might reset itself (HA fencing) 44 s or more after corosync reports the loss."].assert_eq(&outcome.sentence);
+    expect!["If bond0 of pve-01 fails, pve-01 loses corosync link 0, the management network and the collector; quorum is kept: 7 of 8 votes, 5 needed; pve-01 is cut off without quorum: 1 of 8 votes, 5 needed; pve-01 might reset itself (HA fencing) 44 s or more after corosync reports the loss."].assert_eq(&outcome.sentence());
 }
 
 #[test]
@@ -415,7 +415,7 @@ fn silent_member_keeps_its_vote() {
     fixture.hearing("pve-08", ConnectionState::Silent);
     let outcome = play(&fixture, [Failure::dark(node("pve-01"))]);
     expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed."]
-        .assert_eq(&outcome.sentence);
+        .assert_eq(&outcome.sentence());
     let outcome = play(&fixture, [Failure::dark(switch("sw-b"))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
     assert!(outcome.unknown.iter().any(|it| it.starts_with("pve-08 ")));
@@ -432,7 +432,7 @@ fn failing_a_node_that_is_already_down_changes_nothing() {
         corosync.total_votes = Some(3);
     });
     let now = play(&fixture, []);
-    expect!["Now quorum is OK: 3 of 4 votes, 3 needed."].assert_eq(&now.sentence);
+    expect!["Now quorum is OK: 3 of 4 votes, 3 needed."].assert_eq(&now.sentence());
     let again = play(&fixture, [Failure::dark(node("pve-04"))]);
     assert_eq!((&again.camps, again.rank), (&now.camps, Rank::Nothing));
     let next = play(
@@ -440,7 +440,7 @@ fn failing_a_node_that_is_already_down_changes_nothing() {
         [Failure::dark(node("pve-03")), Failure::dark(node("pve-03"))],
     );
     expect!["If node pve-03 fails, quorum is lost everywhere: 2 of 4 votes, 3 needed; pve-01 and pve-02 will keep running with a read-only /etc/pve."]
-        .assert_eq(&next.sentence);
+        .assert_eq(&next.sentence());
 }
 
 #[test]

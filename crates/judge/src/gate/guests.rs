@@ -103,40 +103,40 @@ fn subject(case: &Case<'_>) -> Element {
     }
 }
 
-/// Returns the kind of a fate's note, its words for one guest and for several, and the destination.
-fn wording(fate: &Fate) -> Option<(ReasonKind, &'static str, &'static str, Option<&NodeName>)> {
+/// Returns the kind of a fate's note, and its words for one guest and for several.
+fn wording(fate: Fate, action: Action) -> Option<(ReasonKind, &'static str, &'static str)> {
     use ReasonKind::{GuestsFrozen, GuestsMove, GuestsRelocate, GuestsRestart, GuestsStop};
     Some(match fate {
-        Fate::Migrates(to) => (GuestsMove, "moves by HA", "move by HA", Some(to)),
-        Fate::RestartsOn(to) => (
+        Fate::Moves(Transfer::Live) => (GuestsMove, "moves by HA", "move by HA"),
+        Fate::Moves(Transfer::Recovery) if action != Action::Shutdown => (
+            GuestsRelocate,
+            "restarts on another node unless its own is back first",
+            "restart on other nodes unless their own is back first",
+        ),
+        Fate::Moves(_) => (
             GuestsRelocate,
             "restarts on another node",
             "restart on other nodes",
-            Some(to),
         ),
         Fate::Frozen => (
             GuestsFrozen,
             "stays down until its node is back",
             "stay down until their node is back",
-            None,
         ),
         Fate::StartsAtBoot => (
             GuestsRestart,
             "stops and starts again at boot",
             "stop and start again at boot",
-            None,
         ),
         Fate::StaysOff => (
             GuestsStop,
             "stops and will not start again by itself",
             "stop and will not start again by themselves",
-            None,
         ),
         Fate::Unknown => (
             GuestsStop,
             "stops and might not start again",
             "stop and might not start again",
-            None,
         ),
         Fate::Stuck | Fate::Fails(_) => return None,
     })
@@ -147,11 +147,14 @@ fn summary(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
     use ReasonKind::{GuestsFrozen, GuestsMove, GuestsStop};
     let mut groups: BTreeMap<_, BTreeMap<Option<&NodeName>, Vec<&str>>> = BTreeMap::new();
     for outcome in outcomes.iter().filter(|it| it.obstacle.is_none()) {
-        let Some((kind, one, many, to)) = wording(&outcome.fate) else {
+        let Some((kind, one, many)) = wording(outcome.fate, case.request.action) else {
             continue;
         };
         let group = groups.entry((kind, one, many)).or_default();
-        group.entry(to).or_default().push(&outcome.id);
+        group
+            .entry(outcome.destination.as_ref())
+            .or_default()
+            .push(&outcome.id);
     }
     let mut notes = Vec::new();
     for ((kind, one, many), by_node) in groups {
@@ -216,50 +219,56 @@ fn also<'a>(text: Text, others: impl ExactSizeIterator<Item = &'a str>) -> Text 
 
 /// Returns one reason for all guests with the same fate and the same kind of obstacle.
 fn problems(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
-    let mut groups: Vec<(_, Reason, Vec<&str>)> = Vec::new();
+    let mut groups: Vec<(_, Reason, Vec<String>)> = Vec::new();
     for outcome in outcomes {
         let Some(obstacle) = &outcome.obstacle else {
             continue;
         };
         let cause = &obstacle.cause;
         let need = cause.purpose().map(|purpose| (&obstacle.node, purpose));
-        let key = (discriminant(&outcome.fate), discriminant(cause), need);
+        let key = (outcome.fate, discriminant(cause), need);
         match groups.iter_mut().find(|(known, ..)| *known == key) {
-            Some((_, _, others)) => others.push(&outcome.id),
+            Some((_, _, others)) => others.push(outcome.guest.to_string()),
             None => groups.push((key, problem(case, outcome, obstacle), Vec::new())),
         }
     }
     let reasons = groups.into_iter().map(|(_, reason, others)| Reason {
-        text: also(reason.text.clone(), others.into_iter()),
+        text: also(reason.text.clone(), others.iter().map(String::as_str)),
         ..reason
     });
     reasons.collect()
 }
 
 fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reason {
-    let GuestOutcome { id, node, fate, .. } = outcome;
+    let GuestOutcome {
+        id, guest, fate, ..
+    } = outcome;
+    let (node, destination) = (&guest.node, outcome.destination_name());
     let (to, purpose) = (&obstacle.node, obstacle.cause.purpose());
     let (answer, headline) = match fate {
         Fate::Stuck => (
             Answer::NoGo,
-            format!("the shutdown would hang, because {id} cannot leave {node}"),
+            format!("the shutdown would hang, because {guest} cannot leave {node}"),
         ),
-        Fate::Fails(None) => (Answer::NoGo, format!("{id} would not start again")),
-        Fate::Fails(_) if purpose.is_some() => {
-            (Answer::NoGo, format!("HA would move {id} to {to}"))
-        }
+        Fate::Fails(None) => (Answer::NoGo, format!("{guest} would not start again")),
+        Fate::Fails(_) if purpose.is_some() => (
+            Answer::NoGo,
+            format!("HA would move {guest} to {destination}"),
+        ),
         // A node that reboots can be back before HA takes its services over.
-        Fate::Fails(Some(Transfer::Recovery)) if case.request.action != Action::Shutdown => {
-            (Answer::Warn, format!("{id} would not start on {to}"))
-        }
-        Fate::Fails(_) => (Answer::NoGo, format!("{id} would not start on {to}")),
+        Fate::Fails(Some(Transfer::Recovery)) if case.request.action != Action::Shutdown => (
+            Answer::Warn,
+            format!("{guest} would not start on {destination}"),
+        ),
+        Fate::Fails(_) => (
+            Answer::NoGo,
+            format!("{guest} would not start on {destination}"),
+        ),
         Fate::Frozen if obstacle.impact == Impact::Refused => {
-            (Answer::Warn, format!("no other node can run {id}"))
+            (Answer::Warn, format!("no other node can run {guest}"))
         }
-        Fate::Migrates(_) | Fate::RestartsOn(_) => {
-            (Answer::Warn, format!("{id} might not work on {to}"))
-        }
-        _ => (Answer::Warn, format!("{id} might not start again")),
+        Fate::Moves(_) => (Answer::Warn, format!("{guest} might not work on {to}")),
+        _ => (Answer::Warn, format!("{guest} might not start again")),
     };
     let (kind, subject) = match (purpose, fate) {
         (Some(purpose), _) => (
@@ -273,7 +282,7 @@ fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reas
         .node(node)
         .and_then(|it| case.evidence(it, Family::Guests, id.as_str()));
     let mut text = Text::new(headline, obstacle.to_string());
-    if matches!(fate, Fate::Migrates(_)) {
+    if *fate == Fate::Moves(Transfer::Live) {
         text = text.and("a failed migration holds up the shutdown");
     }
     let reason = Reason::new(answer, kind, subject, text).seen(seen);
@@ -282,77 +291,16 @@ fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reas
     }
     let stays = to == node && obstacle.impact != Impact::Refused;
     if stays || matches!(obstacle.cause, Cause::MissingFile { .. }) {
-        return reason.remedy(remedy(id, obstacle));
+        return reason.remedy(obstacle.remedy(guest));
     }
     let stop = format!(
         "Or stop the guest meanwhile: `{}`.",
         shell!("ha-manager set {} --state stopped", id)
     );
     reason
-        .remedy_in_steps([remedy(id, obstacle), stop])
+        .remedy_in_steps([obstacle.remedy(guest), stop])
         .undo(format!(
             "`{}`",
             shell!("ha-manager set {} --state started", id)
         ))
-}
-
-fn remedy(id: &str, Obstacle { node, cause, .. }: &Obstacle) -> String {
-    let elsewhere = format!("keep {id} off {node} with an HA rule");
-    match cause {
-        Cause::HostDevice(slot) | Cause::HostPath(slot) => format!("Remove {slot} from the guest."),
-        Cause::BoundPath(path) => format!("Check that {node} has {path}, or {elsewhere}."),
-        Cause::Pending(_) => {
-            let list = match id.strip_prefix("ct:") {
-                Some(number) => shell!("pct pending {}", number),
-                None => shell!("qm pending {}", id.trim_start_matches("vm:")),
-            };
-            format!("Correct or revert the pending changes. `{list}` lists them.")
-        }
-        Cause::Conflict(_) | Cause::PinnedCpus => {
-            "Correct the guest's processor options.".to_owned()
-        }
-        Cause::ContentType { storage, content } => {
-            format!("Add {content} to the content of storage {storage}.")
-        }
-        Cause::ForeignDisk { slot, .. } => format!("Move {slot} to shared storage, or remove it."),
-        Cause::Clipboard => "Choose the default clipboard, and restart the guest.".to_owned(),
-        Cause::NoKvm => format!("Enable virtualisation in the firmware of {node}, or {elsewhere}."),
-        Cause::OldQemu { .. } => format!("Upgrade {node} first."),
-        Cause::LocalIso(slot) => format!("Eject the image from {slot}."),
-        Cause::MissingFile { slot, name } => format!("Restore {name}, or remove it from {slot}."),
-        Cause::LocalSnapshot(_) => "Delete the snapshot.".to_owned(),
-        Cause::LinkedClone(slot) => format!("Move {slot} to shared storage."),
-        Cause::LocalDisk(slot) => {
-            format!("Migrate the guest first, replicate {slot}, or {elsewhere}.")
-        }
-        Cause::Replication => {
-            "`pvesr status` shows the job; `pvesr schedule-now JOB` runs it.".to_owned()
-        }
-        Cause::Unmapped(_) | Cause::Absent(_) | Cause::Broken(_) | Cause::Mtu { .. } => {
-            format!("Repair that on {node}, or {elsewhere}.")
-        }
-        Cause::Unproven(_) => "Run `quorate network test`.".to_owned(),
-        Cause::Login(failure) => crate::placement::login_remedy(node, failure),
-        Cause::LoginUntested => {
-            "Ask again in a few seconds. Only a running agent tests it.".to_owned()
-        }
-        Cause::MigrationFails(_) => format!(
-            "Remove the cause, and migrate the guest first: `{}`.",
-            shell!("ha-manager migrate {} NODE", id)
-        ),
-        Cause::Threads { .. } | Cause::Processor => {
-            format!("Change the guest's processor, or {elsewhere}.")
-        }
-        Cause::Memory { .. } => format!(
-            "Free memory on {node}, or migrate the guest first: `{}`.",
-            shell!("ha-manager migrate {} NODE", id)
-        ),
-        Cause::NoNodeOnline => "`ha-manager status` shows the state of the other nodes.".to_owned(),
-        Cause::Pinned | Cause::KeptApart(_) => {
-            "Disable the rule, or allow another node.".to_owned()
-        }
-        Cause::Unknown(_) => {
-            format!("`quorate-agent snapshot` on {node} shows what its agent reads.")
-        }
-    }
 }

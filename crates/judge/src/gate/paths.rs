@@ -405,7 +405,7 @@ fn mute(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
             "{} can keep its links up and drop all traffic",
             enumerated(switches)
         ),
-        format!("for example while it boots; then: {}", outcome.sentence),
+        format!("for example while it boots; then: {}", outcome.sentence()),
     );
     let remedy = "Pull its cables, or shut its ports down, before it starts again.";
     Some(Reason::warning(ReasonKind::MayBeMute, Element::Cluster, text).remedy(remedy))

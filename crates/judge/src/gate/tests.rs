@@ -24,7 +24,7 @@ mod accepting;
 pub(crate) mod ceph;
 mod ceph_captures;
 mod findings;
-mod guests;
+pub(crate) mod guests;
 mod ha;
 mod ha_settings;
 mod local;

@@ -80,9 +80,7 @@ fn simulate(
     before: Option<u32>,
     reasons: &mut Vec<Reason>,
 ) -> Option<EnoughVotes> {
-    let scene = case.scene;
-    let reforming_ms = scene.thresholds.reforming_warning_ms;
-    let mut what_if = match WhatIf::new(scene.cluster, scene.now, scene.site, reforming_ms) {
+    let mut what_if = match case.scene.what_if() {
         Ok(what_if) => what_if,
         Err(why) => {
             reasons.push(unknown(unpredictable(&why)));

@@ -3,8 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::affinity::Rules;
-use super::evacuation::DEFAULT_MEMORY_MIB;
+use super::scheduler::{DEFAULT_MEMORY_MIB, candidates, positions};
 use super::{Cause, Impact, Obstacle, Placement, Transfer};
 use facts::guests::Guest;
 use facts::name::NodeName;
@@ -35,10 +34,7 @@ impl<'a> Placement<'a> {
         };
         let others = self.nodes.iter().filter(|it| it.name() != from.name());
         let mut others = Vec::from_iter(others.filter(|it| is_running(it)));
-        let mut free_mib = BTreeMap::from_iter(others.iter().filter_map(|node| {
-            let memory = node.host()?.memory.as_ref()?;
-            Some((node.name(), memory.available_bytes >> 20))
-        }));
+        let mut free_mib = self.free_mib();
         let guests = from.guests().into_iter().flat_map(|it| &it.here);
         let mut all = BTreeMap::new();
         for guest in guests.filter(|it| it.running != Some(false)) {
@@ -64,7 +60,7 @@ impl<'a> Placement<'a> {
         others: Vec<&'a NodeName>,
         free_mib: &BTreeMap<&NodeName, u64>,
     ) -> Destinations {
-        let allowed = match self.allowed_by_ha(from.name(), guest, others) {
+        let allowed = match self.allowed_by_ha(guest, others) {
             Ok(allowed) => allowed,
             Err(cause) => {
                 let obstacle = Some(cause.on(from.name(), Impact::Refused));
@@ -105,7 +101,6 @@ impl<'a> Placement<'a> {
     /// Returns those of `nodes` that HA's rules allow. They do not bind a guest without HA.
     fn allowed_by_ha(
         &self,
-        from: &NodeName,
         guest: &Guest,
         nodes: Vec<&'a NodeName>,
     ) -> Result<Vec<&'a NodeName>, Cause> {
@@ -115,10 +110,7 @@ impl<'a> Placement<'a> {
         let Some((id, _)) = ha.services().find(|(id, _)| **id == wanted) else {
             return Ok(nodes);
         };
-        let services = ha.services();
-        let placed = services.filter_map(|(id, it)| Some((id.as_str(), it.node.as_ref()?)));
-        let placed = placed.filter(|(_, node)| *node != from).collect();
-        Rules::new(ha).candidates(id, &nodes, &placed)
+        candidates(&self.rules, id, &nodes, &positions(ha))
     }
 }
 

@@ -1,41 +1,67 @@
-//! Simulates what Proxmox VE does with the guests of nodes that shut down.
+//! Simulates what Proxmox VE does with the guests of nodes that shut down or crash.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::affinity::Rules;
-use super::{Cause, Impact, Obstacle, Placement, Transfer, Unproven};
+use super::scheduler::{Leaving, Scheduler};
+use super::{Impact, Obstacle, Placement, Transfer, Unproven};
 use crate::request::{Action, Request};
 use facts::guests::Guest;
 use facts::ha::{Ha, HaNodeState, HaService, ServiceState};
-use facts::ha_config::ShutdownPolicy;
+use facts::ha_config::{RequestedState, ShutdownPolicy};
 use facts::name::NodeName;
-use facts::report::{Facts as _, Family};
+use facts::report::Facts as _;
 use health::cluster::FreshNode;
+use health::purpose::Purpose;
+use health::state;
 use health::topology::{Failures, PathState};
 
-/// The memory of a guest whose configuration sets none (qm(1), pct(1)).
-pub(super) const DEFAULT_MEMORY_MIB: u64 = 512;
-
-/// What happens to one running guest when its node shuts down.
+/// The outcome for one running guest of a node that goes down.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GuestOutcome {
     /// The guest, as HA names it: `vm:100`.
     pub id: String,
-    pub node: NodeName,
+    pub guest: state::Guest,
+    pub has_ha: bool,
     pub fate: Fate,
+    /// The nodes that HA can choose.
+    pub candidates: Vec<NodeName>,
+    /// The node that HA chooses, if that can be predicted.
+    pub destination: Option<NodeName>,
     /// The cause of a bad fate, or a risk to a good one.
     pub obstacle: Option<Obstacle>,
-    /// The unproven paths on all nodes that HA can move it to.
+    /// The unproven paths on the candidates. Only a shutdown looks for them.
     pub unproven: Vec<Unproven>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+impl GuestOutcome {
+    pub(super) fn new(id: &str, node: &FreshNode<'_>, guest: Option<&Guest>, fate: Fate) -> Self {
+        Self {
+            id: id.to_owned(),
+            guest: match guest {
+                Some(guest) => state::Guest::new(node.name(), guest),
+                None => state::Guest::of_service(node.name(), id),
+            },
+            has_ha: true,
+            fate,
+            candidates: Vec::new(),
+            destination: None,
+            obstacle: None,
+            unproven: Vec::new(),
+        }
+    }
+
+    /// Names the destination: `pve-02`, or `another node` if it cannot be predicted.
+    pub fn destination_name(&self) -> &str {
+        self.destination
+            .as_ref()
+            .map_or("another node", NodeName::as_str)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
-    /// It keeps running, on this node.
-    Migrates(NodeName),
-    /// It stops, and HA starts it on this node.
-    RestartsOn(NodeName),
+    /// HA takes it to another node in this way.
+    Moves(Transfer),
     /// It stops, and HA starts it when its node is back.
     Frozen,
     StartsAtBoot,
@@ -45,8 +71,7 @@ pub enum Fate {
     Unknown,
     /// It cannot leave, and the shutdown waits for it forever.
     Stuck,
-    /// It gets to the node of its obstacle in this way, and does not work there. `None` if that is
-    /// its own node.
+    /// It gets to another node in this way, and does not work there. `None` for its own node.
     Fails(Option<Transfer>),
 }
 
@@ -60,11 +85,10 @@ enum Policy {
 
 impl Policy {
     fn of(ha: &Ha, node: &NodeName, action: Action) -> Self {
-        let state = ha.manager.as_ref().and_then(|it| it.node_status.get(node));
         let datacenter = ha.config.datacenter.as_ref();
         match datacenter.and_then(|it| it.shutdown_policy.as_ref()) {
             // A node in maintenance waits for its services to leave, whatever the policy.
-            _ if state == Some(&HaNodeState::Maintenance) => Self::Migrate,
+            _ if ha.node_state(node) == Some(&HaNodeState::Maintenance) => Self::Migrate,
             // Assume that an unknown policy is the one that can hold up the shutdown.
             Some(ShutdownPolicy::Migrate | ShutdownPolicy::Other(_)) => Self::Migrate,
             Some(ShutdownPolicy::Failover) => Self::Recover,
@@ -94,24 +118,67 @@ pub(crate) fn migrates_first(
     action.stops_guests() && !is_disarmed(ha) && services.any(|(_, it)| migrates(it))
 }
 
-/// A service that HA takes off its node.
+/// The way in which a node goes down.
 #[derive(Clone, Copy)]
-struct Leaving<'a> {
-    id: &'a str,
-    from: &'a FreshNode<'a>,
-    guest: Option<&'a Guest>,
-    transfer: Transfer,
+enum Departure {
+    Shutdown(Action),
+    Crash,
 }
 
-impl Leaving<'_> {
-    fn outcome(&self, fate: Fate, obstacle: Option<Obstacle>) -> GuestOutcome {
-        GuestOutcome {
-            id: self.id.to_owned(),
-            node: self.from.name().clone(),
-            fate,
-            obstacle,
-            unproven: Vec::new(),
+/// HA's treatment of one service on a node that goes down.
+enum Treatment {
+    Stays(Fate),
+    Leaves(Transfer),
+    /// It is assigned to another node, but not started.
+    LeavesStopped,
+}
+
+impl Treatment {
+    /// Returns `None` for a service that does not run and stays, or that HA is moving already.
+    fn of(
+        ha: &Ha,
+        id: &str,
+        service: &HaService,
+        node: &NodeName,
+        departure: Departure,
+    ) -> Option<Self> {
+        use ServiceState::{
+            Error, Fence, Freeze, Migrate, Recovery, Relocate, RequestStop, Stopped,
+        };
+
+        let policy = match (departure, &service.state) {
+            (Departure::Shutdown(_), Some(Migrate | Relocate | Fence | Recovery)) => return None,
+            (Departure::Shutdown(action), _) => Policy::of(ha, node, action),
+            (Departure::Crash, Some(Freeze)) => Policy::Freeze,
+            (Departure::Crash, _) => Policy::Recover,
+        };
+
+        // While a service is frozen or fenced, only its configuration says that it is stopped.
+        if matches!(
+            service.state,
+            Some(Stopped | RequestStop | Freeze | Fence | Recovery)
+        ) {
+            match ha
+                .config
+                .resource(id)
+                .and_then(|resource| resource.state.as_ref())
+            {
+                Some(RequestedState::Stopped) if policy == Policy::Recover => {
+                    return Some(Self::LeavesStopped);
+                }
+                Some(RequestedState::Stopped | RequestedState::Disabled) => return None,
+                _ if matches!(service.state, Some(Stopped | RequestStop)) => return None,
+                _ => {}
+            }
         }
+
+        Some(match policy {
+            _ if service.state == Some(Error) || is_disarmed(ha) => Self::Stays(Fate::StaysOff),
+            Policy::Freeze => Self::Stays(Fate::Frozen),
+            Policy::Recover => Self::Leaves(Transfer::Recovery),
+            Policy::Migrate if id.starts_with("ct:") => Self::Leaves(Transfer::Offline),
+            Policy::Migrate => Self::Leaves(Transfer::Live),
+        })
     }
 }
 
@@ -123,25 +190,54 @@ impl<'a> Placement<'a> {
         request: &Request,
         is_out: impl Fn(&NodeName) -> bool,
     ) -> Vec<GuestOutcome> {
-        let (mut outcomes, mut leaving) = (Vec::new(), Vec::new());
-        for node in self
-            .nodes
-            .iter()
-            .filter(|it| request.nodes.contains(it.name()))
-        {
-            outcomes.extend(self.without_ha(node));
-            self.with_ha(node, request.action, &mut outcomes, &mut leaving);
-        }
-        if let Some(ha) = self.ha.filter(|_| !leaving.is_empty()) {
+        if let Some(ha) = self.ha.filter(|ha| ha.has_services()) {
             self.take_down(ha, request);
-            let states = ha.manager.iter().flat_map(|it| &it.node_status);
-            let online = states.filter(|(name, state)| {
-                **state == HaNodeState::Online && !request.nodes.contains(*name) && !is_out(name)
-            });
-            let online = online.map(|(name, _)| name).collect();
-            leaving.sort_by_key(|one| one.id);
+        }
+
+        let mut outcomes =
+            self.simulate(&request.nodes, Departure::Shutdown(request.action), &is_out);
+        for outcome in &mut outcomes {
+            // A node that reboots can be back before HA takes its services over.
+            if outcome.fate == Fate::Moves(Transfer::Recovery) && request.action != Action::Shutdown
+            {
+                outcome.destination = None;
+            }
+            self.check_next_run(outcome);
+        }
+        outcomes
+    }
+
+    /// Returns the outcome for each running guest while these nodes stay away after a crash. `lost`
+    /// has the needs that the other nodes lose at the same time.
+    pub fn crash(
+        &mut self,
+        nodes: &BTreeSet<NodeName>,
+        lost: BTreeSet<(NodeName, Purpose)>,
+        is_out: impl Fn(&NodeName) -> bool,
+    ) -> Vec<GuestOutcome> {
+        self.lost = lost;
+        self.simulate(nodes, Departure::Crash, &is_out)
+    }
+
+    fn simulate(
+        &self,
+        nodes: &BTreeSet<NodeName>,
+        departure: Departure,
+        is_out: &dyn Fn(&NodeName) -> bool,
+    ) -> Vec<GuestOutcome> {
+        let (mut outcomes, mut leaving) = (Vec::new(), Vec::new());
+        for node in nodes.iter().filter_map(|name| self.node(name)) {
+            outcomes.extend(self.unmanaged(node).map(|guest| without_ha(node, guest)));
+            self.add_services(node, departure, &mut outcomes, &mut leaving);
+        }
+
+        if let Some(ha) = self.ha.filter(|_| !leaving.is_empty()) {
+            let mut online = Vec::from_iter(ha.nodes());
+            online.retain(|name| ha.node_state(name) == Some(&HaNodeState::Online));
+            online.retain(|name| !nodes.contains(*name) && !is_out(name));
             outcomes.extend(Scheduler::new(self, ha, online).place_all(leaving));
         }
+
         outcomes.sort_by(|one, other| one.id.cmp(&other.id));
         outcomes
     }
@@ -158,78 +254,76 @@ impl<'a> Placement<'a> {
         })
     }
 
-    fn without_ha(&self, node: &'a FreshNode<'a>) -> Vec<GuestOutcome> {
-        let outcome = |guest: &Guest| {
-            let fate = match &guest.config {
-                Some(config) if config.onboot => Fate::StartsAtBoot,
-                Some(_) => Fate::StaysOff,
-                None => Fate::Unknown,
-            };
-            self.staying(node, guest.service_id(), Some(guest), fate)
-        };
-        self.unmanaged(node).map(outcome).collect()
-    }
-
-    /// Returns the outcome for a guest that stays on its node. `fate` is what is meant to happen.
-    fn staying(
-        &self,
-        node: &FreshNode<'_>,
-        id: String,
-        guest: Option<&Guest>,
-        fate: Fate,
-    ) -> GuestOutcome {
-        let starting = guest.filter(|_| matches!(fate, Fate::StartsAtBoot | Fate::Frozen));
-        let obstacle = starting.and_then(|guest| self.obstacle_at_boot(node, guest));
-        let fails = obstacle
-            .as_ref()
-            .is_some_and(|it| it.impact > Impact::Possible);
-        GuestOutcome {
-            id,
-            node: node.name().clone(),
-            fate: if fails { Fate::Fails(None) } else { fate },
-            obstacle,
-            unproven: Vec::new(),
-        }
-    }
-
-    fn with_ha(
+    /// Sorts the node's HA services into those that stay and those that leave.
+    fn add_services(
         &self,
         from: &'a FreshNode<'a>,
-        action: Action,
-        outcomes: &mut Vec<GuestOutcome>,
+        departure: Departure,
+        staying: &mut Vec<GuestOutcome>,
         leaving: &mut Vec<Leaving<'a>>,
     ) {
-        use ServiceState::{Error, Fence, Migrate, Recovery, Relocate, RequestStop, Stopped};
         let Some(ha) = self.ha else { return };
-        let guests = from.guests().into_iter().flat_map(|it| &it.here);
-        let guests = BTreeMap::from_iter(guests.map(|it| (it.service_id(), it)));
-        let services = ha.services();
-        for (id, service) in
-            services.filter(|(_, it)| it.node.as_ref().is_none_or(|on| on == from.name()))
-        {
+        let guests = from.guests().into_iter().flat_map(|guests| &guests.here);
+        let guests = BTreeMap::from_iter(guests.map(|guest| (guest.service_id(), guest)));
+
+        for (id, service) in ha.services() {
+            if service
+                .node
+                .as_ref()
+                .is_some_and(|node| node != from.name())
+            {
+                continue;
+            }
             let guest = guests.get(id).copied();
-            let mut stays = |fate| outcomes.push(self.staying(from, id.clone(), guest, fate));
-            let transfer = match (&service.state, Policy::of(ha, from.name(), action)) {
-                (Some(Stopped | RequestStop | Migrate | Relocate | Fence | Recovery), _) => None,
-                (Some(Error), _) if guest.is_some_and(|it| it.running == Some(false)) => None,
-                (state, _) if *state == Some(Error) || is_disarmed(ha) => {
-                    stays(Fate::StaysOff);
-                    None
-                }
-                (_, Policy::Freeze) => {
-                    stays(Fate::Frozen);
-                    None
-                }
-                (_, Policy::Recover) => Some(Transfer::Recovery),
-                (_, Policy::Migrate) if id.starts_with("ct:") => Some(Transfer::Offline),
-                (_, Policy::Migrate) => Some(Transfer::Live),
-            };
-            leaving.extend(transfer.map(|transfer| Leaving {
+            let is_off = guest.is_some_and(|guest| guest.running == Some(false));
+            if is_off && service.state == Some(ServiceState::Error) {
+                continue;
+            }
+
+            let (transfer, is_stopped) =
+                match Treatment::of(ha, id, service, from.name(), departure) {
+                    Some(Treatment::Leaves(transfer)) => (transfer, false),
+                    Some(Treatment::LeavesStopped) => (Transfer::Recovery, true),
+                    Some(Treatment::Stays(fate)) => {
+                        staying.push(GuestOutcome::new(id, from, guest, fate));
+                        continue;
+                    }
+                    None => continue,
+                };
+            leaving.push(Leaving {
                 id,
+                service,
                 from,
                 guest,
                 transfer,
-            }));
+                is_stopped,
+            });
+        }
+    }
+
+    /// Adds the unproven paths of a guest that moves, or the obstacle to its start after the boot.
+    fn check_next_run(&self, outcome: &mut GuestOutcome) {
+        let Some(node) = self.node(&outcome.guest.node) else {
+            return;
+        };
+        let mut here = node.guests().into_iter().flat_map(|guests| &guests.here);
+        let Some(guest) = here.find(|guest| guest.id == outcome.guest.id) else {
+            return;
+        };
+
+        if let Fate::Moves(transfer) = outcome.fate {
+            for to in &outcome.candidates {
+                outcome
+                    .unproven
+                    .extend(self.unproven(node, guest, to, transfer));
+            }
+        } else if matches!(outcome.fate, Fate::StartsAtBoot | Fate::Frozen)
+            && let Some(obstacle) = self.obstacle_at_boot(node, guest)
+        {
+            if obstacle.impact > Impact::Possible {
+                (outcome.fate, outcome.obstacle) = (Fate::Fails(None), None);
+            }
+            outcome.obstacle.get_or_insert(obstacle);
         }
     }
 
@@ -253,244 +347,14 @@ impl<'a> Placement<'a> {
     }
 }
 
-/// The state of HA's scheduler during a simulation.
-struct Scheduler<'p, 'a> {
-    placement: &'p Placement<'a>,
-    rules: Rules<'a>,
-    online: Vec<&'a NodeName>,
-    /// Whether HA counts guests. The other modes weigh processor and memory, which is not simulated.
-    is_basic: bool,
-    /// The node of each active service, or the destination of a leaving one.
-    placed: BTreeMap<&'a str, &'a NodeName>,
-    /// Like `placed`, but without the moves of `guessed`.
-    certain: BTreeMap<&'a str, &'a NodeName>,
-    /// The services for which a scheduler that is not simulated has several nodes.
-    guessed: Vec<&'a str>,
-    /// The number of active guests on each node, with and without HA.
-    load: BTreeMap<&'a NodeName, usize>,
-    free_mib: BTreeMap<&'a NodeName, u64>,
-    /// The memory that the guests of one node have taken on another.
-    moved_mib: BTreeMap<(&'a NodeName, &'a NodeName), u64>,
-}
-
-impl<'p, 'a> Scheduler<'p, 'a> {
-    fn new(placement: &'p Placement<'a>, ha: &'a Ha, online: Vec<&'a NodeName>) -> Self {
-        let active = ha.services().filter(|(_, it)| {
-            !matches!(
-                it.state,
-                Some(ServiceState::Stopped | ServiceState::RequestStart)
-            )
-        });
-        let placed: BTreeMap<&str, &NodeName> = active
-            .filter_map(|(id, it)| Some((id.as_str(), it.node.as_ref()?)))
-            .collect();
-        let (mut load, mut free_mib) = (BTreeMap::new(), BTreeMap::new());
-        for node in placement.nodes {
-            load.insert(node.name(), placement.unmanaged(node).count());
-            let memory = node.host().and_then(|it| it.memory.as_ref());
-            free_mib.extend(memory.map(|it| (node.name(), it.available_bytes >> 20)));
-        }
-        for node in placed.values() {
-            *load.entry(*node).or_default() += 1;
-        }
-        let mode = ha
-            .config
-            .datacenter
-            .as_ref()
-            .and_then(|it| it.scheduler.as_deref());
-        Self {
-            placement,
-            rules: Rules::new(ha),
-            online,
-            is_basic: matches!(mode, None | Some("basic")),
-            certain: placed.clone(),
-            guessed: Vec::new(),
-            placed,
-            load,
-            free_mib,
-            moved_mib: BTreeMap::new(),
-        }
-    }
-
-    /// Places all services in rounds. HA repeats a failed migration, and can then choose another node
-    /// because the loads have changed.
-    fn place_all(mut self, mut waiting: Vec<Leaving<'a>>) -> Vec<GuestOutcome> {
-        let mut outcomes = Vec::new();
-        loop {
-            let round = Vec::from_iter(waiting.iter().map(|one| (*one, self.place(*one))));
-            let (stuck, done): (Vec<_>, Vec<_>) = round
-                .into_iter()
-                .partition(|(_, it)| it.fate == Fate::Stuck);
-            if done.is_empty() {
-                outcomes.extend(stuck.into_iter().map(|(_, outcome)| outcome));
-                return outcomes;
-            }
-            outcomes.extend(done.into_iter().map(|(_, outcome)| outcome));
-            waiting = stuck.into_iter().map(|(one, _)| one).collect();
-            for one in &waiting {
-                let tried = self.placed.remove(one.id);
-                if let Some(load) = tried.and_then(|node| self.load.get_mut(node)) {
-                    *load = load.saturating_sub(1);
-                }
-            }
-        }
-    }
-
-    fn place(&mut self, one: Leaving<'a>) -> GuestOutcome {
-        let is_recovery = one.transfer == Transfer::Recovery;
-        let choices = self.choices(one, &self.placed);
-        let Some((to, obstacle)) = choices.as_ref().ok().and_then(|all| all.first()).cloned()
-        else {
-            let cause = choices.err().unwrap_or(Cause::NoNodeOnline);
-            let fate = if is_recovery {
-                Fate::Frozen
-            } else {
-                Fate::Stuck
-            };
-            return one.outcome(fate, Some(cause.on(one.from.name(), Impact::Refused)));
-        };
-        self.placed.insert(one.id, to);
-        *self.load.entry(to).or_default() += 1;
-        let fate = match (obstacle.as_ref().map(|it| it.impact), one.transfer) {
-            (None | Some(Impact::Possible), Transfer::Live) => Fate::Migrates(to.clone()),
-            (None | Some(Impact::Possible), _) => Fate::RestartsOn(to.clone()),
-            (Some(Impact::Refused | Impact::NoStart), Transfer::Live)
-            | (Some(Impact::Refused), Transfer::Offline) => {
-                return one.outcome(Fate::Stuck, obstacle);
-            }
-            (Some(_), transfer) => return one.outcome(Fate::Fails(Some(transfer)), obstacle),
-        };
-        let unproven = self.unproven_anywhere(one, to);
-        let risks = if self.is_basic {
-            let memory = self.take_memory(one, to, 1);
-            // The loads can change before the shutdown, and HA's choice with them.
-            let others = choices.into_iter().flatten().filter_map(|(_, it)| it);
-            Vec::from_iter(memory.into_iter().chain(others))
-        } else {
-            self.risks_of_any_choice(one, to)
-        };
-        let risk = risks.into_iter().min_by_key(|it| Reverse(it.impact));
-        GuestOutcome {
-            unproven,
-            ..one.outcome(fate, risk.map(|it| it.cause.on(&it.node, Impact::Possible)))
-        }
-    }
-
-    /// Returns the unproven paths on `to`, and on all other nodes that HA can choose instead.
-    fn unproven_anywhere(&self, one: Leaving<'a>, to: &'a NodeName) -> Vec<Unproven> {
-        let Some(guest) = one.guest else {
-            return Vec::new();
-        };
-
-        let mut nodes = BTreeSet::from([to]);
-        for placed in [&self.placed, &self.certain] {
-            let candidates = self.rules.candidates(one.id, &self.online, placed);
-            nodes.extend(candidates.unwrap_or_default());
-        }
-
-        nodes
-            .into_iter()
-            .flat_map(|node| self.placement.unproven(one.from, guest, node, one.transfer))
-            .collect()
-    }
-
-    /// Returns the obstacles on all nodes that HA can choose, wherever the earlier services go.
-    fn risks_of_any_choice(&mut self, one: Leaving<'a>, to: &'a NodeName) -> Vec<Obstacle> {
-        let choices = self.choices(one, &self.certain).unwrap_or_default();
-        let shut_out = self.left_at_worst(one.id).err();
-        let mut risks = Vec::from_iter(shut_out.map(|cause| cause.on(to, Impact::Possible)));
-        let count = choices.len() as u64;
-        for (node, obstacle) in choices {
-            risks.extend(self.take_memory(one, node, count));
-            risks.extend(obstacle);
-        }
-        if count > 1 {
-            self.guessed.push(one.id);
-        } else {
-            self.certain.insert(one.id, to);
-        }
-        risks
-    }
-
-    /// Returns the nodes that remain for a service if the earlier ones prefer the same nodes.
-    fn left_at_worst(&self, id: &'a str) -> Result<Vec<&'a NodeName>, Cause> {
-        let mut placed = self.certain.clone();
-        for &other in &self.guessed {
-            let left = self.rules.candidates(id, &self.online, &placed)?;
-            let nodes = self.rules.candidates(other, &self.online, &placed);
-            let worst = nodes
-                .into_iter()
-                .flatten()
-                .max_by_key(|it| left.contains(it));
-            placed.extend(worst.map(|node| (other, node)));
-        }
-        self.rules.candidates(id, &self.online, &placed)
-    }
-
-    /// Returns the nodes that HA can choose, each with its obstacle. The expected one comes first.
-    fn choices(
-        &self,
-        one: Leaving<'a>,
-        placed: &BTreeMap<&'a str, &'a NodeName>,
-    ) -> Result<Vec<(&'a NodeName, Option<Obstacle>)>, Cause> {
-        let obstacle = |to: &NodeName| match one.guest {
-            None => Some(Cause::Unknown(Family::Guests).on(to, Impact::Possible)),
-            Some(guest) => self
-                .placement
-                .obstacle(one.from, guest, to, one.transfer)
-                .or_else(|| {
-                    let is_unknown = !self.free_mib.contains_key(to);
-                    is_unknown.then(|| Cause::Unknown(Family::Host).on(to, Impact::Possible))
-                }),
-        };
-        let nodes = self.rules.candidates(one.id, &self.online, placed)?;
-        let mut choices = Vec::from_iter(nodes.into_iter().map(|to| (to, obstacle(to))));
-        let fails =
-            |it: &Option<Obstacle>| it.as_ref().is_some_and(|it| it.impact > Impact::Possible);
-        if !self.is_basic {
-            // Without knowing the choice, a failure is certain only if every node fails.
-            choices.sort_by_key(|(to, it)| (fails(it), Reverse(self.free_mib.get(*to).copied())));
-            return Ok(choices);
-        }
-        choices.sort_by_key(|(to, _)| self.load.get(*to).copied().unwrap_or(0));
-        // After a failed start HA tries one more node. That needs the guest's storage to work.
-        if let [(_, Some(first)), (_, second), ..] = choices.as_slice()
-            && one.transfer == Transfer::Recovery
-            && first.impact == Impact::NoStart
-            && first.cause.purpose().is_none()
-            && !fails(second)
-        {
-            choices.swap(0, 1);
-        }
-        Ok(choices)
-    }
-
-    /// Memory can be overcommitted, so a lack of it is never a certain failure. A guest that can
-    /// go to `among` nodes must fit on each, and takes an equal share from each.
-    fn take_memory(&mut self, one: Leaving<'a>, to: &'a NodeName, among: u64) -> Option<Obstacle> {
-        let mut wanted_mib = one
-            .guest?
-            .config
-            .as_ref()?
-            .memory_mib
-            .unwrap_or(DEFAULT_MEMORY_MIB);
-        // Balloons and the limits of containers make the configuration overstate the use. These
-        // guests cannot bring more than their node uses. A VM that restarts can take all it has.
-        let keeps_size = one.transfer == Transfer::Live || one.id.starts_with("ct:");
-        let memory = one.from.host().and_then(|it| it.memory.as_ref());
-        let used_bytes = memory.and_then(|it| it.total_bytes.checked_sub(it.available_bytes));
-        if let Some(used_bytes) = used_bytes.filter(|_| keeps_size) {
-            let moved = self.moved_mib.entry((one.from.name(), to)).or_default();
-            wanted_mib = wanted_mib.min((used_bytes >> 20).saturating_sub(*moved));
-            *moved += wanted_mib.div_ceil(among);
-        }
-        let free = self.free_mib.get_mut(to)?;
-        let free_mib = *free;
-        *free = free_mib.saturating_sub(wanted_mib.div_ceil(among));
-        let cause = Cause::Memory {
-            wanted_mib,
-            free_mib,
-        };
-        (free_mib < wanted_mib).then(|| cause.on(to, Impact::Possible))
+fn without_ha(node: &FreshNode<'_>, guest: &Guest) -> GuestOutcome {
+    let fate = match &guest.config {
+        Some(config) if config.onboot => Fate::StartsAtBoot,
+        Some(_) => Fate::StaysOff,
+        None => Fate::Unknown,
+    };
+    GuestOutcome {
+        has_ha: false,
+        ..GuestOutcome::new(&guest.service_id(), node, Some(guest), fate)
     }
 }

@@ -17,8 +17,7 @@ use facts::report::{Facts as _, Family};
 use facts::storage::{ReplicationJob, StorageConfig, StorageKind};
 use health::cluster::FreshNode;
 use health::purpose::Purpose;
-use health::state::State;
-use health::topology::{Need, PathState};
+use health::topology::PathState;
 
 type Found = Option<(Cause, Impact)>;
 
@@ -162,7 +161,7 @@ impl Fit<'_> {
     fn arrival(&self) -> Found {
         let config = self.transfer.config(self.current);
         let found = worst(self.start(config));
-        if config == self.current || self.start(self.current).contains(&found) {
+        if std::ptr::eq(config, self.current) || self.start(self.current).contains(&found) {
             return found;
         }
         found.map(|(cause, impact)| (Cause::Pending(Box::new(cause)), impact))
@@ -338,12 +337,7 @@ impl Fit<'_> {
             (Some(DiskOrigin::LinkedClone), _) if !is_recovery => {
                 Some((Cause::LinkedClone(slot), Refused))
             }
-            // A migration runs the job once more. A recovery starts from whatever it last copied.
-            (_, Some(job)) => {
-                let is_stale = job.disabled || job.is_working != Some(true);
-                let has_failed = job.removed || job.is_working == Some(false);
-                (has_failed || (is_recovery && is_stale)).then_some((Cause::Replication, Possible))
-            }
+            (_, Some(job)) => self.replica(job).map(|cause| (cause, Possible)),
             (_, None) if !is_recovery => None,
             (_, None)
                 if self
@@ -355,6 +349,20 @@ impl Fit<'_> {
             }
             (_, None) => Some((Cause::LocalDisk(slot), Refused)),
         }
+    }
+
+    /// A migration runs the job once more. A recovery starts from whatever it last copied.
+    fn replica(&self, job: &ReplicationJob) -> Option<Cause> {
+        let is_recovery = self.transfer == Transfer::Recovery;
+        if job.removed || (is_recovery && job.disabled) {
+            return Some(Cause::ReplicationOff);
+        }
+
+        let is_old = job
+            .state
+            .last_sync
+            .is_none_or(|at| job.is_overdue(self.from.age_ms(at)));
+        (job.state.failures > 0 || (is_recovery && is_old)).then_some(Cause::Replication)
     }
 
     fn storage_of(&self, file: &StartFile) -> Option<&StorageConfig> {
@@ -472,7 +480,9 @@ impl Fit<'_> {
             ));
         }
         let need = self.placement.graph.need(self.to, &purpose);
-        if !disk.cdrom && (self.is_lost(&purpose) || need.is_some_and(|need| self.is_broken(need)))
+        if !disk.cdrom
+            && (self.is_lost(&purpose)
+                || need.is_some_and(|need| self.placement.is_broken(self.to, need)))
         {
             return Some((Cause::Broken(purpose), CutOff));
         }
@@ -490,15 +500,6 @@ impl Fit<'_> {
         let graph = &self.placement.graph;
         let need = graph.need(node, purpose);
         need.is_some_and(|need| graph.state(node, need) == PathState::Down)
-    }
-
-    /// Whether a need of the destination does not work, also if all its ports have a link.
-    fn is_broken(&self, need: &Need) -> bool {
-        self.placement
-            .health
-            .traced_need_status(self.to, need)
-            .state
-            == State::Broken
     }
 
     fn is_lost(&self, purpose: &Purpose) -> bool {

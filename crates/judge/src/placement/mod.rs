@@ -1,18 +1,21 @@
-//! Predicts where guests can run, and what happens to them when their node shuts down.
+//! Predicts where guests can run, and what happens to them when their node goes down.
 //!
 //! [`Placement::obstacle`] says what keeps any one guest from a node. [`Placement::evacuate`]
-//! simulates a shutdown, with HA's own choice of nodes. That choice ignores the obstacles, as HA
-//! does. `docs/guests.md` lists the behaviour of Proxmox VE that this module follows.
+//! simulates a shutdown and [`Placement::crash`] a crash, with HA's own choice of nodes, which ignores
+//! the obstacles. `docs/guests.md` lists the behaviour of Proxmox VE that this module follows.
 
-mod affinity;
 mod destinations;
 mod evacuation;
 mod fit;
 mod obstacle;
+mod remedy;
+mod scheduler;
+mod settings;
 mod unproven;
 mod way;
 
-use std::collections::BTreeSet;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::scene::Scene;
@@ -21,17 +24,17 @@ use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use facts::storage::StorageConfig;
 use health::cluster::FreshNode;
+use health::ha_rules::HaRules;
 use health::purpose::Purpose;
-use health::state::Health;
-use health::topology::Graph;
+use health::state::{Health, State};
+use health::topology::{Graph, Need};
 
-pub use affinity::{UnknownSetting, unknown_settings};
 pub use destinations::Destinations;
 pub(crate) use evacuation::migrates_first;
 pub use evacuation::{Fate, GuestOutcome};
 pub use obstacle::{Cause, Impact, Obstacle};
+pub use settings::{UnknownSetting, unknown_settings};
 pub use unproven::Unproven;
-pub(crate) use way::login_remedy;
 
 /// The way in which a guest gets to another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,10 +54,13 @@ pub struct Placement<'a> {
     graph: Arc<Graph>,
     health: Health<'a>,
     ha: Option<&'a Ha>,
+    rules: HaRules<'a>,
     /// `None` if the witness could not read all of it. The guest's own node is asked then.
     storages: Option<&'a [StorageConfig]>,
     /// The needs that break when the evacuated nodes go down.
     lost: BTreeSet<(NodeName, Purpose)>,
+    /// The needs that were judged so far. Many guests share one.
+    states: RefCell<BTreeMap<(NodeName, Purpose), State>>,
 }
 
 impl<'a> Placement<'a> {
@@ -68,9 +74,29 @@ impl<'a> Placement<'a> {
             graph: scene.cluster.graph(scene.now),
             health: scene.health(),
             ha: witness.ha(),
+            rules: witness.ha().map(HaRules::new).unwrap_or_default(),
             storages: storage.and_then(|it| it.configured.as_deref()),
             lost: BTreeSet::new(),
+            states: RefCell::default(),
         }
+    }
+
+    /// Returns the available memory of the nodes that report it.
+    fn free_mib(&self) -> BTreeMap<&'a NodeName, u64> {
+        let mut free = BTreeMap::new();
+        for node in self.nodes {
+            if let Some(memory) = node.host().and_then(|host| host.memory.as_ref()) {
+                free.insert(node.name(), memory.available_bytes >> 20);
+            }
+        }
+        free
+    }
+
+    /// Whether a need of a node does not work, also if all its ports have a link.
+    fn is_broken(&self, node: &NodeName, need: &Need) -> bool {
+        let mut states = self.states.borrow_mut();
+        let state = states.entry((node.clone(), need.purpose.clone()));
+        *state.or_insert_with(|| self.health.traced_need_status(node, need).state) == State::Broken
     }
 
     fn node(&self, name: &NodeName) -> Option<&'a FreshNode<'a>> {

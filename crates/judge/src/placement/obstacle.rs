@@ -65,8 +65,9 @@ pub enum Cause {
     LocalSnapshot(String),
     LinkedClone(String),
     LocalDisk(String),
-    /// The last replication to the node did not succeed.
+    /// The last replication to the node did not succeed, or is long ago.
     Replication,
+    ReplicationOff,
     /// The node does not have this bridge, VLAN or storage.
     Absent(Purpose),
     Broken(Purpose),
@@ -170,10 +171,8 @@ impl fmt::Display for Obstacle {
             Cause::LocalDisk(slot) => {
                 write!(f, "its disk {slot} is local, and not replicated to {node}")
             }
-            Cause::Replication => write!(
-                f,
-                "its replication to {node} fails, is disabled or has not run"
-            ),
+            Cause::Replication => write!(f, "its replication to {node} fails or is overdue"),
+            Cause::ReplicationOff => write!(f, "its replication to {node} is disabled"),
             Cause::Absent(purpose) => write!(f, "{node} does not have {purpose}"),
             Cause::Broken(purpose) => write!(f, "{purpose} would not work on {node}"),
             Cause::Unproven(purpose) => write!(f, "{purpose} is not known to work on {node}"),

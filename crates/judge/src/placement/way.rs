@@ -9,7 +9,6 @@ use facts::name::NodeName;
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::purpose::Purpose;
-use health::state::State;
 
 /// How long failed migrations cast doubt on the next one. Nothing shows that their cause is gone.
 const DOUBT_MS: i64 = 3_600_000;
@@ -27,7 +26,7 @@ impl Placement<'_> {
         }
 
         if let Some(need) = self.graph.need(to, &Purpose::Migration)
-            && self.health.traced_need_status(to, need).state == State::Broken
+            && self.is_broken(to, need)
         {
             return Some((Cause::Broken(Purpose::Migration), Refused));
         }
@@ -60,7 +59,7 @@ fn earlier_failures(from: &FreshNode<'_>, guest: &Guest) -> Option<(Cause, Impac
     Some((Cause::MigrationFails(failed.error.text.clone()), Possible))
 }
 
-pub(crate) fn login_remedy(node: &NodeName, failure: &LoginFailure) -> String {
+pub(super) fn login_remedy(node: &NodeName, failure: &LoginFailure) -> String {
     let remedy = match failure.kind {
         FailureKind::Unreachable => {
             format!("Start sshd on {node}, and let the other nodes through its firewall.")
@@ -84,6 +83,6 @@ pub(crate) fn login_remedy(node: &NodeName, failure: &LoginFailure) -> String {
         return remedy;
     }
     format!(
-        "{remedy} Quorate waits {BAN_PAUSE_MINUTES} minutes between attempts, so that fail2ban bans no node."
+        "{remedy} Quorate waits {BAN_PAUSE_MINUTES} minutes between attempts, so that no node gets banned. To test sooner, delete /run/quorate/agent.logins on the guest's node and restart its agent."
     )
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::progress::{NodeProgress, Progress, Status};
 use crate::kind::ReasonKind;
-use crate::placement::{Destinations, Fate, GuestOutcome, Placement};
+use crate::placement::{Destinations, Fate, GuestOutcome, Placement, Transfer};
 use crate::recovery::{is_member, kernels};
 use crate::request::{Action, Request};
 use crate::scene::Scene;
@@ -23,15 +23,15 @@ pub struct PlannedGuest {
     /// What a reboot does to it if nobody moves it.
     pub outcome: GuestOutcome,
     pub destinations: Destinations,
-    has_ha: bool,
 }
 
 impl PlannedGuest {
     /// `stops and starts again at boot; fits on pve-02..08`
     pub fn sentence(&self) -> String {
+        let to = self.outcome.destination_name();
         let mut fate = match &self.outcome.fate {
-            Fate::Migrates(to) => format!("moves by HA to {to}"),
-            Fate::RestartsOn(to) => format!("restarts on {to}"),
+            Fate::Moves(Transfer::Live) => format!("moves by HA to {to}"),
+            Fate::Moves(_) => format!("restarts on {to}"),
             Fate::Frozen => "stays down until its node is back".to_owned(),
             Fate::StartsAtBoot => "stops and starts again at boot".to_owned(),
             Fate::StaysOff => "stops and will not start again by itself".to_owned(),
@@ -61,10 +61,8 @@ pub fn guests(scene: &Scene<'_>, progress: &Progress<'_>, name: &NodeName) -> Ve
     let request = Request::of_nodes([name.clone()], Action::Upgrade);
     let outcomes = placement.evacuate(&request, |it| is_member(scene, it) == Some(false));
     let mut destinations = placement.destinations(node, &progress.updated());
-    let unmanaged = BTreeSet::from_iter(placement.unmanaged(node).map(|it| it.service_id()));
     let planned = outcomes.into_iter().map(|outcome| PlannedGuest {
         destinations: destinations.remove(&outcome.id).unwrap_or_default(),
-        has_ha: !unmanaged.contains(&outcome.id),
         outcome,
     });
     planned.collect()
@@ -170,8 +168,8 @@ fn migration(guest: &PlannedGuest) -> Option<Command> {
     let Destinations { nodes, obstacle } = &guest.destinations;
     let to = nodes
         .first()
-        .filter(|_| !guest.has_ha && obstacle.is_none())?;
-    let GuestOutcome { id, node: from, .. } = &guest.outcome;
+        .filter(|_| !guest.outcome.has_ha && obstacle.is_none())?;
+    let (id, from) = (&guest.outcome.id, &guest.outcome.guest.node);
     let (kind, number) = id.split_once(':')?;
     // The undo passes through two shells, so one level of quotes would not be enough.
     let number: u32 = number.parse().ok()?;

@@ -28,7 +28,7 @@ use health::element::Element;
 pub use crate::rule_spec::{
     GateEffect, GatePolicy, InMaintenance, Rule, RuleId, RuleInput, Urgency, When,
 };
-pub use corosync::pmxcfs_silent::{no_answer_from, pmxcfs_hangs_on};
+pub use corosync::pmxcfs_silent::{late_guests_on, no_answer_from, pmxcfs_hangs_on};
 
 /// The limit of findings that one rule derives from the reports of the same nodes.
 pub const MAX_FINDINGS: usize = 128;
@@ -71,6 +71,12 @@ pub fn may_persist(
 ) -> bool {
     if rule == ha::ha_maintenance_lasting::RULE {
         return ha::ha_maintenance_lasting::may_persist(scene, subject);
+    }
+    if rule == ha::ha_cannot_recover::RULE {
+        return ha::ha_cannot_recover::may_persist(scene);
+    }
+    if rule == storage::replication_failing::RULE {
+        return storage::replication_failing::may_persist(scene, subject);
     }
     let is_certain = rule == corosync::corosync_would_not_rejoin::RULE;
     (is_certain || rule == corosync::corosync_rejoin_risk::RULE)
@@ -238,6 +244,8 @@ registry! {
     Cluster(corosync::corosync_links_together),
     Cluster(corosync::corosync_shared_path),
     Cluster(ha::ha_disarmed),
+    Cluster(ha::ha_cannot_recover),
+    Node(storage::replication_failing),
     Cluster(ha::ha_maintenance_lasting),
     Node(boot::node_would_not_return),
     Node(boot::boot_would_fail),

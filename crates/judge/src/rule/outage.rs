@@ -4,18 +4,20 @@ use std::collections::BTreeSet;
 
 use crate::delay::Delay;
 use crate::finding::Finding;
+use crate::forecast::{Crash, Effect, Forecaster, GuestForecast, Hindrance};
 use crate::prediction::{Prediction, is_overdue, time_of_day};
 use crate::text::Text;
-use facts::ha::{Armed, Ha, LrmMode, ServiceState};
+use facts::ha::{Armed, Ha, LrmMode};
 use facts::journal::Daemon;
 use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::power::PowerState;
 use facts::read_error::ReadErrorKind;
-use facts::report::{Fact, Facts as _, Family};
+use facts::report::Facts as _;
 use health::element::Element;
 use health::state::ha::best;
 use health::state::membership::{VoteMargin, corosync_failure};
+use health::whatif::Certainty;
 
 use super::Scene;
 use health::cluster::FreshNode;
@@ -160,79 +162,37 @@ fn until_reset_ms(lost_quorum_ms: u64, now_ms: u64) -> Option<u64> {
     RESETS_AFTER_MS.checked_sub(now_ms.saturating_sub(lost_quorum_ms))
 }
 
-/// Describes what happens to the HA guests of a lost node. Returns `None` if it has none left.
-pub(super) fn guests_of(nodes: &[FreshNode<'_>], gone: &NodeName) -> Option<String> {
-    let (_, ha) = best(nodes)?;
-    let there = ha
-        .services()
-        .filter(|(_, service)| service.node.as_ref() == Some(gone));
-    let mut waiting = Vec::new();
-    let mut is_any_moving = false;
-    for (id, service) in there {
-        match &service.state {
-            // The master looks for a new node at once, so a service that stays in recovery has
-            // found none.
-            Some(ServiceState::Recovery) => waiting.push(id),
-            Some(state) if runs(state) => is_any_moving = true,
-            _ => {}
-        }
+/// Forecasts the HA guests that are still assigned to the lost nodes, from their last reports. They
+/// compete for the same nodes, so they are simulated together. Empty while no node has quorum.
+pub(super) fn guests_of(scene: &Scene<'_>, lost: BTreeSet<NodeName>) -> Vec<GuestForecast> {
+    let reporting = Vec::from_iter(scene.nodes());
+    let Some((name, ha)) = best(&reporting).filter(|(_, ha)| ha.has_services()) else {
+        return Vec::new();
+    };
+    let Some(witness) = scene.node(name) else {
+        return Vec::new();
+    };
+
+    let mut nodes = reporting.clone();
+    for name in lost.iter().filter(|name| scene.node(name).is_none()) {
+        let last = scene.cluster.nodes.get(name);
+        nodes.extend(last.map(|node| FreshNode { node, ..witness }));
     }
 
-    if !waiting.is_empty() {
-        return Some(format!("HA found no other node for {}", listed(waiting)));
-    }
-    is_any_moving.then(|| "its HA guests start on other nodes within 3 min".to_owned())
-}
-
-/// Describes the HA guests of a dead node that fit on no other node, and the remedy. The largest
-/// guests are placed first, each on the node with the most free memory.
-pub(super) fn guests_without_room(
-    scene: &Scene<'_>,
-    nodes: &[FreshNode<'_>],
-    gone: &NodeName,
-) -> Option<(String, String)> {
-    let Fact::Guests(guests) = &*scene.cluster.nodes.get(gone)?.held(Family::Guests)?.fact else {
-        return None;
+    let crash = Crash {
+        survivors: ha.nodes().filter(|name| !lost.contains(*name)).collect(),
+        nodes: lost,
+        quorum: Certainty::Yes,
+        lost: BTreeSet::new(),
+        at_risk: BTreeSet::new(),
     };
-    let needs_mib = |service: &str| {
-        let id: u32 = service.split_once(':')?.1.parse().ok()?;
-        let guest = guests.known()?.here.iter().find(|guest| guest.id == id)?;
-        guest.config.as_ref()?.memory_mib
-    };
-    let (_, ha) = best(nodes)?;
-    let there = ha.services().filter(|(_, service)| {
-        service.node.as_ref() == Some(gone) && service.state.as_ref().is_some_and(runs)
-    });
-    let mut wanted: Vec<_> = there
-        .map(|(id, _)| (needs_mib(id).unwrap_or_default(), id))
-        .collect();
-    wanted.sort();
-    let mut free = Vec::new();
-    // Give up if a node is silent, because its free memory is unknown.
-    for name in scene.cluster.nodes.keys().filter(|name| *name != gone) {
-        free.push((
-            scene.node(name)?.host()?.memory.as_ref()?.available_bytes >> 20,
-            name,
-        ));
+    let mut guests = Forecaster::with_witness(scene, &nodes, Some(&witness)).after(&crash);
+    guests.retain(|guest| guest.effect != Effect::StaysDown(Hindrance::Unmanaged));
+    for guest in &mut guests {
+        // The replica has aged since the crash, but no more data is lost.
+        guest.replica_age_ms = None;
     }
-    let (mut left, mut left_mib) = (BTreeSet::new(), 0_u64);
-    for (mib, id) in wanted.iter().rev() {
-        match free.iter_mut().max()? {
-            (max_free, _) if *max_free >= *mib => *max_free -= mib,
-            _ => {
-                left.insert(id);
-                left_mib = left_mib.saturating_add(*mib);
-            }
-        }
-    }
-    let (max_free, roomiest) = free.iter().max().filter(|_| !left.is_empty())?;
-    Some((
-        format!("no other node has memory for {}", listed(&left)),
-        format!(
-            "Free {} GiB on {roomiest}.",
-            left_mib.saturating_sub(*max_free).div_ceil(1 << 10)
-        ),
-    ))
+    guests
 }
 
 /// Marks the finding as a coming watchdog reset, so that a maintenance on the node does not
@@ -244,10 +204,6 @@ pub(super) fn as_fencing(found: Finding, node: &FreshNode<'_>) -> Finding {
         Some(PowerState::Booting | PowerState::ShuttingDown) => found,
         _ => found.is_loss_of([Element::Node(node.name().clone()), Element::Margin]),
     }
-}
-
-fn runs(state: &ServiceState) -> bool {
-    !matches!(state, ServiceState::Stopped | ServiceState::Freeze)
 }
 
 /// Replaces the text of a finding by a reset `seconds` after the given time:

@@ -10,6 +10,7 @@ use health::cluster::{Cluster, FreshNode, Now};
 use health::element::Element;
 use health::state::Health;
 use health::topology::Site;
+use health::whatif::{NotKnown, WhatIf};
 
 pub use ceph::{CephAnswer, CephDaemons, CephQuestion};
 pub use health::thresholds::{NodeThresholds, Override, Thresholds};
@@ -54,6 +55,16 @@ impl<'a> Scene<'a> {
 
     pub fn health(&self) -> Health<'a> {
         Health::of(self.cluster, self.now, self.thresholds, self.site)
+    }
+
+    /// Returns a simulator of failures that starts from this state.
+    pub fn what_if(&self) -> Result<WhatIf, NotKnown> {
+        WhatIf::new(
+            self.cluster,
+            self.now,
+            self.site,
+            self.thresholds.reforming_warning_ms,
+        )
     }
 
     /// Returns the reporting nodes, with their fresh facts.

@@ -1,6 +1,7 @@
 //! Conversions between the types of `health` or `judge` and protobuf messages.
 
 mod diagnosis;
+mod forecast;
 mod network;
 mod rollout;
 mod status;
@@ -8,6 +9,7 @@ mod text;
 mod verdict;
 
 pub use diagnosis::{DiagnosisEntryExt, DiagnosisExt, diagnosis};
+pub use forecast::risks;
 pub use rollout::{RolloutExt, RolloutNodeExt};
 pub use status::{cluster_health, node_health};
 pub use text::{HasText, guests, people};

@@ -18,19 +18,12 @@ impl NowPage<'_> {
         (!rows.is_empty()).then(|| risks::table(&rows, false))
     }
 
-    /// Single interfaces, networks and VLANs are listed only on the what-if page.
+    /// Single cables are listed only on the what-if page.
     fn is_shown(&self, failure: &Failure) -> bool {
         match &failure.part {
-            Some(Part::Interface(_) | Part::Network(_) | Part::Vlan(_)) => false,
+            Some(Part::Interface(_)) => false,
             Some(Part::Switch(id)) => !self.is_switch_down(id),
-            Some(
-                Part::Node(_)
-                | Part::LacpSystem(_)
-                | Part::SwitchLink(_)
-                | Part::UnknownSwitches(_)
-                | Part::Qdevice(_),
-            )
-            | None => true,
+            _ => true,
         }
     }
 }

@@ -8,6 +8,7 @@ use health::element::Element;
 use health::risks::{self, Depth};
 use health::whatif::{Hypothesis, WhatIf};
 use judge::finding::{Finding, Severity};
+use judge::forecast::Forecaster;
 use judge::gate::Basis;
 use judge::request::Request;
 use judge::rule;
@@ -54,10 +55,12 @@ fn captured(state: &'static str) -> Sample {
     sample.take_downs = names.iter().map(|name| take_down(&basis, name)).collect();
     let mut what_if = WhatIf::new(cluster, now, &basis.site, 5_000).unwrap();
     let risks = risks::risks(&mut what_if, Depth::Singles).risks;
-    sample.risks.risks = proto::what_if::risks(&risks);
+    let nodes = Vec::from_iter(scene.nodes());
+    let mut forecaster = Forecaster::new(&scene, &nodes);
+    sample.risks.risks = views::convert::risks(&forecaster.ranked(risks));
     let first = cluster.nodes.keys().next().unwrap().clone();
     let outcome = what_if.play(&Hypothesis::dark([Element::Node(first)]));
-    sample.played = outcome.unwrap().into();
+    sample.played = forecaster.forecast(outcome.unwrap()).into_message();
     sample
 }
 

@@ -22,7 +22,7 @@ use expect_test::expect_file;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use health::element::Element;
-use health::whatif::{Failure, Rank, Risk};
+use health::whatif::Failure;
 use proto::v1;
 use views::frame::Frame;
 use views::incident::IncidentPage;
@@ -343,21 +343,16 @@ fn start_page_has_a_line_for_each_subsystem() {
 #[test]
 fn start_page_shows_the_risk_of_losing_an_lacp_partner() {
     let consequence = "quorum is lost everywhere";
-    let risk = Risk {
-        failures: vec![Failure::dark(Element::LacpSystem(
-            "02:00:00:00:00:01".to_owned(),
-        ))],
-        rank: Rank::QuorumLostEverywhere,
-        worst: Rank::QuorumLostEverywhere,
-        sentence: String::new(),
+    let system = Element::LacpSystem("02:00:00:00:00:01".to_owned());
+    let risk = v1::Risk {
+        failures: vec![(&Failure::dark(system)).into()],
+        rank: v1::Rank::QuorumLostEverywhere.into(),
+        worst: v1::Rank::QuorumLostEverywhere.into(),
         consequences: vec![consequence.to_owned()],
-        effect: health::whatif::RiskEffect::default(),
+        ..v1::Risk::default()
     };
     let mut sample = sample::all().remove(0);
-    sample
-        .risks
-        .risks
-        .splice(0..0, proto::what_if::risks(&[risk]));
+    sample.risks.risks.insert(0, risk);
     let (_, html) = pages(&sample, &Links::default()).remove(0);
     let link = r#"href="/what-if?down=lacp:02:00:00:00:00:01">LACP system 02:00:00:00:00:01<"#;
     assert!(html.contains(link), "{html}");

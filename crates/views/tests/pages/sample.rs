@@ -169,6 +169,7 @@ fn switch(name: &str) -> TakeDownTarget {
 fn risk(part: Part, rank: v1::Rank, consequence: &str) -> v1::Risk {
     let failure = v1::Failure::from(part);
     v1::Risk {
+        guests: 0,
         sentence: format!("If {failure} fails, {consequence}."),
         failures: vec![failure],
         rank: rank.into(),

@@ -102,6 +102,7 @@ fn service(mut fields: Fields<'_>) -> HaService {
         state: fields.text("state").map(ServiceState::from),
         running: fields.yes_or_no("running"),
         target: fields.node("target"),
+        maintenance_node: fields.node("maintenance_node"),
     }
 }
 

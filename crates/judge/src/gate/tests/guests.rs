@@ -7,12 +7,12 @@ use facts::guests::DeviceKind;
 use facts::host::Memory;
 use facts::parse;
 
-pub(super) const VM: &str = "scsi0: nas:vm-101-disk-0\nnet0: virtio,bridge=vmbr0\n";
+pub(crate) const VM: &str = "scsi0: nas:vm-101-disk-0\nnet0: virtio,bridge=vmbr0\n";
 const STORAGES: &str = "dir: local\n\nlvmthin: lvm\n\nzfspool: zfs\n\n\
                         zfspool: own\n\tnodes pve-01\n\nnfs: off\n\tdisable\n";
 
 /// Returns a cluster in which HA migrates vm:101 off pve-01, vm:102 off pve-02, and so on.
-pub(super) fn migrating(mut fixture: ClusterFixture) -> ClusterFixture {
+pub(crate) fn migrating(mut fixture: ClusterFixture) -> ClusterFixture {
     migrate_by_ha(&mut fixture);
     fixture.edit_all(|_, report| {
         let storages = value(&mut report.storage).configured.as_mut().unwrap();
@@ -23,22 +23,29 @@ pub(super) fn migrating(mut fixture: ClusterFixture) -> ClusterFixture {
     fixture
 }
 
-pub(super) fn edit_ha(fixture: &mut ClusterFixture, edit: impl Fn(&mut Ha)) {
+pub(crate) fn edit_ha(fixture: &mut ClusterFixture, edit: impl Fn(&mut Ha)) {
     fixture.edit_all(|_, report| edit(value(&mut report.ha)));
 }
 
-pub(super) fn datacenter(fixture: &mut ClusterFixture, text: &str) {
+pub(crate) fn edit_service(fixture: &mut ClusterFixture, id: &str, state: &ServiceState) {
+    edit_ha(fixture, |ha| {
+        let services = ha.manager.as_mut().unwrap().service_status.as_mut();
+        services.unwrap().get_mut(id).unwrap().state = Some(state.clone());
+    });
+}
+
+pub(crate) fn datacenter(fixture: &mut ClusterFixture, text: &str) {
     let parsed = parse::ha_config::parse_datacenter(text).unwrap().value;
     edit_ha(fixture, |ha| ha.config.datacenter = Some(parsed.clone()));
 }
 
-pub(super) fn rules(fixture: &mut ClusterFixture, text: &str) {
+pub(crate) fn rules(fixture: &mut ClusterFixture, text: &str) {
     let parsed = parse::ha_config::parse_rules(text).unwrap().value;
     edit_ha(fixture, |ha| ha.config.rules = Some(parsed.clone()));
 }
 
 /// Adds or replaces a running guest, such as `ct:204`.
-pub(super) fn plain_guest(fixture: &mut ClusterFixture, node: &str, service: &str, text: &str) {
+pub(crate) fn plain_guest(fixture: &mut ClusterFixture, node: &str, service: &str, text: &str) {
     let (kind, id) = match service.split_once(':').unwrap() {
         ("ct", id) => (GuestKind::Container, id.parse().unwrap()),
         (_, id) => (GuestKind::Machine, id.parse().unwrap()),
@@ -55,7 +62,7 @@ pub(super) fn plain_guest(fixture: &mut ClusterFixture, node: &str, service: &st
     });
 }
 
-pub(super) fn ha_guest(fixture: &mut ClusterFixture, node: &str, id: &str, text: &str) {
+pub(crate) fn ha_guest(fixture: &mut ClusterFixture, node: &str, id: &str, text: &str) {
     plain_guest(fixture, node, id, text);
     let service = HaService {
         node: Some(name(node)),
@@ -69,7 +76,7 @@ pub(super) fn ha_guest(fixture: &mut ClusterFixture, node: &str, id: &str, text:
 }
 
 /// Returns the answer for pve-01, and the reasons about guests.
-pub(super) fn told(fixture: &ClusterFixture, action: Action) -> String {
+pub(crate) fn told(fixture: &ClusterFixture, action: Action) -> String {
     use ReasonKind::*;
     let verdict = judged(fixture, &["pve-01"], action);
     let notes = [
@@ -149,31 +156,31 @@ fn live_migration_is_refused_for_the_drives_that_proxmox_refuses() {
     let fixture = with_mappings(migrating(stock(3)));
     expect![[r#"
         ide2: local:iso/debian.iso,media=cdrom
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: its drive ide2 holds an image from local storage
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: its drive ide2 holds an image from local storage
         ide2: nas:iso/debian.iso,media=cdrom
           GO 1 moves by HA
         ide2: none,media=cdrom
           GO 1 moves by HA
         ide2: cdrom,media=cdrom
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: its ide2 is a device or directory of the host
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: its ide2 is a device or directory of the host
         ide2: lvm:vm-101-cloudinit,media=cdrom
           GO 1 moves by HA
         scsi0: lvm:vm-101-disk-0
           GO 1 moves by HA
         scsi0: lvm:vm-101-disk-0 / [before] / scsi0: lvm:vm-101-disk-0
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: a snapshot has its scsi0 on local storage
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: a snapshot has its scsi0 on local storage
         scsi0: nas:vm-101-disk-0 / [before] / scsi0: nas:vm-101-disk-0
           GO 1 moves by HA
         [before] / ide2: local:iso/debian.iso,media=cdrom
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: a snapshot has its ide2 on local storage
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: a snapshot has its ide2 on local storage
         scsi0: zfs:base-9-disk-0/vm-101-disk-0
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: its disk scsi0 is a linked clone on local storage
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: its disk scsi0 is a linked clone on local storage
         scsi0: nas:9/base-9-disk-0.qcow2/101/vm-101-disk-0.qcow2
           GO 1 moves by HA
         unused0: own:vm-101-disk-0
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: pve-02 does not have storage own
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: pve-02 does not have storage own
         scsi1: /dev/sdb
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: its scsi1 is a device or directory of the host
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: its scsi1 is a device or directory of the host
         scsi1: /dev/mapper/lun,shared=1
           GO 1 moves by HA
     "#]].assert_eq(&table(&fixture, "vm:101", Action::Reboot, &lines));
@@ -198,29 +205,29 @@ fn live_migration_needs_devices_cores_and_networks_on_the_target() {
     let fixture = with_mappings(migrating(stock(3)));
     expect![[r#"
         hostpci0: 0000:01:00
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: it uses hostpci0 of the host
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: it uses hostpci0 of the host
         hostpci0: mapping=gpu
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: it uses hostpci0 of the host
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: it uses hostpci0 of the host
         hostpci0: mapping=vgpu
           GO 1 moves by HA
         hostpci0: mapping=rare
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: mapping rare has no entry for pve-02
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: mapping rare has no entry for pve-02
         usb0: mapping=zigbee
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: it uses usb0 of the host
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: it uses usb0 of the host
         usb0: host=10c4:ea60
-          WARN vm:101 might not work on pve-02: it uses usb0 of the host; a failed migration holds up the shutdown
+          WARN VM 101 might not work on pve-02: it uses usb0 of the host; a failed migration holds up the shutdown
         usb0: spice / serial0: socket
           GO 1 moves by HA
         virtiofs0: media
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: it uses virtiofs0 of the host
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: it uses virtiofs0 of the host
         cores: 8 / sockets: 2 / cpu: host
           GO 1 moves by HA
         cores: 9 / sockets: 2
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: it has 18 cores, and pve-02 has 16 threads
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: it has 18 cores, and pve-02 has 16 threads
         net0: virtio,bridge=vmbr7,link_down=1
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: pve-02 does not have guest network vmbr7
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: pve-02 does not have guest network vmbr7
         net0: virtio,bridge=vmbr0,mtu=9000
-          NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: guest network vmbr0 has an MTU of 1500 on pve-02, not 9000
+          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: guest network vmbr0 has an MTU of 1500 on pve-02, not 9000
     "#]].assert_eq(&table(&fixture, "vm:101", Action::Reboot, &lines));
 }
 
@@ -239,17 +246,17 @@ fn container_moves_with_its_volumes_but_not_with_bind_mounts() {
         rootfs: lvm:vm-200-disk-0 / cores: 64
           GO 1 moves by HA | 1 restarts on another node (ct:200)
         mp0: /srv/media,mp=/media
-          NO-GO the shutdown would hang, because ct:200 cannot leave pve-01: its mp0 is a device or directory of the host | 1 moves by HA
+          NO-GO the shutdown would hang, because CT 200 cannot leave pve-01: its mp0 is a device or directory of the host | 1 moves by HA
         mp0: /mnt/pve/nas,mp=/media,shared=1
           GO 1 moves by HA | 1 restarts on another node (ct:200)
         dev0: /dev/dri/renderD128
-          WARN ct:200 might not work on pve-02: it uses dev0 of the host | 1 moves by HA
+          WARN CT 200 might not work on pve-02: it uses dev0 of the host | 1 moves by HA
         [before] / rootfs: lvm:vm-200-disk-0
-          NO-GO the shutdown would hang, because ct:200 cannot leave pve-01: a snapshot has its rootfs on local storage | 1 moves by HA
+          NO-GO the shutdown would hang, because CT 200 cannot leave pve-01: a snapshot has its rootfs on local storage | 1 moves by HA
         [before] / rootfs: zfs:subvol-200-disk-0
           GO 1 moves by HA | 1 restarts on another node (ct:200)
         net0: name=eth0,bridge=vmbr7
-          NO-GO HA would move ct:200 to pve-02: pve-02 does not have guest network vmbr7 | 1 moves by HA
+          NO-GO HA would move CT 200 to pve-02: pve-02 does not have guest network vmbr7 | 1 moves by HA
     "#]].assert_eq(&table(
         &migrating(stock(3)),
         "ct:200",
@@ -274,32 +281,34 @@ fn recovery_copies_nothing() {
         scsi0: nas:vm-101-disk-0 / unused0: own:vm-101-disk-1
           GO 1 restarts on another node (vm:101)
         scsi0: lvm:vm-101-disk-0
-          NO-GO vm:101 would not start on pve-02: its disk scsi0 is local, and not replicated to pve-02
+          NO-GO VM 101 would not start on pve-02: its disk scsi0 is local, and not replicated to pve-02
         ide2: local:iso/debian.iso,media=cdrom
-          WARN vm:101 might not work on pve-02: its drive ide2 holds an image from local storage
+          WARN VM 101 might not work on pve-02: its drive ide2 holds an image from local storage
         hostpci0: 0000:01:00
-          WARN vm:101 might not work on pve-02: it uses hostpci0 of the host
+          WARN VM 101 might not work on pve-02: it uses hostpci0 of the host
         hostpci0: mapping=gpu
           GO 1 restarts on another node (vm:101)
         hostpci0: mapping=rare
-          NO-GO vm:101 would not start on pve-02: mapping rare has no entry for pve-02
+          NO-GO VM 101 would not start on pve-02: mapping rare has no entry for pve-02
     "#]].assert_eq(&table(&fixture, "vm:101", Action::Shutdown, &lines));
     expect![[r#"
         scsi0: lvm:vm-101-disk-0
-          WARN vm:101 would not start on pve-02: its disk scsi0 is local, and not replicated to pve-02
+          WARN VM 101 would not start on pve-02: its disk scsi0 is local, and not replicated to pve-02
     "#]].assert_eq(&table(&fixture, "vm:101", Action::Reboot, &lines[1..2]));
 }
 
 #[test]
 fn replica_must_be_current_and_on_the_node_that_ha_chooses() {
-    let judge = |policy: &str, target: &str, is_working, is_pinned: bool| {
+    let judge = |policy: &str, target: &str, is_working: Option<bool>, is_pinned: bool| {
         let mut fixture = migrating(stock(3));
         datacenter(&mut fixture, &format!("ha: shutdown_policy={policy}"));
         let disk = "scsi0: zfs:vm-101-disk-0\n";
         ha_guest(&mut fixture, "pve-01", "vm:101", disk);
         let text = format!("local: 101-0\n\ttarget {target}\n");
         let mut jobs = parse::storage::parse_replication(&text).unwrap().value;
-        jobs[0].is_working = is_working;
+        jobs[0].state.last_sync =
+            is_working.map(|_| Timestamp::from_millisecond(fixture.now.unix_ms).unwrap());
+        jobs[0].state.failures = u32::from(is_working == Some(false));
         fixture.edit("pve-01", |report| {
             value(&mut report.storage).replication = Some(jobs)
         });
@@ -322,12 +331,12 @@ fn replica_must_be_current_and_on_the_node_that_ha_chooses() {
     ];
     expect![[r#"
         GO 1 restarts on another node (vm:101)
-        NO-GO vm:101 would not start on pve-02: its disk scsi0 is local, and not replicated to pve-02
-        WARN vm:101 might not work on pve-03: its disk scsi0 is local, and not replicated to pve-03
-        WARN vm:101 might not work on pve-03: its replication to pve-03 fails, is disabled or has not run
-        WARN vm:101 might not work on pve-03: its replication to pve-03 fails, is disabled or has not run
+        NO-GO VM 101 would not start on pve-02: its disk scsi0 is local, and not replicated to pve-02
+        WARN VM 101 might not work on pve-03: its disk scsi0 is local, and not replicated to pve-03
+        WARN VM 101 might not work on pve-03: its replication to pve-03 fails or is overdue
+        WARN VM 101 might not work on pve-03: its replication to pve-03 fails or is overdue
         GO 1 moves by HA
-        WARN vm:101 might not work on pve-03: its replication to pve-03 fails, is disabled or has not run; a failed migration holds up the shutdown"#]].assert_eq(&rows.join("\n"));
+        WARN VM 101 might not work on pve-03: its replication to pve-03 fails or is overdue; a failed migration holds up the shutdown"#]].assert_eq(&rows.join("\n"));
 }
 
 /// Returns where HA sends the guests of pve-01 under these rules.
@@ -375,32 +384,23 @@ fn affinity_rules_decide_the_destination() {
     ];
     expect![[r#"
         vm:101 to pve-02; vm:105 to pve-03
-        NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: the HA rule negative excludes the remaining nodes | 1 moves by HA
+        NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: the HA rule negative excludes the remaining nodes | 1 moves by HA
         vm:101 to pve-02; vm:105 to pve-03
         vm:105 to pve-02; vm:101 to pve-03
         vm:101 to pve-02; vm:105 to pve-03
         vm:101, vm:105 to pve-02
         vm:101, vm:105 to pve-03
         vm:101, vm:105 to pve-03
-        NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: its HA rule or group allows no other available node | 1 moves by HA
+        NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: its HA rule or group allows no other available node | 1 moves by HA
         vm:101 to pve-02; vm:105 to pve-03
         vm:105 to pve-02; vm:101 to pve-03
-        NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: the HA rule negative excludes the remaining nodes | 1 moves by HA"#]].assert_eq(&rows.map(|text| placed(&fixture, &text)).join("\n"));
+        NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: the HA rule negative excludes the remaining nodes | 1 moves by HA"#]].assert_eq(&rows.map(|text| placed(&fixture, &text)).join("\n"));
 }
 
 #[test]
 fn stopped_guest_does_not_keep_others_away() {
     let mut fixture = migrating(stock(3));
-    edit_ha(&mut fixture, |ha| {
-        let services = ha
-            .manager
-            .as_mut()
-            .unwrap()
-            .service_status
-            .as_mut()
-            .unwrap();
-        services.get_mut("vm:103").unwrap().state = Some(ServiceState::Stopped);
-    });
+    edit_service(&mut fixture, "vm:103", &ServiceState::Stopped);
     let apart = "resource-affinity: a\n\taffinity negative\n\tresources vm:101,vm:102,vm:103\n";
     assert_eq!(placed(&fixture, apart), "vm:101 to pve-03");
 }
@@ -412,7 +412,7 @@ fn basic_scheduler_ignores_memory() {
     fixture.edit("pve-03", |report| set_free_memory(report, 1));
     assert_eq!(told(&fixture, Action::Reboot), "GO 1 moves by HA");
     ha_guest(&mut fixture, "pve-01", "vm:105", "memory: 8192");
-    expect!["WARN vm:105 might not work on pve-03: it needs 8.0 GiB, and pve-03 would have 1.0 GiB free; a failed migration holds up the shutdown | 1 moves by HA"].assert_eq(&told(&fixture, Action::Reboot));
+    expect!["WARN VM 105 might not work on pve-03: it needs 8.0 GiB, and pve-03 would have 1.0 GiB free; a failed migration holds up the shutdown | 1 moves by HA"].assert_eq(&told(&fixture, Action::Reboot));
     datacenter(&mut fixture, "ha: shutdown_policy=migrate\ncrs: ha=static");
     // This scheduler does not see free memory either, so it can choose pve-03.
     expect(
@@ -423,7 +423,7 @@ fn basic_scheduler_ignores_memory() {
     fixture.edit("pve-03", |report| set_free_memory(report, 24));
     assert_eq!(told(&fixture, Action::Reboot), "GO 2 move by HA");
     fixture.edit("pve-03", |report| report.host = Reading::NeverHeard);
-    expect!["UNKNOWN vm:101 might not work on pve-03: pve-03 does not report its memory or processor; a failed migration holds up the shutdown; likewise vm:105"].assert_eq(&told(&fixture, Action::Reboot));
+    expect!["UNKNOWN VM 101 might not work on pve-03: pve-03 does not report its memory or processor; a failed migration holds up the shutdown; likewise VM 105"].assert_eq(&told(&fixture, Action::Reboot));
 }
 
 #[test]
@@ -468,14 +468,14 @@ fn guests_of_all_targets_compete_for_memory() {
 fn storage_must_be_active_on_the_destination() {
     let mut fixture = migrating(stock(3));
     set_inactive(&mut fixture, "pve-03", "nas");
-    expect!["WARN vm:101 might not work on pve-03: storage nas would not work on pve-03; a failed migration holds up the shutdown"].assert_eq(&told(&fixture, Action::Reboot));
+    expect![[r#"WARN VM 101 "web-1" might not work on pve-03: storage nas would not work on pve-03; a failed migration holds up the shutdown"#]].assert_eq(&told(&fixture, Action::Reboot));
     set_inactive(&mut fixture, "pve-02", "nas");
-    expect!["NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: storage nas would not work on pve-02"].assert_eq(&told(&fixture, Action::Reboot));
+    expect![[r#"NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: storage nas would not work on pve-02"#]].assert_eq(&told(&fixture, Action::Reboot));
     fixture.edit_all(|_, report| {
         let storage = value(&mut report.storage);
         (storage.inactive, storage.seen) = (None, None);
     });
-    expect!["WARN vm:101 might not work on pve-02: the state of its storage on pve-02 is unknown; a failed migration holds up the shutdown"].assert_eq(&told(&fixture, Action::Reboot));
+    expect![[r#"WARN VM 101 "web-1" might not work on pve-02: the state of its storage on pve-02 is unknown; a failed migration holds up the shutdown"#]].assert_eq(&told(&fixture, Action::Reboot));
 }
 
 #[test]
@@ -485,7 +485,7 @@ fn host_cpu_type_needs_the_same_processor() {
         .edit_all(|node, report| value(&mut report.host).cpu_generation = Some(node.to_string()));
     assert_eq!(told(&fixture, Action::Reboot), "GO 1 moves by HA");
     ha_guest(&mut fixture, "pve-01", "vm:101", "cpu: host");
-    expect!["WARN vm:101 might not work on pve-02: its CPU type is host, and pve-02 has another processor; a failed migration holds up the shutdown"].assert_eq(&told(&fixture, Action::Reboot));
+    expect!["WARN VM 101 might not work on pve-02: its CPU type is host, and pve-02 has another processor; a failed migration holds up the shutdown"].assert_eq(&told(&fixture, Action::Reboot));
 }
 
 #[test]
@@ -521,7 +521,7 @@ fn guest_does_not_start_again_with_an_image_on_a_disabled_storage() {
         "vm:110",
         "onboot: 1\nide2: off:iso/a.iso,media=cdrom",
     );
-    expect!["NO-GO vm:110 would not start again: pve-01 does not have storage off | 1 moves by HA"]
+    expect!["NO-GO VM 110 would not start again: pve-01 does not have storage off | 1 moves by HA"]
         .assert_eq(&told(&fixture, Action::Reboot));
 }
 
@@ -564,8 +564,8 @@ fn lost_node_finding_says_where_to_free_memory() {
         .find(|found| found.rule == crate::rule::corosync::corosync_node_left::RULE)
         .unwrap();
     expect![[r#"
-        pve-03 runs, but is cut off from the others: no other node has memory for vm:100; 3 of 3 votes left, can lose 1 more
-        Free 32 GiB on pve-02. Check the cables and switch ports of pve-03's corosync networks; `corosync-cfgtool -s` there shows which are down."#]].assert_eq(&format!("{}\n{}", left.text, left.remedy.concat()));
+        pve-03 runs, but is cut off from the others: 3 of 3 votes left, can lose 1 more; VM 100 might stay down (it needs 64.0 GiB, and pve-01 would have 8.0 GiB free)
+        Free memory on pve-01. Check the cables and switch ports of pve-03's corosync networks; `corosync-cfgtool -s` there shows which are down."#]].assert_eq(&format!("{}\n{}", left.text, left.remedy.concat()));
 }
 
 #[test]

@@ -72,7 +72,7 @@ fn only_switch_for_storage_or_guests_is_refused() {
 
     let outcome = what_if(&fixture, [Element::Switch("sw-s".to_owned())]);
     assert_eq!(outcome.rank, Rank::NetworkLost);
-    expect![[r#"If switch sw-s dies, all three nodes lose storage nas (affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"); quorum is kept: 3 of 3 votes, 2 needed."#]].assert_eq(&outcome.sentence);
+    expect![[r#"If switch sw-s dies, all three nodes lose storage nas (affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"); quorum is kept: 3 of 3 votes, 2 needed."#]].assert_eq(&outcome.sentence());
 }
 
 #[test]

@@ -106,9 +106,9 @@ fn reason_blames_the_pending_change_only_if_it_is_at_fault() {
         lines += &format!("{}\n  {}\n", reason.text, reason.remedy.join(" "));
     }
     expect![[r#"
-        vm:110 would not start again: with its pending changes, it has 99 cores, and pve-01 has 64 threads
+        VM 110 would not start again: with its pending changes, it has 99 cores, and pve-01 has 64 threads
           Correct or revert the pending changes. `qm pending 110` lists them.
-        vm:110 would not start again: its scsi0 needs nas:110/gone.raw, which is missing
+        VM 110 would not start again: its scsi0 needs nas:110/gone.raw, which is missing
           Restore nas:110/gone.raw, or remove it from scsi0.
     "#]].assert_eq(&lines);
 }
@@ -182,7 +182,7 @@ fn machine_needs_its_qemu() {
         ("machine: q35", [Go; 3]),
         ("machine: pc-q35-9.2+pve1", [Go; 3]),
         ("machine: type=pc-i440fx-10.0", [Go, NoGo, NoGo]),
-        ("vga: clipboard=vnc", [Go; 3]),
+        ("vga: clipboard=vnc", [Go, Warn, Go]),
         ("vga: clipboard=vnc\nmachine: pc-q35-9.0", [Go, NoGo, Go]),
     ];
     assert_answers(&fixture, "vm:110", &cases);
@@ -219,7 +219,7 @@ fn trunk_keeps_the_vlans_that_it_has_now() {
 
     fixture.edit("pve-01", |report| card(report).vlan = Some(vlan(33)));
     let wide = with_guest(&fixture, "vm:110", "net0: bridge=vmbr0,trunks=2-4094", true);
-    assert!(told(&wide, Action::Reboot).contains("vm:110 might not work"));
+    assert!(told(&wide, Action::Reboot).contains("VM 110 might not work"));
 }
 
 #[test]

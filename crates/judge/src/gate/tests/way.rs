@@ -20,7 +20,7 @@ fn failing(kind: FailureKind, nodes: &[&str]) -> ClusterFixture {
 #[test]
 fn failed_login_refuses_only_a_migration() {
     let mut fixture = failing(FailureKind::Denied, &["pve-02", "pve-03"]);
-    expect!["NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: ssh to pve-02 fails: its error"].assert_eq(&told(&fixture, Action::Reboot));
+    expect![[r#"NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: ssh to pve-02 fails: its error"#]].assert_eq(&told(&fixture, Action::Reboot));
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
 
     for policy in ["freeze", "failover"] {

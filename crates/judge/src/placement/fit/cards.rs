@@ -89,7 +89,7 @@ impl Fit<'_> {
         if card.is_unplugged {
             return None;
         }
-        if self.is_lost(&purpose) || self.is_broken(&need) {
+        if self.is_lost(&purpose) || self.placement.is_broken(self.to, &need) {
             return Some((Cause::Broken(purpose), CutOff));
         }
         let at_home = self.network(self.from, &purpose)?;

@@ -118,8 +118,9 @@ impl Fit<'_> {
 
         let pinned = self.current.machine_version;
         match pinned.or_else(|| installed_qemu(self.from)) {
-            Some(at_most) => (at_most < CLIPBOARD_MIGRATES).then_some((Cause::Clipboard, Refused)),
-            None => Some((Cause::Clipboard, Possible)),
+            Some(at_most) if at_most < CLIPBOARD_MIGRATES => Some((Cause::Clipboard, Refused)),
+            // Without a pinned version, the VM can have started before QEMU was upgraded.
+            _ => pinned.is_none().then_some((Cause::Clipboard, Possible)),
         }
     }
 }

@@ -34,7 +34,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let is_decided = quorum.device.is_some()
         || quorum.two_node == Some(true)
         || quorum.auto_tie_breaker == Some(true);
-    if is_decided || votes == 0 || votes % 2 == 1 {
+    // With two votes, `corosync-margin` gives the same advice.
+    if is_decided || votes <= 2 || votes % 2 == 1 {
         return Vec::new();
     }
     let half = votes / 2;

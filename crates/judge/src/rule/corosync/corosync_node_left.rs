@@ -4,11 +4,12 @@
 use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
+use crate::forecast::GuestForecast;
+use crate::forecast::words::clauses;
+use crate::placement::Cause;
 use crate::rule::Scene;
 use crate::rule::corosync::corosync_link_down::PINGS_NOTICE;
-use crate::rule::outage::{
-    Resets, exit_quote, guests_of, guests_without_room, lacks_corosync, predicting, votes_left,
-};
+use crate::rule::outage::{Resets, exit_quote, guests_of, lacks_corosync, predicting, votes_left};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::Daemon;
@@ -41,12 +42,25 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     };
     let quorate = witness::quorate(&nodes);
-    let mut found = Vec::new();
+
+    let mut missing = Vec::new();
     for (id, name) in names(conf) {
-        let Some(peers) = peers_that_miss(&nodes, id, &name) else {
-            continue;
-        };
-        let mut left = left(scene, &name, &peers, &nodes);
+        if let Some(peers) = peers_that_miss(&nodes, id, &name) {
+            missing.push((id, name, peers));
+        }
+    }
+    if missing.is_empty() {
+        return Vec::new();
+    }
+    let mut guests = guests_of(
+        scene,
+        missing.iter().map(|(_, name, _)| name.clone()).collect(),
+    );
+
+    let mut found = Vec::new();
+    for (id, name, peers) in missing {
+        let own = Vec::from_iter(guests.extract_if(.., |forecast| forecast.guest.node == name));
+        let mut left = left(scene, &name, &peers, &nodes, &own);
         let has_it =
             |peer: &FreshNode<'_>| *peer.name() != name && has_member(peer, id) == Some(true);
         if quorate.iter().any(|peer| has_it(peer)) {
@@ -84,17 +98,19 @@ fn left(
     name: &NodeName,
     peers: &[&NodeName],
     nodes: &[FreshNode<'_>],
+    guests: &[GuestForecast],
 ) -> Finding {
     let itself = nodes.iter().find(|node| node.name() == name);
     let (what, remedy) = state_and_remedy(name, itself);
-    let (no_room, make_room) = guests_without_room(scene, nodes, name).unzip();
     let resets = Resets::among(scene, itself);
-    let countdown = resets.as_ref().map(Resets::clause);
-    let more = match no_room {
-        Some(_) => [countdown, no_room, votes_left(nodes)],
-        None => [countdown, votes_left(nodes), guests_of(nodes, name)],
-    };
-    let more: Vec<String> = more.into_iter().flatten().collect();
+
+    let mut obstacles = guests.iter().filter_map(|guest| guest.effect.obstacle());
+    let lack = obstacles.find(|obstacle| matches!(obstacle.cause, Cause::Memory { .. }));
+    let make_room = lack.map(|lack| format!("Free memory on {}.", lack.node));
+
+    let mut more = Vec::from_iter(resets.as_ref().map(Resets::clause));
+    more.extend(votes_left(nodes));
+    more.extend(clauses(guests));
     let text = Text::new(format!("{name} {what}"), more.join("; "));
     let stopped = itself.filter(|node| lacks_corosync(node));
     let text = text.and(

@@ -66,6 +66,18 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
     from_probe(found)
 }
 
+/// Builds the finding for a caller that just asked the node to read its guests, and waited in vain.
+pub fn late_guests_on(node: &NodeName) -> Finding {
+    let text = Text::new(
+        format!("{node} could not check its guests in time"),
+        "/etc/pve or a storage is slow, so a new change or a missing disk could go unnoticed",
+    );
+    let found = Finding::new(Severity::Warning, Element::Node(node.clone()), text)
+        .seen_in(node, Family::Guests, "read before the question")
+        .remedy("Ask again in a few seconds.");
+    from_probe(found)
+}
+
 fn from_probe(mut found: Finding) -> Finding {
     found.is_from_probe = true;
     crate::rule::complete(RULE, found)

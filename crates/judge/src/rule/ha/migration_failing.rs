@@ -5,12 +5,14 @@ use crate::rule::NodeThresholds;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::guests::Guest;
+use facts::ha::ServiceState;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 use facts::tasks::{FailedMigration, MAX_RETRY_PAUSE_MS};
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::state;
+use health::state::membership::is_quorate;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "migration-failing",
@@ -26,9 +28,11 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 /// A person sees the error, and often tries once more.
 const MIN_ATTEMPTS_BY_HAND: u32 = 3;
+/// HA starts the next task within this time after the last.
+const HA_ROUND_MS: i64 = 10_000;
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    Vec::from_iter(finding(node))
+    Vec::from_iter(finding(node).or_else(|| rejected(node)))
 }
 
 fn finding(node: &FreshNode<'_>) -> Option<Finding> {
@@ -66,6 +70,69 @@ fn finding(node: &FreshNode<'_>) -> Option<Finding> {
     Some(found)
 }
 
+/// Finds guests that HA is moving without any task. Proxmox VE rejects some migrations before it
+/// starts one, such as that to a node without the guest's storage.
+fn rejected(node: &FreshNode<'_>) -> Option<Finding> {
+    let (name, ha, tasks) = (node.name(), node.ha()?, node.tasks()?);
+    if !is_quorate(node) || ha.lrm.get(name)?.is_old == Some(true) {
+        return None;
+    }
+
+    let mut moving = Vec::new();
+    for (id, service) in ha.services() {
+        let is_moving = matches!(
+            service.state,
+            Some(ServiceState::Migrate | ServiceState::Relocate)
+        );
+        if is_moving && service.node.as_ref() == Some(name) {
+            let guest = node
+                .guests()?
+                .here
+                .iter()
+                .find(|guest| guest.service_id() == *id);
+            moving.extend(guest.map(|guest| state::Guest::new(name, guest)));
+        }
+    }
+
+    // HA moves a few guests at a time, and the others wait for those.
+    let running = tasks
+        .running
+        .iter()
+        .filter(|running| running.alive != Some(false));
+    let recent = tasks
+        .ended
+        .iter()
+        .filter(|task| task.ended.is_some_and(|at| node.age_ms(at) < HA_ROUND_MS));
+    for task in running
+        .map(|running| &running.task)
+        .chain(recent.map(|ended| &ended.task))
+    {
+        let is_own = moving.iter().any(|guest| Some(guest.id) == task.guest());
+        if task.migrated_guest().is_some() || (is_own && task.kind.minds_a_reboot()) {
+            return None;
+        }
+    }
+
+    let first = moving.first()?;
+    let guests = state::Guest::name_some(&moving, moving.len());
+    let text = Text::new(
+        format!("{guests} cannot migrate from {name}"),
+        "HA keeps trying, but no migration begins",
+    );
+    let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
+        .delay(Delay::LASTING)
+        .seen_in(
+            name,
+            Family::Ha,
+            format!("manager_status: {first} is moving"),
+        )
+        .seen_in(name, Family::Tasks, "no migration task")
+        .remedy(format!(
+            "`journalctl -u pve-ha-lrm` on {name} shows the reason."
+        ));
+    Some(found)
+}
+
 fn keeps_failing<'a>(node: &'a FreshNode<'_>, guest: &Guest) -> Option<&'a FailedMigration> {
     let tasks = node.tasks()?;
     let failed = tasks.failed_migrations.get(&guest.id)?;
@@ -85,18 +152,18 @@ fn keeps_failing<'a>(node: &'a FreshNode<'_>, guest: &Guest) -> Option<&'a Faile
 
 fn has_ha(node: &FreshNode<'_>, guest: &Guest) -> bool {
     let service = guest.service_id();
-    node.ha()
-        .is_some_and(|ha| ha.services().any(|(id, _)| *id == service))
+    node.ha().is_some_and(|ha| ha.service(&service).is_some())
 }
 
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
-    use facts::tasks::MigrationError;
+    use facts::tasks::{MigrationError, RunningTask, Task, TaskKind};
     use health::cluster::testing::add_guest;
     use jiff::Timestamp;
 
     use super::*;
+    use crate::gate::tests::guests::edit_service;
     use crate::network_testing::{migrate_by_ha, stock};
     use crate::testing::{ClusterFixture, value};
 
@@ -127,6 +194,34 @@ mod tests {
             r#"warning pve-01: VM 101 "web-1" and VM 900 cannot migrate from pve-01: no space left"#
         ]]
         .assert_eq(&failed(3).sentences(RULE));
+    }
+
+    #[test]
+    fn reports_move_without_a_task() {
+        let mut fixture = stock(3);
+        migrate_by_ha(&mut fixture);
+        edit_service(&mut fixture, "vm:101", &ServiceState::Migrate);
+        expect![[r#"warning pve-01: VM 101 "web-1" cannot migrate from pve-01: HA keeps trying, but no migration begins"#]].assert_eq(&fixture.sentences(RULE));
+
+        let task = Task {
+            node: "pve-01".to_owned(),
+            pid: 1,
+            pid_start: 1,
+            started: Timestamp::UNIX_EPOCH,
+            kind: TaskKind::MigrateVm,
+            id: Some("900".to_owned()),
+            user: "root@pam".to_owned(),
+        };
+        let running = RunningTask {
+            task,
+            alive: Some(true),
+            to: None,
+            storage: None,
+        };
+        fixture.edit("pve-01", |report| {
+            value(&mut report.tasks).running.push(running)
+        });
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The rules about the HA stack.
 
+pub mod ha_cannot_recover;
 pub mod ha_disarmed;
 pub mod ha_lrm_lost_lock;
 pub mod ha_lrm_silent;

@@ -7,4 +7,5 @@ pub(crate) mod ceph_view;
 pub mod ceph_daemons_down;
 pub mod ceph_heartbeats_slow;
 pub mod ceph_unavailable;
+pub mod replication_failing;
 pub mod storage_inactive;

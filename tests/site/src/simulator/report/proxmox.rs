@@ -88,6 +88,7 @@ impl Sources<'_> {
                 false => (RequestedState::Started, ServiceState::Started),
             };
             let service = HaService {
+                maintenance_node: None,
                 node: Some(node_name(guest.node)?),
                 state: Some(state),
                 running: Some(!guest.group.stopped),

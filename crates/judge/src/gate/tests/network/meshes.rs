@@ -144,7 +144,7 @@ fn only_meshes_that_forward_survive_a_cable() {
             outcome.is_quorum_kept(),
             expected,
             "{text} {has_lldp} {}",
-            outcome.sentence
+            outcome.sentence()
         );
         assert!(outcome.rank > Rank::Nothing);
     }

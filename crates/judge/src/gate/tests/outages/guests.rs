@@ -18,7 +18,7 @@ fn shutdown_hands_containers_with_local_disks_to_another_node() {
         let disk = format!("rootfs: lvm:vm-{id}-disk-0");
         ha_guest(&mut fixture, "pve-01", &format!("ct:{id}"), &disk);
     }
-    expect!["NO-GO ct:200 would not start on pve-02: its disk rootfs is local, and not replicated to pve-02; likewise ct:201 | 1 restarts on another node (vm:101)"].assert_eq(&told(&fixture, Action::Shutdown));
+    expect!["NO-GO CT 200 would not start on pve-02: its disk rootfs is local, and not replicated to pve-02; likewise CT 201 | 1 restarts on another node (vm:101)"].assert_eq(&told(&fixture, Action::Shutdown));
     datacenter(&mut fixture, "ha: shutdown_policy=migrate");
     expect!["GO 1 moves by HA | 2 restart on other nodes (ct:200, ct:201)"]
         .assert_eq(&told(&fixture, Action::Shutdown));
@@ -31,11 +31,11 @@ fn ha_sends_a_vm_to_a_node_with_fewer_threads_than_it_has_cores() {
     fixture.edit("pve-02", |report| {
         value(&mut report.host).cpu_threads = Some(4)
     });
-    expect!["NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: it has 8 cores, and pve-02 has 4 threads"].assert_eq(&told(&fixture, Action::Reboot));
+    expect!["NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: it has 8 cores, and pve-02 has 4 threads"].assert_eq(&told(&fixture, Action::Reboot));
     // After a failed start, HA tries pve-03.
     let mut recovering = fixture.clone();
     datacenter(&mut recovering, "");
-    expect!["WARN vm:101 might not work on pve-02: it has 8 cores, and pve-02 has 4 threads"]
+    expect!["WARN VM 101 might not work on pve-02: it has 8 cores, and pve-02 has 4 threads"]
         .assert_eq(&told(&recovering, Action::Shutdown));
     rules(
         &mut fixture,
@@ -71,7 +71,7 @@ fn vms_are_on_a_bridge_that_only_their_node_has() {
         "vm:110",
         "net0: virtio,bridge=vmbr1",
     );
-    expect!["NO-GO the shutdown would hang, because vm:110 cannot leave pve-01: pve-03 does not have guest network vmbr1 | 1 moves by HA"].assert_eq(&told(&fixture, Action::Shutdown));
+    expect!["NO-GO the shutdown would hang, because VM 110 cannot leave pve-01: pve-03 does not have guest network vmbr1 | 1 moves by HA"].assert_eq(&told(&fixture, Action::Shutdown));
     add_bridge(&mut fixture, "pve-02");
     add_bridge(&mut fixture, "pve-03");
     assert_eq!(told(&fixture, Action::Shutdown), "GO 2 move by HA");
@@ -106,7 +106,7 @@ fn tagged_vm_cannot_start_where_the_bridge_is_not_vlan_aware() {
         });
         told(&fixture, Action::Reboot)
     };
-    expect!["NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: pve-02 does not have guest VLAN 300 on vmbr1"].assert_eq(&judge(None));
+    expect!["NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: pve-02 does not have guest VLAN 300 on vmbr1"].assert_eq(&judge(None));
     assert_eq!(judge(Some("enp129s0f0np0")), judge(None));
     // The guest can start there, but such a bridge cannot show that the switch passes its VLAN.
     assert_eq!(judge(Some("nic1")), "WARN 1 moves by HA");
@@ -153,7 +153,7 @@ fn guests_send_1500_bytes_into_a_tunnel_that_passes_1450() {
     };
     let mut fixture = migrating(network::separate());
     narrow(&mut fixture, "pve-02");
-    expect!["WARN vm:101 might not work on pve-02: guest network vmbr1 has an MTU of 1450 on pve-02, not 1500; a failed migration holds up the shutdown"].assert_eq(&told(&fixture, Action::Reboot));
+    expect![[r#"WARN VM 101 "web-1" might not work on pve-02: guest network vmbr1 has an MTU of 1450 on pve-02, not 1500; a failed migration holds up the shutdown"#]].assert_eq(&told(&fixture, Action::Reboot));
     narrow(&mut fixture, "pve-01");
     narrow(&mut fixture, "pve-03");
     assert_eq!(told(&fixture, Action::Reboot), "GO 1 moves by HA");
@@ -199,7 +199,7 @@ fn updater_leaves_each_node_in_maintenance() {
         told(&fixture, Action::Reboot)
     };
     assert_eq!(leave_in_maintenance("pve-02"), "WARN 1 moves by HA");
-    expect!["NO-GO the shutdown would hang, because vm:101 cannot leave pve-01: no other node is available to HA"].assert_eq(&leave_in_maintenance("pve-03"));
+    expect![[r#"NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: no other node is available to HA"#]].assert_eq(&leave_in_maintenance("pve-03"));
 }
 
 #[test]

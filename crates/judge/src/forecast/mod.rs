@@ -1,0 +1,392 @@
+//! Forecasts what a failure does to the guests, and ranks failures by that.
+//!
+//! [`health::whatif`] says which nodes are lost or fenced and which networks break. [`Placement`] says what
+//! HA then does with their guests.
+
+#[cfg(test)]
+pub(crate) mod tests;
+pub(crate) mod words;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::input::Gap;
+use crate::placement::{Fate, GuestOutcome, Obstacle, Placement, unknown_settings};
+use crate::scene::Scene;
+use facts::ha::{Ha, ServiceState};
+use facts::name::NodeName;
+use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
+use health::element::Element;
+use health::purpose::Purpose;
+use health::state::ha::{best, lacks_master};
+use health::state::{Guest, Health, State};
+use health::whatif::{Certainty, Outcome, Rank};
+
+/// A crashed node's lock expires after 120 s. HA then needs a few rounds of 10 s to start its guests.
+const RECOVERY_S: u32 = 180;
+/// A new master waits this much longer, because it has not seen the node go.
+const FENCE_DELAY_S: u32 = 60;
+
+/// The outcome of some failures, for the cluster and for its guests.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Forecast {
+    /// Its ranks and sentences include the guests.
+    pub outcome: Outcome,
+    /// The running guests that are affected, ordered by id.
+    pub guests: Vec<GuestForecast>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GuestForecast {
+    pub guest: Guest,
+    pub effect: Effect,
+    /// The age of the replica that it would start from. Newer changes to its disks are lost.
+    pub replica_age_ms: Option<i64>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Effect {
+    /// HA starts it on another node, at most this long after the failure.
+    Restarts {
+        on: Option<NodeName>,
+        within_s: u32,
+    },
+    StaysDown(Hindrance),
+    MightStayDown(Hindrance),
+    /// Its node might be fenced.
+    MightStop,
+    /// It runs on, without a network or a storage.
+    CutOff {
+        is_certain: bool,
+    },
+}
+
+/// The reason why HA does not bring a guest back.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Hindrance {
+    Unmanaged,
+    /// HA is disarmed, or has frozen the service or given up on it.
+    Suspended,
+    NoQuorum,
+    /// HA has tried already.
+    NoNodeFound,
+    /// The remaining nodes might be fenced, or lose a network or storage.
+    SurvivorsAtRisk,
+    /// A manager that the recovery needs does not work now.
+    HaStalled,
+    /// HA's state was not read, or has a setting that is not understood.
+    HaUnknown,
+    Obstacle(Obstacle),
+}
+
+impl Effect {
+    pub fn obstacle(&self) -> Option<&Obstacle> {
+        match self {
+            Self::StaysDown(Hindrance::Obstacle(obstacle))
+            | Self::MightStayDown(Hindrance::Obstacle(obstacle)) => Some(obstacle),
+            _ => None,
+        }
+    }
+}
+
+impl Forecast {
+    /// Orders forecasts by the guests that they hurt, and then by their effect on the cluster.
+    pub fn severity(&self) -> impl Ord + use<> {
+        let (mut certain, mut possible, mut restarting) = (0, 0, 0);
+        for guest in &self.guests {
+            match guest.effect {
+                Effect::StaysDown(_) | Effect::CutOff { is_certain: true } => certain += 1,
+                Effect::Restarts { .. } => restarting += 1,
+                _ => possible += 1,
+            }
+        }
+        (
+            certain + possible,
+            certain,
+            restarting,
+            self.outcome.worst,
+            self.outcome.rank,
+        )
+    }
+
+    pub fn has_same_effect(&self, other: &Self) -> bool {
+        self.guests == other.guests && self.outcome.has_same_effect(&other.outcome)
+    }
+}
+
+/// Adds the guests to the outcomes of simulated failures.
+#[derive(Debug)]
+pub struct Forecaster<'a> {
+    nodes: &'a [FreshNode<'a>],
+    health: Health<'a>,
+    /// The node whose report of HA is used. `None` if no node reports.
+    witness: Option<&'a FreshNode<'a>>,
+    placement: Option<Placement<'a>>,
+}
+
+impl<'a> Forecaster<'a> {
+    /// `nodes` are those whose facts count.
+    pub fn new(scene: &Scene<'a>, nodes: &'a [FreshNode<'a>]) -> Self {
+        let name = best(nodes).map(|(name, _)| name);
+        let witness = nodes.iter().find(|node| Some(node.name()) == name);
+        Self::with_witness(scene, nodes, witness.or(nodes.first()))
+    }
+
+    pub(crate) fn with_witness(
+        scene: &Scene<'a>,
+        nodes: &'a [FreshNode<'a>],
+        witness: Option<&'a FreshNode<'a>>,
+    ) -> Self {
+        Self {
+            nodes,
+            health: scene.health(),
+            witness,
+            placement: witness.map(|witness| Placement::new(scene, nodes, witness)),
+        }
+    }
+
+    /// Returns a forecast for each outcome, the worst first.
+    pub fn ranked(&mut self, outcomes: Vec<Outcome>) -> Vec<Forecast> {
+        let mut all = Vec::from_iter(outcomes.into_iter().map(|outcome| self.forecast(outcome)));
+        all.sort_by_cached_key(|forecast| Reverse(forecast.severity()));
+        all
+    }
+
+    pub fn forecast(&mut self, mut outcome: Outcome) -> Forecast {
+        // A later entry for the same guest replaces an earlier one.
+        let mut guests = BTreeMap::new();
+        for forecast in self
+            .on_running_nodes(&outcome)
+            .into_iter()
+            .chain(self.on_lost_nodes(&outcome))
+        {
+            guests.insert(forecast.guest.id, forecast);
+        }
+        let guests = Vec::from_iter(guests.into_values());
+
+        for guest in &guests {
+            let (rank, worst) = match guest.effect {
+                Effect::Restarts { .. } => (Rank::GuestsRestart, Rank::GuestsRestart),
+                Effect::MightStayDown(_) => (Rank::GuestsRestart, Rank::GuestsDown),
+                Effect::StaysDown(_) => (Rank::GuestsDown, Rank::GuestsDown),
+                Effect::MightStop | Effect::CutOff { .. } => continue,
+            };
+            outcome.rank = outcome.rank.max(rank);
+            outcome.worst = outcome.worst.max(worst);
+        }
+
+        outcome.consequences.splice(0..0, words::clauses(&guests));
+        outcome.trace.splice(0..0, words::sentences(&guests));
+        Forecast { outcome, guests }
+    }
+
+    /// Returns the guests that lose a need or might be fenced.
+    fn on_running_nodes(&self, outcome: &Outcome) -> Vec<GuestForecast> {
+        let mut losses: BTreeMap<u32, bool> = BTreeMap::new();
+        for loss in &outcome.needs {
+            for id in &loss.guests {
+                *losses.entry(*id).or_default() |= loss.is_certain;
+            }
+        }
+
+        let mut forecasts = Vec::new();
+        for node in self.nodes {
+            let might_reset = outcome
+                .fencing
+                .iter()
+                .any(|reset| reset.node == *node.name());
+            for guest in node.guests().into_iter().flat_map(|guests| &guests.here) {
+                let effect = match losses.get(&guest.id) {
+                    Some(&is_certain) => Effect::CutOff { is_certain },
+                    None if might_reset && guest.running != Some(false) => Effect::MightStop,
+                    None => continue,
+                };
+                forecasts.push(GuestForecast {
+                    guest: Guest::new(node.name(), guest),
+                    effect,
+                    replica_age_ms: None,
+                });
+            }
+        }
+        forecasts
+    }
+
+    /// Returns the guests of the nodes that fail, or are certain to be fenced.
+    fn on_lost_nodes(&mut self, outcome: &Outcome) -> Vec<GuestForecast> {
+        let mut crash = Crash {
+            nodes: outcome.gone.iter().cloned().collect(),
+            survivors: BTreeSet::new(),
+            quorum: outcome.is_quorum_kept(),
+            lost: BTreeSet::new(),
+            at_risk: BTreeSet::new(),
+        };
+        let resets = outcome.fencing.iter().filter(|reset| reset.is_certain);
+        crash.nodes.extend(resets.map(|reset| reset.node.clone()));
+        if crash.nodes.is_empty() {
+            return Vec::new();
+        }
+
+        for partition in &outcome.camps {
+            if partition.quorate != Certainty::No {
+                crash.survivors.extend(&partition.nodes);
+            }
+        }
+        crash
+            .at_risk
+            .extend(outcome.fencing.iter().map(|reset| &reset.node));
+        for loss in &outcome.needs {
+            if loss.is_certain {
+                let nodes = loss.nodes.iter().cloned();
+                crash
+                    .lost
+                    .extend(nodes.map(|node| (node, loss.purpose.clone())));
+            }
+
+            // The placement knows storages and guest networks, but not who needs Ceph's networks.
+            let is_at_risk = match loss.purpose {
+                Purpose::Storage(_) | Purpose::Guests { .. } => !loss.is_certain && loss.is_traced,
+                Purpose::CephPublic | Purpose::CephCluster => loss.is_traced,
+                _ => false,
+            };
+            if is_at_risk {
+                crash.at_risk.extend(&loss.nodes);
+            }
+        }
+        self.after(&crash)
+    }
+
+    /// Returns the fate of each running guest of the crashed nodes.
+    pub(crate) fn after(&mut self, crash: &Crash<'_>) -> Vec<GuestForecast> {
+        let Some(placement) = &mut self.placement else {
+            return Vec::new();
+        };
+        let outcomes = placement.crash(&crash.nodes, crash.lost.clone(), |name| {
+            !crash.survivors.contains(name)
+        });
+        let doubt = self.doubt_about_ha(crash);
+
+        let mut forecasts = Vec::new();
+        for outcome in outcomes {
+            let effect = self.effect(&outcome, crash, doubt.as_ref());
+            let can_start = !matches!(effect, Effect::StaysDown(_));
+            forecasts.push(GuestForecast {
+                replica_age_ms: self.replica_age_ms(&outcome).filter(|_| can_start),
+                guest: outcome.guest,
+                effect,
+            });
+        }
+        forecasts
+    }
+
+    fn effect(
+        &self,
+        outcome: &GuestOutcome,
+        crash: &Crash<'_>,
+        doubt: Option<&Hindrance>,
+    ) -> Effect {
+        if !outcome.has_ha && !self.is_ha_read() {
+            return Effect::MightStayDown(Hindrance::HaUnknown);
+        }
+        if !outcome.has_ha {
+            return Effect::StaysDown(Hindrance::Unmanaged);
+        }
+        if crash.quorum == Certainty::No {
+            return Effect::StaysDown(Hindrance::NoQuorum);
+        }
+
+        let obstacle = outcome.obstacle.clone().map(Hindrance::Obstacle);
+        if !matches!(outcome.fate, Fate::Moves(_)) {
+            return Effect::StaysDown(obstacle.unwrap_or(Hindrance::Suspended));
+        }
+        // The master looks for a node at once, so a service that stays in this state has found none.
+        let service = self.ha().and_then(|ha| ha.service(&outcome.id));
+        if service.is_some_and(|service| service.state == Some(ServiceState::Recovery)) {
+            return Effect::StaysDown(Hindrance::NoNodeFound);
+        }
+
+        if let Some(hindrance) = obstacle.or_else(|| doubt.cloned()) {
+            return Effect::MightStayDown(hindrance);
+        }
+        if outcome
+            .candidates
+            .iter()
+            .any(|node| crash.at_risk.contains(node))
+        {
+            return Effect::MightStayDown(Hindrance::SurvivorsAtRisk);
+        }
+
+        let master = self.ha().and_then(Ha::master);
+        let needs_master = master.is_none_or(|name| !crash.survivors.contains(name));
+        Effect::Restarts {
+            on: outcome.destination.clone(),
+            within_s: RECOVERY_S + if needs_master { FENCE_DELAY_S } else { 0 },
+        }
+    }
+
+    /// Returns a reason not to rely on any recovery.
+    fn doubt_about_ha(&self, crash: &Crash<'_>) -> Option<Hindrance> {
+        let ha = self.ha()?;
+        if crash.quorum != Certainty::Yes {
+            return Some(Hindrance::NoQuorum);
+        }
+        if !self.is_ha_read() || !unknown_settings(ha, &crash.nodes).is_empty() {
+            return Some(Hindrance::HaUnknown);
+        }
+
+        let keeps_master = ha
+            .master()
+            .is_some_and(|name| crash.survivors.contains(name));
+        let mut managers = crash
+            .survivors
+            .iter()
+            .map(|&name| Element::Lrm(name.clone()));
+        let is_stalled = (keeps_master && lacks_master(self.nodes, ha))
+            || managers.any(|lrm| self.health.state(&lrm) == State::Broken);
+        is_stalled.then_some(Hindrance::HaStalled)
+    }
+
+    fn ha(&self) -> Option<&'a Ha> {
+        self.witness?.ha()
+    }
+
+    fn is_ha_read(&self) -> bool {
+        self.witness
+            .is_some_and(|node| Gap::of(node, Family::Ha).is_none())
+    }
+
+    /// Returns the age of the oldest replica that HA can start the guest from.
+    fn replica_age_ms(&self, outcome: &GuestOutcome) -> Option<i64> {
+        let node = self
+            .nodes
+            .iter()
+            .find(|node| *node.name() == outcome.guest.node)?;
+        let targets = match &outcome.destination {
+            Some(destination) => std::slice::from_ref(destination),
+            None => &outcome.candidates,
+        };
+
+        let mut oldest_ms = None;
+        for job in node.storage()?.replication.iter().flatten() {
+            if job.guest == Some(outcome.guest.id)
+                && job.target.as_ref().is_some_and(|to| targets.contains(to))
+            {
+                oldest_ms = oldest_ms.max(job.state.last_sync.map(|at| node.age_ms(at)));
+            }
+        }
+        oldest_ms
+    }
+}
+
+/// Nodes that are lost without a shutdown, and the cluster that remains.
+#[derive(Debug)]
+pub(crate) struct Crash<'a> {
+    pub(crate) nodes: BTreeSet<NodeName>,
+    /// The nodes that keep quorum, or might.
+    pub(crate) survivors: BTreeSet<&'a NodeName>,
+    pub(crate) quorum: Certainty,
+    /// The needs that the survivors lose.
+    pub(crate) lost: BTreeSet<(NodeName, Purpose)>,
+    /// The nodes that might be fenced too, or might lose something that guests need.
+    pub(crate) at_risk: BTreeSet<&'a NodeName>,
+}

@@ -1,0 +1,66 @@
+//! Forecasts as messages.
+
+use facts::guests::GuestKind;
+use judge::forecast::{Effect, Forecast, GuestForecast};
+use proto::v1::{self, GuestEffect};
+
+use super::{FromModel, count};
+
+impl FromModel<Forecast> for v1::WhatIfResponse {
+    fn from_model(forecast: Forecast) -> Self {
+        Self {
+            guests: forecast.guests.iter().map(guest).collect(),
+            ..forecast.outcome.into()
+        }
+    }
+}
+
+/// Converts ranked forecasts. Those with the same effect get the same group number.
+pub fn risks(forecasts: &[Forecast]) -> Vec<v1::Risk> {
+    let mut risks = Vec::new();
+    for forecast in forecasts {
+        let group = forecasts
+            .iter()
+            .position(|first| first.has_same_effect(forecast));
+
+        let outcome = &forecast.outcome;
+        risks.push(v1::Risk {
+            failures: outcome.failures.iter().map(v1::Failure::from).collect(),
+            rank: v1::Rank::from(outcome.rank).into(),
+            worst: v1::Rank::from(outcome.worst).into(),
+            sentence: outcome.sentence(),
+            consequences: outcome.consequences.clone(),
+            effect_group: count(group.unwrap_or_default()),
+            guests: count(forecast.guests.len()),
+        });
+    }
+    risks
+}
+
+fn guest(forecast: &GuestForecast) -> v1::GuestForecast {
+    let (effect, reason) = match &forecast.effect {
+        Effect::Restarts { .. } => (GuestEffect::Restarts, None),
+        Effect::StaysDown(why) => (GuestEffect::StaysDown, Some(why)),
+        Effect::MightStayDown(why) => (GuestEffect::MightStayDown, Some(why)),
+        Effect::MightStop => (GuestEffect::MightStop, None),
+        Effect::CutOff { is_certain: true } => (GuestEffect::CutOff, None),
+        Effect::CutOff { is_certain: false } => (GuestEffect::MightBeCutOff, None),
+    };
+
+    let guest = &forecast.guest;
+    let mut message = v1::GuestForecast {
+        id: guest.id,
+        is_container: guest.kind == GuestKind::Container,
+        name: guest.name.clone(),
+        node: guest.node.to_string(),
+        effect: effect.into(),
+        reason: reason.map(ToString::to_string),
+        replica_age_ms: forecast.replica_age_ms.map(|ms| ms.max(0).unsigned_abs()),
+        ..v1::GuestForecast::default()
+    };
+    if let Effect::Restarts { on, within_s } = &forecast.effect {
+        message.destination = on.as_ref().map(ToString::to_string);
+        message.restart_within_s = Some(*within_s);
+    }
+    message
+}
