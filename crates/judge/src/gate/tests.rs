@@ -27,6 +27,7 @@ mod findings;
 pub(crate) mod guests;
 mod ha;
 mod ha_settings;
+mod ha_simulator;
 mod local;
 mod lost_readings;
 mod network;
