@@ -93,7 +93,8 @@ pub struct UnreadNode {
 
 impl Diagnosis {
     pub fn new(scene: &Scene<'_>, background: Background) -> Self {
-        let found = rule::findings(scene);
+        let mut found = rule::findings(scene);
+        found.retain(|finding| !finding.is_settling);
         let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
         let conf = witness::nodelist(&nodes).map(|(_, conf)| conf);
         let mut not_checked = NEVER_CHECKED.map(str::to_owned).to_vec();

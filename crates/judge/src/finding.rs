@@ -82,8 +82,8 @@ pub struct Finding {
     pub recovery: String,
     #[serde(rename = "delay_ms")]
     pub delay: Delay,
-    /// Whether the finding is known to be younger than its delay, and so may be transient. Set
-    /// by `alerts::incident::IncidentWatch`, which has the history.
+    /// Whether the finding may be transient. `alerts::incident::IncidentWatch` decides that by its age.
+    /// Without that history, it is set only by a rule for a state that ordinary work passes through.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_settling: bool,
     /// Whether a question to the node found this, which its reported facts may not show yet.

@@ -130,7 +130,12 @@ fn rejected(node: &FreshNode<'_>) -> Option<Finding> {
         .remedy(format!(
             "`journalctl -u pve-ha-lrm` on {name} shows the reason."
         ));
-    Some(found)
+
+    // Every move begins like this, so one reading proves nothing.
+    Some(Finding {
+        is_settling: true,
+        ..found
+    })
 }
 
 fn keeps_failing<'a>(node: &'a FreshNode<'_>, guest: &Guest) -> Option<&'a FailedMigration> {
@@ -163,6 +168,7 @@ mod tests {
     use jiff::Timestamp;
 
     use super::*;
+    use crate::diagnosis::{Background, Diagnosis};
     use crate::gate::tests::guests::edit_service;
     use crate::network_testing::{migrate_by_ha, stock};
     use crate::testing::{ClusterFixture, value};
@@ -202,6 +208,9 @@ mod tests {
         migrate_by_ha(&mut fixture);
         edit_service(&mut fixture, "vm:101", &ServiceState::Migrate);
         expect![[r#"warning pve-01: VM 101 "web-1" cannot migrate from pve-01: HA keeps trying, but no migration begins"#]].assert_eq(&fixture.sentences(RULE));
+
+        let one_reading = Diagnosis::new(&fixture.scene(), Background::default());
+        assert_eq!(one_reading.severity(), Severity::Info);
 
         let task = Task {
             node: "pve-01".to_owned(),
