@@ -239,11 +239,7 @@ impl Collector {
         let mut last = Value::Null;
         let all = wait_until("all agents to connect", TIMEOUT, || {
             last = self.status(rack)?;
-            let nodes = last.pointer("/clusters/0/nodes").and_then(Value::as_array);
-            let states = nodes.into_iter().flatten();
-            let states = states.filter_map(|node| node.get("agent_state")?.as_str());
-            let connected = states.filter(|state| *state == "connected");
-            Ok((connected.count() == agents).then_some(()))
+            Ok((connected_agents(&last) == agents).then_some(()))
         });
         all.with_context(|| format!("last status: {last:#}"))
     }
@@ -401,6 +397,18 @@ pub struct Invitation {
     /// HOST:PORT of the enrolment listener.
     pub enrolment: String,
     pub token: String,
+}
+
+/// Counts the connected agents of the first cluster in the output of `quorate status --json`.
+pub(crate) fn connected_agents(status: &Value) -> usize {
+    let nodes = status
+        .pointer("/clusters/0/nodes")
+        .and_then(Value::as_array);
+    nodes
+        .into_iter()
+        .flatten()
+        .filter(|node| node.get("agent_state").and_then(Value::as_str) == Some("connected"))
+        .count()
 }
 
 fn output(mut command: Command, args: &[&str]) -> Result<String> {

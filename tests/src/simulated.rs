@@ -14,47 +14,35 @@ use xtask::shell;
 use crate::binary::{collector_binary, fleet_binary, terminal_binary};
 use crate::browser::Browser;
 use crate::clock::{TIMEOUT, wait_until};
+use crate::collector::connected_agents;
+use crate::fault::Fault;
 use crate::program::{LocalProgram, free_port};
 
-const NODES: usize = 8;
 const CONFIG: &str = "collector.toml";
 const OPERATOR: &str = "operator.json";
 const ALERTS: &str = "alerts";
-/// The exit code of `quorate check` for GO.
+/// The exit codes of `quorate check`.
 const GO: i32 = 0;
+const NO_GO: i32 = 2;
 
-/// Something that can be wrong with the demo's site.
+/// The size of the simulated site.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Fault {
-    SwitchOff,
-    CablePulled,
-    NodeOff,
-    VlanMissing,
-    MtuWrong,
-    BootBroken,
+pub struct SiteSize {
+    /// From 2 to 32.
+    pub nodes: usize,
+    /// Each node has four guests, and more if that is needed to reach this number.
+    pub min_guests: usize,
 }
 
-impl Fault {
-    /// Returns the simulator's event that causes the fault, or the one that repairs it.
-    pub(crate) fn event(self, is_present: bool) -> &'static str {
-        let [cause, repair] = match self {
-            Self::SwitchOff => ["switch sw-b loses power", "switch sw-b gets power"],
-            Self::CablePulled => ["cable pve-03/eno3 cut", "cable pve-03/eno3 mended"],
-            Self::NodeOff => ["node pve-05 loses power", "node pve-05 gets power"],
-            Self::VlanMissing => [
-                "change vlan-missing applied on pve-04",
-                "change vlan-missing reverted on pve-04",
-            ],
-            Self::MtuWrong => [
-                "change storage-mtu applied on pve-06",
-                "change storage-mtu reverted on pve-06",
-            ],
-            Self::BootBroken => [
-                "upgrade of pve-07 is interrupted",
-                "upgrade of pve-07 is offered",
-            ],
-        };
-        if is_present { cause } else { repair }
+impl SiteSize {
+    pub const DEMO: Self = Self::of_nodes(8);
+
+    #[must_use]
+    pub const fn of_nodes(nodes: usize) -> Self {
+        Self {
+            nodes,
+            min_guests: 0,
+        }
     }
 }
 
@@ -71,12 +59,19 @@ pub struct SimulatedCluster {
 impl SimulatedCluster {
     /// Starts the healthy cluster, and waits until a reboot gets GO, which needs all nodes.
     pub fn start() -> Result<Self> {
+        let cluster = Self::start_with(SiteSize::DEMO)?;
+        cluster.wait_for_exit_code(&["check", "pve-03"], |code| code == GO)?;
+        Ok(cluster)
+    }
+
+    /// Starts a healthy cluster of any size, and waits until all nodes report.
+    pub fn start_with(size: SiteSize) -> Result<Self> {
         let dir = tempfile::tempdir().context("cannot make a directory for the collector")?;
         let (enrolment, page_port) = (format!("127.0.0.1:{}", free_port()?), free_port()?);
         configure(dir.path(), &enrolment, page_port)?;
         let log = fs::File::create(dir.path().join("log"))?;
         let running = LocalProgram::start(collector(dir.path(), &["run"])?.stderr(log))?;
-        let count = NODES.to_string();
+        let count = size.nodes.to_string();
         let create = ["token", "create", "--uses", &count];
         let printed = shell::output(&mut collector(dir.path(), &create)?)?;
         let mut words = printed.split(|letter: char| letter.is_whitespace() || letter == '"');
@@ -88,6 +83,7 @@ impl SimulatedCluster {
         fleet
             .args(["--site", "--agents", &count, "--enrolment", &enrolment])
             .args(["--token", token.context("there is no token")?])
+            .args(["--guests", &size.min_guests.to_string()])
             .stdin(Stdio::piped())
             .stdout(Stdio::null());
         let cluster = Self {
@@ -96,15 +92,29 @@ impl SimulatedCluster {
             page_port,
             dir,
         };
-        cluster.wait_for_exit_code(&["check", "pve-03"], |code| code == GO)?;
+        cluster.wait_for_agents(size.nodes)?;
+        // Two nodes, or full ones, never get GO.
+        cluster.wait_for_exit_code(&["check", "pve-02"], |code| code <= NO_GO)?;
         Ok(cluster)
+    }
+
+    fn wait_for_agents(&self, agents: usize) -> Result<()> {
+        wait_until("all agents to connect", TIMEOUT, || {
+            let output = self.cli_command(&["status", "--json"])?.output()?;
+            let status = serde_json::from_slice(&output.stdout).unwrap_or_default();
+            Ok((connected_agents(&status) == agents).then_some(()))
+        })
     }
 
     /// Injects or repairs a fault.
     pub fn set(&mut self, fault: Fault, is_present: bool) -> Result<()> {
-        let line = fault.event(is_present);
+        self.play(fault.event(is_present))
+    }
+
+    /// Plays an event of the simulator, such as `change vlan-missing applied on pve-02`.
+    pub fn play(&mut self, event: &str) -> Result<()> {
         let input = self.nodes.0.stdin.as_mut().context("no standard input")?;
-        writeln!(input, "{line}").context("the simulated nodes have ended")
+        writeln!(input, "{event}").context("the simulated nodes have ended")
     }
 
     /// The file of the operator, for `QUORATE_IDENTITY`.

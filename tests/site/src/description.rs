@@ -118,8 +118,12 @@ pub struct Host {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct GuestGroup {
-    /// The guest on node `n` has the id `id + n`.
+    /// The guest on node `n` has the id `id + n * id_step`.
     pub id: usize,
+    /// 1 if it is not set.
+    pub id_step: Option<usize>,
+    /// The names of the guests on the first nodes. The others are named after group and node.
+    pub names: Vec<String>,
     /// The node numbers. Empty means all nodes.
     pub nodes: Vec<usize>,
     /// Without a bridge, the guests have no network card. Simulator only.
@@ -343,8 +347,11 @@ impl Site {
         for (name, group) in &self.guests {
             let has_guest = |node: &Node| group.nodes.is_empty() || group.nodes.contains(&node.0);
             guests.extend(self.nodes().filter(has_guest).map(|node| Guest {
-                id: group.id + node.0,
-                name: format!("{name}-{}", node.0),
+                id: group.id + node.0 * group.id_step.unwrap_or(1),
+                name: match group.names.get(node.0 - 1) {
+                    Some(own) => own.clone(),
+                    None => format!("{name}-{}", node.0),
+                },
                 node,
                 address: self.fill(&group.address, node),
                 is_running: !group.stopped,

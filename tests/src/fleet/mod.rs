@@ -78,6 +78,9 @@ pub struct Options {
     /// Simulates the demo's site. Each line of standard input is an event, such as `switch sw-b loses power`
     #[arg(long, conflicts_with = "lifelike")]
     site: bool,
+    /// Adds guests to the demo's site until it has this many
+    #[arg(long, default_value_t = 0)]
+    guests: usize,
     /// Polls incidents with this operator file, and prints them when they change
     #[arg(long, value_name = "FILE")]
     watch_incidents: Option<PathBuf>,
@@ -144,7 +147,9 @@ async fn live(options: &Options) -> Result<()> {
     let tally = Arc::new(Tally::new(options.agents, options.print_acks));
     let enrolled = enrol::all(options, names, &tally).await?;
     let reports = reports(options)?;
-    let demo = options.site.then(|| DemoSite::new(options.agents));
+    let demo = options
+        .site
+        .then(|| DemoSite::new(options.agents, options.guests));
     let demo = demo.transpose()?.inspect(DemoSite::play_input);
     tally.begin();
     let mut agents = JoinSet::new();

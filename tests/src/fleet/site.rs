@@ -20,6 +20,8 @@ pub(super) const DEMO_NAME: &str = "simulated";
 /// The load of a node in production: HA guests, spread over VLANs.
 const GUESTS_PER_NODE: usize = 30;
 const GUEST_VLANS: std::ops::Range<u16> = 100..110;
+/// Above the ids of the demo's own guests.
+const FIRST_COPY_ID: usize = 10_000;
 /// The interval at which a node of the demo reads its facts, even if nothing has happened.
 const READ_EVERY: Duration = Duration::from_secs(10);
 
@@ -76,6 +78,30 @@ fn fleet_site(nodes: usize, has_guests: bool) -> Result<Site> {
     Ok(site)
 }
 
+/// Returns the demo's site, with copies of its guests until there are `min_guests`.
+pub(crate) fn demo_site(nodes: usize, min_guests: usize) -> Result<Site> {
+    let mut site = Site::parse(DEMO)?;
+    site.nodes = nodes;
+
+    let mut missing = min_guests.saturating_sub(site.guests().len());
+    let originals = site.guests.clone();
+    for (copy, (name, original)) in (1..).zip(originals.iter().cycle()) {
+        if missing == 0 {
+            break;
+        }
+        let group = GuestGroup {
+            id: FIRST_COPY_ID + copy * nodes,
+            id_step: None,
+            names: Vec::new(),
+            nodes: (1..=nodes.min(missing)).collect(),
+            ..original.clone()
+        };
+        missing -= group.nodes.len();
+        site.guests.insert(format!("{name}{copy}"), group);
+    }
+    Ok(site)
+}
+
 fn simulate(site: Site, cluster_name: &str) -> Result<Simulator> {
     Simulator::new(site, cluster_name, Timestamp::now().as_millisecond())
 }
@@ -88,10 +114,8 @@ pub(super) struct DemoSite {
 }
 
 impl DemoSite {
-    pub(super) fn new(nodes: usize) -> Result<Self> {
-        let mut site = Site::parse(DEMO)?;
-        site.nodes = nodes;
-        let mut simulator = simulate(site, DEMO_NAME)?;
+    pub(super) fn new(nodes: usize, min_guests: usize) -> Result<Self> {
+        let mut simulator = simulate(demo_site(nodes, min_guests)?, DEMO_NAME)?;
         simulator.skip_delays();
         simulator.play("upgrade of all is offered")?;
         Ok(Self {

@@ -28,8 +28,8 @@ fn page_stays_clear_with_a_pulled_cable_and_a_dead_node() {
     read(&cluster, &browser, "/map", "cables", &names);
     read(&cluster, &browser, "/what-if", "ranking", &["switch sw-a"]);
 
-    cluster.set(Fault::CablePulled, true).unwrap();
-    cluster.set(Fault::NodeOff, true).unwrap();
+    cluster.set(Fault::CABLE_PULLED, true).unwrap();
+    cluster.set(Fault::NODE_OFF, true).unwrap();
     read(&cluster, &browser, "/", "news", &["eno3", "pve-05"]);
     browser.wait_for_text("next", "6 of 8 votes").unwrap();
     let is_clear = "!/pve-05/.test([...document.querySelectorAll('#next th')].map((it) => it.innerText).join()) \
@@ -56,10 +56,10 @@ fn each_mistake_is_shown_and_a_repair_resolves_it() {
     let browser = cluster.browser().unwrap();
     browser.complaints().unwrap();
     for fault in [
-        Fault::VlanMissing,
-        Fault::MtuWrong,
-        Fault::BootBroken,
-        Fault::SwitchOff,
+        Fault::VLAN_MISSING,
+        Fault::MTU_WRONG,
+        Fault::BOOT_BROKEN,
+        Fault::SWITCH_OFF,
     ] {
         cluster.set(fault, true).unwrap();
     }
@@ -71,7 +71,7 @@ fn each_mistake_is_shown_and_a_repair_resolves_it() {
     ];
     read(&cluster, &browser, "/", "news", &news);
 
-    cluster.set(Fault::SwitchOff, false).unwrap();
+    cluster.set(Fault::SWITCH_OFF, false).unwrap();
     read(
         &cluster,
         &browser,

@@ -14,7 +14,7 @@ use super::screen::Screen;
 
 /// A component that can be failed and restored.
 pub(super) struct Toggle {
-    pub(super) key: &'static str,
+    pub(super) key: String,
     pub(super) name: &'static str,
     /// The labels for failing and restoring it.
     pub(super) words: [&'static str; 2],

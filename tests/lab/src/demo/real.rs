@@ -95,8 +95,8 @@ impl Breakable for RealCluster {
 }
 
 fn toggles() -> Vec<Toggle> {
-    let toggle = |key, name, words| Toggle {
-        key,
+    let toggle = |key: &str, name, words| Toggle {
+        key: key.to_owned(),
         name,
         words,
         is_away: false,

@@ -15,35 +15,6 @@ use super::playground::{self, Breakable, Toggle};
 use super::screen::Screen;
 
 const NO_GO: i32 = 2;
-/// The user's choices: the key, the fault, its subject, and the words for causing and repairing it.
-const CHOICES: [(&str, Fault, &str, [&str; 2]); 6] = [
-    ("1", Fault::SwitchOff, "sw-b", ["switch off", "switch on"]),
-    (
-        "2",
-        Fault::CablePulled,
-        "eno3 of pve-03",
-        ["pull", "plug in"],
-    ),
-    ("3", Fault::NodeOff, "pve-05", ["stop", "start"]),
-    (
-        "4",
-        Fault::VlanMissing,
-        "VLAN 102 on pve-04",
-        ["remove", "restore"],
-    ),
-    (
-        "5",
-        Fault::MtuWrong,
-        "the storage MTU of pve-06",
-        ["lower", "restore"],
-    ),
-    (
-        "6",
-        Fault::BootBroken,
-        "the next boot of pve-07",
-        ["break", "repair"],
-    ),
-];
 
 struct Simulation {
     cluster: SimulatedCluster,
@@ -69,11 +40,17 @@ impl Breakable for Simulation {
     }
 
     fn toggle(&mut self, key: &str) -> Result<()> {
-        let mut choices = self.toggles.iter_mut().zip(CHOICES);
+        let mut choices = self.toggles.iter_mut().zip(Fault::ALL);
         let choice = choices.find(|(toggle, _)| toggle.key == key);
-        let (toggle, (_, fault, ..)) = choice.with_context(|| format!("there is no {key}"))?;
+        let (toggle, fault) = choice.with_context(|| format!("there is no {key}"))?;
         toggle.is_away = !toggle.is_away;
-        self.cluster.set(fault, toggle.is_away)
+        self.cluster.set(fault, toggle.is_away)?;
+
+        match toggle.is_away {
+            true => println!("Look at the Cluster page, or type `st`. {}", fault.look_at),
+            false => println!("The problem ends once the repair has held. History then lists it."),
+        }
+        Ok(())
     }
 }
 
@@ -88,15 +65,15 @@ impl Simulation {
 
 pub(super) fn play(screen: &Screen) -> Result<()> {
     screen.narrate("The collector, the commands and the web page are real. The nodes are simulated; `cargo xtask demo --real` runs real corosyncs instead, without bonds and guests.");
-    let toggles = CHOICES.map(|(key, _, name, words)| Toggle {
-        key,
-        name,
-        words,
+    let toggles = (1..).zip(Fault::ALL).map(|(number, fault)| Toggle {
+        key: format!("{number}"),
+        name: fault.subject,
+        words: fault.verbs,
         is_away: false,
     });
     let mut scene = Simulation {
         cluster: SimulatedCluster::start()?,
-        toggles: toggles.into(),
+        toggles: toggles.collect(),
     };
     screen.narrate("Eight nodes on two switches, with LACP bonds, VLANs, 32 guests, HA and NFS:");
     screen.show(&scene, &["status"])?;
@@ -108,21 +85,21 @@ pub(super) fn play(screen: &Screen) -> Result<()> {
     screen.narrate(
         "Switch sw-b loses its power. Sixteen ports go down, and the chat gets one message:",
     );
-    scene.cluster.set(Fault::SwitchOff, true)?;
+    scene.cluster.set(Fault::SWITCH_OFF, true)?;
     screen.chat(&scene.cluster.wait_for_alert(|_| true)?);
     screen.narrate("Everything depends on sw-a now:");
     scene.show_no_go(screen, &["check", "--switch", "sw-a"])?;
     screen.narrate("sw-b has power again. The incident ends when it has worked for half a minute:");
-    scene.cluster.set(Fault::SwitchOff, false)?;
+    scene.cluster.set(Fault::SWITCH_OFF, false)?;
     let is_end = |alert: &Value| alert.get("kind").and_then(Value::as_str) == Some("over");
     screen.chat(&scene.cluster.wait_for_alert(is_end)?);
 
     screen.narrate(
         "An upgrade on pve-07 was interrupted. The node runs, but it would not come back:",
     );
-    scene.cluster.set(Fault::BootBroken, true)?;
+    scene.cluster.set(Fault::BOOT_BROKEN, true)?;
     scene.show_no_go(screen, &["check", "pve-07"])?;
-    scene.cluster.set(Fault::BootBroken, false)?;
+    scene.cluster.set(Fault::BOOT_BROKEN, false)?;
     playground::play(screen, &mut scene)?;
     screen.narrate("Everything that was started ends with this program.");
     Ok(())
@@ -140,8 +117,8 @@ pub(super) fn take_pictures(out: &Path) -> Result<()> {
     let mut cluster = SimulatedCluster::start()?;
     let browser = cluster.browser()?;
     browser.look(Look::LIGHT)?;
-    cluster.set(Fault::SwitchOff, true)?;
-    cluster.set(Fault::BootBroken, true)?;
+    cluster.set(Fault::SWITCH_OFF, true)?;
+    cluster.set(Fault::BOOT_BROKEN, true)?;
     browser.wait_for_text("news", "pve-07")?;
     browser.wait_for_text("news", "sw-b")?;
     browser.wait_for_text("next", "all nodes lose quorum")?;
@@ -152,9 +129,9 @@ pub(super) fn take_pictures(out: &Path) -> Result<()> {
     browser.wait_for_text("outcome", "all nodes lose quorum")?;
     fs::write(out.join("what-if.png"), browser.picture()?)?;
 
-    cluster.set(Fault::SwitchOff, false)?;
-    cluster.set(Fault::MtuWrong, true)?;
-    cluster.set(Fault::VlanMissing, true)?;
+    cluster.set(Fault::SWITCH_OFF, false)?;
+    cluster.set(Fault::MTU_WRONG, true)?;
+    cluster.set(Fault::VLAN_MISSING, true)?;
     browser.go_to(&cluster.url("/network"))?;
     browser.wait_for_text("guest-vlans", "does not carry VLAN 102")?;
     browser.wait_for_text("network-summary", "1 of 5 networks degraded")?;

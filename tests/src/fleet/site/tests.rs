@@ -1,5 +1,7 @@
 //! Checks that the model sees in the sites what the demo and the benchmark say about them.
 
+use std::collections::BTreeSet;
+
 use facts::name::NodeName;
 use health::cluster::ConnectionState;
 use health::cluster::{self, Cluster, HeldFact, Now};
@@ -45,7 +47,7 @@ fn receive(cluster: &mut Cluster, number: usize, sent: Option<&NodeFacts>) {
 
 /// Returns the demo's cluster as a collector sees it, which has known it healthy before the fault.
 fn demo(fault: Option<Fault>) -> Cluster {
-    let (site, mut cluster) = (DemoSite::new(8).unwrap(), Cluster::default());
+    let (site, mut cluster) = (DemoSite::new(8, 0).unwrap(), Cluster::default());
     for fault in [None].into_iter().chain(fault.map(Some)) {
         if let Some(fault) = fault {
             site.now().unwrap().play(fault.event(true)).unwrap();
@@ -83,37 +85,41 @@ fn healthy_demo_is_quiet_and_safe_to_reboot() {
 
 #[test]
 fn each_fault_is_found_by_its_rule() {
-    for (fault, rule) in [
-        (Fault::SwitchOff, rule::network::switch_down::RULE),
-        (Fault::CablePulled, rule::link::port_down::RULE),
-        (Fault::NodeOff, rule::corosync::corosync_node_left::RULE),
-        (Fault::VlanMissing, rule::network::vlan_missing::RULE),
-        (Fault::MtuWrong, rule::network::mtu_mismatch::RULE),
-        (Fault::BootBroken, rule::boot::boot_would_fail::RULE),
-    ] {
+    for fault in Fault::ALL {
         let (mut found, _) = judge(&demo(Some(fault)), "pve-01");
         found.retain(is_alarm);
-        let is_found = found.iter().any(|finding| finding.rule == rule);
+        let is_found = found.iter().any(|finding| finding.rule == fault.rule);
         assert!(is_found, "{fault:?}: {found:#?}");
+
+        let (mut nodes, mut guests) = (BTreeSet::new(), BTreeSet::new());
+        for finding in &found {
+            nodes.extend(finding.nodes.iter().map(NodeName::as_str));
+            for hurt in &finding.text.hurt {
+                guests.insert((hurt.guest.id, hurt.guest.name.as_deref().unwrap()));
+            }
+        }
+        let are_named = fault.nodes.iter().all(|node| nodes.contains(node));
+        assert!(are_named, "{fault:?}: {nodes:?}");
+        assert_eq!(Vec::from_iter(guests), fault.guests, "{fault:?}");
     }
 }
 
 #[test]
 fn only_the_node_that_would_not_boot_gets_no_go() {
-    let cluster = demo(Some(Fault::BootBroken));
+    let cluster = demo(Some(Fault::BOOT_BROKEN));
     assert_eq!(judge(&cluster, "pve-07").1.answer, Answer::NoGo);
     assert_eq!(judge(&cluster, "pve-03").1.answer, Answer::Go);
 }
 
 #[test]
 fn update_has_only_what_a_fault_changed() {
-    let site = DemoSite::new(8).unwrap();
+    let site = DemoSite::new(8, 0).unwrap();
     let mut node = site.node(6);
     node.update().unwrap();
 
     site.now()
         .unwrap()
-        .play(Fault::MtuWrong.event(true))
+        .play(Fault::MTU_WRONG.event(true))
         .unwrap();
     let update = node.update().unwrap().unwrap();
     let mut families = Vec::from_iter(update.changed.iter().map(v1::Fact::family));
@@ -151,5 +157,15 @@ fn fleet_with_guests_has_only_weak_points() {
     for node in cluster.graph(now()).nodes.values() {
         assert!(node.is_complete && node.change.is_some());
         assert!(node.needs.iter().all(|need| need.is_traced()));
+    }
+}
+
+#[test]
+fn demo_has_as_many_distinct_guests_as_wanted() {
+    for (nodes, wanted, expected) in [(2, 0, 8), (8, 0, 32), (32, 3_000, 3_000)] {
+        let guests = demo_site(nodes, wanted).unwrap().guests();
+        let ids = BTreeSet::from_iter(guests.iter().map(|guest| guest.id));
+        let names = BTreeSet::from_iter(guests.iter().map(|guest| &guest.name));
+        assert_eq!([guests.len(), ids.len(), names.len()], [expected; 3]);
     }
 }
