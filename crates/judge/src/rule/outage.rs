@@ -16,7 +16,7 @@ use facts::read_error::ReadErrorKind;
 use facts::report::Facts as _;
 use health::element::Element;
 use health::state::ha::best;
-use health::state::membership::{VoteMargin, corosync_failure};
+use health::state::membership::{VoteMargin, corosync_failure, lacks_quorum};
 use health::whatif::Certainty;
 
 use super::Scene;
@@ -119,19 +119,20 @@ impl<'a> Resets<'a> {
         candidates: impl IntoIterator<Item = &'a FreshNode<'a>>,
     ) -> Option<Self> {
         let mut nodes = Vec::new();
-        let mut times_left_ms = Vec::new();
+        let mut times = Vec::new();
         for node in candidates {
-            if let Some(lost_ms) = node.node.past.lost_quorum_ms
-                && let Some(left_ms) = until_reset_ms(lost_ms, scene.now.mono_ms)
+            if let Some(ha) = node.ha()
                 && is_armed(node)
+                && has_lost_quorum_since_boot(node, ha)
+                && let Some(due_ms) = reset_unix_ms(node, ha)
+                && due_ms >= scene.now.unix_ms
             {
                 nodes.push(node);
-                times_left_ms.push(left_ms);
+                times.push(due_ms);
             }
         }
 
-        let left_ms = times_left_ms.into_iter().min()?;
-        let due_unix_ms = scene.now.unix_ms.saturating_add_unsigned(left_ms);
+        let due_unix_ms = times.into_iter().min()?;
         Some(Self { nodes, due_unix_ms })
     }
 
@@ -157,9 +158,34 @@ pub(super) fn predicting(mut found: Finding, resets: Option<Resets<'_>>) -> Find
     found
 }
 
-/// Returns `None` if the reset is overdue.
-fn until_reset_ms(lost_quorum_ms: u64, now_ms: u64) -> Option<u64> {
-    RESETS_AFTER_MS.checked_sub(now_ms.saturating_sub(lost_quorum_ms))
+/// `doctor` and a collector that has just started did not see the loss. An LRM status from this boot
+/// shows them that the node had quorum.
+fn has_lost_quorum_since_boot(node: &FreshNode<'_>, ha: &Ha) -> bool {
+    if node.node.past.lost_quorum_ms.is_some() {
+        return true;
+    }
+
+    let written_at = ha.lrm.get(node.name()).and_then(|lrm| lrm.timestamp);
+    let booted_at = node.power().and_then(|power| power.booted_at);
+    lacks_quorum(node) && booted_at.is_some() && written_at > booted_at
+}
+
+/// Returns when the watchdog resets the node, by the collector's wall clock.
+///
+/// The LRM updates the watchdog and its status together, and only with quorum. The status is the
+/// fallback if the collector did not see the loss.
+pub(super) fn reset_unix_ms(node: &FreshNode<'_>, ha: &Ha) -> Option<i64> {
+    let lost_unix_ms = match node.node.past.lost_quorum_ms {
+        Some(lost_ms) => {
+            let ago_ms = node.now.mono_ms.saturating_sub(lost_ms);
+            node.now.unix_ms.saturating_sub_unsigned(ago_ms)
+        }
+        None => {
+            let written_ms = ha.lrm.get(node.name())?.timestamp?.as_millisecond();
+            written_ms.saturating_sub(node.node.seen.skew_ms.unwrap_or_default())
+        }
+    };
+    Some(lost_unix_ms.saturating_add_unsigned(RESETS_AFTER_MS))
 }
 
 /// Forecasts the HA guests that are still assigned to the lost nodes, from their last reports. They
@@ -233,12 +259,52 @@ pub(super) fn with_countdown(
 
 #[cfg(test)]
 mod tests {
+    use health::cluster::ha_testing::with_ha;
+    use jiff::Timestamp;
+
     use super::*;
+    use crate::testing::{ClusterFixture, value};
+
+    /// Returns a cluster in which pve-03 has just lost quorum, a minute after its boot.
+    fn without_quorum() -> ClusterFixture {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        with_ha(&mut fixture);
+        set_boot(&mut fixture, 60_000);
+        fixture.edit("pve-03", |report| {
+            value(&mut report.corosync).quorate = Some(false)
+        });
+        fixture
+    }
+
+    fn set_boot(fixture: &mut ClusterFixture, ago_ms: i64) {
+        let at = Timestamp::from_millisecond(fixture.now.unix_ms - ago_ms).ok();
+        fixture.edit("pve-03", |report| value(&mut report.power).booted_at = at);
+    }
+
+    fn left_ms(fixture: &ClusterFixture) -> Option<i64> {
+        let scene = fixture.scene();
+        let nodes = Vec::from_iter(scene.nodes());
+        let resets = Resets::among(&scene, &nodes)?;
+
+        assert_eq!(resets.nodes.len(), 1);
+        Some(resets.due_unix_ms - scene.now.unix_ms)
+    }
 
     #[test]
-    fn reset_time_is_right_in_the_first_minute() {
-        assert_eq!(until_reset_ms(11_000, 11_000), Some(60_000));
-        assert_eq!(until_reset_ms(11_000, 31_000), Some(40_000));
-        assert_eq!(until_reset_ms(11_000, 71_001), None);
+    fn reset_is_due_a_minute_after_the_loss() {
+        let mut fixture = without_quorum();
+        assert_eq!(left_ms(&fixture), Some(60_000));
+        assert_eq!(left_ms(fixture.advance_s(20)), Some(40_000));
+        assert_eq!(left_ms(fixture.advance_s(41)), None);
+    }
+
+    #[test]
+    fn reset_is_predicted_without_history_until_the_node_boots() {
+        let mut fixture = without_quorum();
+        fixture.advance_s(20).restart_collector();
+        assert_eq!(left_ms(&fixture), Some(40_000));
+
+        set_boot(&mut fixture, 5_000);
+        assert_eq!(left_ms(&fixture), None);
     }
 }

@@ -7,11 +7,11 @@ use crate::finding::{Finding, Severity};
 use crate::prediction::{Prediction, is_overdue, time_of_day};
 use crate::rule::Scene;
 use crate::rule::outage::{
-    RESETS_AFTER_MS, RESTARTS_WITHIN_MS, armed, exit_quote, lacks_corosync, may_be_restarting,
+    RESTARTS_WITHIN_MS, armed, exit_quote, lacks_corosync, may_be_restarting, reset_unix_ms,
 };
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::ha::{Armed, Ha};
+use facts::ha::Armed;
 use facts::journal::Daemon;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
@@ -122,24 +122,6 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
         prediction,
         ..found
     })
-}
-
-/// Returns when the watchdog resets the node, by the collector's wall clock.
-///
-/// The LRM updates the watchdog and its status together, and only with quorum. The status is the
-/// fallback if the collector did not see the loss.
-fn reset_unix_ms(node: &FreshNode<'_>, ha: &Ha) -> Option<i64> {
-    let lost_unix_ms = match node.node.past.lost_quorum_ms {
-        Some(lost_ms) => {
-            let ago_ms = node.now.mono_ms.saturating_sub(lost_ms);
-            node.now.unix_ms.saturating_sub_unsigned(ago_ms)
-        }
-        None => {
-            let written_ms = ha.lrm.get(node.name())?.timestamp?.as_millisecond();
-            written_ms.saturating_sub(node.node.seen.skew_ms.unwrap_or_default())
-        }
-    };
-    Some(lost_unix_ms.saturating_add_unsigned(RESETS_AFTER_MS))
 }
 
 #[cfg(test)]
