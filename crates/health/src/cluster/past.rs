@@ -190,6 +190,9 @@ pub struct GoingDown {
 pub struct SwitchChassis {
     pub id: String,
     pub name: Option<String>,
+    /// The switch's name for the port that the cable is on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub port: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -624,8 +627,17 @@ impl NodePast {
             if let Some((id, name)) = facts::lldp::chassis_on(neighbours, port)
                 && has_room
             {
+                let switch = neighbours.iter().find(|neighbour| {
+                    neighbour.interface.as_ref() == Some(port)
+                        && neighbour.chassis.id.as_ref() == Some(&id)
+                });
+
                 let past = self.ports.entry(port.clone()).or_default();
-                past.chassis = Some(SwitchChassis { id, name });
+                past.chassis = Some(SwitchChassis {
+                    id,
+                    name,
+                    port: switch.and_then(|switch| switch.port.clone()),
+                });
             }
         }
     }

@@ -48,6 +48,12 @@ impl<'a> Health<'a> {
             .collect()
     }
 
+    /// Returns the switch's name for the other end of a cable, also after the link was lost.
+    pub fn switch_port(&self, node: &NodeName, port: &IfaceName) -> Option<String> {
+        let past = self.cluster.nodes.get(node)?.past.ports.get(port)?;
+        past.chassis.as_ref()?.port.clone()
+    }
+
     /// Whether all ports are up and stable. In this common case, callers can skip mapping ports to
     /// switches.
     pub fn are_all_ports_up(&self) -> bool {

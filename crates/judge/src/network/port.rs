@@ -1,7 +1,6 @@
 //! A port, with the details that the graph does not need.
 
 use facts::link::Link;
-use facts::lldp::chassis_on;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 use health::element::Element;
@@ -27,7 +26,7 @@ pub struct Port {
 }
 
 impl Port {
-    pub(super) fn new(
+    pub fn new(
         health: &Health<'_>,
         topology: &Topology,
         node: &Reporter<'_>,
@@ -53,7 +52,10 @@ impl Port {
             is_standby: false,
             speed_mbps: connected.and_then(|link| link.speed_mbps),
             mtu_bytes: link.and_then(|link| link.mtu_bytes),
-            switch_port: switch.as_ref().and_then(|_| switch_port(node, name)),
+            switch_port: match far_end {
+                Some(FarEnd::Switch(_)) => health.switch_port(node.name(), name),
+                _ => None,
+            },
             peer: far_end
                 .and_then(FarEnd::node)
                 .filter(|_| switch.is_none())
@@ -80,12 +82,4 @@ fn switch_label(topology: &Topology, id: SwitchId) -> String {
 
 pub(super) fn link<'a>(node: &'a Reporter<'_>, name: &IfaceName) -> Option<&'a Link> {
     node.links()?.iter().find(|link| link.name == *name)
-}
-
-fn switch_port(node: &Reporter<'_>, name: &IfaceName) -> Option<String> {
-    let all = node.lldp()?;
-    let (chassis, _) = chassis_on(all, name)?;
-    let mut here = all.iter().filter(|it| it.interface.as_ref() == Some(name));
-    let switch = here.find(|it| it.chassis.id.as_ref() == Some(&chassis))?;
-    switch.port.clone()
 }
