@@ -40,6 +40,7 @@ pub mod network_test;
 pub mod delay;
 pub mod diagnosis;
 pub mod network;
+pub mod node_health;
 pub mod why;
 
 // Fixtures for tests.

@@ -126,7 +126,7 @@ impl GraphNode {
     }
 
     /// Returns the needs, and the storages in use that have no path of their own.
-    pub(crate) fn needs_and_storages(&self) -> impl Iterator<Item = &Need> {
+    pub fn needs_and_storages(&self) -> impl Iterator<Item = &Need> {
         let storages = self.storages.iter();
         let local = storages.filter(|need| need.is_in_use() && self.need(&need.purpose).is_none());
         self.needs.iter().chain(local)

@@ -63,16 +63,17 @@ impl Attachment {
 }
 
 /// Everything that attachments are built from.
-pub(super) struct Survey<'a> {
-    pub(super) health: Health<'a>,
-    pub(super) topology: Topology,
+#[derive(Debug)]
+pub struct Survey<'a> {
+    pub health: Health<'a>,
+    pub topology: Topology,
     /// Sorted by name.
     pub(super) nodes: Vec<Reporter<'a>>,
     faults: Vec<&'a Finding>,
 }
 
 impl<'a> Survey<'a> {
-    pub(super) fn new(scene: &Scene<'a>, found: &'a [Finding]) -> Self {
+    pub fn new(scene: &Scene<'a>, found: &'a [Finding]) -> Self {
         let health = scene.health();
         let nodes = health.enrolled();
 
@@ -89,7 +90,7 @@ impl<'a> Survey<'a> {
         }
     }
 
-    pub(super) fn node(&self, name: &str) -> Option<&Reporter<'a>> {
+    pub fn node(&self, name: &str) -> Option<&Reporter<'a>> {
         self.nodes.iter().find(|it| it.name().as_str() == name)
     }
 
@@ -104,7 +105,7 @@ impl<'a> Survey<'a> {
     }
 
     /// Describes a need of the node. With a `peer`, the direct paths to other nodes are left out.
-    pub(super) fn attachment(
+    pub fn attachment(
         &self,
         node: &Reporter<'_>,
         need: &Need,

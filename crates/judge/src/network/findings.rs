@@ -9,7 +9,7 @@ use health::element::Element;
 use health::purpose::Purpose;
 
 /// Whether the finding is a present fault, rather than a weak point, a plan or a passing state.
-pub(super) fn is_fault(found: &Finding) -> bool {
+pub(crate) fn is_fault(found: &Finding) -> bool {
     found.severity > Severity::Info
         && found.rule.urgency > Urgency::WeakPoint
         && !found.is_plan()

@@ -13,7 +13,8 @@ mod port;
 mod tests;
 mod trace;
 
-pub use attachment::Attachment;
+pub use attachment::{Attachment, Survey};
+pub(crate) use findings::is_fault;
 pub use overview::{GuestVlan, Network, Overview, OverviewNode};
 pub use port::Port;
 pub use trace::{Route, Trace};
