@@ -283,10 +283,18 @@ impl Client {
         cluster: Option<&str>,
         with_closed_incidents: bool,
     ) -> Result<v1::GetStatusResponse, ClientError> {
-        let request = v1::GetStatusRequest {
+        self.get_status(&v1::GetStatusRequest {
             cluster: cluster.unwrap_or_default().to_owned(),
             with_closed_incidents,
-        };
+            with_overview: false,
+        })
+    }
+
+    pub(crate) fn get_status(
+        &self,
+        request: &v1::GetStatusRequest,
+    ) -> Result<v1::GetStatusResponse, ClientError> {
+        let cluster = Some(request.cluster.as_str()).filter(|name| !name.is_empty());
         self.query_all_members(|member| {
             let (address, answer) =
                 member.ask(&async |line| query(line).get_status(request.clone()).await)?;

@@ -199,7 +199,7 @@ impl Survey {
     pub(crate) fn diagnose(mut self) -> v1::Diagnosis {
         let background = std::mem::take(&mut self.background);
         let diagnosis = Diagnosis::new(&self.scene(), background);
-        views::convert::diagnosis(&diagnosis, self.now.unix_ms)
+        views::convert::diagnosis(&self.scene(), &diagnosis)
     }
 }
 

@@ -4,7 +4,6 @@ use std::io::{self, Write as _};
 
 use anstyle::{AnsiColor, Style};
 use facts::text::is_unprintable;
-use health::state::State;
 use judge::text::numbered;
 
 pub(crate) const PLAIN: Style = Style::new();
@@ -122,25 +121,21 @@ pub(crate) fn remedy_steps(remedy: &[String]) -> Vec<String> {
 /// A symbol such as `✔ ` for the start of a line. Empty if the output is not a terminal that can
 /// show it.
 pub(crate) fn symbol(style: Style) -> &'static str {
+    let symbols = [(GOOD, "✔ "), (DOUBTFUL, "▲ "), (BAD, "✖ ")];
+    symbols
+        .iter()
+        .find(|(of, _)| has_shapes() && *of == style)
+        .map_or("", |(_, symbol)| symbol)
+}
+
+/// Whether the output goes to a terminal that can show more than ASCII.
+pub(crate) fn has_shapes() -> bool {
     let set = ["LC_ALL", "LC_CTYPE", "LANG"].map(|name| std::env::var(name).unwrap_or_default());
     let locale = set.iter().find(|value| !value.is_empty());
     let is_utf8 = locale.is_some_and(|locale| locale.to_lowercase().contains("utf"));
     let is_plain = std::env::var("TERM").is_ok_and(|term| term == "linux" || term == "dumb");
-    let symbols = [(GOOD, "✔ "), (DOUBTFUL, "▲ "), (BAD, "✖ ")];
-    let is_shown = is_utf8 && !is_plain && width().is_some() && !cfg!(test);
-    symbols
-        .iter()
-        .find(|(of, _)| is_shown && *of == style)
-        .map_or("", |(_, symbol)| symbol)
-}
 
-/// Returns the colour for the state of an element. Only trouble has one.
-pub(crate) fn state_style(state: Option<State>) -> Style {
-    match state {
-        None | Some(State::Working | State::Assumed) => PLAIN,
-        Some(State::Degraded | State::Unknown) => DOUBTFUL,
-        Some(State::Broken) => BAD,
-    }
+    is_utf8 && !is_plain && width().is_some() && !cfg!(test)
 }
 
 #[cfg(test)]

@@ -237,6 +237,8 @@ fn status() -> v1::GetStatusResponse {
             ledger_error: None,
             receivers: Vec::new(),
             undelivered_alerts: None,
+            overview: None,
+            pending_reset: None,
             subsystems: Vec::new(),
             votes: vec![v1::PartitionVotes {
                 sentence: "OK, 1 of 1 votes, 1 needed, no vote to spare".to_owned(),

@@ -244,6 +244,7 @@ async fn viewer_sees_what_an_agent_reports() {
         VIEWER,
         v1::GetStatusRequest {
             with_closed_incidents: false,
+            with_overview: false,
             cluster: "pve".to_owned(),
         },
     );
@@ -302,6 +303,7 @@ async fn an_agent_does_not_rename_its_cluster() {
     let mut ask = async |cluster: &str| {
         let request = v1::GetStatusRequest {
             with_closed_incidents: false,
+            with_overview: false,
             cluster: cluster.to_owned(),
         };
         query.get_status(asked_by(VIEWER, request)).await
@@ -400,6 +402,7 @@ async fn node_certificate_allows_queries_only_as_root_and_for_own_cluster() {
     let mut query = QueryClient::new(channel);
     let request = || v1::GetStatusRequest {
         with_closed_incidents: false,
+        with_overview: false,
         cluster: String::new(),
     };
     let refused = query

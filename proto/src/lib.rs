@@ -13,6 +13,7 @@ pub mod hex;
 mod history;
 pub mod json;
 pub mod link_matrix;
+mod overview;
 pub mod redirect;
 pub mod role;
 mod state;

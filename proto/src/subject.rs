@@ -84,22 +84,50 @@ impl Incident {
     pub fn subject_label(&self) -> &str {
         self.subject.as_ref().map_or("", |subject| &subject.label)
     }
+
+    /// Returns the subjects of the cause and of all its effects.
+    pub fn subjects(&self) -> impl Iterator<Item = &Subject> {
+        let effects = self.findings.iter().flat_map(|finding| &finding.subjects);
+        self.subject.iter().chain(effects)
+    }
+
+    /// Whether the incident is this node's trouble. That of one node is not that of its peers, although
+    /// they lose their links to it.
+    pub fn concerns_node(&self, name: &str) -> bool {
+        let is_shared = self.subject.as_ref().and_then(Subject::node).is_none();
+
+        self.subjects().any(|subject| subject.is_on_node(name))
+            || self.guests.iter().any(|guest| guest.node == name)
+            || (is_shared && self.nodes.iter().any(|node| node == name))
+    }
 }
 
 impl Subject {
-    /// Whether the subject is this node or one of its interfaces.
-    pub fn is_on_node(&self, name: &str) -> bool {
-        match &self.kind {
-            Some(
-                Kind::Node(node)
-                | Kind::Membership(node)
-                | Kind::Pmxcfs(node)
-                | Kind::Lrm(node)
-                | Kind::Interface(NodeInterface { node, .. })
-                | Kind::Vlan(InterfaceVlan { node, .. }),
-            ) => node == name,
-            _ => false,
+    /// Returns the node that the subject is or belongs to.
+    pub fn node(&self) -> Option<&str> {
+        match self.kind.as_ref()? {
+            Kind::Node(node)
+            | Kind::Membership(node)
+            | Kind::Pmxcfs(node)
+            | Kind::Lrm(node)
+            | Kind::Agent(node)
+            | Kind::Need(v1::NodeNeed { node, .. })
+            | Kind::Interface(NodeInterface { node, .. })
+            | Kind::Vlan(InterfaceVlan { node, .. }) => Some(node),
+            _ => None,
         }
+    }
+
+    pub fn interface(&self) -> Option<&NodeInterface> {
+        match &self.kind {
+            Some(Kind::Interface(interface)) => Some(interface),
+            _ => None,
+        }
+    }
+
+    /// Whether the subject is this node or a part of it.
+    pub fn is_on_node(&self, name: &str) -> bool {
+        self.node() == Some(name)
     }
 
     /// Whether the subject is on this node, or is a corosync path from or to it.

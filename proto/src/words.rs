@@ -78,16 +78,21 @@ impl fmt::Display for HurtGuest {
             write!(f, " \"{name}\"")?;
         }
 
-        let harm = match self.harm() {
-            Harm::Stopped => "stopped",
-            Harm::StorageAndNetwork => "lost storage and network",
-            Harm::Storage => "lost storage",
-            Harm::NoNetwork => "no network",
-            Harm::OneNetwork => "lost a network",
-            Harm::MayBeOffline => "might be offline",
-            Harm::Unspecified => "affected",
-        };
-        write!(f, " on {}: {harm}", self.node)
+        write!(f, " on {}: {}", self.node, self.harm().words())
+    }
+}
+
+impl Harm {
+    pub fn words(self) -> &'static str {
+        match self {
+            Self::Stopped => "stopped",
+            Self::StorageAndNetwork => "lost storage and network",
+            Self::Storage => "lost storage",
+            Self::NoNetwork => "no network",
+            Self::OneNetwork => "lost a network",
+            Self::MayBeOffline => "might be offline",
+            Self::Unspecified => "affected",
+        }
     }
 }
 

@@ -140,6 +140,17 @@ impl Browser {
         )
     }
 
+    /// Returns the nodes that the node table does not show as working: `{"broken": ["pve-03"]}`.
+    pub fn marked_nodes(&self) -> Result<Value> {
+        let script = "const marks = {};
+            for (const head of document.querySelectorAll('.nodes tbody th')) {
+                const state = head.querySelector('svg').getAttribute('aria-label');
+                if (state !== 'working') (marks[state] ??= []).push(head.innerText);
+            }
+            return marks;";
+        self.run("sync", script)
+    }
+
     /// Emulates this screen from now on.
     pub fn look(&self, look: Look) -> Result<()> {
         let is_phone = look.width < 600;

@@ -276,6 +276,7 @@ impl Collector {
         let request = v1::GetStatusRequest {
             cluster: String::new(),
             with_closed_incidents: with_closed,
+            with_overview: false,
         };
         let clusters = self.ask(rack, async |channel| {
             let answer = QueryClient::new(channel).get_status(request).await?;
@@ -324,6 +325,7 @@ impl Collector {
         let request = v1::GetStatusRequest {
             cluster: cluster.to_owned(),
             with_closed_incidents: true,
+            with_overview: false,
         };
         wait_until("the ledger to be written", TIMEOUT, || {
             let request = request.clone();

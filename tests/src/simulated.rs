@@ -153,19 +153,23 @@ impl SimulatedCluster {
         })
     }
 
-    /// The URL of a page, such as `/map`.
+    /// The URL of a page, such as `/network`.
     #[must_use]
     pub fn url(&self, page: &str) -> String {
         format!("https://127.0.0.1:{}/quorate{page}", self.page_port)
     }
 
-    /// Opens a browser in which the operator is logged in.
-    pub fn browser(&self) -> Result<Browser> {
+    pub fn login_link(&self) -> Result<String> {
         let link = shell::output(&mut self.cli_command(&["login", "--json"])?)?;
         let link: Value = serde_json::from_str(&link)?;
         let url = link.get("url").and_then(Value::as_str);
+        Ok(url.context("the collector gives no login link")?.to_owned())
+    }
+
+    /// Opens a browser in which the operator is logged in.
+    pub fn browser(&self) -> Result<Browser> {
         let browser = Browser::open_locally()?;
-        browser.go_to(url.context("the collector gives no login link")?)?;
+        browser.go_to(&self.login_link()?)?;
         browser.click("#login button")?;
         browser.wait_for("the start page", "!!document.getElementById('news')")?;
         Ok(browser)

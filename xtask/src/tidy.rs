@@ -183,7 +183,7 @@ fn check_dependency(name: &str, used: &str, is_for_tests: bool) -> Result<()> {
         "{name} depends on {used}, which is only for tests"
     );
     ensure!(
-        layer(used).is_none() || layer(used) < own,
+        layer(used).is_none() || layer(used) < own || (is_for_tests && used == "quorate-tests"),
         "{name} depends on {used}: dependencies flow quorum <- facts <- health <- proto, judge <- alerts <- views <- agent, collector, cli <- tests <- lab, trial"
     );
     ensure!(

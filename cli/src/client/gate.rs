@@ -20,6 +20,19 @@ impl Client {
         self.answered(&async |line| GateClient::new(line).check(request.clone()).await)
     }
 
+    /// Returns the verdicts for the node table. There are none if they fail or take longer than `limit`.
+    pub(crate) fn preview(&self, cluster: &str, limit: Duration) -> v1::PreviewResponse {
+        let ask = async |line| {
+            let cluster = cluster.to_owned();
+            let mut gate = GateClient::new(line);
+            let answer = tokio::time::timeout(limit, gate.preview(v1::PreviewRequest { cluster }));
+            answer
+                .await
+                .unwrap_or(Ok(v1::PreviewResponse::default().into()))
+        };
+        self.answered(&ask).unwrap_or_default()
+    }
+
     /// Requests a maintenance lease, and retries if the response is lost. All attempts carry the
     /// same request id, so a retry cannot create a second lease.
     pub(crate) fn begin(

@@ -9,8 +9,9 @@ use proto::v1::{Diagnosis, DiagnosisEntry, DiagnosisSection, DiagnosisStatus, Se
 use views::convert::DiagnosisEntryExt;
 use views::convert::DiagnosisExt;
 use views::network_layout::{self, Table};
+use views::node_table::NodeTable;
 
-use crate::command::{network_table, rank, severity};
+use crate::command::{network_table, node_table, rank, severity};
 use crate::direct::{DirectError, Survey};
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
 use crate::{answer, exit};
@@ -118,8 +119,15 @@ pub(super) fn own_faults() -> Result<OwnFaults, DirectError> {
     };
     let width = terminal::width();
     let more = "`quorate doctor` also reads the other nodes.";
+    let reset = match &diagnosis.pending_reset {
+        Some(reset) => line(&reset.to_string(), 0, BAD, width),
+        None => String::new(),
+    };
     Ok(OwnFaults {
-        text: line(&head, 0, HEAD, width) + &list(entries, width) + &line(more, 0, PLAIN, width),
+        text: reset
+            + &line(&head, 0, HEAD, width)
+            + &list(entries, width)
+            + &line(more, 0, PLAIN, width),
         is_critical: entries.iter().any(|it| it.severity() == Severity::Critical),
     })
 }
@@ -136,6 +144,11 @@ fn code_and_style(status: DiagnosisStatus) -> (u8, Style) {
 fn render(diagnosis: &Diagnosis, width: Option<usize>) -> String {
     let (_, style) = code_and_style(diagnosis.status());
     let mut text = line(&diagnosis.sentence(), 0, style, width);
+    if let Some(overview) = &diagnosis.overview {
+        text.push('\n');
+        text += &node_table::table(&NodeTable::new(overview), width.unwrap_or(80));
+    }
+
     let heading = |title: &str| format!("\n{}", line(title, 0, HEAD, width));
     for (title, entries) in diagnosis.sections() {
         text += &(heading(title) + &list(entries, width));

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use anstyle::Style;
+use views::text::cut;
 
 use crate::terminal::{self, PLAIN};
 
@@ -47,6 +48,12 @@ impl Cell {
             let _ = write!(coloured, "{style}{text}{style:#}");
         }
         coloured
+    }
+
+    fn shorten(&mut self, max_chars: usize) {
+        if self.width() > max_chars {
+            *self = Self::styled(cut(&self.text(), max_chars), self.style());
+        }
     }
 
     fn style(&self) -> Style {
@@ -97,6 +104,36 @@ pub(super) fn fits(columns: &[GridColumn], width: usize) -> bool {
 pub(super) fn fits_unwrapped(columns: &[GridColumn], width: usize) -> bool {
     let widths = columns.iter().map(|column| column.width() + BETWEEN);
     INDENT + widths.sum::<usize>().saturating_sub(BETWEEN) <= width
+}
+
+/// Like [`set`], but columns that do not fit continue in another table below, which repeats the first
+/// column. Overlong names are shortened.
+pub(super) fn set_in_parts(mut columns: Vec<GridColumn>, width: usize) -> String {
+    if fits(&columns, width) {
+        return set(&columns, width);
+    }
+
+    let max_chars = width.saturating_sub(INDENT + BETWEEN) / 2;
+    for column in &mut columns {
+        for head in &mut column.head {
+            *head = cut(head, max_chars);
+        }
+        for cell in &mut column.cells {
+            cell.shorten(max_chars);
+        }
+    }
+
+    let mut text = String::new();
+    let mut shown = Vec::new();
+    for column in columns {
+        let room = width.saturating_sub(column.width() + BETWEEN);
+        if shown.len() > 1 && !fits_unwrapped(&shown, room) {
+            text += &set(&shown, width);
+            shown.truncate(1);
+        }
+        shown.push(column);
+    }
+    text + &set(&shown, width)
 }
 
 pub(super) fn set(columns: &[GridColumn], width: usize) -> String {

@@ -15,6 +15,7 @@ mod login;
 mod maintenance;
 mod network;
 mod network_table;
+mod node_table;
 mod path;
 mod rank;
 mod replay;

@@ -84,6 +84,10 @@ pub const MATRIX: &[Row] = &[
         "quorate.v1.Gate/Check",
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
+    (
+        "quorate.v1.Gate/Preview",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
     ("quorate.v1.Gate/Begin", [No, OwnNode, OwnCluster, No]),
     ("quorate.v1.Gate/End", [No, OwnNode, OwnCluster, No]),
     ("quorate.v1.Gate/Break", [No, No, OwnCluster, No]),

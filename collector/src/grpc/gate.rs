@@ -15,6 +15,7 @@ use proto::v1::gate_server::{Gate, GateServer};
 use tonic::{Code, Request, Response, Status};
 use views::convert::FromModel;
 
+use crate::authorization::quota::turn;
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::authorization::role::{Asker, asker};
 use crate::clusters::keepers::Keepers;
@@ -23,6 +24,7 @@ use crate::grpc::ceph::Reuse;
 use crate::grpc::enrol::{bounded, node_name};
 use crate::grpc::judged_verdict::{self, JudgedVerdict, basis};
 use crate::grpc::lease::{self, LeaseView};
+use crate::grpc::preview::Preview;
 use crate::grpc::query::run_blocking;
 use crate::grpc::requests::{LoggedResult, log_request};
 use crate::grpc::tally::AnswerCounts;
@@ -374,6 +376,35 @@ impl Gate for GateService {
         let outcome = (&verdict).into();
         self.log(&asker, "check", &cluster, &named, outcome).await;
         Ok(Response::new(verdict))
+    }
+
+    async fn preview(
+        &self,
+        request: Request<v1::PreviewRequest>,
+    ) -> Result<Response<v1::PreviewResponse>, Status> {
+        let (asker, turn) = (asker(&request)?, turn(&request));
+        let cluster = self.authorize(&asker, &request.get_ref().cluster, &[])?;
+        let Ok(keeper) = self.judging_keeper(&cluster).await else {
+            return Ok(Response::new(v1::PreviewResponse::default()));
+        };
+
+        let fresh_answers = node_questions::ask_without_ceph(&keeper).await;
+        // Asking the nodes can take seconds, in which another collector may have taken over.
+        let why_not = self.judging_keeper(&cluster).await.err();
+
+        let declared = self.keepers.declared().clone();
+        let judge = move || {
+            let _turn = turn;
+            let preview = Preview {
+                view: &keeper.view(),
+                declared: &declared,
+                now: keeper.now(),
+                fresh_answers,
+                why_not,
+            };
+            Ok(preview.reboots())
+        };
+        run_blocking(judge).await.map(Response::new)
     }
 
     async fn begin(

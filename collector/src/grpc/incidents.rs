@@ -26,6 +26,12 @@ pub(crate) fn incidents(view: &ClusterView, with_closed: bool, now: Now) -> Vec<
         .collect()
 }
 
+/// Returns the resets that open incidents predict. They also count once their nodes are silent.
+pub(crate) fn pending_reset(view: &ClusterView) -> Option<v1::PendingReset> {
+    let faults = view.incidents.open();
+    views::convert::pending_reset(faults.filter_map(|fault| fault.said.prediction.as_deref()))
+}
+
 /// Converts an open fault of the collector itself. No command takes its number, so that is left out.
 pub(crate) fn collector_incident(fault: &Fault, findings: &[Finding]) -> v1::Incident {
     let (text, found) = (fault.text(findings).clone(), fault.finding(findings));

@@ -16,6 +16,7 @@ mod lookup;
 pub(crate) mod network;
 mod network_test;
 pub(crate) mod node_questions;
+pub(crate) mod preview;
 pub mod query;
 pub mod receivers;
 mod requests;

@@ -19,7 +19,7 @@ use proto::v1::query_server::{Query, QueryServer};
 use tokio::sync::mpsc;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
-use views::convert::{cluster_health, node_health};
+use views::convert::{cluster_health, node_health, overview};
 
 use super::find_cluster;
 use crate::authorization::quota::turn;
@@ -27,7 +27,7 @@ use crate::authorization::role::asker;
 use crate::clusters::keepers::Keepers;
 use crate::declarations::Declarations;
 use crate::grpc::history;
-use crate::grpc::incidents::incidents;
+use crate::grpc::incidents::{incidents, pending_reset};
 use crate::grpc::network::{network, path};
 use crate::grpc::receivers::{self, ReceiverHealth, Receivers};
 use crate::grpc::trends::trends;
@@ -70,11 +70,9 @@ impl Query for QueryService {
         &self,
         request: Request<v1::GetStatusRequest>,
     ) -> Result<Response<v1::GetStatusResponse>, Status> {
-        let asker = asker(&request)?;
-        let v1::GetStatusRequest {
-            cluster: wanted,
-            with_closed_incidents: with_closed,
-        } = request.into_inner();
+        let (asker, turn) = (asker(&request)?, turn(&request));
+        let request = request.into_inner();
+        let wanted = request.cluster.clone();
         let found = find_cluster::clusters(&self.keepers, &asker, &wanted).await;
         let store = find_cluster::elsewhere(&self.keepers, &asker, &wanted, found.len())?;
         if found.is_empty()
@@ -86,23 +84,24 @@ impl Query for QueryService {
             )));
         }
         let receivers = (self.receivers)();
-        let declared = self.keepers.declared();
-        let clusters = found.iter().map(|keeper| {
-            cluster_status(
-                &keeper.view(),
-                declared,
-                &receivers,
-                with_closed,
-                keeper.now(),
-            )
-        });
+        let declared = self.keepers.declared().clone();
+        let describe = move || {
+            let _turn = turn;
+            let mut clusters = Vec::new();
+            for keeper in found {
+                let (view, now) = (keeper.view(), keeper.now());
+                clusters.push(cluster_status(&view, &declared, &receivers, &request, now));
+            }
+            Ok(clusters)
+        };
+
         Ok(Response::new(v1::GetStatusResponse {
             collector: Some(v1::Software {
                 version: self.keepers.version().to_owned(),
                 capabilities: Vec::new(),
             }),
             address: None,
-            clusters: clusters.collect(),
+            clusters: run_blocking(describe).await?,
             collector_incidents: self.keepers.collector_incidents(),
             store,
             newest_backup_unix_s: self.keepers.newest_backup().map(Timestamp::as_second),
@@ -409,14 +408,15 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 }
 
 /// Builds the current status of one cluster.
-fn cluster_status(
+pub(crate) fn cluster_status(
     view: &ClusterView,
     declared: &Declarations,
     receivers: &[ReceiverHealth],
-    with_closed: bool,
+    request: &v1::GetStatusRequest,
     now: Now,
 ) -> v1::ClusterStatus {
-    let health = declared.scene(&view.seen, now).health();
+    let scene = declared.scene(&view.seen, now);
+    let health = scene.health();
     let ledger_error = view.ledger_error.clone();
 
     v1::ClusterStatus {
@@ -428,7 +428,9 @@ fn cluster_status(
             .iter()
             .map(|(name, node)| node_status(&health, name, node, now))
             .collect(),
-        incidents: incidents(view, with_closed, now),
+        incidents: incidents(view, request.with_closed_incidents, now),
+        overview: request.with_overview.then(|| overview(&scene, &view.found)),
+        pending_reset: pending_reset(view),
         unsaved_incident_updates: match ledger_error {
             Some(_) => 0,
             None => view.steps_waiting as u64,

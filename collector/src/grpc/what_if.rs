@@ -12,7 +12,6 @@ use proto::failure::BadFailure;
 use proto::v1;
 use tonic::Status;
 use views::convert::{self, IntoMessage as _};
-use views::what_if::OneMore;
 
 use crate::declarations::Declarations;
 use crate::keeper::Now;
@@ -37,45 +36,6 @@ pub(crate) fn what_if(
     Ok(Forecaster::new(&scene, &nodes)
         .forecast(outcome)
         .into_message())
-}
-
-/// The nodes and switches whose failure would make these failures worse, the worst first.
-pub(crate) fn one_more(
-    view: &ClusterView,
-    declared: &Declarations,
-    failures: &[v1::Failure],
-    now: Now,
-) -> Result<Vec<OneMore>, Status> {
-    let failures = parse(failures)?;
-    let scene = declared.scene(&view.seen, now);
-    let nodes = Vec::from_iter(scene.nodes());
-    let mut present = present(&scene)?;
-    let mut forecaster = Forecaster::new(&scene, &nodes);
-
-    let is_candidate = |part: &&Element| {
-        matches!(
-            part,
-            Element::Node(_) | Element::Switch(_) | Element::LacpSystem(_)
-        ) && failures.iter().all(|failed| failed.part != **part)
-    };
-    let parts: Vec<Element> = present.parts().filter(is_candidate).cloned().collect();
-    let mut outcome_with = |more: Option<&Failure>| {
-        let failures = failures.iter().chain(more).cloned().collect();
-        let outcome = present.play(&Hypothesis { failures }).ok()?;
-        Some(forecaster.forecast(outcome).outcome)
-    };
-    let already = outcome_with(None).map(|outcome| outcome.worst);
-    let mut found = Vec::new();
-    for failure in parts.into_iter().map(Failure::dark) {
-        let worse = outcome_with(Some(&failure)).filter(|outcome| Some(outcome.worst) > already);
-        found.extend(worse.map(|outcome| OneMore {
-            failure: (&failure).into(),
-            worst: outcome.worst.into(),
-            consequences: outcome.consequences,
-        }));
-    }
-    found.sort_by_key(|one| std::cmp::Reverse(one.worst));
-    Ok(found)
 }
 
 /// Simulates every single failure, and every pair if requested.

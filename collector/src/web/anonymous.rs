@@ -4,7 +4,7 @@
 //! the fields that do.
 
 use proto::v1::{ClusterStatus, Lease};
-use views::now::{TakeDown, TakeDownAnswer};
+use views::take_down::{TakeDown, TakeDownAnswer};
 
 pub(super) fn hide_people(
     leases: &mut [Lease],
@@ -51,10 +51,10 @@ mod tests {
     use judge::lease::{Grant, LeaseStep, LeaseTransition, Leases, OverriddenVerdict};
     use judge::scene::Scene;
     use proto::v1;
+    use views::cluster::{ClusterPage, Mode};
     use views::links::Links;
-    use views::now::{NowPage, TakeDownTarget};
     use views::region::{Page, PageContext};
-    use views::wall::WallPage;
+    use views::take_down::TakeDownTarget;
 
     use super::*;
 
@@ -141,7 +141,9 @@ mod tests {
             detail: private(),
             ..Lease::default()
         }];
+        let scene = Scene::new(&basis.cluster, basis.now, &basis.thresholds, &basis.site);
         let mut status = ClusterStatus {
+            overview: Some(views::convert::overview(&scene, &basis.found)),
             incidents: basis.found.iter().map(incident).collect(),
             ..ClusterStatus::default()
         };
@@ -152,7 +154,7 @@ mod tests {
         if hides {
             hide_people(&mut leases, &mut status, &mut take_downs);
         }
-        let page = WallPage(NowPage {
+        let page = ClusterPage {
             context: PageContext {
                 links: &Links::default(),
                 now: jiff::Timestamp::UNIX_EPOCH,
@@ -162,11 +164,10 @@ mod tests {
             collector_incidents: &[],
             take_downs: &take_downs,
             risks: None,
-            cabling: &views::cabling::Cabling::default(),
             measures: &views::link_measures::LinkMeasures::default(),
             leases: &leases,
-            shows_people: false,
-        });
+            mode: Mode::Wall,
+        };
         let html = page
             .regions()
             .into_iter()

@@ -102,6 +102,7 @@ async fn object(
             let request = v1::GetStatusRequest {
                 cluster,
                 with_closed_incidents: name == "incidents",
+                with_overview: name == "status",
             };
             let status = maker.services.query().get_status(request).await?;
             json::to_line(&v1::GetStatusResponse {

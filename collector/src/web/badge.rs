@@ -8,7 +8,7 @@ use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Response};
 use jiff::Timestamp;
 use proto::v1::Answer;
-use views::now::TakeDownAnswer;
+use views::take_down::TakeDownAnswer;
 
 use super::forms::ClusterQuery;
 use super::reader::HERE;

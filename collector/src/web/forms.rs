@@ -12,7 +12,7 @@ use serde::Deserialize;
 use tonic::Status;
 use views::form_target::FormTarget;
 use views::maintenance::BeginForm;
-use views::now::TakeDownTarget;
+use views::take_down::TakeDownTarget;
 
 use super::maker::PageMaker;
 use super::server::WebServer;

@@ -29,7 +29,7 @@ use super::pages::PageMemory;
 use super::reader::shared_reader;
 use super::server::WebServer;
 use super::shared::{SharedReceiver, SharedSender};
-use super::target::Target;
+use super::target::{PagePlace, Target};
 
 /// The most events buffered for one browser.
 const MAX_UNSENT: usize = 64;
@@ -99,7 +99,15 @@ impl WebServer {
         let mut memory = PageMemory::default();
         let begun = Instant::now();
         loop {
-            let maker = self.page_maker(&rights, &key.target.cluster).await;
+            let (cluster, place) = (&key.target.cluster, &key.target.place);
+            let maker = match place {
+                // The first screen does not wait for its verdicts. They follow as an update.
+                PagePlace::Cluster => {
+                    self.page_maker_within(&rights, cluster, Duration::ZERO)
+                        .await
+                }
+                _ => self.page_maker(&rights, cluster).await,
+            };
             let page = maker.page(&key.target, &mut memory).await;
             let lacks_outlook = maker.sources.is_some() && maker.outlook.is_none();
             let is_early =

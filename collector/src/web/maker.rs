@@ -14,10 +14,8 @@ use super::page_version::PageSources;
 use super::server::WebServer;
 use super::services::PersonalServices;
 use crate::authorization::peer::Peer;
-use crate::declarations::Declarations;
 
-/// How long rendering waits for the first computation of which nodes are safe to take down. A short
-/// delay is better than a page without these answers.
+/// How long a single answer, such as a badge, waits for the first computation of which nodes are safe to take down.
 const FIRST_OUTLOOK: Duration = Duration::from_millis(1_500);
 
 /// Renders the pages of one cluster with one reader's rights.
@@ -25,7 +23,6 @@ pub(super) struct PageMaker {
     pub(super) services: PersonalServices,
     pub(super) links: Links,
     pub(super) can_act: bool,
-    pub(super) declared: Declarations,
 
     /// All clusters that the reader can see. `cluster` is the selected one, or the reason why none
     /// matches.
@@ -39,6 +36,16 @@ pub(super) struct PageMaker {
 impl WebServer {
     /// Creates a page maker. `wanted` is the cluster's name or id, or empty for the only cluster.
     pub(super) async fn page_maker(&self, reader: &Peer, wanted: &str) -> PageMaker {
+        self.page_maker_within(reader, wanted, FIRST_OUTLOOK).await
+    }
+
+    /// Like [`Self::page_maker`], with a time limit for the first outlook.
+    pub(super) async fn page_maker_within(
+        &self,
+        reader: &Peer,
+        wanted: &str,
+        limit: Duration,
+    ) -> PageMaker {
         let known = self.clusters_of(&reader.identity);
         let cluster = known
             .as_ref()
@@ -50,7 +57,7 @@ impl WebServer {
             _ => None,
         };
         let outlook = match &mut sources {
-            Some(sources) => sources.outlook(FIRST_OUTLOOK).await,
+            Some(sources) => sources.outlook(limit).await,
             None => None,
         };
         // With several clusters, every link includes the id. Names can change and need not be
@@ -64,7 +71,6 @@ impl WebServer {
                 cluster: named.map(|it| it.id.clone()).unwrap_or_default(),
             },
             can_act: reader.identity.role() == Role::Operator,
-            declared: self.outlooks.declared(),
 
             clusters,
             cluster,

@@ -3,34 +3,26 @@
 //!
 //! The outlook is shared by all readers and computed only while there are any. It is recomputed
 //! after a change and before [`VALID_MS`] has passed.
-//!
-//! It uses the same functions as [`Gate.Check`](crate::grpc::gate) does for watching clients: no
-//! verdict is stored, and Ceph is not queried. So a verdict that depends on Ceph is never GO (safe)
-//! here; a person must request the full check.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use facts::identity::ClusterId;
-use health::element::Element;
-use judge::gate::{Action, Answer, Reason, ReasonKind, Request, Unavailable, VALID_MS, Verdict};
+use judge::gate::{Unavailable, VALID_MS};
 use proto::v1;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
-use views::cabling::Cabling;
-use views::convert::IntoMessage;
 use views::link_measures::LinkMeasures;
-use views::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
+use views::take_down::{TakeDown, TakeDownAnswer};
 
 use super::page_version::PageVersion;
 use super::shared::{SharedReceiver, SharedSender, SharedValues};
 use crate::clusters::keepers::Keepers;
-use crate::declarations::Declarations;
 use crate::grpc::gate::GateService;
-use crate::grpc::judged_verdict::basis;
 use crate::grpc::network::network;
 use crate::grpc::node_questions;
+use crate::grpc::preview::Preview;
 use crate::grpc::query::run_blocking;
 use crate::grpc::what_if::risks;
 use crate::identity::node::KnownCluster;
@@ -51,10 +43,6 @@ const MAX_REST: Duration = Duration::from_secs(2);
 /// How long the outlook is still computed without a viewer, so that it is ready for the next page.
 const LINGER: Duration = Duration::from_secs(30);
 
-/// The empty user name in which the checks are made. All readers share the result, so a reader's
-/// own maintenance blocks a reboot like anyone else's.
-const NOBODY: &str = "";
-
 const _: () = assert!(
     PACE.as_millis() * 2 < VALID_MS as u128,
     "a verdict is renewed before it is over"
@@ -70,7 +58,6 @@ pub(super) struct VerdictOutlook {
     /// possible.
     pub(super) risks: Result<v1::ListRisksResponse, Status>,
     pub(super) network: v1::GetNetworkResponse,
-    pub(super) cabling: Cabling,
     pub(super) measures: LinkMeasures,
 }
 
@@ -105,10 +92,6 @@ impl Outlooks {
             gate,
             shared: SharedValues::lingering(LINGER),
         }
-    }
-
-    pub(super) fn declared(&self) -> Declarations {
-        self.gate.keepers.declared().clone()
     }
 
     pub(super) fn keepers(&self) -> &Keepers {
@@ -196,43 +179,18 @@ impl Judging {
         let declared = self.gate.keepers.declared().clone();
         let judged = Instant::now();
         let outlook = run_blocking(move || {
-            let health = declared.scene(&view.seen, now).health();
-            let names: Vec<String> = view.nodes.keys().map(ToString::to_string).collect();
-            let cabling = Cabling::of(&health, &declared.site, &names);
-            let answer = |request| {
-                answer(match &why_not {
-                    Some(why) => Verdict::unknown(&request, why.clone()),
-                    None => basis(
-                        &view,
-                        &declared,
-                        request,
-                        NOBODY,
-                        now,
-                        fresh_answers.clone(),
-                    )
-                    .judge(),
-                })
+            let preview = Preview {
+                view: &view,
+                declared: &declared,
+                now,
+                fresh_answers,
+                why_not,
             };
-            let nodes = view.nodes.keys().map(|node| TakeDown {
-                target: TakeDownTarget::Node(node.to_string()),
-                answer: answer(Request::of_nodes([node.clone()], Action::Reboot)),
-            });
-            let switches = cabling.switches.iter().map(|switch| TakeDown {
-                target: TakeDownTarget::Switch {
-                    id: switch.id.clone(),
-                    name: switch.name.clone(),
-                },
-                answer: answer(Request {
-                    things: [Element::Switch(switch.id.clone())].into(),
-                    ..Request::of_nodes([], Action::Reboot)
-                }),
-            });
             Ok(VerdictOutlook {
                 judged,
-                take_downs: nodes.chain(switches).collect(),
+                take_downs: preview.take_downs(),
                 risks: risks(&view, &declared, false, now),
                 network: network(&view, &declared, "", now)?,
-                cabling,
                 measures: LinkMeasures::of(&view.seen, now),
             })
         });
@@ -248,19 +206,7 @@ impl VerdictOutlook {
             take_downs: Vec::new(),
             risks: Err(why),
             network: v1::GetNetworkResponse::default(),
-            cabling: Cabling::default(),
             measures: LinkMeasures::default(),
         }
     }
-}
-
-fn answer(verdict: Verdict) -> TakeDownAnswer {
-    let is_of_ceph = |reason: &Reason| reason.kind == ReasonKind::CephNotAsked;
-    let has_only_cephs = verdict.reasons_for(Answer::Unknown).all(is_of_ceph);
-    // `all` is also true for an empty list, so check that there is at least one Ceph reason.
-    let is_any = verdict.reasons.iter().any(is_of_ceph);
-    if verdict.answer == Answer::Unknown && has_only_cephs && is_any {
-        return TakeDownAnswer::Ask;
-    }
-    TakeDownAnswer::Verdict(verdict.into_message())
 }

@@ -38,7 +38,6 @@ impl PageVersion {
 
 /// The data sources from which a cluster's page is rendered.
 pub(super) struct PageSources {
-    pub(super) keeper: Keeper,
     views: watch::Receiver<Arc<ClusterView>>,
     version: PageVersion,
     outlook: SharedReceiver<VerdictOutlook>,
@@ -51,7 +50,6 @@ impl PageSources {
         let views = keeper.views();
         let version = PageVersion::of(&views.borrow());
         Self {
-            keeper: keeper.clone(),
             views,
             version,
             outlook,

@@ -7,22 +7,21 @@ use jiff::Timestamp;
 use judge::rule;
 use proto::v1;
 use tonic::{Code, Status};
-use views::cabling::Cabling;
+use views::cluster::{ClusterPage, Mode};
+use views::details::Details;
 use views::failure;
+use views::frame::reset_banner;
 use views::incident::IncidentPage;
 use views::incidents::IncidentsPage;
 use views::link_measures::LinkMeasures;
 use views::links::Links;
 use views::maintenance::{BeginForm, MaintenancePage};
-use views::map::MapPage;
 use views::network::NetworkPage;
 use views::notice::ErrorPage;
-use views::now::{NowPage, TakeDown, TakeDownAnswer, TakeDownTarget};
 use views::region::{Page, PageContext};
 use views::rules::RulesPage;
+use views::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 use views::thing::ThingPage;
-use views::wall::WallPage;
-use views::what_if::{OneMore, WhatIfPage};
 
 use super::anonymous::hide_people;
 use super::live::RenderedPage;
@@ -31,8 +30,7 @@ use super::outlook::VerdictOutlook;
 
 use super::target::{PagePlace, Target};
 use super::trends::TrendsMemory;
-use crate::grpc::query::run_blocking;
-use crate::grpc::what_if::one_more;
+use crate::grpc::incidents::pending_reset;
 
 /// How long an open page caches the result of a full maintenance check, which queries Ceph.
 const ASKED_FOR: Duration = Duration::from_secs(25);
@@ -55,8 +53,8 @@ pub(super) struct PageMemory {
 /// recomputed.
 struct PlayedWhatIf {
     of_outlook: Instant,
-    answer: Result<v1::WhatIfResponse, Status>,
-    one_more: Vec<OneMore>,
+    failures: Vec<v1::Failure>,
+    answer: v1::WhatIfResponse,
 }
 
 impl PageMaker {
@@ -73,7 +71,12 @@ impl PageMaker {
     }
 
     pub(super) fn finished(&self, made: Result<RenderedPage, Status>) -> RenderedPage {
-        let page = made.unwrap_or_else(|status| self.refused(&status));
+        let mut page = made.unwrap_or_else(|status| self.refused(&status));
+
+        let sources = self.sources.as_ref();
+        let reset = sources.and_then(|sources| pending_reset(&sources.view()));
+        page.regions.insert(0, reset_banner(reset.as_ref()));
+
         RenderedPage {
             can_act: self.can_act,
             links: self.links.clone(),
@@ -148,8 +151,8 @@ impl PageMaker {
         memory: &mut PageMemory,
     ) -> Result<RenderedPage, Status> {
         match place {
-            PagePlace::Now => self.now(true).await,
-            PagePlace::Wall(_) => self.now(false).await,
+            PagePlace::Cluster => self.first_screen(Mode::Live).await,
+            PagePlace::Wall(_) => self.first_screen(Mode::Wall).await,
             PagePlace::Rules => Ok(rendered(&RulesPage {
                 context: self.context(),
                 rule: None,
@@ -167,27 +170,10 @@ impl PageMaker {
                 context: self.context(),
                 network: &self.outlook()?.network,
             })),
-            PagePlace::Map => Ok(rendered(&MapPage {
-                context: self.context(),
-                cabling: &self.outlook()?.cabling,
-            })),
-            PagePlace::WhatIf(words) => self.what_if(words, memory).await,
-            PagePlace::Node(name) => {
-                let node = TakeDownTarget::Node(name.clone());
-                self.thing(node, memory).await
-            }
-            PagePlace::Switch(id) => {
-                let cabling = &self.outlook()?.cabling;
-                let mut switches = cabling.switches.iter();
-                let known = switches.find(|switch| switch.id == *id || switch.name == *id);
-                let known =
-                    known.ok_or_else(|| Status::not_found(format!("there is no switch {id:?}")))?;
-                let switch = TakeDownTarget::Switch {
-                    id: known.id.clone(),
-                    name: known.name.clone(),
-                };
-                self.thing(switch, memory).await
-            }
+            PagePlace::WhatIf(words) => self.simulator(words, memory).await,
+            PagePlace::Node(name) => self.node(name, memory).await,
+            PagePlace::Guest(id) => self.guest(*id, memory).await,
+            PagePlace::Switch(id) => self.switch(id, memory).await,
             PagePlace::Incidents => Ok(rendered(&IncidentsPage {
                 context: self.context(),
                 status: &self.status().await?,
@@ -217,18 +203,20 @@ impl PageMaker {
     }
 
     pub(super) async fn status(&self) -> Result<v1::ClusterStatus, Status> {
-        Ok(self
-            .whole_status()
-            .await?
-            .clusters
-            .pop()
-            .unwrap_or_default())
+        let mut response = self.whole_status(false).await?;
+        Ok(response.clusters.pop().unwrap_or_default())
     }
 
-    async fn whole_status(&self) -> Result<v1::GetStatusResponse, Status> {
+    async fn status_with_overview(&self) -> Result<v1::ClusterStatus, Status> {
+        let mut response = self.whole_status(true).await?;
+        Ok(response.clusters.pop().unwrap_or_default())
+    }
+
+    async fn whole_status(&self, with_overview: bool) -> Result<v1::GetStatusResponse, Status> {
         let request = v1::GetStatusRequest {
             cluster: self.cluster_id(),
             with_closed_incidents: true,
+            with_overview,
         };
         Ok(self
             .services
@@ -238,8 +226,8 @@ impl PageMaker {
             .into_inner())
     }
 
-    async fn now(&self, shows_people: bool) -> Result<RenderedPage, Status> {
-        let mut response = self.whole_status().await?;
+    async fn first_screen(&self, mode: Mode<'_>) -> Result<RenderedPage, Status> {
+        let mut response = self.whole_status(true).await?;
         let mut status = response.clusters.pop().unwrap_or_default();
         let mut take_downs = self.take_downs();
 
@@ -250,124 +238,151 @@ impl PageMaker {
         // Show none then.
         let leases = self.services.gate().list_leases(request).await;
         let mut leases = leases.map_or_else(|_| Vec::new(), |listed| listed.into_inner().leases);
-        if !shows_people {
+        if mode == Mode::Wall {
             hide_people(&mut leases, &mut status, &mut take_downs);
         }
+
         let outlook = self.outlook.as_deref();
-        let (no_cabling, no_measures) = (Cabling::default(), LinkMeasures::default());
-        let page = NowPage {
+        Ok(rendered(&ClusterPage {
             context: self.context(),
             status: &status,
             collector_incidents: &response.collector_incidents,
             take_downs: &take_downs,
-            risks: outlook.and_then(|outlook| outlook.risks.as_ref().ok()),
-            cabling: outlook.map_or(&no_cabling, |outlook| &outlook.cabling),
-            measures: outlook.map_or(&no_measures, |outlook| &outlook.measures),
+            risks: self.risks().ok(),
+            measures: outlook.map_or(&LinkMeasures::default(), |outlook| &outlook.measures),
             leases: &leases,
-            shows_people,
-        };
-        Ok(if shows_people {
-            rendered(&page)
-        } else {
-            rendered(&WallPage(page))
-        })
+            mode,
+        }))
     }
 
-    async fn what_if(
+    async fn simulator(
         &self,
         words: &[String],
         memory: &mut PageMemory,
     ) -> Result<RenderedPage, Status> {
-        let status = self.status().await?;
-        let outlook = self.outlook()?;
+        if words.is_empty() {
+            return self.first_screen(Mode::Choosing).await;
+        }
+
         let failures = failure::from_words(words);
-        let is_new = |played: &PlayedWhatIf| played.of_outlook == outlook.judged();
-        let played = match memory.played.take().filter(is_new) {
-            Some(played) => played,
-            None => self.play(&failures, outlook.judged()).await,
-        };
-        let page = rendered(&WhatIfPage {
-            context: self.context(),
-            status: &status,
-            cabling: &outlook.cabling,
-            failures: &failures,
-            played: played.answer.as_ref().map_err(Status::message),
-            one_more: &played.one_more,
-            risks: outlook.risks.as_ref().ok(),
-        });
-        // Do not cache a rate limit error: the next attempt may succeed.
-        let is_busy = |status: &Status| status.code() == Code::ResourceExhausted;
-        let is_answered = !played.answer.as_ref().is_err_and(is_busy);
-        memory.played = is_answered.then_some(played);
-        Ok(page)
+        let outcome = self.simulate(&failures, memory).await;
+        let outcome = outcome.as_ref().map_err(Status::message);
+        self.first_screen(Mode::Simulating(&failures, outcome))
+            .await
     }
 
-    async fn play(&self, failures: &[v1::Failure], of_outlook: Instant) -> PlayedWhatIf {
+    async fn simulate(
+        &self,
+        failures: &[v1::Failure],
+        memory: &mut PageMemory,
+    ) -> Result<v1::WhatIfResponse, Status> {
+        let judged = self.outlook.as_ref().map(|outlook| outlook.judged());
+        if let Some(played) = &memory.played
+            && Some(played.of_outlook) == judged
+            && played.failures == failures
+        {
+            return Ok(played.answer.clone());
+        }
+
         let request = v1::WhatIfRequest {
             cluster: self.cluster_id(),
             failures: failures.to_vec(),
         };
-        let answer = self.services.query().what_if(request).await;
-        let view = self
-            .sources
-            .as_ref()
-            .map(|sources| (sources.view(), sources.keeper.now()));
-        let one_more = match (view, &answer) {
-            // Without a chosen failure, the page ranks all of them instead.
-            (Some((view, now)), Ok(_)) if !failures.is_empty() => {
-                let declared = self.declared.clone();
-                let failures = failures.to_vec();
-                let work = move || one_more(&view, &declared, &failures, now);
-                run_blocking(work).await.unwrap_or_default()
-            }
-            _ => Vec::new(),
-        };
-        PlayedWhatIf {
+        let answer = self.services.query().what_if(request).await?.into_inner();
+
+        memory.played = judged.map(|of_outlook| PlayedWhatIf {
             of_outlook,
-            answer: answer.map(tonic::Response::into_inner),
-            one_more,
-        }
+            failures: failures.to_vec(),
+            answer: answer.clone(),
+        });
+        Ok(answer)
     }
 
-    async fn thing(
-        &self,
-        thing: TakeDownTarget,
-        memory: &mut PageMemory,
-    ) -> Result<RenderedPage, Status> {
-        let status = self.status().await?;
-        let outlook = self.outlook()?;
-        let known = outlook
-            .take_downs()
-            .into_iter()
-            .find(|it| it.target == thing);
-        let known = known.ok_or_else(|| {
-            Status::not_found(format!("the cluster has no node {:?}", thing.name()))
-        })?;
-        let answer = match known.answer {
-            TakeDownAnswer::Ask => TakeDownAnswer::Verdict(self.ask(&thing, memory).await?),
-            known => known,
+    async fn node(&self, name: &str, memory: &mut PageMemory) -> Result<RenderedPage, Status> {
+        let status = self.status_with_overview().await?;
+        let Some(details) = Details::of_node(&status, name) else {
+            return Err(Status::not_found(format!(
+                "the cluster has no node {name:?}"
+            )));
         };
-        let history = match &thing {
-            TakeDownTarget::Node(name) => {
-                let request = v1::ListHistoryRequest {
-                    node: name.clone(),
-                    last: Some(HISTORY_LINES),
-                    ..v1::ListHistoryRequest::default()
-                };
-                self.history(request).await?
-            }
-            TakeDownTarget::Switch { .. } => Vec::new(),
+
+        let take_down = self
+            .take_down(TakeDownTarget::Node(name.to_owned()), memory)
+            .await;
+        let request = v1::ListHistoryRequest {
+            node: name.to_owned(),
+            last: Some(HISTORY_LINES),
+            ..v1::ListHistoryRequest::default()
         };
+        // The health is shown even if the store fails, or the node has no agent.
+        let history = self.history(request).await.unwrap_or_default();
+
         Ok(rendered(&ThingPage {
             context: self.context(),
-            status: &status,
-            take_down: &TakeDown {
-                target: thing,
-                answer,
-            },
-            cabling: &outlook.cabling,
+            overview: status.overview(),
+            details,
+            take_down: Some(&take_down),
+            forecast: None,
             history: &history,
         }))
+    }
+
+    async fn guest(&self, id: u32, memory: &mut PageMemory) -> Result<RenderedPage, Status> {
+        let status = self.status_with_overview().await?;
+        let overview = status.overview();
+        let (Some((node, _)), Some(details)) = (overview.guest(id), Details::of_guest(&status, id))
+        else {
+            return Err(Status::not_found(format!("no node reports a guest {id}")));
+        };
+
+        let crash = v1::failure::Part::Node(node.name.clone());
+        let outcome = self
+            .simulate(&[crash.into()], memory)
+            .await
+            .unwrap_or_default();
+
+        Ok(rendered(&ThingPage {
+            context: self.context(),
+            overview,
+            details,
+            take_down: None,
+            forecast: outcome.guests.iter().find(|guest| guest.id == id),
+            history: &[],
+        }))
+    }
+
+    async fn switch(&self, id: &str, memory: &mut PageMemory) -> Result<RenderedPage, Status> {
+        let status = self.status_with_overview().await?;
+        let overview = status.overview();
+        let (Some(switch), Some(details)) = (overview.switch(id), Details::of_switch(&status, id))
+        else {
+            return Err(Status::not_found(format!("there is no switch {id:?}")));
+        };
+
+        let target = TakeDownTarget::Switch {
+            id: switch.id.clone(),
+            name: switch.name.clone(),
+        };
+        let take_down = self.take_down(target, memory).await;
+
+        Ok(rendered(&ThingPage {
+            context: self.context(),
+            overview,
+            details,
+            take_down: Some(&take_down),
+            forecast: None,
+            history: &[],
+        }))
+    }
+
+    /// Returns the shared verdict, or a full one if that needs an answer from Ceph.
+    async fn take_down(&self, target: TakeDownTarget, memory: &mut PageMemory) -> TakeDown {
+        let mut take_down = TakeDown::find(&self.take_downs(), target);
+        if take_down.answer == TakeDownAnswer::Ask {
+            let verdict = self.ask(&take_down.target, memory).await;
+            take_down.answer = verdict.map_or(TakeDownAnswer::Unknown, TakeDownAnswer::Verdict);
+        }
+        take_down
     }
 
     /// Checks whether a node or switch is safe to take down. This includes querying Ceph, as

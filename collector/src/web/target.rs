@@ -17,12 +17,12 @@ pub(super) struct Target {
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PagePlace {
-    Now,
+    Cluster,
     Network,
-    Map,
-    /// The simulation page, with the failures to simulate as they are written in the URL.
+    /// The first screen as a simulator, with the failures to simulate as they are written in the URL.
     WhatIf(Vec<String>),
     Node(String),
+    Guest(u32),
     Switch(String),
     Incidents,
     Incident(u64),
@@ -52,10 +52,10 @@ impl Target {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let value = |key: &str| values(query, key).pop().unwrap_or_default();
         let place = match words.as_slice() {
-            [""] => PagePlace::Now,
+            [""] if value("simulate").is_empty() && value("down").is_empty() => PagePlace::Cluster,
+            [""] => PagePlace::WhatIf(values(query, "down")),
             ["network"] => PagePlace::Network,
-            ["map"] => PagePlace::Map,
-            ["what-if"] => PagePlace::WhatIf(values(query, "down")),
+            ["guest", id] => PagePlace::Guest(id.parse().ok()?),
             ["node", name] => PagePlace::Node((*name).to_owned()),
             ["switch", id] => PagePlace::Switch((*id).to_owned()),
             ["incidents"] => PagePlace::Incidents,
@@ -91,23 +91,30 @@ mod tests {
     fn url_paths_are_parsed_into_pages() {
         let place = |path, query| Target::parse(path, query).map(|target| target.place);
         let word = str::to_owned;
-        assert_eq!(place("/", ""), Some(PagePlace::Now));
+        assert_eq!(place("/", ""), Some(PagePlace::Cluster));
         assert_eq!(
             place("/switch/a%2Fb%3Fc%20d", ""),
             Some(PagePlace::Switch(word("a/b?c d")))
         );
         assert_eq!(
-            place("/what-if", "down=pve-01&cluster=lab&down=switch:sw%20a%26b"),
+            place("/", "down=pve-01&cluster=lab&down=switch:sw%20a%26b"),
             Some(PagePlace::WhatIf(vec![
                 word("pve-01"),
                 word("switch:sw a&b")
             ]))
         );
         assert_eq!(place("/incidents/12", ""), Some(PagePlace::Incident(12)));
-        for nothing in ["", "/incidents/x", "/node", "/node/a/b", "/map/", "/%ff"] {
+        for nothing in [
+            "",
+            "/incidents/x",
+            "/node",
+            "/node/a/b",
+            "/network/",
+            "/%ff",
+        ] {
             assert_eq!(place(nothing, ""), None, "{nothing}");
         }
-        let target = Target::parse("/map", "cluster=lab%202").unwrap();
+        let target = Target::parse("/network", "cluster=lab%202").unwrap();
         assert_eq!(target.cluster, "lab 2");
     }
 }

@@ -46,6 +46,8 @@ pub struct Diagnosis {
     /// Sorted by section, and in each the worst first.
     pub entries: Vec<Entry>,
     pub network: Overview,
+    /// All findings, before they were grouped into entries.
+    pub found: Vec<Finding>,
     /// The limits of this diagnosis, each as a noun phrase.
     pub not_checked: Vec<String>,
 }
@@ -143,6 +145,7 @@ impl Diagnosis {
             nodes: all.len() + others.len(),
             entries,
             network: Overview::new(scene, &found),
+            found,
             not_checked,
         }
     }

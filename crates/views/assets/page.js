@@ -98,8 +98,9 @@
     find("stale").textContent = `N${since}. Every verdict is UNKNOWN until the collector answers again.`;
     find("stale").hidden = false;
     for (const verdict of document.querySelectorAll("[data-verdict]")) {
-      verdict.classList.remove("good", "plain", "warn", "bad");
+      verdict.classList.remove("good", "assumed", "plain", "warn", "bad");
       verdict.classList.add("unknown");
+      verdict.removeAttribute("title");
       for (const part of verdict.children) {
         if (part.localName === "svg") part.firstElementChild.setAttribute("href", "#unknown");
         else part.textContent = part.localName === "b" ? verdict.dataset.verdict || "UNKNOWN" : "";
@@ -184,7 +185,7 @@
       const link = event.target.closest?.("a[data-stay]");
       if (!link || event.button || event.ctrlKey || event.metaKey || event.shiftKey) return;
       event.preventDefault();
-      const address = link.href.baseVal ?? link.href;
+      const address = link.href;
       load(address).then(() => { history.pushState(null, "", address); listen(); }, () => { location.href = address; });
     });
     addEventListener("popstate", () => { load(location.href).then(listen, () => location.reload()); });

@@ -10,6 +10,7 @@ use crate::convert::DiagnosisEntryExt;
 use crate::convert::DiagnosisExt;
 use crate::links::Links;
 use crate::network::NetworkPage;
+use crate::node_table::{Clicks, NodeTable, TableHtml};
 use crate::parts::{self, Html, Symbol};
 use crate::region::{Page as _, PageContext};
 
@@ -36,6 +37,14 @@ impl Report<'_> {
             DiagnosisStatus::Critical => Symbol::Bad,
             DiagnosisStatus::Unknown | DiagnosisStatus::Unspecified => Symbol::Unknown,
         }
+    }
+
+    fn table(&self) -> Option<TableHtml<'_>> {
+        Some(TableHtml {
+            table: NodeTable::new(self.diagnosis.overview.as_ref()?),
+            clicks: Clicks::Nothing,
+            names_all_guests: true,
+        })
     }
 
     fn read_at(&self) -> String {

@@ -3,9 +3,7 @@
 use facts::name::enumerated;
 use facts::shell;
 use proto::v1::failure::Part;
-use proto::v1::{Absent, Failure, NodeInterface, SwitchLink};
-
-use crate::cabling::Cabling;
+use proto::v1::{Absent, Failure, NodeInterface, Overview, SwitchLink};
 
 const QDEVICE: &str = "device:qdevice";
 const UNKNOWN_SWITCHES: &str = "switches:unknown";
@@ -68,14 +66,17 @@ fn part(word: &str) -> Part {
 }
 
 /// Returns the display name of the failed component, such as `pve-01` or `switch sw-a`.
-pub(crate) fn name(failure: &Failure, cabling: &Cabling) -> String {
+pub(crate) fn name(failure: &Failure, overview: &Overview) -> String {
     let name = match &failure.part {
         Some(Part::Node(name)) => name.clone(),
         Some(Part::Interface(interface)) => interface.to_string(),
         Some(Part::LacpSystem(id)) => format!("LACP system {id}"),
-        Some(Part::Switch(id)) => format!("switch {}", cabling.label(id)),
+        Some(Part::Switch(id)) => format!("switch {}", overview.switch_name(id)),
         Some(Part::SwitchLink(link)) => {
-            let (one, other) = (cabling.label(&link.one), cabling.label(&link.other));
+            let (one, other) = (
+                overview.switch_name(&link.one),
+                overview.switch_name(&link.other),
+            );
             format!("switch link {one}/{other}")
         }
         Some(Part::Network(link)) => format!("corosync link {link}"),
@@ -91,15 +92,15 @@ pub(crate) fn name(failure: &Failure, cabling: &Cabling) -> String {
     }
 }
 
-pub(crate) fn names(failures: &[Failure], cabling: &Cabling) -> String {
-    enumerated(failures.iter().map(|failure| name(failure, cabling)))
+pub(crate) fn names(failures: &[Failure], overview: &Overview) -> String {
+    enumerated(failures.iter().map(|failure| name(failure, overview)))
 }
 
 /// Returns the `quorate what-if` command that simulates these failures.
-pub(crate) fn command(failures: &[Failure], cabling: &Cabling) -> String {
+pub(crate) fn command(failures: &[Failure], overview: &Overview) -> String {
     let parts = failures.iter().filter_map(|failure| failure.part.as_ref());
     let mut options: Vec<(&str, Vec<String>)> = Vec::new();
-    for (name, value) in parts.map(|part| option(part, cabling)) {
+    for (name, value) in parts.map(|part| option(part, overview)) {
         match options.iter_mut().find(|(known, _)| *known == name) {
             Some((_, values)) => values.extend(value),
             None => options.push((name, Vec::from_iter(value))),
@@ -119,14 +120,17 @@ pub(crate) fn command(failures: &[Failure], cabling: &Cabling) -> String {
 }
 
 /// The option of `quorate what-if` for this part, with its value if it takes one.
-fn option(part: &Part, cabling: &Cabling) -> (&'static str, Option<String>) {
+fn option(part: &Part, overview: &Overview) -> (&'static str, Option<String>) {
     match part {
         Part::Node(name) => ("--down", Some(name.clone())),
-        Part::Switch(id) => ("--switch", Some(cabling.argument(id).to_owned())),
+        Part::Switch(id) => ("--switch", Some(argument(id, overview).to_owned())),
         Part::LacpSystem(id) => ("--lacp-system", Some(id.clone())),
         Part::Interface(interface) => ("--nic", Some(interface.to_string())),
         Part::SwitchLink(link) => {
-            let (one, other) = (cabling.argument(&link.one), cabling.argument(&link.other));
+            let (one, other) = (
+                argument(&link.one, overview),
+                argument(&link.other, overview),
+            );
             ("--switch-link", Some(format!("{one}/{other}")))
         }
         Part::Network(link) => ("--network", Some(link.to_string())),
@@ -135,6 +139,23 @@ fn option(part: &Part, cabling: &Cabling) -> (&'static str, Option<String>) {
         Part::Qdevice(Absent {}) => ("--qdevice", None),
         Part::UnknownSwitches(Absent {}) => ("--unknown-switches", None),
     }
+}
+
+/// Returns a switch as links name it, so that their addresses are readable.
+pub(crate) fn switch(id: &str, overview: &Overview) -> Part {
+    Part::Switch(argument(id, overview).to_owned())
+}
+
+/// The word for a switch in a command: its name, unless that is ambiguous or has a separator.
+pub(crate) fn argument<'a>(id: &'a str, overview: &'a Overview) -> &'a str {
+    let name = overview.switch_name(id);
+    let mut others = overview.switches.iter().filter(|switch| switch.id != id);
+    let is_shared = others.any(|switch| switch.name == name || switch.id == name);
+
+    if is_shared || name.contains([',', '/']) || name.starts_with('-') {
+        return id;
+    }
+    name
 }
 
 #[cfg(test)]
@@ -158,17 +179,18 @@ mod tests {
         let failures = from_words(&words);
         let back: Vec<String> = failures.iter().filter_map(word).collect();
         assert_eq!(back, words);
-        let mut cabling = Cabling::default();
-        cabling.switches.push(crate::cabling::CablingSwitch {
+        let mut overview = Overview::default();
+        overview.switches.push(proto::v1::SwitchOverview {
             id: "aa:bb:cc:00:11:22".to_owned(),
             name: "sw-b".to_owned(),
+            ..Default::default()
         });
         assert_eq!(
-            command(&from_words(&["pve-01", "pve-02", "switch:sw a"]), &cabling),
+            command(&from_words(&["pve-01", "pve-02", "switch:sw a"]), &overview),
             "quorate what-if --down pve-01,pve-02 --switch 'sw a'"
         );
         assert_eq!(
-            command(&failures, &cabling),
+            command(&failures, &overview),
             "quorate what-if --down pve-01 --switch 'sw a,sw-b' --lacp-system \
              02:00:00:00:00:01 --nic pve-01/eno1 --network 1 --vlan 20 --storage nas --qdevice \
              --unknown-switches --mute"

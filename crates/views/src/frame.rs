@@ -1,12 +1,12 @@
 //! The frame around each page: title, navigation, the logged-in user, and the live indicator.
 
 use askama::Template;
-use proto::v1::Cluster;
+use proto::v1::{Cluster, PendingReset};
 
 use crate::assets::{ICON, MORPH, SCRIPT, STATE_ICONS, STYLE};
 use crate::links::Links;
 use crate::region::{Layout, Page, PageContext, Region, Tab};
-use crate::{live, parts};
+use crate::{Symbol, live, parts};
 
 /// The reload interval in seconds for browsers without scripts.
 const RELOAD_S: u32 = 4;
@@ -36,6 +36,17 @@ struct Around<'a> {
     layout: Layout,
     regions: Vec<Region>,
     forms: &'static [&'static str],
+}
+
+#[derive(Template)]
+#[template(path = "reset.html")]
+struct ResetBanner<'a> {
+    reset: Option<&'a PendingReset>,
+}
+
+/// Returns the first region of every page of a cluster. It is hidden unless a reset is pending.
+pub fn reset_banner(reset: Option<&PendingReset>) -> Region {
+    Region::new("reset", &ResetBanner { reset })
 }
 
 impl Frame<'_> {
@@ -69,12 +80,10 @@ impl Around<'_> {
     fn tabs(&self) -> Vec<(&'static str, String, bool)> {
         let links = self.links;
         let tabs = [
-            (Tab::Now, "Now", links.now()),
+            (Tab::Cluster, "Cluster", links.now()),
             (Tab::Network, "Network", links.network()),
-            (Tab::Map, "Map", links.map()),
-            (Tab::WhatIf, "What if", links.what_if(&[])),
             (Tab::Incidents, "Incidents", links.incidents()),
-            (Tab::Maintenance, "Maintenance", links.maintenance()),
+            (Tab::Maintenance, "Updates", links.maintenance()),
         ];
         tabs.into_iter()
             .map(|(tab, name, address)| (name, address, self.layout == Layout::Full(Some(tab))))

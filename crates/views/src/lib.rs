@@ -8,7 +8,12 @@
 
 // Conversions and layouts, which the terminal also uses.
 pub mod convert;
+pub mod details;
+pub mod item;
+pub mod matrix;
 pub mod network_layout;
+pub mod node_table;
+pub mod summary;
 pub mod verdict_layout;
 
 pub mod assets;
@@ -20,32 +25,28 @@ pub mod link_measures;
 pub mod links;
 pub mod live;
 pub mod region;
+pub mod take_down;
 pub mod text;
 pub mod trends;
 
-mod cable_table;
 mod causes;
 mod leases;
-mod matrix;
 mod parts;
 mod risks;
 mod time_axis;
 
 // The pages in the navigation.
-pub mod cabling;
+pub mod cluster;
 pub mod incident;
 pub mod incidents;
 pub mod maintenance;
-pub mod map;
 pub mod network;
-pub mod now;
-pub mod what_if;
 
 // The pages that are reached only by links.
 pub mod badge;
 pub mod notice;
 pub mod rules;
 pub mod thing;
-pub mod wall;
 
+pub use parts::Symbol;
 pub use region::{Layout, Page, PageContext, Region, Tab};

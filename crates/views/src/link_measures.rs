@@ -98,6 +98,16 @@ impl LinkMeasures {
     }
 }
 
+/// Returns the median round-trip time to the node's peers.
+pub(crate) fn median_latency_us(node: &FreshNode<'_>) -> Option<u64> {
+    // knet reports 0 for the node itself, and for a link that never worked.
+    let statistics = knet::statistics(node, facts::cmap::RECENT_LATENCY);
+    let mut all = Vec::from_iter(statistics.map(|(.., us)| us).filter(|us| *us > 0));
+
+    all.sort_unstable();
+    all.get(all.len() / 2).copied()
+}
+
 fn latencies(node: &FreshNode<'_>) -> Vec<PairMeasure> {
     let mut latencies = Vec::new();
     for (id, link, value) in knet::statistics(node, facts::cmap::RECENT_LATENCY) {
@@ -144,6 +154,6 @@ fn peer(node: &FreshNode<'_>, id: u32) -> Option<NodeName> {
     node.cluster.name_of(NodeId::new(id).ok()?, node.now)
 }
 
-fn ms(us: u64) -> String {
+pub(crate) fn ms(us: u64) -> String {
     format!("{}.{} ms", us / 1_000, us % 1_000 / 100)
 }

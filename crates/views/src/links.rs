@@ -41,19 +41,22 @@ impl Links {
         self.address("/network", &[])
     }
 
-    pub fn map(&self) -> String {
-        self.address("/map", &[])
-    }
-
-    /// The URL of the page that simulates these failures: `/what-if?down=pve-01&down=switch:sw-a`.
+    /// The URL of the page that simulates these failures: `/?down=pve-01&down=switch:sw-a`.
     pub fn what_if(&self, failures: &[Failure]) -> String {
         let words: Vec<String> = failures.iter().filter_map(failure::word).collect();
         let words: Vec<(&str, &str)> = words.iter().map(|word| ("down", word.as_str())).collect();
-        self.address("/what-if", &words)
+        if words.is_empty() {
+            return self.address("/", &[("simulate", "on")]);
+        }
+        self.address("/", &words)
     }
 
     pub fn node(&self, name: &str) -> String {
         self.address(&below("/node", name), &[])
+    }
+
+    pub fn guest(&self, id: u32) -> String {
+        self.address(&format!("/guest/{id}"), &[])
     }
 
     /// A switch's page, by id or name.
@@ -176,9 +179,9 @@ mod tests {
         assert_eq!(links.node("pve-01"), "/quorate/node/pve-01");
         assert_eq!(links.switch("a/b?c d"), "/quorate/switch/a%2Fb%3Fc%20d");
         let down = failure::from_words(&["pve-01", "switch:sw a&b"]);
-        let address = "/quorate/what-if?down=pve-01&down=switch:sw%20a%26b";
+        let address = "/quorate/?down=pve-01&down=switch:sw%20a%26b";
         assert_eq!(links.what_if(&down), address);
         let other = links.of_cluster("lab 2");
-        assert_eq!(other.map(), "/quorate/map?cluster=lab%202");
+        assert_eq!(other.network(), "/quorate/network?cluster=lab%202");
     }
 }

@@ -10,9 +10,9 @@ use crate::convert::HasText;
 use crate::convert::RolloutExt;
 use crate::convert::RolloutNodeExt;
 use crate::form_target::FormTarget;
-use crate::now::TakeDownTarget;
 use crate::parts::{self, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
+use crate::take_down::TakeDownTarget;
 use crate::text;
 use crate::verdict_layout::VerdictLayout;
 

@@ -14,9 +14,9 @@ const MAX_LINES: usize = 8;
 
 /// The connectivity of one corosync link between all pairs of nodes.
 #[derive(Debug)]
-pub(crate) struct LinkPicture<'a> {
+pub struct LinkPicture<'a> {
     matrix: &'a LinkMatrix,
-    pub(crate) link: u32,
+    pub link: u32,
     /// The cells, row by row.
     marks: Vec<LinkMark>,
 }
@@ -36,12 +36,17 @@ struct MatrixDrawing {
     unknown: Vec<(u32, u32)>,
 }
 
-pub(crate) fn of_links(matrix: Option<&LinkMatrix>) -> Vec<LinkPicture<'_>> {
-    let Some(matrix) = matrix.filter(|matrix| matrix.nodes.len() > 1) else {
+/// Returns the links on which some pair of nodes is known not to be connected.
+pub fn unhealthy_links(matrix: Option<&LinkMatrix>) -> Vec<LinkPicture<'_>> {
+    let Some(matrix) = matrix else {
         return Vec::new();
     };
-    let picture = |rows| LinkPicture::new(matrix, rows);
-    matrix.links.iter().map(picture).collect()
+
+    let links = matrix.links.iter();
+    links
+        .map(|rows| LinkPicture::new(matrix, rows))
+        .filter(|picture| matches!(picture.symbol(), Symbol::Doubtful | Symbol::Bad))
+        .collect()
 }
 
 impl<'a> LinkPicture<'a> {
@@ -55,7 +60,11 @@ impl<'a> LinkPicture<'a> {
         }
     }
 
-    fn mark(&self, from: usize, to: usize) -> LinkMark {
+    pub fn labels(&self) -> MatrixLabels {
+        MatrixLabels::of(self.matrix)
+    }
+
+    pub fn mark(&self, from: usize, to: usize) -> LinkMark {
         let mark = self.marks.get(from * self.matrix.nodes.len() + to);
         mark.copied().unwrap_or(LinkMark::Unknown)
     }
@@ -103,7 +112,7 @@ impl<'a> LinkPicture<'a> {
 
     /// One line per problem: first the nodes that reach nobody, then pairs. Nodes that do not
     /// report are left out, because the top of the page names them.
-    pub(crate) fn troubles(&self) -> Vec<(Symbol, String)> {
+    pub fn troubles(&self) -> Vec<(Symbol, String)> {
         let count = self.matrix.nodes.len();
         let marks_of = |node: usize| {
             let others = (0..count).filter(move |other| *other != node);
@@ -170,7 +179,7 @@ impl<'a> LinkPicture<'a> {
     }
 
     fn drawing(&self) -> MatrixDrawing {
-        let labels = MatrixLabels::of(self.matrix);
+        let labels = self.labels();
         let nodes = u32::try_from(self.matrix.nodes.len()).unwrap_or(u32::MAX);
         let cell = match nodes {
             0..=12 => 20,
@@ -267,9 +276,10 @@ impl Paths {
 }
 
 /// The row and column labels.
-struct MatrixLabels {
-    rows: Vec<String>,
-    columns: Vec<String>,
+#[derive(Debug)]
+pub struct MatrixLabels {
+    pub rows: Vec<String>,
+    pub columns: Vec<String>,
 }
 
 impl MatrixLabels {

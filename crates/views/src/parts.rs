@@ -9,6 +9,7 @@ use jiff::Timestamp;
 pub(crate) use proto::json::word as severity_word;
 use proto::v1::{Answer, Incident, Rank, Reason, Severity, State};
 
+use crate::item::Item;
 use crate::text;
 
 /// HTML that a template inserts without escaping.
@@ -17,13 +18,17 @@ pub(crate) type Html = Safe<String>;
 /// The status indicator of an item, such as good or unknown. It is always shown as a shape, a
 /// colour and a word together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Symbol {
+pub enum Symbol {
     Good,
+    /// Configured correctly, but never seen working.
+    Assumed,
     /// Neutral: neither good nor bad.
     Plain,
     Doubtful,
     Unknown,
     Bad,
+    /// Switched off in a simulation.
+    Off,
 }
 
 impl Symbol {
@@ -31,10 +36,12 @@ impl Symbol {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Good => "good",
+            Self::Assumed => "assumed",
             Self::Plain => "plain",
             Self::Doubtful => "warn",
             Self::Unknown => "unknown",
             Self::Bad => "bad",
+            Self::Off => "off",
         }
     }
 
@@ -42,10 +49,24 @@ impl Symbol {
     pub(crate) fn mark(self) -> &'static str {
         match self {
             Self::Good => "✔",
-            Self::Plain => "·",
+            Self::Assumed => "○",
+            Self::Plain | Self::Off => "·",
             Self::Doubtful => "▲",
             Self::Unknown => "?",
             Self::Bad => "✖",
+        }
+    }
+
+    /// The state of an element that has this symbol.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Good => "working",
+            Self::Assumed => "assumed",
+            Self::Plain => "not in use",
+            Self::Doubtful => "degraded",
+            Self::Unknown => "unknown",
+            Self::Bad => "broken",
+            Self::Off => "off in this simulation",
         }
     }
 
@@ -73,7 +94,8 @@ impl Symbol {
     pub(crate) fn of_state(state: State) -> Self {
         match state {
             State::Working => Self::Good,
-            State::Assumed | State::Absent => Self::Plain,
+            State::Assumed => Self::Assumed,
+            State::Absent => Self::Plain,
             State::Degraded => Self::Doubtful,
             State::Unspecified => Self::Unknown,
             State::Broken => Self::Bad,
@@ -112,6 +134,24 @@ pub(crate) fn symbol(symbol: Symbol) -> Html {
     ))
 }
 
+/// The shape of an item, if it has one.
+pub(crate) fn shape(item: &Item) -> Html {
+    item.symbol.map_or(Safe(String::new()), symbol)
+}
+
+/// The shape for the health of an element. It can stand without a word, so it has a label.
+pub(crate) fn health(symbol: Symbol) -> String {
+    // A table full of ticks would drown the one cross.
+    let shape = match symbol {
+        Symbol::Good => "dot",
+        other => other.name(),
+    };
+    let label = symbol.word();
+    format!(
+        "<svg class=\"symbol\" role=\"img\" aria-label=\"{label}\"><use href=\"#{shape}\"/></svg>"
+    )
+}
+
 /// A shape and a word for a state that is not a verdict.
 pub(crate) fn state(shape: Symbol, word: &str) -> Html {
     Safe(format!(
@@ -143,17 +183,6 @@ pub(crate) fn remedy(steps: &[String]) -> Html {
     words(&judge::text::numbered(steps).join(
         "
 ",
-    ))
-}
-
-/// Renders a verdict such as GO. The page's script replaces it with UNKNOWN when live updates stop.
-pub(crate) fn verdict(answer: Answer) -> Html {
-    let shape = Symbol::of_answer(answer);
-    Safe(format!(
-        "<span class=\"verdict {}\" data-verdict>{}<b>{}</b></span>",
-        shape.name(),
-        symbol(shape).0,
-        answer.word()
     ))
 }
 

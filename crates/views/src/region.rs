@@ -37,10 +37,8 @@ impl Region {
 /// An entry of the navigation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tab {
-    Now,
+    Cluster,
     Network,
-    Map,
-    WhatIf,
     Incidents,
     Maintenance,
 }

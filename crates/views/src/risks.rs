@@ -1,70 +1,63 @@
-//! A table of failures and their consequences. Failures with the same effect share a row.
+//! The ranking of single failures. Those with the same effect share a row.
 
-use askama::Template;
-use askama::filters::Safe;
+use std::mem::{Discriminant, discriminant};
+
+use judge::merge;
 use proto::v1::failure::Part;
-use proto::v1::{Failure, Risk};
+use proto::v1::{Failure, Overview, Risk};
 
-use crate::cabling::Cabling;
-use crate::failure;
 use crate::links::Links;
-use crate::parts::{self, Html, Symbol};
+use crate::{failure, parts};
 
-pub(crate) struct RiskRow<'a> {
-    pub(crate) symbol: Symbol,
+pub(crate) struct RiskRow {
+    /// The kind of its first part, such as a switch.
+    pub(crate) kind: Discriminant<Part>,
     /// The components that fail in this row, such as `switch sw-a` or `pve-01..08`.
     pub(crate) what: String,
-    /// The what-if URL of the row's first failure.
+    /// The URL that simulates the row's first failure.
     pub(crate) address: String,
     pub(crate) rank: String,
-    pub(crate) consequences: &'a [String],
+    /// The main consequence.
+    pub(crate) consequence: String,
 }
 
-#[derive(Template)]
-#[template(path = "risks.html")]
-struct RiskTable<'a> {
-    rows: &'a [RiskRow<'a>],
-    stays: bool,
-}
+/// Returns the rows in the order of `risks`.
+pub(crate) fn rows(risks: &[Risk], overview: &Overview, links: &Links) -> Vec<RiskRow> {
+    let groups = merge::group(risks, |first, other| {
+        (first.rank, first.worst, first.effect_group)
+            == (other.rank, other.worst, other.effect_group)
+    });
 
-/// Renders the rows. With `stays`, a click updates the page instead of leaving it.
-pub(crate) fn table(rows: &[RiskRow<'_>], stays: bool) -> Html {
-    Safe(RiskTable { rows, stays }.render().unwrap_or_default())
-}
-
-/// Returns the rows of the single failures that `is_shown` accepts, in the order of `risks`.
-pub(crate) fn rows<'a>(
-    risks: &'a [Risk],
-    cabling: &Cabling,
-    links: &Links,
-    is_shown: impl Fn(&Failure) -> bool,
-) -> Vec<RiskRow<'a>> {
-    let effect = |risk: &Risk| (risk.rank, risk.worst, risk.effect_group);
-    let mut groups: Vec<(&'a Risk, Vec<&Failure>)> = Vec::new();
-    for risk in risks {
-        let [failure] = risk.failures.as_slice() else {
+    let mut rows = Vec::new();
+    for group in groups {
+        let Some(risk) = group.first() else {
             continue;
         };
-        if !is_shown(failure) {
-            continue;
-        }
-        match groups.iter_mut().find(|it| effect(it.0) == effect(risk)) {
-            Some((_, failures)) => failures.push(failure),
-            None => groups.push((risk, vec![failure])),
-        }
+
+        let failures = Vec::from_iter(group.iter().flat_map(|risk| &risk.failures));
+        let part = match failures.first().and_then(|failure| failure.part.clone()) {
+            Some(Part::Switch(id)) => failure::switch(&id, overview),
+            Some(part) => part,
+            None => continue,
+        };
+        let is_mute = risk.failures.iter().any(|failure| failure.is_mute);
+
+        rows.push(RiskRow {
+            kind: discriminant(&part),
+            what: what(&failures, overview),
+            address: links.what_if(&[Failure {
+                part: Some(part),
+                is_mute,
+            }]),
+            rank: risk.rank().label_with_worst(risk.worst()),
+            consequence: risk.consequences.first().cloned().unwrap_or_default(),
+        });
     }
-    let rows = groups.into_iter().map(|(risk, failures)| RiskRow {
-        symbol: Symbol::of_rank(risk.worst()),
-        what: what(&failures, cabling),
-        address: links.what_if(&risk.failures),
-        rank: risk.rank().label_with_worst(risk.worst()),
-        consequences: &risk.consequences,
-    });
-    rows.collect()
+    rows
 }
 
 /// Names the failures of a row. Nodes are abbreviated, also for interfaces of the same name.
-fn what(failures: &[&Failure], cabling: &Cabling) -> String {
+fn what(failures: &[&Failure], overview: &Overview) -> String {
     let mut names = Vec::new();
     let mut by_interface: Vec<(Option<&str>, Vec<&str>)> = Vec::new();
     for failure in failures {
@@ -74,7 +67,7 @@ fn what(failures: &[&Failure], cabling: &Cabling) -> String {
                 (Some(it.name.as_str()), it.node.as_str())
             }
             _ => {
-                names.push(failure::name(failure, cabling));
+                names.push(failure::name(failure, overview));
                 continue;
             }
         };
@@ -86,7 +79,7 @@ fn what(failures: &[&Failure], cabling: &Cabling) -> String {
     for (interface, mut nodes) in by_interface {
         nodes.sort_unstable();
         let nodes = match nodes.len() {
-            all if all > 2 && all == cabling.nodes.len() => "any node".to_owned(),
+            all if all > 2 && all == overview.nodes.len() => "any node".to_owned(),
             _ => parts::names(&nodes),
         };
         names.push(match interface {
@@ -94,5 +87,5 @@ fn what(failures: &[&Failure], cabling: &Cabling) -> String {
             None => nodes,
         });
     }
-    names.join(", ")
+    names.join(" or ")
 }

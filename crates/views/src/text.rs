@@ -59,7 +59,7 @@ pub(crate) fn ago(ms: u64) -> String {
 
 /// Shortens a long name with `…` in the middle, because names in a cluster mostly differ at the
 /// end.
-pub(crate) fn cut(name: &str, max_chars: usize) -> String {
+pub fn cut(name: &str, max_chars: usize) -> String {
     let count = name.chars().count();
     if count <= max_chars {
         return name.to_owned();

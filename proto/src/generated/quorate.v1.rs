@@ -665,6 +665,33 @@ pub struct CheckRequest {
     #[prost(bool, tag = "6")]
     pub is_watch: bool,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreviewRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+}
+/// The answers for the node table.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PreviewResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<RebootPreview>,
+}
+/// Whether one node is safe to reboot.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RebootPreview {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// Not set if the answer depends on Ceph, which only `Check` asks.
+    #[prost(enumeration = "Answer", optional, tag = "2")]
+    #[serde(
+        rename = "answer",
+        serialize_with = "crate::json::field::word::<crate::v1::Answer, _>"
+    )]
+    #[schemars(with = "Option<crate::v1::Answer>")]
+    pub answer: ::core::option::Option<i32>,
+}
 /// Says whether it is safe to take the targets down.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1946,6 +1973,28 @@ pub mod gate_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Gate", "Check"));
             self.inner.unary(req, path, codec).await
         }
+        /// Judges the reboot of each node, as `Check` does with `is_watch`. For display only.
+        pub async fn preview(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PreviewRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PreviewResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Gate/Preview");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Gate", "Preview"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Judges an action and, if the verdict allows it, grants the cluster's lease in the same step.
         pub async fn begin(
             &mut self,
@@ -2212,6 +2261,11 @@ pub mod gate_server {
             &self,
             request: tonic::Request<super::CheckRequest>,
         ) -> std::result::Result<tonic::Response<super::Verdict>, tonic::Status>;
+        /// Judges the reboot of each node, as `Check` does with `is_watch`. For display only.
+        async fn preview(
+            &self,
+            request: tonic::Request<super::PreviewRequest>,
+        ) -> std::result::Result<tonic::Response<super::PreviewResponse>, tonic::Status>;
         /// Judges an action and, if the verdict allows it, grants the cluster's lease in the same step.
         async fn begin(
             &self,
@@ -2391,6 +2445,49 @@ pub mod gate_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = CheckSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Gate/Preview" => {
+                    #[allow(non_camel_case_types)]
+                    struct PreviewSvc<T: Gate>(pub Arc<T>);
+                    impl<T: Gate> tonic::server::UnaryService<super::PreviewRequest>
+                    for PreviewSvc<T> {
+                        type Response = super::PreviewResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PreviewRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Gate>::preview(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PreviewSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -3858,6 +3955,170 @@ pub struct NetworkPath {
     #[prost(string, repeated, tag = "13")]
     pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+/// The health of each node and switch.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Overview {
+    /// All nodes that are enrolled or in the nodelist, sorted by name.
+    #[prost(message, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<NodeOverview>,
+    /// Sorted by name.
+    #[prost(message, repeated, tag = "2")]
+    pub switches: ::prost::alloc::vec::Vec<SwitchOverview>,
+}
+/// A switch that a port is plugged into.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SwitchOverview {
+    /// Its declared name, LLDP chassis id or LACP system id.
+    #[prost(string, tag = "1")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(enumeration = "State", tag = "3")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
+    )]
+    #[schemars(with = "crate::v1::State")]
+    pub state: i32,
+    /// Whether only its LACP system is known. It can then be a pair of switches.
+    #[prost(bool, tag = "4")]
+    pub is_lacp_system: bool,
+}
+/// One node and its parts.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NodeOverview {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Broken if it is out of the cluster, has a critical fault or hurts a guest. Degraded by any other fault that affects it.
+    #[prost(enumeration = "State", tag = "2")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
+    )]
+    #[schemars(with = "crate::v1::State")]
+    pub state: i32,
+    /// Why it is not known to work, for people.
+    #[prost(string, repeated, tag = "3")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether it is in the quorate membership.
+    #[prost(enumeration = "State", tag = "4")]
+    #[serde(
+        rename = "membership",
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
+    )]
+    #[schemars(with = "crate::v1::State")]
+    pub membership: i32,
+    /// Whether it reports its interfaces now. Otherwise its parts are the last known ones.
+    #[prost(bool, tag = "5")]
+    pub is_current: bool,
+    /// The median round-trip time of corosync to its peers.
+    #[prost(uint64, optional, tag = "6")]
+    pub latency_us: ::core::option::Option<u64>,
+    /// The ports in use, sorted by name.
+    #[prost(message, repeated, tag = "7")]
+    pub ports: ::prost::alloc::vec::Vec<PortOverview>,
+    #[prost(message, repeated, tag = "8")]
+    pub needs: ::prost::alloc::vec::Vec<NeedOverview>,
+    /// Sorted by id, without templates.
+    #[prost(message, repeated, tag = "9")]
+    pub guests: ::prost::alloc::vec::Vec<GuestOverview>,
+}
+/// A port that some need uses.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PortOverview {
+    #[prost(message, optional, tag = "1")]
+    pub port: ::core::option::Option<NetworkPort>,
+    /// The `id` of its switch, if that is known.
+    #[prost(string, optional, tag = "2")]
+    pub switch_id: ::core::option::Option<::prost::alloc::string::String>,
+    /// The bond that it belongs to, or else its bridge.
+    #[prost(string, optional, tag = "3")]
+    pub uplink: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether it had a link in the node's last report. Only set if the node is not current.
+    #[prost(bool, optional, tag = "4")]
+    pub had_link: ::core::option::Option<bool>,
+}
+/// A network or storage that a node needs.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NeedOverview {
+    #[prost(message, optional, tag = "1")]
+    pub purpose: ::core::option::Option<Purpose>,
+    /// For people: `storage nas`.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(enumeration = "State", tag = "3")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
+    )]
+    #[schemars(with = "crate::v1::State")]
+    pub state: i32,
+    /// Why it is not known to work, for people.
+    #[prost(string, repeated, tag = "4")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// What the rules find on its way, apart from `problems`. They do not change `state`.
+    #[prost(message, repeated, tag = "5")]
+    pub findings: ::prost::alloc::vec::Vec<NetworkFinding>,
+    /// The names of its ports.
+    #[prost(string, repeated, tag = "6")]
+    pub ports: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The smallest MTU on the node.
+    #[prost(uint32, optional, tag = "7")]
+    pub mtu_bytes: ::core::option::Option<u32>,
+    /// The running guests that depend on it.
+    #[prost(uint32, repeated, tag = "8")]
+    pub guests: ::prost::alloc::vec::Vec<u32>,
+}
+/// A virtual machine or a container.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GuestOverview {
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    #[prost(bool, tag = "2")]
+    pub is_container: bool,
+    #[prost(string, optional, tag = "3")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether it is known to be stopped. Its state is then broken, although that can be intended.
+    #[prost(bool, tag = "4")]
+    pub is_stopped: bool,
+    /// Whether HA has a service for it. Not set if that is unknown.
+    #[prost(bool, optional, tag = "5")]
+    pub is_managed: ::core::option::Option<bool>,
+    /// A running guest is as healthy as its networks and storages.
+    #[prost(enumeration = "State", tag = "6")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
+    )]
+    #[schemars(with = "crate::v1::State")]
+    pub state: i32,
+    /// Set if a fault hurts it now.
+    #[prost(enumeration = "Harm", optional, tag = "7")]
+    #[serde(
+        rename = "harm",
+        serialize_with = "crate::json::field::word::<crate::v1::Harm, _>"
+    )]
+    #[schemars(with = "Option<crate::v1::Harm>")]
+    pub harm: ::core::option::Option<i32>,
+}
+/// Nodes that HA's watchdog is about to reset.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PendingReset {
+    #[prost(string, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The time of the first reset. Not set if it is only known to be imminent.
+    #[prost(int64, optional, tag = "2")]
+    #[serde(rename = "due", serialize_with = "crate::json::field::unix_ms")]
+    #[schemars(with = "Option<jiff::Timestamp>")]
+    pub due_unix_ms: ::core::option::Option<i64>,
+}
 /// Identifies a cluster. Names are not unique, but ids are.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Cluster {
@@ -4865,6 +5126,9 @@ pub struct GetStatusRequest {
     /// Also return the most recently closed incidents.
     #[prost(bool, tag = "2")]
     pub with_closed_incidents: bool,
+    /// Also return the ports, needs and guests of each node.
+    #[prost(bool, tag = "3")]
+    pub with_overview: bool,
 }
 /// The state of a collector and its clusters.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -4969,6 +5233,12 @@ pub struct ClusterStatus {
     /// HA, Ceph and the QDevice, as far as the cluster has them.
     #[prost(message, repeated, tag = "15")]
     pub subsystems: ::prost::alloc::vec::Vec<Subsystem>,
+    /// Only set if it was requested.
+    #[prost(message, optional, tag = "20")]
+    pub overview: ::core::option::Option<Overview>,
+    /// Set while HA is about to reset a node.
+    #[prost(message, optional, tag = "21")]
+    pub pending_reset: ::core::option::Option<PendingReset>,
 }
 /// A one-line summary of HA, Ceph or the QDevice.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -7268,6 +7538,11 @@ pub struct Diagnosis {
     /// The limits of this diagnosis, for people.
     #[prost(string, repeated, tag = "8")]
     pub not_checked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, optional, tag = "9")]
+    pub overview: ::core::option::Option<Overview>,
+    /// Set while HA is about to reset a node.
+    #[prost(message, optional, tag = "10")]
+    pub pending_reset: ::core::option::Option<PendingReset>,
 }
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -21,6 +21,7 @@ pub(super) async fn run(file: &Path) -> Result<()> {
         let asked = v1::GetStatusRequest {
             cluster: String::new(),
             with_closed_incidents: true,
+            with_overview: false,
         };
         let clusters = query.get_status(asked).await?.into_inner().clusters;
         let all: Vec<Value> = clusters

@@ -24,19 +24,23 @@ fn page_stays_clear_with_a_pulled_cable_and_a_dead_node() {
     let browser = cluster.browser().unwrap();
     browser.complaints().unwrap();
     read(&cluster, &browser, "/", "news", &["Nothing is wrong"]);
-    let names = ["pve-01..08", "bond0", "guest VLANs 101..103 on vmbr0"];
-    read(&cluster, &browser, "/map", "cables", &names);
-    read(&cluster, &browser, "/what-if", "ranking", &["switch sw-a"]);
+    read(
+        &cluster,
+        &browser,
+        "/?simulate=on",
+        "next",
+        &["switch sw-a"],
+    );
 
     cluster.set(Fault::CABLE_PULLED, true).unwrap();
     cluster.set(Fault::NODE_OFF, true).unwrap();
     read(&cluster, &browser, "/", "news", &["eno3", "pve-05"]);
-    browser.wait_for_text("next", "6 of 8 votes").unwrap();
-    let is_clear = "!/pve-05/.test([...document.querySelectorAll('#next th')].map((it) => it.innerText).join()) \
+    browser.wait_for_text("news", "7 of 8, can lose 2").unwrap();
+    let is_clear = "!/If pve-05/.test(document.getElementById('next').innerText) \
                     && !document.querySelector('#news .notice')";
     browser.wait_for("a clear page", is_clear).unwrap();
     let last_known = ["Last known state", "sw-a", "was up"];
-    read(&cluster, &browser, "/node/pve-05", "network", &last_known);
+    read(&cluster, &browser, "/node/pve-05", "ports", &last_known);
     read(&cluster, &browser, "/node/pve-01", "answer", &["NO-GO"]);
     let button = browser.value("document.querySelector('#answer .button')");
     assert_eq!(button.unwrap(), Value::Null);

@@ -169,9 +169,9 @@ fn history_shows_plots_and_changes_and_survives_a_restart() {
 fn every_page_is_whole(browser: &Browser) {
     for page in [
         "/",
-        "/map",
         "/network",
-        "/what-if",
+        "/?simulate=on",
+        "/?down=pve-01",
         "/node/pve-01",
         "/switch/sw-0",
         "/incidents",
@@ -220,7 +220,7 @@ fn check_page_matches_cli(cluster: &TestCluster, browser: &Browser) {
             .iter()
             .map(|(word, _)| format!("down={word}"))
             .collect();
-        let address = format!("{PAGE}/what-if?{}", words.join("&"));
+        let address = format!("{PAGE}/?{}", words.join("&"));
         browser.go_to(&address).unwrap();
         let options = drawn.iter().flat_map(|(_, option)| option).copied();
         let asked: Vec<&str> = ["what-if", "--json"].into_iter().chain(options).collect();
@@ -323,7 +323,7 @@ fn a_cut_cable_is_shown_and_acknowledged(cluster: &mut TestCluster, browser: &Br
     wait_for(
         browser,
         "the icon",
-        "document.querySelector('link[rel=icon]').href.includes('/bad-')",
+        "document.querySelector('link[rel=icon]').href.includes('/warn-')",
     );
     let incident = || {
         let all = cluster

@@ -1,13 +1,14 @@
 //! `quorate status`: the cluster at a glance: votes, what is wrong, links, bonds, nodes.
 
 mod links;
-mod nodes;
 mod store;
 mod table;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
-use proto::json;
+use jiff::Timestamp;
+use proto::{json, v1};
 
 use crate::client::{Client, ClientArgs, ClientError};
 use crate::command::doctor;
@@ -18,9 +19,9 @@ const NO_TERMINAL: usize = 80;
 
 /// Show the cluster at a glance; `quorate` alone does the same
 ///
-/// Shows votes, open incidents, corosync links, bonds, and faults of Quorate itself. Missing or old data
-/// shows as unknown. In the link matrix, each row shows which other nodes that node hears. The exit code says
-/// only if the collector answered.
+/// Shows the problems, and a table with the health of each node: its ports under their switches, corosync links,
+/// storage, guest networks and guests. The column REBOOT is a preview: run `quorate check` before you reboot.
+/// Missing or old data shows as unknown. The exit code says only if the collector answered.
 ///
 /// If no collector answers, root on a node gets the faults that this node finds in itself.
 #[derive(Debug, clap::Args)]
@@ -66,12 +67,30 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     answer::give(answer, args.json)
 }
 
+/// How long the table waits for its verdicts. They are slow when a node hangs, and the table is urgent then.
+const VERDICTS_WITHIN: Duration = Duration::from_secs(2);
+
 fn ask(args: &Args) -> Result<String, ClientError> {
-    let cluster = args.cluster.as_deref().filter(|name| !name.is_empty());
-    let answered = Client::new(&args.client_args)?.status(cluster, false)?;
-    Ok(if args.json {
-        json::to_line(&answered)
-    } else {
-        table::render_status(&answered, terminal::width().unwrap_or(NO_TERMINAL))
-    })
+    let client = Client::new(&args.client_args)?;
+    let answer = client.get_status(&v1::GetStatusRequest {
+        cluster: args.cluster.clone().unwrap_or_default(),
+        // The table shows the last 24 hours.
+        with_closed_incidents: !args.json,
+        with_overview: true,
+    })?;
+    if args.json {
+        return Ok(json::to_line(&answer));
+    }
+
+    let reboots = match answer.clusters.as_slice() {
+        [only] => Some(client.preview(&only.id, VERDICTS_WITHIN)),
+        _ => None,
+    };
+    let text = table::StatusText {
+        answer: &answer,
+        reboots,
+        now: Timestamp::now(),
+        width: terminal::width().unwrap_or(NO_TERMINAL),
+    };
+    Ok(text.render())
 }

@@ -4,13 +4,14 @@ use judge::diagnosis::{Diagnosis, Entry, Section};
 use judge::finding::{Finding, Severity};
 use judge::merge;
 use judge::rule::RuleId;
+use judge::scene::Scene;
 use judge::text::Text;
 
 use super::FromModel;
 use proto::fact::family_to_wire;
 use proto::v1::{self, DiagnosisSection, DiagnosisStatus};
 
-pub fn diagnosis(diagnosis: &Diagnosis, read_unix_ms: i64) -> v1::Diagnosis {
+pub fn diagnosis(scene: &Scene<'_>, diagnosis: &Diagnosis) -> v1::Diagnosis {
     let status = match diagnosis.severity() {
         Severity::Critical => DiagnosisStatus::Critical,
         _ if !diagnosis.is_complete() => DiagnosisStatus::Unknown,
@@ -18,15 +19,20 @@ pub fn diagnosis(diagnosis: &Diagnosis, read_unix_ms: i64) -> v1::Diagnosis {
         Severity::Info => DiagnosisStatus::Ok,
     };
 
+    let found = diagnosis.found.iter();
+    let predictions = found.filter_map(|finding| finding.prediction.as_deref());
+
     v1::Diagnosis {
         status: status.into(),
         summary: diagnosis.summary(),
         cluster: diagnosis.cluster.clone(),
-        read_unix_ms,
+        read_unix_ms: scene.now.unix_ms,
         nodes: diagnosis.read.iter().map(ToString::to_string).collect(),
         entries: diagnosis.entries.iter().map(entry).collect(),
         network: Some(v1::GetNetworkResponse::from_model(&diagnosis.network)),
         not_checked: diagnosis.not_checked.clone(),
+        overview: Some(super::overview(scene, &diagnosis.found)),
+        pending_reset: super::pending_reset(predictions),
     }
 }
 
@@ -41,7 +47,10 @@ pub trait DiagnosisExt {
 impl DiagnosisExt for v1::Diagnosis {
     fn sentence(&self) -> String {
         let word = proto::json::word(self.status()).to_uppercase();
-        format!("{word} - {}", self.summary)
+        match &self.pending_reset {
+            Some(reset) => format!("{word} - {reset}; {}", self.summary),
+            None => format!("{word} - {}", self.summary),
+        }
     }
 
     fn sections(&self) -> Vec<(&'static str, &[v1::DiagnosisEntry])> {

@@ -3,6 +3,7 @@
 mod diagnosis;
 mod forecast;
 mod network;
+mod overview;
 mod rollout;
 mod status;
 mod text;
@@ -10,6 +11,7 @@ mod verdict;
 
 pub use diagnosis::{DiagnosisEntryExt, DiagnosisExt, diagnosis};
 pub use forecast::risks;
+pub use overview::{overview, pending_reset};
 pub use rollout::{RolloutExt, RolloutNodeExt};
 pub use status::{cluster_health, node_health};
 pub use text::{HasText, guests, people};

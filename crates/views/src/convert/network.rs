@@ -115,7 +115,7 @@ fn attachment(node: &NodeName, it: &Attachment) -> v1::Attachment {
     }
 }
 
-fn findings(attachment: &Attachment) -> Vec<v1::NetworkFinding> {
+pub(super) fn findings(attachment: &Attachment) -> Vec<v1::NetworkFinding> {
     let findings = attachment.findings.iter();
     let findings = findings.map(|(rule, headline)| v1::NetworkFinding {
         rule: rule.to_string(),
@@ -124,7 +124,7 @@ fn findings(attachment: &Attachment) -> Vec<v1::NetworkFinding> {
     findings.collect()
 }
 
-fn port(port: &Port) -> v1::NetworkPort {
+pub(super) fn port(port: &Port) -> v1::NetworkPort {
     v1::NetworkPort {
         name: port.name.to_string(),
         state: state(port.state),
@@ -137,6 +137,6 @@ fn port(port: &Port) -> v1::NetworkPort {
     }
 }
 
-fn state(state: impl Into<v1::State>) -> i32 {
+pub(super) fn state(state: impl Into<v1::State>) -> i32 {
     state.into().into()
 }

@@ -52,23 +52,26 @@ pub fn people(text: &Text) -> Vec<v1::Attribution> {
 pub fn guests(text: &Text) -> Vec<v1::HurtGuest> {
     let mut guests = Vec::new();
     for hurt in text.hurt.iter().take(MAX_GUESTS) {
-        let harm = match hurt.harm {
-            Harm::Stopped => v1::Harm::Stopped,
-            Harm::StorageAndNetwork => v1::Harm::StorageAndNetwork,
-            Harm::Storage => v1::Harm::Storage,
-            Harm::NoNetwork => v1::Harm::NoNetwork,
-            Harm::OneNetwork => v1::Harm::OneNetwork,
-            Harm::MayBeOffline => v1::Harm::MayBeOffline,
-        };
         guests.push(v1::HurtGuest {
             id: hurt.guest.id,
             is_container: hurt.guest.kind == GuestKind::Container,
             name: hurt.guest.name.clone(),
             node: hurt.guest.node.to_string(),
-            harm: harm.into(),
+            harm: harm(hurt.harm).into(),
         });
     }
     guests
+}
+
+pub(super) fn harm(harm: Harm) -> v1::Harm {
+    match harm {
+        Harm::Stopped => v1::Harm::Stopped,
+        Harm::StorageAndNetwork => v1::Harm::StorageAndNetwork,
+        Harm::Storage => v1::Harm::Storage,
+        Harm::NoNetwork => v1::Harm::NoNetwork,
+        Harm::OneNetwork => v1::Harm::OneNetwork,
+        Harm::MayBeOffline => v1::Harm::MayBeOffline,
+    }
 }
 
 /// Builds a `Text` from message fields. Omits any person whose action this version does not know.

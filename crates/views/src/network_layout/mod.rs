@@ -11,3 +11,4 @@ pub use grid::guest_vlans;
 pub use hops::paths;
 pub use networks::{networks, summary, unused_ports};
 pub use table::{Line, Row, Table, Tone};
+pub(crate) use table::{far_end, far_port, number, speed};

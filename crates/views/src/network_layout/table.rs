@@ -92,7 +92,7 @@ pub(super) fn port(port: &NetworkPort) -> Line {
 }
 
 /// Formats a speed as `100M`, `2.5G` or `10G`. Empty if it is unknown.
-pub(super) fn speed(port: &NetworkPort) -> String {
+pub(crate) fn speed(port: &NetworkPort) -> String {
     match port.speed_mbps {
         None => String::new(),
         Some(mbps @ 0..1_000) => format!("{mbps}M"),
@@ -101,7 +101,7 @@ pub(super) fn speed(port: &NetworkPort) -> String {
 }
 
 /// Names the other end of the cable, without the switch's port.
-pub(super) fn far_end(port: &NetworkPort) -> String {
+pub(crate) fn far_end(port: &NetworkPort) -> String {
     match (&port.switch, &port.peer) {
         (Some(switch), _) => switch.clone(),
         (None, Some(peer)) => format!("node {peer}"),
@@ -110,7 +110,7 @@ pub(super) fn far_end(port: &NetworkPort) -> String {
 }
 
 /// Names the other end of the cable: `sw-a Ethernet7`.
-pub(super) fn far_port(port: &NetworkPort) -> String {
+pub(crate) fn far_port(port: &NetworkPort) -> String {
     match &port.switch_port {
         Some(name) => format!("{} {name}", far_end(port)),
         None => far_end(port),
@@ -129,7 +129,7 @@ pub(super) fn bond(bond: &AttachedBond) -> Vec<Line> {
     [mode].into_iter().chain(lacp).collect()
 }
 
-pub(super) fn number(number: Option<u32>) -> String {
+pub(crate) fn number(number: Option<u32>) -> String {
     number.map_or_else(String::new, |number| number.to_string())
 }
 

@@ -17,14 +17,14 @@ use judge::testing::{ClusterFixture, START_UNIX_MS, iface, name};
 use proto::json::word;
 use proto::v1::{self, Answer, subject::Kind};
 use site::{Event, NotSimulated, Simulator, Site};
-use views::cabling::Cabling;
-use views::convert::{IntoMessage, ReasonExt, cluster_health, diagnosis, node_health};
+use views::cluster::Mode;
+use views::convert::{IntoMessage, ReasonExt, cluster_health, diagnosis, node_health, overview};
+use views::details::Details;
 use views::links::Links;
-use views::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
 use views::thing::ThingPage;
 use views::{Page, PageContext};
 
-use crate::{now_page, sample};
+use crate::{first_screen, sample};
 
 /// Simulates up to two faults, and then lets up to two readings fail. Returns what it did, too.
 fn draw(sites: &[Site], random: &mut fastrand::Rng) -> (ClusterFixture, String) {
@@ -197,37 +197,41 @@ impl Shown {
 
     /// Reads the ports and the bonds from the HTML of a node's page.
     fn add_node_page(&mut self, node: &v1::NodeStatus, html: &str) {
-        for row in html.split("<td><code>").skip(1) {
-            let (port, rest) = row.split_once('<').unwrap();
-            let text = between(rest, "<b>", "</b>");
-            let word = if text.starts_with("was ") {
-                "unknown"
-            } else {
-                text
-            };
+        for row in html.split("data-label=\"Port\"><span").skip(1) {
+            let (port, word) = (between(row, ">", "<"), between(row, "aria-label=\"", "\""));
             self.add("page", interface_key(&node.node, port), word);
         }
 
         for bond in node.bonds.iter().flat_map(|bonds| &bonds.bonds) {
-            let start = format!(
-                "\"/></svg><span>{} {}",
-                bond.name,
-                &bond.sentence[bond.name.len() + 1..][..2]
-            );
-            let (_, symbol) = html.split_once(&start).unwrap().0.rsplit_once('#').unwrap();
+            let start = format!("</svg>{}", &bond.sentence[..bond.name.len() + 3]);
+            let (before, _) = html.split_once(&start).unwrap();
+            let (_, label) = before.rsplit_once("aria-label=").unwrap();
             self.add(
                 "page",
                 interface_key(&node.node, &bond.name),
-                word_of_symbol(symbol),
+                between(label, "\"", "\""),
             );
         }
     }
 
     fn add_start_page(&mut self, status: &v1::ClusterStatus, html: &str) {
-        let lines = html.split("verdict subsystem ").skip(1);
-        for (subsystem, line) in status.subsystems.iter().zip(lines) {
-            let (symbol, _) = line.split_once('"').unwrap();
+        for subsystem in &status.subsystems {
+            let start = format!("<dt>{}</dt><dd class=\"verdict ", subsystem.name);
+            let symbol = between(html, &start, "\"");
             self.add("page", subsystem_key(subsystem), word_of_symbol(symbol));
+        }
+
+        for node in &status.overview().nodes {
+            let row = between(html, &format!("data-node=\"{}\"", node.name), "</tr>");
+            for (_, card) in node.cards() {
+                let (_, item) = row.split_once(&format!("title=\"{}: ", card.name)).unwrap();
+                let word = between(item, "aria-label=\"", "\"");
+                self.add("page", interface_key(&node.name, &card.name), word);
+            }
+            for need in &node.needs {
+                let key = need_key(&node.name, need.purpose.as_ref().unwrap());
+                self.add("overview", key, word(need.state()));
+            }
         }
     }
 }
@@ -239,7 +243,6 @@ fn between<'a>(text: &'a str, start: &str, end: &str) -> &'a str {
 fn word_of_symbol(symbol: &str) -> &str {
     match symbol {
         "good" => "working",
-        "plain" => "assumed",
         "warn" => "degraded",
         "bad" => "broken",
         other => other,
@@ -275,29 +278,33 @@ fn show(fixture: &ClusterFixture, found: &[Finding]) -> Shown {
         }
     }
 
-    sample.cabling = Cabling::of(&scene.health(), &fixture.site, &names);
+    sample.status.overview = Some(overview(&scene, found));
     let context = PageContext {
         links: &Links::default(),
         now: sample::now(),
         can_act: false,
     };
-    shown.add_start_page(&sample.status, &html(&now_page(&sample, context, true)));
+    shown.add_start_page(
+        &sample.status,
+        &html(&first_screen(&sample, context, Mode::Live)),
+    );
 
-    for (node, cabled) in sample.status.nodes.iter().zip(&sample.cabling.nodes) {
+    let status = &sample.status;
+    for node in &status.nodes {
         let page = ThingPage {
             context,
-            status: &sample.status,
-            take_down: &TakeDown {
-                target: TakeDownTarget::Node(node.node.clone()),
-                answer: TakeDownAnswer::Unknown,
-            },
-            cabling: &sample.cabling,
+            overview: status.overview(),
+            details: Details::of_node(status, &node.node).unwrap(),
+            take_down: None,
+            forecast: None,
             history: &[],
         };
         shown.add_node_page(node, &html(&page));
-        for purpose in &cabled.broken {
-            shown.add("page", need_key(&node.node, &purpose.into()), "broken");
-        }
+    }
+
+    for guest in status.overview().nodes.iter().flat_map(|node| &node.guests) {
+        let state = scene.health().state(&Element::Guest(guest.id));
+        assert_eq!(guest.state(), state.into(), "{guest}");
     }
 
     shown
@@ -406,7 +413,8 @@ fn all_views_agree_on_each_element() {
         let target = random.choice(fixture.cluster.nodes.keys()).unwrap();
         let mut problems = verdict_contradictions(&fixture, &found, target, &shown);
 
-        let doctor = diagnosis(&Diagnosis::new(&fixture.scene(), Background::default()), 0);
+        let scene = fixture.scene();
+        let doctor = diagnosis(&scene, &Diagnosis::new(&scene, Background::default()));
         shown.add_networks("doctor", doctor.network.as_ref().unwrap());
 
         for (element, words) in &shown.0 {

@@ -14,10 +14,9 @@ use judge::request::Request;
 use judge::rule;
 use judge::scene::Scene;
 use proto::v1;
-use views::cabling::Cabling;
 use views::convert::{IntoMessage, cluster_health};
 use views::link_measures::LinkMeasures;
-use views::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
+use views::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 use crate::sample::{self, Sample};
 
@@ -50,7 +49,7 @@ fn captured(state: &'static str) -> Sample {
     sample.status.votes = status.votes;
     sample.status.link_matrix = status.link_matrix;
     sample.status.incidents = found.iter().zip(1..).map(incident).collect();
-    sample.cabling = Cabling::of(&health, &basis.site, &names);
+    sample.status.overview = Some(views::convert::overview(&scene, &found));
     sample.measures = LinkMeasures::of(cluster, now);
     sample.take_downs = names.iter().map(|name| take_down(&basis, name)).collect();
     let mut what_if = WhatIf::new(cluster, now, &basis.site, 5_000).unwrap();

@@ -11,6 +11,7 @@ mod captured;
 mod checks;
 mod network;
 mod sample;
+mod table;
 mod trends;
 mod trouble;
 
@@ -24,18 +25,17 @@ use flate2::write::GzEncoder;
 use health::element::Element;
 use health::whatif::Failure;
 use proto::v1;
+use views::cluster::{ClusterPage, Mode};
+use views::details::Details;
 use views::frame::Frame;
 use views::incident::IncidentPage;
 use views::incidents::IncidentsPage;
 use views::links::Links;
 use views::maintenance::{BeginForm, MaintenancePage};
-use views::map::MapPage;
 use views::notice::{ErrorPage, LoginPage};
-use views::now::{NowPage, TakeDown, TakeDownAnswer, TakeDownTarget};
 use views::rules::RulesPage;
+use views::take_down::{TakeDown, TakeDownTarget};
 use views::thing::ThingPage;
-use views::wall::WallPage;
-use views::what_if::{OneMore, WhatIfPage};
 use views::{Page, PageContext, assets, badge, failure};
 
 use sample::Sample;
@@ -80,10 +80,10 @@ fn pages(sample: &Sample, links: &Links) -> Vec<(String, String)> {
         context,
         pages: Vec::new(),
     };
-    gallery.add("", &now_page(sample, context, true));
-    gallery.add("/live", &now_page(sample, context, true));
-    gallery.add("/wall", &WallPage(now_page(sample, context, false)));
-    gallery.network();
+    gallery.add("", &first_screen(sample, context, Mode::Live));
+    gallery.add("/live", &first_screen(sample, context, Mode::Live));
+    gallery.add("/wall", &first_screen(sample, context, Mode::Wall));
+    gallery.simulator();
     gallery.incidents();
     gallery.things();
     gallery.texts();
@@ -91,39 +91,20 @@ fn pages(sample: &Sample, links: &Links) -> Vec<(String, String)> {
 }
 
 impl Gallery<'_> {
-    fn network(&mut self) {
+    fn simulator(&mut self) {
         let (sample, context) = (self.sample, self.context);
-        let (status, cabling) = (&sample.status, &sample.cabling);
-        self.add("/map", &MapPage { context, cabling });
         let failures = failure::from_words(&["switch:sw-a"]);
-        let consequence = "quorum is lost everywhere: 1 of 8 votes, 5 needed";
-        let one_more = [OneMore {
-            failure: failure::from_words(&["pve-02"]).remove(0),
-            worst: v1::Rank::QuorumLostEverywhere,
-            consequences: vec![consequence.to_owned()],
-        }];
-        let what_if = WhatIfPage {
-            context,
-            status,
-            cabling,
-            failures: &failures,
-            played: Ok(&sample.played),
-            one_more: &one_more,
-            risks: Some(&sample.risks),
-        };
-        self.add("/what-if", &what_if);
-        let ranking = WhatIfPage {
-            failures: &[],
-            one_more: &[],
-            ..what_if
-        };
-        self.add("/what-if-ranking", &ranking);
-        let unknown = WhatIfPage {
-            played: Err("the present is not known: no node tells its votes"),
-            risks: None,
-            ..ranking
-        };
-        self.add("/what-if-unknown", &unknown);
+
+        for (address, mode) in [
+            ("/what-if", Mode::Simulating(&failures, Ok(&sample.played))),
+            ("/what-if-ranking", Mode::Choosing),
+            (
+                "/what-if-unknown",
+                Mode::Simulating(&failures, Err("no node reports its votes")),
+            ),
+        ] {
+            self.add(address, &first_screen(sample, context, mode));
+        }
     }
 
     fn incidents(&mut self) {
@@ -154,28 +135,43 @@ impl Gallery<'_> {
             answer: None,
         };
         self.add("/maintenance", &maintenance);
-        let unknown = TakeDown {
-            target: TakeDownTarget::Node("pve-99".to_owned()),
-            answer: TakeDownAnswer::Unknown,
-        };
-        for take_down in sample.take_downs.iter().chain([&unknown]) {
-            let page = ThingPage {
-                context,
-                status: &sample.status,
-                take_down,
-                cabling: &sample.cabling,
-                history: &sample.history,
-            };
-            let folder = match take_down.target {
-                TakeDownTarget::Node(_) => "node",
-                TakeDownTarget::Switch { .. } => "switch",
-            };
-            let name = take_down.target.name().chars();
-            let name: String = name
-                .filter(|it| it.is_alphanumeric() || *it == '-')
-                .collect();
-            self.add(&format!("/{folder}/{name}"), &page);
+
+        let status = &sample.status;
+        for node in &status.overview().nodes {
+            let (name, details) = (&node.name, Details::of_node(status, &node.name));
+            let target = TakeDownTarget::Node(name.clone());
+            self.thing(&format!("/node/{name}"), details, Some(target));
+
+            for guest in &node.guests {
+                let details = Details::of_guest(status, guest.id);
+                self.thing(&format!("/guest/{}", guest.id), details, None);
+            }
         }
+        for switch in &status.overview().switches {
+            let (id, name) = (switch.id.clone(), switch.name.clone());
+            let (address, details) = (format!("/switch/{id}"), Details::of_switch(status, &id));
+            self.thing(&address, details, Some(TakeDownTarget::Switch { id, name }));
+        }
+    }
+
+    fn thing(
+        &mut self,
+        address: &str,
+        details: Option<Details<'_>>,
+        target: Option<TakeDownTarget>,
+    ) {
+        let sample = self.sample;
+        let take_down = target.map(|target| TakeDown::find(&sample.take_downs, target));
+
+        let page = ThingPage {
+            context: self.context,
+            overview: sample.status.overview(),
+            details: details.unwrap(),
+            take_down: take_down.as_ref(),
+            forecast: None,
+            history: &sample.history,
+        };
+        self.add(address, &page);
     }
 
     fn texts(&mut self) {
@@ -218,17 +214,20 @@ impl Gallery<'_> {
     }
 }
 
-fn now_page<'a>(sample: &'a Sample, context: PageContext<'a>, shows_people: bool) -> NowPage<'a> {
-    NowPage {
+fn first_screen<'a>(
+    sample: &'a Sample,
+    context: PageContext<'a>,
+    mode: Mode<'a>,
+) -> ClusterPage<'a> {
+    ClusterPage {
         context,
         status: &sample.status,
         collector_incidents: &sample.collector_incidents,
         take_downs: &sample.take_downs,
         risks: Some(&sample.risks),
-        cabling: &sample.cabling,
         measures: &sample.measures,
         leases: &sample.leases.leases,
-        shows_people,
+        mode,
     }
 }
 
@@ -335,8 +334,9 @@ fn start_page_has_a_line_for_each_subsystem() {
         cluster: String::new(),
     };
     let (_, html) = pages(&sample, &links).remove(0);
-    assert!(html.contains(r#"subsystem warn" data-verdict="Ceph unknown""#));
-    assert!(html.contains("<b>Ceph</b> <span>degraded, 4 of 6 OSDs up</span>"));
+    assert!(html.contains(r#"<dt>Ceph</dt><dd class="verdict warn" data-verdict="unknown""#));
+    assert!(html.contains("<b>degraded, 4 of 6 OSDs up</b>"));
+    assert!(!html.contains("Nothing is wrong"));
 }
 
 /// Without LLDP, the worst risk of an MLAG pair is that both halves fail.
@@ -354,7 +354,7 @@ fn start_page_shows_the_risk_of_losing_an_lacp_partner() {
     let mut sample = sample::all().remove(0);
     sample.risks.risks.insert(0, risk);
     let (_, html) = pages(&sample, &Links::default()).remove(0);
-    let link = r#"href="/what-if?down=lacp:02:00:00:00:00:01">LACP system 02:00:00:00:00:01<"#;
+    let link = r#"href="/?down=lacp:02:00:00:00:00:01">If LACP system 02:00:00:00:00:01 fails<"#;
     assert!(html.contains(link), "{html}");
     assert!(html.contains(consequence), "{html}");
 }
@@ -383,24 +383,6 @@ fn links_do_not_depend_on_wording() {
     }
 }
 
-#[test]
-fn map_positions_are_stable() {
-    let sample = sample::all().remove(2);
-    let links = Links::default();
-    let context = PageContext {
-        links: &links,
-        now: sample::now(),
-        can_act: false,
-    };
-    let cabling = &sample.cabling;
-    let regions = MapPage { context, cabling }.regions();
-    let map = regions[0]
-        .html
-        .replace("<a ", "\n<a ")
-        .replace("<path ", "\n<path ");
-    expect_file!["map.html"].assert_eq(&map);
-}
-
 /// HTML that changed only because time passed would be resent to every viewer.
 #[test]
 fn idle_cluster_sends_no_updates() {
@@ -412,7 +394,7 @@ fn idle_cluster_sends_no_updates() {
             now,
             can_act: true,
         };
-        now_page(sample, context, true).regions()
+        first_screen(sample, context, Mode::Live).regions()
     };
     for sample in captured::all().into_iter().chain([sample::all().remove(0)]) {
         assert_eq!(regions(&sample, 0), regions(&sample, 7), "{}", sample.name);

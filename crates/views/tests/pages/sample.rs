@@ -1,17 +1,13 @@
 //! Sample clusters as the collector would report them. The sentences come from the model.
 
-use std::collections::BTreeSet;
-
 use facts::name::{IfaceName, NodeName};
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::State;
 use jiff::Timestamp;
 use proto::v1;
 use proto::v1::failure::Part;
-use views::cabling::{Cabling, CablingNode, CablingPort, CablingSwitch};
 use views::link_measures::{LinkMeasures, PairMeasure};
-use views::now::{TakeDown, TakeDownAnswer, TakeDownTarget};
+use views::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 pub(crate) const NOW: &str = "2026-12-23T14:08:40Z";
 
@@ -21,7 +17,6 @@ pub(crate) struct Sample {
     pub(crate) collector_incidents: Vec<v1::Incident>,
     pub(crate) take_downs: Vec<TakeDown>,
     pub(crate) risks: v1::ListRisksResponse,
-    pub(crate) cabling: Cabling,
     pub(crate) leases: v1::ListLeasesResponse,
     pub(crate) history: Vec<v1::HistoryEntry>,
     pub(crate) played: v1::WhatIfResponse,
@@ -190,44 +185,77 @@ fn bond_thing(node: &str) -> Element {
     )
 }
 
-fn cabling(nodes: &[String], switches: &[&str]) -> Cabling {
-    let guests = |vlan: u16| Purpose::Guests {
-        bridge: IfaceName::new("vmbr0").unwrap(),
-        vlan: Some(vlan),
-    };
-    let mut trunk = vec![Purpose::Storage("nas".to_owned()), Purpose::Gateway];
-    trunk.extend([30, 31, 32].map(guests));
-    let ring = |link: u8| [Purpose::Corosync(link)];
-    let port =
-        |name: &str, bond: Option<&str>, switch: Option<&&str>, purposes: &[Purpose]| CablingPort {
-            name: name.to_owned(),
-            bond: bond.map(str::to_owned),
-            state: State::Working,
-            had_link: None,
-            switch: switch.map(|name| (*name).to_owned()),
-            purposes: purposes.iter().cloned().collect(),
-        };
-    let node = |name: &String| CablingNode {
-        name: name.clone(),
+/// Gives each node a guest, and a port with a corosync link on each switch.
+fn overview(nodes: &[String], switches: &[&str]) -> v1::Overview {
+    let state = v1::State::Working.into();
+    let mut overview = v1::Overview::default();
+    let mut node = v1::NodeOverview {
+        state,
+        membership: state,
         is_current: true,
-        broken: BTreeSet::new(),
-        ports: match switches {
-            [] | [_] => vec![port("eno1", None, switches.first(), &ring(0))],
-            _ => vec![
-                port("eno1", Some("bond0"), switches.first(), &trunk),
-                port("eno2", Some("bond0"), switches.get(1), &trunk),
-                port("eno3", None, switches.first(), &ring(0)),
-                port("eno4", None, switches.get(1), &ring(1)),
-            ],
-        },
+        ..v1::NodeOverview::default()
     };
-    let switch = |name: &&str| CablingSwitch {
-        id: (*name).to_owned(),
-        name: (*name).to_owned(),
-    };
-    Cabling {
-        switches: switches.iter().map(switch).collect(),
-        nodes: nodes.iter().map(node).collect(),
+
+    for (&switch, link) in switches.iter().zip(0..) {
+        let (port, purpose) = (format!("eno{}", link + 3), Purpose::Corosync(link));
+        overview.switches.push(v1::SwitchOverview {
+            id: switch.to_owned(),
+            name: switch.to_owned(),
+            state,
+            is_lacp_system: false,
+        });
+        node.needs.push(v1::NeedOverview {
+            purpose: Some((&purpose).into()),
+            name: purpose.to_string(),
+            state,
+            ports: vec![port.clone()],
+            ..v1::NeedOverview::default()
+        });
+        node.ports.push(v1::PortOverview {
+            port: Some(v1::NetworkPort {
+                name: port,
+                state,
+                switch: Some(switch.to_owned()),
+                ..v1::NetworkPort::default()
+            }),
+            switch_id: Some(switch.to_owned()),
+            ..v1::PortOverview::default()
+        });
+    }
+
+    for (name, id) in nodes.iter().zip(101..) {
+        node.name.clone_from(name);
+        node.guests = vec![v1::GuestOverview {
+            id,
+            name: Some(format!("web{id}")),
+            state,
+            ..v1::GuestOverview::default()
+        }];
+        overview.nodes.push(node.clone());
+    }
+    overview
+}
+
+/// Marks the second switch as down, and pve-07 as silent.
+fn lose_switch(overview: &mut v1::Overview) {
+    overview.switches[1].set_state(v1::State::Broken);
+    for node in &mut overview.nodes {
+        node.set_state(v1::State::Degraded);
+        node.needs[1].set_state(v1::State::Broken);
+        node.ports[1]
+            .port
+            .as_mut()
+            .unwrap()
+            .set_state(v1::State::Broken);
+    }
+
+    let silent = &mut overview.nodes[6];
+    silent.is_current = false;
+    silent.set_state(v1::State::Unspecified);
+    for port in &mut silent.ports {
+        let card = port.port.as_mut().unwrap();
+        port.had_link = Some(card.state() == v1::State::Working);
+        card.set_state(v1::State::Unspecified);
     }
 }
 
@@ -241,10 +269,12 @@ pub(crate) fn healthy(name: &'static str, nodes: &[String]) -> Sample {
     Sample {
         name,
         collector_incidents: Vec::new(),
-        status: status(nodes, switches.len()),
+        status: v1::ClusterStatus {
+            overview: Some(overview(nodes, switches)),
+            ..status(nodes, switches.len())
+        },
         take_downs: take_downs(nodes, switches),
         risks: risks(nodes, switches),
-        cabling: cabling(nodes, switches),
         leases: past_leases(nodes),
         history: Vec::new(),
         measures: measures(nodes),
@@ -528,20 +558,7 @@ fn dead_switch() -> Sample {
             lost,
         ),
     );
-    let ports = sample
-        .cabling
-        .nodes
-        .iter_mut()
-        .flat_map(|node| &mut node.ports);
-    for port in ports.filter(|port| port.switch.as_deref() == Some("sw-b")) {
-        port.state = State::Broken;
-    }
-    let silent = &mut sample.cabling.nodes[6];
-    silent.is_current = false;
-    for port in &mut silent.ports {
-        port.had_link = Some(port.state.is_usable());
-        port.state = State::Unknown;
-    }
+    lose_switch(sample.status.overview.as_mut().unwrap());
     sample.history = story(&nodes);
     let alone = |name: &String| v1::Partition {
         nodes: vec![name.clone()],
@@ -877,7 +894,6 @@ fn empty() -> Sample {
         },
         take_downs: Vec::new(),
         risks: v1::ListRisksResponse::default(),
-        cabling: Cabling::default(),
         leases: v1::ListLeasesResponse::default(),
         history: Vec::new(),
         measures: LinkMeasures::default(),
@@ -902,7 +918,12 @@ fn foreign() -> Sample {
     let nodes: Vec<String> = names.map(str::to_owned).into();
     let mut sample = healthy("foreign", &nodes);
     let evil = format!("core{MARKUP}");
-    for switch in &mut sample.cabling.switches {
+    let overview = sample.status.overview.as_mut().unwrap();
+    let node = &mut overview.nodes[0];
+    node.problems = vec![evil.clone()];
+    node.guests[0].name = Some(evil.clone());
+    node.ports[0].port.as_mut().unwrap().switch_port = Some(evil.clone());
+    for switch in &mut overview.switches {
         switch.name.clone_from(&evil);
     }
     sample.take_downs.push(TakeDown {

@@ -3,7 +3,6 @@
 use proto::v1;
 use proto::v1::failure::Part;
 use views::links::Links;
-use views::now::TakeDownTarget;
 
 use crate::sample::{self, Sample};
 use crate::{checks, pages};
@@ -37,9 +36,19 @@ fn silent_node_is_named_once_below_the_worst_incident() {
 }
 
 #[test]
+fn silent_node_is_marked_without_an_incident() {
+    let mut sample = sample("dead-switch");
+    sample.status.incidents.clear();
+
+    let page = html(&sample, "");
+    assert!(page.contains(r#"<tr class="unknown" data-node="pve-07">"#));
+    assert!(page.contains("Some data is missing"), "{page}");
+}
+
+#[test]
 fn silent_node_shows_its_last_known_ports() {
     let text = words(&sample("dead-switch"), "/node/pve-07");
-    for part in ["Last known state, reported 9 s ago", "eno3", "was up"] {
+    for part in ["Last known state", "reported 9 s ago", "eno3", "was up"] {
         assert!(text.contains(part), "{part}: {text}");
     }
 }
@@ -63,26 +72,6 @@ fn resolved_incident_is_titled_by_its_end() {
 }
 
 #[test]
-fn map_names_ports_bonds_and_networks() {
-    let page = html(&sample("healthy"), "/map");
-    let (picture, table) = page.split_once("id=\"cables\"").unwrap();
-    for label in ["eno3", "bond0", "corosync 1, guests, management, storage"] {
-        assert!(picture.contains(&format!(">{label}</text>")), "{label}");
-    }
-    assert_eq!(table.matches("<tbody>").count(), 1);
-    assert!(table.contains("pve-01..08"));
-    assert!(table.contains("storage nas, guest VLANs 30..32 on vmbr0, the gateway"));
-}
-
-#[test]
-fn node_that_is_cabled_differently_has_its_own_rows() {
-    let mut sample = sample("healthy");
-    sample.cabling.nodes[2].ports[0].state = health::state::State::Broken;
-    let text = words(&sample, "/map");
-    assert!(text.contains("pve-01, pve-02, pve-04..08"), "{text}");
-}
-
-#[test]
 fn what_if_ranks_single_failures_until_one_is_chosen() {
     let sample = sample("dead-switch");
     let margin = "Losing 4 nodes ends quorum.";
@@ -96,18 +85,17 @@ fn what_if_ranks_single_failures_until_one_is_chosen() {
 fn switches_are_shown_by_their_names() {
     let mut sample = sample("dead-switch");
     let id = |name: &str| format!("chassis of {name}");
-    for switch in &mut sample.cabling.switches {
+    let overview = sample.status.overview.as_mut().unwrap();
+    for switch in &mut overview.switches {
         switch.id = id(&switch.name);
     }
-    for take_down in &mut sample.take_downs {
-        if let TakeDownTarget::Switch { id: own, name } = &mut take_down.target {
-            *own = id(name);
-        }
+    for port in overview.nodes.iter_mut().flat_map(|node| &mut node.ports) {
+        port.switch_id = Some(id(port.switch_id()));
     }
     sample.risks.risks[0].failures = vec![v1::Failure::from(Part::Switch(id("sw-a")))];
     let text = words(&sample, "");
     assert!(
-        text.contains("switch sw-a\n") && text.contains("sw-b down"),
+        text.contains("If switch sw-a fails") && text.contains("\nsw-b\n"),
         "{text}"
     );
     assert!(!text.contains("chassis"), "{text}");
@@ -121,17 +109,25 @@ fn what_if_lists_each_consequence_once() {
 }
 
 #[test]
-fn dead_switch_is_marked_on_both_maps() {
-    for address in ["/map", "/what-if"] {
-        let marked = |name: &str| {
-            html(&sample(name), address)
-                .matches("class=\"switch  is-down\"")
-                .count()
-        };
-        assert_eq!(
-            (marked("healthy"), marked("dead-switch")),
-            (0, 1),
-            "{address}"
-        );
+fn dead_switch_is_marked_also_in_a_simulation() {
+    for address in ["", "/what-if"] {
+        let mark = r#"class="item bad" title="switch sw-b: broken""#;
+        assert!(!html(&sample("healthy"), address).contains(mark));
+        assert!(html(&sample("dead-switch"), address).contains(mark));
     }
+}
+
+#[test]
+fn failed_simulation_does_not_look_harmless() {
+    let sample = sample("healthy");
+    let mark = "switch sw-a: off";
+    assert!(html(&sample, "/what-if").contains(mark));
+    assert!(!html(&sample, "/what-if-unknown").contains(mark));
+}
+
+#[test]
+fn wall_names_no_healthy_guest() {
+    let sample = sample("healthy");
+    assert!(html(&sample, "").contains("web101"));
+    assert!(!html(&sample, "/wall").contains("web101"));
 }

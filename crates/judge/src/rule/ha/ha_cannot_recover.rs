@@ -131,7 +131,7 @@ fn finding(guests: &[GuestForecast]) -> Option<Finding> {
     let is_certain = guests
         .iter()
         .all(|guest| matches!(guest.effect, Effect::StaysDown(_)));
-    let verb = if is_certain { "could not" } else { "might not" };
+    let verb = if is_certain { "would not" } else { "might not" };
     let text = Text::new(
         format!(
             "HA {verb} recover {} after a crash",
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn reports_two_nodes_without_qdevice() {
-        expect![[r#"warning HA: HA could not recover 2 guests after a crash: VM 101 "web-1" and VM 102 "web-2" stay down (HA needs quorum)"#]].assert_eq(&migrating(stock(2)).sentences(RULE));
+        expect![[r#"warning HA: HA would not recover 2 guests after a crash: VM 101 "web-1" and VM 102 "web-2" stay down (HA needs quorum)"#]].assert_eq(&migrating(stock(2)).sentences(RULE));
     }
 
     #[test]

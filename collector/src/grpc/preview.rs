@@ -1,0 +1,94 @@
+//! Verdicts for display, on all nodes and switches at once.
+//!
+//! They come from the same functions as those of `Gate.Check` for watching clients: none is stored,
+//! and Ceph is not asked. So one that depends on Ceph is never GO.
+
+use facts::name::NodeName;
+use health::element::Element;
+use judge::gate::{Action, Answer, ReasonKind, Request, Unavailable, Verdict};
+use proto::v1;
+use views::convert::IntoMessage as _;
+use views::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
+
+use crate::declarations::Declarations;
+use crate::grpc::judged_verdict::basis;
+use crate::keeper::Now;
+use crate::keeper::fresh_answers::FreshAnswers;
+use crate::keeper::view::ClusterView;
+
+/// The empty user name in which the checks are made. All readers share the result, so a reader's
+/// own maintenance blocks a reboot like anyone else's.
+const NOBODY: &str = "";
+
+pub(crate) struct Preview<'a> {
+    pub(crate) view: &'a ClusterView,
+    pub(crate) declared: &'a Declarations,
+    pub(crate) now: Now,
+    pub(crate) fresh_answers: FreshAnswers,
+    /// Why this collector cannot decide. If it is set, every verdict is UNKNOWN.
+    pub(crate) why_not: Option<Unavailable>,
+}
+
+impl Preview<'_> {
+    pub(crate) fn reboots(&self) -> v1::PreviewResponse {
+        let mut nodes = Vec::new();
+        for node in self.view.nodes.keys() {
+            nodes.push(v1::RebootPreview {
+                node: node.to_string(),
+                answer: self.reboot(node).preview().map(i32::from),
+            });
+        }
+        v1::PreviewResponse { nodes }
+    }
+
+    /// Judges each node, and then each switch.
+    pub(crate) fn take_downs(&self) -> Vec<TakeDown> {
+        let mut take_downs = Vec::new();
+        for node in self.view.nodes.keys() {
+            take_downs.push(TakeDown {
+                target: TakeDownTarget::Node(node.to_string()),
+                answer: self.reboot(node),
+            });
+        }
+
+        let health = self.declared.scene(&self.view.seen, self.now).health();
+        for (id, switch) in health.topology().switches {
+            take_downs.push(TakeDown {
+                answer: self.judge(Request {
+                    things: [Element::Switch(id.0.clone())].into(),
+                    ..Request::of_nodes([], Action::Reboot)
+                }),
+                target: TakeDownTarget::Switch {
+                    id: id.0,
+                    name: switch.label,
+                },
+            });
+        }
+        take_downs
+    }
+
+    fn reboot(&self, node: &NodeName) -> TakeDownAnswer {
+        self.judge(Request::of_nodes([node.clone()], Action::Reboot))
+    }
+
+    fn judge(&self, request: Request) -> TakeDownAnswer {
+        let answers = self.fresh_answers.clone();
+        let verdict = match &self.why_not {
+            Some(why) => Verdict::unknown(&request, why.clone()),
+            None => basis(self.view, self.declared, request, NOBODY, self.now, answers).judge(),
+        };
+
+        if lacks_only_ceph(&verdict) {
+            return TakeDownAnswer::Ask;
+        }
+        TakeDownAnswer::Verdict(verdict.into_message())
+    }
+}
+
+fn lacks_only_ceph(verdict: &Verdict) -> bool {
+    let mut unknowns = verdict.reasons_for(Answer::Unknown).peekable();
+
+    verdict.answer == Answer::Unknown
+        && unknowns.peek().is_some()
+        && unknowns.all(|reason| reason.kind == ReasonKind::CephNotAsked)
+}

@@ -1,0 +1,260 @@
+//! The first screen: the problems with their guests, and the node table.
+
+use std::collections::{BTreeSet, HashSet};
+
+use askama::Template;
+use proto::v1::failure::Part;
+use proto::v1::purpose::Kind;
+use proto::v1::{
+    Absent, ClusterStatus, Failure, GuestEffect, Incident, Lease, ListRisksResponse, Rank,
+    WhatIfResponse,
+};
+
+use crate::convert::HasText;
+use crate::item::Item;
+use crate::link_measures::LinkMeasures;
+use crate::matrix::{self, LinkPicture};
+use crate::node_table::{Clicks, NodeTable, ROWS_ON_SCREEN, Simulation, TableHtml};
+use crate::parts::{self, Symbol};
+use crate::region::{Layout, Page, PageContext, Region, Tab};
+use crate::risks::{self, RiskRow};
+use crate::summary::Summary;
+use crate::take_down::{self, TakeDown, TakeDownTarget};
+use crate::text::count;
+use crate::{failure, leases};
+
+const MAX_RISKS: usize = 20;
+
+#[derive(Debug, Template)]
+#[template(
+    path = "cluster.html",
+    blocks = ["news", "nodes", "outcome", "links", "next", "advice"]
+)]
+pub struct ClusterPage<'a> {
+    pub context: PageContext<'a>,
+    /// The cluster's status, with its overview and its closed incidents.
+    pub status: &'a ClusterStatus,
+    /// The open incidents of the collector itself.
+    pub collector_incidents: &'a [Incident],
+    /// Whether each node is safe to reboot. Empty until that has been worked out.
+    pub take_downs: &'a [TakeDown],
+    /// The simulated effect of every single failure. `None` if that is not known, or not yet.
+    pub risks: Option<&'a ListRisksResponse>,
+    pub measures: &'a LinkMeasures,
+    pub leases: &'a [Lease],
+    pub mode: Mode<'a>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Mode<'a> {
+    Live,
+    /// An unattended display without a login. It names no people, and no guests but those that are hurt.
+    Wall,
+    /// The simulator, before a failure is chosen.
+    Choosing,
+    /// The chosen failures, with their outcome or the reason why they cannot be simulated.
+    Simulating(&'a [Failure], Result<&'a WhatIfResponse, &'a str>),
+}
+
+impl Page for ClusterPage<'_> {
+    fn title(&self) -> String {
+        match self.mode {
+            Mode::Live => "Cluster".to_owned(),
+            Mode::Wall => "Wall".to_owned(),
+            Mode::Choosing => "Simulation".to_owned(),
+            Mode::Simulating(..) => format!("Simulation without {}", self.chosen()),
+        }
+    }
+
+    fn layout(&self) -> Layout {
+        match self.mode {
+            Mode::Wall => Layout::Wall,
+            _ => Layout::Full(Some(Tab::Cluster)),
+        }
+    }
+
+    fn regions(&self) -> Vec<Region> {
+        let mut regions = vec![
+            Region::new("news", &self.as_news()),
+            Region::new("nodes", &self.as_nodes()),
+        ];
+        if self.mode != Mode::Wall {
+            regions.extend([
+                Region::new("outcome", &self.as_outcome()),
+                Region::new("next", &self.as_next()),
+                Region::new("advice", &self.as_advice()),
+                Region::new("links", &self.as_links()),
+            ]);
+        }
+        regions
+    }
+}
+
+impl ClusterPage<'_> {
+    fn summary(&self) -> Summary<'_> {
+        Summary::new(self.status, self.collector_incidents)
+    }
+
+    /// Returns the status mark for the browser's tab.
+    fn mark(&self) -> String {
+        let summary = self.summary();
+        let mark = summary.headline().symbol.map_or("", Symbol::mark);
+        match summary.count() {
+            0 => mark.to_owned(),
+            count => format!("{mark} {count}"),
+        }
+    }
+
+    /// Describes the current maintenance.
+    fn at_work(&self) -> Option<String> {
+        let lease = self.leases.iter().find(|lease| lease.is_held())?;
+        Some(match self.mode {
+            Mode::Wall => format!("{} is in maintenance", lease.target()),
+            _ => leases::work(lease),
+        })
+    }
+
+    fn is_simulator(&self) -> bool {
+        matches!(self.mode, Mode::Choosing | Mode::Simulating(..))
+    }
+
+    fn failures(&self) -> &[Failure] {
+        match self.mode {
+            Mode::Simulating(failures, _) => failures,
+            _ => &[],
+        }
+    }
+
+    fn outcome(&self) -> Option<&WhatIfResponse> {
+        match self.mode {
+            Mode::Simulating(_, outcome) => outcome.ok(),
+            _ => None,
+        }
+    }
+
+    fn clicks(&self) -> Clicks<'_> {
+        match self.mode {
+            Mode::Live => Clicks::Open(self.context.links),
+            Mode::Wall => Clicks::Nothing,
+            _ => Clicks::Toggle(self.context.links, self.failures()),
+        }
+    }
+
+    fn table(&self) -> TableHtml<'_> {
+        let overview = self.status.overview();
+
+        // Without an outcome, a grey part among green ones would pass for a harmless failure.
+        let mut table = match self.outcome() {
+            None => NodeTable::new(overview),
+            outcome => NodeTable::simulated(&Simulation {
+                overview,
+                failures: self.failures(),
+                outcome,
+            }),
+        };
+
+        // History and verdicts are about the real cluster.
+        if !self.is_simulator() {
+            table.add_day(&self.status.incidents, self.context.now);
+            table.add_reboot(|node| self.reboot(node));
+        }
+
+        TableHtml {
+            table,
+            clicks: self.clicks(),
+            names_all_guests: self.mode != Mode::Wall,
+        }
+    }
+
+    fn reboot(&self, node: &str) -> Item {
+        if self.take_downs.is_empty() {
+            return Item::new(Symbol::Plain, "checking");
+        }
+        TakeDown::find(self.take_downs, TakeDownTarget::Node(node.to_owned())).item()
+    }
+
+    /// Returns the parts that all nodes share, to choose from. The table cannot show all of them.
+    fn choices(&self) -> Vec<Item> {
+        let overview = self.status.overview();
+        let switches = overview.switches.iter();
+        let mut parts =
+            Vec::from_iter(switches.map(|switch| failure::switch(&switch.id, overview)));
+
+        for need in overview.nodes.iter().flat_map(|node| &node.needs) {
+            parts.push(match need.kind() {
+                Some(Kind::Storage(id)) => Part::Storage(id.clone()),
+                Some(Kind::CorosyncLink(link)) => Part::Network(*link),
+                Some(Kind::Qdevice(_)) => Part::Qdevice(Absent {}),
+                _ => continue,
+            });
+        }
+        let chosen = Vec::from_iter(self.failures().iter().flat_map(|failure| &failure.part));
+        parts.extend(chosen.iter().copied().cloned());
+
+        let mut seen = BTreeSet::new();
+        let mut choices = Vec::new();
+        for part in parts {
+            let failure = Failure::from(part.clone());
+            if seen.insert(failure::word(&failure)) {
+                let mut item = Item::plain(failure::name(&failure, overview));
+                item.symbol = chosen.contains(&&part).then_some(Symbol::Off);
+                choices.push(item.of_part(part));
+            }
+        }
+        choices
+    }
+
+    fn chosen(&self) -> String {
+        failure::names(self.failures(), self.status.overview())
+    }
+
+    fn result(outcome: &WhatIfResponse) -> String {
+        match outcome.worst() {
+            Rank::Nothing => "nothing is lost".to_owned(),
+            worst => outcome.rank().label_with_worst(worst),
+        }
+    }
+
+    /// Counts the guests that the failures hit: `8 guests hit, of which HA restarts 4`.
+    fn guests_hit(outcome: &WhatIfResponse) -> String {
+        let guests = outcome.guests.iter();
+        let restarted = guests.filter(|guest| guest.effect() == GuestEffect::Restarts);
+
+        match (outcome.guests.len(), restarted.count()) {
+            (0, _) => String::new(),
+            (all, 0) => format!("{} hit", count(all, "guest")),
+            (all, restarted) => format!(
+                "{} hit, of which HA restarts {restarted}",
+                count(all, "guest")
+            ),
+        }
+    }
+
+    /// Whether a ranking of further failures is of any use.
+    fn shows_ranking(&self) -> bool {
+        self.failures().is_empty() && self.status.votes.iter().any(|votes| votes.quorate)
+    }
+
+    fn command(&self) -> String {
+        failure::command(self.failures(), self.status.overview())
+    }
+
+    /// Returns the worst single failures. Outside the simulator, that is one of each kind.
+    fn ranking(&self, risks: &ListRisksResponse) -> Vec<RiskRow> {
+        let mut rows = risks::rows(&risks.risks, self.status.overview(), self.context.links);
+        if !self.is_simulator() {
+            let mut kinds = HashSet::new();
+            rows.retain(|row| kinds.insert(row.kind));
+        }
+
+        rows.truncate(MAX_RISKS);
+        rows
+    }
+
+    fn unhealthy_links(&self) -> Vec<LinkPicture<'_>> {
+        if self.is_simulator() {
+            return Vec::new();
+        }
+        matrix::unhealthy_links(self.status.link_matrix.as_ref())
+    }
+}

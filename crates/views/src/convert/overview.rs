@@ -1,0 +1,248 @@
+//! Collects the health of each node, with its ports, needs and guests.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::guests::GuestKind;
+use facts::name::{IfaceName, NodeName};
+use facts::report::Facts as _;
+use health::element::Element;
+use health::state::{Guest, Harm, State};
+use health::topology::{
+    FarEnd, GraphNode, Need, PathState, PortGrouping, Reporter, SwitchBasis, SwitchId, SwitchOf,
+};
+use judge::finding::Finding;
+use judge::network::{Port, Survey};
+use judge::node_health::NodeFaults;
+use judge::prediction::Prediction;
+use judge::scene::Scene;
+use proto::v1;
+
+use super::network::{self, state};
+use super::text;
+use crate::link_measures;
+
+/// Describes all nodes and switches. `found` are the current findings.
+pub fn overview(scene: &Scene<'_>, found: &[Finding]) -> v1::Overview {
+    let builder = Builder::new(scene, found);
+    let names = builder.survey.health.node_names();
+
+    v1::Overview {
+        nodes: names.iter().map(|name| builder.node(name)).collect(),
+        switches: builder.switches(),
+    }
+}
+
+/// Combines predicted resets. Returns `None` if there are none.
+pub fn pending_reset<'a>(
+    predictions: impl IntoIterator<Item = &'a Prediction>,
+) -> Option<v1::PendingReset> {
+    let mut nodes = BTreeSet::new();
+    let mut times = Vec::new();
+    for prediction in predictions {
+        nodes.extend(prediction.boot_ids.keys());
+        times.push(prediction.due_unix_ms);
+    }
+
+    Some(v1::PendingReset {
+        nodes: nodes.iter().map(ToString::to_string).collect(),
+        // An unknown time is the earliest.
+        due_unix_ms: times.into_iter().min()?,
+    })
+}
+
+struct Builder<'a> {
+    scene: Scene<'a>,
+    survey: Survey<'a>,
+    faults: NodeFaults<'a>,
+    /// The worst harm of each guest that is hurt.
+    harms: BTreeMap<u32, Harm>,
+    /// The node of each guest. A silent node still lists those that HA has moved away.
+    homes: BTreeMap<u32, &'a NodeName>,
+}
+
+impl<'a> Builder<'a> {
+    fn new(scene: &Scene<'a>, found: &'a [Finding]) -> Self {
+        let survey = Survey::new(scene, found);
+
+        let mut harms = BTreeMap::new();
+        for hurt in found.iter().flat_map(|finding| &finding.text.hurt) {
+            let worst = harms.entry(hurt.guest.id).or_insert(hurt.harm);
+            *worst = hurt.harm.min(*worst);
+        }
+
+        let mut homes = BTreeMap::new();
+        let reporting = scene.nodes().map(|node| node.node);
+        for node in reporting.chain(survey.health.enrolled()) {
+            for guest in node.seen.guests().iter().flat_map(|guests| &guests.here) {
+                homes.entry(guest.id).or_insert(&node.name);
+            }
+        }
+
+        Self {
+            scene: *scene,
+            survey,
+            faults: NodeFaults::new(found),
+            harms,
+            homes,
+        }
+    }
+
+    fn switches(&self) -> Vec<v1::SwitchOverview> {
+        let mut switches = Vec::new();
+        for (id, switch) in &self.survey.topology.switches {
+            switches.push(v1::SwitchOverview {
+                id: id.0.clone(),
+                name: switch.label.clone(),
+                state: state(self.survey.health.state(&Element::Switch(id.0.clone()))),
+                is_lacp_system: switch.basis == SwitchBasis::Lacp,
+            });
+        }
+
+        switches.sort_by(|left, right| left.name.cmp(&right.name));
+        switches
+    }
+
+    fn node(&self, name: &NodeName) -> v1::NodeOverview {
+        let health = &self.survey.health;
+        let traced = self.survey.topology.graph.nodes.get(name);
+        let membership = health.status(&Element::Membership(name.clone()));
+        let own = self.faults.health_of(health, name, traced);
+
+        let mut message = v1::NodeOverview {
+            name: name.to_string(),
+            state: state(own.state),
+            problems: own.problems,
+            membership: state(membership.state_if_present()),
+            ..v1::NodeOverview::default()
+        };
+        let (Some(node), Some(traced)) = (self.survey.node(name.as_str()), traced) else {
+            return message;
+        };
+
+        message.is_current = traced.is_current;
+        if let Some(fresh) = self.scene.node(name) {
+            message.latency_us = link_measures::median_latency_us(&fresh);
+        }
+        for port in traced.ports.keys() {
+            message.ports.extend(self.port(node, traced, port));
+        }
+        for need in traced.needs_and_storages() {
+            message.needs.extend(self.need(node, need));
+        }
+        message.guests = self.guests(node, traced);
+        message
+    }
+
+    /// Returns `None` for a port that no need uses.
+    fn port(
+        &self,
+        node: &Reporter<'_>,
+        traced: &GraphNode,
+        name: &IfaceName,
+    ) -> Option<v1::PortOverview> {
+        let Survey {
+            health, topology, ..
+        } = &self.survey;
+        let known = traced.ports.get(name)?;
+        let mut stacks = traced.needs.iter().flat_map(Need::stacks);
+        let stack = stacks.find(|stack| stack.has_port(name))?;
+
+        let mut port = Port::new(health, topology, node, name);
+        port.is_standby = stack
+            .ports
+            .iter()
+            .any(|port| port.name == *name && port.is_standby);
+
+        let mut links = node.links().into_iter().flatten();
+        let uplink = match &stack.grouping {
+            PortGrouping::Bond(bond) => Some(&bond.bond),
+            _ => links
+                .find(|link| link.name == *name)
+                .and_then(|link| link.master.as_ref()),
+        };
+
+        let switch = match topology.switch_of(node.name(), name) {
+            _ if !traced.is_current => self.last_switch(node.name(), name, &known.far_end),
+            SwitchOf::Known(id) | SwitchOf::System(id) => Some(id.clone()),
+            SwitchOf::OneOf(_) | SwitchOf::None | SwitchOf::Unknown => None,
+        };
+
+        let is_remembered = !traced.is_current && known.state != PathState::Unknown;
+        Some(v1::PortOverview {
+            port: Some(network::port(&port)),
+            switch_id: switch.map(|id| id.0),
+            uplink: uplink.map(ToString::to_string),
+            had_link: is_remembered.then_some(known.state == PathState::Up),
+        })
+    }
+
+    /// The topology knows only the switches of the nodes that report.
+    fn last_switch(&self, node: &NodeName, port: &IfaceName, far_end: &FarEnd) -> Option<SwitchId> {
+        let id = match (self.scene.site.switch_of(node, port), far_end) {
+            (Some(declared), _) => SwitchId(declared.name.clone()),
+            (None, FarEnd::Switch(chassis)) => SwitchId(chassis.clone()),
+            (None, _) => return None,
+        };
+        let is_known = self.survey.topology.switches.contains_key(&id);
+        is_known.then_some(id)
+    }
+
+    /// Returns `None` for a network that the node lacks on purpose.
+    fn need(&self, node: &Reporter<'_>, need: &Need) -> Option<v1::NeedOverview> {
+        let attachment = self.survey.attachment(node, need, None);
+        let ports = attachment.ports.iter();
+
+        Some(v1::NeedOverview {
+            purpose: Some((&need.purpose).into()),
+            name: need.purpose.to_string(),
+            state: state(attachment.state?),
+            findings: network::findings(&attachment),
+            ports: ports.map(|port| port.name.to_string()).collect(),
+            mtu_bytes: attachment.narrowest.map(|(_, mtu)| mtu),
+            problems: attachment.problems,
+            guests: need.guests.clone(),
+        })
+    }
+
+    fn guests(&self, node: &Reporter<'_>, traced: &GraphNode) -> Vec<v1::GuestOverview> {
+        let mut needs: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
+        for (index, need) in traced.needs_and_storages().enumerate() {
+            for id in &need.guests {
+                needs.entry(*id).or_default().push(index);
+            }
+        }
+
+        // The last reading is used even if it is old. The states are then unknown.
+        let known = self.scene.cluster.nodes.get(node.name());
+        let reports = known.and_then(|known| known.seen.guests());
+
+        // Guests with the same needs have the same state, so it is worked out once for them.
+        let mut states: BTreeMap<_, State> = BTreeMap::new();
+        let mut guests = Vec::new();
+        for report in reports.iter().flat_map(|guests| &guests.here) {
+            let id = report.id;
+            let is_template = report.config.as_ref().is_some_and(|config| config.template);
+            if is_template || self.homes.get(&id) != Some(&node.name()) {
+                continue;
+            }
+
+            let alike = (needs.get(&id), report.running, report.config.is_some());
+            let own_state = *states
+                .entry(alike)
+                .or_insert_with(|| self.survey.health.state(&Element::Guest(id)));
+
+            let is_container = report.kind == GuestKind::Container;
+            let service = format!("{}:{id}", if is_container { "ct" } else { "vm" });
+            guests.push(v1::GuestOverview {
+                id,
+                is_container,
+                name: Guest::new(node.name(), report).name,
+                is_stopped: report.running == Some(false),
+                is_managed: node.ha().map(|ha| ha.service(&service).is_some()),
+                state: state(own_state),
+                harm: self.harms.get(&id).map(|harm| text::harm(*harm).into()),
+            });
+        }
+        guests
+    }
+}

@@ -1,0 +1,57 @@
+//! The column with each node's incidents of the last 24 hours.
+
+use jiff::Timestamp;
+use proto::v1::Incident;
+
+use super::{Cell, ColumnKind, NodeTable};
+use crate::causes;
+use crate::item::Item;
+use crate::parts::Symbol;
+
+const HOURS: i64 = 24;
+const HOUR_MS: i64 = 3_600_000;
+
+impl NodeTable {
+    /// Adds one item for each hour, the present one last. An hour without an incident has no symbol,
+    /// because nothing shows that the collector was watching then.
+    pub fn add_day(&mut self, incidents: &[Incident], now: Timestamp) {
+        let first_hour = now.as_millisecond() / HOUR_MS + 1 - HOURS;
+
+        let mut recent = Vec::from_iter(incidents);
+        recent.retain(|incident| {
+            let end_ms = incident.closed_unix_ms.unwrap_or(i64::MAX);
+            end_ms >= first_hour * HOUR_MS && !causes::is_weak_point(incident)
+        });
+
+        let mut cells = Vec::new();
+        for row in &self.rows {
+            let mut own = recent.clone();
+            own.retain(|incident| incident.concerns_node(&row.node.text));
+
+            let hours = first_hour..first_hour + HOURS;
+            cells.push(Cell {
+                parts: hours.map(|hour| worst_in(hour, &own)).collect(),
+                summary: Item::default(),
+            });
+        }
+        self.add(ColumnKind::Day, Item::plain("24 hours"), cells);
+    }
+}
+
+fn worst_in(hour: i64, incidents: &[&Incident]) -> Item {
+    let mut worst = Item::default();
+    for incident in incidents {
+        let symbol = Symbol::of_severity(incident.severity());
+        if Some(symbol) > worst.symbol && was_open(incident, hour) {
+            worst = Item::new(symbol, "").with_hint(&incident.headline);
+        }
+    }
+    worst
+}
+
+fn was_open(incident: &Incident, hour: i64) -> bool {
+    incident.periods.iter().any(|period| {
+        let end_ms = period.closed_unix_ms.unwrap_or(i64::MAX);
+        (period.opened_unix_ms / HOUR_MS..=end_ms / HOUR_MS).contains(&hour)
+    })
+}

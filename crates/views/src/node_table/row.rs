@@ -1,0 +1,234 @@
+//! The cells of one node.
+
+use std::cmp::Reverse;
+
+use proto::v1::failure::Part;
+use proto::v1::purpose::Kind;
+use proto::v1::{NeedOverview, NodeOverview, State};
+
+use super::{Cell, PortGroup, Row, Simulation};
+use crate::item::{self, Item};
+use crate::link_measures;
+use crate::network_layout::{far_port, speed};
+use crate::parts::Symbol;
+
+/// The number of guests that a row names. The worst come first.
+const MAX_GUESTS: usize = 4;
+
+pub(super) struct RowBuilder<'a> {
+    pub(super) node: &'a NodeOverview,
+    pub(super) simulation: &'a Simulation<'a>,
+}
+
+impl RowBuilder<'_> {
+    pub(super) fn empty_row(&self) -> Row {
+        let name = &self.node.name;
+        let symbol = self.simulation.node(self.node);
+
+        Row {
+            node: Item::new(symbol, name)
+                .with_hint(hint(name, symbol, &self.node.problems.join("; ")))
+                .of_part(Part::Node(name.clone())),
+            cells: Vec::new(),
+        }
+    }
+
+    /// Returns the ports of one column. Without a group, it returns all, named after their switches.
+    pub(super) fn ports(&self, group: Option<&PortGroup<'_>>) -> Cell {
+        let mut cell = Cell::default();
+        for (port, card) in self.node.cards() {
+            let own_group = PortGroup::of(self.simulation.overview, port);
+            if group.is_some_and(|group| *group != own_group) {
+                continue;
+            }
+
+            let text = match own_group {
+                PortGroup::Mesh => card.peer(),
+                PortGroup::Switch(_) if group.is_none() => card.switch(),
+                _ => &card.name,
+            };
+
+            let mut facts = vec![speed(card), port.uplink().to_owned()];
+            if card.switch.is_some() || card.peer.is_some() {
+                facts.insert(0, format!("to {}", far_port(card)));
+            }
+            if card.is_standby {
+                facts.push("standby".to_owned());
+            }
+            facts.retain(|fact| !fact.is_empty());
+
+            let symbol = self.simulation.port(self.node, port, card);
+            cell.parts.push(
+                Item::new(symbol, text)
+                    .with_hint(hint(&card.name, symbol, &facts.join(", ")))
+                    .of_part(item::interface(&self.node.name, &card.name)),
+            );
+        }
+        cell
+    }
+
+    pub(super) fn corosync(&self) -> Cell {
+        let mut cell = Cell::from(self.membership());
+        for need in &self.node.needs {
+            if let Some(Kind::CorosyncLink(link)) = need.kind() {
+                let item = self.need(need, format!("L{link}"));
+                cell.parts.push(item.of_part(Part::Network(*link)));
+            }
+        }
+        cell
+    }
+
+    /// Says why the node is no sound member. If it is one, its latency takes that place.
+    fn membership(&self) -> Item {
+        if let Some(item) = self.simulation.membership(self.node) {
+            return item;
+        }
+
+        match (self.node.membership(), self.node.is_current) {
+            (State::Broken, true) => Item::new(Symbol::Bad, "no quorum"),
+            (State::Broken, false) => Item::new(Symbol::Bad, "offline"),
+            (_, false) => Item::new(Symbol::Unknown, "no data"),
+            (State::Unspecified, true) => Item::state(Symbol::Unknown),
+            _ => Item::plain(
+                self.node
+                    .latency_us
+                    .map(link_measures::ms)
+                    .unwrap_or_default(),
+            ),
+        }
+    }
+
+    /// Shows the storage in the worst state. Of equal ones, that is the busiest on the network.
+    pub(super) fn storage(&self) -> Cell {
+        let mut storages = Vec::new();
+        for need in &self.node.needs {
+            match need.kind() {
+                Some(Kind::Storage(id)) => storages.push((need, id.as_str())),
+                Some(Kind::CephPublic(_) | Kind::CephCluster(_)) => storages.push((need, "Ceph")),
+                _ => {}
+            }
+        }
+
+        let shown = storages.into_iter().max_by_key(|(need, _)| {
+            let trouble = self.symbol(need).max(Symbol::Assumed);
+            let is_remote = !need.ports.is_empty();
+            (
+                trouble,
+                !need.guests.is_empty(),
+                is_remote,
+                need.guests.len(),
+                need.mtu_bytes,
+            )
+        });
+        let Some((need, name)) = shown else {
+            return Cell::default();
+        };
+
+        let cards = self.node.cards_of(need).map(|(_, card)| card);
+        let slowest = cards
+            .filter(|card| card.speed_mbps.is_some())
+            .min_by_key(|card| card.speed_mbps);
+        let text = match (self.symbol(need), slowest, need.mtu_bytes) {
+            (Symbol::Bad, ..) => format!("{name} lost"),
+            (Symbol::Unknown | Symbol::Off, ..) => name.to_owned(),
+            // Speed and MTU would not show that a path is missing.
+            (Symbol::Doubtful, ..) if need.findings.is_empty() => "degraded".to_owned(),
+            (_, Some(card), Some(mtu)) => format!("{} {mtu}", speed(card)),
+            _ => name.to_owned(),
+        };
+
+        let item = self.need(need, text);
+        match need.kind() {
+            Some(Kind::Storage(id)) => item.of_part(Part::Storage(id.clone())).into(),
+            _ => item.into(),
+        }
+    }
+
+    pub(super) fn vlans(&self) -> Cell {
+        let mut networks = Vec::new();
+        for need in &self.node.needs {
+            if let Some(Kind::Guests(network)) = need.kind() {
+                networks.push((self.symbol(need), need, network));
+            }
+        }
+        let Some(&(worst, need, network)) = networks.iter().max_by_key(|(symbol, ..)| *symbol)
+        else {
+            return Cell::default();
+        };
+
+        let all = networks.len();
+        let usable = networks
+            .iter()
+            .filter(|(symbol, ..)| *symbol <= Symbol::Doubtful)
+            .count();
+        let text = match (worst, network.vlan) {
+            (Symbol::Bad, Some(vlan)) if usable + 1 == all => format!("no {vlan}"),
+            (Symbol::Bad, None) if usable + 1 == all => format!("no {}", network.bridge),
+            (Symbol::Unknown | Symbol::Off, _) if usable == 0 => all.to_string(),
+            (Symbol::Doubtful, _) => worst.word().to_owned(),
+            _ => format!("{usable} of {all}"),
+        };
+
+        let item = self.need(need, text);
+        if worst == Symbol::Good {
+            return item.with_hint("all guest networks work").into();
+        }
+        item.into()
+    }
+
+    pub(super) fn guests(&self) -> Cell {
+        let mut guests = Vec::new();
+        for guest in &self.node.guests {
+            if !guest.is_stopped || guest.harm.is_some() {
+                guests.push((guest, self.simulation.trouble(guest)));
+            }
+        }
+        guests.sort_by_key(|(_, trouble)| Reverse(trouble.as_ref().map(|item| item.symbol)));
+
+        let mut cell = Cell::default();
+        for (guest, trouble) in guests.iter().take(MAX_GUESTS) {
+            let name = guest.name.clone().unwrap_or_else(|| guest.id.to_string());
+            let mut item = Item::plain(name).with_hint(guest.to_string());
+            if let Some(trouble) = trouble {
+                item.symbol = trouble.symbol;
+                item.hint = format!("{guest}: {}", trouble.text);
+            }
+            cell.parts.push(item.of_guest(guest.id));
+        }
+
+        let all = guests.len();
+        if all > MAX_GUESTS {
+            cell.parts
+                .push(Item::plain(format!("+{}", all - MAX_GUESTS)));
+        }
+
+        let hurt = guests.iter().filter(|(_, trouble)| trouble.is_some());
+        cell.summary = match guests.first() {
+            Some((_, Some(worst))) => Item {
+                symbol: worst.symbol,
+                ..Item::plain(format!("{} of {all} hit", hurt.count()))
+            },
+            None if !self.node.is_current => Item::default(),
+            _ => Item::plain(all.to_string()),
+        };
+        cell
+    }
+
+    fn symbol(&self, need: &NeedOverview) -> Symbol {
+        self.simulation.need(self.node, need)
+    }
+
+    fn need(&self, need: &NeedOverview, text: String) -> Item {
+        let symbol = self.symbol(need);
+        Item::new(symbol, text).with_hint(hint(&need.name, symbol, &need.remarks()))
+    }
+}
+
+/// Formats a hint such as `storage nas: degraded, eno2 is down`.
+fn hint(name: &str, symbol: Symbol, more: &str) -> String {
+    let state = symbol.word();
+    if more.is_empty() {
+        return format!("{name}: {state}");
+    }
+    format!("{name}: {state}, {more}")
+}

@@ -1,0 +1,217 @@
+//! The top of the first screen, for page and terminal: a headline, the problems, and the state of
+//! quorum, HA and Ceph.
+
+use std::cmp::Reverse;
+
+use proto::v1::{AgentState, ClusterStatus, Incident, PartitionVotes, State};
+
+use crate::causes;
+use crate::item::Item;
+use crate::parts::{self, Symbol};
+use crate::text::count;
+
+/// A cluster's open incidents, sorted by how much attention they need.
+#[derive(Debug)]
+pub struct Summary<'a> {
+    status: &'a ClusterStatus,
+    /// The open incidents of the collector itself.
+    own: &'a [Incident],
+    /// The worst first. Those that are not found now come last.
+    pub problems: Vec<&'a Incident>,
+    pub muted: Vec<&'a Incident>,
+    /// Weaknesses of the setup, as opposed to failures that happened.
+    pub advice: Vec<&'a Incident>,
+}
+
+impl<'a> Summary<'a> {
+    pub fn new(status: &'a ClusterStatus, own: &'a [Incident]) -> Self {
+        let mut summary = Self {
+            status,
+            own,
+            problems: Vec::new(),
+            muted: Vec::new(),
+            advice: Vec::new(),
+        };
+
+        for incident in causes::open(status) {
+            if incident.silence.is_some() {
+                summary.muted.push(incident);
+            } else if causes::is_weak_point(incident) {
+                summary.advice.push(incident);
+            } else {
+                summary.problems.push(incident);
+            }
+        }
+
+        summary.problems.sort_by_key(|incident| {
+            let urgency = (
+                Symbol::of_incident(incident),
+                incident.is_found,
+                incident.guests.len(),
+            );
+            (Reverse(urgency), incident.number)
+        });
+        summary
+    }
+
+    /// Counts the problems. Planned work and faults that have just ended are none.
+    pub(crate) fn count(&self) -> usize {
+        self.symbols().count()
+    }
+
+    fn symbols(&self) -> impl Iterator<Item = Symbol> {
+        let all = self.problems.iter().copied().chain(self.own);
+        all.map(Symbol::of_incident)
+            .filter(|symbol| *symbol > Symbol::Plain)
+    }
+
+    /// Returns `2 problems`, or an all-clear if there is evidence for it.
+    pub fn headline(&self) -> Item {
+        if let Some(worst) = self.symbols().max() {
+            return Item::new(worst, count(self.count(), "problem"));
+        }
+        if self.status.nodes.is_empty() {
+            return Item::new(Symbol::Unknown, "No node has joined");
+        }
+        if self
+            .problems
+            .iter()
+            .any(|incident| incident.is_recovering())
+        {
+            return Item::new(Symbol::Plain, "Recovering");
+        }
+
+        let mut muted = self.muted.iter();
+        if muted.any(|incident| !causes::is_weak_point(incident)) {
+            return Item::new(Symbol::Plain, "No new problem");
+        }
+
+        match self.worst_state() {
+            Symbol::Good | Symbol::Assumed => Item::new(Symbol::Good, "Nothing is wrong"),
+            Symbol::Unknown => Item::new(Symbol::Unknown, "Some data is missing"),
+            _ => Item::new(Symbol::Doubtful, "Not fully healthy"),
+        }
+    }
+
+    /// An incident takes seconds to open, and none opens about what cannot be seen.
+    fn worst_state(&self) -> Symbol {
+        let status = self.status;
+        let nodes = &status.overview().nodes;
+
+        let mut states = Vec::from_iter(nodes.iter().map(|node| node.state()));
+        states.extend(status.subsystems.iter().map(|subsystem| subsystem.state()));
+        if nodes.is_empty() || status.unsaved_incident_updates > 0 {
+            states.push(State::Unspecified);
+        }
+
+        let symbols = states.into_iter().map(Symbol::of_state);
+        symbols.fold(Symbol::Good, Ord::max)
+    }
+
+    /// Returns the name and the state of quorum and of each subsystem.
+    pub fn tiles(&self) -> Vec<(&'a str, Item)> {
+        let mut tiles = Vec::new();
+        for votes in self.status.votes.iter().take(MAX_PARTITIONS) {
+            let mut item = quorum(votes);
+            if self.status.votes.len() > 1 {
+                item.text += &format!(" ({})", parts::names(&votes.nodes));
+            }
+            tiles.push(("Quorum", item));
+        }
+        if tiles.is_empty() {
+            let unknown = Item::state(Symbol::Unknown).with_hint("no node reports its votes");
+            tiles.push(("Quorum", unknown));
+        }
+
+        for subsystem in &self.status.subsystems {
+            let text = match subsystem.state() {
+                State::Working => "ok",
+                _ => &subsystem.sentence,
+            };
+            let item = Item::new(Symbol::of_state(subsystem.state()), text);
+            tiles.push((&subsystem.name, item.with_hint(&subsystem.sentence)));
+        }
+        tiles
+    }
+
+    /// Returns warnings about the monitoring itself.
+    pub fn notices(&self) -> Vec<String> {
+        let status = self.status;
+        if status.nodes.is_empty() {
+            return vec!["`quorate install` adds the nodes of a cluster".to_owned()];
+        }
+
+        let mut notices = Vec::new();
+        if !status.is_authority {
+            let why = "This collector gives no verdicts while another one also claims the cluster";
+            notices.push(why.to_owned());
+        }
+        if status.unsaved_incident_updates > 0 {
+            let why = "Newer changes are not shown: the collector has not saved them yet";
+            notices.push(why.to_owned());
+        }
+
+        let mut agentless = Vec::from_iter(status.overview().nodes.iter().map(|node| &node.name));
+        for node in &status.nodes {
+            if node.agent_state() != AgentState::Revoked {
+                agentless.retain(|name| **name != node.node);
+            }
+        }
+        if !agentless.is_empty() {
+            let names = parts::names(&agentless);
+            notices.push(format!("No agent on {names}: run `quorate install` again"));
+        }
+        notices.extend(self.unexplained_silence());
+        notices
+    }
+
+    /// Names the nodes that stopped reporting, unless an incident is about that.
+    fn unexplained_silence(&self) -> Option<String> {
+        let mut silent = Vec::new();
+        for node in &self.status.nodes {
+            // Rules see only fresh facts, so what they find about a silent node is its absence.
+            let found = causes::open(self.status).filter(|incident| incident.is_found);
+            let mut subjects = found.flat_map(|incident| &incident.subject);
+            if node.agent_state() == AgentState::Silent
+                && !subjects.any(|subject| subject.is_on_node(&node.node))
+            {
+                silent.push(&node.node);
+            }
+        }
+
+        match silent.as_slice() {
+            [] => None,
+            [only] => Some(format!("{only} does not report")),
+            several => Some(format!("{} do not report", parts::names(several))),
+        }
+    }
+}
+
+/// The number of partitions whose votes are shown. The table shows the rest.
+const MAX_PARTITIONS: usize = 2;
+
+fn quorum(votes: &PartitionVotes) -> Item {
+    let symbol = match (votes.quorate, votes.votes == votes.expected) {
+        (false, _) => Symbol::Bad,
+        (true, false) => Symbol::Doubtful,
+        (true, true) => Symbol::Good,
+    };
+
+    let text = match (votes.votes, votes.expected, votes.spare_votes) {
+        _ if !votes.quorate => votes.sentence.clone(),
+        (Some(have), Some(all), Some(0)) => format!("{have} of {all}, no vote to spare"),
+        (Some(have), Some(all), Some(spare)) => format!("{have} of {all}, can lose {spare}"),
+        _ => votes.sentence.clone(),
+    };
+    Item::new(symbol, text).with_hint(format!("{} ({})", votes.sentence, votes.reported_by))
+}
+
+impl Symbol {
+    /// An incident that is no longer seen stays open for a while, but needs no attention.
+    pub fn of_incident(incident: &Incident) -> Self {
+        if incident.is_recovering() {
+            return Self::Plain;
+        }
+        Self::of_severity(incident.severity())
+    }
+}

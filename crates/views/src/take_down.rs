@@ -1,0 +1,139 @@
+//! The verdicts on taking down each node and switch.
+
+use std::cmp::Reverse;
+
+use facts::name_list::listed;
+use judge::merge;
+use proto::v1::{Answer, Verdict};
+
+use crate::convert::HasText;
+use crate::form_target::FormTarget;
+use crate::item::Item;
+use crate::parts::Symbol;
+
+/// The number of reasons above the node table. The pages of the nodes have the others.
+const MAX_REASONS: usize = 2;
+
+/// A node or switch that can be taken down.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TakeDownTarget {
+    Node(String),
+    Switch {
+        /// The id that `check --switch` accepts.
+        id: String,
+        /// The display name.
+        name: String,
+    },
+}
+
+/// A node or switch, and whether it is currently safe to take down.
+#[derive(Debug, Clone, PartialEq)]
+pub struct TakeDown {
+    pub target: TakeDownTarget,
+    pub answer: TakeDownAnswer,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "nearly every answer is a verdict"
+)]
+pub enum TakeDownAnswer {
+    /// The result of `Gate.Check` for rebooting the node or taking down the switch.
+    Verdict(Verdict),
+    /// The verdict needs an answer from Ceph, which is asked only on a person's request.
+    Ask,
+    /// There is no verdict yet, or the check failed.
+    Unknown,
+}
+
+impl TakeDownTarget {
+    /// The display name.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Node(name) | Self::Switch { name, .. } => name,
+        }
+    }
+
+    pub fn form_target(&self) -> FormTarget {
+        match self {
+            Self::Node(name) => FormTarget::Node(name.clone()),
+            Self::Switch { id, .. } => FormTarget::Switch(id.clone()),
+        }
+    }
+}
+
+impl TakeDownAnswer {
+    /// Returns the answer, or `None` if it needs one from Ceph.
+    pub fn preview(&self) -> Option<Answer> {
+        match self {
+            Self::Verdict(verdict) => Some(verdict.answer()),
+            Self::Ask => None,
+            Self::Unknown => Some(Answer::Unknown),
+        }
+    }
+}
+
+impl TakeDown {
+    /// Returns the verdict on a target, which is unknown if `all` has none.
+    pub fn find(all: &[Self], target: TakeDownTarget) -> Self {
+        let known = all.iter().find(|known| known.target == target);
+        known.cloned().unwrap_or(Self {
+            target,
+            answer: TakeDownAnswer::Unknown,
+        })
+    }
+
+    /// Returns the answer, with its main reason as the hint.
+    pub(crate) fn item(&self) -> Item {
+        let item = Item::verdict(self.answer.preview());
+        let TakeDownAnswer::Verdict(verdict) = &self.answer else {
+            return item;
+        };
+
+        match verdict.reasons.first() {
+            Some(reason) if reason.answer() != Answer::Go => {
+                item.with_hint(reason.text().attributed())
+            }
+            _ => item.with_hint(&verdict.summary),
+        }
+    }
+}
+
+/// Explains the nodes' verdicts other than GO, the worst first: `WARN for pve-01..08: sw-b is down`.
+pub(crate) fn main_reasons(take_downs: &[TakeDown]) -> Vec<String> {
+    let mut reasons = Vec::new();
+    for take_down in take_downs {
+        if let TakeDownTarget::Node(node) = &take_down.target
+            && let TakeDownAnswer::Verdict(verdict) = &take_down.answer
+            && let Some(reason) = verdict.reasons.first()
+            && verdict.answer() != Answer::Go
+        {
+            reasons.push((node, reason));
+        }
+    }
+    reasons.sort_by_key(|(_, reason)| Reverse(Symbol::of_reason(reason)));
+
+    let groups = merge::group(reasons, |(_, first), (_, other)| {
+        (first.answer, &first.kind, &first.rule) == (other.answer, &other.kind, &other.rule)
+    });
+
+    let mut lines = Vec::new();
+    for group in groups.iter().take(MAX_REASONS) {
+        let Some((_, first)) = group.first() else {
+            continue;
+        };
+
+        let nodes = listed(group.iter().map(|(node, _)| node));
+        let is_same = group
+            .iter()
+            .all(|(_, other)| other.headline == first.headline);
+        let example = if is_same { "" } else { ", for example" };
+        lines.push(format!(
+            "{} for {nodes}{example}: {}",
+            first.answer().word(),
+            first.headline
+        ));
+    }
+    lines
+}

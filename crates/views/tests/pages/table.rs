@@ -1,0 +1,128 @@
+//! The node table as map and simulator, on simulated sites.
+
+use expect_test::expect;
+use health::whatif::{Failure, Hypothesis};
+use judge::forecast::Forecaster;
+use judge::rule;
+use judge::testing::ClusterFixture;
+use views::cluster::Mode;
+use views::convert::{IntoMessage as _, overview};
+use views::links::Links;
+use views::node_table::NodeTable;
+use views::{Page as _, PageContext, failure};
+
+use crate::{first_screen, sample};
+
+const DEMO: &str = "extends = 'simulated/demo'\nnodes = 3";
+
+/// Simulates failures on a site. Returns the items of each row that do not work, without details.
+fn marks(site: &str, down: &[&str]) -> String {
+    let fixture = ClusterFixture::of_site(site);
+    let scene = fixture.scene();
+    let nodes = Vec::from_iter(scene.nodes());
+
+    let chosen = failure::from_words(down);
+    let failures = chosen
+        .iter()
+        .map(|part| Failure::try_from(part).unwrap())
+        .collect();
+    let outcome = scene.what_if().unwrap().play(&Hypothesis { failures });
+    let outcome = Forecaster::new(&scene, &nodes)
+        .forecast(outcome.unwrap())
+        .into_message();
+
+    let mut sample = sample::healthy("simulated", &sample::numbered(3));
+    sample.status.overview = Some(overview(&scene, &rule::findings(&scene)));
+    let context = PageContext {
+        links: &Links::default(),
+        now: sample::now(),
+        can_act: false,
+    };
+    let regions = first_screen(&sample, context, Mode::Simulating(&chosen, Ok(&outcome))).regions();
+
+    let mut text = String::new();
+    for row in regions[1].html.split("data-node=").skip(1) {
+        let mut items = Vec::new();
+        for item in row.split("<a class=\"item ").skip(1) {
+            let (class, _) = item.split_once('"').unwrap();
+            let (_, words) = item.split_once("</a>").unwrap().0.rsplit_once('>').unwrap();
+            if items.is_empty() || !["", "good", "assumed"].contains(&class) {
+                items.push(format!("{words} {class}"));
+            }
+        }
+        text += &(items.join(", ") + "\n");
+    }
+    text
+}
+
+#[test]
+fn one_switch_costs_redundancy() {
+    expect![[r#"
+        pve-01 warn, eno1 off, eno3 off, 0 bad, 25G 9000 warn
+        pve-02 warn, eno1 off, eno3 off, 0 bad, 25G 9000 warn
+        pve-03 warn, eno1 off, eno3 off, 0 bad, 25G 9000 warn
+    "#]]
+    .assert_eq(&marks(DEMO, &["switch:sw-a"]));
+}
+
+#[test]
+fn second_cable_of_a_bond_cuts_off_guests() {
+    expect![[r#"
+        pve-01 good
+        pve-02 bad, eno1 off, eno2 off, nas lost bad, shop bad, shop-db bad, vpn bad, staging bad
+        pve-03 good
+    "#]]
+    .assert_eq(&marks(DEMO, &["port:pve-02/eno1", "port:pve-02/eno2"]));
+}
+
+#[test]
+fn dead_node_shows_the_fate_of_each_guest() {
+    expect![[r#"
+        pve-01 good
+        pve-02 good
+        pve-03 off, eno1 off, eno3 off, eno2 off, eno4 off, 0 off, 1 off, nas off, ci-runner bad, wiki warn, redis warn, mail warn
+    "#]].assert_eq(&marks(DEMO, &["pve-03"]));
+}
+
+#[test]
+fn lost_storage_hits_all_its_guests() {
+    expect![[r#"
+        pve-01 bad, nas lost bad, proxy bad, ldap bad, dns bad, jumphost bad
+        pve-02 bad, nas lost bad, shop bad, shop-db bad, vpn bad, staging bad
+        pve-03 bad, nas lost bad, wiki bad, redis bad, mail bad, ci-runner bad
+    "#]]
+    .assert_eq(&marks(DEMO, &["storage:nas"]));
+}
+
+#[test]
+fn mesh_shows_its_peers() {
+    expect![[r#"
+        pve-01 warn, pve-02 off, 0 warn
+        pve-02 off, nic0 off, pve-03 off, pve-01 off, 0 off, local-lvm off, web-2 bad
+        pve-03 warn, pve-02 off, 0 warn
+    "#]]
+    .assert_eq(&marks("extends = 'mesh-routed'", &["pve-02"]));
+}
+
+#[test]
+fn many_switches_share_one_column() {
+    let mut overview = sample::healthy("racks", &sample::numbered(8))
+        .status
+        .overview
+        .unwrap();
+    for node in &mut overview.nodes {
+        let mut switch = overview.switches[0].clone();
+        switch.id = format!("above-{}", node.name);
+        node.ports[0].switch_id = Some(switch.id.clone());
+        node.ports[0].port.as_mut().unwrap().switch = Some(switch.id.clone());
+        overview.switches.push(switch);
+    }
+
+    let table = NodeTable::new(&overview);
+    let ports = table.rows[2].cells[0].parts.iter();
+    assert_eq!(table.columns[0].head.text, "Ports");
+    assert_eq!(
+        Vec::from_iter(ports.map(|port| &port.text)),
+        ["above-pve-03", "sw-b"]
+    );
+}

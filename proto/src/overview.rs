@@ -1,0 +1,104 @@
+//! Lookups in the overview of a cluster.
+
+use std::fmt;
+
+use facts::name_list::listed;
+use jiff::Timestamp;
+
+use crate::v1::{
+    ClusterStatus, GuestOverview, NeedOverview, NetworkPort, NodeOverview, Overview, PendingReset,
+    PortOverview, SwitchOverview, purpose,
+};
+
+impl ClusterStatus {
+    /// Returns the overview, which is empty unless it was requested.
+    pub fn overview(&self) -> &Overview {
+        static EMPTY: Overview = Overview {
+            nodes: Vec::new(),
+            switches: Vec::new(),
+        };
+        self.overview.as_ref().unwrap_or(&EMPTY)
+    }
+}
+
+impl Overview {
+    pub fn node(&self, name: &str) -> Option<&NodeOverview> {
+        self.nodes.iter().find(|node| node.name == name)
+    }
+
+    /// Finds a switch by its id, or else by its name.
+    pub fn switch(&self, id: &str) -> Option<&SwitchOverview> {
+        let by_id = self.switches.iter().find(|switch| switch.id == id);
+        by_id.or_else(|| self.switches.iter().find(|switch| switch.name == id))
+    }
+
+    /// Returns the display name of a switch. LLDP's ids are hardware addresses.
+    pub fn switch_name<'a>(&'a self, id: &'a str) -> &'a str {
+        self.switch(id).map_or(id, |switch| &switch.name)
+    }
+
+    pub fn guest(&self, id: u32) -> Option<(&NodeOverview, &GuestOverview)> {
+        for node in &self.nodes {
+            if let Some(guest) = node.guests.iter().find(|guest| guest.id == id) {
+                return Some((node, guest));
+            }
+        }
+        None
+    }
+}
+
+impl NodeOverview {
+    /// Returns each port with its card.
+    pub fn cards(&self) -> impl Iterator<Item = (&PortOverview, &NetworkPort)> {
+        self.ports
+            .iter()
+            .filter_map(|port| Some((port, port.port.as_ref()?)))
+    }
+
+    /// Returns the ports that a need uses.
+    pub fn cards_of<'a>(
+        &'a self,
+        need: &'a NeedOverview,
+    ) -> impl Iterator<Item = (&'a PortOverview, &'a NetworkPort)> {
+        self.cards()
+            .filter(|(_, card)| need.ports.contains(&card.name))
+    }
+}
+
+impl NeedOverview {
+    pub fn kind(&self) -> Option<&purpose::Kind> {
+        self.purpose.as_ref()?.kind.as_ref()
+    }
+
+    /// Lists what speaks against the need, for people.
+    pub fn remarks(&self) -> String {
+        let findings = self.findings.iter().map(|finding| &finding.headline);
+        let remarks = self.problems.iter().chain(findings);
+        Vec::from_iter(remarks.map(String::as_str)).join("; ")
+    }
+}
+
+/// Formats the guest as `VM 402 "db"`.
+impl fmt::Display for GuestOverview {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = if self.is_container { "CT" } else { "VM" };
+        write!(f, "{kind} {}", self.id)?;
+
+        match &self.name {
+            Some(name) => write!(f, " \"{name}\""),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Formats as `HA will reset pve-03 at about 03:13:05 UTC`.
+impl fmt::Display for PendingReset {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "HA will reset {} ", listed(&self.nodes))?;
+
+        match self.due_unix_ms.map(Timestamp::from_millisecond) {
+            Some(Ok(due)) => write!(f, "at about {}", due.strftime("%H:%M:%S UTC")),
+            _ => f.write_str("at any moment"),
+        }
+    }
+}
