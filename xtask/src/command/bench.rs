@@ -34,6 +34,8 @@ pub enum BenchPart {
     Ingest,
     /// Memory and CPU usage of a collector with 808 agents; fails above its limits (6 min)
     Fleet,
+    /// Time to serve the first screen of 32 nodes with 3,000 guests; fails above 200 ms (3 min)
+    Page,
     /// Disk writes of a collector with three quiet nodes (64 min)
     Writes,
     /// Latency of interactive commands and of the rules

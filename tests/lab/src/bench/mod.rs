@@ -8,6 +8,7 @@ mod detect;
 mod fleet;
 mod footprint;
 mod ingest;
+mod page;
 mod simulated;
 mod sink;
 mod uplink;
@@ -32,6 +33,7 @@ pub(crate) fn run(args: &Bench) -> Result<()> {
             BenchPart::Busy => busy::run(args)?,
             BenchPart::Ingest => ingest::run()?,
             BenchPart::Fleet => fleet::run()?,
+            BenchPart::Page => page::run()?,
             BenchPart::Writes => writes::run()?,
             BenchPart::Commands => {
                 commands::run(args)?;
