@@ -62,18 +62,22 @@ impl Simulation {
         self.advance_to(self.now_ms() + ms);
     }
 
-    /// Goes from each moment at which the site or an agent has something to do to the next.
     fn advance_to(&mut self, end_ms: u64) {
         while self.now_ms() < end_ms {
-            let mut next_ms = end_ms.min(self.site.next_change_ms());
-            for agent in &mut self.agents {
-                next_ms = next_ms.min(agent.step(&self.site, &self.collector));
-            }
-
-            let next_ms = next_ms.max(self.now_ms() + 1);
-            self.collector.run_until(next_ms);
-            self.site.advance_to(next_ms).unwrap();
+            self.step(end_ms);
         }
+    }
+
+    /// Goes to the next moment at which the site or an agent has something to do.
+    fn step(&mut self, end_ms: u64) {
+        let mut next_ms = end_ms.min(self.site.next_change_ms());
+        for agent in &mut self.agents {
+            next_ms = next_ms.min(agent.step(&self.site, &self.collector));
+        }
+
+        let next_ms = next_ms.max(self.now_ms() + 1);
+        self.collector.run_until(next_ms);
+        self.site.advance_to(next_ms).unwrap();
     }
 }
 

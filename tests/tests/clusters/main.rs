@@ -27,6 +27,7 @@ mod doctor;
 mod documented;
 mod events;
 mod faults;
+mod first_screen;
 mod fleet;
 mod healthy;
 mod http;

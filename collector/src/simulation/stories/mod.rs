@@ -5,11 +5,12 @@
 //! knows nothing about rules or predictions, so a story can also compare a `what-if` with what then
 //! happens. docs/testing.md describes the language.
 
+mod screens;
 mod transcript;
 
 use std::collections::BTreeSet;
 use std::ops::RangeBounds;
-use std::panic::catch_unwind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -17,8 +18,10 @@ use health::element::Element;
 use health::whatif::{Failure, Hypothesis};
 use judge::forecast::Forecaster;
 use judge::gate::{Action, Request};
+use quorate_tests::Browser;
 use site::{Node, Site, parse_duration};
 
+use self::screens::Screen;
 use self::transcript::Transcript;
 use super::collector::node_name;
 use super::faults::Faults;
@@ -36,6 +39,8 @@ const RETURN_MS: u64 = 2_500;
 struct Story {
     simulation: Simulation,
     transcript: Transcript,
+    /// The different first screens that had a problem.
+    screens: Vec<Screen>,
 }
 
 /// Returns a story's site and its script.
@@ -49,18 +54,21 @@ fn split(text: &str) -> Result<(Site, &str)> {
 }
 
 /// Plays a story and returns its transcript. An error names the line.
-fn play(text: &str) -> Result<String> {
+fn play(text: &str, browser: Option<&Browser>) -> Result<String> {
     let (site, script) = split(text)?;
     let first_line = text.lines().count() - script.lines().count() + 1;
 
     let mut story = Story {
         simulation: Simulation::new(site, Faults::default(), 1),
         transcript: Transcript::new(BEFORE_MS),
+        screens: Vec::new(),
     };
     for agent in &mut story.simulation.agents {
         agent.spools_changes = script.lines().any(|line| line == "why");
     }
     story.advance(BEFORE_MS);
+    let before = Screen::take(&story.simulation.collector);
+
     for (number, line) in (first_line..).zip(script.lines()) {
         let line = line.split('#').next().unwrap_or_default().trim();
         if !line.is_empty() {
@@ -68,7 +76,16 @@ fn play(text: &str) -> Result<String> {
             story.play(line).with_context(|| format!("line {number}"))?;
         }
     }
-    Ok(story.transcript.finish())
+
+    let mut transcript = story.transcript.finish();
+    for screen in &story.screens {
+        screen.check()?;
+        transcript += &format!("screen: {}\n", screen.line());
+    }
+    if let Some(browser) = browser {
+        screens::check_in_browser(browser, &before, &story.screens)?;
+    }
+    Ok(transcript)
 }
 
 impl Story {
@@ -121,8 +138,28 @@ impl Story {
     }
 
     fn advance(&mut self, ms: u64) {
-        self.simulation.advance(ms);
-        self.transcript.follow(&self.simulation.collector.log);
+        let end_ms = self.simulation.now_ms() + ms;
+        while self.simulation.now_ms() < end_ms {
+            let sent = self.transcript.notifications;
+            self.simulation.step(end_ms);
+            self.transcript.follow(&self.simulation.collector.log);
+
+            if self.transcript.notifications > sent {
+                self.take_screen();
+            }
+        }
+        self.take_screen();
+    }
+
+    fn take_screen(&mut self) {
+        let screen = Screen::take(&self.simulation.collector);
+        let is_new = self
+            .screens
+            .iter()
+            .all(|known| known.line() != screen.line());
+        if is_new && !screen.problems().is_empty() {
+            self.screens.push(screen);
+        }
     }
 
     /// Advances time, and counts the messages that notify somebody. Unlike the transcript, this count
@@ -280,7 +317,7 @@ fn folders() -> Vec<PathBuf> {
 }
 
 /// Checks the stories whose sites have such a number of nodes.
-fn check_stories(nodes: impl RangeBounds<usize>) {
+fn check_stories(nodes: impl RangeBounds<usize>, browser: Option<&Browser>) {
     let mut wrong = BTreeSet::new();
     for folder in folders() {
         let path = folder.join("story.txt");
@@ -289,11 +326,11 @@ fn check_stories(nodes: impl RangeBounds<usize>) {
             continue;
         }
 
-        let checked = catch_unwind(|| {
-            let played = play(&text);
+        let checked = catch_unwind(AssertUnwindSafe(|| {
+            let played = play(&text, browser);
             let transcript = played.unwrap_or_else(|error| panic!("{}: {error:#}", path.display()));
             expect_test::expect_file![folder.join("expect.txt")].assert_eq(&transcript);
-        });
+        }));
         if checked.is_err() {
             wrong.insert(folder.file_name().unwrap().to_owned());
         }
@@ -306,13 +343,19 @@ fn check_stories(nodes: impl RangeBounds<usize>) {
 
 #[test]
 fn stories_of_small_clusters() {
-    check_stories(..=3);
+    check_stories(..=3, None);
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "needs Chromium"]
+fn stories_of_small_clusters_in_a_browser() {
+    check_stories(..=3, Some(&Browser::open_locally().unwrap()));
+}
+
+#[test]
+#[ignore = "takes minutes, and needs Chromium"]
 fn stories_of_large_clusters() {
-    check_stories(4..);
+    check_stories(4.., Some(&Browser::open_locally().unwrap()));
 }
 
 #[test]
@@ -331,7 +374,7 @@ fn error_names_the_line() {
             "line 3: 0 messages",
         ),
     ] {
-        let error = format!("{:#}", play(story).unwrap_err());
+        let error = format!("{:#}", play(story, None).unwrap_err());
         assert!(error.starts_with(why), "{error}");
     }
 }
