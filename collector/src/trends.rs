@@ -19,6 +19,8 @@ use crate::ledger::trends::TrendRow;
 
 /// The interval between samples. Agents read most measurements as often.
 pub(crate) const SAMPLE_EVERY: Duration = Duration::from_secs(30);
+/// The wait for the first sample. Until then there are no plots, and no change is noticed.
+pub(crate) const FIRST_SAMPLE_AFTER: Duration = Duration::from_secs(5);
 const SAVE_EVERY_MS: u64 = 15 * 60_000;
 /// The age at which a saved row is complete.
 const ROW_MS: u64 = 60 * 60_000;

@@ -72,13 +72,24 @@ impl Lease {
 /// Formats the guest as a line of a list: `VM 402 "db" on pve-04: no network`.
 impl fmt::Display for HurtGuest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind = if self.is_container { "CT" } else { "VM" };
-        write!(f, "{kind} {}", self.id)?;
-        if let Some(name) = &self.name {
-            write!(f, " \"{name}\"")?;
-        }
+        write!(
+            f,
+            "{} on {}: {}",
+            self.label(),
+            self.node,
+            self.harm().words()
+        )
+    }
+}
 
-        write!(f, " on {}: {}", self.node, self.harm().words())
+impl HurtGuest {
+    /// `VM 402 "db"`
+    pub fn label(&self) -> String {
+        let kind = if self.is_container { "CT" } else { "VM" };
+        match &self.name {
+            Some(name) => format!("{kind} {} \"{name}\"", self.id),
+            None => format!("{kind} {}", self.id),
+        }
     }
 }
 

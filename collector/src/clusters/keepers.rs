@@ -26,7 +26,7 @@ use crate::keeper::last_heard::LastHeardFiles;
 use crate::keeper::view::ClusterView;
 use crate::keeper::{CollectorRole, LEDGER_SLOW_MS};
 use crate::ledger::{Ledger, Snapshot};
-use crate::trends::{SAMPLE_EVERY, TrendRecorder};
+use crate::trends::{FIRST_SAMPLE_AFTER, SAMPLE_EVERY, TrendRecorder};
 use crate::verdicts::Verdicts;
 
 /// How many clusters run their rules before other tasks get a turn. Without a limit, an overloaded
@@ -180,8 +180,8 @@ impl Keepers {
 
     /// Samples the published views of all clusters, which costs their tasks nothing. Never returns.
     pub(crate) async fn record_trends(&self) {
+        tokio::time::sleep(FIRST_SAMPLE_AFTER).await;
         loop {
-            tokio::time::sleep(SAMPLE_EVERY).await;
             for (cluster, keeper) in self.all().await {
                 self.trends
                     .sample(&cluster, &keeper.view().seen, keeper.now());
@@ -189,6 +189,7 @@ impl Keepers {
             }
             let now_unix_ms = Timestamp::now().as_millisecond();
             self.trends.save_due(now_unix_ms).await;
+            tokio::time::sleep(SAMPLE_EVERY).await;
         }
     }
 

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use alerts::incident::{Incidents, MAX_CLOSED};
+use facts::identity::short_name;
 use facts::name::NodeName;
 use health::trend::{Metric, Origin, Series, SettingChange, Trends, Window, minutes, unix_ms};
 use judge::finding::Severity;
-use judge::lease::Lease;
+use judge::lease::{Lease, Leases};
 use proto::v1;
 use proto::v1::TrendMarkKind;
 
@@ -32,8 +34,10 @@ pub(super) async fn trends(
         .nodes
         .retain(|name, _| node.is_none_or(|it| it == name));
     let marks = marks(&view, node, now_ms);
+    let cut = incidents_cut(&view.incidents).max(view.leases.as_deref().and_then(leases_cut));
     v1::GetTrendsResponse {
         error,
+        marks_cut_unix_ms: cut.filter(|cut| *cut > request.from_unix_ms),
         ..message(&trends, &window, marks)
     }
 }
@@ -152,22 +156,46 @@ fn marks(view: &ClusterView, node: Option<&NodeName>, now_ms: i64) -> Vec<v1::Tr
         }
     }
 
-    let of_lease = |it: &Lease| {
-        let to_ms = match it.state.is_over() {
-            true => it.since_unix_ms,
-            false => now_ms,
-        };
-        mark(
-            TrendMarkKind::Maintenance,
-            it.began_unix_ms,
-            to_ms,
-            it.names(),
-        )
-    };
     if let Some(leases) = &view.leases {
-        marks.extend(leases.over().chain(leases.current()).map(of_lease));
+        for lease in leases.over().chain(leases.current()) {
+            marks.push(maintenance_mark(lease, now_ms));
+        }
     }
     marks
+}
+
+fn maintenance_mark(lease: &Lease, now_ms: i64) -> v1::TrendMark {
+    let (target, owner) = (lease.names(), short_name(&lease.grant.owner));
+    let mut label = match lease.grant.reason.as_str() {
+        "" => format!("{target} ({owner})"),
+        reason => format!("{target}: {reason} ({owner})"),
+    };
+
+    let mut to_ms = lease.since_unix_ms;
+    if !lease.state.is_over() {
+        label.push_str(", in progress");
+        to_ms = now_ms;
+    }
+    mark(
+        TrendMarkKind::Maintenance,
+        lease.began_unix_ms,
+        to_ms,
+        label,
+    )
+}
+
+/// Returns the time before which closed faults may have been dropped from memory.
+fn incidents_cut(incidents: &Incidents) -> Option<i64> {
+    if incidents.closed().count() < MAX_CLOSED {
+        return None;
+    }
+    incidents.closed().next()?.closed_unix_ms
+}
+
+/// Returns the time before which finished leases were dropped from memory.
+fn leases_cut(leases: &Leases) -> Option<i64> {
+    let oldest = leases.over().next()?;
+    (oldest.number > 1).then_some(oldest.began_unix_ms)
 }
 
 fn mark(kind: TrendMarkKind, from_unix_ms: i64, to_unix_ms: i64, label: String) -> v1::TrendMark {
@@ -182,11 +210,44 @@ fn mark(kind: TrendMarkKind, from_unix_ms: i64, to_unix_ms: i64, label: String) 
 
 #[cfg(test)]
 mod tests {
+    use alerts::incident::{
+        CloseReason, Impact, IncidentDetails, IncidentStep, IncidentTransition, Place,
+    };
+    use health::element::Element;
     use health::trend::{DAY, FINE_STEP, Setting};
 
     use super::*;
 
     const NOW: u32 = 30_000_000;
+
+    #[test]
+    fn dropped_incidents_are_reported() {
+        let mut incidents = Incidents::default();
+        for day in 1..=u32::try_from(MAX_CLOSED).unwrap() + 2 {
+            let opened = IncidentStep::Opened {
+                rule: judge::rule::link::port_down::RULE,
+                subject: Element::Guest(day),
+                said: IncidentDetails::new(Severity::Warning, judge::text::Text::new("down", "")),
+            };
+            let closed = IncidentStep::Closed {
+                why: CloseReason::NotFoundAnyMore,
+                impact: Impact::default(),
+            };
+            for step in [opened, closed] {
+                incidents.fold(&IncidentTransition {
+                    fault: day.into(),
+                    place: Place::first(day.into()),
+                    at_unix_ms: unix_ms(day * DAY),
+                    step,
+                });
+            }
+            assert_eq!(
+                incidents_cut(&incidents).is_none(),
+                (day as usize) < MAX_CLOSED
+            );
+        }
+        assert_eq!(incidents_cut(&incidents), Some(unix_ms(3 * DAY)));
+    }
 
     #[test]
     fn answer_has_steps_backups_and_one_line_for_a_shared_change() {

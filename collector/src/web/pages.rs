@@ -11,8 +11,8 @@ use views::cluster::{ClusterPage, Mode};
 use views::details::Details;
 use views::failure;
 use views::frame::reset_banner;
+use views::history::HistoryPage;
 use views::incident::IncidentPage;
-use views::incidents::IncidentsPage;
 use views::link_measures::LinkMeasures;
 use views::links::Links;
 use views::maintenance::{BeginForm, MaintenancePage};
@@ -61,11 +61,14 @@ impl PageMaker {
     /// Renders the page, or an error page if that fails.
     pub(super) async fn page(&self, target: &Target, memory: &mut PageMemory) -> RenderedPage {
         let mut made = match self.check_cluster() {
-            Ok(()) => self.page_at(&target.place, memory).await,
+            Ok(()) => {
+                self.refresh_trends(target, &mut memory.trends).await;
+                self.page_at(&target.place, memory).await
+            }
             Err(status) => Err(status),
         };
         if let Ok(page) = &mut made {
-            self.add_trends(page, target, &mut memory.trends).await;
+            memory.trends.add_plots(page);
         }
         self.finished(made)
     }
@@ -174,11 +177,13 @@ impl PageMaker {
             PagePlace::Node(name) => self.node(name, memory).await,
             PagePlace::Guest(id) => self.guest(*id, memory).await,
             PagePlace::Switch(id) => self.switch(id, memory).await,
-            PagePlace::Incidents => Ok(rendered(&IncidentsPage {
+            PagePlace::History(range) => Ok(rendered(&HistoryPage {
                 context: self.context(),
                 status: &self.status().await?,
+                trends: &memory.trends.answer,
+                range: *range,
             })),
-            PagePlace::Incident(number) => self.incident(*number).await,
+            PagePlace::Incident(number) => self.incident(*number, memory).await,
             PagePlace::Maintenance(target) => {
                 let wanted = BeginForm {
                     target: target.clone(),
@@ -189,7 +194,7 @@ impl PageMaker {
         }
     }
 
-    fn context(&self) -> PageContext<'_> {
+    pub(super) fn context(&self) -> PageContext<'_> {
         PageContext {
             links: &self.links,
             now: Timestamp::now(),
@@ -411,7 +416,7 @@ impl PageMaker {
         Ok(verdict)
     }
 
-    async fn incident(&self, number: u64) -> Result<RenderedPage, Status> {
+    async fn incident(&self, number: u64, memory: &PageMemory) -> Result<RenderedPage, Status> {
         let status = self.status().await?;
         let incident = status.incident(number).ok_or_else(|| {
             Status::not_found(format!(
@@ -427,6 +432,7 @@ impl PageMaker {
             status: &status,
             incident,
             history: &history.await?,
+            changes: &memory.trends.answer.changes,
         }))
     }
 

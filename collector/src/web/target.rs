@@ -24,7 +24,7 @@ pub(super) enum PagePlace {
     Node(String),
     Guest(u32),
     Switch(String),
-    Incidents,
+    History(TrendRange),
     Incident(u64),
     /// The maintenance page, optionally with the node or switch to prefill its form with.
     Maintenance(Option<FormTarget>),
@@ -58,7 +58,7 @@ impl Target {
             ["guest", id] => PagePlace::Guest(id.parse().ok()?),
             ["node", name] => PagePlace::Node((*name).to_owned()),
             ["switch", id] => PagePlace::Switch((*id).to_owned()),
-            ["incidents"] => PagePlace::Incidents,
+            ["history"] => PagePlace::History(TrendRange::from_word(&value("range"))),
             ["incidents", number] => PagePlace::Incident(number.parse().ok()?),
             ["maintenance"] => {
                 PagePlace::Maintenance(values(query, "target").pop().map(FormTarget::from))

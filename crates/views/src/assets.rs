@@ -19,6 +19,10 @@ pub static SCRIPT: LazyLock<Asset> = LazyLock::new(|| {
     let bytes = include_bytes!("../assets/page.js");
     Asset::new("page", "js", "text/javascript; charset=utf-8", bytes)
 });
+pub static PLOTS: LazyLock<Asset> = LazyLock::new(|| {
+    let bytes = include_bytes!("../assets/plots.js");
+    Asset::new("plots", "js", "text/javascript; charset=utf-8", bytes)
+});
 /// An unmodified `dist/idiomorph.min.js` of idiomorph 0.8.0 (0BSD,
 /// <https://github.com/bigskysoftware/idiomorph>).
 pub static MORPH: LazyLock<Asset> = LazyLock::new(|| {
@@ -41,7 +45,7 @@ pub static STATE_ICONS: LazyLock<[Asset; 3]> = LazyLock::new(|| {
 });
 
 pub fn all() -> impl Iterator<Item = &'static Asset> {
-    let all: [&LazyLock<Asset>; 4] = [&STYLE, &SCRIPT, &MORPH, &ICON];
+    let all: [&LazyLock<Asset>; 5] = [&STYLE, &SCRIPT, &PLOTS, &MORPH, &ICON];
     all.into_iter()
         .map(|asset| &**asset)
         .chain(STATE_ICONS.iter())

@@ -82,7 +82,7 @@ impl Around<'_> {
         let tabs = [
             (Tab::Cluster, "Cluster", links.now()),
             (Tab::Network, "Network", links.network()),
-            (Tab::Incidents, "Incidents", links.incidents()),
+            (Tab::History, "History", links.history()),
             (Tab::Maintenance, "Updates", links.maintenance()),
         ];
         tabs.into_iter()

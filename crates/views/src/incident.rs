@@ -1,16 +1,17 @@
-//! The page of one incident: its evidence, its remedy, and a timeline of events on all nodes.
+//! The page of one incident: who is hurt, the cause, the fix, and the events on all nodes.
 
 use askama::Template;
-use proto::v1::{AlertDelivery, ClusterStatus, HistoryEntry, Incident};
+use proto::v1::{
+    AlertDelivery, ClusterStatus, HistoryEntry, Incident, IncidentFinding, SettingChange,
+};
 
 use crate::convert::HasText;
-use crate::parts::{self, Html, Symbol};
+use crate::parts::{self, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
 use crate::text;
-use crate::time_axis::{self, AxisMoment, delta};
 
 #[derive(Debug, Template)]
-#[template(path = "incident.html", blocks = ["incident", "axis", "lines", "act"])]
+#[template(path = "incident.html", blocks = ["incident", "cause", "fix", "lines", "act"])]
 pub struct IncidentPage<'a> {
     pub context: PageContext<'a>,
     /// The cluster's status, including its closed incidents.
@@ -19,6 +20,8 @@ pub struct IncidentPage<'a> {
     /// The node events and incident updates, starting 30 s before the incident opened, oldest first
     /// (`Query.ListHistory`).
     pub history: &'a [HistoryEntry],
+    /// The settings that changed on its nodes around its time, oldest first.
+    pub changes: &'a [SettingChange],
 }
 
 impl Page for IncidentPage<'_> {
@@ -27,15 +30,16 @@ impl Page for IncidentPage<'_> {
     }
 
     fn layout(&self) -> Layout {
-        Layout::Full(Some(Tab::Incidents))
+        Layout::Full(Some(Tab::History))
     }
 
     fn regions(&self) -> Vec<Region> {
         vec![
             Region::new("incident", &self.as_incident()),
-            Region::new("axis", &self.as_axis()),
-            Region::new("lines", &self.as_lines()),
+            Region::new("cause", &self.as_cause()),
+            Region::new("fix", &self.as_fix()),
             Region::new("act", &self.as_act()),
+            Region::new("lines", &self.as_lines()),
         ]
     }
 
@@ -49,6 +53,11 @@ impl Page for IncidentPage<'_> {
 
 /// The maximum number of history lines shown.
 const MAX_LINES: usize = 400;
+/// Further guests are folded away.
+const MAX_GUESTS: usize = 8;
+/// The times of the changes that can be the cause, counted from the incident's start. The collector
+/// notices a change only with its next sample, and after a boot two minutes later.
+const SUSPECT_MS: std::ops::Range<i64> = -30 * 60_000..150_000;
 
 impl IncidentPage<'_> {
     fn can_act(&self) -> bool {
@@ -74,15 +83,59 @@ impl IncidentPage<'_> {
         receivers
     }
 
-    /// Returns the timeline. Omits updates of other incidents.
-    fn moments(&self) -> Vec<AxisMoment<'_>> {
-        let those = self.history.iter().filter(|entry| {
-            let number = entry.incident;
-            number.is_none_or(|number| self.incident.has_number(number))
-        });
-        let mut moments = time_axis::moments(those);
-        moments.truncate(MAX_LINES);
-        moments
+    /// The finding that explains the others.
+    fn cause(&self) -> Option<&IncidentFinding> {
+        self.incident.findings.first()
+    }
+
+    fn rule_title(&self) -> &str {
+        match judge::rule::named(&self.incident.rule) {
+            Some(rule) => rule.title(),
+            None => &self.incident.rule,
+        }
+    }
+
+    /// Whether the incident's detail says something else than its cause.
+    fn has_own_detail(&self) -> bool {
+        self.cause()
+            .is_none_or(|cause| cause.detail != self.incident.detail)
+    }
+
+    /// Returns the changes that came just before the incident opened or came back.
+    fn suspects(&self) -> Vec<&SettingChange> {
+        let starts = [self.incident.opened_unix_ms, self.incident.since_unix_ms()];
+        let mut suspects = Vec::new();
+        for change in self.changes {
+            if starts
+                .iter()
+                .any(|start| SUSPECT_MS.contains(&(change.at_unix_ms - start)))
+            {
+                suspects.push(change);
+            }
+        }
+        suspects
+    }
+
+    /// Returns the incident's updates and the nodes' events until its end, each with its time.
+    fn events(&self) -> Vec<(i64, &HistoryEntry)> {
+        let mut events = Vec::new();
+        for entry in self.history {
+            let unix_ms = entry.at_unix_ms.unwrap_or(entry.stored_unix_ms);
+            let belongs = match entry.incident {
+                Some(number) => self.incident.has_number(number),
+                None => self
+                    .incident
+                    .closed_unix_ms
+                    .is_none_or(|end| unix_ms.min(entry.stored_unix_ms) <= end),
+            };
+            if belongs {
+                events.push((unix_ms, entry));
+            }
+        }
+
+        events.sort_by_key(|(unix_ms, _)| *unix_ms);
+        events.truncate(MAX_LINES);
+        events
     }
 
     /// The spread of the nodes' clocks, which limits how reliable the order of the lines is.
@@ -90,9 +143,5 @@ impl IncidentPage<'_> {
         let skews = self.status.nodes.iter().filter_map(|node| node.skew_ms);
         let (min, max) = (skews.clone().min(), skews.max());
         max.unwrap_or_default() - min.unwrap_or_default()
-    }
-
-    fn drawing(&self) -> Html {
-        time_axis::draw(&self.moments())
     }
 }

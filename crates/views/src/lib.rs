@@ -37,8 +37,8 @@ mod time_axis;
 
 // The pages in the navigation.
 pub mod cluster;
+pub mod history;
 pub mod incident;
-pub mod incidents;
 pub mod maintenance;
 pub mod network;
 

@@ -64,8 +64,12 @@ impl Links {
         self.address(&below("/switch", id), &[])
     }
 
-    pub fn incidents(&self) -> String {
-        self.address("/incidents", &[])
+    pub fn guest(&self, id: u32) -> String {
+        self.address(&format!("/guest/{id}"), &[])
+    }
+
+    pub fn history(&self) -> String {
+        self.address("/history", &[])
     }
 
     pub fn incident(&self, number: u64) -> String {

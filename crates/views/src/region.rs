@@ -39,7 +39,7 @@ impl Region {
 pub enum Tab {
     Cluster,
     Network,
-    Incidents,
+    History,
     Maintenance,
 }
 

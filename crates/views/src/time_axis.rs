@@ -1,149 +1,138 @@
-//! A timeline of events on all nodes, starting at the first event.
-
-use std::collections::BTreeMap;
+//! The time axis of plots and of the history. Places are percentages, so a drawing fits any width
+//! without stretching its text.
 
 use askama::Template;
-use askama::filters::Safe;
-use proto::v1::HistoryEntry;
+use jiff::Timestamp;
 
-use crate::parts::{Html, Symbol};
-use crate::text;
-
-const WIDTH: f64 = 1120.0;
-const ROW: u32 = 22;
-/// The height of the axis labels.
-const TOP: u32 = 36;
-/// The width of one character in a row label.
-const LETTER: u32 = 7;
-const MAX_NAME: usize = 20;
-/// The ticks, as milliseconds since the first event and a label.
-const TICKS: &[(u32, &str)] = &[
-    (0, "0"),
-    (10, "10 ms"),
-    (100, "100 ms"),
-    (1_000, "1 s"),
-    (10_000, "10 s"),
-    (60_000, "1 min"),
-    (600_000, "10 min"),
-    (3_600_000, "1 h"),
+const MINUTE_MS: i64 = 60_000;
+const HOUR_MS: i64 = 60 * MINUTE_MS;
+pub(crate) const DAY_MS: i64 = 24 * HOUR_MS;
+/// The distances between ticks. Beyond these, they are whole days.
+const INTERVALS_MS: [i64; 8] = [
+    5 * MINUTE_MS,
+    15 * MINUTE_MS,
+    30 * MINUTE_MS,
+    HOUR_MS,
+    2 * HOUR_MS,
+    3 * HOUR_MS,
+    6 * HOUR_MS,
+    12 * HOUR_MS,
 ];
+const MAX_TICKS: i64 = 9;
+/// A narrower bar would be invisible.
+const MIN_WIDTH: f64 = 0.6;
 
-/// An event and its time since the first event.
-#[derive(Debug)]
-pub(crate) struct AxisMoment<'a> {
-    pub(crate) entry: &'a HistoryEntry,
-    pub(crate) since_ms: u32,
-}
-
-#[derive(Template)]
+/// Renders as the ticks, in UTC. `plots.js` moves them to the reader's time zone.
+#[derive(Debug, Clone, Copy, Template)]
 #[template(path = "time_axis.svg")]
-struct TimeAxis {
-    height: u32,
-    left: u32,
-    ticks: Vec<(f64, &'static str)>,
-    rows: Vec<AxisRow>,
+pub(crate) struct TimeAxis {
+    pub(crate) from_unix_ms: i64,
+    pub(crate) to_unix_ms: i64,
 }
 
-struct AxisRow {
-    name: String,
-    y: u32,
-    dots: Vec<AxisDot>,
+/// The place of a period on the axis.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Bar {
+    pub(crate) x: f64,
+    pub(crate) width: f64,
 }
 
-struct AxisDot {
-    x: f64,
-    symbol: Symbol,
-    words: String,
-}
+impl TimeAxis {
+    /// Returns `None` if the period is outside the axis.
+    pub(crate) fn bar(&self, from_unix_ms: i64, to_unix_ms: i64) -> Option<Bar> {
+        // A period ends before it begins if the clock was set back.
+        if from_unix_ms.max(to_unix_ms) < self.from_unix_ms || from_unix_ms > self.to_unix_ms {
+            return None;
+        }
 
-/// Sorts the entries chronologically, by the nodes' clocks.
-pub(crate) fn moments<'a>(entries: impl Iterator<Item = &'a HistoryEntry>) -> Vec<AxisMoment<'a>> {
-    let at = |entry: &HistoryEntry| entry.at_unix_ms.unwrap_or(entry.stored_unix_ms);
-    let mut entries: Vec<&HistoryEntry> = entries.collect();
-    entries.sort_by_key(|entry| at(entry));
-    let first = entries.first().map_or(0, |entry| at(entry));
-    let moment = |entry| AxisMoment {
-        entry,
-        since_ms: u32::try_from(at(entry) - first).unwrap_or(u32::MAX),
-    };
-    entries.into_iter().map(moment).collect()
-}
-
-/// Draws a row for each node with events, and a last row for the collector.
-pub(crate) fn draw(moments: &[AxisMoment<'_>]) -> Html {
-    let mut rows: BTreeMap<(bool, String), Vec<&AxisMoment<'_>>> = BTreeMap::new();
-    for moment in moments {
-        let row = match moment.entry.node() {
-            "" => (true, "Quorate".to_owned()),
-            node => (false, text::cut(node, MAX_NAME)),
-        };
-        rows.entry(row).or_default().push(moment);
+        let x = self.place(from_unix_ms).min(100.0 - MIN_WIDTH);
+        let width = rounded(self.place(to_unix_ms) - x).max(MIN_WIDTH);
+        Some(Bar { x, width })
     }
-    let longest = rows.keys().map(|(_, name)| name.chars().count()).max();
-    let left = u32::try_from(longest.unwrap_or_default()).unwrap_or_default() * LETTER + 20;
-    let last_ms = moments.iter().map(|moment| moment.since_ms).max();
-    let scale = Scale::new(left, last_ms.unwrap_or_default());
-    let row = |(((_, name), moments), y): (((bool, String), Vec<&AxisMoment<'_>>), u32)| AxisRow {
-        name,
-        y,
-        dots: moments.into_iter().map(|it| scale.dot(it)).collect(),
-    };
-    let tops = (0..).map(|row: u32| row * ROW + TOP);
-    let rows: Vec<AxisRow> = rows.into_iter().zip(tops).map(row).collect();
-    let axis = TimeAxis {
-        height: rows.last().map_or(TOP, |row| row.y) + ROW / 2,
-        left,
-        ticks: scale.ticks(),
-        rows,
-    };
-    Safe(axis.render().unwrap_or_default())
+
+    /// Places periods that are sorted by their start, and joins those that touch.
+    pub(crate) fn bars(&self, periods: impl Iterator<Item = (i64, i64)>) -> Vec<Bar> {
+        let mut joined: Vec<(i64, i64)> = Vec::new();
+        for (from, to) in periods {
+            match joined.last_mut() {
+                Some((_, end)) if from <= *end => *end = to.max(*end),
+                _ => joined.push((from, to)),
+            }
+        }
+        joined
+            .into_iter()
+            .filter_map(|(from, to)| self.bar(from, to))
+            .collect()
+    }
+
+    fn length_ms(&self) -> i64 {
+        (self.to_unix_ms - self.from_unix_ms).max(1)
+    }
+
+    fn place(&self, unix_ms: i64) -> f64 {
+        let part = unix_ms.saturating_sub(self.from_unix_ms) as f64 / self.length_ms() as f64;
+        rounded(100.0 * part.clamp(0.0, 1.0))
+    }
+
+    fn interval_ms(&self) -> i64 {
+        let least_ms = self.length_ms() / MAX_TICKS;
+        let short = INTERVALS_MS.into_iter().find(|ms| *ms > least_ms);
+        short.unwrap_or((least_ms / DAY_MS + 1) * DAY_MS)
+    }
+
+    /// Returns the place and label of each tick. Midnight is labelled with its date.
+    fn ticks(&self) -> Vec<(f64, String)> {
+        let interval_ms = self.interval_ms();
+        let mut ticks = Vec::new();
+        for index in self.from_unix_ms / interval_ms + 1..=(self.to_unix_ms - 1) / interval_ms {
+            let unix_ms = index * interval_ms;
+            let format = if unix_ms % DAY_MS == 0 {
+                "%-d %b"
+            } else {
+                "%R"
+            };
+            if let Ok(at) = Timestamp::from_millisecond(unix_ms) {
+                ticks.push((self.place(unix_ms), at.strftime(format).to_string()));
+            }
+        }
+        ticks
+    }
 }
 
-/// A logarithmic scale. The first milliseconds show what failed first, so they get as much room as
-/// the following minutes.
-struct Scale {
-    left: f64,
-    last_ms: u32,
+fn rounded(percent: f64) -> f64 {
+    (percent * 100.0).round() / 100.0
 }
 
-impl Scale {
-    /// Creates a scale that ends at `last_ms`, but spans at least one second.
-    fn new(left: u32, last_ms: u32) -> Self {
-        Self {
-            left: f64::from(left),
-            last_ms: last_ms.max(1_000),
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn hours(from: i64, to: i64) -> TimeAxis {
+        TimeAxis {
+            from_unix_ms: from * HOUR_MS,
+            to_unix_ms: to * HOUR_MS,
         }
     }
 
-    fn place(&self, since_ms: u32) -> f64 {
-        let power_of_ten = |ms: u32| f64::from(ms.saturating_add(1)).log10();
-        let part = power_of_ten(since_ms) / power_of_ten(self.last_ms);
-        (self.left + part * (WIDTH - self.left - 30.0)).round()
-    }
-
-    fn dot(&self, moment: &AxisMoment<'_>) -> AxisDot {
-        let entry = moment.entry;
-        AxisDot {
-            x: self.place(moment.since_ms),
-            symbol: match entry.incident {
-                Some(_) => Symbol::of_severity(entry.severity()),
-                None => Symbol::Plain,
-            },
-            words: format!("{}: {}", delta(moment.since_ms), entry.sentence),
+    #[test]
+    fn ticks_are_round_and_few() {
+        let ticks = hours(18, 42).ticks();
+        assert_eq!(ticks[0], (12.5, "21:00".to_owned()));
+        assert_eq!(ticks[1], (25.0, "2 Jan".to_owned()));
+        for length in 1..800 {
+            let count = hours(5, 5 + length).ticks().len();
+            assert!((3..=9).contains(&count), "{length} h: {count}");
         }
     }
 
-    fn ticks(&self) -> Vec<(f64, &'static str)> {
-        let shown = TICKS.iter().take_while(|(ms, _)| *ms <= self.last_ms);
-        shown.map(|(ms, words)| (self.place(*ms), *words)).collect()
-    }
-}
-
-/// Formats a time offset, such as `+40 ms` or `+1.2 s`.
-pub(crate) fn delta(ms: u32) -> String {
-    match ms {
-        0..1_000 => format!("+{ms} ms"),
-        1_000..60_000 => format!("+{}.{} s", ms / 1_000, ms % 1_000 / 100),
-        _ => format!("+{}", text::age(u64::from(ms))),
+    #[test]
+    fn overlapping_bars_join_and_stay_inside() {
+        let periods = [(-90, -70), (-60, 10), (5, 15), (60, 60), (95, 500)];
+        let periods = periods.map(|(from, to)| (from * HOUR_MS, to * HOUR_MS));
+        let expected = [(0.0, 15.0), (60.0, MIN_WIDTH), (95.0, 5.0)];
+        assert_eq!(
+            hours(0, 100).bars(periods.into_iter()),
+            expected.map(|(x, width)| Bar { x, width })
+        );
     }
 }

@@ -4956,6 +4956,9 @@ pub struct GetTrendsResponse {
     /// Set if stored trends cannot be read. The answer then lacks some or all but the last hour.
     #[prost(string, optional, tag = "8")]
     pub error: ::core::option::Option<::prost::alloc::string::String>,
+    /// Set if the period may lack incidents or maintenance before this time, because only the newest are kept.
+    #[prost(int64, optional, tag = "9")]
+    pub marks_cut_unix_ms: ::core::option::Option<i64>,
 }
 /// The values of one metric at one part of a node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4996,7 +4999,7 @@ pub struct TrendMark {
     /// The present, if it still goes on.
     #[prost(int64, tag = "3")]
     pub to_unix_ms: i64,
-    /// For people: the headline of an incident, or the nodes or switch of a maintenance or backup.
+    /// For people: the headline of an incident, the target, reason and owner of a maintenance, or the node of a backup.
     #[prost(string, tag = "4")]
     pub label: ::prost::alloc::string::String,
     /// The number of the incident, if it is one.

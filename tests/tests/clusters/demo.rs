@@ -79,9 +79,9 @@ fn each_mistake_is_shown_and_a_repair_resolves_it() {
     read(
         &cluster,
         &browser,
-        "/incidents",
-        "over",
-        &["switch sw-b is back"],
+        "/history",
+        "entries",
+        &["resolved: switch sw-b is back"],
     );
 }
 

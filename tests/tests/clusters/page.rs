@@ -174,7 +174,7 @@ fn every_page_is_whole(browser: &Browser) {
         "/?down=pve-01",
         "/node/pve-01",
         "/switch/sw-0",
-        "/incidents",
+        "/history",
         "/maintenance",
         "/rules",
         "/rules/switch-down",

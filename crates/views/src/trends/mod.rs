@@ -1,19 +1,25 @@
-//! The history section that several pages share: plots of a period, what went on in it, and the
-//! settings that changed.
+//! The section that several pages share: plots of a period, and the settings that changed in it.
 
+mod concern;
 mod plot;
 
+use std::ops::Range;
+
 use askama::Template;
-use proto::v1::{GetTrendsResponse, SettingChange, TrendMark, TrendMarkKind};
+use proto::v1::{GetTrendsResponse, SettingChange, TrendMarkKind};
 
 use crate::parts;
 use crate::region::{PageContext, Region};
 use crate::text;
+use crate::time_axis::{Bar, TimeAxis};
 use plot::{METRICS, Plot};
 
-/// The most changes listed, and the most marks of each kind. The newest are shown.
-const MAX_CHANGES: usize = 50;
-const MAX_MARKS: usize = 20;
+pub use concern::narrow_to_incident;
+
+/// The most changes listed. The newest are shown.
+const MAX_CHANGES: usize = 20;
+/// The fewest steps in a plot.
+const MIN_STEPS: u32 = 4;
 /// Each kind of mark with its name, which is also part of its CSS class.
 const MARKS: [(TrendMarkKind, &str); 3] = [
     (TrendMarkKind::Backup, "backup"),
@@ -27,7 +33,7 @@ pub struct TrendRange {
     hours: i64,
     /// Its value in a URL.
     word: &'static str,
-    label: &'static str,
+    pub(crate) label: &'static str,
 }
 
 impl TrendRange {
@@ -52,54 +58,60 @@ impl TrendRange {
     pub fn length_ms(self) -> i64 {
         self.hours * 3_600_000
     }
+
+    /// Returns a link to `page` for each range.
+    pub(crate) fn choices(self, page: &str) -> Vec<Choice> {
+        Vec::from(Self::ALL.map(|range| Choice {
+            label: range.label,
+            address: crate::links::with_range(page, range.word),
+            is_chosen: range == self,
+        }))
+    }
+}
+
+pub(crate) struct Choice {
+    pub(crate) label: &'static str,
+    pub(crate) address: String,
+    pub(crate) is_chosen: bool,
 }
 
 /// Renders the section. If the reader can choose the period, `choice` has the page's URL and the
-/// chosen one.
+/// chosen one. Otherwise `trends` is a selection, and the section does not name what is missing.
 pub fn region(
     context: PageContext<'_>,
     trends: &GetTrendsResponse,
     choice: Option<(&str, TrendRange)>,
 ) -> Region {
+    let steps = shown_steps(trends);
+    let axis = TimeAxis {
+        from_unix_ms: step_start_ms(trends, steps.start),
+        to_unix_ms: step_start_ms(trends, steps.end),
+    };
     let mut section = Section {
         context,
-        choices: choice.map(choices).unwrap_or_default(),
+        choices: choice.map_or_else(Vec::new, |(page, range)| range.choices(page)),
         error: trends.error(),
         plots: Vec::new(),
-        width: plot::width(trends),
-        marks: Vec::new(),
-        times: times(trends),
+        steps,
+        step_length: text::age(u64::from(trends.step_length_s) * 1_000),
+        axis,
+        marks: marks(trends, axis),
         notes: Vec::new(),
-        periods: periods(context, trends),
         changes: trends.changes.iter().rev().take(MAX_CHANGES).collect(),
         older_changes: trends.changes.len().saturating_sub(MAX_CHANGES),
     };
+
     let (mut zero, mut unknown) = (Vec::new(), Vec::new());
     for metric in &METRICS {
         match Plot::new(trends, metric) {
             // The measurements may exist in the part that cannot be read.
-            None if trends.error.is_some() => {}
+            None if trends.error.is_some() || choice.is_none() => {}
             None => unknown.push(metric.title.to_lowercase()),
             Some(plot) if plot.lines.is_empty() => zero.push(metric.title.to_lowercase()),
             Some(plot) => section.plots.push(plot),
         }
     }
-    let truncated = trends.truncated_nodes.clone();
-    if !zero.is_empty() {
-        section.notes.push(format!("No {}.", zero.join(", no ")));
-    }
-    for (what, names) in [
-        ("No measurements", unknown),
-        ("Incomplete, because a limit was reached", truncated),
-    ] {
-        if !names.is_empty() {
-            section.notes.push(format!("{what}: {}.", names.join(", ")));
-        }
-    }
-    let bands = MARKS.map(|(kind, name)| (name, plot::bands(trends, kind)));
-    section.marks.extend(bands);
-    section.marks.push(("change", plot::change_lines(trends)));
-    section.marks.retain(|(_, path)| !path.is_empty());
+    section.notes = notes(trends, &zero, &unknown);
     Region::new("trends", &section)
 }
 
@@ -110,77 +122,81 @@ struct Section<'a> {
     choices: Vec<Choice>,
     error: &'a str,
     plots: Vec<Plot>,
-    width: i64,
-    /// The name and the SVG path of each kind of mark that occurs.
-    marks: Vec<(&'static str, String)>,
-    times: Times,
+    steps: Range<u32>,
+    step_length: String,
+    axis: TimeAxis,
+    marks: Vec<(&'static str, Vec<Bar>)>,
     notes: Vec<String>,
-    periods: Vec<Period<'a>>,
     changes: Vec<&'a SettingChange>,
     older_changes: usize,
 }
 
-struct Choice {
-    label: &'static str,
-    address: String,
-    is_chosen: bool,
-}
-
-/// The time axis.
-struct Times {
-    from_unix_ms: i64,
-    middle_unix_ms: i64,
-    to_unix_ms: i64,
-    step: String,
-}
-
-/// A mark in words.
-struct Period<'a> {
-    from_unix_ms: i64,
-    lasted: String,
-    kind: &'static str,
-    label: &'a str,
-    /// The incident's page. Empty for other marks.
-    address: String,
-}
-
-fn choices((page, chosen): (&str, TrendRange)) -> Vec<Choice> {
-    let choice = |range: TrendRange| Choice {
-        label: range.label,
-        address: crate::links::with_range(page, range.word),
-        is_chosen: range == chosen,
-    };
-    TrendRange::ALL.map(choice).into()
-}
-
-fn times(trends: &GetTrendsResponse) -> Times {
-    let step_ms = u64::from(trends.step_length_s) * 1_000;
-    let length_ms = i64::from(trends.steps) * i64::from(trends.step_length_s) * 1_000;
-    Times {
-        from_unix_ms: trends.from_unix_ms,
-        middle_unix_ms: trends.from_unix_ms + length_ms / 2,
-        to_unix_ms: trends.from_unix_ms + length_ms,
-        step: text::age(step_ms),
+impl Section<'_> {
+    fn is_empty(&self) -> bool {
+        self.error.is_empty()
+            && self.plots.is_empty()
+            && self.notes.is_empty()
+            && self.changes.is_empty()
     }
 }
 
-/// Lists the marks, newest first. Many backups do not push out an incident.
-fn periods<'a>(context: PageContext<'_>, trends: &'a GetTrendsResponse) -> Vec<Period<'a>> {
-    let mut periods = Vec::new();
-    for (kind, name) in MARKS {
-        let period = |mark: &'a TrendMark| Period {
-            from_unix_ms: mark.from_unix_ms,
-            lasted: text::age(mark.to_unix_ms.abs_diff(mark.from_unix_ms)),
-            kind: name,
-            label: &mark.label,
-            address: mark
-                .incident
-                .map(|number| context.links.incident(number))
-                .unwrap_or_default(),
-        };
-        let marks = trends.marks.iter().rev().filter(|it| it.kind() == kind);
-        periods.extend(marks.take(MAX_MARKS).map(period));
+/// Leaves out the time before the first measurement, so that a young installation fills its plots.
+fn shown_steps(trends: &GetTrendsResponse) -> Range<u32> {
+    let firsts = trends
+        .series
+        .iter()
+        .filter_map(|series| series.steps.first());
+    let first = firsts.min().copied().unwrap_or_default();
+    first.min(trends.steps.saturating_sub(MIN_STEPS))..trends.steps
+}
+
+pub(crate) fn step_start_ms(trends: &GetTrendsResponse, step: u32) -> i64 {
+    trends.from_unix_ms + i64::from(step) * i64::from(trends.step_length_s) * 1_000
+}
+
+/// Returns the start and end of each mark of one kind, oldest first.
+pub(crate) fn periods(
+    trends: &GetTrendsResponse,
+    kind: TrendMarkKind,
+) -> impl Iterator<Item = (i64, i64)> {
+    let marks = trends.marks.iter().filter(move |mark| mark.kind() == kind);
+    marks.map(|mark| (mark.from_unix_ms, mark.to_unix_ms))
+}
+
+/// Returns the name and the bars of each kind of mark that occurs.
+fn marks(trends: &GetTrendsResponse, axis: TimeAxis) -> Vec<(&'static str, Vec<Bar>)> {
+    let mut marks = Vec::from(MARKS.map(|(kind, name)| (name, axis.bars(periods(trends, kind)))));
+    let changes = trends
+        .changes
+        .iter()
+        .map(|change| (change.at_unix_ms, change.at_unix_ms));
+    marks.push(("change", axis.bars(changes)));
+
+    marks.retain(|(_, bars)| !bars.is_empty());
+    marks
+}
+
+/// Describes what the plots leave out.
+fn notes(trends: &GetTrendsResponse, zero: &[String], unknown: &[String]) -> Vec<String> {
+    let mut notes = Vec::new();
+    if !zero.is_empty() {
+        notes.push(format!("No {}.", zero.join(", no ")));
     }
-    periods.sort_by_key(|it| std::cmp::Reverse(it.from_unix_ms));
-    periods
+    if unknown.len() == METRICS.len() {
+        notes.push("No measurements. Plots begin about a minute after a node reports.".to_owned());
+    } else if !unknown.is_empty() {
+        notes.push(format!("No measurements: {}.", unknown.join(", ")));
+    }
+
+    if shown_steps(trends).start > 0 {
+        notes.push("The empty start of this period is left out.".to_owned());
+    }
+    if !trends.truncated_nodes.is_empty() {
+        let nodes = parts::names(&trends.truncated_nodes);
+        notes.push(format!("Incomplete, because a limit was reached: {nodes}."));
+    }
+    if trends.marks_cut_unix_ms.is_some() {
+        notes.push("Only the newest incidents and maintenance are marked.".to_owned());
+    }
+    notes
 }

@@ -1,15 +1,15 @@
-//! The geometry of one plot. It is stretched to any size, so all its text is HTML around it.
+//! The geometry of one plot. A line's coordinates are its steps and its values in the plot's unit,
+//! so `plots.js` needs no second copy of the data.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use proto::v1::trend_series::Origin;
-use proto::v1::{GetTrendsResponse, Metric, TrendMarkKind, TrendSeries};
+use proto::v1::{GetTrendsResponse, Metric, TrendSeries};
 
-/// The width of a step, and the height of the area for values. The lanes of marks are below it.
-const STEP: i64 = 4;
-const HEIGHT: u64 = 100;
+/// The most intervals on the value axis.
+const MAX_LEVELS: u64 = 5;
 /// The most lines in a plot. More cannot be told apart.
 const MAX_LINES: usize = 4;
 
@@ -22,19 +22,29 @@ enum Unit {
 }
 
 impl Unit {
-    fn format(self, value: u64) -> String {
-        let (divisor, unit) = match (self, value) {
-            (Self::Count, _) => return value.to_string(),
+    /// Returns the divisor and the name of the unit that suits this value.
+    fn scale(self, value: u64) -> (f64, &'static str) {
+        match (self, value) {
+            (Self::Count, _) => (1.0, ""),
             (Self::Microseconds, _) => (1e3, "ms"),
             (Self::Permille, _) => (10.0, "%"),
             (Self::Kbps, 0..1_000) => (1.0, "kbit/s"),
             (Self::Kbps, 1_000..1_000_000) => (1e3, "Mbit/s"),
             (Self::Kbps, _) => (1e6, "Gbit/s"),
-        };
-        let number = value as f64 / divisor;
-        let precision = if number < 1.0 { 100.0 } else { 10.0 };
-        format!("{} {unit}", (number * precision).round() / precision)
+        }
     }
+
+    fn format(self, value: u64) -> String {
+        let (divisor, unit) = self.scale(value);
+        format!("{} {unit}", scaled(value, divisor))
+    }
+}
+
+/// Divides a value, and rounds its fraction to three significant digits. Only zero becomes zero.
+fn scaled(value: u64, divisor: f64) -> f64 {
+    let dropped_digits = value.max(1).ilog10().saturating_sub(2);
+    let precision = (10_u64.pow(dropped_digits) as f64).min(divisor);
+    (value as f64 / precision).round() * precision / divisor
 }
 
 pub(super) struct MetricRow {
@@ -66,7 +76,10 @@ pub(super) const METRICS: [MetricRow; 8] = [
 pub(super) struct Plot {
     pub(super) title: &'static str,
     /// The value at the upper edge. The lower one is zero.
-    pub(super) top: String,
+    pub(super) top: f64,
+    pub(super) unit: &'static str,
+    /// The labels of the value axis, each with its distance from the top in percent.
+    pub(super) levels: Vec<(f32, String)>,
     /// The highest lines. Lines that are always zero are left out.
     pub(super) lines: Vec<Line>,
     /// The number of further lines that are not always zero.
@@ -77,6 +90,8 @@ pub(super) struct Line {
     pub(super) label: String,
     pub(super) summary: String,
     pub(super) path: String,
+    /// The outline of the area below the line.
+    pub(super) area: String,
 }
 
 /// The series that share a line: a corosync link of all nodes, or a single port.
@@ -105,8 +120,13 @@ impl<'a> Group<'a> {
     }
 
     fn summary(&self, unit: Unit) -> String {
-        let worst = self.nodes.iter().max_by_key(|(_, value)| **value);
-        let worst = worst.filter(|_| self.nodes.len() > 1).map(|it| *it.0);
+        let mut nodes = Vec::from_iter(&self.nodes);
+        nodes.sort_by_key(|(_, value)| Reverse(**value));
+        let worst = match nodes.as_slice() {
+            [(node, highest), (_, second), ..] if highest > second => Some(node),
+            _ => None,
+        };
+
         let total: u64 = self.points.values().sum();
         match (unit, worst) {
             (Unit::Count, None) => format!("{total} in total"),
@@ -116,27 +136,31 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// Draws a level for each step, and leaves a gap where a step was not measured.
-    fn path(&self, top: u64) -> String {
-        let level = |(step, value): (&u32, &u64)| {
-            // Round up, so that a small value is not drawn as zero.
-            let y = HEIGHT.saturating_sub((value * HEIGHT).div_ceil(top));
-            (i64::from(*step) * STEP, y)
-        };
-        let levels = Vec::from_iter(self.points.iter().map(level));
-        let (mut path, mut end) = (String::new(), None);
-        for run in levels.chunk_by(|one, next| (one.0 + STEP, one.1) == *next) {
-            let Some((&(x, y), last)) = run.first().zip(run.last()) else {
-                continue;
-            };
-            let to = last.0 + STEP;
-            // Writing to a String cannot fail.
-            let _ = match end.replace(to) == Some(x) {
-                true => write!(path, "V{y}H{to}"),
-                false => write!(path, "M{x} {y}H{to}"),
-            };
+    /// Draws the line, with a gap where a step was not measured.
+    fn line(&self, label: &str, unit: Unit, divisor: f64) -> Line {
+        let (mut path, mut area) = (String::new(), String::new());
+        let points = Vec::from_iter(&self.points);
+        for run in points.chunk_by(|(step, _), (next, _)| **step + 1 == **next) {
+            // Half a step at each end makes a single measurement visible.
+            let mut piece = String::new();
+            for (step, value) in run {
+                let value = scaled(**value, divisor);
+                // Writing to a String cannot fail.
+                let _ = match piece.is_empty() {
+                    true => write!(piece, "M{step} {value}m-.5 0h.5"),
+                    false => write!(piece, "L{step} {value}"),
+                };
+            }
+            let _ = write!(path, "{piece}h.5");
+            let _ = write!(area, "{piece}h.5V0h-{}Z", run.len());
         }
-        path
+
+        Line {
+            label: label.to_owned(),
+            summary: self.summary(unit),
+            path,
+            area,
+        }
     }
 }
 
@@ -155,22 +179,33 @@ impl Plot {
             };
             groups.entry(label).or_default().add(series, row.unit);
         }
-        let top = round_up(groups.values().map(Group::peak).max()?);
+
+        let peak = groups.values().map(Group::peak).max()?;
+        let (divisor, unit) = row.unit.scale(peak);
+        let interval = round_up(peak / MAX_LEVELS + 1);
+        let intervals = peak / interval + 1;
+        let mut levels = Vec::new();
+        for level in 0..=intervals {
+            let y = (100 * (intervals - level)) as f32 / intervals as f32;
+            levels.push((y, format!("{} {unit}", scaled(level * interval, divisor))));
+        }
+
         let mut shown = Vec::from_iter(groups.iter().filter(|it| it.1.peak() > 0));
         shown.sort_by_cached_key(|(_, group)| Reverse(group.peak()));
         let more = shown.len().saturating_sub(MAX_LINES);
         shown.truncate(MAX_LINES);
         // In the order of their names, lines keep their colours when another one leads.
         shown.sort_by_key(|it| it.0);
-        let line = |(label, group): (&String, &Group<'_>)| Line {
-            label: label.clone(),
-            summary: group.summary(row.unit),
-            path: group.path(top),
-        };
+
         Some(Self {
             title: row.title,
-            top: row.unit.format(top),
-            lines: shown.into_iter().map(line).collect(),
+            top: scaled(intervals * interval, divisor),
+            unit,
+            levels,
+            lines: shown
+                .iter()
+                .map(|(label, group)| group.line(label, row.unit, divisor))
+                .collect(),
             more,
         })
     }
@@ -183,49 +218,8 @@ fn round_up(value: u64) -> u64 {
     round.find(|it| *it >= value).unwrap_or(10 * power)
 }
 
-pub(super) fn width(trends: &GetTrendsResponse) -> i64 {
-    i64::from(trends.steps) * STEP
-}
-
-fn x_of(trends: &GetTrendsResponse, unix_ms: i64) -> i64 {
-    let step_ms = i64::from(trends.step_length_s.max(1)) * 1_000;
-    let since_ms = unix_ms.saturating_sub(trends.from_unix_ms);
-    (since_ms.saturating_mul(STEP) / step_ms).clamp(0, width(trends))
-}
-
-/// Draws the marks of one kind. Backups lie behind the values, and the others have a lane each.
-pub(super) fn bands(trends: &GetTrendsResponse, kind: TrendMarkKind) -> String {
-    let (top, bottom) = match kind {
-        TrendMarkKind::Backup | TrendMarkKind::Unspecified => (0, HEIGHT),
-        TrendMarkKind::Incident => (HEIGHT + 4, HEIGHT + 9),
-        TrendMarkKind::Maintenance => (HEIGHT + 11, HEIGHT + 16),
-    };
-    // A shorter mark would be invisible.
-    let shortest = (width(trends) / 200).max(1);
-    let mut spans: Vec<(i64, i64)> = Vec::new();
-    for mark in trends.marks.iter().filter(|it| it.kind() == kind) {
-        let from = x_of(trends, mark.from_unix_ms).min(width(trends) - shortest);
-        let to = x_of(trends, mark.to_unix_ms).max(from + shortest);
-        match spans.last_mut() {
-            Some((_, end)) if from <= *end => *end = to.max(*end),
-            _ => spans.push((from, to)),
-        }
-    }
-    let band = |(from, to): (i64, i64)| format!("M{from} {top}H{to}V{bottom}H{from}Z");
-    spans.into_iter().map(band).collect()
-}
-
-/// Draws a vertical line at each change of a setting.
-pub(super) fn change_lines(trends: &GetTrendsResponse) -> String {
-    let mut places = Vec::from_iter(trends.changes.iter().map(|it| x_of(trends, it.at_unix_ms)));
-    places.dedup();
-    places.iter().map(|x| format!("M{x} 0V{HEIGHT}")).collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use proto::v1::TrendMark;
-
     use super::*;
 
     fn trends(metric: Metric, all: &[(&str, &[(u32, u32)])]) -> GetTrendsResponse {
@@ -251,8 +245,12 @@ mod tests {
         let one = [(0, 200), (1, 200), (2, 200), (5, 200)];
         let trends = trends(Metric::LatencyUs, &[("a", &one), ("b", &[(2, 4_200)])]);
         let plot = Plot::new(&trends, &METRICS[0]).unwrap();
-        assert_eq!(plot.top, "5 ms");
-        assert_eq!(plot.lines[0].path, "M0 96H8V16H12M20 96H24");
+        assert_eq!((plot.top, plot.unit), (5.0, "ms"));
+        assert_eq!(plot.levels[1], (80.0, "1 ms".to_owned()));
+        assert_eq!(
+            plot.lines[0].path,
+            "M0 0.2m-.5 0h.5L1 0.2L2 4.2h.5M5 0.2m-.5 0h.5h.5"
+        );
         assert_eq!(plot.lines[0].summary, "up to 4.2 ms on b");
         assert!(Plot::new(&trends, &METRICS[1]).is_none());
     }
@@ -271,19 +269,9 @@ mod tests {
     }
 
     #[test]
-    fn overlapping_marks_join_and_stay_inside() {
-        let mut trends = trends(Metric::LatencyUs, &[]);
-        for (from_minute, to_minute) in [(-60, 10), (5, 15), (60, 60), (115, 500)] {
-            trends.marks.push(TrendMark {
-                kind: TrendMarkKind::Backup.into(),
-                from_unix_ms: from_minute * 60_000,
-                to_unix_ms: to_minute * 60_000,
-                ..TrendMark::default()
-            });
-        }
-        assert_eq!(
-            bands(&trends, TrendMarkKind::Backup),
-            "M0 0H12V100H0ZM48 0H49V100H48ZM92 0H96V100H92Z"
-        );
+    fn rounding_keeps_counts_and_small_values() {
+        assert_eq!(scaled(12_345, 1.0).to_string(), "12345");
+        assert_eq!(scaled(12_345, 1e3).to_string(), "12.3");
+        assert_eq!(scaled(2, 1e6).to_string(), "0.000002");
     }
 }

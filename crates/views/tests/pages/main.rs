@@ -9,6 +9,7 @@
 mod agreement;
 mod captured;
 mod checks;
+mod history;
 mod network;
 mod sample;
 mod table;
@@ -28,8 +29,8 @@ use proto::v1;
 use views::cluster::{ClusterPage, Mode};
 use views::details::Details;
 use views::frame::Frame;
+use views::history::HistoryPage;
 use views::incident::IncidentPage;
-use views::incidents::IncidentsPage;
 use views::links::Links;
 use views::maintenance::{BeginForm, MaintenancePage};
 use views::notice::{ErrorPage, LoginPage};
@@ -109,13 +110,24 @@ impl Gallery<'_> {
 
     fn incidents(&mut self) {
         let (context, status) = (self.context, &self.sample.status);
-        self.add("/incidents", &IncidentsPage { context, status });
+        let trends = &trends::day(2);
+        let range = views::trends::TrendRange::from_word("");
+        self.add(
+            "/history",
+            &HistoryPage {
+                context,
+                status,
+                trends,
+                range,
+            },
+        );
         for incident in &status.incidents {
             let page = IncidentPage {
                 context,
                 status,
                 incident,
                 history: &self.sample.history,
+                changes: &trends.changes,
             };
             self.add(&format!("/incidents/{}", incident.number), &page);
         }
@@ -250,6 +262,7 @@ fn every_page_is_well_formed() {
         for asset in [
             &assets::STYLE,
             &assets::SCRIPT,
+            &assets::PLOTS,
             &assets::MORPH,
             &assets::ICON,
         ] {

@@ -31,7 +31,7 @@ impl Page for Alone {
     }
 }
 
-fn day(nodes: usize) -> v1::GetTrendsResponse {
+pub(crate) fn day(nodes: usize) -> v1::GetTrendsResponse {
     let at = |step: u32| sample::ago(i64::from(STEPS - step) * 300);
     let mark = |kind: v1::TrendMarkKind, from, to, label: &str| v1::TrendMark {
         kind: kind.into(),
@@ -124,11 +124,15 @@ fn history_shows_slow_corosync_during_a_backup() {
     for nodes in [2, 8, 32] {
         let html = render(&format!("trends-{nodes}"), &day(nodes));
         assert!(html.len() < 40_000, "{}", html.len());
-        assert!(html.contains(r#"class="is-backup" d="M560 0H640V100H560Z""#));
-        assert!(html.contains("V20H640"), "the line is high in the band");
+        assert!(html.contains(r#""backup"><rect x="48.61%" width="6.95%""#));
+        assert!(
+            html.contains("L140 4L141 4"),
+            "the line is high in the band"
+        );
         assert!(html.contains("/node/pve-01?cluster=lab&amp;range=7d"));
         let words = checks::words(&html);
         for expected in [
+            "0 ms 1 ms 2 ms 3 ms 4 ms 5 ms",
             "link 0 up to 4 ms on pve-01",
             "pve-01 eno1 up to 900 Mbit/s",
             "pve-02 bond0 MTU 9000 → 1500",
@@ -149,4 +153,18 @@ fn unreadable_history_does_not_look_healthy() {
     let words = checks::words(&render("trends-unreadable", &trends));
     assert!(words.contains("The history is incomplete"), "{words}");
     assert!(!words.contains("measure"), "{words}");
+}
+
+#[test]
+fn first_measurement_is_visible() {
+    let mut trends = day(2);
+    for series in &mut trends.series {
+        series.steps = vec![STEPS - 1];
+        series.values.truncate(1);
+    }
+
+    let html = render("trends-young", &trends);
+    assert!(html.contains(r#"data-first="284" data-steps="4""#));
+    assert!(html.contains("M287 0.21m-.5 0h.5h.5"));
+    assert!(!html.contains("is-backup"));
 }

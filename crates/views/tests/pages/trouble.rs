@@ -68,7 +68,7 @@ fn resolved_incident_is_titled_by_its_end() {
     let sample = sample("dead-switch");
     let title = "bond0 of pve-05 is stable again";
     assert!(html(&sample, "/incidents/11").contains(&format!("<b>{title}</b></h1>")));
-    assert!(html(&sample, "/incidents").contains(&format!(">{title}</a>")));
+    assert!(html(&sample, "/history").contains(&format!("resolved: {title}")));
 }
 
 #[test]

@@ -1,0 +1,247 @@
+//! The History page: incidents, maintenance and changes on one time axis, and in one list.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use askama::Template;
+use jiff::Timestamp;
+use proto::v1::{
+    ClusterStatus, GetTrendsResponse, Incident, SettingChange, TrendMark, TrendMarkKind,
+};
+
+use crate::parts::{self, Symbol};
+use crate::region::{Layout, Page, PageContext, Region, Tab};
+use crate::time_axis::{Bar, DAY_MS, TimeAxis};
+use crate::trends::{Choice, TrendRange, periods, step_start_ms};
+use crate::{causes, text};
+
+const MAX_CHANGES: usize = 200;
+/// The most guests that a row names.
+const MAX_GUESTS: usize = 5;
+/// The axis moves in these steps, so that an idle page is rarely sent again.
+const AXIS_STEP_MS: i64 = 60_000;
+
+#[derive(Debug, Template)]
+#[template(path = "history.html", blocks = ["timeline", "entries"])]
+pub struct HistoryPage<'a> {
+    pub context: PageContext<'a>,
+    /// The cluster's status, including its closed incidents.
+    pub status: &'a ClusterStatus,
+    /// The trends of all nodes in `range`.
+    pub trends: &'a GetTrendsResponse,
+    pub range: TrendRange,
+}
+
+struct Row<'a> {
+    at: Timestamp,
+    starts_day: bool,
+    entry: Entry<'a>,
+}
+
+enum Entry<'a> {
+    Incident(&'a Incident),
+    Maintenance(&'a TrendMark),
+    Change(&'a SettingChange),
+}
+
+struct Lane {
+    name: &'static str,
+    marks: Vec<Mark>,
+}
+
+struct Mark {
+    bar: Bar,
+    class: &'static str,
+    title: String,
+    incident: Option<u64>,
+}
+
+impl Lane {
+    fn new(name: &'static str) -> Self {
+        Self {
+            name,
+            marks: Vec::new(),
+        }
+    }
+
+    fn add(&mut self, bars: impl IntoIterator<Item = Bar>, class: &'static str, title: &str) {
+        self.marks.extend(bars.into_iter().map(|bar| Mark {
+            bar,
+            class,
+            title: title.to_owned(),
+            incident: None,
+        }));
+    }
+}
+
+impl Page for HistoryPage<'_> {
+    fn title(&self) -> String {
+        "History".to_owned()
+    }
+
+    fn layout(&self) -> Layout {
+        Layout::Full(Some(Tab::History))
+    }
+
+    fn regions(&self) -> Vec<Region> {
+        vec![
+            Region::new("timeline", &self.as_timeline()),
+            Region::new("entries", &self.as_entries()),
+        ]
+    }
+}
+
+impl HistoryPage<'_> {
+    fn axis(&self) -> TimeAxis {
+        let to_unix_ms = (self.context.now.as_millisecond() / AXIS_STEP_MS + 1) * AXIS_STEP_MS;
+        TimeAxis {
+            from_unix_ms: to_unix_ms - self.range.length_ms(),
+            to_unix_ms,
+        }
+    }
+
+    fn choices(&self) -> Vec<Choice> {
+        self.range.choices(&self.context.links.history())
+    }
+
+    /// Returns the incidents that were open in the range, the worst last. A weak point is advice,
+    /// and not something that happened.
+    fn incidents(&self) -> Vec<&Incident> {
+        let from_unix_ms = self.axis().from_unix_ms;
+        let mut incidents = Vec::new();
+        for incident in &self.status.incidents {
+            let is_recent = incident.closed_unix_ms.is_none_or(|at| at >= from_unix_ms);
+            if is_recent && !causes::is_weak_point(incident) {
+                incidents.push(incident);
+            }
+        }
+        incidents.sort_by_key(|incident| causes::weight(incident.severity()));
+        incidents
+    }
+
+    fn maintenance(&self) -> impl Iterator<Item = &TrendMark> {
+        let marks = self.trends.marks.iter();
+        marks.filter(|mark| mark.kind() == TrendMarkKind::Maintenance)
+    }
+
+    fn changes(&self) -> impl Iterator<Item = &SettingChange> {
+        self.trends.changes.iter().rev().take(MAX_CHANGES)
+    }
+
+    fn headline(&self) -> String {
+        let (incidents, range) = (self.incidents(), self.range.label);
+        if incidents.is_empty() {
+            return format!("No incident recorded in the last {range}");
+        }
+
+        let count = text::count(incidents.len(), "incident");
+        let open = incidents
+            .iter()
+            .filter(|incident| incident.closed_unix_ms.is_none());
+        match open.count() {
+            0 => format!("{count} in the last {range}, none open"),
+            open => format!("{count} in the last {range}, {open} still open"),
+        }
+    }
+
+    fn lanes(&self) -> [Lane; 4] {
+        let axis = self.axis();
+
+        let mut maintenance = Lane::new("Maintenance");
+        for mark in self.maintenance() {
+            let bar = axis.bar(mark.from_unix_ms, mark.to_unix_ms);
+            maintenance.add(bar, "is-maintenance", &mark.label);
+        }
+
+        let mut changes = Lane::new("Changes");
+        for change in self.changes() {
+            let nodes = parts::names(&change.nodes);
+            let title = format!("{nodes} {} {}", change.subject, change.setting);
+            let bar = axis.bar(change.at_unix_ms, change.at_unix_ms);
+            changes.add(bar, "is-change", &title);
+        }
+
+        let mut backups = Lane::new("Backups");
+        let bars = axis.bars(periods(self.trends, TrendMarkKind::Backup));
+        backups.add(bars, "is-backup", "backup");
+
+        [self.incident_lane(axis), maintenance, changes, backups]
+    }
+
+    /// Draws the incidents over the time that has measurements. The rest must not look healthy.
+    fn incident_lane(&self, axis: TimeAxis) -> Lane {
+        let trends = self.trends;
+        let measured = BTreeSet::from_iter(trends.series.iter().flat_map(|series| &series.steps));
+        let watched = measured.into_iter().map(|step| {
+            (
+                step_start_ms(trends, *step),
+                step_start_ms(trends, step + 1),
+            )
+        });
+        let mut lane = Lane::new("Incidents");
+        lane.add(axis.bars(watched), "is-watched", "no incident");
+
+        for incident in self.incidents() {
+            for period in &incident.periods {
+                let to_unix_ms = period.closed_unix_ms.unwrap_or(axis.to_unix_ms);
+                let Some(bar) = axis.bar(period.opened_unix_ms, to_unix_ms) else {
+                    continue;
+                };
+                lane.marks.push(Mark {
+                    bar,
+                    class: Symbol::of_severity(incident.severity()).name(),
+                    title: incident.headline.clone(),
+                    incident: Some(incident.number),
+                });
+            }
+        }
+        lane
+    }
+
+    /// Lists everything, newest first.
+    fn rows(&self) -> Vec<Row<'_>> {
+        let mut entries = Vec::new();
+        for incident in self.incidents() {
+            entries.push((incident.since_unix_ms(), Entry::Incident(incident)));
+        }
+        for mark in self.maintenance() {
+            entries.push((mark.from_unix_ms, Entry::Maintenance(mark)));
+        }
+        for change in self.changes() {
+            entries.push((change.at_unix_ms, Entry::Change(change)));
+        }
+        entries.sort_by_key(|(unix_ms, _)| Reverse(*unix_ms));
+
+        let (mut rows, mut last_day) = (Vec::new(), None);
+        for (unix_ms, entry) in entries {
+            let day = unix_ms / DAY_MS;
+            rows.push(Row {
+                at: Timestamp::from_millisecond(unix_ms).unwrap_or_default(),
+                starts_day: last_day.replace(day) != Some(day),
+                entry,
+            });
+        }
+        rows
+    }
+}
+
+/// `Incident 7 · resolved: switch sw-b is back · came back once`
+fn remarks(incident: &Incident) -> String {
+    let mut remarks = vec![format!("Incident {}", incident.number)];
+    match (incident.closed_unix_ms, &incident.recovery) {
+        (Some(_), Some(recovery)) => remarks.push(format!("resolved: {recovery}")),
+        (Some(_), None) => remarks.push("ended".to_owned()),
+        (None, Some(_)) => remarks.push("no longer seen".to_owned()),
+        (None, None) if !incident.is_found => remarks.push("unconfirmed".to_owned()),
+        (None, None) => {}
+    }
+    match incident.recurrences {
+        0 => {}
+        1 => remarks.push("came back once".to_owned()),
+        many => remarks.push(format!("came back {many} times")),
+    }
+    if incident.silence.is_some() {
+        remarks.push("muted".to_owned());
+    }
+    remarks.join(" · ")
+}

@@ -1,0 +1,106 @@
+//! Selects the measurements that concern an incident, by the elements of its findings.
+
+use facts::name::{IfaceName, NodeName};
+use health::purpose::Purpose;
+use health::topology::{SwitchOf, Topology};
+use proto::v1::subject::Kind;
+use proto::v1::trend_series::Origin;
+use proto::v1::{self, GetTrendsResponse, Incident, TrendSeries};
+
+/// Removes the series of other elements, the marks of other incidents, and the changes of other nodes.
+pub fn narrow_to_incident(
+    trends: &mut GetTrendsResponse,
+    incident: &Incident,
+    topology: &Topology,
+) {
+    let mut subjects = Vec::from_iter(&incident.subject);
+    for finding in &incident.findings {
+        subjects.extend(&finding.subjects);
+    }
+    let elements = Vec::from_iter(subjects.iter().filter_map(|subject| subject.kind.as_ref()));
+    trends.series.retain(|series| {
+        elements
+            .iter()
+            .any(|element| concerns(element, series, topology))
+    });
+
+    trends.marks.retain(|mark| {
+        mark.incident
+            .is_none_or(|number| incident.has_number(number))
+    });
+    if !incident.nodes.is_empty() {
+        let nodes = &incident.nodes;
+        trends
+            .changes
+            .retain(|change| change.nodes.iter().any(|node| nodes.contains(node)));
+    }
+}
+
+fn concerns(element: &Kind, series: &TrendSeries, topology: &Topology) -> bool {
+    let node = series.node.as_str();
+    match &series.origin {
+        Some(Origin::Port(port)) => match (NodeName::new(node), IfaceName::new(port)) {
+            (Ok(node), Ok(port)) => concerns_port(element, &node, &port, topology),
+            _ => false,
+        },
+        Some(Origin::Link(link)) => concerns_corosync(element, node, Some(*link)),
+        None => concerns_corosync(element, node, None),
+    }
+}
+
+/// `link` is `None` for a measurement of all links.
+fn concerns_corosync(element: &Kind, node: &str, link: Option<u32>) -> bool {
+    match element {
+        Kind::Cluster(_) | Kind::SpareVotes(_) => true,
+        Kind::Node(own) | Kind::Membership(own) | Kind::Pmxcfs(own) => own == node,
+        Kind::Network(own) => link.is_none_or(|link| link == *own),
+        Kind::Path(path) => {
+            (path.from == node || path.to == node) && link.is_none_or(|link| link == path.link)
+        }
+        _ => false,
+    }
+}
+
+fn concerns_port(element: &Kind, node: &NodeName, port: &IfaceName, topology: &Topology) -> bool {
+    let graph = topology.graph.nodes.get(node);
+    let needs = graph.into_iter().flat_map(|graph| graph.needs_on(port));
+    let mut purposes = needs.map(|need| &need.purpose);
+
+    match element {
+        Kind::Node(own) => own == node.as_str(),
+        Kind::Interface(own) => {
+            own.node == node.as_str() && carries(node, port, &own.name, topology)
+        }
+        Kind::Vlan(own) => {
+            own.node == node.as_str() && carries(node, port, &own.interface, topology)
+        }
+        Kind::Switch(id) => match topology.switch_of(node, port) {
+            SwitchOf::Known(own) | SwitchOf::System(own) => own.0 == *id,
+            SwitchOf::OneOf(_) | SwitchOf::None | SwitchOf::Unknown => false,
+        },
+        Kind::Need(need) => {
+            need.node == node.as_str()
+                && purposes.any(|own| Some(v1::Purpose::from(own)) == need.purpose)
+        }
+        Kind::Network(link) => {
+            purposes.any(|own| matches!(own, Purpose::Corosync(own) if u32::from(*own) == *link))
+        }
+        Kind::Storage(id) => purposes.any(|own| *own == Purpose::Storage(id.clone())),
+        Kind::Gateway(_) => purposes.any(|own| *own == Purpose::Gateway),
+        _ => false,
+    }
+}
+
+/// Whether the port is the interface, lies below it, or shares a bond with it.
+fn carries(node: &NodeName, port: &IfaceName, interface: &str, topology: &Topology) -> bool {
+    if port.as_str() == interface {
+        return true;
+    }
+    let (Some(graph), Ok(interface)) = (topology.graph.nodes.get(node), IfaceName::new(interface))
+    else {
+        return false;
+    };
+
+    let mut stacks = graph.needs_on(port).flat_map(|need| need.stacks());
+    stacks.any(|stack| stack.has_port(port) && stack.uses(&interface))
+}

@@ -1,0 +1,177 @@
+//! The History page, and what the page of an incident takes from the trends.
+
+use std::collections::BTreeSet;
+
+use health::element::Element;
+use judge::testing::{ClusterFixture, name};
+use proto::v1;
+use views::history::HistoryPage;
+use views::links::Links;
+use views::trends::{TrendRange, narrow_to_incident};
+use views::{Page as _, PageContext};
+
+use crate::trends::day;
+use crate::{pages, sample};
+
+const HOUR_S: i64 = 3_600;
+
+fn incident(number: u64, opened_s: i64, closed_s: Option<i64>) -> v1::Incident {
+    let (opened_unix_ms, closed_unix_ms) = (sample::ago(opened_s), closed_s.map(sample::ago));
+    v1::Incident {
+        number,
+        headline: format!("fault {number}"),
+        opened_unix_ms,
+        closed_unix_ms,
+        periods: vec![v1::IncidentPeriod {
+            opened_unix_ms,
+            closed_unix_ms,
+        }],
+        lasted_ms: 420_000,
+        guests: vec![v1::HurtGuest {
+            id: 402,
+            name: Some("db".to_owned()),
+            ..v1::HurtGuest::default()
+        }],
+        ..v1::Incident::default()
+    }
+}
+
+fn history(incidents: &[v1::Incident], trends: &v1::GetTrendsResponse, range: &str) -> String {
+    let page = HistoryPage {
+        context: PageContext {
+            links: &Links::default(),
+            now: sample::now(),
+            can_act: false,
+        },
+        status: &v1::ClusterStatus {
+            incidents: incidents.to_vec(),
+            ..v1::ClusterStatus::default()
+        },
+        trends,
+        range: TrendRange::from_word(range),
+    };
+    page.regions()
+        .into_iter()
+        .map(|region| region.html)
+        .collect()
+}
+
+#[track_caller]
+fn assert_in_order(mut html: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(html.contains(part), "{part}: {html}");
+        html = html.split_once(part).unwrap().1;
+    }
+}
+
+#[test]
+fn one_list_has_everything_in_the_range() {
+    let incidents = [
+        incident(1, 900 * HOUR_S, None),
+        incident(2, 50 * HOUR_S, Some(49 * HOUR_S)),
+        incident(3, 9 * HOUR_S, Some(8 * HOUR_S)),
+    ];
+
+    let html = history(&incidents, &day(2), "");
+    let parts = [
+        "2 incidents in the last 24 hours, 1 still open",
+        "/incidents/3",
+        "id=\"entries\"",
+        "MTU 9000",
+        "maintenance",
+        "30 min",
+        "fault 3",
+        "/guest/402",
+        "7 min",
+        "fault 1",
+        "open for",
+    ];
+    assert_in_order(&html, &parts);
+    assert!(!html.contains("fault 2"));
+    assert!(history(&incidents, &day(2), "7d").contains("fault 2"));
+}
+
+#[test]
+fn missing_history_does_not_look_healthy() {
+    let watched = "<rect class=\"is-watched\"";
+    let whole = history(&[], &day(2), "");
+    assert!(whole.contains(watched) && !whole.contains("notice"));
+
+    let trends = v1::GetTrendsResponse {
+        error: Some("no ledger".to_owned()),
+        marks_cut_unix_ms: Some(sample::ago(HOUR_S)),
+        truncated_nodes: vec!["pve-02".to_owned()],
+        ..v1::GetTrendsResponse::default()
+    };
+    let html = history(&[], &trends, "");
+    assert_in_order(
+        &html,
+        &["no ledger", "only the newest", "pve-02 may be missing"],
+    );
+    assert!(!html.contains(watched));
+}
+
+#[test]
+fn incident_shows_guests_then_change_then_fix() {
+    let mut sample = sample::healthy("changed", &sample::numbered(2));
+    sample.status.incidents = vec![incident(1, 310, None), incident(2, HOUR_S, None)];
+    let pages = std::collections::BTreeMap::from_iter(pages(&sample, &Links::default()));
+
+    let parts = [
+        "/guest/402",
+        "MTU 9000",
+        "id=\"fix\"",
+        "<details id=\"events\">",
+    ];
+    assert_in_order(&pages["/incidents/1"], &parts);
+    assert!(!pages["/incidents/2"].contains("MTU 9000"));
+}
+
+#[test]
+fn plots_follow_the_elements_of_an_incident() {
+    let fixture = ClusterFixture::of_site("extends = \"simulated/demo\"\nnodes = 3");
+    let topology = fixture.scene().health().topology();
+    let (node, bridge) = (
+        name("pve-02"),
+        facts::name::IfaceName::new("vmbr0").unwrap(),
+    );
+    let other_port = facts::name::IfaceName::new("eno3").unwrap();
+    let (switch, _) = topology
+        .switches
+        .iter()
+        .find(|(_, switch)| switch.label == "sw-a")
+        .unwrap();
+    let knet = Element::Knet {
+        from: node.clone(),
+        to: name("pve-03"),
+        link: 1,
+    };
+
+    for (element, expected) in [
+        (Element::Vlan(node.clone(), bridge, 102), "pve-02 SentKbps"),
+        (Element::Iface(node, other_port), ""),
+        (knet, "pve-02 LatencyUs"),
+        (
+            Element::Storage("nas".to_owned()),
+            "pve-01 SentKbps, pve-02 SentKbps",
+        ),
+        (
+            Element::Switch(switch.0.clone()),
+            "pve-01 SentKbps, pve-02 SentKbps",
+        ),
+        (Element::Ha, ""),
+    ] {
+        let incident = v1::Incident {
+            subject: Some((&element).into()),
+            ..v1::Incident::default()
+        };
+        let mut trends = day(2);
+        narrow_to_incident(&mut trends, &incident, &topology);
+
+        let mut left = BTreeSet::new();
+        for series in &trends.series {
+            left.insert(format!("{} {:?}", series.node, series.metric()));
+        }
+        assert_eq!(Vec::from_iter(left).join(", "), expected, "{element}");
+    }
+}
