@@ -23,6 +23,7 @@ pub mod fleet;
 mod history;
 mod hook;
 mod journal;
+mod past;
 mod plan;
 mod program;
 pub mod python;

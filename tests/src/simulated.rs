@@ -20,6 +20,7 @@ use crate::program::{LocalProgram, free_port};
 
 const CONFIG: &str = "collector.toml";
 const OPERATOR: &str = "operator.json";
+const STATE: &str = "state";
 const ALERTS: &str = "alerts";
 /// The exit codes of `quorate check`.
 const GO: i32 = 0;
@@ -64,11 +65,25 @@ impl SimulatedCluster {
         Ok(cluster)
     }
 
+    /// Like `start`, with 30 days of incidents, maintenance, changes and measurements.
+    pub fn start_with_past() -> Result<Self> {
+        let cluster = Self::launch(SiteSize::DEMO, crate::past::write)?;
+        cluster.wait_for_exit_code(&["check", "pve-03"], |code| code == GO)?;
+        Ok(cluster)
+    }
+
     /// Starts a healthy cluster of any size, and waits until all nodes report.
     pub fn start_with(size: SiteSize) -> Result<Self> {
+        Self::launch(size, |_| Ok(()))
+    }
+
+    /// Calls `prepare` with the collector's state directory, and then starts the programs.
+    fn launch(size: SiteSize, prepare: fn(&Path) -> Result<()>) -> Result<Self> {
         let dir = tempfile::tempdir().context("cannot make a directory for the collector")?;
         let (enrolment, page_port) = (format!("127.0.0.1:{}", free_port()?), free_port()?);
         configure(dir.path(), &enrolment, page_port)?;
+        prepare(&dir.path().join(STATE))?;
+
         let log = fs::File::create(dir.path().join("log"))?;
         let running = LocalProgram::start(collector(dir.path(), &["run"])?.stderr(log))?;
         let count = size.nodes.to_string();
@@ -182,7 +197,7 @@ fn configure(dir: &Path, enrolment: &str, page_port: u16) -> Result<()> {
     let chat = path("chat");
     fs::write(&chat, format!("#!/bin/sh\ncat >> '{}'\n", path(ALERTS)))?;
     fs::set_permissions(&chat, fs::Permissions::from_mode(0o755))?;
-    let (state, port) = (path("state"), free_port()?);
+    let (state, port) = (path(STATE), free_port()?);
     let toml = format!(
         r#"state_dir = "{state}"
 listen = "127.0.0.1:{port}"

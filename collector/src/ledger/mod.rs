@@ -13,6 +13,7 @@ pub mod decision;
 pub mod sql;
 pub mod store;
 pub mod testing;
+pub mod trends;
 pub mod writer;
 
 mod append;
@@ -22,7 +23,6 @@ pub(crate) mod postgres_schema;
 mod read;
 pub(crate) mod retention;
 pub(crate) mod sqlite_schema;
-pub(crate) mod trends;
 
 #[cfg(test)]
 mod tests;

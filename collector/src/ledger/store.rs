@@ -100,7 +100,7 @@ impl LedgerStore {
         }
     }
 
-    pub(crate) async fn save_trends(&self, rows: Vec<TrendRow>) -> Result<(), LedgerError> {
+    pub async fn save_trends(&self, rows: Vec<TrendRow>) -> Result<(), LedgerError> {
         self.file().await?.save_trends(rows).await
     }
 

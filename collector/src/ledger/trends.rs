@@ -24,7 +24,7 @@ const MAX_ROWS_FOLDED: usize = 48;
 
 /// Encoded trends, ready to be stored.
 #[derive(Debug, Clone)]
-pub(crate) struct TrendRow {
+pub struct TrendRow {
     cluster: String,
     began_unix_ms: i64,
     step: Minutes,
@@ -34,7 +34,7 @@ pub(crate) struct TrendRow {
 
 impl TrendRow {
     /// Returns `None` if there is nothing to store.
-    pub(crate) fn new(cluster: &str, began_unix_ms: i64, trends: &Trends) -> Option<Self> {
+    pub fn new(cluster: &str, began_unix_ms: i64, trends: &Trends) -> Option<Self> {
         let period = trends.period()?;
         // Encoding cannot fail: all keys are names or numbers, and the output is in memory.
         let mut encoder = DeflateEncoder::new(Vec::new(), Compression::new(3));

@@ -31,6 +31,10 @@ use self::site::{DemoSite, NodeFacts};
 use agent::Agent;
 use tally::Tally;
 
+pub(crate) use self::site::{DEMO_NAME, demo_site};
+
+pub(crate) const FIRST_CLUSTER: &str = "f1ee7000-0000-4000-8000-000000000000";
+
 /// The command line of `fleet`.
 #[derive(Debug, Clone, clap::Parser)]
 #[command(
@@ -52,7 +56,7 @@ pub struct Options {
     #[arg(long, requires = "enrolment", value_delimiter = ',')]
     token: Vec<String>,
     /// UUID of the first cluster; the others increment it
-    #[arg(long, default_value = "f1ee7000-0000-4000-8000-000000000000")]
+    #[arg(long, default_value = FIRST_CLUSTER)]
     cluster_id: String,
     /// Number of agents per cluster
     #[arg(long, default_value_t = 32)]
@@ -252,7 +256,7 @@ fn names(options: &Options) -> Result<Vec<Name>> {
         names.extend(nodelist.iter().map(|node| Name {
             cluster: id.clone(),
             cluster_name: match options.site {
-                true => site::DEMO_NAME.to_owned(),
+                true => DEMO_NAME.to_owned(),
                 false => format!("fleet-{}", last + cluster as u64 + 1),
             },
             node: node.clone(),

@@ -16,7 +16,7 @@ const FLEET: &str = include_str!("../../site/sites/simulated/fleet.toml");
 const DEMO: &str = include_str!("../../site/sites/simulated/demo.toml");
 
 /// The name of the demo's cluster, which says on every screen that it is not real.
-pub(super) const DEMO_NAME: &str = "simulated";
+pub(crate) const DEMO_NAME: &str = "simulated";
 /// The load of a node in production: HA guests, spread over VLANs.
 const GUESTS_PER_NODE: usize = 30;
 const GUEST_VLANS: std::ops::Range<u16> = 100..110;

@@ -2,7 +2,7 @@
 //!
 //! Needs curl, chromium and chromium-driver.
 
-use quorate_tests::{Browser, Fault, SimulatedCluster, TIMEOUT, wait_until};
+use quorate_tests::{Browser, Fault, SimulatedCluster, SiteSize, TIMEOUT, wait_until};
 use serde_json::Value;
 
 use super::page::is_whole;
@@ -99,4 +99,67 @@ fn network_test_and_rollout_work_in_the_demo() {
     let plan = text(&run(&["rollout"]));
     assert!(plan.contains("2 updates"), "{plan}");
     assert!(plan.contains("GO - safe to upgrade"), "{plan}");
+}
+
+#[test]
+#[ignore = "needs Chromium"]
+fn past_month_is_shown_and_plots_can_be_read() {
+    let cluster = SimulatedCluster::start_with_past().unwrap();
+    let browser = cluster.browser().unwrap();
+    browser.complaints().unwrap();
+    read(
+        &cluster,
+        &browser,
+        "/history",
+        "entries",
+        &["pve-05", "resolved"],
+    );
+    browser.click("#timeline [href$='range=30d']").unwrap();
+    for words in ["VM 402 \"db\"", "sw-b is down", "BIOS update (anna)"] {
+        browser.wait_for_text("entries", words).unwrap();
+    }
+
+    read(
+        &cluster,
+        &browser,
+        "/incidents/3",
+        "cause",
+        &["101-103 → 1 untagged, 101, 103"],
+    );
+    let titles = "[...document.querySelectorAll('.plots figcaption')].map((title) => title.innerText).join()";
+    assert_eq!(
+        browser.value(titles).unwrap(),
+        "Traffic received,Traffic sent"
+    );
+
+    read(
+        &cluster,
+        &browser,
+        "/node/pve-01",
+        "trends",
+        &["Corosync latency"],
+    );
+    let has_value =
+        r"/link 0 0\.\d+ ms/.test(document.querySelector('.plot-tip:not([hidden])')?.textContent)";
+    browser.click(".plot").unwrap();
+    browser
+        .wait_for("the value at the pointer", has_value)
+        .unwrap();
+
+    // This replaces the plot as a live update does.
+    browser.click("#trends [href$='range=7d']").unwrap();
+    browser.wait_for_text("trends", "A step is 60 min").unwrap();
+    let press = "document.querySelector('.plot').dispatchEvent(new KeyboardEvent('keydown', { key: 'Home', bubbles: true }))";
+    browser.value(press).unwrap();
+    browser.wait_for("the first value", has_value).unwrap();
+    let are_local = browser.value("!document.querySelector('.ticks:not([data-local])')");
+    assert_eq!(are_local.unwrap(), true);
+}
+
+#[test]
+#[ignore = "long: starts a collector"]
+fn smallest_and_largest_site_start() {
+    for (nodes, min_guests) in [(2, 0), (32, 3_000)] {
+        SimulatedCluster::start_with(SiteSize { nodes, min_guests }).unwrap();
+    }
 }

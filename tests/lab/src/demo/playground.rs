@@ -1,6 +1,6 @@
-//! The interactive part after the demo, in which the user injects failures.
+//! The interactive part of the demo, in which the user injects failures.
 
-use std::io::{IsTerminal as _, Write as _};
+use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -30,7 +30,7 @@ pub(super) trait Breakable: DemoCluster {
 
 /// Prompts for actions until the user quits.
 pub(super) fn play(screen: &Screen, scene: &mut dyn Breakable) -> Result<()> {
-    if screen.is_hurried() || !std::io::stdin().is_terminal() {
+    if !screen.is_interactive() {
         return Ok(());
     }
     screen.narrate("The cluster is yours now. Break something, and ask:");

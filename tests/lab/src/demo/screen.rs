@@ -38,9 +38,9 @@ impl Screen {
         }
     }
 
-    /// True with `--pause 0`, which disables all prompts.
-    pub(super) fn is_hurried(&self) -> bool {
-        self.pause.is_zero()
+    /// Whether somebody can answer prompts. `--pause 0` disables them.
+    pub(super) fn is_interactive(&self) -> bool {
+        !self.pause.is_zero() && std::io::stdin().is_terminal()
     }
 
     pub(super) fn narrate(&self, words: &str) {

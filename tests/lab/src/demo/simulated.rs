@@ -64,7 +64,7 @@ impl Simulation {
 }
 
 pub(super) fn play(screen: &Screen) -> Result<()> {
-    screen.narrate("The collector, the commands and the web page are real. The nodes are simulated; `cargo xtask demo --real` runs real corosyncs instead, without bonds and guests.");
+    screen.narrate("The collector, the commands and the web page are real. The nodes and their past 30 days are simulated; `cargo xtask demo --real` runs real corosyncs instead, without bonds and guests.");
     let toggles = (1..).zip(Fault::ALL).map(|(number, fault)| Toggle {
         key: format!("{number}"),
         name: fault.subject,
@@ -72,13 +72,25 @@ pub(super) fn play(screen: &Screen) -> Result<()> {
         is_away: false,
     });
     let mut scene = Simulation {
-        cluster: SimulatedCluster::start()?,
+        cluster: SimulatedCluster::start_with_past()?,
         toggles: toggles.collect(),
     };
     screen.narrate("Eight nodes on two switches, with LACP bonds, VLANs, 32 guests, HA and NFS:");
     screen.show(&scene, &["status"])?;
-    screen.show(&scene, &["network"])?;
     screen.invite(&scene)?;
+    println!("\n  History shows what happened last night.");
+
+    match screen.is_interactive() {
+        true => playground::play(screen, &mut scene)?,
+        false => tour(screen, scene)?,
+    }
+    screen.narrate("Everything that was started ends with this program.");
+    Ok(())
+}
+
+/// Plays two faults, if nobody is there to choose.
+fn tour(screen: &Screen, mut scene: Simulation) -> Result<()> {
+    screen.show(&scene, &["network"])?;
     screen.narrate("Is it safe to reboot a node?");
     screen.show(&scene, &["check", "pve-03"])?;
 
@@ -99,10 +111,7 @@ pub(super) fn play(screen: &Screen) -> Result<()> {
     );
     scene.cluster.set(Fault::BOOT_BROKEN, true)?;
     scene.show_no_go(screen, &["check", "pve-07"])?;
-    scene.cluster.set(Fault::BOOT_BROKEN, false)?;
-    playground::play(screen, &mut scene)?;
-    screen.narrate("Everything that was started ends with this program.");
-    Ok(())
+    scene.cluster.set(Fault::BOOT_BROKEN, false)
 }
 
 /// Takes the README's pictures: a dead switch, the prediction for the other one, and the networks
@@ -114,7 +123,7 @@ pub(super) fn take_pictures(out: &Path) -> Result<()> {
         ("curl", "curl"),
     ])?;
     fs::create_dir_all(out)?;
-    let mut cluster = SimulatedCluster::start()?;
+    let mut cluster = SimulatedCluster::start_with_past()?;
     let browser = cluster.browser()?;
     browser.look(Look::LIGHT)?;
     cluster.set(Fault::SWITCH_OFF, true)?;
