@@ -22,9 +22,8 @@ const CONFIG: &str = "collector.toml";
 const OPERATOR: &str = "operator.json";
 const STATE: &str = "state";
 const ALERTS: &str = "alerts";
-/// The exit codes of `quorate check`.
+/// The exit code of `quorate check` for GO.
 const GO: i32 = 0;
-const NO_GO: i32 = 2;
 
 /// The size of the simulated site.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,7 +71,7 @@ impl SimulatedCluster {
         Ok(cluster)
     }
 
-    /// Starts a healthy cluster of any size, and waits until all nodes report.
+    /// Starts a healthy cluster of any size, and waits until all agents are connected.
     pub fn start_with(size: SiteSize) -> Result<Self> {
         Self::launch(size, |_| Ok(()))
     }
@@ -108,8 +107,6 @@ impl SimulatedCluster {
             dir,
         };
         cluster.wait_for_agents(size.nodes)?;
-        // Two nodes, or full ones, never get GO.
-        cluster.wait_for_exit_code(&["check", "pve-02"], |code| code <= NO_GO)?;
         Ok(cluster)
     }
 
