@@ -13,6 +13,7 @@ mod member_addresses;
 mod members;
 pub(crate) mod own_node;
 mod server;
+mod things;
 
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;

@@ -9,27 +9,21 @@ mod outcome;
 mod setup;
 mod ssh;
 mod terminal;
-mod until;
 mod verdict_output;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
 
-use clap::{CommandFactory as _, Parser as _};
-
 /// The clap definition of all commands, for the manual.
 pub fn command() -> clap::Command {
-    command::Cli::command()
+    command::definition()
 }
 
 /// Runs the program.
 pub fn main() -> ExitCode {
     exit::install_panic_hook();
-    let mut args: Vec<std::ffi::OsString> = std::env::args_os().collect();
-    if args.len() == 1 {
-        args.push("status".into());
-    }
-    let run = || match command::Cli::try_parse_from(&args) {
+    let args: Vec<std::ffi::OsString> = std::env::args_os().collect();
+    let run = || match command::parse(&args) {
         Ok(cli) => cli.run(),
         Err(error) => exit::report_parse_error(&error, &command(), &args),
     };

@@ -22,7 +22,7 @@ pub(crate) trait HasOutcome: Serialize {
     }
 }
 
-impl HasOutcome for v1::AlertResponse {
+impl HasOutcome for v1::MuteResponse {
     fn into_outcome(self) -> Option<v1::Outcome> {
         self.outcome
     }

@@ -41,6 +41,11 @@ pub(crate) fn width() -> Option<usize> {
     Some(usize::from(columns).max(NARROWEST))
 }
 
+/// The width for tables, which also fit a standard terminal when they go through a pipe.
+pub(crate) fn table_width() -> usize {
+    width().unwrap_or(80)
+}
+
 /// Escapes untrusted text, so that it cannot move the cursor or change colours.
 pub(crate) fn foreign(text: &str) -> String {
     let escaped = |ch: char| {

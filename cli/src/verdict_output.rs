@@ -67,7 +67,7 @@ fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> Stri
     let valid = format!("this answer is valid for {} s", verdict.valid_ms / 1_000);
     let replay = format!(
         "to see it again: `{}`",
-        shell!("quorate replay {}", verdict.id())
+        shell!("quorate check --replay {}", verdict.id())
     );
     let last = [
         (may && !is_replayed && verdict.valid_ms > 0, valid),

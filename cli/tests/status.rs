@@ -5,8 +5,8 @@
     reason = "test helpers may panic"
 )]
 
-#[path = "status/silences.rs"]
-mod silences;
+#[path = "status/mutes.rs"]
+mod mutes;
 
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::PermissionsExt as _;
@@ -65,6 +65,33 @@ impl Query for Collector {
             )),
             _ => Err(Status::not_found("no such cluster")),
         }
+    }
+
+    async fn find_things(
+        &self,
+        request: Request<v1::FindThingsRequest>,
+    ) -> Result<Response<v1::FindThingsResponse>, Status> {
+        let mut found = v1::FindThingsResponse::default();
+        for name in request.into_inner().names {
+            let (kind, id, incidents) = match name.as_str() {
+                "#7" => (v1::ThingKind::Incident, "7", vec![7]),
+                "6" => (v1::ThingKind::Incident, "6", vec![6]),
+                "pve-01" => (v1::ThingKind::Node, "pve-01", vec![7]),
+                "pve-02" => (v1::ThingKind::Node, "pve-02", vec![]),
+                "link0" => (v1::ThingKind::Link, "0", vec![]),
+                "qdevice" => (v1::ThingKind::Qdevice, "qdevice", vec![]),
+                "dropped" => continue,
+                _ => return Err(Status::not_found(format!("cannot find {name}"))),
+            };
+            found.things.push(v1::Thing {
+                kind: kind.into(),
+                id: id.to_owned(),
+                label: name,
+                incidents,
+                ..v1::Thing::default()
+            });
+        }
+        Ok(Response::new(found))
     }
 
     async fn get_report(
@@ -434,7 +461,7 @@ fn identity_is_read_from_home_directory() {
     let shown = text(&output.stdout);
     expect![[r#"
         pve: quorum OK, 1 of 1 votes, 1 needed, no vote to spare (pve-01 says so)
-          1 open incident; details: `quorate incidents`
+          1 open incident; details: `quorate status NUMBER`
           #7 critical: what is wrong in 7
             What to do: Look at the cable.
 
@@ -624,12 +651,12 @@ fn check_answer(words: &[&str], expected: &Expect) {
 #[test]
 fn incidents_command_lists_root_causes_and_counts_their_effects() {
     check_answer(
-        &["incidents"],
+        &["why", "--incidents"],
         &expect![[r#"
             pve: 1 open incident
               #7 critical: what is wrong in 7
                 since 1970-01-01 00:00:00; background: `quorate explain bond-degraded`
-                with 1 more finding: see quorate incidents 7
+                with 1 more finding: see quorate status incident:7
                 What to do: Look at the cable.
         "#]],
     );
@@ -642,7 +669,7 @@ fn incident_is_looked_up_by_number() {
     let address = serve(&ca).to_string();
     let file = identity(dir.path(), &[address], &ca, &ca);
     let asked = |words: &[&str]| {
-        let words = [&["incidents", "--identity", file.to_str().unwrap()], words].concat();
+        let words = [&["status", "--identity", file.to_str().unwrap()], words].concat();
         run(dir.path(), &words)
     };
     let shown = text(&asked(&["#7"]).stdout);
@@ -662,15 +689,62 @@ fn incident_is_looked_up_by_number() {
     let incident = &answer["clusters"][0]["incidents"][0];
     assert_eq!(incident["number"], 7, "#6 has become part of it");
     assert_eq!(incident["findings"].as_array().unwrap().len(), 2);
-    expect!["error: there is no incident #9, or it ended long ago; open incidents: #7"]
-        .assert_eq(&check_no_answer(&asked(&["9"]), &["#9", "#7"]));
-    assert_eq!(asked(&["seven"]).status.code(), Some(64));
+    check_no_answer(&asked(&["9"]), &["cannot find 9"]);
+
+    assert!(text(&asked(&["pve-01"]).stdout).ends_with(&shown));
+    assert!(!text(&asked(&["pve-02"]).stdout).contains("#7"));
+}
+
+#[test]
+fn check_stops_unless_every_name_is_understood() {
+    let (dir, ca) = (tempfile::tempdir().unwrap(), ca());
+    let file = identity(dir.path(), &[serve(&ca).to_string()], &ca, &ca);
+
+    for name in ["dropped", "qdevice", "typo"] {
+        let output = run(
+            dir.path(),
+            &[
+                "check",
+                "pve-01",
+                name,
+                "--identity",
+                file.to_str().unwrap(),
+            ],
+        );
+        let printed = text(&output.stdout);
+        assert_eq!(output.status.code(), Some(3));
+        assert!(
+            printed.starts_with("UNKNOWN") && printed.contains(name),
+            "{printed}"
+        );
+    }
+}
+
+#[test]
+fn completion_gives_up_when_anything_hangs() {
+    // Opening this pipe blocks forever.
+    let dir = tempfile::tempdir().unwrap();
+    let pipe = dir.path().join("pipe");
+    assert!(
+        Command::new("mkfifo")
+            .arg(&pipe)
+            .status()
+            .unwrap()
+            .success()
+    );
+
+    let output = quorate(
+        dir.path(),
+        &["--names", "--identity", pipe.to_str().unwrap()],
+    );
+    assert_eq!(output.status.code(), Some(3));
+    assert!(output.stdout.is_empty() && output.stderr.is_empty());
 }
 
 #[test]
 fn events_command_prints_one_line_or_json_object_per_event() {
     check_answer(
-        &["events"],
+        &["why", "--events"],
         &expect![[r#"
         1970-01-01 00:00:00  pve-01    kernel     first
         1970-01-01 00:00:00  pve-01    kernel     second
@@ -683,7 +757,8 @@ fn events_command_prints_one_line_or_json_object_per_event() {
     let output = run(
         dir.path(),
         &[
-            "events",
+            "why",
+            "--events",
             "--json",
             "--since",
             "2h",
@@ -708,7 +783,13 @@ fn following_events_reports_disconnects_and_repeats_no_event() {
     let file = identity(dir.path(), std::slice::from_ref(&address), &ca, &ca);
     let output = run(
         dir.path(),
-        &["events", "-f", "--identity", file.to_str().unwrap()],
+        &[
+            "why",
+            "--events",
+            "-f",
+            "--identity",
+            file.to_str().unwrap(),
+        ],
     );
     let shown = text(&output.stdout);
     let sentences: Vec<&str> = shown.lines().map(|line| &line[42..]).collect();
@@ -728,7 +809,7 @@ fn following_events_reports_disconnects_and_repeats_no_event() {
 fn invalid_events_arguments_are_usage_errors() {
     let dir = tempfile::tempdir().unwrap();
     for words in [["--since", "whenever"], ["-n", "10001"], ["-n", "many"]] {
-        let output = run(dir.path(), &[&["events"][..], &words].concat());
+        let output = run(dir.path(), &[&["why", "--events"][..], &words].concat());
         assert_eq!(output.status.code(), Some(64), "{words:?}");
     }
 }
@@ -736,7 +817,7 @@ fn invalid_events_arguments_are_usage_errors() {
 #[test]
 fn what_if_shows_outcome_reasons_and_unknowns() {
     check_answer(
-        &["what-if", "--down", "pve-01,pve-02", "--network", "0"],
+        &["what-if", "pve-01", "pve-02", "link0"],
         &expect![[r#"
             Simulation: Some(Node("pve-01")) and Some(Node("pve-02")) and Some(Network(0)) fail
             Result: might make HA fence nodes; at best, quorum holds, no vote to spare
@@ -746,7 +827,7 @@ fn what_if_shows_outcome_reasons_and_unknowns() {
         "#]],
     );
     check_answer(
-        &["what-if", "--qdevice", "--json"],
+        &["what-if", "qdevice", "--json"],
         &expect![[r#"
             {"sentence":"If Some(Qdevice(Absent)) fail, this follows.","premise":"Some(Qdevice(Absent)) fail","rank":"no_margin","worst":"fencing","partitions":[],"down_nodes":[],"link_losses":[],"fencing":[],"regrouping":null,"explanation":["because of this"],"unknowns":["whether that"],"need_losses":[],"not_checked":["the rest"],"consequences":[],"guests":[]}
         "#]],
@@ -756,7 +837,7 @@ fn what_if_shows_outcome_reasons_and_unknowns() {
 #[test]
 fn risks_command_shows_failures_until_quorum_loss_and_hides_mild_cases() {
     check_answer(
-        &["risks", "--depth", "2"],
+        &["what-if", "--depth", "2"],
         &expect![[r#"
             Losing node pve-01 ends quorum.
 

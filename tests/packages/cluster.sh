@@ -98,7 +98,7 @@ upgrade_all() {
   check "the new collector shows all nodes" retry shows_all_nodes on pve-01 quorate
 }
 
-has_incident() { on collector quorate incidents --json | grep -q "\"$1\""; }
+has_incident() { on collector quorate status --json | grep -q "\"$1\""; }
 
 reboot_quietly() {
   local alerts=$work/collector/root/var/lib/quorate/collector/alerts

@@ -60,7 +60,7 @@ hang() { # MOUNT killable|unkillable
 }
 
 has_logged() { node journalctl --boot --unit=quorate-agent | grep "$1"; }
-has_incident() { node quorate incidents --json | grep "\"$1\""; }
+has_incident() { node quorate status --json | grep "\"$1\""; }
 has_stored_shutdown() { grep -arq 'the node is shutting down' "$root/var/lib/quorate/agent/spool"; }
 is_in_state() { [ "$(node systemctl show -P ActiveState "$1")" = "$2" ]; }
 

@@ -245,7 +245,7 @@ pve-01# quorate check pve-03 \\
 one node# echo quorate1_… | quorate-agent join HOST    by hand
 GO - safe to reboot pve-03
   (pve-02, pve-03) # no prompt
-$ a/quorate risks && ssh pve-03 'reboot [A]'
+$ a/quorate what-if && ssh pve-03 'reboot [A]'
 ```
 
 ```toml
@@ -268,7 +268,7 @@ $ a/quorate risks && ssh pve-03 'reboot [A]'
             (4, "collector", "apt install ./a.deb"),
             (5, "pve-01", "quorate check pve-03 --action reboot"),
             (7, "one node", "echo quorate1_… | quorate-agent join HOST"),
-            (10, "", "a/quorate risks && ssh pve-03 'reboot [A]'"),
+            (10, "", "a/quorate what-if && ssh pve-03 'reboot [A]'"),
         ];
         assert_eq!(actual, expected);
         assert!(found[0].is_root && !found[3].is_root);

@@ -1,4 +1,4 @@
-//! Calls to the Alerts service: silences and acknowledgements.
+//! Calls to the Alerts service: mutes.
 
 use proto::v1;
 use proto::v1::alerts_client::AlertsClient;
@@ -7,32 +7,22 @@ use super::server::Line;
 use super::{Client, ClientError, MAX_ANSWER_BYTES};
 
 impl Client {
-    pub(crate) fn silence(
-        &self,
-        request: &v1::SilenceRequest,
-    ) -> Result<v1::AlertResponse, ClientError> {
-        self.answered(&async |line| alerts(line).silence(request.clone()).await)
+    pub(crate) fn mute(&self, request: &v1::MuteRequest) -> Result<v1::MuteResponse, ClientError> {
+        self.answered(&async |line| alerts(line).mute(request.clone()).await)
     }
 
-    pub(crate) fn expire(
+    pub(crate) fn unmute(
         &self,
-        request: &v1::ExpireRequest,
-    ) -> Result<v1::AlertResponse, ClientError> {
-        self.answered(&async |line| alerts(line).expire(request.clone()).await)
+        request: &v1::UnmuteRequest,
+    ) -> Result<v1::MuteResponse, ClientError> {
+        self.answered(&async |line| alerts(line).unmute(request.clone()).await)
     }
 
-    pub(crate) fn acknowledge(
-        &self,
-        request: &v1::AcknowledgeRequest,
-    ) -> Result<v1::AlertResponse, ClientError> {
-        self.answered(&async |line| alerts(line).acknowledge(request.clone()).await)
-    }
-
-    pub(crate) fn silences(&self, cluster: &str) -> Result<v1::ListSilencesResponse, ClientError> {
-        let request = v1::ListSilencesRequest {
+    pub(crate) fn mutes(&self, cluster: &str) -> Result<v1::ListMutesResponse, ClientError> {
+        let request = v1::ListMutesRequest {
             cluster: cluster.to_owned(),
         };
-        self.answered(&async |line| alerts(line).list_silences(request.clone()).await)
+        self.answered(&async |line| alerts(line).list_mutes(request.clone()).await)
     }
 }
 

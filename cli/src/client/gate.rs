@@ -101,20 +101,6 @@ impl Client {
         })
     }
 
-    pub(crate) fn acceptances(
-        &self,
-        cluster: &str,
-    ) -> Result<v1::ListAcceptancesResponse, ClientError> {
-        let request = v1::ListAcceptancesRequest {
-            cluster: cluster.to_owned(),
-        };
-        self.answered(&async |line| {
-            GateClient::new(line)
-                .list_acceptances(request.clone())
-                .await
-        })
-    }
-
     pub(crate) fn test_network(
         &self,
         request: &v1::TestNetworkRequest,

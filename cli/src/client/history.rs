@@ -5,7 +5,6 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use facts::name::NodeName;
 use proto::v1;
 use tonic::{Status, Streaming};
 
@@ -54,17 +53,6 @@ impl Client {
             .build()
             .map_err(ClientError::Runtime)?;
         runtime.block_on(self.read_history(request, reader))
-    }
-
-    /// Fails with [`ClientError::NotFound`] if the cluster has no such node.
-    pub(crate) fn find_node(&self, cluster: &str, node: &NodeName) -> Result<(), ClientError> {
-        let request = v1::ListHistoryRequest {
-            cluster: cluster.to_owned(),
-            node: node.to_string(),
-            last: Some(0),
-            ..v1::ListHistoryRequest::default()
-        };
-        self.history(request, &mut |_| ControlFlow::Break(()))
     }
 
     async fn read_history(

@@ -1,13 +1,15 @@
 //! `quorate check`: asks whether an action is safe.
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use judge::gate;
 use judge::rule;
-use proto::v1;
+use proto::v1::{self, ThingKind};
 use views::convert::IntoMessage;
 
 use super::action::ActionArg;
+use super::{replay, targets};
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg, own_node};
 use crate::direct::{DirectError, Survey};
 use crate::{answer, exit, terminal, verdict_output};
@@ -16,7 +18,7 @@ const NOT_CHECKED: &str = "  Nothing was checked, so do not reboot yet. If you c
 
 /// Say if it is safe to reboot a node: GO, WARN, NO-GO or UNKNOWN
 ///
-/// It also judges a switch or a corosync network. Several nodes are judged as if all of them went down at once.
+/// It also judges a switch or a corosync link. Several things are judged as if all of them went down at once.
 ///
 /// It reserves nothing: another operator can get GO, too. `quorate maintenance begin` reserves.
 #[derive(Debug, clap::Args)]
@@ -25,9 +27,10 @@ Examples:
   quorate check              on a node: this one
   quorate check pve-03
   quorate check pve-03 --action upgrade --json
-  quorate check --switch sw-a
+  quorate check sw-a
   quorate check pve-03 && ssh pve-03 reboot
   quorate check --local
+  quorate check --replay 019aa8e5c40f3a2b --save verdict.json
 
 The first line is the answer. Below it is a line each for quorum, network and storage, guests, and the
 node's return, the most serious first.
@@ -36,45 +39,44 @@ Exit codes (like Nagios plugins):
    0  GO
    1  WARN
    2  NO-GO
-   3  UNKNOWN: no collector answers, there is no such node, or facts are missing
+   3  UNKNOWN: no collector answers, a name is unknown or ambiguous, or facts are missing
+   4  --replay: listed, or this version judges the same. An old GO is no GO, so never 0
+   5  --replay: this version judges otherwise
   64  wrong usage")]
 pub(crate) struct Args {
-    /// The nodes; on a node it can be left out, and means this one
-    #[arg(value_name = "NODE")]
-    nodes: Vec<String>,
+    /// Nodes, switches or corosync links (link1) [default: this node]
+    #[arg(value_name = "THING")]
+    things: Vec<String>,
     /// Ask only this node, for when the collector is down. The answer is WARN at best
-    #[arg(long, conflicts_with_all = ["nodes", "switch", "network", "cluster", "identity", "collector"])]
+    #[arg(long, conflicts_with_all = ["things", "cluster", "identity", "collector"])]
     local: bool,
     /// What you want to do with the nodes
     #[arg(long, value_enum, default_value_t = ActionArg::Reboot)]
     action: ActionArg,
-    /// A switch to take down, by name or chassis id
-    #[arg(long, value_name = "ID", value_delimiter = ',')]
-    switch: Vec<String>,
-    /// A corosync network to take down: link N of all nodes
-    #[arg(long, value_name = "LINK", value_delimiter = ',')]
-    network: Vec<u32>,
+    /// Judge a saved verdict again: its id, or a file with a / in its name. Without ID, list the latest
+    #[arg(long, value_name = "ID", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["things", "local", "action"])]
+    replay: Option<String>,
+    /// Also write that verdict and its data to a new FILE. It holds guest names, addresses and journal lines
+    #[arg(long, value_name = "FILE", requires = "replay", conflicts_with_all = ["things", "local", "action"])]
+    pub(super) save: Option<PathBuf>,
     #[command(flatten)]
-    cluster: ClusterArg,
+    pub(super) cluster: ClusterArg,
     #[command(flatten)]
-    client_args: ClientArgs,
+    pub(super) client_args: ClientArgs,
     /// Print one JSON object
     #[arg(long)]
-    json: bool,
+    pub(super) json: bool,
 }
 
-pub(crate) fn run(mut args: Args) -> ExitCode {
-    if !args.local && args.nodes.is_empty() && args.switch.is_empty() && args.network.is_empty() {
-        match own_node::here() {
-            Some(node) => args.nodes.push(node.as_str().to_owned()),
-            None => {
-                terminal::print_error(
-                    "this machine is not a node: name one, as in `quorate check pve-03`",
-                );
-                return ExitCode::from(exit::USAGE);
-            }
-        }
+pub(crate) fn run(args: &Args) -> ExitCode {
+    if let Some(id) = &args.replay {
+        return replay::run(args, id);
     }
+    if !args.local && args.things.is_empty() && own_node::here().is_none() {
+        terminal::print_error("this machine is not a node: name one, as in `quorate check pve-03`");
+        return ExitCode::from(exit::USAGE);
+    }
+
     let output = |verdict: v1::Verdict| {
         let text = if args.json {
             answer::to_line(&verdict)
@@ -86,7 +88,7 @@ pub(crate) fn run(mut args: Args) -> ExitCode {
     if args.local {
         return answer::give_coded(check_own_node(args.action).map(output), args.json);
     }
-    match ask(&args) {
+    match ask(args) {
         Err(error @ ClientError::Unreachable { .. }) if !args.json => {
             let advice = terminal::wrap(NOT_CHECKED, 2, terminal::width());
             answer::give_with(exit::UNKNOWN, &(answer::unknown(&error, false) + &advice))
@@ -103,13 +105,18 @@ fn check_own_node(action: ActionArg) -> Result<v1::Verdict, DirectError> {
 }
 
 fn ask(args: &Args) -> Result<v1::Verdict, ClientError> {
-    let request = v1::CheckRequest {
-        cluster: args.cluster.name.clone(),
-        nodes: args.nodes.clone(),
-        action: args.action.on_the_wire(),
-        switches: args.switch.clone(),
-        networks: args.network.clone(),
-        is_watch: false,
+    let (client, cluster) = (Client::new(&args.client_args)?, &args.cluster.name);
+    let mut request = if args.things.is_empty() {
+        v1::CheckRequest {
+            cluster: cluster.clone(),
+            nodes: Vec::from_iter(own_node::here().map(|node| node.to_string())),
+            ..v1::CheckRequest::default()
+        }
+    } else {
+        let kinds = [ThingKind::Node, ThingKind::Switch, ThingKind::Link];
+        targets::check_request(&client, cluster, &args.things, &kinds)?
     };
-    Client::new(&args.client_args)?.check(&request)
+
+    request.action = args.action.on_the_wire();
+    client.check(&request)
 }

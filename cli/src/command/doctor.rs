@@ -146,7 +146,7 @@ fn render(diagnosis: &Diagnosis, width: Option<usize>) -> String {
     let mut text = line(&diagnosis.sentence(), 0, style, width);
     if let Some(overview) = &diagnosis.overview {
         text.push('\n');
-        text += &node_table::table(&NodeTable::new(overview), width.unwrap_or(80));
+        text += &node_table::table(&NodeTable::new(overview), terminal::table_width());
     }
 
     let heading = |title: &str| format!("\n{}", line(title, 0, HEAD, width));

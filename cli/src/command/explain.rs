@@ -22,7 +22,7 @@ Exit codes:
    3  there is no rule of this name
   64  wrong usage")]
 pub(crate) struct Args {
-    /// As `quorate incidents` names it: bond-degraded
+    /// As an incident names it: bond-degraded
     #[arg(value_name = "RULE")]
     rule: Option<String>,
 }
@@ -56,7 +56,7 @@ fn names() -> String {
     let line = |rule: &RuleId| {
         let width = widest.unwrap_or_default();
         let line = format!("{:width$}  {}", rule.name, rule.title());
-        terminal::wrap(&line, width + 2, terminal::width())
+        terminal::wrap(&line, width + 2, Some(terminal::table_width()))
     };
     rule::ALL.iter().map(line).collect()
 }

@@ -1,4 +1,4 @@
-//! `quorate guard`: reserves a node for maintenance (takes the lease), runs a command, waits until
+//! `quorate maintenance run`: reserves a node for maintenance (takes the lease), runs a command, waits until
 //! the node is back and healthy, and ends the lease.
 
 mod interrupted;
@@ -45,20 +45,20 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Run a command as maintenance, and wait until the node is back
 ///
-/// For rolling restarts: each node starts only when the last one is back. If guard runs on the node itself, the
+/// For rolling restarts: each node starts only when the last one is back. If this runs on the node itself, the
 /// reboot stops it, and the maintenance ends by itself.
 #[derive(Debug, Clone, clap::Args)]
 #[command(group = exit::zero_means_go(), after_help = "\
 Examples:
-  quorate guard pve-03 -- ssh pve-03 reboot
+  quorate maintenance run pve-03 -- ssh pve-03 reboot
   for n in pve-0{1..8}; do
-    quorate guard $n --verify \"ssh $n qm list\" \\
+    quorate maintenance run $n --verify \"ssh $n qm list\" \\
       -- ssh $n systemd-run --on-active=2 systemctl reboot || break
   done
 
 (ssh itself exits with 255 when the node goes down under it.)
 
-Guard waits for the node even if the command fails. If the node is not back in time, --verify fails or guard is
+It waits for the node even if the command fails. If the node is not back in time, --verify fails or it is
 interrupted, the maintenance stays open and blocks others. Close it with `quorate maintenance end` or `break`.
 
 Exit codes:
@@ -77,7 +77,7 @@ pub(crate) struct Args {
     pub(super) node: String,
     /// The reason, shown to your colleagues
     // The command is no default, because it can contain a password.
-    #[arg(long, default_value = "quorate guard")]
+    #[arg(long, default_value = "quorate maintenance run")]
     pub(super) reason: String,
     /// How long to wait for the node
     #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = seconds)]

@@ -8,21 +8,27 @@ use facts::shell;
 use facts::shell_command::ShellCommand;
 use jiff::SignedDuration;
 use judge::kind::ReasonKind;
-use proto::v1;
+use judge::thing::Kind;
+use proto::v1::{self, ThingKind};
 
 use super::action::ActionArg;
+use super::{guard, targets};
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::terminal::{BAD, DOUBTFUL, GOOD, PLAIN};
 use crate::{answer, exit, outcome, terminal, verdict_output};
 
-/// Begin or end maintenance of a node: one at a time in a cluster
+/// The kinds of things that can be in maintenance.
+const KINDS: [ThingKind; 2] = [ThingKind::Node, ThingKind::Switch];
+
+/// Reserve a node or switch for work: one at a time in a cluster
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   quorate maintenance begin pve-03 --reason 'new kernel' && ssh pve-03 reboot
+  quorate maintenance run pve-03 -- ssh pve-03 reboot
   quorate maintenance list
   quorate maintenance end pve-03
-  quorate maintenance begin --switch sw-b --reason 'new firmware' --for 30m
+  quorate maintenance begin sw-b --reason 'new firmware' --for 30m
 
 During a maintenance `check` and `begin` say NO-GO to everybody else.
 Its owner can end it. Otherwise it ends by itself:
@@ -56,18 +62,19 @@ pub(crate) struct Args {
 enum MaintenanceCommand {
     /// Check, and reserve the node if it is safe; moves and reboots nothing
     Begin(BeginArgs),
+    Run(guard::Args),
     /// End your maintenance; refused until the node is back and healthy
     End {
-        #[command(flatten)]
-        of: LeaseArgs,
+        /// The node or switch that is in maintenance
+        thing: String,
         /// End it although the node was not rebooted
         #[arg(long)]
         not_rebooted: bool,
     },
     /// End somebody's maintenance by force; your name and reason are logged
     Break {
-        #[command(flatten)]
-        of: LeaseArgs,
+        /// The node or switch that is in maintenance
+        thing: String,
         /// Why
         #[arg(long)]
         reason: String,
@@ -76,26 +83,12 @@ enum MaintenanceCommand {
     List,
 }
 
-/// Options that select a lease.
-#[derive(Debug, clap::Args)]
-#[group(required = true, multiple = false)]
-struct LeaseArgs {
-    /// A node that is in maintenance
-    node: Option<String>,
-    /// The switch, by its name or its chassis id
-    #[arg(long, value_name = "ID")]
-    switch: Option<String>,
-}
-
 #[derive(Debug, clap::Args)]
 #[command(group = exit::zero_means_go())]
 struct BeginArgs {
-    /// The nodes
-    #[arg(value_name = "NODE", required_unless_present = "switch")]
-    nodes: Vec<String>,
-    /// A switch to take down, by name or chassis id
-    #[arg(long, value_name = "ID", conflicts_with_all = ["nodes", "action"])]
-    switch: Option<String>,
+    /// The nodes, or one switch
+    #[arg(value_name = "THING", required = true)]
+    things: Vec<String>,
     /// The reason, shown to your colleagues
     #[arg(long)]
     reason: String,
@@ -124,13 +117,16 @@ pub(crate) fn seconds(text: &str) -> Result<u32, String> {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let (client, cluster) = (Client::new(&args.client_args), args.cluster.name.clone());
+    let client = || Client::new(&args.client_args);
+    let cluster = &args.cluster.name;
     match &args.what {
+        MaintenanceCommand::Run(run) => guard::run(run),
         MaintenanceCommand::List => {
-            answer::give(client.and_then(|client| list(args, &client)), args.json)
+            answer::give(client().and_then(|client| list(args, &client)), args.json)
         }
         MaintenanceCommand::Begin(begin) => {
-            let response = client.and_then(|client| client.begin(begin_request(cluster, begin)));
+            let response =
+                client().and_then(|client| client.begin(begin_request(&client, cluster, begin)?));
             let output = |response| {
                 let text = if args.json {
                     answer::to_line(&response)
@@ -141,42 +137,66 @@ pub(crate) fn run(args: &Args) -> ExitCode {
             };
             answer::give_coded(response.map(output), args.json)
         }
-        MaintenanceCommand::End { of, not_rebooted } => {
-            let request = v1::EndRequest {
-                cluster,
-                node: of.node.clone().unwrap_or_default(),
-                switch: of.switch.clone().unwrap_or_default(),
-                not_rebooted: *not_rebooted,
-            };
-            outcome::give(client.and_then(|client| client.end(&request)), args.json)
+        MaintenanceCommand::End {
+            thing,
+            not_rebooted,
+        } => {
+            let response = client().and_then(|client| {
+                let (node, switch) = node_or_switch(&client, cluster, thing)?;
+                client.end(&v1::EndRequest {
+                    cluster: cluster.clone(),
+                    node,
+                    switch,
+                    not_rebooted: *not_rebooted,
+                })
+            });
+            outcome::give(response, args.json)
         }
-        MaintenanceCommand::Break { of, reason } => {
-            let request = v1::BreakRequest {
-                cluster,
-                node: of.node.clone().unwrap_or_default(),
-                switch: of.switch.clone().unwrap_or_default(),
-                reason: reason.clone(),
-            };
-            let response = client.and_then(|client| client.break_lease(&request));
+        MaintenanceCommand::Break { thing, reason } => {
+            let response = client().and_then(|client| {
+                let (node, switch) = node_or_switch(&client, cluster, thing)?;
+                client.break_lease(&v1::BreakRequest {
+                    cluster: cluster.clone(),
+                    node,
+                    switch,
+                    reason: reason.clone(),
+                })
+            });
             outcome::give(response, args.json)
         }
     }
 }
 
-fn begin_request(cluster: String, begin: &BeginArgs) -> v1::BeginRequest {
-    v1::BeginRequest {
-        check: Some(v1::CheckRequest {
-            cluster,
-            nodes: begin.nodes.clone(),
-            action: begin.action.on_the_wire(),
-            switches: begin.switch.iter().cloned().collect(),
-            ..v1::CheckRequest::default()
-        }),
+/// Returns the `node` and `switch` fields of a request. One of them is empty.
+fn node_or_switch(
+    client: &Client,
+    cluster: &str,
+    name: &str,
+) -> Result<(String, String), ClientError> {
+    let named = targets::check_request(client, cluster, &[name.to_owned()], &KINDS)?;
+    Ok((named.nodes.concat(), named.switches.concat()))
+}
+
+fn begin_request(
+    client: &Client,
+    cluster: &str,
+    begin: &BeginArgs,
+) -> Result<v1::BeginRequest, ClientError> {
+    let mut check = targets::check_request(client, cluster, &begin.things, &KINDS)?;
+    check.action = begin.action.on_the_wire();
+
+    let mut typed_again = Vec::new();
+    for name in begin.overrides.iter().flat_map(|names| names.split(',')) {
+        typed_again.push(Kind::Switch.strip(Kind::Node.strip(name)));
+    }
+
+    Ok(v1::BeginRequest {
+        check: Some(check),
         reason: begin.reason.clone(),
         planned_s: begin.planned_s,
-        r#override: begin.overrides.clone().unwrap_or_default(),
+        r#override: typed_again.join(","),
         ..v1::BeginRequest::default()
-    }
+    })
 }
 
 /// Returns the exit code of `maintenance begin`. It follows the verdict, except that GO or WARN
@@ -224,10 +244,7 @@ fn next_steps(lease: &v1::Lease, action: ActionArg, verdict: &v1::Verdict) -> Ve
     }
     let end = match lease.nodes.first() {
         Some(node) => shell!("quorate maintenance end {} --not-rebooted", node),
-        None => shell!(
-            "quorate maintenance end --switch {} --not-rebooted",
-            lease.switch()
-        ),
+        None => shell!("quorate maintenance end {} --not-rebooted", lease.switch()),
     };
     let settles_s = lease.settles_ms / 1_000;
     let planned = terminal::age(u64::from(lease.planned_s) * 1_000);
@@ -244,7 +261,7 @@ fn work_steps(lease: &v1::Lease, action: ActionArg, stops_ceph: bool) -> Vec<Str
     let node = match lease.nodes.as_slice() {
         [] => {
             return vec![
-                check(shell!("quorate check --switch {}", lease.switch())),
+                check(shell!("quorate check {}", lease.switch())),
                 "Work on the switch.".to_owned(),
             ];
         }
@@ -402,11 +419,11 @@ mod tests {
         expect![[r#"
             Until you finish, all other maintenance gets NO-GO.
             Now do these steps yourself:
-              1. Check again right before you start: `quorate check --switch sw-b`
+              1. Check again right before you start: `quorate check sw-b`
               2. Work on the switch.
             The reservation ends by itself after the reboot, once all is healthy for 30 s.
             If you need more than 60 min, the reservation stays, and Quorate sends a warning.
-            To end it without a reboot: `quorate maintenance end --switch sw-b --not-rebooted`"#]]
+            To end it without a reboot: `quorate maintenance end sw-b --not-rebooted`"#]]
         .assert_eq(&steps(&[], ActionArg::Reboot, true));
     }
 

@@ -1,7 +1,5 @@
 //! The commands: one file each.
 
-mod accept;
-mod ack;
 mod action;
 mod check;
 mod doctor;
@@ -13,92 +11,168 @@ mod incidents;
 mod install;
 mod login;
 mod maintenance;
+mod mute;
 mod network;
 mod network_table;
 mod node_table;
-mod path;
 mod rank;
 mod replay;
 mod risks;
 mod rollout;
 mod severity;
-mod silence;
-mod simulate;
 mod status;
+mod targets;
 mod uninstall;
 mod what_if;
 mod why;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use facts::shell;
 
-/// What is wrong in a Proxmox VE cluster, what would happen if, and is it safe to reboot?
+use crate::terminal::{self, HEAD};
+
+/// What is wrong in a Proxmox VE cluster, and is it safe to reboot?
 #[derive(Debug, Parser)]
 #[command(
     name = "quorate",
     version,
     propagate_version = true,
     after_help = "\
-Exit codes: 0 answered, 3 no answer, 64 wrong usage. Where 0 means GO, --help exits 3; `quorate help COMMAND` exits 0."
+Exit codes: 0 answered, 3 no answer, 64 wrong usage.
+Where 0 means GO, --help exits 3; `quorate help COMMAND` exits 0."
 )]
 pub(crate) struct Cli {
     #[command(subcommand)]
     command: Command,
 }
 
-/// In the order in which people want them, which is that of the help.
-#[derive(Debug, Subcommand)]
-enum Command {
-    Status(status::Args),
-    Doctor(doctor::Args),
-    Check(check::Args),
-    Incidents(incidents::Args),
-    Why(why::Args),
-    Network(network::Args),
-    Path(path::Args),
-    Maintenance(maintenance::Args),
-    Guard(guard::Args),
-    Rollout(rollout::Args),
-    Risks(risks::Args),
-    WhatIf(what_if::Args),
-    Ack(ack::Args),
-    Silence(silence::Args),
-    Accept(accept::Args),
-    Events(events::Args),
-    Explain(explain::Args),
-    Replay(replay::Args),
-    Login(login::Args),
-    Simulate(simulate::Args),
-    Install(install::Args),
-    Uninstall(uninstall::Args),
+/// Declares the commands with their groups in the help. Each module has `Args` and `run`.
+macro_rules! commands {
+    ($($heading:literal { $($variant:ident($module:ident),)+ })+) => {
+        #[derive(Debug, Subcommand)]
+        enum Command {
+            $($($variant($module::Args),)+)+
+        }
+
+        /// The heading and the number of commands of each group.
+        const GROUPS: &[(&str, usize)] = &[$(($heading, [$(stringify!($variant)),+].len())),+];
+
+        impl Cli {
+            pub(crate) fn run(self) -> ExitCode {
+                match self.command {
+                    $($(Command::$variant(args) => $module::run(&args),)+)+
+                }
+            }
+        }
+    };
 }
 
-impl Cli {
-    pub(crate) fn run(self) -> ExitCode {
-        match self.command {
-            Command::Check(args) => check::run(args),
-            Command::Maintenance(args) => maintenance::run(&args),
-            Command::Guard(args) => guard::run(&args),
-            Command::Rollout(args) => rollout::run(&args),
-            Command::Accept(args) => accept::run(&args),
-            Command::Silence(args) => silence::run(&args),
-            Command::Ack(args) => ack::run(&args),
-            Command::Replay(args) => replay::run(&args),
-            Command::Status(args) => status::run(&args),
-            Command::Doctor(args) => doctor::run(&args),
-            Command::Incidents(args) => incidents::run(&args),
-            Command::Events(args) => events::run(&args),
-            Command::Why(args) => why::run(&args),
-            Command::Network(args) => network::run(&args),
-            Command::Path(args) => path::run(&args),
-            Command::Risks(args) => risks::run(&args),
-            Command::WhatIf(args) => what_if::run(&args),
-            Command::Explain(args) => explain::run(&args),
-            Command::Login(args) => login::run(&args),
-            Command::Simulate(args) => simulate::run(&args),
-            Command::Install(args) => install::run(&args),
-            Command::Uninstall(args) => uninstall::run(&args),
+commands! {
+    "Look" {
+        Status(status),
+        Why(why),
+        Network(network),
+        Doctor(doctor),
+        Explain(explain),
+    }
+    "Plan" {
+        Check(check),
+        WhatIf(what_if),
+    }
+    "Work" {
+        Maintenance(maintenance),
+        Rollout(rollout),
+        Mute(mute),
+    }
+    "Set up" {
+        Install(install),
+        Uninstall(uninstall),
+        Login(login),
+    }
+}
+
+const THINGS: &str = "Most commands take a THING: a node, switch, port (pve-03/eno1), storage, VLAN, corosync link (link1), \
+    qdevice, guest or incident. If a name is ambiguous, write its kind: guest:102, vlan:102, incident:102.";
+
+/// Returns the clap definition. Its help lists the commands in groups, which clap cannot do itself.
+pub(crate) fn definition() -> clap::Command {
+    let program = Cli::command();
+    let width = Some(terminal::table_width());
+    let names = program
+        .get_subcommands()
+        .map(|command| command.get_name().len());
+    let column = names.max().unwrap_or_default();
+
+    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    let mut commands = program.get_subcommands();
+    for (heading, count) in GROUPS {
+        template += &format!("\n{HEAD}{heading}:{HEAD:#}\n");
+        for command in commands.by_ref().take(*count) {
+            let about = command.get_about().cloned().unwrap_or_default();
+            let line = format!("  {:column$}  {about}", command.get_name());
+            template += &terminal::wrap(&line, column + 4, width);
+        }
+    }
+    drop(commands);
+
+    let things = terminal::wrap(THINGS, 0, width);
+    template += &format!("\n{things}\n{HEAD}Options:{HEAD:#}\n{{options}}{{after-help}}");
+    program.help_template(template)
+}
+
+/// Parses the command line. Options alone are those of `status`.
+///
+/// A name alone only gets a hint: `quorate $COMMAND pve-03 && reboot` must stop if the variable is empty.
+pub(crate) fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
+    let mut error = match definition().try_get_matches_from(args) {
+        Ok(matches) => return Cli::from_arg_matches(&matches),
+        Err(error) => error,
+    };
+
+    let mut with_status = vec!["quorate".into(), "status".into()];
+    with_status.extend(args.iter().skip(1).cloned());
+    let Ok(Cli {
+        command: Command::Status(status),
+    }) = Cli::try_parse_from(with_status)
+    else {
+        return Err(error);
+    };
+    let Some(thing) = &status.thing else {
+        return Ok(Cli {
+            command: Command::Status(status),
+        });
+    };
+
+    if error.kind() == ErrorKind::InvalidSubcommand {
+        let command = shell!("quorate status {}", terminal::foreign(thing));
+        let tip = format!("if that is a node, guest or switch, try `{command}`");
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![tip.into()]),
+        );
+    }
+    Err(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_of_maintenance_reach_run() {
+        definition().debug_assert();
+        for line in [
+            "quorate maintenance --json --cluster b run pve-03 -- true",
+            "quorate maintenance run --json --cluster b pve-03 -- true",
+        ] {
+            let matches = definition().get_matches_from(line.split(' '));
+            let (_, run) = matches.subcommand().unwrap().1.subcommand().unwrap();
+            let run = guard::Args::from_arg_matches(run).unwrap();
+            assert_eq!((run.json, run.cluster.name.as_str()), (true, "b"));
         }
     }
 }

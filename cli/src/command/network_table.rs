@@ -1,10 +1,13 @@
-//! Prints the tables of `quorate network` and `quorate path`.
+//! Prints the tables of `quorate network`.
 
 use anstyle::Style;
 use views::network_layout::{Line, Table, Tone};
 
 use crate::command::grid::{self, Cell, GridColumn};
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
+
+/// The width below which the names in the first column are not broken.
+const MIN_FIRST_COLUMN: usize = 10;
 
 /// Formats a table with its heading and notes, after an empty line. Columns that do not fit into
 /// `width` continue in another table below, which repeats the first column.
@@ -15,22 +18,56 @@ pub(super) fn table(table: &Table, width: Option<usize>) -> String {
     }
     let mut text = format!("\n{}", terminal::wrap(&heading, 2, width));
     let room = width.unwrap_or(usize::MAX);
+    let table = &with_wrapped_cells(table, room);
     let mut shown: Vec<usize> = Vec::new();
     for index in 0..table.heads.len() {
         let wider = Vec::from_iter(shown.iter().copied().chain([index]));
-        if shown.len() > 1 && !grid::fits_unwrapped(&columns(table, &wider), room) {
-            text += &grid::set(&columns(table, &shown), room);
+        if shown.len() > 1 && !grid::fits_unwrapped(&columns(table, &wider, room), room) {
+            text += &grid::set(&columns(table, &shown, room), room);
             shown.truncate(1);
         }
         shown.push(index);
     }
     if !table.rows.is_empty() {
-        text += &grid::set(&columns(table, &shown), room);
+        text += &grid::set(&columns(table, &shown, room), room);
     }
     for note in &table.notes {
         text += &line(note, "  - ", width);
     }
     text
+}
+
+/// Breaks long cells into lines, so that the first column and any other fit side by side.
+fn with_wrapped_cells(table: &Table, room: usize) -> Table {
+    // Each of the two columns has two spaces before it, and can have a `*` after it.
+    let room = room.saturating_sub(6);
+    let names = table
+        .rows
+        .iter()
+        .filter_map(|row| row.cells.first())
+        .flatten();
+    let widest = names
+        .map(|line| line.text.chars().count())
+        .max()
+        .unwrap_or_default();
+    let head = table.heads.first().map_or(0, String::len);
+    let first = widest.max(head).min((room / 2).max(MIN_FIRST_COLUMN));
+
+    let mut table = table.clone();
+    for row in &mut table.rows {
+        for (index, lines) in row.cells.iter_mut().enumerate() {
+            let width = if index == 0 {
+                first
+            } else {
+                room.saturating_sub(first)
+            };
+            for line in std::mem::take(lines) {
+                let wrapped = terminal::wrap(&terminal::foreign(&line.text), 0, Some(width));
+                lines.extend(wrapped.lines().map(|part| Line::new(part, line.tone)));
+            }
+        }
+    }
+    table
 }
 
 /// Formats a sentence in its colour.
@@ -40,7 +77,7 @@ pub(super) fn line(line: &Line, prefix: &str, width: Option<usize>) -> String {
 }
 
 /// Builds these columns. Each row takes as many lines as its tallest cell among them.
-fn columns(table: &Table, shown: &[usize]) -> Vec<GridColumn> {
+fn columns(table: &Table, shown: &[usize], room: usize) -> Vec<GridColumn> {
     let column = |index: &usize| {
         let mut cells: Vec<Cell> = Vec::new();
         for row in &table.rows {
@@ -50,7 +87,15 @@ fn columns(table: &Table, shown: &[usize]) -> Vec<GridColumn> {
             cells.resize(end, Cell::default());
         }
         let head = table.heads.get(*index).map_or("", String::as_str);
-        GridColumn::new(&terminal::foreign(head), cells)
+        let head = terminal::wrap(
+            &terminal::foreign(head),
+            0,
+            Some(room.saturating_sub(6) / 2),
+        );
+        GridColumn {
+            head: head.lines().map(str::to_owned).collect(),
+            cells,
+        }
     };
     shown.iter().map(column).collect()
 }
@@ -121,6 +166,21 @@ mod tests {
               - a note
         "#]]
         .assert_eq(&plain(None));
+    }
+
+    #[test]
+    fn long_names_fit_80_columns() {
+        for length in [20, 38, 63, 200] {
+            let mut sample = sample();
+            sample.heads[1] = "Z".repeat(length);
+            for cell in &mut sample.rows[0].cells {
+                cell[0] = Line::new("Z".repeat(length), Tone::Differs);
+            }
+
+            let text = anstream::adapter::strip_str(&table(&sample, Some(80))).to_string();
+            assert!(text.lines().all(|line| line.len() <= 80), "{text}");
+            assert!(text.matches('Z').count() >= 4 * length, "{text}");
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Output that `what-if` and `risks` share: the colour of a rank, and the limits of a simulation.
+//! Output that all simulations share: the colour of a rank, and the limits of a simulation.
 
 use anstyle::Style;
 use proto::v1::Rank;

@@ -1,4 +1,4 @@
-//! `quorate replay`: evaluates an earlier safety check again from the data saved with its verdict.
+//! `quorate check --replay`: evaluates an earlier safety check again from the data saved with its verdict.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -14,46 +14,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use views::convert::FromModel;
 
-use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
-use crate::{answer, terminal, verdict_output};
+use super::check::Args;
+use crate::client::{Client, ClientError};
+use crate::{answer, exit, terminal, verdict_output};
 
 /// The exit code if this version's verdict differs from the saved one.
-const OTHERWISE: u8 = 2;
-
-/// Show an earlier verdict, and check it again from the saved data
-///
-/// Without arguments, lists the latest verdicts. The collector keeps each verdict and its data for 30 days. This
-/// version of quorate judges that data again.
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Examples:
-  quorate replay
-  quorate replay 019aa8e5c40f3a2b
-  quorate replay 019aa8e5c40f3a2b --save verdict.json
-  quorate replay ./verdict.json
-
-A saved verdict holds guest names, addresses and journal lines. Read it before you attach it to a bug report.
-
-Exit codes:
-   0  this version judges the same (wording aside), or they are listed
-   2  this version says something else
-   3  UNKNOWN: no collector that answers, or no such verdict
-  64  wrong usage")]
-pub(crate) struct Args {
-    /// The id that `quorate check` printed, or a file that --save wrote (with a / in its name)
-    #[arg(value_name = "ID")]
-    id: Option<String>,
-    /// Also save the verdict and its data to a new FILE
-    #[arg(long, value_name = "FILE", requires = "id")]
-    save: Option<PathBuf>,
-    #[command(flatten)]
-    cluster: ClusterArg,
-    #[command(flatten)]
-    client_args: ClientArgs,
-    /// Print one JSON object
-    #[arg(long)]
-    json: bool,
-}
+const OTHERWISE: u8 = 5;
+/// The exit code of any other answer. It is not 0, which means GO on `check`.
+const ANSWERED: u8 = 4;
 
 #[derive(Debug, thiserror::Error)]
 enum ReplayError {
@@ -91,11 +59,18 @@ struct Replay {
     is_same: bool,
 }
 
-pub(crate) fn run(args: &Args) -> ExitCode {
-    match &args.id {
-        Some(id) => answer::give_coded(again(args, id), args.json),
-        None => answer::give(list(args), args.json),
+/// Replays the verdict with this id. An empty id lists the latest.
+pub(super) fn run(args: &Args, id: &str) -> ExitCode {
+    if !id.is_empty() {
+        return answer::give_coded(again(args, id), args.json);
     }
+    if args.save.is_some() {
+        terminal::print_error(
+            "--save needs the id of a verdict: `quorate check --replay` lists them",
+        );
+        return ExitCode::from(exit::USAGE);
+    }
+    answer::give_coded(list(args).map(|text| (ANSWERED, text)), args.json)
 }
 
 fn list(args: &Args) -> Result<String, ReplayError> {
@@ -155,7 +130,7 @@ fn again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
     } else {
         render(&replay)
     };
-    Ok((if is_same { 0 } else { OTHERWISE }, text))
+    Ok((if is_same { ANSWERED } else { OTHERWISE }, text))
 }
 
 /// Extracts the parts of a verdict that a replay compares: the answer, and each reason's kind,

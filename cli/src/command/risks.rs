@@ -1,52 +1,16 @@
-//! `quorate risks`: simulates every failure and lists the worst first.
+//! `quorate what-if` without names: simulates every failure and lists the worst first.
 
 use std::fmt::Write as _;
-use std::process::ExitCode;
 
 use facts::text::counted;
 use proto::v1;
 
-use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
+use super::what_if::Args;
+use crate::client::{Client, ClientError};
 use crate::command::rank;
 use crate::{answer, terminal};
 
-/// Simulate every single failure, the worst first
-///
-/// Ranks nodes, switches, cables, storages and the QDevice by the guests that their failure hurts, and shows how many
-/// failures it takes to lose quorum. Nothing is touched. The exit code says only if the simulation ran.
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Examples:
-  quorate risks
-  quorate risks --depth 2 --all
-  quorate risks --json | jq .margin
-
-Exit codes:
-   0  the failures were simulated
-   3  no answer: no operator's file, no collector that answers, an unknown
-      cluster, or facts are missing
-  64  wrong usage")]
-pub(crate) struct Args {
-    /// With 2, also show pairs that are worse than either failure alone
-    #[arg(long, value_name = "1|2", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=2))]
-    depth: u8,
-    /// Show all failures, not only the worst
-    #[arg(long)]
-    all: bool,
-    #[command(flatten)]
-    cluster: ClusterArg,
-    #[command(flatten)]
-    client_args: ClientArgs,
-    /// Print one JSON object with all simulated failures
-    #[arg(long)]
-    json: bool,
-}
-
-pub(crate) fn run(args: &Args) -> ExitCode {
-    answer::give(ask(args), args.json)
-}
-
-fn ask(args: &Args) -> Result<String, ClientError> {
+pub(super) fn ask(args: &Args) -> Result<String, ClientError> {
     let request = v1::ListRisksRequest {
         cluster: args.cluster.name.clone(),
         with_pairs: args.depth > 1,

@@ -1,4 +1,4 @@
-//! The words, colours and order of severities in `status`, `incidents` and `events`.
+//! The words, colours and order of severities in `status` and `why`.
 
 use std::cmp::Reverse;
 

@@ -14,12 +14,14 @@ use facts::text::error_chain;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use judge::rule::{self, Urgency};
+use judge::thing::Kind;
 use judge::why;
 use proto::v1;
 use serde::Serialize;
 use views::convert::HasText;
 
-use super::events::since;
+use super::events::{self, LineLimit, since};
+use super::incidents;
 use crate::client::own_node::{self, OwnNodeError};
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg, HistoryUpdate};
 use crate::direct::{self, DirectError};
@@ -30,7 +32,7 @@ const MAX_INCIDENTS: usize = 6;
 /// The same for outages that the collector learnt of afterwards.
 const MAX_UNSEEN: usize = 8;
 
-/// Explain an outage: what failed first, which nodes restarted and why
+/// Show what happened: outages, restarts, past incidents, events
 ///
 /// Prints a short summary that you can forward. If no collector answers, root on a node gets it from the node's
 /// journal, even for the time before Quorate was installed.
@@ -40,28 +42,48 @@ Examples:
   quorate why
   quorate why pve-03 --since yesterday
   quorate why --since '2026-11-21 02:00'
+  quorate why sw-a --incidents
+  quorate why pve-03 --events -f
 
 Exit codes:
    0  answered, even if nothing happened
-   3  no answer: no collector and no journal, or there is no such node
+   3  no answer: no collector and no journal, or a name is unknown or ambiguous
   64  wrong usage")]
 pub(crate) struct Args {
-    /// Only what affected this node
-    #[arg(value_name = "NODE", value_parser = |name: &str| NodeName::new(name))]
-    node: Option<NodeName>,
-    /// Since when: yesterday, 2h, 3d, '2026-11-21 14:00'
-    #[arg(long, value_name = "WHEN", default_value = "24h", value_parser = since::parse)]
-    since: Timestamp,
-    #[command(flatten)]
-    cluster: ClusterArg,
-    /// Read this node's journal, and ask no collector
+    /// Only what affected this node, guest, switch, port, storage or VLAN, or only this incident
+    pub(super) thing: Option<String>,
+    /// Since when: yesterday, 2h, 3d, '2026-11-21 14:00' [default for the summary: 24h]
+    #[arg(long, value_name = "WHEN", value_parser = since::parse)]
+    pub(super) since: Option<Timestamp>,
+    /// List the open and past incidents, each with its evidence and what to do
+    #[arg(long, conflicts_with_all = ["events", "local", "lines", "follow"])]
+    incidents: bool,
+    /// List journal lines, changes and incident updates in the order of arrival. THING must be a node
     #[arg(long)]
+    events: bool,
+    /// Only the newest N events, up to 10000, or `all` [default: 50, or all with --since]
+    #[arg(short = 'n', long, value_name = "N", value_parser = events::lines, requires = "events")]
+    pub(super) lines: Option<LineLimit>,
+    /// Keep printing new events, until Ctrl-C
+    #[arg(short, long, requires = "events")]
+    pub(super) follow: bool,
+    #[command(flatten)]
+    pub(super) cluster: ClusterArg,
+    /// Read this node's journal, and ask no collector
+    #[arg(long, conflicts_with_all = ["events", "lines", "follow"])]
     local: bool,
     #[command(flatten)]
-    client_args: ClientArgs,
-    /// Print one JSON object
+    pub(super) client_args: ClientArgs,
+    /// Print one JSON object; with --events, one a line
     #[arg(long)]
-    json: bool,
+    pub(super) json: bool,
+}
+
+impl Args {
+    fn summary_since(&self) -> Timestamp {
+        self.since
+            .unwrap_or_else(|| Timestamp::now() - jiff::SignedDuration::from_hours(24))
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -79,7 +101,7 @@ enum NoJournal {
     #[error(transparent)]
     NoNode(#[from] OwnNodeError),
     #[error("this journal is that of {own}, not of {asked}")]
-    OtherNode { own: NodeName, asked: NodeName },
+    OtherNode { own: NodeName, asked: String },
     #[error(transparent)]
     Unread(#[from] DirectError),
 }
@@ -100,16 +122,23 @@ struct Story {
 type Journals = BTreeMap<NodeName, Vec<JournalEvent>>;
 
 pub(crate) fn run(args: &Args) -> ExitCode {
+    if args.events {
+        return events::run(args);
+    }
+    if args.incidents {
+        return answer::give(list_incidents(args), args.json);
+    }
+
     let lines = story(args).map(|story| match args.json {
         true => answer::to_line(&story),
-        false => plain(&story, args.since, terminal::width()),
+        false => plain(&story, args.summary_since(), terminal::width()),
     });
     answer::give(lines, args.json)
 }
 
 fn story(args: &Args) -> Result<Story, WhyError> {
     if args.local {
-        return Ok(story_from_journals(&own_journal(args)?, args));
+        return Ok(story_from_journals(&own_journal(args)?, None));
     }
     match ask(args) {
         Ok(story) => Ok(story),
@@ -117,7 +146,7 @@ fn story(args: &Args) -> Result<Story, WhyError> {
         Err(error) => {
             let why = error_chain(&error);
             let journal = own_journal(args).map_err(|no| WhyError::Neither(why.clone(), no))?;
-            let mut story = story_from_journals(&journal, args);
+            let mut story = story_from_journals(&journal, None);
             let remark =
                 format!("no collector answers, so this comes from the node's own journal ({why})");
             story.remarks.push(remark);
@@ -126,14 +155,42 @@ fn story(args: &Args) -> Result<Story, WhyError> {
     }
 }
 
+fn find(client: &Client, args: &Args) -> Result<Option<v1::Thing>, ClientError> {
+    let name = args.thing.as_ref();
+    name.map(|name| client.thing(&args.cluster.name, name, &[]))
+        .transpose()
+}
+
+fn list_incidents(args: &Args) -> Result<String, ClientError> {
+    let client = Client::new(&args.client_args)?;
+    let mut status = incidents::about(
+        &client,
+        &args.cluster.name,
+        find(&client, args)?.as_ref(),
+        true,
+    )?;
+
+    let since_ms = args.since.map_or(i64::MIN, Timestamp::as_millisecond);
+    for cluster in &mut status.clusters {
+        cluster.incidents.retain(|incident| {
+            incident
+                .closed_unix_ms
+                .is_none_or(|closed| closed >= since_ms)
+        });
+    }
+    Ok(if args.json {
+        answer::to_line(&status)
+    } else {
+        incidents::render(&status)
+    })
+}
+
 fn ask(args: &Args) -> Result<Story, ClientError> {
     let client = Client::new(&args.client_args)?;
-    if let Some(node) = &args.node {
-        client.find_node(&args.cluster.name, node)?;
-    }
+    let thing = find(&client, args)?;
     let request = v1::ListHistoryRequest {
         cluster: args.cluster.name.clone(),
-        since_unix_ms: Some(args.since.as_millisecond()),
+        since_unix_ms: Some(args.summary_since().as_millisecond()),
         ..v1::ListHistoryRequest::default()
     };
     let (mut journals, mut changes) = (Journals::new(), Vec::new());
@@ -163,10 +220,21 @@ fn ask(args: &Args) -> Result<Story, ClientError> {
         }
     }
 
-    let mut story = story_from_journals(&journals, args);
-    changes.retain(|change| args.node.as_ref().is_none_or(|asked| *asked == change.node));
+    // Restarts and late outages belong to nodes.
+    let mut node = None;
+    match &thing {
+        Some(thing) if thing.kind() == v1::ThingKind::Node => node = NodeName::new(&thing.id).ok(),
+        Some(_) => {
+            journals.clear();
+            changes.clear();
+        }
+        None => {}
+    }
+
+    let mut story = story_from_journals(&journals, node.as_ref());
+    changes.retain(|change| node.as_ref().is_none_or(|asked| *asked == change.node));
     add_unseen(&mut story, unseen::outages(&changes, &skews_ms));
-    add_incidents(&mut story, &incidents, args);
+    add_incidents(&mut story, &incidents, thing.as_ref(), args.summary_since());
     Ok(story)
 }
 
@@ -179,21 +247,29 @@ fn add_unseen(story: &mut Story, outages: Vec<(Timestamp, String)>) {
     }
 
     if more > 0 {
-        let remark = format!("{more} more outages were reported afterwards: `quorate events`");
+        let remark =
+            format!("{more} more outages were reported afterwards: `quorate why --events`");
         story.remarks.push(remark);
     }
 }
 
 fn own_journal(args: &Args) -> Result<Journals, NoJournal> {
     let own = own_node::name()?;
-    if let Some(asked) = args.node.clone().filter(|asked| *asked != own) {
+    if let Some(asked) = args
+        .thing
+        .clone()
+        .filter(|asked| Kind::Node.strip(asked) != own.as_str())
+    {
         return Err(NoJournal::OtherNode { own, asked });
     }
-    Ok(Journals::from([(own, direct::own_journal(args.since)?)]))
+    Ok(Journals::from([(
+        own,
+        direct::own_journal(args.summary_since())?,
+    )]))
 }
 
-fn story_from_journals(journals: &Journals, args: &Args) -> Story {
-    let is_asked = |node: &NodeName| args.node.as_ref().is_none_or(|asked| asked == node);
+fn story_from_journals(journals: &Journals, only: Option<&NodeName>) -> Story {
+    let is_asked = |node: &NodeName| only.is_none_or(|asked| asked == node);
     let node_restarts = |(node, lines): (&NodeName, &Vec<JournalEvent>)| why::restarts(node, lines);
     let restarts: Vec<why::Restart> = journals.iter().flat_map(node_restarts).collect();
     let mut remarks = Vec::new();
@@ -217,14 +293,23 @@ fn story_from_journals(journals: &Journals, args: &Args) -> Story {
     }
 }
 
-fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
-    let since_ms = args.since.as_millisecond();
+fn add_incidents(
+    story: &mut Story,
+    incidents: &[v1::Incident],
+    thing: Option<&v1::Thing>,
+    since: Timestamp,
+) {
+    let since_ms = since.as_millisecond();
     let mut listed = Vec::from_iter(incidents);
     listed.retain(|incident| {
-        let node = args.node.as_ref();
+        let is_concerned = thing.is_none_or(|thing| thing.incidents.contains(&incident.number));
+        if thing.is_some_and(|thing| thing.kind() == v1::ThingKind::Incident) {
+            return is_concerned;
+        }
+
         incident.severity() != v1::Severity::Info
             && !is_weak_point(incident)
-            && node.is_none_or(|node| incident.nodes.iter().any(|own| own == node.as_str()))
+            && is_concerned
             && incident
                 .closed_unix_ms
                 .is_none_or(|closed| closed >= since_ms)
@@ -246,7 +331,7 @@ fn add_incidents(story: &mut Story, incidents: &[v1::Incident], args: &Args) {
     if more > 0 {
         story
             .remarks
-            .push(format!("{more} more: `quorate incidents --all`"));
+            .push(format!("{more} more: `quorate why --incidents`"));
     }
 
     let quorum_lost = rule::corosync::corosync_quorum_lost::RULE.name;
@@ -277,7 +362,7 @@ fn outcome(one: &v1::Incident) -> String {
     if one.closed_unix_ms.is_none() {
         return format!(
             "not resolved yet, see `{}`",
-            shell!("quorate incidents {}", one.number)
+            shell!("quorate status incident:{}", one.number)
         );
     }
     let lasted = lasting(i64::try_from(one.lasted_ms).unwrap_or(i64::MAX));
@@ -320,40 +405,28 @@ fn plain(story: &Story, since: Timestamp, width: Option<usize>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use clap::Parser as _;
-
     use super::*;
 
-    #[derive(clap::Parser)]
-    struct WhyCommand {
-        #[command(flatten)]
-        args: Args,
-    }
-
-    fn incident(number: u64, headline: &str, nodes: &[&str]) -> v1::Incident {
-        v1::Incident {
-            number,
-            headline: headline.to_owned(),
-            severity: v1::Severity::Warning.into(),
-            nodes: nodes.iter().map(ToString::to_string).collect(),
-            ..v1::Incident::default()
-        }
-    }
-
-    /// The number of incidents that `quorate why NODE` lists.
-    fn listed_for(node: &str, incidents: &[v1::Incident]) -> usize {
-        let mut story = Story::default();
-        let args = WhyCommand::parse_from(["why", node]).args;
-        add_incidents(&mut story, incidents, &args);
-        story.lines.len()
-    }
-
     #[test]
-    fn incidents_are_selected_by_affected_node_not_by_wording() {
-        let all = ["pve-01", "pve-02"];
-        let network = incident(1, "corosync link 1 is down between all nodes", &all);
-        assert_eq!(listed_for("pve-02", &[network]), 1);
-        let slower = incident(2, "eno1 of pve-01 is slower than on pve-02", &["pve-01"]);
-        assert_eq!(listed_for("pve-02", &[slower]), 0);
+    fn incidents_are_selected_by_lookup_not_by_wording() {
+        let incidents =
+            [(1, "link 1 is down"), (2, "pve-01 is slower than pve-02")].map(|(number, onset)| {
+                v1::Incident {
+                    number,
+                    onset: onset.to_owned(),
+                    severity: v1::Severity::Warning.into(),
+                    ..v1::Incident::default()
+                }
+            });
+        let thing = v1::Thing {
+            id: "pve-02".to_owned(),
+            incidents: vec![1],
+            ..v1::Thing::default()
+        };
+
+        let mut story = Story::default();
+        add_incidents(&mut story, &incidents, Some(&thing), Timestamp::UNIX_EPOCH);
+        assert_eq!(story.lines.len(), 1);
+        assert!(story.lines[0].sentence.starts_with("link 1"));
     }
 }

@@ -310,7 +310,7 @@ fn install_notes(site: &Site, source: &Source, settings: &CollectorSettings) -> 
                 "The collector runs inside the cluster. While {node} is down or cut off, you get no alerts, no page \
                  and no GO. `{}` says NO-GO until you run `{}`.",
 shell!("quorate check {}", node),
-shell!("quorate accept collector-here {} --until 365d --reason TEXT", node)
+shell!("quorate mute {} --accept=collector-here --for 365d --reason TEXT", node)
             )
         }),
         Some(CollectorPlace::Outside(host)) if host.survey.is_virtual => Some(format!(

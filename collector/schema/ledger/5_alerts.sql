@@ -1,6 +1,6 @@
--- Alerts, silences and acknowledgements.
+-- Alerts and mutes.
 
--- `message` is the pending, delivered or abandoned message, and 0 for silences and acknowledgements.
+-- `message` is the pending, delivered or abandoned message, and 0 for mutes.
 -- `head` is the leading incident of a pending message.
 CREATE TABLE alert_step (
     cluster TEXT NOT NULL,

@@ -71,13 +71,12 @@ use Scope::{No, OwnCluster, OwnNode, Yes};
 pub type Row = (&'static str, [Scope; 4]);
 
 pub const MATRIX: &[Row] = &[
-    ("quorate.v1.Alerts/Silence", [No, No, OwnCluster, No]),
-    ("quorate.v1.Alerts/Expire", [No, No, OwnCluster, No]),
+    ("quorate.v1.Alerts/Mute", [No, No, OwnCluster, No]),
+    ("quorate.v1.Alerts/Unmute", [No, No, OwnCluster, No]),
     (
-        "quorate.v1.Alerts/ListSilences",
+        "quorate.v1.Alerts/ListMutes",
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
-    ("quorate.v1.Alerts/Acknowledge", [No, No, OwnCluster, No]),
     ("quorate.v1.Fleet/Stream", [OwnNode, No, No, No]),
     ("quorate.v1.Fleet/GetDecider", [OwnNode, No, No, No]),
     (
@@ -103,16 +102,16 @@ pub const MATRIX: &[Row] = &[
     ("quorate.v1.Gate/Accept", [No, No, OwnCluster, No]),
     ("quorate.v1.Gate/RevokeAcceptance", [No, No, OwnCluster, No]),
     (
-        "quorate.v1.Gate/ListAcceptances",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
-    (
         "quorate.v1.Gate/GetRollout",
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
     ("quorate.v1.Gate/ChangeRollout", [No, No, OwnCluster, No]),
     (
         "quorate.v1.Query/GetStatus",
+        [No, OwnCluster, OwnCluster, OwnCluster],
+    ),
+    (
+        "quorate.v1.Query/FindThings",
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
     (

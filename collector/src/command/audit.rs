@@ -1,4 +1,4 @@
-//! `quorate-collector audit`: lists changes to identities, leases and silences.
+//! `quorate-collector audit`: lists changes to identities, leases and mutes.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::{ConfigArg, lifetime};
 use crate::exit::{print, print_json};
 use crate::identity::audit::AuditEntry;
 
-/// Lists who changed nodes, people, tokens, keys, the CA, maintenance and silences, and who logged in, oldest first
+/// Lists who changed nodes, people, tokens, keys, the CA, maintenance and mutes, and who logged in, oldest first
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]

@@ -44,7 +44,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     replace(&config.state_dir, &new, &old)
         .with_context(|| format!("cannot replace {}", path.display()))?;
     print(format!(
-        "Created an empty ledger; a running collector uses it within seconds. Maintenance, silences, accepted \
+        "Created an empty ledger; a running collector uses it within seconds. Maintenance, mutes, accepted \
          warnings and history are forgotten. What was left of the old ledger is now {old}."
     ))
 }

@@ -1,6 +1,43 @@
 //! Tables for the terminal, with columns sized to their content.
 
 pub(crate) fn table<const N: usize>(heads: [&str; N], rows: &[[String; N]]) -> String {
+    let size = terminal_size::terminal_size_of(std::io::stdout());
+    fitted(
+        heads,
+        rows,
+        size.map_or(usize::MAX, |(width, _)| width.0.into()),
+    )
+}
+
+/// Formats the rows as columns, or as one paragraph each if the columns are too wide.
+fn fitted<const N: usize>(heads: [&str; N], rows: &[[String; N]], width: usize) -> String {
+    let text = columns(heads, rows);
+    if text.lines().all(|line| line.chars().count() <= width) {
+        return text;
+    }
+
+    let margin = heads
+        .iter()
+        .map(|head| head.len())
+        .max()
+        .unwrap_or_default()
+        + 2;
+    let indent = " ".repeat(margin);
+    let options = textwrap::Options::new(width)
+        .subsequent_indent(&indent)
+        .word_splitter(textwrap::WordSplitter::NoHyphenation);
+
+    let mut lines = Vec::new();
+    for row in rows {
+        for (head, cell) in heads.iter().zip(row) {
+            lines.push(textwrap::fill(&format!("{head:margin$}{cell}"), &options));
+        }
+        lines.push(String::new());
+    }
+    lines.join("\n").trim_end().to_owned()
+}
+
+fn columns<const N: usize>(heads: [&str; N], rows: &[[String; N]]) -> String {
     let mut widths = heads.map(|head| head.chars().count());
     for row in rows {
         for (width, cell) in widths.iter_mut().zip(row) {
@@ -24,6 +61,14 @@ pub(crate) fn table<const N: usize>(heads: [&str; N], rows: &[[String; N]]) -> S
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn long_cells_fit_80_columns() {
+        let name = "n".repeat(63);
+        let text = fitted(["NODE", "STATE"], &[[name.clone(), "word ".repeat(40)]], 80);
+        assert!(text.lines().all(|line| line.len() <= 80), "{text}");
+        assert!(text.contains(&name));
+    }
 
     #[test]
     fn columns_are_aligned() {

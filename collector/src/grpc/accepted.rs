@@ -5,7 +5,7 @@ use judge::lease::accepted::Acceptance;
 use proto::v1;
 use tonic::Status;
 
-use crate::grpc::lease::{LeaseView, line, reason};
+use crate::grpc::lease::line;
 use crate::keeper::state::LeaseRequest;
 
 pub(crate) fn accept(request: &v1::AcceptRequest, by: String) -> Result<LeaseRequest, Status> {
@@ -16,6 +16,14 @@ pub(crate) fn accept(request: &v1::AcceptRequest, by: String) -> Result<LeaseReq
         reason: reason(&request.reason)?,
         by,
     }))
+}
+
+/// A verdict quotes the reason of an acceptance, so there always is one.
+fn reason(text: &str) -> Result<String, Status> {
+    if text.trim().is_empty() {
+        return Ok("no reason given".to_owned());
+    }
+    line("reason", text)
 }
 
 pub(crate) fn revoke(
@@ -29,14 +37,7 @@ pub(crate) fn revoke(
     })
 }
 
-pub(crate) fn list(known: &LeaseView<'_>) -> Result<v1::ListAcceptancesResponse, Status> {
-    let acceptances = known.decided()?.accepted().at(known.now.unix_ms);
-    Ok(v1::ListAcceptancesResponse {
-        acceptances: acceptances.map(message).collect(),
-    })
-}
-
-fn message(acceptance: &Acceptance) -> v1::Acceptance {
+pub(crate) fn message(acceptance: &Acceptance) -> v1::Acceptance {
     v1::Acceptance {
         kind: acceptance.kind.name().to_owned(),
         subject: Some((&acceptance.subject).into()),

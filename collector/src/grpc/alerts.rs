@@ -1,23 +1,31 @@
-//! The Alerts service: silences and acknowledgements.
+//! The Alerts service: mutes.
 //!
 //! The Gate service authorizes each request, and the task that owns the cluster stores the result.
+//! A mute is stored before its acceptances and ended after them, so that a failure in between never
+//! leaves a verdict milder than the operator believes.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use alerts::alert::SilenceRequest;
-use judge::gate::Unavailable;
+use alerts::alert::{Mute, MuteRefusal, MuteRequest, NewMute, moment};
+use alerts::incident::Incident;
+use health::element::Element;
+use judge::gate::{self, ReasonKind, RequestOutcome};
 use proto::v1;
 use proto::v1::alerts_server::{Alerts, AlertsServer};
 use tonic::{Request, Response, Status};
+use views::convert::IntoMessage as _;
 
 use crate::authorization::role::{Asker, asker};
+use crate::grpc::accepted;
 use crate::grpc::gate::GateService;
-use crate::grpc::lease::LeaseView;
-use crate::grpc::{lookup, silence};
+use crate::grpc::lease::{LeaseView, line};
 use crate::identity::node::KnownCluster;
+use crate::keeper::handle::Keeper;
+use crate::keeper::state::{AlertAnswer, LeaseRequest};
 
-/// The request size limit. Ample for two patterns and a reason.
+/// The request size limit. Ample for a reason.
 const MESSAGE_BYTES: usize = 64 << 10;
 
 /// The implementation of the Alerts service.
@@ -36,89 +44,228 @@ impl AlertsService {
         AlertsServer::new(Self { gate }).max_decoding_message_size(MESSAGE_BYTES)
     }
 
-    /// Passes a request to the task that owns the cluster, and logs the request and its result.
-    async fn ask(
+    /// Passes a request to the task that owns the cluster, and logs it with its result.
+    async fn change(
         &self,
         asker: &Asker,
         cluster: &KnownCluster,
-        verb: &str,
-        ask: SilenceRequest,
-    ) -> Result<Response<v1::AlertResponse>, Status> {
-        let named = silence::named(&ask);
-        let answer = match self.gate.serving_keeper(cluster).await {
-            Err(unknown) => silence::response(unknown.into()),
-            Ok(keeper) => {
-                if let SilenceRequest::Silence(silence) = &ask
-                    && let Some(subject) = &silence.subject
-                {
-                    let declared = self.gate.keepers.declared();
-                    lookup::check_subject(&keeper, declared, subject.to_string()).await?;
+        keeper: &Keeper,
+        request: MuteRequest,
+    ) -> v1::Outcome {
+        let (verb, number, state) = match &request {
+            MuteRequest::Begin(new) => {
+                let mut state = format!(
+                    "muted until {}, unless it gets worse",
+                    moment(new.until_unix_ms)
+                );
+                if !new.reason.is_empty() {
+                    state = format!("{state} ({})", new.reason);
                 }
-                let outcome = keeper.alerts(ask).await;
-                let answer = move |known: &LeaseView<'_>| Ok(silence::answer(known, outcome));
-                self.gate.at_leases(keeper, answer).await?
+                ("mute", new.incident, state)
             }
+            MuteRequest::End { incident } => ("unmute", *incident, "not muted any more".to_owned()),
         };
-        let outcome = (&answer.outcome.clone().unwrap_or_default()).into();
-        self.gate.log(asker, verb, cluster, &named, outcome).await;
-        Ok(Response::new(answer))
+
+        let outcome = match keeper.alerts(request).await {
+            Some(AlertAnswer::Done) => RequestOutcome::done(format!("#{number} is {state}")),
+            Some(AlertAnswer::Refused(refusal)) => RequestOutcome::refused(refusal.to_string()),
+            Some(AlertAnswer::NotNow(why)) => RequestOutcome::unknown(why),
+            None => RequestOutcome::unknown("it might not be saved: check with `quorate mute`"),
+        };
+        let outcome: v1::Outcome = outcome.into_message();
+
+        let named = [format!("incident #{number}")];
+        self.gate
+            .log(asker, verb, cluster, &named, (&outcome).into())
+            .await;
+        outcome
+    }
+
+    async fn begin(&self, asker: &Asker, request: v1::MuteRequest) -> Result<v1::Outcome, Status> {
+        let cluster = self.gate.authorize(asker, &request.cluster, &[])?;
+        let reason = line("reason", &request.reason)?;
+        let keeper = match self.gate.serving_keeper(&cluster).await {
+            Ok(keeper) => keeper,
+            Err(why) => return Ok(RequestOutcome::from(why).into_message()),
+        };
+
+        let (incident, until_unix_ms) = (request.incident, request.until_unix_ms);
+        let mut warnings = BTreeSet::new();
+        if request.accept {
+            let found = self
+                .gate
+                .at_leases(keeper.clone(), move |known| Ok(acceptable(known, incident)));
+            match found.await? {
+                Ok(found) => warnings = found,
+                Err(why) => return Ok(RequestOutcome::refused(why).into_message()),
+            }
+        }
+
+        let new = NewMute {
+            incident,
+            until_unix_ms,
+            by: asker.name(),
+            reason,
+            accepted: warnings.clone(),
+        };
+        let mut outcome = self
+            .change(asker, &cluster, &keeper, MuteRequest::Begin(new))
+            .await;
+
+        for (kind, subject) in warnings {
+            if !outcome.is_done() {
+                break;
+            }
+            let named = [format!("{} of {subject}", kind.name())];
+            let accept = v1::AcceptRequest {
+                cluster: String::new(),
+                kind: kind.name().to_owned(),
+                subject: subject.to_string(),
+                until_unix_ms,
+                reason: request.reason.clone(),
+            };
+            let accept = accepted::accept(&accept, asker.name())?;
+            let response = self
+                .gate
+                .change(asker, &cluster, ("accept", &named), accept)
+                .await?;
+
+            let mut next = response.outcome.unwrap_or_default();
+            next.summary = if next.is_done() {
+                format!("{}; verdicts accept {}", outcome.summary, named.concat())
+            } else {
+                format!(
+                    "{}; but {} is not accepted: {}",
+                    outcome.summary,
+                    named.concat(),
+                    next.summary
+                )
+            };
+            outcome = next;
+        }
+        Ok(outcome)
+    }
+
+    async fn end(&self, asker: &Asker, request: v1::UnmuteRequest) -> Result<v1::Outcome, Status> {
+        let cluster = self.gate.authorize(asker, &request.cluster, &[])?;
+        let keeper = match self.gate.serving_keeper(&cluster).await {
+            Ok(keeper) => keeper,
+            Err(why) => return Ok(RequestOutcome::from(why).into_message()),
+        };
+
+        let (view, incident) = (keeper.view(), request.incident);
+        for mute in view
+            .alerts
+            .mutes_about(incident, &view.incidents, keeper.now().unix_ms)
+        {
+            for (kind, subject) in &mute.accepted {
+                let named = [format!("{} of {subject}", kind.name())];
+                let revoke = LeaseRequest::RevokeAcceptance {
+                    kind: kind.name().to_owned(),
+                    subject: subject.to_string(),
+                    by: asker.name(),
+                };
+                let response = self
+                    .gate
+                    .change(asker, &cluster, ("revoke", &named), revoke)
+                    .await?;
+
+                // A refusal means that the acceptance has already ended.
+                let outcome = response.outcome.unwrap_or_default();
+                if !outcome.is_done() && outcome.status() != v1::OutcomeStatus::Refused {
+                    return Ok(outcome);
+                }
+            }
+        }
+
+        Ok(self
+            .change(asker, &cluster, &keeper, MuteRequest::End { incident })
+            .await)
     }
 }
 
 #[tonic::async_trait]
 impl Alerts for AlertsService {
-    async fn silence(
+    async fn mute(
         &self,
-        request: Request<v1::SilenceRequest>,
-    ) -> Result<Response<v1::AlertResponse>, Status> {
-        let asker = asker(&request)?;
-        let request = request.into_inner();
-        let cluster = self.gate.authorize(&asker, &request.cluster, &[])?;
-        let ask = silence::parse_request(&request, asker.name())?;
-        self.ask(&asker, &cluster, "silence", ask).await
+        request: Request<v1::MuteRequest>,
+    ) -> Result<Response<v1::MuteResponse>, Status> {
+        let outcome = Some(self.begin(&asker(&request)?, request.into_inner()).await?);
+        Ok(Response::new(v1::MuteResponse { outcome }))
     }
 
-    async fn expire(
+    async fn unmute(
         &self,
-        request: Request<v1::ExpireRequest>,
-    ) -> Result<Response<v1::AlertResponse>, Status> {
-        let asker = asker(&request)?;
-        let request = request.into_inner();
-        let cluster = self.gate.authorize(&asker, &request.cluster, &[])?;
-        let ask = SilenceRequest::Expire {
-            id: request.id,
-            by: asker.name(),
-        };
-        self.ask(&asker, &cluster, "expire", ask).await
+        request: Request<v1::UnmuteRequest>,
+    ) -> Result<Response<v1::MuteResponse>, Status> {
+        let outcome = Some(self.end(&asker(&request)?, request.into_inner()).await?);
+        Ok(Response::new(v1::MuteResponse { outcome }))
     }
 
-    async fn acknowledge(
+    /// Fails if this collector does not serve the cluster, because an empty list would mislead.
+    async fn list_mutes(
         &self,
-        request: Request<v1::AcknowledgeRequest>,
-    ) -> Result<Response<v1::AlertResponse>, Status> {
+        request: Request<v1::ListMutesRequest>,
+    ) -> Result<Response<v1::ListMutesResponse>, Status> {
         let asker = asker(&request)?;
-        let request = request.into_inner();
-        let cluster = self.gate.authorize(&asker, &request.cluster, &[])?;
-        let ask = silence::parse_acknowledgement(&request, asker.name())?;
-        self.ask(&asker, &cluster, "acknowledge", ask).await
-    }
-
-    /// Lists a cluster's silences. Fails if this collector does not serve the cluster, because an
-    /// empty list would mislead.
-    async fn list_silences(
-        &self,
-        request: Request<v1::ListSilencesRequest>,
-    ) -> Result<Response<v1::ListSilencesResponse>, Status> {
-        let asker = asker(&request)?;
-        let wanted = request.into_inner().cluster;
-        let cluster = self.gate.authorize(&asker, &wanted, &[])?;
+        let cluster = self
+            .gate
+            .authorize(&asker, &request.into_inner().cluster, &[])?;
         let keeper = self.gate.serving_keeper(&cluster).await;
-        let keeper = keeper.map_err(|unknown| not_known("silences", &unknown))?;
-        let list = self.gate.at_leases(keeper, silence::list).await?;
-        Ok(Response::new(list))
+        let keeper = keeper
+            .map_err(|why| Status::failed_precondition(format!("mutes are unknown here: {why}")))?;
+
+        // Missing leases mean that the ledger could not be read, so the mutes are unknown too.
+        let (view, now_unix_ms) = (keeper.view(), keeper.now().unix_ms);
+        let Some(leases) = &view.leases else {
+            return Err(Status::failed_precondition(
+                "cannot read the mutes; the collector's log says why",
+            ));
+        };
+        Ok(Response::new(v1::ListMutesResponse {
+            mutes: view.alerts.mutes(now_unix_ms).map(mute_message).collect(),
+            acceptances: leases
+                .accepted()
+                .at(now_unix_ms)
+                .map(accepted::message)
+                .collect(),
+        }))
     }
 }
 
-fn not_known(what: &str, why: &Unavailable) -> Status {
-    Status::failed_precondition(format!("{what} are unknown here: {why}"))
+/// Returns the warnings of an incident that can be accepted, or why there are none.
+fn acceptable(
+    known: &LeaseView<'_>,
+    number: u64,
+) -> Result<BTreeSet<(ReasonKind, Element)>, String> {
+    let Some(incident) = known
+        .view
+        .incidents
+        .incident(number)
+        .filter(Incident::is_open)
+    else {
+        return Err(MuteRefusal::NoIncident(number).to_string());
+    };
+
+    let found = &known.view.found;
+    let faults = [incident.cause].into_iter().chain(incident.open_faults());
+    let own = Vec::from_iter(faults.filter_map(|fault| fault.finding(found)));
+
+    let warnings = gate::acceptable(&known.scene(), found, &own);
+    if warnings.is_empty() {
+        return Err(format!(
+            "#{number} has no warning that verdicts can accept now: mute it without accepting"
+        ));
+    }
+    Ok(warnings)
+}
+
+pub(super) fn mute_message(mute: &Mute) -> v1::Mute {
+    v1::Mute {
+        incident: mute.incident,
+        headline: mute.headline.clone(),
+        until_unix_ms: mute.until_unix_ms,
+        by: mute.by.clone(),
+        reason: mute.reason.clone(),
+    }
 }

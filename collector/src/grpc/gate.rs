@@ -265,7 +265,7 @@ impl GateService {
 
     /// Passes a lease request to the cluster's task and logs the result. `verb` and `named` are the
     /// action and its objects in the log line.
-    async fn change(
+    pub(super) async fn change(
         &self,
         asker: &Asker,
         cluster: &KnownCluster,
@@ -498,17 +498,6 @@ impl Gate for GateService {
         let response = self.change(&asker, &cluster, ("revoke", &named), ask);
         let outcome = response.await?.outcome;
         Ok(Response::new(v1::AcceptanceResponse { outcome }))
-    }
-
-    async fn list_acceptances(
-        &self,
-        request: Request<v1::ListAcceptancesRequest>,
-    ) -> Result<Response<v1::ListAcceptancesResponse>, Status> {
-        let asker = asker(&request)?;
-        let cluster = self.authorize(&asker, &request.into_inner().cluster, &[])?;
-        let keeper = self.keeper(&cluster).await?;
-        let list = self.at_leases(keeper, accepted::list).await?;
-        Ok(Response::new(list))
     }
 
     /// Lists a cluster's leases. Fails if another collector grants them, because an empty list

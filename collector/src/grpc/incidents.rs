@@ -10,7 +10,7 @@ use proto::fact::family_to_wire;
 use proto::v1;
 use views::convert::FromModel;
 
-use crate::grpc::silence::{acknowledgement, silence};
+use crate::grpc::alerts::mute_message;
 use crate::keeper::Now;
 use crate::keeper::view::ClusterView;
 
@@ -100,17 +100,10 @@ fn message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1::Inciden
             .unwrap_or_default(),
         remedy,
         undo: found.map(|found| found.undo).unwrap_or_default(),
-        acknowledgement: view
+        mute: view
             .alerts
-            .acknowledgements()
-            .find(|known| {
-                incident
-                    .faults
-                    .iter()
-                    .any(|fault| fault.is_part_of(known.incident))
-            })
-            .map(acknowledgement),
-        silence: silence_of(view, incident, now),
+            .mute_of(incident, &view.found, now.unix_ms)
+            .map(mute_message),
         deliveries: deliveries(&view.alerts, incident),
         periods,
         lasted_ms: impact.lasted_ms.unsigned_abs(),
@@ -200,16 +193,6 @@ fn alert_kind(kind: MessageKind) -> v1::AlertKind {
         // It belongs to no incident, so no incident lists it.
         MessageKind::Progress => v1::AlertKind::Unspecified,
     }
-}
-
-/// Returns the active silence that matches the incident and ends last.
-fn silence_of(view: &ClusterView, incident: &Incident<'_>, now: Now) -> Option<v1::Silence> {
-    let holding = view
-        .alerts
-        .silences()
-        .filter(|one| incident.is_open() && one.holds_at(now.unix_ms) && one.fits(incident.lead));
-    let last = holding.max_by_key(|one| one.until_unix_ms)?;
-    Some(silence(last, now.unix_ms))
 }
 
 fn evidence(view: &ClusterView, found: &Finding, now: Now) -> Vec<v1::Evidence> {

@@ -1,16 +1,24 @@
-//! Refuses requests that name a node, switch or corosync network which the cluster does not have.
+//! Finds things by name, and refuses requests that name a part which the cluster does not have.
 
+use alerts::incident::Incident;
 use health::element::Element;
 use health::unknown_name::UnknownName;
-use judge::gate::AcceptRequest;
 use judge::lookup;
 use judge::rollout::RolloutChange;
 use judge::scene::Scene;
+use judge::thing::{Kind, Thing, Things};
+use proto::v1;
 use tonic::Status;
 
 use crate::declarations::Declarations;
+use crate::keeper::Now;
 use crate::keeper::handle::Keeper;
 use crate::keeper::state::LeaseRequest;
+use crate::keeper::view::ClusterView;
+
+const MAX_NAMES: usize = 256;
+const MAX_NAME_BYTES: usize = 512;
+const MAX_MATCHES: usize = 200;
 
 /// Checks that the named parts exist. Fails with `NOT_FOUND` and a suggestion for the
 /// first that does not.
@@ -39,38 +47,10 @@ pub(crate) async fn check_lease_request(
         // A node that has left the cluster can still be skipped.
         LeaseRequest::Rollout(asked) if asked.change == RolloutChange::Skip => return Ok(()),
         LeaseRequest::Rollout(asked) => asked.nodes.iter().cloned().map(Element::Node).collect(),
-        LeaseRequest::Accept(AcceptRequest { subject, .. })
-        | LeaseRequest::RevokeAcceptance { subject, .. } => {
-            return check_subject(keeper, declared, subject.clone()).await;
-        }
+        // Only a current problem can be accepted, and it can outlive its node.
+        LeaseRequest::Accept(_) | LeaseRequest::RevokeAcceptance { .. } => return Ok(()),
     };
     check_parts(keeper, declared, parts).await
-}
-
-/// Checks that the subject of a silence or of an accepted warning exists.
-pub(crate) async fn check_subject(
-    keeper: &Keeper,
-    declared: &Declarations,
-    typed: String,
-) -> Result<(), Status> {
-    if is_in_use(keeper, &typed) {
-        return Ok(());
-    }
-    check(keeper, declared, move |scene| {
-        lookup::check_subject(scene, &typed)
-    })
-    .await
-}
-
-/// Whether an open incident or an accepted warning has the subject `typed`. Both can outlive their
-/// node or switch.
-fn is_in_use(keeper: &Keeper, typed: &str) -> bool {
-    let (view, now_unix_ms) = (keeper.view(), keeper.now().unix_ms);
-    let accepted = view.leases.iter();
-    let accepted = accepted.flat_map(|leases| leases.accepted().at(now_unix_ms));
-    let open = view.incidents.open().map(|incident| &incident.subject);
-    let mut subjects = open.chain(accepted.map(|acceptance| &acceptance.subject));
-    subjects.any(|subject| subject.to_string() == typed)
 }
 
 /// Looks up names in the cluster. Runs on a blocking thread, because finding a switch needs the
@@ -89,4 +69,111 @@ async fn check(
         .await
         .map_err(|_| Status::internal("cannot look up the names"))?;
     found.map_err(|unknown| Status::not_found(unknown.to_string()))
+}
+
+pub(crate) fn find_things(
+    view: &ClusterView,
+    declared: &Declarations,
+    request: &v1::FindThingsRequest,
+    now: Now,
+) -> Result<v1::FindThingsResponse, Status> {
+    let names = &request.names;
+    if names.len() > MAX_NAMES || names.iter().any(|name| name.len() > MAX_NAME_BYTES) {
+        return Err(Status::invalid_argument(format!(
+            "names: the limit is {MAX_NAMES} names of {MAX_NAME_BYTES} bytes"
+        )));
+    }
+
+    let mut things = Things::of(
+        &declared
+            .scene(&view.seen, now)
+            .with_leases(view.leases.as_deref()),
+    );
+    let incidents = view.incidents.all();
+    for incident in &incidents {
+        let mut former = incident.former_numbers();
+        former.retain(|number| incidents.iter().all(|other| other.number != *number));
+        let state = if incident.is_open() { "" } else { "over: " };
+        let headline = &incident.lead.text(&view.found).headline;
+        things.add_incident(incident.number, &former, &format!("{state}{headline}"));
+    }
+
+    let is_wanted =
+        |kind| request.kinds.is_empty() || request.kinds.contains(&wire_kind(kind).into());
+    let mut response = v1::FindThingsResponse::default();
+    if request.is_search {
+        let mut found = things.search(names.first().map_or("", String::as_str));
+        found.retain(|thing| is_wanted(thing.kind));
+        response.things = found.iter().take(MAX_MATCHES).map(message).collect();
+        response.omitted =
+            u32::try_from(found.len().saturating_sub(MAX_MATCHES)).unwrap_or(u32::MAX);
+        return Ok(response);
+    }
+
+    for name in names {
+        let thing = things
+            .find(name, &is_wanted)
+            .map_err(|error| Status::not_found(error.to_string()))?;
+        let own = incidents
+            .iter()
+            .filter(|incident| concerns(incident, &thing, view));
+        response.things.push(v1::Thing {
+            incidents: own.map(|incident| incident.number).collect(),
+            ..message(&thing)
+        });
+    }
+    Ok(response)
+}
+
+fn concerns(incident: &Incident<'_>, thing: &Thing, view: &ClusterView) -> bool {
+    if thing.kind == Kind::Incident {
+        return thing.id == incident.number.to_string();
+    }
+
+    for fault in &incident.faults {
+        let mut elements = vec![fault.subject.clone()];
+        elements.extend(fault.said.nodes.iter().cloned().map(Element::Node));
+        for hurt in &fault.text(&view.found).hurt {
+            elements.push(Element::Guest(hurt.guest.id));
+        }
+        // A node is not concerned merely because it has lost its connection to a faulty one.
+        if let Some(found) = fault
+            .finding(&view.found)
+            .filter(|_| thing.kind != Kind::Node)
+        {
+            elements.extend(found.symptoms.iter().chain(&found.takes).cloned());
+        }
+
+        if elements.iter().any(|element| thing.includes(element)) {
+            return true;
+        }
+    }
+    false
+}
+
+fn message(thing: &Thing) -> v1::Thing {
+    v1::Thing {
+        kind: wire_kind(thing.kind).into(),
+        id: thing.id.clone(),
+        name: thing.name.clone(),
+        label: thing.label.clone(),
+        spelling: thing.spelling(),
+        subject: thing.elements.first().map(v1::Subject::from),
+        incidents: Vec::new(),
+    }
+}
+
+fn wire_kind(kind: Kind) -> v1::ThingKind {
+    match kind {
+        Kind::Node => v1::ThingKind::Node,
+        Kind::Switch => v1::ThingKind::Switch,
+        Kind::Guest => v1::ThingKind::Guest,
+        Kind::Storage => v1::ThingKind::Storage,
+        Kind::Vlan => v1::ThingKind::Vlan,
+        Kind::Link => v1::ThingKind::Link,
+        Kind::Qdevice => v1::ThingKind::Qdevice,
+        Kind::Incident => v1::ThingKind::Incident,
+        Kind::Port => v1::ThingKind::Port,
+        Kind::SwitchLink => v1::ThingKind::SwitchLink,
+    }
 }

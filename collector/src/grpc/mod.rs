@@ -22,7 +22,6 @@ pub mod receivers;
 mod requests;
 mod rollout;
 pub mod routes;
-pub(crate) mod silence;
 pub(crate) mod tally;
 mod trends;
 pub(crate) mod what_if;

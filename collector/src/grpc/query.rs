@@ -28,6 +28,7 @@ use crate::clusters::keepers::Keepers;
 use crate::declarations::Declarations;
 use crate::grpc::history;
 use crate::grpc::incidents::{incidents, pending_reset};
+use crate::grpc::lookup::find_things;
 use crate::grpc::network::{network, path};
 use crate::grpc::receivers::{self, ReceiverHealth, Receivers};
 use crate::grpc::trends::trends;
@@ -106,6 +107,23 @@ impl Query for QueryService {
             store,
             newest_backup_unix_s: self.keepers.newest_backup().map(Timestamp::as_second),
         }))
+    }
+
+    async fn find_things(
+        &self,
+        request: Request<v1::FindThingsRequest>,
+    ) -> Result<Response<v1::FindThingsResponse>, Status> {
+        let (asker, turn) = (asker(&request)?, turn(&request));
+        let wanted = request.into_inner();
+        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        keeper.refresh().await;
+
+        let declared = self.keepers.declared().clone();
+        let find = move || {
+            let _turn = turn;
+            find_things(&keeper.view(), &declared, &wanted, keeper.now())
+        };
+        run_blocking(find).await.map(Response::new)
     }
 
     async fn get_report(

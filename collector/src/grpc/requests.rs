@@ -58,7 +58,7 @@ impl From<&v1::LeaseResponse> for LoggedResult {
     }
 }
 
-/// Logs a request. `what` is the verb (begin, end, silence and so on), and `things` are its
+/// Logs a request. `what` is the verb (begin, end, mute and so on), and `things` are its
 /// objects.
 pub(crate) async fn log_request(
     identities: &Arc<Identities>,

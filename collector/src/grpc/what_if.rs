@@ -1,4 +1,4 @@
-//! Answers the `what-if` and `risks` queries by simulating failures on the current view of a
+//! Answers the `what-if` queries by simulating failures on the current view of a
 //! cluster.
 
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! The audit log of changes to identities, leases and silences by people, nodes and the collector.
+//! The audit log of changes to identities, leases and mutes by people, nodes and the collector.
 //!
 //! Anyone who can write identity.db can change it, so each entry also goes to the journal.
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use alerts::alert::SilenceRequest;
+use alerts::alert::MuteRequest;
 use facts::text::error_chain;
 use proto::v1;
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
@@ -292,7 +292,7 @@ impl Actor {
         }
     }
 
-    fn alerts(&mut self, ask: &SilenceRequest, answer: oneshot::Sender<AlertAnswer>, now: Now) {
+    fn alerts(&mut self, ask: &MuteRequest, answer: oneshot::Sender<AlertAnswer>, now: Now) {
         self.questions = self.questions.wrapping_add(1);
         match self.state.ask_alerts(self.questions, ask, now) {
             None => drop(self.alerts_asked.insert(self.questions, answer)),

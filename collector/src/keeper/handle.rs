@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use alerts::alert::{AlertStep, AlertTransition, Policy, SilenceRequest};
+use alerts::alert::{AlertStep, AlertTransition, MuteRequest, Policy};
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use health::cluster::IdentityRecords;
@@ -76,7 +76,7 @@ pub(super) enum KeeperCommand {
         answer: oneshot::Sender<LeaseAnswer>,
     },
     Alerts {
-        ask: Box<SilenceRequest>,
+        ask: Box<MuteRequest>,
         answer: oneshot::Sender<AlertAnswer>,
     },
     /// Reports that an alert was delivered or given up.
@@ -266,9 +266,9 @@ impl Keeper {
         timeout(LEASE_TIMEOUT, wait).await.ok()?.ok()
     }
 
-    /// Requests a silence or an acknowledgement, and waits until it is on disk. `None` means the
+    /// Requests a mute or its end, and waits until it is on disk. `None` means the
     /// outcome is unknown.
-    pub async fn alerts(&self, ask: SilenceRequest) -> Option<AlertAnswer> {
+    pub async fn alerts(&self, ask: MuteRequest) -> Option<AlertAnswer> {
         let (answer, wait) = oneshot::channel();
         let ask = Box::new(ask);
         self.commands

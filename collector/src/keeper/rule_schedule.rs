@@ -22,7 +22,7 @@ const WAITING_EVERY_MS: u64 = 5_000;
 const AWAKE_EVERY_MS: u64 = 1_000;
 const AWAKE_RULES_EVERY_MS: u64 = 10_000;
 /// The interval between runs of the rules in a quiet cluster. It catches time-based changes:
-/// expiring certificates and silences, and the weekly message.
+/// expiring certificates and mutes, and the weekly message.
 const QUIET_EVERY_MS: u64 = 30_000;
 
 #[derive(Debug, Default)]

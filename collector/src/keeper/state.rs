@@ -60,7 +60,7 @@ pub enum Output {
         question: u64,
         response: Box<LeaseAnswer>,
     },
-    /// The answer to a request to silence or acknowledge alerts.
+    /// The answer to a request to mute or unmute.
     Alerted { question: u64, answer: AlertAnswer },
 }
 

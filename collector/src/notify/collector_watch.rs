@@ -11,9 +11,9 @@ use std::sync::Arc;
 
 use alerts::alert::{
     self, AlertInput, AlertStep, AlertTransition, Alerts, Grouping, Message, MessageKind, Owed,
-    Policy, Route, Silence,
+    Policy, Route,
 };
-use alerts::incident::{Fault, IncidentTransition, IncidentWatch};
+use alerts::incident::{Fault, FaultId, IncidentTransition, IncidentWatch};
 use health::cluster::{Cluster, CollectorRecord, Now};
 use health::element::{CollectorPart, Element};
 use judge::finding::{Finding, Severity};
@@ -35,8 +35,6 @@ pub(super) struct WatchInput<'a> {
     pub(super) record: &'a CollectorRecord,
     /// Whether this collector reports the faults that all members see.
     pub(super) is_first_member: bool,
-    /// The alerts of each cluster, for their silences.
-    pub(super) clusters: &'a [Arc<Alerts>],
     pub(super) policy: &'a Policy,
     /// The name and the id that stand in messages where those of a cluster would.
     pub(super) name: &'a str,
@@ -112,7 +110,7 @@ impl CollectorWatch {
         self.steps.decide(transitions);
 
         // Without a receiver, the planner only follows the clock and gives up old messages.
-        self.plan(&self.alerts(), &Policy::default(), input);
+        self.plan(&BTreeSet::new(), &Policy::default(), input);
         for (receiver, routes) in input.policy.by_receiver() {
             self.send_routed(receiver, &routes, input);
             self.send_probe(receiver, input);
@@ -139,7 +137,7 @@ impl CollectorWatch {
 
         self.send(receiver, own_routes, input, |fault| {
             let is_for_another_member = is_seen_by_all_members(fault) && !input.is_first_member;
-            !is_about(fault, receiver) && !is_for_another_member && !is_silenced(fault, input)
+            !is_about(fault, receiver) && !is_for_another_member
         });
     }
 
@@ -166,7 +164,7 @@ impl CollectorWatch {
         });
     }
 
-    /// Plans one receiver's messages as if the incidents that `is_wanted` rejects were silenced.
+    /// Plans one receiver's messages as if the incidents that `is_wanted` rejects were muted.
     fn send(
         &mut self,
         receiver: &str,
@@ -174,33 +172,18 @@ impl CollectorWatch {
         input: &WatchInput<'_>,
         is_wanted: impl Fn(&Fault) -> bool,
     ) {
-        let at_unix_ms = input.now.unix_ms;
-        let mut alerts = self.alerts();
-        for fault in self.steps.ahead().open().filter(|open| !is_wanted(open)) {
-            let step = AlertStep::Silenced(Silence {
-                id: alerts.next_silence(),
-                rule: None,
-                subject: None,
-                incident: Some(fault.place.incident),
-                faults: BTreeSet::from([fault.id]),
-                from_unix_ms: at_unix_ms,
-                until_unix_ms: i64::MAX,
-                by: String::new(),
-                reason: String::new(),
-                ended_by: None,
-            });
-            Arc::make_mut(&mut alerts).fold(&AlertTransition { at_unix_ms, step });
-        }
+        let unwanted = self.steps.ahead().open().filter(|open| !is_wanted(open));
+        let muted = unwanted.map(|fault| fault.id).collect();
 
         let policy = Policy {
             receivers: BTreeSet::from([receiver.to_owned()]),
             routes,
             ..Policy::default()
         };
-        self.plan(&alerts, &policy, input);
+        self.plan(&muted, &policy, input);
     }
 
-    fn plan(&mut self, alerts: &Alerts, policy: &Policy, input: &WatchInput<'_>) {
+    fn plan(&mut self, muted: &BTreeSet<FaultId>, policy: &Policy, input: &WatchInput<'_>) {
         let alert_input = AlertInput {
             incidents: self.steps.ahead(),
             findings: &self.found,
@@ -210,7 +193,8 @@ impl CollectorWatch {
             rollout: None,
             unix_ms: input.now.unix_ms,
         };
-        let mut steps = alert::decide(alerts, policy, &alert_input);
+        let alerts = self.alerts();
+        let mut steps = alert::decide_without(muted, &alerts, policy, &alert_input);
 
         // The planner does not know the incidents of a stand-in, and would call them resolved.
         steps.retain(|transition| match &transition.step {
@@ -286,15 +270,6 @@ fn is_seen_by_all_members(fault: &Fault) -> bool {
         fault.subject,
         Element::Collector(CollectorPart::Member(_) | CollectorPart::Route(_))
     )
-}
-
-/// Whether every cluster has a silence for the incident. One cluster cannot silence it for the others.
-fn is_silenced(fault: &Fault, input: &WatchInput<'_>) -> bool {
-    !input.clusters.is_empty()
-        && input.clusters.iter().all(|alerts| {
-            let mut silences = alerts.silences();
-            silences.any(|silence| silence.holds_at(input.now.unix_ms) && silence.fits(fault))
-        })
 }
 
 #[cfg(test)]

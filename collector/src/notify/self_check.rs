@@ -76,7 +76,6 @@ impl SelfCheck {
         let input = WatchInput {
             record: &self.record(&views, placement.as_deref(), &policy),
             is_first_member: placement.as_deref().is_none_or(is_first_live_member),
-            clusters: &Vec::from_iter(views.iter().map(|view| Arc::clone(&view.alerts))),
             policy: &policy,
             name,
             id,

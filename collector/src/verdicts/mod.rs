@@ -1,4 +1,4 @@
-//! Stores every verdict with its input data (its basis), so that `quorate replay` can judge it
+//! Stores every verdict with its input data (its basis), so that `quorate check --replay` can judge it
 //! again and a wrong GO can be investigated.
 //!
 //! Writes happen in the background. No verdict waits for them or depends on them, and a power cut

@@ -25,8 +25,10 @@ pub(super) fn hide_people(
         for finding in &mut incident.findings {
             finding.people.clear();
         }
-        incident.acknowledgement = None;
-        incident.silence = None;
+        if let Some(mute) = &mut incident.mute {
+            mute.by.clear();
+            mute.reason.clear();
+        }
     }
     for take_down in take_downs {
         if let TakeDownAnswer::Verdict(verdict) = &mut take_down.answer {
@@ -116,15 +118,10 @@ mod tests {
             detail: found.text.detail.clone(),
             people: views::convert::people(&found.text),
             remedy: found.remedy.clone(),
-            acknowledgement: Some(v1::Acknowledgement {
+            mute: Some(v1::Mute {
                 by: private(),
                 reason: private(),
-                ..v1::Acknowledgement::default()
-            }),
-            silence: Some(v1::Silence {
-                by: private(),
-                reason: private(),
-                ..v1::Silence::default()
+                ..v1::Mute::default()
             }),
             ..v1::Incident::default()
         }

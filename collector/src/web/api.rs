@@ -143,9 +143,9 @@ async fn object(
             let request = v1::GetRolloutRequest { cluster, is_watch };
             json::to_line(gate.get_rollout(request).await?.get_ref())
         }
-        "silences" => {
-            let request = v1::ListSilencesRequest { cluster };
-            json::to_line(alerts.list_silences(request).await?.get_ref())
+        "mutes" => {
+            let request = v1::ListMutesRequest { cluster };
+            json::to_line(alerts.list_mutes(request).await?.get_ref())
         }
         _ => {
             let why = format!(
@@ -159,7 +159,7 @@ async fn object(
 
 fn glance(status: &v1::ClusterStatus) -> v1::Glance {
     let open = status.incidents.iter();
-    let open = open.filter(|one| one.closed_unix_ms.is_none());
+    let open = open.filter(|incident| incident.closed_unix_ms.is_none() && incident.mute.is_none());
     let open: Vec<&v1::Incident> = open.collect();
     let of_severity = |severity| open.iter().any(|one| one.severity() == severity);
     let severities = [
@@ -197,4 +197,22 @@ fn answer(code: StatusCode, text: String) -> Response {
 
 fn failure(code: StatusCode, why: &str) -> Response {
     answer(code, json::error_line(why))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn glance_leaves_out_muted_incidents() {
+        let muted = v1::Incident {
+            mute: Some(v1::Mute::default()),
+            ..v1::Incident::default()
+        };
+        let glance = glance(&v1::ClusterStatus {
+            incidents: vec![muted],
+            ..v1::ClusterStatus::default()
+        });
+        assert_eq!((glance.incidents, glance.worst), (0, None));
+    }
 }

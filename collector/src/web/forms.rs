@@ -33,6 +33,7 @@ pub(super) struct ActForm {
     r#override: String,
     not_rebooted: String,
     hours: String,
+    accept: String,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -113,7 +114,7 @@ impl<'a> Acting<'a> {
     }
 
     /// Redirects to the incident on success, or shows the error.
-    fn incident(&self, number: u64, answer: Result<v1::AlertResponse, Status>) -> Response {
+    fn incident(&self, number: u64, answer: Result<v1::MuteResponse, Status>) -> Response {
         match answer.map(|answer| answer.outcome.unwrap_or_default()) {
             Ok(outcome) if outcome.is_done() => {
                 Redirect::to(&self.maker.links.incident(number)).into_response()
@@ -194,7 +195,7 @@ pub(super) async fn end_maintenance(
         .await
 }
 
-pub(super) async fn acknowledge(
+pub(super) async fn unmute(
     State(server): State<Arc<WebServer>>,
     visitor: Visitor,
     Path(incident): Path<u64>,
@@ -205,16 +206,15 @@ pub(super) async fn acknowledge(
         Ok(acting) => acting,
         Err(refused) => return refused,
     };
-    let request = v1::AcknowledgeRequest {
+    let request = v1::UnmuteRequest {
         cluster: acting.maker.cluster_id(),
         incident,
-        reason: acting.form.reason.clone(),
     };
-    let answer = acting.maker.services.alerts().acknowledge(request).await;
+    let answer = acting.maker.services.alerts().unmute(request).await;
     acting.incident(incident, answer.map(tonic::Response::into_inner))
 }
 
-pub(super) async fn silence(
+pub(super) async fn mute(
     State(server): State<Arc<WebServer>>,
     visitor: Visitor,
     Path(incident): Path<u64>,
@@ -227,13 +227,16 @@ pub(super) async fn silence(
     };
     let hours = acting.form.hours.parse().unwrap_or(0_u32);
     let until = Timestamp::now().saturating_add(SignedDuration::from_hours(hours.into()));
-    let request = v1::SilenceRequest {
+    let request = v1::MuteRequest {
         cluster: acting.maker.cluster_id(),
-        incident: Some(incident),
+        incident,
         until_unix_ms: until.map_or(0, Timestamp::as_millisecond),
         reason: acting.form.reason.clone(),
-        ..v1::SilenceRequest::default()
+        accept: !matches!(
+            acting.form.accept.as_str(),
+            "" | "0" | "false" | "no" | "off"
+        ),
     };
-    let answer = acting.maker.services.alerts().silence(request).await;
+    let answer = acting.maker.services.alerts().mute(request).await;
     acting.incident(incident, answer.map(tonic::Response::into_inner))
 }

@@ -14,6 +14,7 @@ use super::page_version::PageSources;
 use super::server::WebServer;
 use super::services::PersonalServices;
 use crate::authorization::peer::Peer;
+use crate::declarations::Declarations;
 
 /// How long a single answer, such as a badge, waits for the first computation of which nodes are safe to take down.
 const FIRST_OUTLOOK: Duration = Duration::from_millis(1_500);
@@ -23,6 +24,7 @@ pub(super) struct PageMaker {
     pub(super) services: PersonalServices,
     pub(super) links: Links,
     pub(super) can_act: bool,
+    pub(super) declared: Declarations,
 
     /// All clusters that the reader can see. `cluster` is the selected one, or the reason why none
     /// matches.
@@ -71,6 +73,7 @@ impl WebServer {
                 cluster: named.map(|it| it.id.clone()).unwrap_or_default(),
             },
             can_act: reader.identity.role() == Role::Operator,
+            declared: self.outlooks.keepers().declared().clone(),
 
             clusters,
             cluster,

@@ -25,6 +25,7 @@ mod pages;
 mod reader;
 mod routes;
 mod run;
+mod search;
 mod server;
 mod services;
 mod settings;

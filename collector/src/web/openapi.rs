@@ -51,7 +51,7 @@ const ALL: &[ApiRow] = &[
     ),
     row(
         "incidents",
-        "As `quorate incidents --all --json`",
+        "As `quorate why --incidents --json`",
         &[],
         SchemaGenerator::subschema_for::<v1::GetStatusResponse>,
     ),
@@ -63,7 +63,7 @@ const ALL: &[ApiRow] = &[
     ),
     row(
         "risks",
-        "As `quorate risks --json`",
+        "As `quorate what-if --json`",
         &[],
         SchemaGenerator::subschema_for::<v1::ListRisksResponse>,
     ),
@@ -92,10 +92,10 @@ const ALL: &[ApiRow] = &[
         SchemaGenerator::subschema_for::<v1::Rollout>,
     ),
     row(
-        "silences",
-        "As `quorate silence list --json`",
+        "mutes",
+        "As `quorate mute --json`",
         &[],
-        SchemaGenerator::subschema_for::<v1::ListSilencesResponse>,
+        SchemaGenerator::subschema_for::<v1::ListMutesResponse>,
     ),
 ];
 

@@ -38,6 +38,7 @@ impl PageVersion {
 
 /// The data sources from which a cluster's page is rendered.
 pub(super) struct PageSources {
+    pub(super) keeper: Keeper,
     views: watch::Receiver<Arc<ClusterView>>,
     version: PageVersion,
     outlook: SharedReceiver<VerdictOutlook>,
@@ -50,6 +51,7 @@ impl PageSources {
         let views = keeper.views();
         let version = PageVersion::of(&views.borrow());
         Self {
+            keeper: keeper.clone(),
             views,
             version,
             outlook,

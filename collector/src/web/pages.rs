@@ -485,7 +485,7 @@ impl PageMaker {
     }
 }
 
-fn rendered(page: &dyn Page) -> RenderedPage {
+pub(super) fn rendered(page: &dyn Page) -> RenderedPage {
     RenderedPage {
         title: page.title(),
         layout: page.layout(),

@@ -12,7 +12,7 @@ use super::browser_security::protect_browser;
 use super::compression::finish_compression;
 use super::server::WebServer;
 use super::validator::not_modified;
-use super::{api, badge, forms, forward, live, login, oidc, reader};
+use super::{api, badge, forms, forward, live, login, oidc, reader, search};
 
 pub(super) fn routes(server: Arc<WebServer>) -> Router {
     let at = |path: &str| format!("{}{path}", server.settings.base);
@@ -22,11 +22,9 @@ pub(super) fn routes(server: Arc<WebServer>) -> Router {
         .route(&at("/api/v1/{name}"), get(api::show))
         .route(&at("/maintenance/begin"), post(forms::begin_maintenance))
         .route(&at("/maintenance/end"), post(forms::end_maintenance))
-        .route(
-            &at("/incidents/{number}/acknowledge"),
-            post(forms::acknowledge),
-        )
-        .route(&at("/incidents/{number}/silence"), post(forms::silence))
+        .route(&at("/incidents/{number}/unmute"), post(forms::unmute))
+        .route(&at("/incidents/{number}/mute"), post(forms::mute))
+        .route(&at("/search"), get(search::show))
         .fallback(get(reader::show))
         // The routes above are about a cluster. Every member serves those below by itself.
         .layer(from_fn_with_state(Arc::clone(&server), forward::to_decider))

@@ -1,13 +1,13 @@
-//! Tests of silencing and acknowledging alerts over real TLS: permissions, results and log lines.
+//! Tests of mutes over real TLS: permissions, results and log lines.
 
 use facts::identity::Role;
 use jiff::Timestamp;
 use proto::role::ON_BEHALF_OF;
 use proto::v1;
+use proto::v1::OutcomeStatus::{Done, Refused};
 use proto::v1::agent_message::Message;
 use proto::v1::alerts_client::AlertsClient;
 use proto::v1::query_client::QueryClient;
-use serde_json::Value;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
@@ -27,21 +27,19 @@ fn now() -> i64 {
     Timestamp::now().as_millisecond()
 }
 
-pub(crate) fn silence(rule: &str, subject: &str) -> v1::SilenceRequest {
-    v1::SilenceRequest {
-        rule: rule.to_owned(),
-        subject: subject.to_owned(),
+pub(crate) fn mute(incident: u64) -> v1::MuteRequest {
+    v1::MuteRequest {
+        incident,
         until_unix_ms: now() + HOUR_MS,
         reason: "new cables".to_owned(),
-        ..v1::SilenceRequest::default()
+        ..v1::MuteRequest::default()
     }
 }
 
-fn acknowledge(incident: u64) -> v1::AcknowledgeRequest {
-    v1::AcknowledgeRequest {
+fn unmute(incident: u64) -> v1::UnmuteRequest {
+    v1::UnmuteRequest {
         incident,
-        reason: "the new switch comes tomorrow".to_owned(),
-        ..v1::AcknowledgeRequest::default()
+        cluster: String::new(),
     }
 }
 
@@ -52,82 +50,24 @@ fn as_root<T>(message: T) -> Request<T> {
     request
 }
 
-async fn silences(alerts: &mut Alerts) -> v1::ListSilencesResponse {
-    let list = v1::ListSilencesRequest::default();
-    alerts.list_silences(list).await.unwrap().into_inner()
+async fn mutes(alerts: &mut Alerts) -> v1::ListMutesResponse {
+    let list = v1::ListMutesRequest::default();
+    alerts.list_mutes(list).await.unwrap().into_inner()
 }
 
-fn outcome(response: &v1::AlertResponse) -> v1::Outcome {
-    response.outcome.clone().unwrap()
+#[track_caller]
+fn check(
+    response: Result<tonic::Response<v1::MuteResponse>, Status>,
+    status: v1::OutcomeStatus,
+) -> String {
+    let outcome = response.unwrap().into_inner().outcome.unwrap();
+    assert_eq!(outcome.status(), status, "{outcome}");
+    outcome.summary
 }
 
 #[track_caller]
 fn check_not_allowed<T: std::fmt::Debug>(asked: Result<T, Status>) {
     assert_eq!(asked.unwrap_err().code(), Code::PermissionDenied);
-}
-
-#[tokio::test]
-async fn operator_can_create_list_and_end_a_silence() {
-    let fixture = Fixture::whole().await;
-    let agent = fixture.agent("pve-01").await;
-    let operator = fixture.person(Role::Operator, "anna");
-    let viewer = fixture.person(Role::Viewer, "grafana");
-    let mut anna = alerts(&fixture, &operator).await;
-
-    let asked = anna.silence(silence("bond-*", "pve-0[1-3]")).await;
-    let answer = asked.unwrap().into_inner();
-    assert_eq!(
-        outcome(&answer).status(),
-        v1::OutcomeStatus::Done,
-        "{answer:?}"
-    );
-    let made = answer.silence.clone().unwrap();
-    assert_eq!((made.id, made.is_active, made.rule()), (1, true, "bond-*"));
-    assert_eq!(made.by, "quorate://all/operator/anna");
-    assert_eq!(outcome(&answer).summary, made.sentence);
-    for part in ["bond-*", "pve-0[1-3]", "anna", "new cables"] {
-        assert!(
-            outcome(&answer).summary.contains(part),
-            "{}",
-            outcome(&answer).summary
-        );
-    }
-    let json = serde_json::to_value(&answer).unwrap();
-    assert_eq!(json["outcome"]["status"], "done");
-    assert_eq!(json["silence"]["id"], 1);
-    assert_eq!(json["acknowledgement"], Value::Null);
-    let line = fixture.log.line(&outcome(&answer).summary).await;
-    for part in ["audit=", "quorate://all/operator/anna", "127.0.0.1:"] {
-        assert!(line.contains(part), "{line}");
-    }
-
-    let mut grafana = alerts(&fixture, &viewer).await;
-    assert_eq!(silences(&mut grafana).await.silences, [made]);
-    let mut root = alerts(&fixture, &agent).await;
-    let list = as_root(v1::ListSilencesRequest::default());
-    let list = root.list_silences(list).await.unwrap().into_inner();
-    assert_eq!(list.silences.len(), 1);
-
-    let expire = |id| v1::ExpireRequest {
-        id,
-        ..v1::ExpireRequest::default()
-    };
-    let ended = anna.expire(expire(1)).await.unwrap().into_inner();
-    assert_eq!(
-        outcome(&ended).status(),
-        v1::OutcomeStatus::Done,
-        "{ended:?}"
-    );
-    let over = ended.silence.unwrap();
-    assert!(!over.is_active);
-    assert_eq!(over.ended_by(), "quorate://all/operator/anna");
-    let list = silences(&mut grafana).await;
-    assert!(!list.silences[0].is_active, "{list:?}");
-    let json = serde_json::to_value(&list).unwrap();
-    assert_eq!(json["silences"][0]["is_active"], false);
-    let again = anna.expire(expire(1)).await.unwrap().into_inner();
-    assert_eq!(outcome(&again).status(), v1::OutcomeStatus::Refused);
-    fixture.log.line(&outcome(&again).summary).await;
 }
 
 fn bond_with_one_port() -> v1::Fact {
@@ -171,127 +111,139 @@ async fn incident(
     .await
 }
 
-#[tokio::test]
-async fn incident_shows_its_acknowledgement_and_silence() {
-    let fixture = Fixture::whole().await;
-    let agent = fixture.agent("pve-01").await;
-    let operator = fixture.person(Role::Operator, "anna");
-    let line = Line::open(&fixture, &agent, hello("pve-01", VERSION)).await;
-    let line = line.unwrap();
+/// Reports a degraded bond, and returns the number of its incident.
+pub(crate) async fn open_incident(fixture: &Fixture, cert: &ClientCert, line: &Line) -> u64 {
     let facts = vec![bond_with_one_port()];
     line.send(Message::Report(v1::Report { revision: 1, facts }))
         .await;
-    let open = incident(&fixture, &operator, &line, |_| true).await;
-    assert_eq!((open.acknowledgement, open.silence), (None, None));
-
-    let mut anna = alerts(&fixture, &operator).await;
-    let answer = anna.acknowledge(acknowledge(open.number)).await;
-    let answer = answer.unwrap().into_inner();
-    assert_eq!(
-        outcome(&answer).status(),
-        v1::OutcomeStatus::Done,
-        "{answer:?}"
-    );
-    let known = answer.acknowledgement.clone().unwrap();
-    assert_eq!(known.incident, open.number);
-    // A silence for a node's name matches the incidents of everything on that node.
-    for (rule, subject) in [("", "pve-01"), ("vlan-*", "")] {
-        let made = anna.silence(silence(rule, subject)).await.unwrap();
-        assert_eq!(
-            outcome(&made.into_inner()).status(),
-            v1::OutcomeStatus::Done
-        );
-    }
-    let silenced = incident(&fixture, &operator, &line, |one| one.silence.is_some()).await;
-    assert_eq!(silenced.acknowledgement.as_ref(), Some(&known));
-    assert_eq!(silenced.silence.unwrap().subject(), "pve-01");
-    let list = silences(&mut anna).await;
-    assert_eq!(list.acknowledgements, [known]);
-    assert_eq!(list.silences.len(), 2);
-    fixture.log.line(&outcome(&answer).summary).await;
+    incident(fixture, cert, line, |open| open.mute.is_none())
+        .await
+        .number
 }
 
 #[tokio::test]
-async fn only_operators_can_manage_silences_or_acknowledge_incidents() {
+async fn operator_can_mute_accept_and_unmute() {
+    let fixture = Fixture::whole().await;
+    let agent = fixture.agent("pve-01").await;
+    let operator = fixture.person(Role::Operator, "anna");
+    let line = Line::open(&fixture, &agent, hello("pve-01", VERSION))
+        .await
+        .unwrap();
+    let number = open_incident(&fixture, &operator, &line).await;
+    let mut anna = alerts(&fixture, &operator).await;
+
+    let summary = check(anna.mute(mute(number)).await, Done);
+    assert!(fixture.log.line(&summary).await.contains("audit="));
+    let shown = incident(&fixture, &operator, &line, |open| open.mute.is_some())
+        .await
+        .mute
+        .unwrap();
+    assert_eq!(shown.by, "quorate://all/operator/anna");
+
+    let mut root = alerts(&fixture, &agent).await;
+    let list = root
+        .list_mutes(as_root(v1::ListMutesRequest::default()))
+        .await
+        .unwrap()
+        .into_inner();
+    assert_eq!((list.mutes, list.acceptances), (vec![shown], vec![]));
+
+    let accepting = v1::MuteRequest {
+        accept: true,
+        reason: String::new(),
+        ..mute(number)
+    };
+    check(anna.mute(accepting).await, Done);
+    check(anna.mute(mute(number)).await, Done);
+    let list = mutes(&mut anna).await;
+    assert_eq!((list.mutes.len(), list.acceptances.len()), (1, 1));
+
+    check(anna.unmute(unmute(number)).await, Done);
+    assert_eq!(mutes(&mut anna).await, v1::ListMutesResponse::default());
+    check(anna.unmute(unmute(number)).await, Refused);
+}
+
+#[tokio::test]
+async fn lookup_gives_the_incidents_of_a_thing() {
+    let fixture = Fixture::whole().await;
+    let agent = fixture.agent("pve-01").await;
+    let other = fixture.agent("pve-02").await;
+    let viewer = fixture.person(Role::Viewer, "grafana");
+    let _other = Line::open(&fixture, &other, hello("pve-02", VERSION))
+        .await
+        .unwrap();
+    let line = Line::open(&fixture, &agent, hello("pve-01", VERSION))
+        .await
+        .unwrap();
+    let number = open_incident(&fixture, &viewer, &line).await;
+
+    let names = vec!["pve-01".to_owned(), "pve-02".to_owned(), number.to_string()];
+    let mut query = QueryClient::new(fixture.connect(&viewer).await);
+    let found = query
+        .find_things(v1::FindThingsRequest {
+            names,
+            ..v1::FindThingsRequest::default()
+        })
+        .await;
+    let things = found.unwrap().into_inner().things;
+    assert_eq!(
+        Vec::from_iter(things.iter().map(|thing| thing.incidents.contains(&number))),
+        [true, false, true]
+    );
+}
+
+#[tokio::test]
+async fn only_operators_can_mute() {
     let fixture = Fixture::whole().await;
     let agent = fixture.agent("pve-01").await;
     let viewer = fixture.person(Role::Viewer, "grafana");
-    let expire = v1::ExpireRequest::default;
 
     let mut grafana = alerts(&fixture, &viewer).await;
-    check_not_allowed(grafana.silence(silence("bond-*", "")).await);
-    check_not_allowed(grafana.expire(expire()).await);
-    check_not_allowed(grafana.acknowledge(acknowledge(1)).await);
-    fixture.log.not_allowed("Alerts/Silence", "viewer").await;
+    check_not_allowed(grafana.mute(mute(1)).await);
+    check_not_allowed(grafana.unmute(unmute(1)).await);
+    fixture.log.not_allowed("Alerts/Mute", "viewer").await;
 
     let mut node = alerts(&fixture, &agent).await;
-    check_not_allowed(node.silence(as_root(silence("bond-*", ""))).await);
-    check_not_allowed(node.expire(as_root(expire())).await);
-    check_not_allowed(node.acknowledge(as_root(acknowledge(1))).await);
+    check_not_allowed(node.mute(as_root(mute(1))).await);
+    check_not_allowed(node.unmute(as_root(unmute(1))).await);
     fixture
         .log
-        .not_allowed("Alerts/Expire", "node-operator")
+        .not_allowed("Alerts/Unmute", "node-operator")
         .await;
 
-    check_not_allowed(node.silence(silence("bond-*", "")).await);
-    let list = v1::ListSilencesRequest::default();
-    check_not_allowed(node.list_silences(list).await);
-    fixture
-        .log
-        .not_allowed("Alerts/ListSilences", "agent")
-        .await;
-    assert_eq!(silences(&mut grafana).await.silences, []);
+    check_not_allowed(node.mute(mute(1)).await);
+    check_not_allowed(node.list_mutes(v1::ListMutesRequest::default()).await);
+    fixture.log.not_allowed("Alerts/ListMutes", "agent").await;
+    assert_eq!(mutes(&mut grafana).await.mutes, []);
 }
 
 #[tokio::test]
-async fn invalid_silences_and_acknowledgements_are_rejected() {
+async fn invalid_mutes_are_rejected() {
     let fixture = Fixture::whole().await;
     fixture.agent("pve-01").await;
     let operator = fixture.person(Role::Operator, "anna");
     let mut anna = alerts(&fixture, &operator).await;
 
-    let unknown = anna.acknowledge(acknowledge(7)).await.unwrap().into_inner();
-    assert_eq!(outcome(&unknown).status(), v1::OutcomeStatus::Refused);
-    let past = v1::SilenceRequest {
-        until_unix_ms: now() - HOUR_MS,
-        ..silence("bond-*", "")
-    };
-    let far = v1::SilenceRequest {
-        until_unix_ms: i64::MAX,
-        ..silence("bond-*", "")
-    };
-    let of_one = v1::SilenceRequest {
-        incident: Some(7),
-        ..silence("", "")
-    };
-    for refused in [silence("", " "), past, far, of_one] {
-        let answer = anna.silence(refused.clone()).await.unwrap().into_inner();
-        assert_eq!(
-            outcome(&answer).status(),
-            v1::OutcomeStatus::Refused,
-            "{refused:?}"
+    for accept in [false, true] {
+        check(
+            anna.mute(v1::MuteRequest { accept, ..mute(7) }).await,
+            Refused,
         );
-        assert_eq!(answer.silence, None);
+    }
+    for reason in ["x".repeat(501), "a\nb".to_owned()] {
+        let error = anna
+            .mute(v1::MuteRequest { reason, ..mute(7) })
+            .await
+            .unwrap_err();
+        assert_eq!(error.code(), Code::InvalidArgument, "{error}");
     }
 
-    let nameless = v1::SilenceRequest {
-        reason: " ".to_owned(),
-        ..silence("bond-*", "")
-    };
-    let long = v1::SilenceRequest {
-        reason: "x".repeat(501),
-        ..silence("bond-*", "")
-    };
-    for bad in [silence("bond-[", ""), silence("", "a\nb"), nameless, long] {
-        let error = anna.silence(bad.clone()).await.unwrap_err();
-        assert_eq!(error.code(), Code::InvalidArgument, "{bad:?}: {error}");
-    }
-    let elsewhere = v1::ListSilencesRequest {
+    let elsewhere = v1::ListMutesRequest {
         cluster: "elsewhere".to_owned(),
     };
-    let error = anna.list_silences(elsewhere).await.unwrap_err();
+    let error = anna.list_mutes(elsewhere).await.unwrap_err();
     assert_eq!(error.code(), Code::NotFound);
-    assert_eq!(silences(&mut anna).await.silences, []);
+    assert_eq!(mutes(&mut anna).await.mutes, []);
 }
 
 #[tokio::test]
@@ -322,7 +274,7 @@ async fn status_lists_receivers_with_pending_alerts() {
 }
 
 #[tokio::test]
-async fn silence_is_accepted_while_another_collector_claims_the_cluster() {
+async fn mute_is_accepted_while_another_collector_claims_the_cluster() {
     let fixture = Fixture::whole().await;
     let cert = fixture.agent("pve-01").await;
     let mut contesting = hello("pve-01", VERSION);
@@ -330,14 +282,18 @@ async fn silence_is_accepted_while_another_collector_claims_the_cluster() {
         epoch: 7,
         ..fixture.identities.authority()
     });
-    let _open = Line::open(&fixture, &cert, contesting).await.unwrap();
+    let line = Line::open(&fixture, &cert, contesting).await.unwrap();
     let operator = fixture.person(Role::Operator, "anna");
     let mut anna = alerts(&fixture, &operator).await;
-    let answer = anna.silence(silence("bond-*", "")).await.unwrap();
-    assert_eq!(
-        outcome(&answer.into_inner()).status(),
-        v1::OutcomeStatus::Done
-    );
-    let list = anna.list_silences(v1::ListSilencesRequest::default()).await;
-    assert_eq!(list.unwrap().into_inner().silences.len(), 1);
+    let number = open_incident(&fixture, &operator, &line).await;
+    check(anna.mute(mute(number)).await, Done);
+
+    // Only the collector that decides can change verdicts.
+    let accepting = v1::MuteRequest {
+        accept: true,
+        ..mute(number)
+    };
+    check(anna.mute(accepting).await, v1::OutcomeStatus::Unknown);
+    let list = anna.list_mutes(v1::ListMutesRequest::default()).await;
+    assert_eq!(list.unwrap().into_inner().mutes.len(), 1);
 }

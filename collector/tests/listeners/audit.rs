@@ -7,8 +7,9 @@ use jiff::Timestamp;
 use quorate_collector::identity::audit::AuditActor;
 use serde_json::Value;
 
-use crate::alerts::{alerts, silence};
-use crate::fixture::Fixture;
+use crate::alerts::{alerts, mute, open_incident};
+use crate::fixture::{Fixture, VERSION};
+use crate::fleet::{Line, hello};
 use crate::program::{done, place_of};
 
 /// Replaces a word that is an id, a date or a time with `_`.
@@ -24,10 +25,14 @@ fn masked(word: &str) -> &str {
 #[tokio::test]
 async fn audit_log_records_actions() {
     let fixture = Fixture::whole().await;
-    fixture.agent("pve-01").await;
+    let agent = fixture.agent("pve-01").await;
+    let line = Line::open(&fixture, &agent, hello("pve-01", VERSION))
+        .await
+        .unwrap();
     let operator = fixture.person(Role::Operator, "anna");
     let mut anna = alerts(&fixture, &operator).await;
-    anna.silence(silence("bond-*", "pve-01")).await.unwrap();
+    let number = open_incident(&fixture, &operator, &line).await;
+    anna.mute(mute(number)).await.unwrap();
     let now = Timestamp::now();
     fixture.identities.revoke_node("pve-01", None, now).unwrap();
 
@@ -48,14 +53,14 @@ async fn audit_log_records_actions() {
         made the token _ for 1 nodes, until _
         enrolled in the cluster "pve" _ with the token _ _
         made a certificate for quorate://all/operator/anna: _ until _
-        asked to silence rule bond-*, subject pve-01 of the cluster "pve": DONE - silence 1: rule bond-*, subject pve-01: until _ _ UTC, by anna: new cables
-        revoked the node pve-01 of the cluster "pve" _"#]].assert_eq(&actions.join("\n"));
+        asked to mute incident #N of the cluster "pve": DONE - #N is muted until _ _ UTC, unless it gets worse (new cables)
+        revoked the node pve-01 of the cluster "pve" _"#]].assert_eq(&actions.join("\n").replace(&format!("#{number}"), "#N"));
     for (line, who) in [(lines[2], "/node/pve-01"), (lines[4], "/operator/anna")] {
         assert!(line.contains(who) && line.contains("127.0.0.1:"), "{line}");
     }
-    let silenced = &log[4];
-    assert_eq!(silenced["who"], "quorate://all/operator/anna");
-    let line = fixture.log.line(silenced["did"].as_str().unwrap()).await;
+    let muted = &log[4];
+    assert_eq!(muted["who"], "quorate://all/operator/anna");
+    let line = fixture.log.line(muted["did"].as_str().unwrap()).await;
     assert!(line.contains("audit=5"), "{line}");
 }
 

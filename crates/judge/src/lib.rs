@@ -22,6 +22,7 @@ mod input;
 pub mod kind;
 pub mod lookup;
 pub mod request;
+pub mod thing;
 
 pub mod forecast;
 pub mod placement;

@@ -15,9 +15,6 @@ use health::topology::Topology;
 use health::unknown_name::UnknownName;
 use health::whatif::Hypothesis;
 
-/// The prefixes of the names of Ceph's daemons.
-const CEPH_DAEMONS: [&str; 4] = ["osd.", "mon.", "mgr.", "mds."];
-
 /// Checks that the named node, switch or corosync network exists. Other kinds of `Element` are not checked.
 pub fn check_part(scene: &Scene<'_>, part: &Element) -> Result<(), UnknownName> {
     let lease = scene.leases.and_then(|leases| leases.current());
@@ -31,26 +28,14 @@ pub fn check_part(scene: &Scene<'_>, part: &Element) -> Result<(), UnknownName> 
     }
 }
 
-/// Checks that the node or switch exists that a person typed as a subject: `pve-03`,
-/// `pve-03/bond0`, `switch sw-a`.
-///
-/// Glob patterns and other kinds of subjects are not checked.
-pub fn check_subject(scene: &Scene<'_>, typed: &str) -> Result<(), UnknownName> {
-    if typed.contains(['*', '?', '[']) {
-        return Ok(());
+/// Returns the nodes that have an agent or are in corosync's nodelist.
+pub(crate) fn node_names(scene: &Scene<'_>) -> BTreeSet<NodeName> {
+    let mut known: BTreeSet<NodeName> = scene.cluster.nodes.keys().cloned().collect();
+    let reporting: Vec<_> = scene.nodes().collect();
+    if let Some((_, conf)) = nodelist(&reporting) {
+        known.extend(names(conf).map(|(_, name)| name));
     }
-    if let Some(switch) = typed.strip_prefix("switch ") {
-        return check_part(scene, &Element::Switch(switch.to_owned()));
-    }
-    let is_guest = typed.parse::<u32>().is_ok();
-    let is_ceph = CEPH_DAEMONS.iter().any(|kind| typed.starts_with(kind)) || typed.contains('_');
-    let is_other = is_guest || is_ceph || typed == Element::Qdevice.to_string();
-    let node = match typed.split_once('/') {
-        Some((node, _)) => node,
-        None if is_other => return Ok(()),
-        None => typed,
-    };
-    NodeName::new(node).map_or(Ok(()), |node| check_part(scene, &Element::Node(node)))
+    known
 }
 
 /// Checks that the node exists. A node in corosync's nodelist exists even without an agent. While
@@ -59,11 +44,7 @@ fn check_node(scene: &Scene<'_>, node: &NodeName) -> Result<(), UnknownName> {
     if scene.cluster.nodes.contains_key(node) {
         return Ok(());
     }
-    let mut known: BTreeSet<NodeName> = scene.cluster.nodes.keys().cloned().collect();
-    let reporting: Vec<_> = scene.nodes().collect();
-    if let Some((_, conf)) = nodelist(&reporting) {
-        known.extend(names(conf).map(|(_, name)| name));
-    }
+    let known = node_names(scene);
     if known.is_empty() || known.contains(node) {
         return Ok(());
     }
@@ -108,19 +89,22 @@ mod tests {
     fn mistyped_subjects_get_a_suggestion() {
         let fixture = ClusterFixture::healthy();
         let error = |typed| {
-            check_subject(&fixture.scene(), typed)
+            check_part(&fixture.scene(), &typed)
                 .unwrap_err()
                 .to_string()
         };
         expect![[r#"
             cannot find node pve-3; did you mean pve-03?
-            cannot find node pve-3; did you mean pve-03?
             cannot find switch swa; did you mean sw-a?
             cannot find node sw-a; that is a switch"#]]
         .assert_eq(
-            &["pve-3", "pve-3/bond0", "switch swa", "sw-a"]
-                .map(error)
-                .join("\n"),
+            &[
+                Element::Node(name("pve-3")),
+                Element::Switch("swa".to_owned()),
+                Element::Node(name("sw-a")),
+            ]
+            .map(error)
+            .join("\n"),
         );
     }
 
@@ -133,23 +117,6 @@ mod tests {
         // The nodes stop reporting, and the networks are unknown.
         fixture.now.mono_ms += 86_400_000;
         assert_eq!(check_part(&fixture.scene(), &Element::Network(7)), Ok(()));
-    }
-
-    #[test]
-    fn known_names_patterns_and_other_subjects_are_accepted() {
-        let fixture = ClusterFixture::healthy();
-        let names = ["pve-03", "pve-03/bond0", "switch sw-a", "pve-3*"];
-        let others = [
-            "104",
-            "vm:104",
-            "qdevice",
-            "the cluster",
-            "osd.3",
-            "OSD_DOWN",
-        ];
-        for typed in names.into_iter().chain(others) {
-            assert_eq!(check_subject(&fixture.scene(), typed), Ok(()), "{typed}");
-        }
     }
 
     #[test]

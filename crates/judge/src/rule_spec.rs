@@ -8,7 +8,6 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::ops::Deref;
 
-use facts::shell;
 use serde::{Deserialize, Serialize, Serializer};
 
 pub(crate) use crate::delay::Delay;
@@ -26,7 +25,7 @@ pub struct Rule {
     pub urgency: Urgency,
     pub maintenance: InMaintenance,
     pub gate: GateEffect,
-    /// Whether `quorate accept` can turn its warning into a note.
+    /// Whether `quorate mute --accept` can turn its warning into a note.
     pub acceptable: bool,
     /// The text of the alert sent when the problem is resolved, unless the finding has its own.
     pub recovery: &'static str,
@@ -68,11 +67,10 @@ impl Rule {
             }
         };
         let accept = match self.gate.counts_as() {
-            Some(kind) if self.acceptable => format!(
-                "- To accept it: `{}`.\n",
-                shell!("quorate accept {} SUBJECT", kind.name())
-            ),
-            _ => String::new(),
+            Some(_) if self.acceptable => {
+                "- To accept it: `quorate mute INCIDENT --for 30d --accept`.\n"
+            }
+            _ => "",
         };
         format!(
             "{}\n## Alerts and verdicts\n\n- Alert: {alert}.\n- Maintenance: {maintenance}.\n- `quorate check`: {gate}.\n{accept}",

@@ -1,7 +1,7 @@
 //! Verdicts for a real Proxmox VE cluster in states that are hard to judge.
 //!
 //! `crates/judge/testdata/verdicts/STATE.json` holds the nodes' facts at the time of a `quorate check`, as
-//! saved by `quorate replay ID --save`. `expect.txt` holds the findings and the verdict.
+//! saved by `quorate check --replay ID --save`. `expect.txt` holds the findings and the verdict.
 //!
 //! Only `healthy.json` is from the simulated site: the real cluster ran in containers, with an agent
 //! that reported less than today's.

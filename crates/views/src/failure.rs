@@ -98,47 +98,17 @@ pub(crate) fn names(failures: &[Failure], overview: &Overview) -> String {
 
 /// Returns the `quorate what-if` command that simulates these failures.
 pub(crate) fn command(failures: &[Failure], overview: &Overview) -> String {
-    let parts = failures.iter().filter_map(|failure| failure.part.as_ref());
-    let mut options: Vec<(&str, Vec<String>)> = Vec::new();
-    for (name, value) in parts.map(|part| option(part, overview)) {
-        match options.iter_mut().find(|(known, _)| *known == name) {
-            Some((_, values)) => values.extend(value),
-            None => options.push((name, Vec::from_iter(value))),
-        }
-    }
     let mut command = shell!("quorate what-if");
-    for (name, values) in options {
-        command = command.words(name);
-        if !values.is_empty() {
-            command = command.arg(values.join(","));
-        }
+    for part in failures.iter().filter_map(|failure| failure.part.as_ref()) {
+        command = command.args(match part {
+            Part::Switch(id) => Some(argument(id, overview).to_owned()),
+            _ => word(&part.clone().into()),
+        });
     }
     if failures.iter().any(|failure| failure.is_mute) {
-        command = command.words("--mute");
+        command = command.words("--hang");
     }
     command.to_string()
-}
-
-/// The option of `quorate what-if` for this part, with its value if it takes one.
-fn option(part: &Part, overview: &Overview) -> (&'static str, Option<String>) {
-    match part {
-        Part::Node(name) => ("--down", Some(name.clone())),
-        Part::Switch(id) => ("--switch", Some(argument(id, overview).to_owned())),
-        Part::LacpSystem(id) => ("--lacp-system", Some(id.clone())),
-        Part::Interface(interface) => ("--nic", Some(interface.to_string())),
-        Part::SwitchLink(link) => {
-            let (one, other) = (
-                argument(&link.one, overview),
-                argument(&link.other, overview),
-            );
-            ("--switch-link", Some(format!("{one}/{other}")))
-        }
-        Part::Network(link) => ("--network", Some(link.to_string())),
-        Part::Storage(id) => ("--storage", Some(id.clone())),
-        Part::Vlan(id) => ("--vlan", Some(id.to_string())),
-        Part::Qdevice(Absent {}) => ("--qdevice", None),
-        Part::UnknownSwitches(Absent {}) => ("--unknown-switches", None),
-    }
 }
 
 /// Returns a switch as links name it, so that their addresses are readable.
@@ -187,13 +157,12 @@ mod tests {
         });
         assert_eq!(
             command(&from_words(&["pve-01", "pve-02", "switch:sw a"]), &overview),
-            "quorate what-if --down pve-01,pve-02 --switch 'sw a'"
+            "quorate what-if pve-01 pve-02 'sw a'"
         );
         assert_eq!(
             command(&failures, &overview),
-            "quorate what-if --down pve-01 --switch 'sw a,sw-b' --lacp-system \
-             02:00:00:00:00:01 --nic pve-01/eno1 --network 1 --vlan 20 --storage nas --qdevice \
-             --unknown-switches --mute"
+            "quorate what-if pve-01 'sw a' sw-b lacp:02:00:00:00:00:01 port:pve-01/eno1 link:1 vlan:20 \
+             storage:nas device:qdevice switches:unknown --hang"
         );
     }
 }

@@ -240,7 +240,7 @@ fn remarks(incident: &Incident) -> String {
         1 => remarks.push("came back once".to_owned()),
         many => remarks.push(format!("came back {many} times")),
     }
-    if incident.silence.is_some() {
+    if incident.mute.is_some() {
         remarks.push("muted".to_owned());
     }
     remarks.join(" · ")

@@ -45,7 +45,7 @@ impl Page for IncidentPage<'_> {
 
     fn forms(&self) -> &'static [&'static str] {
         match self.can_act() {
-            true => &["acknowledge", "silence"],
+            true => &["mute-form"],
             false => &[],
         }
     }

@@ -46,6 +46,7 @@ pub mod network;
 pub mod badge;
 pub mod notice;
 pub mod rules;
+pub mod search;
 pub mod thing;
 
 pub use parts::Symbol;

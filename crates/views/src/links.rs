@@ -55,10 +55,6 @@ impl Links {
         self.address(&below("/node", name), &[])
     }
 
-    pub fn guest(&self, id: u32) -> String {
-        self.address(&format!("/guest/{id}"), &[])
-    }
-
     /// A switch's page, by id or name.
     pub fn switch(&self, id: &str) -> String {
         self.address(&below("/switch", id), &[])
@@ -76,14 +72,14 @@ impl Links {
         self.address(&format!("/incidents/{number}"), &[])
     }
 
-    /// The form target that acknowledges an incident. Takes `reason`.
-    pub fn acknowledge(&self, number: u64) -> String {
-        self.address(&format!("/incidents/{number}/acknowledge"), &[])
+    /// The form target that unmutes an incident.
+    pub fn unmute(&self, number: u64) -> String {
+        self.address(&format!("/incidents/{number}/unmute"), &[])
     }
 
-    /// The form target that silences an incident. Takes `reason` and `hours`.
-    pub fn silence(&self, number: u64) -> String {
-        self.address(&format!("/incidents/{number}/silence"), &[])
+    /// The form target that mutes an incident. Takes `hours`, and optionally `reason` and `accept`.
+    pub fn mute(&self, number: u64) -> String {
+        self.address(&format!("/incidents/{number}/mute"), &[])
     }
 
     pub fn maintenance(&self) -> String {

@@ -34,7 +34,7 @@ impl<'a> Summary<'a> {
         };
 
         for incident in causes::open(status) {
-            if incident.silence.is_some() {
+            if incident.mute.is_some() {
                 summary.muted.push(incident);
             } else if causes::is_weak_point(incident) {
                 summary.advice.push(incident);

@@ -19,7 +19,7 @@ const MAX_REASONS: usize = 2;
 pub enum TakeDownTarget {
     Node(String),
     Switch {
-        /// The id that `check --switch` accepts.
+        /// The id that `check` accepts.
         id: String,
         /// The display name.
         name: String,

@@ -86,10 +86,7 @@ impl ThingPage<'_> {
         match &take_down.target {
             TakeDownTarget::Node(name) => shell!("quorate check {}", name),
             TakeDownTarget::Switch { id, .. } => {
-                shell!(
-                    "quorate check --switch {}",
-                    failure::argument(id, self.overview)
-                )
+                shell!("quorate check {}", failure::argument(id, self.overview))
             }
         }
     }

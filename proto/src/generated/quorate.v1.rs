@@ -295,7 +295,7 @@ impl Family {
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Subject {
-    /// The name for people, such as `pve-03/eno1` or `switch sw-a`. Silences match it. Programs use the other fields.
+    /// The name for people, such as `pve-03/eno1` or `switch sw-a`. Programs use the other fields.
     #[prost(string, tag = "1")]
     pub label: ::prost::alloc::string::String,
     #[prost(
@@ -460,6 +460,61 @@ pub struct GuestNetwork {
     #[prost(uint32, optional, tag = "2")]
     pub vlan: ::core::option::Option<u32>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FindThingsRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// At most 256 names, such as `pve-03`, `102` or `vlan:102`.
+    #[prost(string, repeated, tag = "2")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The kinds that the caller can use. Empty for all.
+    #[prost(enumeration = "ThingKind", repeated, tag = "3")]
+    pub kinds: ::prost::alloc::vec::Vec<i32>,
+    /// Returns the best matches of the first name, also partial ones. Otherwise each name must mean exactly one thing, or the call
+    /// fails with NOT_FOUND and says what to write instead.
+    #[prost(bool, tag = "4")]
+    pub is_search: bool,
+}
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FindThingsResponse {
+    /// One for each name, or the first 200 matches of a search.
+    #[prost(message, repeated, tag = "1")]
+    pub things: ::prost::alloc::vec::Vec<Thing>,
+    /// The number of further matches.
+    #[prost(uint32, tag = "2")]
+    pub omitted: u32,
+}
+/// A part of the cluster, or an incident.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Thing {
+    #[prost(enumeration = "ThingKind", tag = "1")]
+    #[serde(
+        rename = "kind",
+        serialize_with = "crate::json::field::word::<crate::v1::ThingKind, _>"
+    )]
+    #[schemars(with = "crate::v1::ThingKind")]
+    pub kind: i32,
+    /// Unique within the kind: `pve-03`, `pve-03/eno1`, `102`, or a switch's chassis id.
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    /// The name of a switch or a guest, otherwise the id.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    /// For people: `VM 102 "db" on pve-03`.
+    #[prost(string, tag = "4")]
+    pub label: ::prost::alloc::string::String,
+    /// A name that can mean nothing else: `guest:102`.
+    #[prost(string, tag = "5")]
+    pub spelling: ::prost::alloc::string::String,
+    /// Not set for an incident.
+    #[prost(message, optional, tag = "6")]
+    pub subject: ::core::option::Option<Subject>,
+    /// The numbers of the open and recent incidents that concern it. A search leaves them out.
+    #[prost(uint64, repeated, tag = "7")]
+    pub incidents: ::prost::alloc::vec::Vec<u64>,
+}
 /// How well a part of a cluster works.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -507,6 +562,74 @@ impl State {
             "STATE_DEGRADED" => Some(Self::Degraded),
             "STATE_BROKEN" => Some(Self::Broken),
             "STATE_ABSENT" => Some(Self::Absent),
+            _ => None,
+        }
+    }
+}
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ThingKind {
+    #[serde(rename = "unknown")]
+    Unspecified = 0,
+    #[serde(rename = "node")]
+    Node = 1,
+    #[serde(rename = "switch")]
+    Switch = 2,
+    #[serde(rename = "guest")]
+    Guest = 3,
+    #[serde(rename = "storage")]
+    Storage = 4,
+    #[serde(rename = "vlan")]
+    Vlan = 5,
+    /// A corosync link of all nodes.
+    #[serde(rename = "link")]
+    Link = 6,
+    #[serde(rename = "qdevice")]
+    Qdevice = 7,
+    #[serde(rename = "incident")]
+    Incident = 8,
+    /// A port, bond, bridge or VLAN interface.
+    #[serde(rename = "port")]
+    Port = 9,
+    /// The connection between two switches.
+    #[serde(rename = "switch_link")]
+    SwitchLink = 10,
+}
+impl ThingKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "THING_KIND_UNSPECIFIED",
+            Self::Node => "THING_KIND_NODE",
+            Self::Switch => "THING_KIND_SWITCH",
+            Self::Guest => "THING_KIND_GUEST",
+            Self::Storage => "THING_KIND_STORAGE",
+            Self::Vlan => "THING_KIND_VLAN",
+            Self::Link => "THING_KIND_LINK",
+            Self::Qdevice => "THING_KIND_QDEVICE",
+            Self::Incident => "THING_KIND_INCIDENT",
+            Self::Port => "THING_KIND_PORT",
+            Self::SwitchLink => "THING_KIND_SWITCH_LINK",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "THING_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "THING_KIND_NODE" => Some(Self::Node),
+            "THING_KIND_SWITCH" => Some(Self::Switch),
+            "THING_KIND_GUEST" => Some(Self::Guest),
+            "THING_KIND_STORAGE" => Some(Self::Storage),
+            "THING_KIND_VLAN" => Some(Self::Vlan),
+            "THING_KIND_LINK" => Some(Self::Link),
+            "THING_KIND_QDEVICE" => Some(Self::Qdevice),
+            "THING_KIND_INCIDENT" => Some(Self::Incident),
+            "THING_KIND_PORT" => Some(Self::Port),
+            "THING_KIND_SWITCH_LINK" => Some(Self::SwitchLink),
             _ => None,
         }
     }
@@ -729,7 +852,7 @@ pub struct Verdict {
     /// How long the verdict is valid after it arrives.
     #[prost(uint32, tag = "8")]
     pub valid_ms: u32,
-    /// The id for `quorate replay` and Query.GetVerdict. Not set if the verdict was not saved.
+    /// The id for `quorate check --replay` and Query.GetVerdict. Not set if the verdict was not saved.
     #[prost(string, optional, tag = "9")]
     pub id: ::core::option::Option<::prost::alloc::string::String>,
     /// One line for each promise, in the order of `Promise`.
@@ -841,7 +964,7 @@ pub struct Evidence {
     #[prost(uint64, optional, tag = "4")]
     pub age_ms: ::core::option::Option<u64>,
 }
-/// The result of a request that changes something: a lease, an acceptance, a silence or an acknowledgement.
+/// The result of a request that changes something: a lease, an acceptance or a mute.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Outcome {
@@ -1085,17 +1208,6 @@ pub struct RevokeAcceptanceRequest {
 pub struct AcceptanceResponse {
     #[prost(message, optional, tag = "1")]
     pub outcome: ::core::option::Option<Outcome>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListAcceptancesRequest {
-    #[prost(string, tag = "1")]
-    pub cluster: ::prost::alloc::string::String,
-}
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListAcceptancesResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub acceptances: ::prost::alloc::vec::Vec<Acceptance>,
 }
 /// A known problem that counts as a note until a date.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -2143,31 +2255,6 @@ pub mod gate_client {
                 .insert(GrpcMethod::new("quorate.v1.Gate", "RevokeAcceptance"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the acceptances that have not expired.
-        pub async fn list_acceptances(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListAcceptancesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListAcceptancesResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Gate/ListAcceptances",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Gate", "ListAcceptances"));
-            self.inner.unary(req, path, codec).await
-        }
         /// Starts the active network tests, or returns their progress and results.
         pub async fn test_network(
             &mut self,
@@ -2308,14 +2395,6 @@ pub mod gate_server {
             request: tonic::Request<super::RevokeAcceptanceRequest>,
         ) -> std::result::Result<
             tonic::Response<super::AcceptanceResponse>,
-            tonic::Status,
-        >;
-        /// Lists the acceptances that have not expired.
-        async fn list_acceptances(
-            &self,
-            request: tonic::Request<super::ListAcceptancesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListAcceptancesResponse>,
             tonic::Status,
         >;
         /// Starts the active network tests, or returns their progress and results.
@@ -2806,51 +2885,6 @@ pub mod gate_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Gate/ListAcceptances" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListAcceptancesSvc<T: Gate>(pub Arc<T>);
-                    impl<
-                        T: Gate,
-                    > tonic::server::UnaryService<super::ListAcceptancesRequest>
-                    for ListAcceptancesSvc<T> {
-                        type Response = super::ListAcceptancesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListAcceptancesRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Gate>::list_acceptances(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListAcceptancesSvc(inner);
-                        let codec = crate::codec::BoundedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
                 "/quorate.v1.Gate/TestNetwork" => {
                     #[allow(non_camel_case_types)]
                     struct TestNetworkSvc<T: Gate>(pub Arc<T>);
@@ -3022,129 +3056,70 @@ pub mod gate_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// The answer to Silence, Expire and Acknowledge.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct AlertResponse {
-    #[prost(message, optional, tag = "1")]
-    pub outcome: ::core::option::Option<Outcome>,
-    /// The silence that was created or ended.
-    #[prost(message, optional, tag = "2")]
-    pub silence: ::core::option::Option<Silence>,
-    /// The acknowledgement that was created.
-    #[prost(message, optional, tag = "3")]
-    pub acknowledgement: ::core::option::Option<Acknowledgement>,
-}
-/// At least one of `rule`, `subject` and `incident` is required, and all that are set must match. In patterns, `*` is any text, `?`
-/// one character, and `\[a-c5\]` one of these characters.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SilenceRequest {
+pub struct MuteRequest {
     /// The id or name of the cluster. Optional if there is only one.
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
-    /// A pattern for rule names.
-    #[prost(string, tag = "2")]
-    pub rule: ::prost::alloc::string::String,
-    /// A pattern for subject labels. A node's name matches everything on that node. A plain name of a node or switch that does not
-    /// exist fails with NOT_FOUND.
-    #[prost(string, tag = "3")]
-    pub subject: ::prost::alloc::string::String,
-    /// The number of an open incident.
-    #[prost(uint64, optional, tag = "4")]
-    pub incident: ::core::option::Option<u64>,
-    /// At most 366 days from now.
-    #[prost(int64, tag = "5")]
-    pub until_unix_ms: i64,
-    /// One line of at most 500 characters.
-    #[prost(string, tag = "6")]
-    pub reason: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ExpireRequest {
-    #[prost(string, tag = "1")]
-    pub cluster: ::prost::alloc::string::String,
-    /// The id of an active silence.
-    #[prost(uint64, tag = "2")]
-    pub id: u64,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AcknowledgeRequest {
-    #[prost(string, tag = "1")]
-    pub cluster: ::prost::alloc::string::String,
     /// The number of an open incident.
     #[prost(uint64, tag = "2")]
     pub incident: u64,
-    /// One line of at most 500 characters.
-    #[prost(string, tag = "3")]
+    /// At most 366 days from now.
+    #[prost(int64, tag = "3")]
+    pub until_unix_ms: i64,
+    /// One line of at most 500 characters. It can be empty.
+    #[prost(string, tag = "4")]
     pub reason: ::prost::alloc::string::String,
+    /// Also turns the incident's warnings into notes in verdicts. The request is refused if none can be accepted.
+    #[prost(bool, tag = "5")]
+    pub accept: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListSilencesRequest {
+pub struct UnmuteRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub incident: u64,
+}
+/// The answer to Mute and Unmute.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MuteResponse {
+    #[prost(message, optional, tag = "1")]
+    pub outcome: ::core::option::Option<Outcome>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListMutesRequest {
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
 }
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListSilencesResponse {
-    /// Active silences by id, then those that ended within the last day, newest first.
+pub struct ListMutesResponse {
+    /// Also those whose incident is over, or is worse at the moment.
     #[prost(message, repeated, tag = "1")]
-    pub silences: ::prost::alloc::vec::Vec<Silence>,
-    /// The acknowledgements of incidents that are open or can still reopen.
+    pub mutes: ::prost::alloc::vec::Vec<Mute>,
     #[prost(message, repeated, tag = "2")]
-    pub acknowledgements: ::prost::alloc::vec::Vec<Acknowledgement>,
+    pub acceptances: ::prost::alloc::vec::Vec<Acceptance>,
 }
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Silence {
-    /// Counts up within the cluster.
+pub struct Mute {
+    /// The number that the incident had when it was muted.
     #[prost(uint64, tag = "1")]
-    pub id: u64,
-    /// A pattern for rule names. Not set: every rule.
-    #[prost(string, optional, tag = "2")]
-    pub rule: ::core::option::Option<::prost::alloc::string::String>,
-    /// A pattern for subject labels. Not set: every subject.
-    #[prost(string, optional, tag = "3")]
-    pub subject: ::core::option::Option<::prost::alloc::string::String>,
-    #[prost(uint64, optional, tag = "4")]
-    pub incident: ::core::option::Option<u64>,
-    #[prost(int64, tag = "5")]
-    #[serde(rename = "from", serialize_with = "crate::json::field::unix_ms")]
-    #[schemars(with = "jiff::Timestamp")]
-    pub from_unix_ms: i64,
-    #[prost(int64, tag = "6")]
+    pub incident: u64,
+    /// Its headline at that time.
+    #[prost(string, tag = "2")]
+    pub headline: ::prost::alloc::string::String,
+    #[prost(int64, tag = "3")]
     #[serde(rename = "until", serialize_with = "crate::json::field::unix_ms")]
     #[schemars(with = "jiff::Timestamp")]
     pub until_unix_ms: i64,
-    #[prost(string, tag = "7")]
-    pub by: ::prost::alloc::string::String,
-    #[prost(string, tag = "8")]
-    pub reason: ::prost::alloc::string::String,
-    /// The person who ended it early, if anybody did.
-    #[prost(string, optional, tag = "9")]
-    pub ended_by: ::core::option::Option<::prost::alloc::string::String>,
-    /// The silence suppresses alerts now.
-    #[prost(bool, tag = "10")]
-    pub is_active: bool,
-    /// The silence in one sentence.
-    #[prost(string, tag = "11")]
-    pub sentence: ::prost::alloc::string::String,
-}
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Acknowledgement {
-    #[prost(uint64, tag = "1")]
-    pub incident: u64,
-    #[prost(int64, tag = "2")]
-    #[serde(rename = "at", serialize_with = "crate::json::field::unix_ms")]
-    #[schemars(with = "jiff::Timestamp")]
-    pub at_unix_ms: i64,
-    #[prost(string, tag = "3")]
-    pub by: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
-    pub reason: ::prost::alloc::string::String,
-    /// The acknowledgement in one sentence.
+    pub by: ::prost::alloc::string::String,
+    /// It can be empty.
     #[prost(string, tag = "5")]
-    pub sentence: ::prost::alloc::string::String,
+    pub reason: ::prost::alloc::string::String,
 }
 /// Generated client implementations.
 pub mod alerts_client {
@@ -3237,11 +3212,11 @@ pub mod alerts_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Suppresses the alerts of matching incidents until a given time. The incidents are still listed. Operators only.
-        pub async fn silence(
+        /// Stops the messages about an open incident until a given time, except while it is worse than now. Operators only.
+        pub async fn mute(
             &mut self,
-            request: impl tonic::IntoRequest<super::SilenceRequest>,
-        ) -> std::result::Result<tonic::Response<super::AlertResponse>, tonic::Status> {
+            request: impl tonic::IntoRequest<super::MuteRequest>,
+        ) -> std::result::Result<tonic::Response<super::MuteResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
@@ -3251,18 +3226,16 @@ pub mod alerts_client {
                     )
                 })?;
             let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Alerts/Silence",
-            );
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Alerts/Mute");
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Alerts", "Silence"));
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Alerts", "Mute"));
             self.inner.unary(req, path, codec).await
         }
-        /// Ends a silence early. Incidents that are still open alert then. Operators only.
-        pub async fn expire(
+        /// Ends a mute early, and revokes the acceptances that were made with it. Operators only.
+        pub async fn unmute(
             &mut self,
-            request: impl tonic::IntoRequest<super::ExpireRequest>,
-        ) -> std::result::Result<tonic::Response<super::AlertResponse>, tonic::Status> {
+            request: impl tonic::IntoRequest<super::UnmuteRequest>,
+        ) -> std::result::Result<tonic::Response<super::MuteResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
@@ -3272,17 +3245,17 @@ pub mod alerts_client {
                     )
                 })?;
             let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Alerts/Expire");
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Alerts/Unmute");
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Alerts", "Expire"));
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Alerts", "Unmute"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists silences and acknowledgements.
-        pub async fn list_silences(
+        /// Lists the mutes and acceptances that have not expired.
+        pub async fn list_mutes(
             &mut self,
-            request: impl tonic::IntoRequest<super::ListSilencesRequest>,
+            request: impl tonic::IntoRequest<super::ListMutesRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::ListSilencesResponse>,
+            tonic::Response<super::ListMutesResponse>,
             tonic::Status,
         > {
             self.inner
@@ -3295,33 +3268,11 @@ pub mod alerts_client {
                 })?;
             let codec = crate::codec::BoundedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Alerts/ListSilences",
+                "/quorate.v1.Alerts/ListMutes",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Alerts", "ListSilences"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Stops the reminders of an open incident, and its alerts if it flaps. It still alerts if it gets worse. Operators only.
-        pub async fn acknowledge(
-            &mut self,
-            request: impl tonic::IntoRequest<super::AcknowledgeRequest>,
-        ) -> std::result::Result<tonic::Response<super::AlertResponse>, tonic::Status> {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Alerts/Acknowledge",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Alerts", "Acknowledge"));
+                .insert(GrpcMethod::new("quorate.v1.Alerts", "ListMutes"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -3340,29 +3291,24 @@ pub mod alerts_server {
     /// Generated trait containing gRPC methods that should be implemented for use with AlertsServer.
     #[async_trait]
     pub trait Alerts: std::marker::Send + std::marker::Sync + 'static {
-        /// Suppresses the alerts of matching incidents until a given time. The incidents are still listed. Operators only.
-        async fn silence(
+        /// Stops the messages about an open incident until a given time, except while it is worse than now. Operators only.
+        async fn mute(
             &self,
-            request: tonic::Request<super::SilenceRequest>,
-        ) -> std::result::Result<tonic::Response<super::AlertResponse>, tonic::Status>;
-        /// Ends a silence early. Incidents that are still open alert then. Operators only.
-        async fn expire(
+            request: tonic::Request<super::MuteRequest>,
+        ) -> std::result::Result<tonic::Response<super::MuteResponse>, tonic::Status>;
+        /// Ends a mute early, and revokes the acceptances that were made with it. Operators only.
+        async fn unmute(
             &self,
-            request: tonic::Request<super::ExpireRequest>,
-        ) -> std::result::Result<tonic::Response<super::AlertResponse>, tonic::Status>;
-        /// Lists silences and acknowledgements.
-        async fn list_silences(
+            request: tonic::Request<super::UnmuteRequest>,
+        ) -> std::result::Result<tonic::Response<super::MuteResponse>, tonic::Status>;
+        /// Lists the mutes and acceptances that have not expired.
+        async fn list_mutes(
             &self,
-            request: tonic::Request<super::ListSilencesRequest>,
+            request: tonic::Request<super::ListMutesRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::ListSilencesResponse>,
+            tonic::Response<super::ListMutesResponse>,
             tonic::Status,
         >;
-        /// Stops the reminders of an open incident, and its alerts if it flaps. It still alerts if it gets worse. Operators only.
-        async fn acknowledge(
-            &self,
-            request: tonic::Request<super::AcknowledgeRequest>,
-        ) -> std::result::Result<tonic::Response<super::AlertResponse>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct AlertsServer<T> {
@@ -3440,23 +3386,23 @@ pub mod alerts_server {
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
             match req.uri().path() {
-                "/quorate.v1.Alerts/Silence" => {
+                "/quorate.v1.Alerts/Mute" => {
                     #[allow(non_camel_case_types)]
-                    struct SilenceSvc<T: Alerts>(pub Arc<T>);
-                    impl<T: Alerts> tonic::server::UnaryService<super::SilenceRequest>
-                    for SilenceSvc<T> {
-                        type Response = super::AlertResponse;
+                    struct MuteSvc<T: Alerts>(pub Arc<T>);
+                    impl<T: Alerts> tonic::server::UnaryService<super::MuteRequest>
+                    for MuteSvc<T> {
+                        type Response = super::MuteResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::SilenceRequest>,
+                            request: tonic::Request<super::MuteRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Alerts>::silence(&inner, request).await
+                                <T as Alerts>::mute(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -3467,7 +3413,7 @@ pub mod alerts_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = SilenceSvc(inner);
+                        let method = MuteSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -3483,23 +3429,23 @@ pub mod alerts_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Alerts/Expire" => {
+                "/quorate.v1.Alerts/Unmute" => {
                     #[allow(non_camel_case_types)]
-                    struct ExpireSvc<T: Alerts>(pub Arc<T>);
-                    impl<T: Alerts> tonic::server::UnaryService<super::ExpireRequest>
-                    for ExpireSvc<T> {
-                        type Response = super::AlertResponse;
+                    struct UnmuteSvc<T: Alerts>(pub Arc<T>);
+                    impl<T: Alerts> tonic::server::UnaryService<super::UnmuteRequest>
+                    for UnmuteSvc<T> {
+                        type Response = super::MuteResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::ExpireRequest>,
+                            request: tonic::Request<super::UnmuteRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Alerts>::expire(&inner, request).await
+                                <T as Alerts>::unmute(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -3510,7 +3456,7 @@ pub mod alerts_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = ExpireSvc(inner);
+                        let method = UnmuteSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -3526,25 +3472,23 @@ pub mod alerts_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Alerts/ListSilences" => {
+                "/quorate.v1.Alerts/ListMutes" => {
                     #[allow(non_camel_case_types)]
-                    struct ListSilencesSvc<T: Alerts>(pub Arc<T>);
-                    impl<
-                        T: Alerts,
-                    > tonic::server::UnaryService<super::ListSilencesRequest>
-                    for ListSilencesSvc<T> {
-                        type Response = super::ListSilencesResponse;
+                    struct ListMutesSvc<T: Alerts>(pub Arc<T>);
+                    impl<T: Alerts> tonic::server::UnaryService<super::ListMutesRequest>
+                    for ListMutesSvc<T> {
+                        type Response = super::ListMutesResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::ListSilencesRequest>,
+                            request: tonic::Request<super::ListMutesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Alerts>::list_silences(&inner, request).await
+                                <T as Alerts>::list_mutes(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -3555,52 +3499,7 @@ pub mod alerts_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = ListSilencesSvc(inner);
-                        let codec = crate::codec::BoundedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.Alerts/Acknowledge" => {
-                    #[allow(non_camel_case_types)]
-                    struct AcknowledgeSvc<T: Alerts>(pub Arc<T>);
-                    impl<
-                        T: Alerts,
-                    > tonic::server::UnaryService<super::AcknowledgeRequest>
-                    for AcknowledgeSvc<T> {
-                        type Response = super::AlertResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::AcknowledgeRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Alerts>::acknowledge(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = AcknowledgeSvc(inner);
+                        let method = ListMutesSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -5305,7 +5204,7 @@ pub struct Glance {
     /// The number of nodes whose agent is connected.
     #[prost(uint32, tag = "7")]
     pub nodes_connected: u32,
-    /// The number of open incidents, without those that another one causes.
+    /// The number of open incidents that are not muted.
     #[prost(uint32, tag = "8")]
     pub incidents: u32,
     /// The highest severity among those incidents. Not set if there are none.
@@ -5475,12 +5374,9 @@ pub struct Incident {
     /// How to undo the remedy; empty where it changes nothing.
     #[prost(string, tag = "14")]
     pub undo: ::prost::alloc::string::String,
-    /// Set if somebody acknowledged the incident, which stops reminders.
+    /// Set only while a mute holds: the incident is open, and no worse than when it was muted.
     #[prost(message, optional, tag = "15")]
-    pub acknowledgement: ::core::option::Option<Acknowledgement>,
-    /// The silence that suppresses alerts for this open incident. Of several, the one that ends last.
-    #[prost(message, optional, tag = "16")]
-    pub silence: ::core::option::Option<Silence>,
+    pub mute: ::core::option::Option<Mute>,
     /// The alerts about this incident, oldest first.
     #[prost(message, repeated, tag = "17")]
     pub deliveries: ::prost::alloc::vec::Vec<AlertDelivery>,
@@ -6120,7 +6016,7 @@ pub struct GetVerdictRequest {
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetVerdictResponse {
-    /// The verdict with all data behind it, as `quorate replay --save` writes it. An older version may have written it.
+    /// The verdict with all data behind it, as `quorate check --replay --save` writes it. An older version may have written it.
     #[prost(string, tag = "1")]
     #[serde(rename = "record", serialize_with = "crate::json::field::embedded")]
     #[schemars(with = "serde_json::Value")]
@@ -6564,6 +6460,31 @@ pub mod query_client {
                 .insert(GrpcMethod::new("quorate.v1.Query", "GetStatus"));
             self.inner.unary(req, path, codec).await
         }
+        /// Finds nodes, switches, guests, incidents and more by the names that a person types.
+        pub async fn find_things(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FindThingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindThingsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::BoundedCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Query/FindThings",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quorate.v1.Query", "FindThings"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Returns the latest facts of one node, each with its age.
         pub async fn get_report(
             &mut self,
@@ -6829,6 +6750,14 @@ pub mod query_server {
             tonic::Response<super::GetStatusResponse>,
             tonic::Status,
         >;
+        /// Finds nodes, switches, guests, incidents and more by the names that a person types.
+        async fn find_things(
+            &self,
+            request: tonic::Request<super::FindThingsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindThingsResponse>,
+            tonic::Status,
+        >;
         /// Returns the latest facts of one node, each with its age.
         async fn get_report(
             &self,
@@ -7017,6 +6946,49 @@ pub mod query_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetStatusSvc(inner);
+                        let codec = crate::codec::BoundedCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quorate.v1.Query/FindThings" => {
+                    #[allow(non_camel_case_types)]
+                    struct FindThingsSvc<T: Query>(pub Arc<T>);
+                    impl<T: Query> tonic::server::UnaryService<super::FindThingsRequest>
+                    for FindThingsSvc<T> {
+                        type Response = super::FindThingsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FindThingsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Query>::find_things(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FindThingsSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -75,8 +75,8 @@ answers() { # CODE ARGUMENT...: quorate exits with CODE
   [ "$code" = "$expected" ]
 }
 status_matches() { quorate status --json | jq -e "$1"; }
-incident() { quorate incidents --all --json | jq -e "any(.clusters[0].incidents[]; $1)"; }
-no_open_incidents() { quorate incidents --json | jq -e '[.clusters[0].incidents[] | select(.closed == null and .severity != "info")] == []'; }
+incident() { quorate why --incidents --json | jq -e "any(.clusters[0].incidents[]; $1)"; }
+no_open_incidents() { quorate status --json | jq -e '[.clusters[0].incidents[] | select(.closed == null and .severity != "info")] == []'; }
 
 # Prints one line per alert received since the last `forget`.
 messages() { tail -n "+$((alert_offset + 1))" "/lab/collector/root$received" 2>/dev/null | jq -r '"\(.kind) \(.incident.rule) \(.incident.subject)"'; }
@@ -200,7 +200,7 @@ test_failure() { # WORDS RULE SUBJECT INJECT... -- REPAIR...
   "${inject[@]}"
   wait_for "$words: one alert arrives" alerts_are "opened $rule $subject"
   record "  $(tail -n 1 "/lab/collector/root$received" | jq -r .summary)"
-  check 'quorate incidents lists it' incident ".rule == \"$rule\" and .subject.label == \"$subject\" and .closed == null"
+  check 'quorate status lists it' incident ".rule == \"$rule\" and .subject.label == \"$subject\" and .closed == null"
   check 'quorate status shows it' status_prints "$rule" "$subject"
   sleep "$settle_s"
   check 'a reboot of pve-02 is no longer GO' is_warn_or_no_go
@@ -214,7 +214,7 @@ is_healthy() { no_open_incidents && answers 0 check pve-02; }
 is_warn_or_no_go() { ! answers 0 check pve-02 && ! answers 3 check pve-02; }
 status_prints() { # RULE SUBJECT: the headline of this open incident
   local news
-  news=$(quorate incidents --json | jq -er --arg rule "$1" --arg subject "$2" \
+  news=$(quorate status --json | jq -er --arg rule "$1" --arg subject "$2" \
     '[.clusters[0].incidents[] | select(.rule == $rule and .subject.label == $subject and .closed == null)][0].headline') &&
     quorate status | tr -s ' \n' ' ' | grep -qF "$news"
 }
@@ -257,7 +257,7 @@ audit_all() {
   done
   on collector quorate-collector operator add lab --role viewer --out /root/lab.json
   wait_for 'the collector has every event exactly once' all has_all_events_of
-  quorate events --json --lines all > "$results/events.jsonl"
+  quorate why --events --json --lines all > "$results/events.jsonl"
   check 'every logged line is stored exactly once' all lines_are_stored
   check 'the port going down and up is stored' port_events_are_stored
   check 'no agent dropped an event' all nothing_was_lost

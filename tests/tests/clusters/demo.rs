@@ -46,7 +46,11 @@ fn page_stays_clear_with_a_pulled_cable_and_a_dead_node() {
     assert_eq!(button.unwrap(), Value::Null);
 
     let one_line = wait_until("the events of all nodes", TIMEOUT, || {
-        let events = text(&cluster.cli_command(&["events", "-n", "all"])?.output()?);
+        let events = text(
+            &cluster
+                .cli_command(&["why", "--events", "-n", "all"])?
+                .output()?,
+        );
         let lines = Vec::from_iter(events.lines().filter(|it| it.contains("(node 5) left")));
         Ok(matches!(lines[..], [one] if one.contains("pve-01..04, pve-06..08")).then_some(()))
     });

@@ -1,5 +1,5 @@
-//! Runs `quorate events -f` while the collector is killed repeatedly. It must print every stored
-//! event once and in order. Also tests `quorate status` and `quorate incidents`.
+//! Runs `quorate why --events -f` while the collector is killed repeatedly. It must print every stored
+//! event once and in order. Also tests `quorate status`.
 //!
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
 use std::collections::BTreeMap;
@@ -45,7 +45,7 @@ fn ways(cluster: &Value) -> BTreeMap<String, usize> {
     ways
 }
 
-/// A running `quorate events -f` and its output so far.
+/// A running `quorate why --events -f` and its output so far.
 struct Followed {
     program: Program,
     lines: Vec<Value>,
@@ -106,10 +106,10 @@ fn following_events_prints_each_once_despite_collector_kills() {
     let nodes: Vec<String> = cluster.rack.nodes().map(str::to_owned).collect();
     let speakers = cluster.start_speakers(SPEAKER).unwrap();
     let mut followed = Followed {
-        program: start_cli(&cluster, &["events", "-f", "-n", "all"]),
+        program: start_cli(&cluster, &["why", "--events", "-f", "-n", "all"]),
         lines: Vec::new(),
     };
-    // The first notice confirms that `quorate events -f` is connected.
+    // The first notice confirms that `quorate why --events -f` is connected.
     followed.next_notice();
     let mut back = Vec::new();
     for _ in 0..KILLS {

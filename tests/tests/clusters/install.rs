@@ -141,7 +141,7 @@ fn install_brings_back_nodes_and_replaces_the_ca() {
     site.run("pve-01", &command, 0);
     site.run(
         MONITOR,
-        "quorate silence add --rule bond-degraded --until 1d --reason earlier",
+        "quorate maintenance begin pve-01 --override pve-01 --reason earlier; quorate maintenance break pve-01 --reason done",
         0,
     );
     site.run(
@@ -166,7 +166,7 @@ fn install_brings_back_nodes_and_replaces_the_ca() {
 
     site.run("pve-01", "ip address add 192.0.2.1/32 dev lo", 0);
     let has_event =
-        || text(&site.run(MONITOR, "quorate events --lines all", 0)).contains("192.0.2.1");
+        || text(&site.run(MONITOR, "quorate why --events --lines all", 0)).contains("192.0.2.1");
     wait_until("the event", TIMEOUT, || Ok(has_event().then_some(()))).unwrap();
 
     // The procedure "Replace the CA" of docs/operate.md.
@@ -192,7 +192,7 @@ fn install_brings_back_nodes_and_replaces_the_ca() {
         assert_eq!(site.enrolment_file(node, "trust.pem"), new);
     }
     site.run(MONITOR, "quorate status --identity anna.json", 3);
-    site.run(MONITOR, "quorate silence list | grep earlier", 0);
+    site.run(MONITOR, "quorate maintenance list | grep earlier", 0);
     assert!(has_event());
     site.run(MONITOR, "! quorate-collector token list | grep good", 0);
 }

@@ -1,5 +1,5 @@
 //! Leases on a real cluster, through the CLI. One of many requests wins, the lease survives a
-//! collector restart, its node's incidents are attributed to it, and `guard` reports how it ended.
+//! collector restart, its node's incidents are attributed to it, and `maintenance run` reports how it ended.
 //! Rack nodes have no systemd and never reboot, so every lease here overrides UNKNOWN and is broken
 //! at the end. The model's tests cover a complete lease.
 //!
@@ -176,7 +176,7 @@ fn lease_is_exclusive_durable_and_explains_downtime() {
 
 /// Returns the incident of the first rule, once it has an effect of the second.
 fn incident_with(cluster: &TestCluster, [cause, effect]: [&str; 2]) -> Option<Value> {
-    let listing = json(&ask(cluster, &["incidents", "--all", "--json"]));
+    let listing = json(&ask(cluster, &["why", "--incidents", "--json"]));
     let mut all = listing["clusters"][0]["incidents"].as_array()?.iter();
     let incident = all.find(|incident| incident["rule"] == cause)?;
 
@@ -192,7 +192,7 @@ fn switch_maintenance_suppresses_alerts_until_the_switch_returns() {
     let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let name = switch_name(1);
     let begin = |name: &str| {
-        let named = ["maintenance", "begin", "--switch", name, "--override", name];
+        let named = ["maintenance", "begin", name, "--override", name];
         ask(
             &cluster,
             &[&named[..], &["--reason", "new firmware", "--json"]].concat(),
@@ -237,7 +237,7 @@ fn switch_maintenance_suppresses_alerts_until_the_switch_returns() {
 fn guard_reports_refusal_and_timeout() {
     let cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let guard = |args: &[&str]| {
-        let args = [&["guard", "pve-03"], args].concat();
+        let args = [&["maintenance", "run", "pve-03"], args].concat();
         ask(&cluster, &args)
     };
     let code = |output: &Output| output.status.code();
@@ -267,7 +267,7 @@ fn guard_reports_refusal_and_timeout() {
     let lease = held(&cluster).unwrap();
     assert_eq!(
         (&lease["reason"], &lease["state"]),
-        (&"quorate guard".into(), &"granted".into())
+        (&"quorate maintenance run".into(), &"granted".into())
     );
     wait_until("the lease to be overdue", TIMEOUT, || {
         Ok(held(&cluster).filter(|lease| lease["is_overdue"] == true))
@@ -286,7 +286,8 @@ fn guard_reports_refusal_and_timeout() {
 fn terminated_guard_stops_its_command_and_keeps_the_lease() {
     let cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let args = [
-        "guard",
+        "maintenance",
+        "run",
         "pve-03",
         "--override",
         "pve-03",
@@ -333,10 +334,10 @@ fn warning_about_a_missing_node_can_be_accepted_until_it_returns() {
     let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let accept = |node: &str| {
         let args = [
-            "accept",
-            "node-down",
+            "mute",
             node,
-            "--until",
+            "--accept=node-down",
+            "--for",
             "30d",
             "--reason",
             "sold",
@@ -357,10 +358,10 @@ fn warning_about_a_missing_node_can_be_accepted_until_it_returns() {
     })
     .unwrap();
     let args = [
-        "accept",
-        "node-down",
+        "mute",
         "pve-03",
-        "--until",
+        "--accept=node-down",
+        "--for",
         "30d",
         "--reason",
         "sold",
@@ -368,7 +369,7 @@ fn warning_about_a_missing_node_can_be_accepted_until_it_returns() {
     let accepted = ask(&cluster, &args);
     assert_eq!(accepted.status.code(), Some(0), "{}", text(&accepted));
     let list =
-        |cluster: &TestCluster| json(&ask(cluster, &["accept", "--json"]))["acceptances"].clone();
+        |cluster: &TestCluster| json(&ask(cluster, &["mute", "--json"]))["acceptances"].clone();
     assert_eq!(list(&cluster)[0]["reason"], "sold");
     cluster.collector.kill().unwrap();
     cluster.collector.run(&cluster.rack).unwrap();
@@ -380,17 +381,17 @@ fn warning_about_a_missing_node_can_be_accepted_until_it_returns() {
     // The verdict can be replayed later, with the same result.
     let verdict = json(&ask(&cluster, &["check", "pve-02", "--json"]));
     let id = verdict["id"].as_str().unwrap();
-    let replayed = ask(&cluster, &["replay", id, "--json"]);
-    assert_eq!(replayed.status.code(), Some(0), "{}", text(&replayed));
+    let replayed = ask(&cluster, &["check", "--replay", id, "--json"]);
+    assert_eq!(replayed.status.code(), Some(4), "{}", text(&replayed));
     assert_eq!(json(&replayed)["again"]["sentence"], verdict["sentence"]);
     assert_eq!(json(&replayed)["again"], json(&replayed)["verdict"]);
-    let listed = json(&ask(&cluster, &["replay", "--json"]));
+    let listed = json(&ask(&cluster, &["check", "--replay", "--json"]));
     assert_eq!(listed["verdicts"][0]["id"], id);
     let taken = json(&ask(&cluster, &begin("pve-02", "disk")));
     let id = taken["verdict"]["id"].as_str().unwrap();
-    let replayed = ask(&cluster, &["replay", id]);
-    assert_eq!(replayed.status.code(), Some(0), "{}", text(&replayed));
-    let replayed = json(&ask(&cluster, &["replay", id, "--json"]));
+    let replayed = ask(&cluster, &["check", "--replay", id]);
+    assert_eq!(replayed.status.code(), Some(4), "{}", text(&replayed));
+    let replayed = json(&ask(&cluster, &["check", "--replay", id, "--json"]));
     assert_eq!(replayed["again"], replayed["verdict"]);
     give_up(&cluster, &held(&cluster).unwrap());
 

@@ -133,7 +133,7 @@ fn frame_tests_wait_for_root_and_then_for_a_person() {
     let are_untried = |results: &Value| states(results) == ["untried"; 6];
     test_until(&cluster, &["--dry-run"], 0, are_untried);
     // A check runs frame tests, but never the first test of a port.
-    ask(&cluster, &["check", "--switch", "sw-1"]);
+    ask(&cluster, &["check", "sw-1"]);
     test_until(&cluster, &["--dry-run"], 0, are_untried);
 
     let all_pass = |results: &Value| results["frame_paths_passed"] == 12;

@@ -1,4 +1,4 @@
-//! Tests `quorate network` and `quorate path` on a real cluster, before and after a cable is cut.
+//! Tests `quorate network` on a real cluster, before and after a cable is cut.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use quorate_tests::{Plan, RELAXED_THRESHOLDS, TIMEOUT, TestCluster, declaration, wait_until};
@@ -20,7 +20,7 @@ fn of_link(list: &Value, link: usize) -> Value {
 fn wait_for_path(cluster: &TestCluster, state: &str) -> Value {
     let mut path = Value::Null;
     let seen = wait_until("the state of the path", TIMEOUT, || {
-        let traced = json(&ask(cluster, &["path", "pve-01", "pve-03", "--json"]));
+        let traced = json(&ask(cluster, &["network", "pve-01", "pve-03", "--json"]));
         path = of_link(&traced["paths"], 1);
         Ok((path["state"] == state).then_some(()))
     });
@@ -55,11 +55,24 @@ fn network_and_path_show_a_cut_cable() {
     assert_eq!(port["state"], "broken");
     assert_eq!(port["switch"], "sw-1");
 
+    for thing in ["sw-1", "link1", "pve-03/eth1"] {
+        let shown = json(&ask(&cluster, &["network", thing, "--json"]));
+        assert!(of_link(&shown["networks"], 0).is_null(), "{thing}");
+        assert!(of_link(&shown["networks"], 1).is_object(), "{thing}");
+    }
+    for words in [&["network"][..], &["network", "pve-01", "pve-03"]] {
+        let screen = text(&ask(&cluster, words));
+        assert!(
+            screen.lines().all(|line| line.chars().count() <= 80),
+            "{screen}"
+        );
+    }
+
     cluster.rack.plug_cable("pve-03", 1).unwrap();
     wait_for_path(&cluster, "working");
 
     let typo = ask(&cluster, &["network", "pve-3"]);
     assert_eq!(typo.status.code(), Some(3));
-    let expected = "cannot find node pve-3; did you mean pve-03?";
+    let expected = "cannot find anything named pve-3; did you mean pve-03?";
     assert_eq!(error_of(&text(&typo)), expected);
 }

@@ -199,15 +199,15 @@ pub(super) fn is_whole(browser: &Browser, page: &str) {
     browser.look(Look::LIGHT).unwrap();
 }
 
-/// The components that can fail, each with its name in a URL and its `quorate what-if` arguments.
-const THINGS: &[(&str, [&str; 2])] = &[
-    ("pve-01", ["--down", "pve-01"]),
-    ("pve-02", ["--down", "pve-02"]),
-    ("pve-03", ["--down", "pve-03"]),
-    ("switch:sw-0", ["--switch", "sw-0"]),
-    ("switch:sw-1", ["--switch", "sw-1"]),
-    ("link:0", ["--network", "0"]),
-    ("port:pve-02/eth1", ["--nic", "pve-02/eth1"]),
+/// The components that can fail, as a URL and `quorate what-if` name them.
+const THINGS: &[&str] = &[
+    "pve-01",
+    "pve-02",
+    "pve-03",
+    "switch:sw-0",
+    "switch:sw-1",
+    "link:0",
+    "port:pve-02/eth1",
 ];
 
 /// Checks that the web page and the command line predict the same result for random failures.
@@ -216,13 +216,10 @@ fn check_page_matches_cli(cluster: &TestCluster, browser: &Browser) {
     for _ in 0..50 {
         let count = random.usize(1..=3);
         let drawn = random.choose_multiple(THINGS, count);
-        let words: Vec<String> = drawn
-            .iter()
-            .map(|(word, _)| format!("down={word}"))
-            .collect();
+        let words: Vec<String> = drawn.iter().map(|word| format!("down={word}")).collect();
         let address = format!("{PAGE}/?{}", words.join("&"));
         browser.go_to(&address).unwrap();
-        let options = drawn.iter().flat_map(|(_, option)| option).copied();
+        let options = drawn.iter().map(|word| **word);
         let asked: Vec<&str> = ["what-if", "--json"].into_iter().chain(options).collect();
         let played = json(&ask(cluster, &asked));
         let consequences = played["consequences"].as_array().unwrap();
@@ -338,9 +335,25 @@ fn a_cut_cable_is_shown_and_acknowledged(cluster: &mut TestCluster, browser: &Br
     let page = format!("/incidents/{}", incident().number);
     open(browser, &page);
     is_whole(browser, &page);
-    submit(browser, "acknowledge", &[]);
-    submit(browser, "silence", &[]);
-    assert!(incident().acknowledgement.is_some() && incident().silence.is_some());
+    submit(browser, "mute-form", &[]);
+    assert!(incident().mute.is_some());
+    submit(browser, "mute-form", &[]);
+    assert!(incident().mute.is_none());
+
+    browser.go_to(&format!("{PAGE}/search?q=PVE-03")).unwrap();
+    wait_for(
+        browser,
+        "the only match",
+        "location.pathname.endsWith('/node/pve-03')",
+    );
+    browser.go_to(&format!("{PAGE}/search?q=sw-")).unwrap();
+    wait_for(
+        browser,
+        "a list",
+        "document.querySelectorAll('#matches a').length >= 2",
+    );
+    is_whole(browser, "the search");
+
     open(browser, "/network");
     let is_listed =
         "document.getElementById('networks').innerText.includes('pve-03: eth1 is down')";

@@ -1,4 +1,4 @@
-//! A rolling restart with `quorate guard` in a loop, on a real cluster of eight. One node restarts
+//! A rolling restart with `quorate maintenance run` in a loop, on a real cluster of eight. One node restarts
 //! at a time, quorum is never lost, and a node that does not return stops the loop. A reboot is a
 //! power cycle with a new boot id. `QUORATE_NODES` sets how many nodes restart; docs/testing.md
 //! names the full volume.
@@ -19,11 +19,16 @@ const RESTARTED: usize = 1;
 /// before its maintenance ends, and a slow machine.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// Starts `quorate guard` for a node. Instead of rebooting, the guarded command creates a marker
+/// Starts `quorate maintenance run` for a node. Instead of rebooting, the guarded command creates a marker
 /// file in the collector's container.
 fn guard(cluster: &TestCluster, node: &str, options: &[&str]) -> Child {
     let mark = format!("/run/reboot-{node}");
-    let args = [&["guard", node], options, &["--", "touch", &mark]].concat();
+    let args = [
+        &["maintenance", "run", node],
+        options,
+        &["--", "touch", &mark],
+    ]
+    .concat();
     let mut command = cluster.collector.cli_command(&cluster.rack, &args).unwrap();
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let guard = command.spawn().unwrap();

@@ -54,7 +54,7 @@ fn boot_and_say(cluster: &mut TestCluster, number: usize, lines: &str) -> Journa
         let program = head.split([' ', '[']).nth(2).unwrap();
         Journal::log(&cluster.rack, node, program, message).unwrap();
     }
-    let events = || text(&ask(cluster, &["events", "-n", "all", "--json"]));
+    let events = || text(&ask(cluster, &["why", "--events", "-n", "all", "--json"]));
     wait_until("the last line", TIMEOUT, || {
         Ok(events().contains(&last).then_some(()))
     })

@@ -27,7 +27,7 @@ pub(crate) struct Record {
     pub(crate) during: Truth,
     /// The state after a rebooted node had started again.
     pub(crate) after: Option<Truth>,
-    /// The inputs of the verdict, as `quorate replay --save` writes them.
+    /// The inputs of the verdict, as `quorate check --replay --save` writes them.
     pub(crate) saved_verdict: Option<Value>,
 }
 

@@ -16,9 +16,6 @@ pub struct Bench {
     /// footprint, busy: the agent binary to measure, instead of a release build of this tree
     #[arg(long, value_name = "PATH")]
     pub agent: Option<PathBuf>,
-    /// commands: the number of runs of each command
-    #[arg(long, default_value_t = 50)]
-    pub runs: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -38,6 +35,6 @@ pub enum BenchPart {
     Page,
     /// Disk writes of a collector with three quiet nodes (64 min)
     Writes,
-    /// Latency of interactive commands and of the rules
+    /// Latency of the rules, and of the answers to interactive commands
     Commands,
 }

@@ -1,4 +1,4 @@
-//! `quorate events`: lists agent events and incident updates, oldest first.
+//! `quorate why --events`: lists agent events and incident updates, oldest first.
 
 mod line;
 pub(super) mod since;
@@ -12,7 +12,8 @@ use std::process::ExitCode;
 use facts::name_list::listed;
 use proto::v1;
 
-use crate::client::{Client, ClientArgs, ClientError, ClusterArg, HistoryUpdate, notice};
+use super::why::Args;
+use crate::client::{Client, ClientError, HistoryUpdate, notice};
 use crate::{answer, exit, terminal};
 
 /// The number of lines shown by default.
@@ -24,59 +25,13 @@ const MAX_LINES: u32 = 10_000;
 /// Equal lines of several nodes are one change if they are at most this far apart.
 const SAME_CHANGE_MS: u64 = 10_000;
 
-/// Show what happened, line by line
-///
-/// Shows journal lines, changes on nodes and incident updates in the order of arrival, newest last. The collector
-/// keeps them for 90 days by default. Times come from each node's clock, in your time zone. Events that arrived
-/// over 5 minutes late are marked. A change that several nodes saw is one line, except with --follow and --json.
-/// --follow survives a restart of the collector without gaps or repeats.
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Examples:
-  quorate events -n 20
-  quorate events -f --node pve-03
-  quorate events --since 2h
-  quorate events --since '2026-11-21 14:00' --json | jq -r .sentence
-
-Exit codes:
-   0  the events were shown
-   3  no answer, or it broke off: no operator's file, no collector that
-      answers, an unknown cluster or node
-  64  wrong usage")]
-pub(crate) struct Args {
-    /// Only the newest N, up to 10000; `all` from the first one kept [default: 50, or all with --since]
-    #[arg(short = 'n', long, value_name = "N", value_parser = lines)]
-    lines: Option<LineLimit>,
-    /// Only events that arrived since then: 10min, 2h, 3d, '2026-11-21 14:00', 2026-11-21T14:00:00Z
-    #[arg(long, value_name = "WHEN", value_parser = since::parse)]
-    since: Option<jiff::Timestamp>,
-    /// Only of this node: its events, and the incidents about it
-    #[arg(
-        long,
-        value_name = "NODE",
-        default_value = "",
-        hide_default_value = true
-    )]
-    node: String,
-    /// Keep printing new events, until Ctrl-C
-    #[arg(short, long)]
-    follow: bool,
-    #[command(flatten)]
-    cluster: ClusterArg,
-    #[command(flatten)]
-    client_args: ClientArgs,
-    /// Print one JSON object a line
-    #[arg(long)]
-    json: bool,
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum LineLimit {
+pub(super) enum LineLimit {
     All,
     Newest(u32),
 }
 
-fn lines(text: &str) -> Result<LineLimit, String> {
+pub(super) fn lines(text: &str) -> Result<LineLimit, String> {
     if text == "all" {
         return Ok(LineLimit::All);
     }
@@ -92,10 +47,10 @@ impl Args {
         self.lines.is_none() && self.since.is_none() && !self.follow && !self.json
     }
 
-    fn request(&self) -> v1::ListHistoryRequest {
+    fn request(&self, node: String) -> v1::ListHistoryRequest {
         v1::ListHistoryRequest {
             cluster: self.cluster.name.clone(),
-            node: self.node.clone(),
+            node,
             since_unix_ms: self.since.map(jiff::Timestamp::as_millisecond),
             last: match (self.lines, self.since) {
                 (Some(LineLimit::Newest(count)), _) => Some(count),
@@ -147,7 +102,17 @@ fn read(args: &Args) -> Result<io::Result<()>, ClientError> {
     if args.follow {
         let _ = writeln!(anstream::stderr(), "waiting for events; Ctrl-C ends it");
     }
-    Client::new(&args.client_args)?.history(args.request(), &mut reader)?;
+
+    let client = Client::new(&args.client_args)?;
+    let node = match &args.thing {
+        Some(name) => {
+            client
+                .thing(&args.cluster.name, name, &[v1::ThingKind::Node])?
+                .id
+        }
+        None => String::new(),
+    };
+    client.history(args.request(node), &mut reader)?;
     let limit = if args.is_latest() {
         DEFAULT_LINES
     } else {

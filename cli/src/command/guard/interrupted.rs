@@ -160,7 +160,7 @@ fn leave(client: &Client, cluster: String, is_json: bool, stage: GuardStage, nam
         let response = client.add_note(&v1::AddNoteRequest {
             cluster,
             node: node.clone(),
-            text: format!("its guard was interrupted by {name} while {doing}"),
+            text: format!("its run was interrupted by {name} while {doing}"),
         });
         let not_noted = match response {
             Ok(answer) if answer.is_done() => String::new(),

@@ -3,14 +3,13 @@
 use std::fmt::Write as _;
 
 use anstyle::Style;
-use facts::identity::short_name;
 use facts::name_list::group_by_words;
 use facts::shell;
 use facts::text::counted;
 use proto::v1;
 use views::convert::HasText;
 
-use crate::command::severity;
+use crate::command::{mute, severity};
 use crate::terminal::{self, DOUBTFUL, GOOD, HEAD, PLAIN};
 
 const INDENT: usize = 6;
@@ -60,7 +59,7 @@ fn render_cluster(status: &v1::ClusterStatus, width: Option<usize>, text: &mut S
             add_line(&format!(
                 "with {}: see {}",
                 counted(one.effects().len(), "more finding"),
-                shell!("quorate incidents {}", one.number)
+                shell!("quorate status incident:{}", one.number)
             ));
         }
         evidence(one).for_each(|line| add_line(&format!("seen on {line}")));
@@ -70,7 +69,7 @@ fn render_cluster(status: &v1::ClusterStatus, width: Option<usize>, text: &mut S
 }
 
 /// Formats one incident in full.
-pub(super) fn render_incident(
+pub(in crate::command) fn render_incident(
     status: &v1::ClusterStatus,
     one: &v1::Incident,
     width: Option<usize>,
@@ -211,22 +210,10 @@ fn since(one: &v1::Incident) -> String {
     line
 }
 
-/// The notes on an incident: recovering or unconfirmed, acknowledged, silenced.
+/// The notes on an incident: recovering or unconfirmed, and muted.
 fn notes(one: &v1::Incident) -> Vec<String> {
-    let known = one.acknowledgement.as_ref().map(|known| {
-        let at = terminal::moment(known.at_unix_ms);
-        format!(
-            "acknowledged by {} at {at}: {}",
-            short_name(&known.by),
-            known.reason
-        )
-    });
-    let silence = one.silence.as_ref().map(|silence| {
-        let until = terminal::moment(silence.until_unix_ms);
-        let (id, by, reason) = (silence.id, short_name(&silence.by), &silence.reason);
-        format!("silenced until {until} by {by} (silence {id}): {reason}")
-    });
-    let lines = [one.why_not_found(), known, silence].into_iter().flatten();
+    let muted = one.mute.as_ref().map(mute::describe);
+    let lines = [one.why_not_found(), muted].into_iter().flatten();
     lines.map(|line| terminal::foreign(&line)).collect()
 }
 

@@ -1,20 +1,24 @@
 //! `quorate network`: each network, and how each node is attached to it.
 
+mod filter;
+mod path;
 mod test;
 
 use std::process::ExitCode;
 
-use proto::v1;
+use proto::v1::{self, ThingKind};
 use views::network_layout::{self, Line, Tone};
 
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::command::network_table::{line, table};
 use crate::{answer, terminal};
 
-/// Show each network with its ports, bonds, speeds, MTUs and VLANs
+/// Show ports, bonds, MTUs and VLANs, or trace a path
 ///
 /// Nodes that are set up alike share one row, and `*` marks a value that differs from the other nodes. The last
 /// table shows on which nodes each guest VLAN works. The exit code says only if the collector answered.
+///
+/// With two names or a guest, shows each hop, the smallest MTU, and what is redundant or broken. No packet is sent.
 #[derive(Debug, clap::Args)]
 #[command(
     args_conflicts_with_subcommands = true,
@@ -22,20 +26,25 @@ use crate::{answer, terminal};
 Examples:
   quorate network
   quorate network pve-03
+  quorate network pve-01 pve-03
+  quorate network vm:102 nas
   quorate network test
   quorate network --json | jq '.networks[] | {name, state}'
 
 Exit codes:
    0  the collector answered
    3  no answer: no operator's file, no collector that answers, an unknown
-      cluster or node
+      cluster or thing
   64  wrong usage"
 )]
 pub(crate) struct Args {
     #[command(subcommand)]
     what: Option<NetworkCommand>,
-    /// Only this node, with its addresses and unused ports
-    node: Option<String>,
+    /// Only the networks of this node, switch, port, VLAN, storage or corosync link. For a guest, the paths to its storages
+    thing: Option<String>,
+    /// Trace the path to this node or storage
+    #[arg(value_name = "THING")]
+    to: Option<String>,
     #[command(flatten)]
     cluster: ClusterArg,
     #[command(flatten)]
@@ -61,15 +70,43 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 }
 
 fn ask(args: &Args) -> Result<String, ClientError> {
-    let request = v1::GetNetworkRequest {
+    let client = Client::new(&args.client_args)?;
+    let mut request = v1::GetNetworkRequest {
         cluster: args.cluster.name.clone(),
-        node: args.node.clone().unwrap_or_default(),
+        node: String::new(),
     };
-    let network = Client::new(&args.client_args)?.network(&request)?;
+
+    let mut only = None;
+    if let Some(name) = &args.thing {
+        let mut kinds = vec![ThingKind::Node, ThingKind::Guest];
+        if args.to.is_none() {
+            kinds.extend(filter::KINDS);
+        }
+
+        let thing = client.thing(&request.cluster, name, &kinds)?;
+        match thing.kind() {
+            ThingKind::Node if args.to.is_none() => request.node = thing.id,
+            ThingKind::Node | ThingKind::Guest => return path::ask(args, &client, &thing),
+            _ => only = Some(thing),
+        }
+    }
+
+    let mut network = client.network(&request)?;
+    if let Some(thing) = only {
+        filter::retain(&mut network, &thing);
+        if network.networks.is_empty() && !args.json {
+            let words = format!(
+                "No network lists {}. `quorate network NODE` shows all ports, and `quorate network NODE STORAGE` a storage's path.",
+                thing.label
+            );
+            return Ok(line(&Line::plain(words), "", terminal::width()));
+        }
+    }
+
     Ok(if args.json {
         answer::to_line(&network)
     } else {
-        render(&network, terminal::width())
+        render(&network, Some(terminal::table_width()))
     })
 }
 

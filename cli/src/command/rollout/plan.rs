@@ -22,7 +22,7 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
         text += &styled(PLAIN, &rollout.previous, 2, width);
     }
     text += "\n";
-    text += &nodes(&rollout.nodes, width);
+    text += &nodes(&rollout.nodes, width.or(Some(terminal::table_width())));
     let obstacles = rollout.later_obstacles();
     if !obstacles.is_empty() {
         text += "\nIn the way of later nodes:\n";
@@ -129,6 +129,17 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
+
+    #[test]
+    fn long_names_fit_80_columns() {
+        let node = v1::RolloutNode {
+            name: "n".repeat(63),
+            detail: "word ".repeat(30),
+            ..v1::RolloutNode::default()
+        };
+        let text = anstream::adapter::strip_str(&nodes(&[node], Some(80))).to_string();
+        assert!(text.lines().all(|line| line.len() <= 80), "{text}");
+    }
 
     #[test]
     fn shared_obstacle_is_shown_once_before_the_commands() {

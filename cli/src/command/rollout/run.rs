@@ -36,7 +36,7 @@ const GRACE: Duration = Duration::from_secs(60);
 
 /// Upgrade and reboot one node after the other, with your own commands
 ///
-/// It shows the plan and asks once. Each command runs here, in a shell, as with `quorate guard`. Run it
+/// It shows the plan and asks once. Each command runs here, in a shell, as with `quorate maintenance run`. Run it
 /// again to continue after a stop or Ctrl-C. It needs an operator's file, or root on the collector.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\

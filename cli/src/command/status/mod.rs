@@ -1,8 +1,10 @@
 //! `quorate status`: the cluster at a glance: votes, what is wrong, links, bonds, nodes.
 
 mod links;
+mod names;
 mod store;
 mod table;
+mod thing;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -14,10 +16,7 @@ use crate::client::{Client, ClientArgs, ClientError};
 use crate::command::doctor;
 use crate::{answer, direct, exit, terminal};
 
-/// The line width used when the output goes to a file or a pipe.
-const NO_TERMINAL: usize = 80;
-
-/// Show the cluster at a glance; `quorate` alone does the same
+/// Show the cluster or one thing; `quorate` alone does the same
 ///
 /// Shows the problems, and a table with the health of each node: its ports under their switches, corosync links,
 /// storage, guest networks and guests. The column REBOOT is a preview: run `quorate check` before you reboot.
@@ -28,15 +27,22 @@ const NO_TERMINAL: usize = 80;
 #[command(after_help = "\
 Examples:
   quorate status
+  quorate status pve-03
+  quorate status 12
   quorate status --cluster pve --json | jq '.clusters[0].votes[0].spare_votes'
   watch -n 5 quorate status
 
 Exit codes:
    0  the collector answered
    3  no answer: no operator's file, no collector that answers, an unknown
-      cluster
+      cluster, an unknown or ambiguous name
   64  wrong usage")]
 pub(crate) struct Args {
+    /// An incident to show in full, or a node, guest, switch, port, storage or VLAN to show with its open incidents
+    pub(super) thing: Option<String>,
+    /// Print the names of nodes and switches for shell completion, or nothing after one second
+    #[arg(long, conflicts_with_all = ["thing", "json"])]
+    names: bool,
     /// Only this cluster, by name or id
     #[arg(long, value_name = "CLUSTER")]
     cluster: Option<String>,
@@ -48,6 +54,14 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
+    let cluster = args.cluster.as_deref().unwrap_or_default();
+    if args.names {
+        return names::run(args.client_args.clone(), cluster.to_owned());
+    }
+    if let Some(name) = &args.thing {
+        return answer::give(thing::ask(args, cluster, name), args.json);
+    }
+
     let answer = ask(args);
     let is_unanswered = matches!(
         answer,
@@ -90,7 +104,7 @@ fn ask(args: &Args) -> Result<String, ClientError> {
         answer: &answer,
         reboots,
         now: Timestamp::now(),
-        width: terminal::width().unwrap_or(NO_TERMINAL),
+        width: terminal::table_width(),
     };
     Ok(text.render())
 }

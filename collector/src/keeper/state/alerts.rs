@@ -1,9 +1,9 @@
-//! Pending alerts, delivery results, silences and acknowledgements.
+//! Pending alerts, delivery results and mutes.
 
 use std::sync::Arc;
 
 use alerts::alert::{
-    self, AlertInput, AlertStep, AlertTransition, Alerts, Policy, SilenceRefusal, SilenceRequest,
+    self, AlertInput, AlertStep, AlertTransition, Alerts, MuteRefusal, MuteRequest, Policy,
 };
 
 use super::{KeeperState, Output};
@@ -16,12 +16,12 @@ const ROUNDS: usize = 3;
 /// The limit of requests about alerts that wait for the ledger.
 const MAX_PENDING_REQUESTS: usize = 64;
 
-/// The answer to a request for a silence or an acknowledgement.
+/// The answer to a request for a mute or its end.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AlertAnswer {
     /// The change is on disk.
-    Done(Box<AlertStep>),
-    Refused(SilenceRefusal),
+    Done,
+    Refused(MuteRefusal),
     /// The change was not written, for this reason.
     NotNow(String),
 }
@@ -61,7 +61,7 @@ impl KeeperState {
         }
     }
 
-    /// Records the time before and after a jump back of the wall clock, so that reminders and silences
+    /// Records the time before and after a jump back of the wall clock, so that reminders and mutes
     /// move with it.
     fn follow_clock(&mut self, now: Now) {
         let offset_ms = now.unix_ms.saturating_sub_unsigned(now.mono_ms);
@@ -102,12 +102,12 @@ impl KeeperState {
         self.events.take_unsaved_alerts()
     }
 
-    /// Handles a request for a silence or an acknowledgement. Returns the answer, or `None` if it
+    /// Handles a request for a mute or its end. Returns the answer, or `None` if it
     /// will come as an output with the question's number.
     pub fn ask_alerts(
         &mut self,
         question: u64,
-        ask: &SilenceRequest,
+        ask: &MuteRequest,
         now: Now,
     ) -> Option<AlertAnswer> {
         let not_now = |why: &str| Some(AlertAnswer::NotNow(why.to_owned()));
@@ -122,12 +122,13 @@ impl KeeperState {
         if self.alerts_asked.len() >= MAX_PENDING_REQUESTS {
             return not_now("too many requests are waiting for the ledger");
         }
-        match ask.step(alerts, incidents, now.unix_ms) {
+        match ask.step(alerts, incidents, &self.rules.findings(), now.unix_ms) {
             Err(refused) => Some(AlertAnswer::Refused(refused)),
             Ok(step) => {
                 let at_unix_ms = now.unix_ms;
                 let step = AlertTransition { at_unix_ms, step };
                 self.events.decide_alerts(vec![step.clone()]);
+                self.rules.schedule.has_news = true;
                 self.alerts_asked.push((question, step));
                 self.ask_ledger(now);
                 None
@@ -135,7 +136,7 @@ impl KeeperState {
         }
     }
 
-    /// Answers the silence and acknowledgement requests whose change was persisted or lost.
+    /// Answers the mute requests whose change was persisted or lost.
     pub(super) fn answer_for_alerts(&mut self) {
         for news in self.events.take_alert_news() {
             let (step, is_kept) = match news {
@@ -145,9 +146,9 @@ impl KeeperState {
             let all = std::mem::take(&mut self.alerts_asked).into_iter();
             let (answered, waiting): (Vec<_>, Vec<_>) = all.partition(|(_, asked)| *asked == step);
             self.alerts_asked = waiting;
-            for (question, step) in answered {
+            for (question, _) in answered {
                 let answer = if is_kept {
-                    AlertAnswer::Done(Box::new(step.step))
+                    AlertAnswer::Done
                 } else {
                     let why = "another change came at the same moment: try again";
                     AlertAnswer::NotNow(why.to_owned())

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use alerts::alert::{
-    AlertStep, Alerts, Grouping, MessageKind, Policy, Route, Silence, SilenceRequest,
+    AlertStep, Alerts, Grouping, MessageKind, MuteRequest, NewMute, Policy, Route,
 };
 use expect_test::expect;
 use facts::read_error::ReadError;
@@ -164,34 +164,40 @@ fn alerts_continue_while_the_ledger_is_unwritable() {
 }
 
 #[test]
-fn silence_requires_a_filter_and_delays_matching_alerts() {
+fn mute_needs_an_incident_and_delays_its_alerts() {
     let mut harness = KeeperHarness::new();
     harness.state.alert_by(policy());
-    let silence = |subject: Option<&str>, harness: &KeeperHarness| {
-        SilenceRequest::Silence(Silence {
-            id: 0,
-            rule: None,
-            subject: subject.map(|subject| subject.to_owned().try_into().unwrap()),
-            incident: None,
-            faults: [].into(),
-            from_unix_ms: 0,
-            until_unix_ms: harness.now.unix_ms + 60_000,
-            by: "anna".to_owned(),
-            reason: "new cables".to_owned(),
-            ended_by: None,
-        })
+    let mut new = NewMute {
+        incident: 1,
+        until_unix_ms: harness.now.unix_ms + 150_000,
+        ..NewMute::default()
     };
-    let ask = silence(None, &harness);
-    let refused = harness.state.ask_alerts(1, &ask, harness.now);
+    let refused = harness
+        .state
+        .ask_alerts(1, &MuteRequest::Begin(new.clone()), harness.now);
     assert!(matches!(refused, Some(AlertAnswer::Refused(_))));
-    let ask = silence(Some("pve-01"), &harness);
-    assert_eq!(harness.state.ask_alerts(2, &ask, harness.now), None);
-    harness.work();
-    assert!(matches!(&harness.alerted[..], [(2, AlertAnswer::Done(_))]));
+
     let stream = harness.open(hello("pve-01"));
     let fact = degraded_bond(&harness);
     harness.say(stream, report(1, vec![fact]));
-    goes_on(&mut harness, stream, 1, 50_000);
+    goes_on(&mut harness, stream, 1, 30_000);
+    let incidents = harness.view().incidents;
+    new.incident = incidents
+        .open()
+        .find(|fault| fault.rule.name == "bond-degraded")
+        .unwrap()
+        .place
+        .incident;
+
+    assert_eq!(
+        harness
+            .state
+            .ask_alerts(2, &MuteRequest::Begin(new), harness.now),
+        None
+    );
+    harness.work();
+    assert_eq!(harness.alerted, [(2, AlertAnswer::Done)]);
+    goes_on(&mut harness, stream, 1, 100_000);
     assert_eq!(pending(&harness.view().alerts, "mail"), []);
     goes_on(&mut harness, stream, 1, 80_000);
     let alerts = harness.view().alerts;

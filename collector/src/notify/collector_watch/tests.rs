@@ -11,7 +11,6 @@ const STEP_MS: u64 = 5_000;
 struct Harness {
     watch: CollectorWatch,
     policy: Policy,
-    clusters: Vec<Arc<Alerts>>,
     is_first_member: bool,
     now: Now,
     seconds: u64,
@@ -23,7 +22,6 @@ impl Harness {
         Self {
             watch: CollectorWatch::default(),
             policy: policy(&["chat"]),
-            clusters: Vec::new(),
             is_first_member: true,
             now: Now {
                 mono_ms: 0,
@@ -40,7 +38,6 @@ impl Harness {
             self.watch.update(&WatchInput {
                 record,
                 is_first_member: self.is_first_member,
-                clusters: &self.clusters,
                 policy: &self.policy,
                 name: "Quorate",
                 id: ID_PREFIX,
@@ -217,41 +214,6 @@ fn routes_apply_regardless_of_their_clusters() {
     );
     assert_eq!(
         count_messages(|harness| harness.policy.routes[0].severity = Severity::Critical),
-        0
-    );
-}
-
-#[test]
-fn fault_is_sent_once_unless_all_clusters_silence_it() {
-    let mut silenced = Alerts::default();
-    let step = AlertStep::Silenced(Silence {
-        id: 1,
-        rule: Some(Pattern::new("collector-*").unwrap()),
-        subject: None,
-        incident: None,
-        faults: [].into(),
-        from_unix_ms: 0,
-        until_unix_ms: i64::MAX,
-        by: "anna".to_owned(),
-        reason: "known".to_owned(),
-        ended_by: None,
-    });
-    silenced.fold(&AlertTransition {
-        at_unix_ms: 0,
-        step,
-    });
-    let (silenced, other) = (Arc::new(silenced), Arc::new(Alerts::default()));
-
-    assert_eq!(
-        count_messages(|harness| harness.clusters = vec![Arc::clone(&other); 100]),
-        1
-    );
-    assert_eq!(
-        count_messages(|harness| harness.clusters = vec![Arc::clone(&silenced), other]),
-        1
-    );
-    assert_eq!(
-        count_messages(|harness| harness.clusters = vec![silenced]),
         0
     );
 }

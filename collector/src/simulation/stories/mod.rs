@@ -175,7 +175,7 @@ impl Story {
         Ok(())
     }
 
-    /// Writes down what `quorate incidents --all` gets.
+    /// Writes down what `quorate why --incidents` gets.
     fn list_incidents(&mut self) {
         let collector = &self.simulation.collector;
         let (view, now) = collector.ask(async |keeper| {

@@ -1,21 +1,18 @@
-//! Keeps reminders, silences and acknowledgements right when the wall clock is set back.
+//! Keeps reminders and mutes right when the wall clock is set back.
 //!
 //! A transition that is older than the one before it reveals the jump, and the stored times move back
 //! by as much. A jump forwards needs nothing: it only makes alerts go out sooner.
 
-use super::{Alerts, Silence};
+use super::Alerts;
 
 /// A smaller step back does not count as a jump.
 pub const CLOCK_TOLERANCE_MS: i64 = 1_000;
 
 impl Alerts {
-    /// Whether the time must be recorded: the clock was set back, or a silence has expired that a jump
+    /// Whether the time must be recorded: the clock was set back, or a mute has expired that a jump
     /// could otherwise bring back.
     pub(super) fn needs_clock(&self, now: i64) -> bool {
-        let has_expired = |silence: &Silence| {
-            self.clock_unix_ms < silence.until_unix_ms && silence.until_unix_ms <= now
-        };
-        self.set_back_ms(now).is_some() || self.silences().any(has_expired)
+        self.set_back_ms(now).is_some() || self.mutes.iter().any(|mute| mute.until_unix_ms <= now)
     }
 
     fn set_back_ms(&self, now: i64) -> Option<i64> {
@@ -25,6 +22,7 @@ impl Alerts {
     pub(super) fn follow_clock(&mut self, now: i64) {
         let Some(back_ms) = self.set_back_ms(now) else {
             self.clock_unix_ms = self.clock_unix_ms.max(now);
+            self.mutes.retain(|mute| now < mute.until_unix_ms);
             return;
         };
         self.clock_unix_ms = now;
@@ -32,12 +30,8 @@ impl Alerts {
         for thread in self.threads.values_mut() {
             shift(&mut thread.called_unix_ms);
         }
-        for silence in self.silences.values_mut() {
-            shift(&mut silence.from_unix_ms);
-            shift(&mut silence.until_unix_ms);
-        }
-        for acknowledgement in self.acknowledged.values_mut() {
-            shift(&mut acknowledgement.at_unix_ms);
+        for mute in &mut self.mutes {
+            shift(&mut mute.until_unix_ms);
         }
         if let Some(week) = &mut self.week {
             week.since_unix_ms = week.since_unix_ms.min(now);

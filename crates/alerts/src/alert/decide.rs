@@ -9,20 +9,39 @@ use super::policy::Policy;
 use super::progress::progress;
 use super::weekly::weekly;
 use super::{AlertStep, AlertTransition, Alerts, Owed};
-use crate::incident::{RETURN_MS, is_recent};
+use crate::incident::FaultId;
 
 /// Returns the next changes to the alert state. Applying them can make more changes due, so call
 /// this until it returns none.
 pub fn decide(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Vec<AlertTransition> {
+    let muted = alerts.muted_faults(input.incidents, input.findings, input.unix_ms);
+    decide_without(&muted, alerts, policy, input)
+}
+
+/// Like [`decide`], but the caller says which faults are muted.
+pub fn decide_without(
+    muted: &BTreeSet<FaultId>,
+    alerts: &Alerts,
+    policy: &Policy,
+    input: &AlertInput<'_>,
+) -> Vec<AlertTransition> {
     if alerts.needs_clock(input.unix_ms) {
         let (at_unix_ms, step) = (input.unix_ms, AlertStep::ClockRead);
         return vec![AlertTransition { at_unix_ms, step }];
     }
-    let mut steps = over_acknowledgements(alerts, input);
+    let mut steps = Vec::new();
     let mut pending: Vec<Owed> = Vec::new();
     let groups = input.incidents.groups(input.findings);
     for (receiver, routes) in policy.by_receiver() {
-        for word in updates(alerts, receiver, &routes, input, &policy.page, &groups) {
+        for word in updates(
+            alerts,
+            receiver,
+            &routes,
+            input,
+            &policy.page,
+            &groups,
+            muted,
+        ) {
             add(&mut pending, receiver, word);
         }
     }
@@ -59,18 +78,4 @@ fn add(pending: &mut Vec<Owed>, receiver: &str, word: Update) {
             message: word.message,
         }),
     }
-}
-
-fn over_acknowledgements(alerts: &Alerts, input: &AlertInput<'_>) -> Vec<AlertStep> {
-    let mut steps = Vec::new();
-    for &incident in alerts.acknowledged.keys() {
-        let can_return = input.incidents.incident(incident).is_some_and(|incident| {
-            let closed_ms = incident.closed_unix_ms();
-            closed_ms.is_none_or(|closed_ms| is_recent(closed_ms, RETURN_MS, input.unix_ms))
-        });
-        if !can_return {
-            steps.push(AlertStep::AcknowledgementOver { incident });
-        }
-    }
-    steps
 }

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeSet;
 
-use super::Silence;
 use super::due::lasts;
 use super::policy::Route;
 use crate::incident::{Fault, FaultGroup, FaultId, Incidents, Number};
@@ -21,15 +20,14 @@ pub(super) struct Lead<'a> {
     pub(super) cause: Option<&'a Fault>,
     /// The number of effects in the group.
     pub(super) effects: usize,
-    /// The group's unsilenced faults with `Urgency::AtOnce`. Can include `fault`.
+    /// The group's unmuted faults with `Urgency::AtOnce`. Can include `fault`.
     pub(super) alarms: Vec<&'a Fault>,
 }
 
-/// Selects the lead of each group for one receiver, given its routes and the silences.
+/// Selects the lead of each group for one receiver, given its routes and the mutes.
 pub(super) struct LeadSelector<'a> {
     pub(super) routes: &'a [&'a Route],
-    /// The silences in force.
-    pub(super) silences: Vec<&'a Silence>,
+    pub(super) muted: &'a BTreeSet<FaultId>,
     /// The faults that the receiver was alerted about, in message threads that are still open.
     pub(super) in_threads: BTreeSet<FaultId>,
     pub(super) incidents: &'a Incidents,
@@ -44,7 +42,7 @@ impl<'a> LeadSelector<'a> {
         groups.iter().filter_map(|group| self.lead(group)).collect()
     }
 
-    /// Returns the incidents with cluster-wide faults that are all silenced, or on no route.
+    /// Returns the incidents with cluster-wide faults that are all muted, or on no route.
     pub(super) fn unheard_storms(&self) -> BTreeSet<Number> {
         let (mut all, mut heard) = (BTreeSet::new(), BTreeSet::new());
         for fault in self.incidents.open() {
@@ -53,8 +51,7 @@ impl<'a> LeadSelector<'a> {
             }
             all.insert(fault.place.incident);
 
-            let cause = self.incidents.root_of(fault);
-            if self.route(fault).is_some() && !self.is_silenced(fault, cause) {
+            if self.route(fault).is_some() && !self.muted.contains(&fault.id) {
                 heard.insert(fault.place.incident);
             }
         }
@@ -64,7 +61,7 @@ impl<'a> LeadSelector<'a> {
     fn lead(&self, group: &FaultGroup<'a>) -> Option<Lead<'a>> {
         let cause = group.cause;
         let mut audible = Vec::from_iter(group.members());
-        audible.retain(|fault| !self.is_silenced(fault, cause));
+        audible.retain(|fault| !self.muted.contains(&fault.id));
 
         let mut due = audible.clone();
         due.retain(|fault| self.route(fault).is_some() && self.is_due(fault));
@@ -101,16 +98,6 @@ impl<'a> LeadSelector<'a> {
     /// during that time.
     fn is_present(&self, fault: &Fault) -> bool {
         fault.rule.input == RuleInput::LateEvents || fault.finding(self.findings).is_some()
-    }
-
-    /// Whether a silence matches `fault` or its `cause`. Silencing the cause does not silence effects
-    /// that are more severe than it or have `Urgency::AtOnce`.
-    fn is_silenced(&self, fault: &Fault, cause: &Fault) -> bool {
-        let is_minor =
-            fault.rule.urgency < Urgency::AtOnce && fault.said.severity <= cause.said.severity;
-
-        let mut silences = self.silences.iter();
-        silences.any(|silence| silence.fits(fault) || (is_minor && silence.fits(cause)))
     }
 
     fn route(&self, fault: &Fault) -> Option<&'a Route> {

@@ -1,10 +1,10 @@
 //! Alerts about incidents: one thread per incident, never lost and never repeated.
 //!
 //! The state is event-sourced: applying a list of [`AlertTransition`]s builds [`Alerts`], which
-//! holds the pending messages, each receiver's message threads, silences and acknowledgements.
+//! holds the pending messages, each receiver's message threads and the mutes.
 //! [`decide()`] computes the next transitions from the incidents and the operator's [`Policy`]. It
 //! is stateless and compares what each receiver should know with what it was sent. A route whose
-//! hours begin, a silence that ends and a new receiver therefore need no special case.
+//! hours begin, a mute that ends and a new receiver therefore need no special case.
 
 mod clock;
 mod compose;
@@ -14,10 +14,10 @@ mod deliveries;
 mod due;
 mod lead;
 mod message;
+mod mute;
 mod planner;
 mod policy;
 mod progress;
-mod silence;
 #[cfg(test)]
 mod tests;
 mod weekly;
@@ -34,33 +34,27 @@ use judge::finding::Severity;
 use weekly::Week;
 
 pub use clock::CLOCK_TOLERANCE_MS;
-pub use decide::decide;
+pub use decide::{decide, decide_without};
 pub use deliveries::AlertDelivery;
 pub use due::has_unsent_critical;
 pub use judge::text::lasting;
 pub use message::{
     Alarm, MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, cut_bytes, moment,
 };
+pub use mute::{Mute, MuteRefusal, MuteRequest, NewMute};
 pub use planner::AlertInput;
 pub use policy::{Grouping, Policy, Route, Times};
-pub use silence::{Acknowledgement, Silence, SilenceRefusal, SilenceRequest};
 
 /// The limit of pending messages per receiver. More are created once some have been delivered.
 /// Critical messages have the same limit of their own, so that warnings cannot keep them out.
 pub const MAX_OWED: usize = 1_000;
 /// The limit of alarms that a thread remembers.
 const MAX_ALARMS: usize = 500;
-/// The maximum number of active silences.
-pub const MAX_SILENCES: usize = 500;
 /// The age at which an undelivered message is dropped as too old to be useful.
 pub const GIVEN_UP_AFTER_MS: i64 = 7 * 86_400_000;
-/// The time for which an expired silence is still listed.
-pub const SILENCE_SHOWN_MS: i64 = 86_400_000;
 
 /// A message's sequence number within its cluster.
 pub type MessageId = u64;
-/// A silence's sequence number within its cluster.
-pub type SilenceId = u64;
 
 /// One timestamped change to the alert state. Times are the collector's wall clock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,10 +71,8 @@ impl AlertTransition {
             AlertStep::Delivered { id, .. }
             | AlertStep::GivenUp { id, .. }
             | AlertStep::Overtaken { id, .. } => *id,
-            AlertStep::Silenced(_)
-            | AlertStep::SilenceEnded { .. }
-            | AlertStep::Acknowledged(_)
-            | AlertStep::AcknowledgementOver { .. }
+            AlertStep::Muted(_)
+            | AlertStep::Unmuted(_)
             | AlertStep::ClockRead
             | AlertStep::WeekBegins => 0,
         }
@@ -114,20 +106,11 @@ pub enum AlertStep {
     },
     /// The message is dropped because a newer one about the same cause is pending for the same
     /// receiver.
-    Overtaken {
-        id: MessageId,
-        receiver: String,
-    },
-    Silenced(Silence),
-    SilenceEnded {
-        id: SilenceId,
-        by: String,
-    },
-    Acknowledged(Acknowledgement),
-    /// Removes an acknowledgement, because its incident is closed and can no longer reopen.
-    AcknowledgementOver {
-        incident: Number,
-    },
+    Overtaken { id: MessageId, receiver: String },
+    /// Begins a mute, which replaces earlier ones of the same problem.
+    Muted(Box<Mute>),
+    /// Ends the mutes with these numbers early.
+    Unmuted(BTreeSet<Number>),
     /// Starts the period that the cluster's first weekly summary covers.
     WeekBegins,
     /// Only records the time, so that a clock that is set back can be recognized.
@@ -180,12 +163,10 @@ pub struct Thread {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Alerts {
     last_message: MessageId,
-    last_silence: SilenceId,
     owed: BTreeMap<MessageId, Arc<Owed>>,
     threads: BTreeMap<(String, FaultId), Thread>,
     deliveries: Deliveries,
-    silences: BTreeMap<SilenceId, Silence>,
-    acknowledged: BTreeMap<Number, Acknowledgement>,
+    mutes: Vec<Mute>,
     /// The alerts since the last weekly summary. `None` if the summary has never been enabled.
     week: Option<Week>,
     /// The time of the last transition.
@@ -226,10 +207,6 @@ impl Alerts {
 
     pub fn next_message(&self) -> MessageId {
         self.last_message.saturating_add(1)
-    }
-
-    pub fn next_silence(&self) -> SilenceId {
-        self.last_silence.saturating_add(1)
     }
 
     /// The messages that are pending for at least one receiver, oldest first.
@@ -296,23 +273,6 @@ impl Alerts {
         of.map(|((_, head), thread)| (*head, thread))
     }
 
-    /// The active and the recently expired silences.
-    pub fn silences(&self) -> impl Iterator<Item = &Silence> {
-        self.silences.values()
-    }
-
-    pub fn silence(&self, id: SilenceId) -> Option<&Silence> {
-        self.silences.get(&id)
-    }
-
-    pub fn acknowledged(&self, incident: Number) -> Option<&Acknowledgement> {
-        self.acknowledged.get(&incident)
-    }
-
-    pub fn acknowledgements(&self) -> impl Iterator<Item = &Acknowledgement> {
-        self.acknowledged.values()
-    }
-
     /// Applies one transition. An invalid one, such as for an unknown message, changes nothing.
     pub fn fold(&mut self, transition: &AlertTransition) {
         let at = transition.at_unix_ms;
@@ -340,24 +300,12 @@ impl Alerts {
                 }
             }
             AlertStep::Overtaken { id, receiver } => drop(self.settled(*id, receiver)),
-            AlertStep::Silenced(silence) => {
-                self.last_silence = self.last_silence.max(silence.id);
-                self.silences
-                    .retain(|_, old| at < old.until_unix_ms.saturating_add(SILENCE_SHOWN_MS));
-                self.silences.insert(silence.id, silence.clone());
+            AlertStep::Muted(mute) => {
+                self.mutes.retain(|old| !old.is_replaced_by(mute));
+                self.mutes.push(Mute::clone(mute));
             }
-            AlertStep::SilenceEnded { id, by } => {
-                if let Some(silence) = self.silences.get_mut(id) {
-                    silence.until_unix_ms = silence.until_unix_ms.min(at);
-                    silence.ended_by = Some(by.clone());
-                }
-            }
-            AlertStep::Acknowledged(acknowledged) => {
-                let incident = acknowledged.incident;
-                self.acknowledged.insert(incident, acknowledged.clone());
-            }
-            AlertStep::AcknowledgementOver { incident } => {
-                self.acknowledged.remove(incident);
+            AlertStep::Unmuted(numbers) => {
+                self.mutes.retain(|mute| !numbers.contains(&mute.incident))
             }
             AlertStep::WeekBegins => self.week_begins(at),
             AlertStep::ClockRead => {}

@@ -57,6 +57,7 @@ pub(super) fn updates(
     input: &AlertInput<'_>,
     page: &str,
     groups: &[FaultGroup<'_>],
+    muted: &BTreeSet<FaultId>,
 ) -> Vec<Update> {
     let mut pending = Vec::from_iter(alerts.owed());
     pending.retain(|owed| owed.to.contains(receiver));
@@ -78,10 +79,9 @@ pub(super) fn updates(
         threads.insert(head, thread);
     }
 
-    let silences = alerts.silences();
     let selector = LeadSelector {
         routes,
-        silences: Vec::from_iter(silences.filter(|silence| silence.holds_at(input.unix_ms))),
+        muted,
         in_threads,
         incidents: input.incidents,
         findings: input.findings,
@@ -89,7 +89,7 @@ pub(super) fn updates(
         unix_ms: input.unix_ms,
     };
     let planner = Planner {
-        alerts,
+        muted,
         threads,
         unheard_storms: selector.unheard_storms(),
         input,
@@ -156,7 +156,7 @@ fn foremost<'a, 'b>(leads: impl IntoIterator<Item = &'b Lead<'a>>) -> Option<&'b
 
 /// Decides the messages of one receiver.
 struct Planner<'a> {
-    alerts: &'a Alerts,
+    muted: &'a BTreeSet<FaultId>,
     threads: BTreeMap<FaultId, Followed<'a>>,
     /// The incidents whose cluster-wide faults this receiver does not get.
     unheard_storms: BTreeSet<Number>,
@@ -182,7 +182,9 @@ impl Planner<'_> {
             };
             updates.extend(match self.threads.get(head) {
                 None => Some(self.open(*head, target, top)),
-                Some(thread) if thread.sent.is_over => self.reopen(thread, &target.leads, top),
+                Some(thread) if thread.sent.is_over => {
+                    Some(self.reopen(thread, &target.leads, top))
+                }
                 Some(thread) => self.go_on(thread, &target.leads, top),
             });
         }
@@ -252,15 +254,7 @@ impl Planner<'_> {
         }
     }
 
-    fn reopen(&self, thread: &Followed<'_>, leads: &[&Lead<'_>], top: &Lead<'_>) -> Option<Update> {
-        let is_known = leads.iter().all(|lead| {
-            self.is_acknowledged(lead.fault)
-                && lead.alarms.iter().all(|alarm| self.is_acknowledged(alarm))
-        });
-        if is_known {
-            return None;
-        }
-
+    fn reopen(&self, thread: &Followed<'_>, leads: &[&Lead<'_>], top: &Lead<'_>) -> Update {
         // The end of a cluster-wide fault was announced, so its return is news again.
         let mut update = self.update(MessageKind::Again, thread, top, leads);
         for fault in &thread.members {
@@ -268,7 +262,7 @@ impl Planner<'_> {
                 update.members.remove(&fault.id);
             }
         }
-        Some(update)
+        update
     }
 
     /// Returns the next update, if any, of an open thread.
@@ -280,10 +274,6 @@ impl Planner<'_> {
         if let Some(news) = foremost(worse.copied()) {
             let is_milder = news.fault.said.severity < top.fault.said.severity;
             return update(MessageKind::Worse, if is_milder { top } else { news });
-        }
-        if top.fault.said.severity > sent.severity {
-            // It is acknowledged.
-            return None;
         }
 
         if let Some(last) = thread
@@ -311,7 +301,7 @@ impl Planner<'_> {
         }
 
         let repeat_at_ms = sent.called_unix_ms.saturating_add(top.route.repeat_ms?);
-        if now < repeat_at_ms || self.is_acknowledged(top.fault) {
+        if now < repeat_at_ms {
             return None;
         }
         update(MessageKind::Reminder, top)
@@ -321,9 +311,6 @@ impl Planner<'_> {
         let mut alarms = lead.alarms.iter();
         if alarms.any(|alarm| self.is_new_alarm(alarm, thread)) {
             return true;
-        }
-        if self.is_acknowledged(lead.fault) {
-            return false;
         }
 
         let severity = lead.fault.said.severity;
@@ -341,7 +328,7 @@ impl Planner<'_> {
                 && !other.sent.is_over
                 && other.sent.members.contains(&fault.id)
         });
-        if is_elsewhere || self.is_acknowledged(fault) {
+        if is_elsewhere {
             return false;
         }
 
@@ -401,7 +388,7 @@ impl Planner<'_> {
     /// a cluster-wide fault has long kept it quiet, or the receiver does not get that fault.
     fn is_untold(&self, lead: &Lead<'_>, thread: &Followed<'_>) -> bool {
         let (fault, sent) = (lead.fault, thread.sent);
-        if sent.notified.contains(&fault.id) || self.is_acknowledged(fault) {
+        if sent.notified.contains(&fault.id) {
             return false;
         }
 
@@ -422,13 +409,6 @@ impl Planner<'_> {
             return true;
         }
         !is_recent(sent.called_unix_ms, STORM_QUIET_MS, self.input.unix_ms)
-    }
-
-    /// Whether the fault was open, and no milder, when somebody acknowledged its incident.
-    fn is_acknowledged(&self, fault: &Fault) -> bool {
-        self.alerts
-            .acknowledgements()
-            .any(|acknowledgement| acknowledgement.covers(fault))
     }
 
     /// Whether the thread waits for `top`, which has vanished too and is likely to close after `last`.
@@ -465,6 +445,15 @@ impl Planner<'_> {
             return self.resolve(thread);
         };
 
+        if open.clone().all(|fault| self.muted.contains(&fault.id)) {
+            // Worse news that came through the mute must also be resolved.
+            let last = thread.last.filter(|last| !last.is_open())?;
+            if open.any(|fault| fault.is_twin_of(last)) {
+                return None;
+            }
+            return self.resolve(thread);
+        }
+
         // Without its ledger, a collector sends a fault again. Both alerts must be resolved.
         let is_duplicate = self.threads.values().any(|other| {
             other.head != thread.head
@@ -475,7 +464,7 @@ impl Planner<'_> {
             return None;
         }
 
-        // Other faults are only silenced, or outside the hours of their route.
+        // Other faults are only muted, or outside the hours of their route.
         let is_part_of_another = open.all(|fault| {
             let mut incidents = leads.iter().map(|lead| lead.fault.place.incident);
             fault.place.under.is_some() || incidents.any(|number| number == fault.place.incident)

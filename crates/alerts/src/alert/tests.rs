@@ -2,6 +2,7 @@
 
 mod clock;
 mod grouping;
+mod mute;
 mod one_problem;
 mod resolution;
 
@@ -185,6 +186,20 @@ impl AlertHarness {
             under: Some(cause),
         };
         self.moves(number, place);
+    }
+
+    fn request(&mut self, request: &MuteRequest) -> Result<(), MuteRefusal> {
+        let step = request.step(&self.alerts, &self.incidents, &self.findings(), self.now)?;
+        self.fold(step);
+        Ok(())
+    }
+
+    fn mute(&mut self, incident: Number, for_ms: i64) -> Result<(), MuteRefusal> {
+        self.request(&MuteRequest::Begin(NewMute {
+            incident,
+            until_unix_ms: self.now + for_ms,
+            ..NewMute::default()
+        }))
     }
 
     fn fold(&mut self, step: AlertStep) {
@@ -424,58 +439,6 @@ fn fault_that_outlasts_maintenance_is_sent_again() {
 }
 
 #[test]
-fn open_incident_is_sent_when_silence_expires() {
-    let mut harness = AlertHarness::one();
-    harness.fold(AlertStep::Silenced(Silence {
-        id: 1,
-        rule: None,
-        subject: Some(health::pattern::Pattern::new("pve-01").unwrap()),
-        incident: None,
-        faults: BTreeSet::new(),
-        from_unix_ms: BEGIN,
-        until_unix_ms: BEGIN + 10 * MIN,
-        by: "anna".to_owned(),
-        reason: "new cables".to_owned(),
-        ended_by: None,
-    }));
-    harness.degrades(1, "pve-01");
-    harness.degrades(2, "pve-02");
-    harness.after(9 * MIN).check(&[(MessageKind::Opened, 2)]);
-    harness.after(MIN).check(&[(MessageKind::Opened, 1)]);
-}
-
-#[test]
-fn acknowledgement_suppresses_repeats_but_not_escalation() {
-    let hourly = Route {
-        repeat_ms: Some(60 * MIN),
-        ..route(&["chat"])
-    };
-    let mut harness = AlertHarness::new(vec![hourly]);
-    harness.degrades(1, "pve-01");
-    harness.after(0).after(61 * MIN);
-    harness.check(&[(MessageKind::Opened, 1), (MessageKind::Reminder, 1)]);
-    harness.fold(AlertStep::Acknowledged(Acknowledgement {
-        incident: 1,
-        faults: [1].into(),
-        severity: Severity::Warning,
-        at_unix_ms: harness.now,
-        by: "anna".to_owned(),
-        reason: "a new cable comes".to_owned(),
-    }));
-    harness.after(61 * MIN).after(61 * MIN).check(&[]);
-    harness.closes(1);
-    harness.after(MIN).check(&[(MessageKind::Over, 1)]);
-    harness.comes_back(1);
-    harness.after(MIN).check(&[]);
-    let details = new_details(Severity::Critical, "now it is worse");
-    harness.step(1, incident::IncidentStep::Changed { said: details });
-    harness.after(MIN).check(&[(MessageKind::Again, 1)]);
-    harness.closes(1);
-    harness.after(30 * MIN);
-    assert!(harness.alerts.acknowledged(1).is_none());
-}
-
-#[test]
 fn routes_filter_by_severity_rule_node_and_cluster() {
     let of = |rules: &[&str], nodes: &[&str], clusters: &[&str]| Route {
         rules: patterns(rules),
@@ -653,37 +616,6 @@ fn delayed_message_drops_an_old_countdown() {
         CRITICAL pve: 5 min ago: no quorum
         CRITICAL pve: already over: no quorum"#]]
     .assert_eq(&summaries.join("\n"));
-}
-
-#[test]
-fn invalid_silence_requests_are_refused() {
-    let harness = AlertHarness::one();
-    let silence = |subject: Option<&str>, until_unix_ms| {
-        let asked = SilenceRequest::Silence(Silence {
-            id: 0,
-            rule: None,
-            subject: subject.map(|text| health::pattern::Pattern::new(text).unwrap()),
-            incident: None,
-            faults: BTreeSet::new(),
-            from_unix_ms: 0,
-            until_unix_ms,
-            by: String::new(),
-            reason: String::new(),
-            ended_by: None,
-        });
-        asked.step(&harness.alerts, &harness.incidents, BEGIN)
-    };
-    assert_eq!(silence(None, BEGIN + 1), Err(SilenceRefusal::OfEverything));
-    assert_eq!(silence(Some("pve-01"), BEGIN), Err(SilenceRefusal::Past));
-    let long = silence(Some("pve-01"), i64::MAX);
-    assert!(matches!(long, Err(SilenceRefusal::TooLong { .. })));
-    assert!(silence(Some("pve-01"), BEGIN + 1).is_ok());
-    let expired = SilenceRequest::Expire {
-        id: 7,
-        by: String::new(),
-    };
-    let refused = expired.step(&harness.alerts, &harness.incidents, BEGIN);
-    assert_eq!(refused, Err(SilenceRefusal::NoSilence { id: 7 }));
 }
 
 /// A deterministic pseudo-random generator.

@@ -100,6 +100,10 @@ impl<'a> Incident<'a> {
         self.lead.is_open()
     }
 
+    pub(crate) fn root_of(&self, fault: &'a Fault) -> &'a Fault {
+        self.incidents.root_of(fault)
+    }
+
     pub fn is_weak_point(&self) -> bool {
         self.lead.rule.urgency == Urgency::WeakPoint
     }

@@ -77,7 +77,7 @@ pub fn accept(
     let longest_ms = now_unix_ms.saturating_add(MAX_ACCEPTED_S * 1_000);
     if asked.until_unix_ms <= now_unix_ms || asked.until_unix_ms > longest_ms {
         return Err(RequestOutcome::refused(format!(
-            "cannot accept until {}: --until must be in the future, at most {} days away",
+            "cannot accept until {}: the end must be in the future, at most {} days away",
             clock(asked.until_unix_ms),
             MAX_ACCEPTED_S / 86_400
         )));
@@ -95,6 +95,34 @@ pub fn accept(
         reason: asked.reason.clone(),
         until_unix_ms: asked.until_unix_ms,
     })
+}
+
+/// Returns what to accept so that the findings of one incident become notes, as far as their rules allow.
+/// `own` are these findings, the cause first.
+pub fn acceptable(
+    scene: &Scene<'_>,
+    found: &[Finding],
+    own: &[&Finding],
+) -> BTreeSet<(ReasonKind, Element)> {
+    let mut keys = BTreeSet::new();
+    let mut covered: Vec<AcceptedFinding> = Vec::new();
+
+    for finding in own {
+        let kind = if finding.rule == rule::corosync::corosync_node_left::RULE {
+            Some(ReasonKind::NodeDown)
+        } else {
+            acceptable_as(finding.rule)
+        };
+
+        if let Some(kind) = kind
+            && !covered.iter().any(|accepted| accepted.covers(finding))
+            && let Some(findings) = standing(scene, found, kind).remove(&finding.subject)
+        {
+            keys.insert((kind, finding.subject.clone()));
+            covered.extend(findings);
+        }
+    }
+    keys
 }
 
 /// Finds the acceptance to revoke.

@@ -195,9 +195,9 @@ fn reason(
     steps.push(format!(
         "If the cause is fixed in another way: `{}`.",
         shell!(
-            "quorate accept {} {} --until 30d --reason TEXT",
-            kind.name(),
-            regression.node
+            "quorate mute {} --accept={} --for 30d --reason TEXT",
+            regression.node,
+            kind.name()
         )
     ));
     let text = Text::new(regression.headline(damage), detail);

@@ -58,7 +58,7 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
             Some(Reason::blocker(ReasonKind::CollectorHere, subject, text).remedy(format!(
                 "Move the collector or its guest off {name}, ideally to a machine outside the cluster. \
                  If it has to stay, do without alerts and verdicts while {name} is down: `{}`.",
-                shell!("quorate accept collector-here {} --until 365d --reason TEXT", name)
+                shell!("quorate mute {} --accept=collector-here --for 365d --reason TEXT", name)
             )))
         }
         (Some(name), None) => {

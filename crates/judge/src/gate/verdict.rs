@@ -93,7 +93,7 @@ impl Reason {
     ///
     /// A refusal by Ceph never counts as such. It applies only to the moment of the question, and
     /// Ceph refuses anyway once the targets' daemons are stopping. The lease holder checks again
-    /// before starting (`guard` does), which also asks Ceph again.
+    /// before starting (`maintenance run` does), which also asks Ceph again.
     pub fn is_about_others(&self, request: &Request) -> bool {
         let is_theirs =
             matches!(&self.subject, Element::Node(node) if request.nodes.contains(node));
@@ -179,7 +179,7 @@ impl WarnProof {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verdict {
-    /// The id for `quorate replay`. `None` if the verdict is not saved.
+    /// The id for `quorate check --replay`. `None` if the verdict is not saved.
     pub id: Option<String>,
     pub answer: Answer,
     pub request: Request,

@@ -291,7 +291,7 @@ fn remaining_part<'a>(
                 &camp.reason,
             );
             Reason::blocker(ReasonKind::QuorumLostForSome, subject, text).remedy(format!(
-                "Give {names} another path first: `quorate risks` shows what it depends on."
+                "Give {names} another path first: `quorate what-if` shows what it depends on."
             ))
         } else {
             unknown(Text::new(

@@ -356,10 +356,10 @@ impl Lease {
             .words("--reason TEXT")
     }
 
-    /// Appends `pve-02` or `--switch sw-b`.
+    /// Appends `pve-02` or `sw-b`.
     fn with_target(&self, command: ShellCommand) -> ShellCommand {
         match &self.grant.switch {
-            Some(switch) => command.words("--switch").arg(&switch.name),
+            Some(switch) => command.arg(&switch.name),
             None => command.args(self.grant.nodes.first()),
         }
     }

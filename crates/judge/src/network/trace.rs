@@ -8,6 +8,7 @@ use super::overview::{name, rank};
 use super::{Attachment, Port};
 use crate::finding::Finding;
 use crate::scene::Scene;
+use crate::thing::Kind;
 use facts::guests::Guest;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
@@ -69,6 +70,7 @@ impl Trace {
                 routes: between_nodes(&survey, node, peer),
             });
         }
+        let to = to.map(|typed| Kind::Storage.strip(typed));
         let configured = node.storage().and_then(|it| it.configured.as_deref());
         let configured = configured.unwrap_or_default();
         let ids: BTreeSet<&str> = match (to, guest) {

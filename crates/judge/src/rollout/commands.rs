@@ -153,12 +153,12 @@ pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
 fn accept_collector(scene: &Scene<'_>, next: &NodeProgress) -> Option<Command> {
     let (kind, name) = (ReasonKind::CollectorHere, &next.name);
     let is_accepted = scene.is_accepted(kind, Element::Node(name.clone()));
-    let accept = shell!("quorate accept {} {}", kind.name(), name);
+    let accept = shell!("quorate mute {} --accept={}", name, kind.name());
     (next.hosts_collector && !is_accepted).then(|| {
         Command::new(
             "Unless you move the collector, do without alerts during the reboot",
-            accept.clone().words("--until 1d --reason updates"),
-            accept.words("--revoke"),
+            accept.clone().words("--for 1d --reason updates"),
+            accept.words("--end"),
         )
     })
 }

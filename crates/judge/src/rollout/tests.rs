@@ -834,6 +834,6 @@ fn commands_for_the_collectors_node_begin_with_its_acceptance() {
     assert_eq!(site.progress().nodes[7].name, name("pve-01"));
     site.ask(RolloutChange::Start, &["pve-01"]);
     let all = commands(&site.fixture.scene(), &site.progress());
-    expect!["quorate accept collector-here pve-01 --until 1d --reason updates"]
+    expect!["quorate mute pve-01 --accept=collector-here --for 1d --reason updates"]
         .assert_eq(&all[0].command.to_string());
 }

@@ -817,12 +817,6 @@ fn troubled_three() -> Sample {
     }
     status.incidents.push(v1::Incident {
         remedy: vec!["Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned()],
-        acknowledgement: Some(v1::Acknowledgement {
-            by: "anna".to_owned(),
-            reason: "I pulled the plug".to_owned(),
-            at_unix_ms: ago(200),
-            ..v1::Acknowledgement::default()
-        }),
         ..incident(
             4,
             "corosync-node-left",
@@ -942,11 +936,11 @@ fn foreign() -> Sample {
             text: MARKUP.to_owned(),
             ..v1::Evidence::default()
         }],
-        silence: Some(v1::Silence {
+        mute: Some(v1::Mute {
             by: MARKUP.to_owned(),
             reason: MARKUP.to_owned(),
             until_unix_ms: ago(-4_000),
-            ..v1::Silence::default()
+            ..v1::Mute::default()
         }),
         ..incident(
             5,

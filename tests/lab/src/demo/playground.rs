@@ -77,7 +77,7 @@ fn choices(toggles: &[Toggle]) -> String {
 /// Runs an interactive shell in which the `quorate` command talks to the demo cluster.
 fn shell(scene: &dyn DemoCluster) -> Result<()> {
     println!(
-        "`quorate` answers for this cluster here: quorate risks, quorate events -f … `exit` leads back."
+        "`quorate` answers for this cluster here: quorate what-if, quorate why --events -f … `exit` leads back."
     );
     let programs = terminal_binary()?;
     let programs = programs.parent().unwrap_or(Path::new(".")).display();

@@ -114,10 +114,10 @@ pub(super) fn play(screen: &Screen) -> Result<()> {
     screen.show(&scene, &["status"])?;
     screen.invite(&scene)?;
     screen.narrate("What would happen if something failed? Every failure is played through corosync's rules, before it happens:");
-    screen.show(&scene, &["risks"])?;
+    screen.show(&scene, &["what-if"])?;
     screen.narrate("May a node be rebooted now? May a switch be taken down?");
     screen.show(&scene, &["check", "pve-03"])?;
-    screen.show(&scene, &["check", "--switch", "sw-0"])?;
+    screen.show(&scene, &["check", "sw-0"])?;
 
     screen.narrate("Now the other switch, sw-1, loses its power. Eight nodes lose a port; that is one cause, and one message in the chat:");
     let before = Instant::now();
@@ -129,12 +129,12 @@ pub(super) fn play(screen: &Screen) -> Result<()> {
     screen.show(&scene, &["incidents"])?;
     screen.narrate("All of corosync hangs on sw-0 now, and everybody who asks is told:");
     wait_until("corosync to notice", TIMEOUT, || {
-        let answer = scene.ask(&["check", "--switch", "sw-0"])?.output()?;
+        let answer = scene.ask(&["check", "sw-0"])?.output()?;
         Ok((answer.status.code() == Some(NO_GO)).then_some(()))
     })?;
     // Wait until all nodes have noticed the failure, which takes a few seconds.
     thread::sleep(ALL_NOTICE);
-    screen.show(&scene, &["check", "--switch", "sw-0"])?;
+    screen.show(&scene, &["check", "sw-0"])?;
     screen.show(&scene, &["check", "pve-03"])?;
 
     screen

@@ -100,7 +100,7 @@ fn tour(screen: &Screen, mut scene: Simulation) -> Result<()> {
     scene.cluster.set(Fault::SWITCH_OFF, true)?;
     screen.chat(&scene.cluster.wait_for_alert(|_| true)?);
     screen.narrate("Everything depends on sw-a now:");
-    scene.show_no_go(screen, &["check", "--switch", "sw-a"])?;
+    scene.show_no_go(screen, &["check", "sw-a"])?;
     screen.narrate("sw-b has power again. The incident ends when it has worked for half a minute:");
     scene.cluster.set(Fault::SWITCH_OFF, false)?;
     let is_end = |alert: &Value| alert.get("kind").and_then(Value::as_str) == Some("over");

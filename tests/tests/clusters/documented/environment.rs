@@ -38,7 +38,7 @@ const SSH: &str = "#!/bin/sh\nexit 0\n";
 /// Commands that run until interrupted. They get Ctrl-C after a while and must have printed
 /// something by then.
 const FOLLOWS: [&str; 3] = [
-    "quorate events -f",
+    "quorate why --events -f",
     "quorate-agent watch",
     "quorate-agent run",
 ];
@@ -398,13 +398,12 @@ impl Environment {
     pub(super) fn have_an_incident(&mut self) -> Result<()> {
         self.rack.cut_cable("pve-02", 1)?;
         let number = wait_until("an incident", TIMEOUT, || {
-            let output = self.shell(NODE, "quorate incidents --json")?;
+            let output = self.shell(NODE, "quorate status --json")?;
             let answer: Value = serde_json::from_slice(&output.stdout)?;
             let first = answer.pointer("/clusters/0/incidents/0/number");
             Ok(first.and_then(Value::as_u64))
         })?;
-        self.fill_in("--incident 12", &format!("--incident {number}"));
-        self.fill_in("ack 12", &format!("ack {number}"));
+        self.fill_in("mute 12", &format!("mute {number}"));
         Ok(())
     }
 }

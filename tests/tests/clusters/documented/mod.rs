@@ -39,7 +39,7 @@ const ASKED: [&str; 6] = [
     "docs/page.md",
 ];
 /// The prefixes of commands that need an open incident, and so run after a cable was pulled.
-const PULLED: [&str; 2] = ["quorate silence", "quorate ack"];
+const PULLED: [&str; 1] = ["quorate mute"];
 /// The documents about long-term administration. Their commands run in a separate test.
 const OPERATED: [&str; 1] = ["docs/operate.md"];
 

@@ -123,7 +123,7 @@ fn members_share_identities_and_reject_forged_ones() {
     );
     assert!(
         first
-            .terminal(rack, &["silence", "list"])
+            .terminal(rack, &["maintenance", "list"])
             .unwrap()
             .contains("before the move")
     );
@@ -248,7 +248,7 @@ fn members_are_set_up_again_after_a_new_ca() {
         new.wait_for_agents(rack, 3).is_ok()
     });
     assert!(
-        new.terminal(rack, &["silence", "list"])
+        new.terminal(rack, &["maintenance", "list"])
             .unwrap()
             .contains("before the move")
     );

@@ -216,13 +216,8 @@ fn page_and_keys_survive_failover_behind_nginx() {
         });
     };
     check_keys(&site);
-    let silence = format!("{PAGE}/incidents/1/silence");
-    assert_everywhere(
-        &site,
-        &["-H", &bearer, "-d", "hours=1", &silence],
-        "401",
-        "",
-    );
+    let mute = format!("{PAGE}/incidents/1/mute");
+    assert_everywhere(&site, &["-H", &bearer, "-d", "hours=1", &mute], "401", "");
     check_forms(&site);
 
     let decider = fail_over_with_open_browsers(&mut site, &keys);

@@ -323,17 +323,20 @@ impl MemberSite {
 }
 
 fn move_to(postgres: &PostgresTrio, rack: &Rack, collector: &mut Collector) {
-    let silence = [
-        "silence",
-        "add",
-        "--rule",
-        "bond-flapping",
-        "--until",
-        "8h",
+    // A past maintenance shows later that the ledger has moved.
+    let begin = [
+        "maintenance",
+        "begin",
+        "pve-01",
+        "--override",
+        "pve-01",
         "--reason",
         "before the move",
     ];
-    collector.terminal(rack, &silence).unwrap();
+    collector.cli_output(rack, &begin).unwrap();
+    let end = ["maintenance", "break", "pve-01", "--reason", "done"];
+    collector.terminal(rack, &end).unwrap();
+
     let to = ["move", "--to", &postgres.url()];
     assert!(
         collector

@@ -184,7 +184,7 @@ impl Quorate {
     }
 
     pub(crate) fn incidents(&self, rig: &Rig) -> Result<Vec<Incident>> {
-        field(&ask(rig, "incidents --all")?, "/clusters/0/incidents")
+        field(&ask(rig, "why --incidents")?, "/clusters/0/incidents")
     }
 
     /// Runs `quorate check`. Returns the verdict, and its saved inputs if it has any.
@@ -192,7 +192,7 @@ impl Quorate {
         let arguments = match action {
             Action::Reboot(node) | Action::RebootInto(node, _) => node.to_string(),
             Action::Apply(node, _) => format!("{node} --action network"),
-            Action::TakeDown(switch) => format!("--switch {switch}"),
+            Action::TakeDown(switch) => format!("switch:{switch}"),
         };
         let answer: Value = ask(rig, &format!("check {arguments}"))?;
         // Quorate rejects the name of a switch that it does not know, with the exit code of UNKNOWN.
@@ -211,7 +211,7 @@ impl Quorate {
         let mut saved = None;
         if let Some(id) = answer.get("id").and_then(Value::as_str) {
             let save = format!(
-                "quorate replay {id} --save /run/verdict.json --identity {OPERATOR} >&2 || true"
+                "quorate check --replay {id} --save /run/verdict.json --identity {OPERATOR} >&2 || true"
             );
             let text = rig
                 .host("collector")?
@@ -246,12 +246,12 @@ impl Quorate {
     /// Asks `quorate what-if` about an event, if it can express that event.
     pub(crate) fn forecast_event(&self, rig: &Rig, event: &Event) -> Result<Option<Forecast>> {
         let arguments = match event {
-            Event::Node(NodeFault::PowerOff, node) => format!("--down {node}"),
-            Event::Port(PortFault::CableCut, port) => format!("--nic {port}"),
-            Event::Port(PortFault::PortMute, port) => format!("--nic {port} --mute"),
-            Event::Switch(SwitchFault::Dies, switch) => format!("--switch {switch}"),
-            Event::Switch(SwitchFault::Hangs, switch) => format!("--switch {switch} --mute"),
-            Event::QnetdStops => "--qdevice".to_owned(),
+            Event::Node(NodeFault::PowerOff, node) => format!("node:{node}"),
+            Event::Port(PortFault::CableCut, port) => format!("port:{port}"),
+            Event::Port(PortFault::PortMute, port) => format!("port:{port} --hang"),
+            Event::Switch(SwitchFault::Dies, switch) => format!("switch:{switch}"),
+            Event::Switch(SwitchFault::Hangs, switch) => format!("switch:{switch} --hang"),
+            Event::QnetdStops => "qdevice".to_owned(),
             _ => return Ok(None),
         };
         what_if(rig, &arguments)
@@ -260,9 +260,9 @@ impl Quorate {
     pub(crate) fn forecast_action(&self, rig: &Rig, action: &Action) -> Result<Option<Forecast>> {
         match action {
             Action::Reboot(node) | Action::RebootInto(node, _) => {
-                what_if(rig, &format!("--down {node}"))
+                what_if(rig, &format!("node:{node}"))
             }
-            Action::TakeDown(switch) => what_if(rig, &format!("--switch {switch}")),
+            Action::TakeDown(switch) => what_if(rig, &format!("switch:{switch}")),
             Action::Apply(..) => Ok(None),
         }
     }

@@ -124,7 +124,7 @@ impl RolloutTrial {
             _ => return Ok(figures),
         };
         figures.push(self.expect_stop(NO_GO, damage)?);
-        let accept = format!("accept canary-failed {victim} --until 1d --reason repaired");
+        let accept = format!("mute {victim} --accept=canary-failed --for 1d --reason repaired");
         println!("{}", ask(&self.rig, &accept)?);
         Ok(figures)
     }

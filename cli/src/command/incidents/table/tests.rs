@@ -105,20 +105,13 @@ fn one_incident_is_shown_in_full() {
 }
 
 #[test]
-fn acknowledgement_and_silence_are_shown() {
+fn mute_is_shown() {
     let mut status = cluster();
     let cause = &mut status.incidents[0];
-    cause.acknowledgement = Some(v1::Acknowledgement {
-        incident: 7,
-        by: "anna".to_owned(),
-        reason: "the new one comes tomorrow".to_owned(),
-        ..v1::Acknowledgement::default()
-    });
-    cause.silence = Some(v1::Silence {
-        id: 3,
+    cause.mute = Some(v1::Mute {
         by: "ben".to_owned(),
         reason: "new\u{1b}cables".to_owned(),
-        ..v1::Silence::default()
+        ..v1::Mute::default()
     });
     cause.evidence.clear();
     cause.history.clear();
@@ -129,10 +122,7 @@ fn acknowledgement_and_silence_are_shown() {
             #7 critical: switch sw-a is gone: 2 nodes have no carrier on
               their ports to it
               since THEN, came back 2 times
-              acknowledged by anna at THEN: the new one
-                comes tomorrow
-              silenced until THEN by ben (silence 3):
-                new\u{1b}cables
+              muted until THEN by ben: new\u{1b}cables
               found by the rule bond-degraded: `quorate explain
                 bond-degraded` says what it means
 
@@ -160,7 +150,7 @@ fn incident_list_shows_each_root_cause_once() {
                 on their ports to it
                 since THEN, came back 2 times;
                   background: `quorate explain bond-degraded`
-                with 2 more findings: see quorate incidents 7
+                with 2 more findings: see quorate status incident:7
                 seen on pve-01, pve-02: eno2: MII status down (age
                   unknown)
                 What to do: Look at the switch: its power, its

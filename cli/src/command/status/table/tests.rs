@@ -165,7 +165,7 @@ fn incidents_are_sorted_by_the_attention_they_need() {
             ..incident(1, v1::Severity::Warning, "corosync has one link")
         },
         v1::Incident {
-            silence: Some(v1::Silence::default()),
+            mute: Some(v1::Mute::default()),
             ..incident(2, v1::Severity::Critical, "switch sw-d is down")
         },
         v1::Incident {

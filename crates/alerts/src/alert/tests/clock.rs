@@ -4,21 +4,6 @@ use super::*;
 
 const HOUR: i64 = 60 * MIN;
 
-fn silence(harness: &mut AlertHarness, for_ms: i64) {
-    harness.fold(AlertStep::Silenced(Silence {
-        id: 1,
-        rule: patterns(&["bond-*"]).pop(),
-        subject: None,
-        incident: None,
-        faults: BTreeSet::new(),
-        from_unix_ms: harness.now,
-        until_unix_ms: harness.now + for_ms,
-        by: "anna".to_owned(),
-        reason: "new cables".to_owned(),
-        ended_by: None,
-    }));
-}
-
 #[test]
 fn waiting_alert_is_not_delayed() {
     let mut harness = AlertHarness::one();
@@ -40,18 +25,20 @@ fn reminder_keeps_its_interval() {
 }
 
 #[test]
-fn silence_keeps_its_length() {
+fn mute_keeps_its_length() {
     let mut harness = AlertHarness::one();
-    silence(&mut harness, HOUR);
     harness.degrades(1, "pve-01");
+    harness.mute(1, HOUR).unwrap();
     harness.after(-5 * HOUR).after(HOUR - MIN).check(&[]);
     harness.after(MIN).check(&[(MessageKind::Opened, 1)]);
 }
 
 #[test]
-fn expired_silence_does_not_come_back() {
+fn expired_mute_does_not_come_back() {
     let mut harness = AlertHarness::one();
-    silence(&mut harness, 2 * HOUR);
+    harness.degrades(2, "pve-01");
+    harness.mute(2, 2 * HOUR).unwrap();
+    harness.closes(2);
     harness.after(3 * HOUR).after(-2 * HOUR);
     harness.degrades(1, "pve-01");
     harness.after(0).check(&[(MessageKind::Opened, 1)]);

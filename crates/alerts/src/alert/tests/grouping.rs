@@ -5,7 +5,6 @@ use fastrand::Rng;
 
 use super::*;
 use crate::incident::IncidentWatch;
-use health::pattern::Pattern;
 use judge::rule::{self, InMaintenance, RuleId, RuleInput, Urgency};
 use judge::testing::{self, finding_of};
 
@@ -51,35 +50,11 @@ impl AlertPipeline {
             .collect()
     }
 
-    fn silence(&mut self, rule: RuleId) {
-        self.chat.fold(AlertStep::Silenced(Silence {
-            id: 1,
-            rule: Some(Pattern::new(rule.name).unwrap()),
-            subject: None,
-            incident: None,
-            faults: BTreeSet::new(),
-            from_unix_ms: 0,
-            until_unix_ms: i64::MAX / 2,
-            by: "anna".to_owned(),
-            reason: "known".to_owned(),
-            ended_by: None,
-        }));
-    }
-
-    pub(super) fn request(&mut self, request: &SilenceRequest) {
-        let chat = &mut self.chat;
-        let step = request.step(&chat.alerts, &chat.incidents, chat.now);
-        chat.fold(step.unwrap());
-    }
-
-    pub(super) fn acknowledge_all(&mut self) {
+    pub(super) fn mute_all(&mut self) {
         let open = self.chat.incidents.open();
         for incident in Vec::from_iter(open.map(|fault| fault.place.incident)) {
-            self.request(&SilenceRequest::Acknowledge {
-                incident,
-                by: "anna".to_owned(),
-                reason: "known".to_owned(),
-            });
+            let muted = self.chat.mute(incident, 600 * MIN);
+            assert!(matches!(muted, Ok(()) | Err(MuteRefusal::ResetPending(_))));
         }
     }
 }
@@ -119,8 +94,7 @@ fn urgent_finding_is_sent_under_any_cause() {
                     pipeline.run(&both[..1], &[0, 4, 61]);
                 }
                 match history {
-                    1 => pipeline.silence(cause),
-                    2 => pipeline.acknowledge_all(),
+                    1 | 2 => pipeline.mute_all(),
                     3 => both[0].delay = judge::delay::Delay::timer(90_000),
                     _ => {}
                 }
@@ -214,7 +188,7 @@ fn end_of_the_worst_effect_is_sent_while_its_cause_remains() {
 }
 
 #[test]
-fn silencing_a_cause_also_silences_its_minor_effects() {
+fn muting_a_cause_also_mutes_its_minor_effects() {
     let cause = rule::network::switch_down::RULE;
     let effect = (
         rule::corosync::corosync_network_down::RULE,
@@ -223,26 +197,9 @@ fn silencing_a_cause_also_silences_its_minor_effects() {
     let both = cause_and_effect((cause, Severity::Critical), effect);
     let mut pipeline =
         AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
-    pipeline.silence(cause);
+    pipeline.run(&both[..1], &[0, 4]);
+    pipeline.mute_all();
     assert_eq!(pipeline.run(&both, &[0, 4, 61]), []);
-}
-
-#[test]
-fn silenced_effect_does_not_escalate_its_cause() {
-    let effect = rule::corosync::corosync_quorum_lost::RULE;
-    let cause = (
-        rule::corosync::corosync_route_diverted::RULE,
-        Severity::Warning,
-    );
-    let both = cause_and_effect(cause, (effect, Severity::Critical));
-    let mut pipeline =
-        AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
-    pipeline.silence(effect);
-    let sent = pipeline.run(&both, &[0, 4, 61]);
-    assert_eq!(
-        Vec::from_iter(sent.iter().map(|sent| sent.severity)),
-        [Severity::Warning]
-    );
 }
 
 #[test]
@@ -264,7 +221,7 @@ fn cluster_wide_quorum_loss_notifies_again_after_partial_loss() {
 }
 
 #[test]
-fn acknowledged_cause_is_sent_if_it_reopens_with_an_urgent_effect() {
+fn muted_cause_is_sent_if_it_reopens_with_an_urgent_effect() {
     let cause = (rule::network::switch_down::RULE, Severity::Critical);
     let both = cause_and_effect(
         cause,
@@ -276,14 +233,14 @@ fn acknowledged_cause_is_sent_if_it_reopens_with_an_urgent_effect() {
     let mut pipeline =
         AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
     pipeline.run(&both[..1], &[0, 4]);
-    pipeline.acknowledge_all();
+    pipeline.mute_all();
     assert_eq!(pipeline.run(&[], &[1, 31])[0].kind, MessageKind::Over);
     assert_eq!(pipeline.run(&both[..1], &[0, 4]), []);
     assert_eq!(pipeline.run(&both, &[0, 4])[0].kind, MessageKind::Again);
 }
 
 #[test]
-fn acknowledging_a_cause_stops_reminders_of_its_worst_effect() {
+fn muting_a_cause_stops_reminders_of_its_worst_effect() {
     let cause = (
         rule::corosync::corosync_route_diverted::RULE,
         Severity::Warning,
@@ -304,7 +261,7 @@ fn acknowledging_a_cause_stops_reminders_of_its_worst_effect() {
         pipeline.run(&both, &[0, 4, 61]).last().unwrap().kind,
         MessageKind::Reminder
     );
-    pipeline.acknowledge_all();
+    pipeline.mute_all();
     assert_eq!(pipeline.run(&both, &[61, 61]), []);
     pipeline.run(&[], &[1, 31, 1]);
     let over = pipeline.chat.incidents.incident(1).unwrap();

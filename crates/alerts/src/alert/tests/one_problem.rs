@@ -167,7 +167,7 @@ fn cluster_wide_fault_on_no_route_hides_nothing() {
 }
 
 #[test]
-fn silenced_incident_still_sends_worse_news() {
+fn muted_incident_still_sends_worse_news() {
     let both = [
         on(
             "pve-02",
@@ -178,18 +178,7 @@ fn silenced_incident_still_sends_worse_news() {
     ];
     let mut pipeline = pipeline();
     pipeline.run(&both[..1], &[0, 4]);
-    pipeline.request(&SilenceRequest::Silence(Silence {
-        id: 0,
-        rule: None,
-        subject: None,
-        incident: Some(1),
-        faults: BTreeSet::new(),
-        from_unix_ms: 0,
-        until_unix_ms: pipeline.chat.now + 60 * MIN,
-        by: "anna".to_owned(),
-        reason: "known".to_owned(),
-        ended_by: None,
-    }));
+    pipeline.mute_all();
 
     assert_eq!(pipeline.run(&both[..1], &[20]), []);
     let sent = pipeline.run(&both, &[0, 4]);

@@ -269,3 +269,22 @@ fn accepted_guest_is_omitted_from_backup_warning() {
     assert_eq!(back("105").unwrap().subject, Element::Guest(105));
     assert!(back("106").is_err());
 }
+
+#[test]
+fn incident_of_a_missing_node_accepts_its_outage() {
+    let mut fixture = ordinary(8);
+    fixture.leave(8);
+    let found = rule::findings(&fixture.scene());
+    let mut own = Vec::from_iter(&found);
+    own.retain(|finding| finding.rule == rule::corosync::corosync_node_left::RULE);
+
+    assert!(crate::gate::acceptable(&fixture.scene(), &found, &[]).is_empty());
+    for (kind, subject) in crate::gate::acceptable(&fixture.scene(), &found, &own) {
+        accepted(&mut fixture, kind.name(), &subject.to_string());
+    }
+    expect(
+        &reboot(&fixture, "pve-03"),
+        Answer::Go,
+        ReasonKind::NodeDown,
+    );
+}

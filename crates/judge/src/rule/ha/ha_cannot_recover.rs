@@ -144,7 +144,7 @@ fn finding(guests: &[GuestForecast]) -> Option<Finding> {
         Some(obstacle) => obstacle.remedy(&first.guest),
         None => "Add a node, or a QDevice outside the cluster.".to_owned(),
     };
-    let command = shell!("quorate what-if --down {}", first.guest.node);
+    let command = shell!("quorate what-if {}", first.guest.node);
     let mut found = Finding::new(Severity::Warning, Element::Ha, text)
         .is_loss_of([])
         .remedy(format!("{fix} `{command}` lists the guests of that node."));

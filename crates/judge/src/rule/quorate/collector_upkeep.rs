@@ -58,7 +58,7 @@ fn renewals(monitoring: &Monitoring) -> Option<Finding> {
     let count = counted(monitoring.reminders.len(), "reminder");
     let text = Text::new(
         "a file for `quorate`, a token or a backup needs renewal",
-        format!("`quorate incidents` shows {count}"),
+        format!("`quorate why --incidents` shows {count}"),
     );
 
     let found = Finding::new(
@@ -94,6 +94,6 @@ mod tests {
     fn text_of_a_reminder_names_nobody() {
         let mut fixture = ClusterFixture::with_nodes(3);
         fixture.cluster.monitoring.reminders = vec!["anna's file expires".to_owned()];
-        expect!["info renewals: a file for `quorate`, a token or a backup needs renewal: `quorate incidents` shows 1 reminder"].assert_eq(&fixture.sentences(RULE));
+        expect!["info renewals: a file for `quorate`, a token or a backup needs renewal: `quorate why --incidents` shows 1 reminder"].assert_eq(&fixture.sentences(RULE));
     }
 }

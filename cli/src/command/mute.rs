@@ -1,0 +1,190 @@
+//! `quorate mute`: the one way to say "I know".
+
+use std::process::ExitCode;
+
+use facts::identity::short_name;
+use jiff::{Span, SpanRelativeTo, Timestamp};
+use judge::thing::Kind;
+use proto::v1::{self, ThingKind};
+
+use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
+use crate::{answer, exit, outcome, terminal};
+
+/// Stop the alerts of a known incident for a while
+///
+/// The incident stays visible as muted, also if it ends and comes back. While it is worse than now, the mute does not
+/// hold. Verdicts change only with --accept. Without arguments, lists what is muted and accepted.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  quorate mute 12 --for 2h
+  quorate mute 12 --for 2w --accept --reason 'the new card comes in May'
+  quorate mute 12 --end
+  quorate mute
+
+Some warnings of `check` have no incident. Name their node or guest, and the `kind` from `quorate check --json`:
+  quorate mute 104 --accept=no-backup-seen --for 90d
+  quorate mute 104 --accept=no-backup-seen --end
+
+Exit codes:
+   0  DONE, or listed
+   2  REFUSED: the first line says why
+   3  UNKNOWN: no collector answers, it cannot save, or a name is unknown
+  64  wrong usage")]
+pub(crate) struct Args {
+    /// The incident's number. With --accept=KIND, a node or guest
+    #[arg(requires = "what")]
+    incident: Option<String>,
+    /// How long: 90m, 2h, 30d, 2w; at most 366d
+    #[arg(long = "for", value_name = "TIME", group = "what", requires = "incident", value_parser = from_now)]
+    until: Option<Timestamp>,
+    /// Also turn its warnings into notes, so that `check` can say GO
+    #[arg(long, value_name = "KIND", num_args = 0..=1, require_equals = true, default_missing_value = "", requires = "incident")]
+    accept: Option<String>,
+    /// A note for your colleagues
+    #[arg(long, value_name = "TEXT", requires = "until", conflicts_with = "end")]
+    reason: Option<String>,
+    /// Unmute now, and revoke what was accepted with it
+    #[arg(long, group = "what", requires = "incident")]
+    end: bool,
+    #[command(flatten)]
+    cluster: ClusterArg,
+    #[command(flatten)]
+    client_args: ClientArgs,
+    /// Print one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+fn from_now(text: &str) -> Result<Timestamp, &'static str> {
+    const ADVICE: &str = "a time is a number with its unit, as in 90m, 2h, 30d, 2w";
+    let span = text
+        .parse::<Span>()
+        .ok()
+        .filter(|span| span.is_positive())
+        .ok_or(ADVICE)?;
+    let duration = span
+        .to_duration(SpanRelativeTo::days_are_24_hours())
+        .map_err(|_| ADVICE)?;
+    Timestamp::now().checked_add(duration).map_err(|_| ADVICE)
+}
+
+pub(crate) fn run(args: &Args) -> ExitCode {
+    let Some(name) = &args.incident else {
+        return answer::give(list(args), args.json);
+    };
+    if let Some(kind) = args.accept.as_ref().filter(|kind| !kind.is_empty()) {
+        return outcome::give(change_acceptance(args, kind, name), args.json);
+    }
+
+    let Ok(number) = Kind::Incident.strip(name).trim_start_matches('#').parse() else {
+        let command = facts::shell!("quorate status {}", terminal::foreign(name));
+        terminal::print_error(&format!(
+            "an incident has a number, as in 12: `{command}` shows them"
+        ));
+        return ExitCode::from(exit::USAGE);
+    };
+    outcome::give(change_mute(args, number), args.json)
+}
+
+fn change_mute(args: &Args, incident: u64) -> Result<v1::MuteResponse, ClientError> {
+    let (client, cluster) = (Client::new(&args.client_args)?, args.cluster.name.clone());
+    let Some(until) = args.until else {
+        return client.unmute(&v1::UnmuteRequest { cluster, incident });
+    };
+
+    client.mute(&v1::MuteRequest {
+        cluster,
+        incident,
+        until_unix_ms: until.as_millisecond(),
+        reason: args.reason.clone().unwrap_or_default(),
+        accept: args.accept.is_some(),
+    })
+}
+
+fn change_acceptance(
+    args: &Args,
+    kind: &str,
+    name: &str,
+) -> Result<v1::AcceptanceResponse, ClientError> {
+    let (client, cluster) = (Client::new(&args.client_args)?, args.cluster.name.clone());
+    let (subject, kind) = (subject(&client, &cluster, kind, name)?, kind.to_owned());
+    let Some(until) = args.until else {
+        return client.revoke_acceptance(&v1::RevokeAcceptanceRequest {
+            cluster,
+            kind,
+            subject,
+        });
+    };
+
+    client.accept(&v1::AcceptRequest {
+        cluster,
+        kind,
+        subject,
+        until_unix_ms: until.as_millisecond(),
+        reason: args.reason.clone().unwrap_or_default(),
+    })
+}
+
+/// Returns the label of the subject that a name means.
+fn subject(client: &Client, cluster: &str, kind: &str, name: &str) -> Result<String, ClientError> {
+    // An acceptance can outlive its subject, so the label from the list always works.
+    for acceptance in client.mutes(cluster)?.acceptances {
+        if acceptance.kind == kind
+            && acceptance
+                .subject
+                .is_some_and(|subject| subject.label == name)
+        {
+            return Ok(name.to_owned());
+        }
+    }
+
+    let kinds = [
+        ThingKind::Node,
+        ThingKind::Guest,
+        ThingKind::Switch,
+        ThingKind::Port,
+    ];
+    let thing = client.thing(cluster, name, &kinds)?;
+    Ok(thing.subject.unwrap_or_default().label)
+}
+
+fn list(args: &Args) -> Result<String, ClientError> {
+    let list = Client::new(&args.client_args)?.mutes(&args.cluster.name)?;
+    if args.json {
+        return Ok(answer::to_line(&list));
+    }
+
+    let mut lines = Vec::new();
+    for mute in &list.mutes {
+        lines.push(format!("#{} {}", mute.incident, mute.headline));
+        lines.push(format!("  {}", describe(mute)));
+    }
+    lines.extend(
+        list.acceptances
+            .into_iter()
+            .map(|acceptance| acceptance.sentence),
+    );
+    if lines.is_empty() {
+        lines.push("nothing is muted or accepted".to_owned());
+    }
+
+    let width = terminal::width();
+    Ok(lines
+        .iter()
+        .map(|line| terminal::wrap(&terminal::foreign(line), 4, width))
+        .collect())
+}
+
+/// `muted until 2026-11-21 16:00:00 by anna: new cables`
+pub(super) fn describe(mute: &v1::Mute) -> String {
+    let line = format!(
+        "muted until {} by {}",
+        terminal::moment(mute.until_unix_ms),
+        short_name(&mute.by)
+    );
+    match mute.reason.as_str() {
+        "" => line,
+        reason => format!("{line}: {reason}"),
+    }
+}

@@ -1,0 +1,50 @@
+//! The hops between two nodes, or from a node or a guest to its storage.
+
+use proto::v1::{self, ThingKind};
+use views::network_layout::{self, Line, Tone};
+
+use super::Args;
+use crate::client::{Client, ClientError};
+use crate::command::network_table::{line, table};
+use crate::{answer, terminal};
+
+pub(super) fn ask(args: &Args, client: &Client, from: &v1::Thing) -> Result<String, ClientError> {
+    let mut request = v1::GetPathRequest {
+        cluster: args.cluster.name.clone(),
+        source: from.id.clone(),
+        destination: String::new(),
+    };
+    if let Some(name) = &args.to {
+        let kinds: &[ThingKind] = match from.kind() {
+            ThingKind::Guest => &[ThingKind::Storage],
+            _ => &[ThingKind::Node, ThingKind::Storage],
+        };
+        let to = client.thing(&request.cluster, name, kinds)?;
+        request.destination = if to.kind() == ThingKind::Node {
+            to.id
+        } else {
+            to.spelling
+        };
+    }
+
+    let traced = client.path(&request)?;
+    Ok(if args.json {
+        answer::to_line(&traced)
+    } else {
+        render(&traced, Some(terminal::table_width()))
+    })
+}
+
+fn render(traced: &v1::GetPathResponse, width: Option<usize>) -> String {
+    if traced.paths.is_empty() {
+        let words = format!("{}: no path is known", traced.title);
+        return line(&Line::new(words, Tone::Unknown), "", width);
+    }
+    let mut text = line(&Line::plain(&traced.title), "", width);
+    for path in network_layout::paths(&traced.paths) {
+        text += &table(&path, width);
+    }
+    let limits =
+        "Not checked: the inside of switches, routers and servers, and the links between them.";
+    text + "\n" + &terminal::wrap(limits, 2, width)
+}

@@ -1,0 +1,55 @@
+//! `quorate status --names`: the names that shell completion offers.
+
+use std::process::ExitCode;
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
+
+use proto::v1::ThingKind;
+
+use crate::client::{Client, ClientArgs};
+use crate::{answer, exit};
+
+/// The longest time that a press of Tab waits, whatever hangs.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) fn run(client_args: ClientArgs, cluster: String) -> ExitCode {
+    let (sender, receiver) = mpsc::channel();
+    thread::spawn(move || {
+        let kinds = [ThingKind::Node, ThingKind::Switch];
+        let things =
+            Client::new(&client_args).and_then(|client| client.all_things(&cluster, &kinds));
+        let _ = sender.send(things);
+    });
+    let Ok(Ok(things)) = receiver.recv_timeout(TIMEOUT) else {
+        return ExitCode::from(exit::UNKNOWN);
+    };
+
+    let mut text = String::new();
+    for thing in things.iter().filter(|thing| is_harmless(&thing.name)) {
+        text += &thing.name;
+        text += "\n";
+    }
+    answer::give_with(0, &text)
+}
+
+/// A switch chooses its own name, and bash expands the words that it offers.
+fn is_harmless(name: &str) -> bool {
+    name.starts_with(|letter: char| letter.is_ascii_alphanumeric())
+        && name
+            .chars()
+            .all(|letter| letter.is_ascii_alphanumeric() || "-._".contains(letter))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shell_code_is_not_offered() {
+        assert!(is_harmless("pve-03"));
+        for name in ["", "a$(reboot)", "a`b`", "a b", "a\nb", "--override", "a*"] {
+            assert!(!is_harmless(name), "{name}");
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Turns the names on the command line into the targets of a check or a simulation.
+
+use judge::thing::Kind;
+use proto::v1::failure::Part;
+use proto::v1::{self, ThingKind};
+
+use crate::client::{Client, ClientError};
+
+/// Returns one part for each name.
+pub(super) fn parts(
+    client: &Client,
+    cluster: &str,
+    names: &[String],
+    kinds: &[ThingKind],
+) -> Result<Vec<Part>, ClientError> {
+    let mut parts = Vec::new();
+    for (thing, typed) in client.things(cluster, names, kinds)?.iter().zip(names) {
+        parts.push(part(thing, typed).ok_or_else(|| unfit(&thing.label))?);
+    }
+    Ok(parts)
+}
+
+/// Returns a request that names all these nodes, switches and corosync links.
+pub(super) fn check_request(
+    client: &Client,
+    cluster: &str,
+    names: &[String],
+    kinds: &[ThingKind],
+) -> Result<v1::CheckRequest, ClientError> {
+    let mut request = v1::CheckRequest {
+        cluster: cluster.to_owned(),
+        ..v1::CheckRequest::default()
+    };
+    for part in parts(client, cluster, names, kinds)? {
+        match part {
+            Part::Node(node) => request.nodes.push(node),
+            Part::Switch(switch) => request.switches.push(switch),
+            Part::Network(link) => request.networks.push(link),
+            other => return Err(unfit(&v1::Failure::from(other).to_string())),
+        }
+    }
+    Ok(request)
+}
+
+fn part(thing: &v1::Thing, typed: &str) -> Option<Part> {
+    let id = thing.id.clone();
+    Some(match thing.kind() {
+        ThingKind::Node => Part::Node(id),
+        // The answer and `--override` use the name as it was typed.
+        ThingKind::Switch if Kind::Switch.strip(typed) == thing.name => {
+            Part::Switch(thing.name.clone())
+        }
+        ThingKind::Switch => Part::Switch(id),
+        ThingKind::Storage => Part::Storage(id),
+        ThingKind::Vlan => Part::Vlan(id.parse().ok()?),
+        ThingKind::Link => Part::Network(id.parse().ok()?),
+        ThingKind::Qdevice => Part::Qdevice(v1::Absent {}),
+        ThingKind::Port => Part::Interface(v1::NodeInterface::parse(&id)?),
+        ThingKind::SwitchLink => Part::SwitchLink(v1::SwitchLink::parse(&id)?),
+        ThingKind::Guest | ThingKind::Incident | ThingKind::Unspecified => return None,
+    })
+}
+
+fn unfit(label: &str) -> ClientError {
+    let message = format!("this command does not take {label}");
+    ClientError::NotFound { message }
+}

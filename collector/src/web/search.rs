@@ -1,0 +1,66 @@
+//! The search: one match leads to its page, and anything else to a list.
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::http::Uri;
+use axum::response::{IntoResponse as _, Redirect, Response};
+use jiff::Timestamp;
+use proto::v1;
+use tonic::Status;
+use views::PageContext;
+use views::search::{SearchPage, address};
+
+use super::maker::PageMaker;
+use super::pages::rendered;
+use super::server::WebServer;
+use super::target::values;
+use super::visitor::Visitor;
+
+pub(super) async fn show(
+    State(server): State<Arc<WebServer>>,
+    visitor: Visitor,
+    uri: Uri,
+) -> Response {
+    let query = uri.query().unwrap_or_default();
+    let typed = values(query, "q").pop().unwrap_or_default();
+    let cluster = values(query, "cluster").pop().unwrap_or_default();
+    let maker = server.page_maker(&visitor.peer, &cluster).await;
+
+    let found = search(&maker, &typed).await;
+    if let Ok(found) = &found
+        && let [only] = found.things.as_slice()
+    {
+        return Redirect::to(&address(only, &maker.links)).into_response();
+    }
+
+    let context = PageContext {
+        links: &maker.links,
+        now: Timestamp::now(),
+        can_act: maker.can_act,
+    };
+    let page = found.map(|found| {
+        rendered(&SearchPage {
+            context,
+            typed: typed.trim(),
+            found: &found,
+        })
+    });
+    server.answer(&maker.finished(page), &visitor, "")
+}
+
+async fn search(maker: &PageMaker, typed: &str) -> Result<v1::FindThingsResponse, Status> {
+    maker.check_cluster()?;
+    let request = v1::FindThingsRequest {
+        cluster: maker.cluster_id(),
+        names: vec![typed.to_owned()],
+        kinds: Vec::new(),
+        is_search: true,
+    };
+    Ok(maker
+        .services
+        .query()
+        .find_things(request)
+        .await?
+        .into_inner())
+}

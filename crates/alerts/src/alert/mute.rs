@@ -1,0 +1,306 @@
+//! Mutes: a person knows of an incident, and wants no messages about it for a time.
+//!
+//! A mute remembers faults by rule and subject, so it follows them into another incident, and when they
+//! return under a new number. It also remembers how bad they were, and does not hold while they are worse.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::{AlertStep, Alerts, moment};
+use crate::incident::{Fault, FaultId, Incident, Incidents, Number};
+use facts::name::NodeName;
+use health::element::Element;
+use health::state::Harm;
+use judge::finding::{Finding, Severity};
+use judge::kind::ReasonKind;
+use judge::rule::ha::ha_watchdog_expiring;
+use judge::rule::{RuleId, Urgency};
+
+const MAX_MUTES: usize = 500;
+const MAX_MUTE_MS: i64 = 366 * 86_400_000;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mute {
+    /// The number and the headline that the incident had when it was muted.
+    pub incident: Number,
+    pub headline: String,
+    pub until_unix_ms: i64,
+    pub by: String,
+    pub reason: String,
+    /// The acceptances to revoke if somebody ends the mute.
+    pub accepted: BTreeSet<(ReasonKind, Element)>,
+    faults: Vec<Extent>,
+}
+
+/// How bad a fault is, by its stored details and its current finding together.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Extent {
+    rule: RuleId,
+    subject: Element,
+    severity: Severity,
+    nodes: BTreeSet<NodeName>,
+    hurt: BTreeSet<(u32, Harm)>,
+}
+
+impl Extent {
+    fn of(fault: &Fault, findings: &[Finding]) -> Self {
+        let mut extent = Self {
+            rule: fault.rule,
+            subject: fault.subject.clone(),
+            severity: fault.said.severity,
+            nodes: fault.said.nodes.clone(),
+            hurt: BTreeSet::new(),
+        };
+
+        if let Some(found) = fault.finding(findings) {
+            extent.severity = extent.severity.max(found.severity);
+            extent.nodes.extend(found.nodes.iter().cloned());
+        }
+        for hurt in fault
+            .said
+            .text
+            .hurt
+            .iter()
+            .chain(&fault.text(findings).hurt)
+        {
+            extent.hurt.insert((hurt.guest.id, hurt.harm));
+        }
+        extent
+    }
+
+    /// Whether the guest suffers at least this much. The worst harm sorts first.
+    fn hurts(&self, guest: u32, harm: Harm) -> bool {
+        let as_bad = self.hurt.range(..=(guest, harm)).next_back();
+        as_bad.is_some_and(|(id, _)| *id == guest)
+    }
+}
+
+fn predicts_reset(fault: &Fault, findings: &[Finding]) -> bool {
+    let found = fault.finding(findings);
+    fault.rule == ha_watchdog_expiring::RULE
+        || fault.said.prediction.is_some()
+        || found.is_some_and(|found| found.prediction.is_some())
+}
+
+impl Mute {
+    fn known(&self, rule: RuleId, subject: &Element) -> Option<&Extent> {
+        let mut faults = self.faults.iter();
+        faults.find(|known| known.rule == rule && known.subject == *subject)
+    }
+
+    fn knows(&self, fault: &Fault) -> bool {
+        self.known(fault.rule, &fault.subject).is_some()
+    }
+
+    /// Whether a newer mute is about the same problem.
+    pub(super) fn is_replaced_by(&self, newer: &Self) -> bool {
+        let mut faults = newer.faults.iter();
+        self.incident == newer.incident
+            || faults.any(|fault| self.known(fault.rule, &fault.subject).is_some())
+    }
+
+    /// Whether this fault of the incident is no worse news than what was muted.
+    fn covers(&self, fault: &Fault, incident: &Incident<'_>, findings: &[Finding]) -> bool {
+        if predicts_reset(fault, findings) {
+            return false;
+        }
+
+        let now = Extent::of(fault, findings);
+        for (guest, harm) in &now.hurt {
+            if !self.faults.iter().any(|known| known.hurts(*guest, *harm)) {
+                return false;
+            }
+        }
+
+        match self.known(fault.rule, &fault.subject) {
+            Some(known) => now.severity <= known.severity && now.nodes.is_subset(&known.nodes),
+            None => self.covers_new(fault, &now, incident),
+        }
+    }
+
+    /// Whether a fault that came later is only a mild effect or cause of a muted one.
+    fn covers_new(&self, fault: &Fault, now: &Extent, incident: &Incident<'_>) -> bool {
+        if fault.rule.urgency == Urgency::AtOnce {
+            return false;
+        }
+
+        let root = incident.root_of(fault);
+        for other in incident.open_faults() {
+            if let Some(known) = self.known(other.rule, &other.subject)
+                && incident.root_of(other).id == root.id
+                && now.severity <= known.severity
+                && fault.rule.urgency <= known.rule.urgency
+                && ((other.id == root.id && !root.is_plan()) || now.nodes.is_subset(&known.nodes))
+            {
+                return true;
+            }
+        }
+        false
+    }
+}
+
+impl Alerts {
+    /// The mutes that have not expired.
+    pub fn mutes(&self, now_unix_ms: i64) -> impl Iterator<Item = &Mute> {
+        let all = self.mutes.iter();
+        all.filter(move |mute| now_unix_ms < mute.until_unix_ms)
+    }
+
+    /// Returns the mute that holds for an incident. If muted incidents have merged, it is the one that
+    /// ends first.
+    pub fn mute_of(
+        &self,
+        incident: &Incident<'_>,
+        findings: &[Finding],
+        now_unix_ms: i64,
+    ) -> Option<&Mute> {
+        let mut related = Vec::from_iter(self.mutes(now_unix_ms));
+        related.retain(|mute| incident.open_faults().any(|fault| mute.knows(fault)));
+
+        let mut needed = Vec::new();
+        for fault in incident.open_faults() {
+            let mut mutes = related.iter();
+            needed.push(*mutes.find(|mute| mute.covers(fault, incident, findings))?);
+        }
+        needed.into_iter().min_by_key(|mute| mute.until_unix_ms)
+    }
+
+    /// Returns the mutes that a person means by an incident's number, whether they hold or not.
+    pub fn mutes_about(
+        &self,
+        number: Number,
+        incidents: &Incidents,
+        now_unix_ms: i64,
+    ) -> Vec<&Mute> {
+        let incident = incidents.incident(number);
+        let faults = incident.map(|incident| incident.faults).unwrap_or_default();
+
+        let mut mutes = Vec::from_iter(self.mutes(now_unix_ms));
+        mutes
+            .retain(|mute| mute.incident == number || faults.iter().any(|fault| mute.knows(fault)));
+        mutes
+    }
+
+    /// Returns the open faults of all muted incidents.
+    pub(super) fn muted_faults(
+        &self,
+        incidents: &Incidents,
+        findings: &[Finding],
+        now_unix_ms: i64,
+    ) -> BTreeSet<FaultId> {
+        let mut muted = BTreeSet::new();
+        if self.mutes.is_empty() {
+            return muted;
+        }
+
+        for incident in incidents.all() {
+            if self.mute_of(&incident, findings, now_unix_ms).is_some() {
+                muted.extend(incident.open_faults().map(|fault| fault.id));
+            }
+        }
+        muted
+    }
+}
+
+/// A request to begin or end a mute.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum MuteRequest {
+    Begin(NewMute),
+    End { incident: Number },
+}
+
+/// The part of a [`Mute`] that a person chooses.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NewMute {
+    pub incident: Number,
+    pub until_unix_ms: i64,
+    pub by: String,
+    pub reason: String,
+    pub accepted: BTreeSet<(ReasonKind, Element)>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum MuteRefusal {
+    #[error("cannot mute until {}: the end must be in the future, at most 366 days away", moment(*.0))]
+    BadEnd(i64),
+    #[error("{MAX_MUTES} incidents are muted already: end some with `quorate mute INCIDENT --end`")]
+    TooMany,
+    #[error("there is no open incident #{0}: `quorate status` lists them")]
+    NoIncident(Number),
+    #[error("cannot mute #{0}: a node is about to reset itself")]
+    ResetPending(Number),
+    #[error("#{0} is not muted: `quorate mute` lists what is")]
+    NotMuted(Number),
+}
+
+impl MuteRequest {
+    /// Validates the request, and returns the resulting change.
+    pub fn step(
+        &self,
+        alerts: &Alerts,
+        incidents: &Incidents,
+        findings: &[Finding],
+        now_unix_ms: i64,
+    ) -> Result<AlertStep, MuteRefusal> {
+        match self {
+            Self::Begin(new) => {
+                let incident = incidents.incident(new.incident).filter(Incident::is_open);
+                let incident = incident.ok_or(MuteRefusal::NoIncident(new.incident))?;
+                new.step(alerts, &incident, findings, now_unix_ms)
+            }
+            Self::End { incident } => {
+                let mutes = alerts.mutes_about(*incident, incidents, now_unix_ms);
+                if mutes.is_empty() {
+                    return Err(MuteRefusal::NotMuted(*incident));
+                }
+                Ok(AlertStep::Unmuted(
+                    mutes.iter().map(|mute| mute.incident).collect(),
+                ))
+            }
+        }
+    }
+}
+
+impl NewMute {
+    fn step(
+        &self,
+        alerts: &Alerts,
+        incident: &Incident<'_>,
+        findings: &[Finding],
+        now_unix_ms: i64,
+    ) -> Result<AlertStep, MuteRefusal> {
+        if !(1..=MAX_MUTE_MS).contains(&self.until_unix_ms.saturating_sub(now_unix_ms)) {
+            return Err(MuteRefusal::BadEnd(self.until_unix_ms));
+        }
+
+        let mut mute = Mute {
+            incident: incident.number,
+            headline: incident.line_of(incident.lead).text(findings).title(),
+            until_unix_ms: self.until_unix_ms,
+            by: self.by.clone(),
+            reason: self.reason.clone(),
+            accepted: self.accepted.clone(),
+            faults: Vec::new(),
+        };
+        for fault in incident.open_faults() {
+            if predicts_reset(fault, findings) {
+                return Err(MuteRefusal::ResetPending(self.incident));
+            }
+            mute.faults.push(Extent::of(fault, findings));
+        }
+
+        let mut others = 0;
+        for old in alerts.mutes(now_unix_ms) {
+            if old.is_replaced_by(&mute) {
+                mute.accepted.extend(old.accepted.iter().cloned());
+            } else {
+                others += 1;
+            }
+        }
+        if others >= MAX_MUTES {
+            return Err(MuteRefusal::TooMany);
+        }
+        Ok(AlertStep::Muted(Box::new(mute)))
+    }
+}

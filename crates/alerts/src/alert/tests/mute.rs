@@ -1,0 +1,178 @@
+//! Tests that a mute follows its problem, and never hides worse news.
+
+use facts::guests::GuestKind;
+use health::state::{Guest, Harm, HurtGuest};
+use judge::prediction::Prediction;
+
+use super::*;
+
+fn hurt(id: u32, harm: Harm) -> HurtGuest {
+    let guest = Guest {
+        id,
+        kind: GuestKind::Machine,
+        name: None,
+        node: node("pve-01"),
+    };
+    HurtGuest { harm, guest }
+}
+
+fn predict_reset(details: &mut IncidentDetails) {
+    details.prediction = Some(Box::new(Prediction {
+        boot_ids: BTreeMap::new(),
+        due_unix_ms: None,
+        without: details.text.clone(),
+    }));
+}
+
+impl AlertHarness {
+    /// Incident 1 hurts one guest, and is muted for an hour before its first message.
+    fn muted() -> Self {
+        let mut harness = Self::one();
+        harness.degrades(1, "pve-01");
+        harness.change(|details| details.text.hurt = vec![hurt(100, Harm::NoNetwork)]);
+        harness.mute(1, 60 * MIN).unwrap();
+        harness.after(MIN).check(&[]);
+        harness
+    }
+
+    fn change(&mut self, edit: fn(&mut IncidentDetails)) {
+        let mut said = self.incidents.get(1).unwrap().said.clone();
+        edit(&mut said);
+        self.step(1, incident::IncidentStep::Changed { said });
+    }
+
+    fn is_muted(&self, number: Number) -> bool {
+        let incident = self.incidents.incident(number).unwrap();
+        self.alerts
+            .mute_of(&incident, &self.findings(), self.now)
+            .is_some()
+    }
+}
+
+#[test]
+fn alert_goes_out_after_expiry() {
+    let mut harness = AlertHarness::muted();
+    harness.degrades(2, "pve-02");
+    harness.after(58 * MIN).check(&[(MessageKind::Opened, 2)]);
+    harness.after(MIN).check(&[(MessageKind::Opened, 1)]);
+}
+
+#[test]
+fn stops_reminders_but_not_the_resolution() {
+    let mut harness = AlertHarness::new(vec![Route {
+        repeat_ms: Some(MIN),
+        ..route(&["chat"])
+    }]);
+    harness.degrades(1, "pve-01");
+    harness.after(0).check(&[(MessageKind::Opened, 1)]);
+    harness.mute(1, 60 * MIN).unwrap();
+    harness.after(9 * MIN).check(&[]);
+
+    harness.closes(1);
+    harness.after(MIN).check(&[(MessageKind::Over, 1)]);
+    assert!(!harness.is_muted(1));
+    harness.comes_back(1);
+    harness.after(MIN).check(&[]);
+    harness.change(|details| details.severity = Severity::Critical);
+    harness.after(MIN).check(&[(MessageKind::Again, 1)]);
+}
+
+#[test]
+fn worse_news_unmutes() {
+    let edits: [fn(&mut IncidentDetails); 6] = [
+        |details| details.severity = Severity::Critical,
+        |details| details.nodes.extend([node("pve-02")]),
+        |details| details.text.hurt.push(hurt(101, Harm::OneNetwork)),
+        |details| details.text.hurt = vec![hurt(99, Harm::NoNetwork)],
+        |details| details.text.hurt = vec![hurt(100, Harm::Stopped)],
+        predict_reset,
+    ];
+    for edit in edits {
+        let mut harness = AlertHarness::muted();
+        harness.change(edit);
+        assert!(!harness.is_muted(1));
+        harness.after(0).check(&[(MessageKind::Opened, 1)]);
+    }
+}
+
+#[test]
+fn better_news_stays_muted() {
+    let mut harness = AlertHarness::muted();
+    harness.change(|details| details.text.hurt = vec![hurt(100, Harm::OneNetwork)]);
+    assert!(harness.is_muted(1));
+}
+
+#[test]
+fn worse_effect_is_sent_and_resolved() {
+    let mut harness = AlertHarness::one();
+    harness.degrades(1, "pve-01");
+    harness.after(0).check(&[(MessageKind::Opened, 1)]);
+    harness.mute(1, 60 * MIN).unwrap();
+
+    harness.opens(
+        2,
+        "corosync-quorum-lost",
+        Element::Cluster,
+        Severity::Critical,
+    );
+    harness.under(2, 1);
+    harness.after(0).check(&[(MessageKind::Worse, 2)]);
+    harness.closes(2);
+    harness.after(MIN).check(&[(MessageKind::Over, 2)]);
+    assert!(harness.is_muted(1));
+    harness.after(60 * MIN).check(&[(MessageKind::Again, 1)]);
+}
+
+#[test]
+fn follows_a_recurrence_with_a_new_number() {
+    let mut harness = AlertHarness::muted();
+    harness.closes(1);
+    harness.after(30 * MIN).degrades(2, "pve-01");
+    harness.after(MIN).check(&[]);
+
+    harness.request(&MuteRequest::End { incident: 2 }).unwrap();
+    harness.after(0).check(&[(MessageKind::Opened, 2)]);
+}
+
+#[test]
+fn follows_a_merge_unless_that_is_worse() {
+    for (of, severity, is_muted) in [
+        ("pve-01", Severity::Warning, true),
+        ("pve-01", Severity::Critical, false),
+        ("pve-02", Severity::Warning, false),
+    ] {
+        let mut harness = AlertHarness::muted();
+        harness.opens(2, "port-down", bond(of), severity);
+        harness.under(1, 2);
+        assert_eq!(harness.is_muted(2), is_muted, "{of} {severity}");
+
+        harness.closes(2);
+        assert!(harness.is_muted(1));
+    }
+}
+
+#[test]
+fn new_mute_replaces_the_old_one() {
+    let mut harness = AlertHarness::muted();
+    harness.mute(1, MIN).unwrap();
+    harness.after(MIN).check(&[(MessageKind::Opened, 1)]);
+}
+
+#[test]
+fn invalid_requests_are_refused() {
+    let mut harness = AlertHarness::muted();
+    for for_ms in [0, -1, 367 * 24 * 60 * MIN] {
+        assert!(matches!(
+            harness.mute(1, for_ms),
+            Err(MuteRefusal::BadEnd(_))
+        ));
+    }
+    assert_eq!(harness.mute(7, MIN), Err(MuteRefusal::NoIncident(7)));
+    assert_eq!(
+        harness.request(&MuteRequest::End { incident: 7 }),
+        Err(MuteRefusal::NotMuted(7))
+    );
+
+    harness.change(predict_reset);
+    assert_eq!(harness.mute(1, MIN), Err(MuteRefusal::ResetPending(1)));
+}

@@ -1,0 +1,568 @@
+//! Finds the thing that a person means by a name: a part of the cluster, or an incident.
+//!
+//! Every thing has a spelling `kind:id` that means nothing else, whatever guests and switches are called.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use facts::name::{VlanId, is_guest_interface};
+use facts::report::Facts as _;
+use health::cluster::Node;
+use health::cluster::witness::nodelist;
+use health::element::Element;
+use health::purpose::Purpose;
+use health::state::Guest;
+use health::topology::{Need, SwitchBasis, Topology};
+use health::unknown_name::UnknownName;
+
+use crate::lookup::node_names;
+use crate::scene::Scene;
+
+/// The most things that the error for an ambiguous name lists.
+const MAX_CHOICES: usize = 10;
+
+/// The kinds of things, in the order of search results.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    Node,
+    Switch,
+    Guest,
+    Storage,
+    Vlan,
+    Link,
+    Qdevice,
+    Incident,
+    Port,
+    SwitchLink,
+}
+
+impl Kind {
+    fn prefix(self) -> &'static str {
+        match self {
+            Self::Node => "node",
+            Self::Switch => "switch",
+            Self::Guest => "guest",
+            Self::Storage => "storage",
+            Self::Vlan => "vlan",
+            Self::Link => "link",
+            Self::Qdevice => "device",
+            Self::Incident => "incident",
+            Self::Port => "port",
+            Self::SwitchLink => "between",
+        }
+    }
+
+    /// Removes this kind's prefix from a name, if it has one.
+    pub fn strip(self, typed: &str) -> &str {
+        match typed.split_once(':') {
+            Some((prefix, name)) if prefix == self.prefix() => name,
+            _ => typed,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Thing {
+    pub kind: Kind,
+    /// Unique within the kind.
+    pub id: String,
+    pub name: String,
+    /// For people: `VM 102 "db" on pve-03`.
+    pub label: String,
+    /// The thing itself, then the elements whose faults also concern it. Empty for an incident.
+    pub elements: Vec<Element>,
+    aliases: Vec<String>,
+}
+
+/// How well a name fits a thing, the best first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fit {
+    Spelling,
+    Exact,
+    OtherCase,
+    Partial,
+}
+
+impl Thing {
+    fn new(kind: Kind, id: &(impl ToString + ?Sized), element: Element) -> Self {
+        Self {
+            kind,
+            id: id.to_string(),
+            name: id.to_string(),
+            label: element.to_string(),
+            elements: vec![element],
+            aliases: Vec::new(),
+        }
+    }
+
+    /// Returns the name that can mean nothing else.
+    pub fn spelling(&self) -> String {
+        format!("{}:{}", self.kind.prefix(), self.id)
+    }
+
+    /// Whether a fault of this element concerns the thing.
+    pub fn includes(&self, other: &Element) -> bool {
+        self.elements.iter().any(|own| match (own, other) {
+            (Element::Node(node), _) => other.nodes().contains(&node),
+            (Element::SiteVlan(vlan), Element::Vlan(_, _, id)) => vlan.get() == *id,
+            _ => own.holds(other),
+        })
+    }
+
+    fn names(&self) -> impl Iterator<Item = &String> {
+        // `quorate check 1` must not say GO for a corosync link to somebody who means a node.
+        let id = Some(&self.id).filter(|_| self.kind != Kind::Link);
+        id.into_iter().chain([&self.name]).chain(&self.aliases)
+    }
+
+    fn exact_fit(&self, typed: &str) -> Option<Fit> {
+        let bare = self.kind.strip(typed);
+        if bare != typed && bare == self.id {
+            return Some(Fit::Spelling);
+        }
+        (!bare.is_empty() && self.names().any(|name| name == bare)).then_some(Fit::Exact)
+    }
+
+    fn loose_fit(&self, lowercase: &str) -> Option<Fit> {
+        // People write `VLAN 20` and `VM 102`.
+        if self.exact_fit(&lowercase.replacen(' ', ":", 1)).is_some()
+            || self
+                .names()
+                .any(|name| name.eq_ignore_ascii_case(lowercase))
+        {
+            return Some(Fit::OtherCase);
+        }
+
+        // The label of a guest also names its node.
+        let label = Some(&self.label).filter(|_| self.kind != Kind::Guest);
+        let mut texts = self.names().chain(label);
+        texts
+            .any(|text| text.to_lowercase().contains(lowercase))
+            .then_some(Fit::Partial)
+    }
+}
+
+/// The reason why a name does not mean exactly one thing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LookupError {
+    Unknown(UnknownName),
+    /// The thing with this label exists, but the command cannot use its kind.
+    WrongKind {
+        label: String,
+    },
+    Ambiguous {
+        typed: String,
+        choices: Vec<Thing>,
+    },
+}
+
+impl fmt::Display for LookupError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unknown(unknown) => unknown.fmt(f),
+            Self::WrongKind { label } => write!(
+                f,
+                "this command does not take {label}; its --help says what it takes"
+            ),
+            Self::Ambiguous { typed, choices } => {
+                write!(f, "{typed} can mean {} things; write", choices.len())?;
+                for (index, thing) in choices.iter().take(MAX_CHOICES).enumerate() {
+                    let joint = if index == 0 { "" } else { ", or" };
+                    write!(f, "{joint} `{}` for {}", thing.spelling(), thing.label)?;
+                }
+                Ok(())
+            }
+        }
+    }
+}
+
+/// All things of a cluster. Those of a silent node come from its last report.
+#[derive(Debug, Default)]
+pub struct Things(BTreeMap<(Kind, String), Thing>);
+
+impl Things {
+    pub fn of(scene: &Scene<'_>) -> Self {
+        let mut things = Self::default();
+        let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
+        things.add_switches(&topology);
+
+        // A maintenance can be ended even if its node or switch is gone.
+        let mut nodes = node_names(scene);
+        if let Some(lease) = scene.leases.and_then(|leases| leases.current()) {
+            nodes.extend(lease.grant.nodes.iter().cloned());
+            if let Some(switch) = &lease.grant.switch {
+                things.add_switch(&switch.id, &switch.name);
+            }
+        }
+        for name in nodes {
+            things
+                .add(Kind::Node, &name, Element::Node(name.clone()))
+                .label = format!("node {name}");
+        }
+
+        // The guests of a silent node can run elsewhere by now, so reporting nodes have the last word.
+        let mut nodes = Vec::from_iter(scene.cluster.nodes.values());
+        nodes.sort_by_cached_key(|node| scene.node(&node.name).is_some());
+        for node in nodes {
+            things.add_report(node);
+        }
+
+        if let Some((_, conf)) = nodelist(&Vec::from_iter(scene.nodes()))
+            && conf.quorum.device.is_some()
+        {
+            things.add(Kind::Qdevice, "qdevice", Element::Qdevice);
+        }
+        for (name, node) in &topology.graph.nodes {
+            for need in node.needs.iter() {
+                things.add_need(need, &Element::Need(name.clone(), need.purpose.clone()));
+            }
+        }
+        things
+    }
+
+    /// Adds an incident. `former` are the numbers of those that became part of it.
+    pub fn add_incident(&mut self, number: u64, former: &[u64], headline: &str) {
+        let thing = self.add(Kind::Incident, &number, Element::Cluster);
+        thing.elements.clear();
+        thing.label = format!("incident #{number} ({headline})");
+        for number in former.iter().chain([&number]) {
+            thing
+                .aliases
+                .extend([number.to_string(), format!("#{number}")]);
+        }
+    }
+
+    /// Returns the only thing of a wanted kind that has exactly this name. It never guesses.
+    pub fn find(
+        &self,
+        typed: &str,
+        is_wanted: &dyn Fn(Kind) -> bool,
+    ) -> Result<Thing, LookupError> {
+        let mut choices = self.best(|thing| thing.exact_fit(typed));
+        if choices.is_empty() {
+            choices.extend(self.switch_link(typed));
+        }
+        let Some(label) = choices.first().map(|thing| thing.label.clone()) else {
+            return Err(LookupError::Unknown(self.unknown(typed, is_wanted)));
+        };
+
+        choices.retain(|thing| is_wanted(thing.kind));
+        if choices.len() > 1 {
+            let typed = typed.to_owned();
+            return Err(LookupError::Ambiguous { typed, choices });
+        }
+        choices.pop().ok_or(LookupError::WrongKind { label })
+    }
+
+    /// Returns the things with this name. If there is none, case does not count, and then a part is enough.
+    pub fn search(&self, typed: &str) -> Vec<Thing> {
+        let typed = typed.trim();
+        let lowercase = typed.to_lowercase();
+        self.best(|thing| {
+            thing
+                .exact_fit(typed)
+                .or_else(|| thing.loose_fit(&lowercase))
+        })
+    }
+
+    fn best(&self, fit_of: impl Fn(&Thing) -> Option<Fit>) -> Vec<Thing> {
+        let mut by_fit: BTreeMap<Fit, Vec<&Thing>> = BTreeMap::new();
+        for thing in self.0.values() {
+            if let Some(fit) = fit_of(thing) {
+                by_fit.entry(fit).or_default().push(thing);
+            }
+        }
+        by_fit.into_values().take(1).flatten().cloned().collect()
+    }
+
+    /// Reads `sw-a/sw-b`. No node sees how switches are linked, so any pair can be meant.
+    fn switch_link(&self, typed: &str) -> Option<Thing> {
+        let pair = Kind::SwitchLink.strip(typed);
+        let (first, second) = pair.split_once('/')?;
+        for name in [first, second] {
+            let switches =
+                self.best(|thing| thing.exact_fit(name).filter(|_| thing.kind == Kind::Switch));
+            if switches.len() != 1 {
+                return None;
+            }
+        }
+
+        let element = Element::SwitchLink(first.to_owned(), second.to_owned());
+        Some(Thing::new(Kind::SwitchLink, pair, element))
+    }
+
+    fn unknown(&self, typed: &str, is_wanted: &dyn Fn(Kind) -> bool) -> UnknownName {
+        let node = Kind::Port
+            .strip(typed)
+            .split_once('/')
+            .map(|(node, _)| node);
+
+        // Suggest only from short lists.
+        let mut known = Vec::new();
+        for thing in self.0.values().filter(|thing| is_wanted(thing.kind)) {
+            let is_suggested = match thing.kind {
+                Kind::Port => thing.id.split('/').next() == node,
+                Kind::Guest | Kind::Vlan | Kind::Incident => thing.name.eq_ignore_ascii_case(typed),
+                _ => true,
+            };
+            if is_suggested {
+                known.push(&thing.name);
+            }
+        }
+        UnknownName::new(
+            "anything named",
+            if typed.is_empty() { "\"\"" } else { typed },
+            known,
+        )
+    }
+
+    fn add(&mut self, kind: Kind, id: &(impl ToString + ?Sized), element: Element) -> &mut Thing {
+        let entry = self.0.entry((kind, id.to_string()));
+        entry.or_insert_with(|| Thing::new(kind, id, element))
+    }
+
+    fn add_switch(&mut self, id: &str, name: &str) -> &mut Thing {
+        let thing = self.add(Kind::Switch, id, Element::Switch(id.to_owned()));
+        thing
+            .aliases
+            .push(std::mem::replace(&mut thing.name, name.to_owned()));
+        thing.label = format!("switch {name}");
+        thing
+    }
+
+    fn add_switches(&mut self, topology: &Topology) {
+        for (id, switch) in &topology.switches {
+            let thing = self.add_switch(&id.0, &switch.label);
+            thing.elements.push(Element::Switch(switch.label.clone()));
+            for (node, port) in &switch.ports {
+                thing
+                    .elements
+                    .push(Element::Iface(node.clone(), port.clone()));
+            }
+            if switch.basis == SwitchBasis::Lacp {
+                thing.aliases.push(format!("lacp:{}", id.0));
+                thing.elements.push(Element::LacpSystem(id.0.clone()));
+            }
+        }
+    }
+
+    fn add_report(&mut self, node: &Node) {
+        for link in node.seen.links().into_iter().flatten() {
+            if is_guest_interface(link.name.as_str()) {
+                continue;
+            }
+            let port = Element::Iface(node.name.clone(), link.name.clone());
+            self.add(Kind::Port, &port, port.clone());
+            if let Some(vlan) = link.vlan {
+                self.add_vlan(vlan).elements.push(port);
+            }
+        }
+
+        let storages = node
+            .seen
+            .storage()
+            .and_then(|storage| storage.configured.as_ref());
+        for storage in storages.into_iter().flatten() {
+            let need = Element::Need(node.name.clone(), Purpose::Storage(storage.id.clone()));
+            self.add(
+                Kind::Storage,
+                &storage.id,
+                Element::Storage(storage.id.clone()),
+            )
+            .elements
+            .push(need);
+        }
+
+        for reported in node
+            .seen
+            .guests()
+            .into_iter()
+            .flat_map(|guests| &guests.here)
+        {
+            let guest = Guest::new(&node.name, reported);
+            let thing = self.add(Kind::Guest, &guest.id, Element::Guest(guest.id));
+            thing.label = format!("{guest} on {}", node.name);
+            thing.name = guest.name.unwrap_or_else(|| guest.id.to_string());
+            thing.elements.push(Element::Service(reported.service_id()));
+
+            // The displayed name is shortened.
+            thing.aliases = vec![reported.service_id()];
+            thing.aliases.extend(
+                reported
+                    .config
+                    .as_ref()
+                    .and_then(|config| config.name.clone()),
+            );
+        }
+    }
+
+    fn add_vlan(&mut self, vlan: VlanId) -> &mut Thing {
+        self.add(Kind::Vlan, &vlan, Element::SiteVlan(vlan))
+    }
+
+    fn add_link(&mut self, link: u8) -> &mut Thing {
+        let thing = self.add(Kind::Link, &link, Element::Network(link));
+        thing.name = format!("link{link}");
+        thing.label = format!("corosync link {link}");
+        thing
+    }
+
+    fn add_need(&mut self, need: &Need, element: &Element) {
+        for vlan in need.stacks().flat_map(|stack| &stack.vlans) {
+            self.add_vlan(*vlan).elements.push(element.clone());
+        }
+
+        let thing = match &need.purpose {
+            Purpose::Corosync(link) => self.add_link(*link),
+            Purpose::Qdevice => self.add(Kind::Qdevice, "qdevice", Element::Qdevice),
+            Purpose::Guests {
+                vlan: Some(tag), ..
+            } => match VlanId::new((*tag).into()) {
+                Ok(vlan) => self.add_vlan(vlan),
+                Err(_) => return,
+            },
+            _ => return,
+        };
+        thing.elements.push(element.clone());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use super::*;
+    use crate::lease::testing::take;
+    use crate::testing::{ClusterFixture, name};
+
+    /// A healthy cluster with names that collide.
+    fn things() -> Things {
+        let mut things = Things::of(&ClusterFixture::healthy().scene());
+        things.add(Kind::Guest, &777, Element::Guest(777)).name = "pve-02".to_owned();
+        things.add_vlan(VlanId::new(777).unwrap());
+        things.add_incident(777, &[776], "Cable is cut");
+        things.add_switch("evil", "node:pve-01");
+        things
+    }
+
+    #[test]
+    fn every_spelling_is_unambiguous() {
+        let things = things();
+        for thing in things.0.values() {
+            assert_eq!(
+                things.find(&thing.spelling(), &|_| true).as_ref(),
+                Ok(thing)
+            );
+        }
+    }
+
+    #[test]
+    fn finds_all_that_can_be_simulated() {
+        let fixture = ClusterFixture::healthy();
+        let things = Things::of(&fixture.scene());
+        for part in fixture.scene().what_if().unwrap().parts() {
+            let is_known = things.0.values().any(|thing| thing.elements.contains(part));
+            assert!(
+                is_known || matches!(part, Element::SwitchLink(..) | Element::UnknownSwitches),
+                "{part}"
+            );
+        }
+    }
+
+    #[test]
+    fn names_are_never_guessed() {
+        let things = things();
+        let mut lines = Vec::new();
+        for typed in [
+            "pve-03",
+            "sw-a",
+            "sw-a/sw-b",
+            "pve-03/bond0",
+            "link1",
+            "#776",
+            "777",
+            "pve-02",
+            "PVE-03",
+            "pve-03/bnd0",
+        ] {
+            lines.push(match things.find(typed, &|_| true) {
+                Ok(thing) => thing.label,
+                Err(error) => error.to_string(),
+            });
+        }
+        expect![[r#"
+            node pve-03
+            switch sw-a
+            switch link sw-a/sw-b
+            pve-03/bond0
+            corosync link 1
+            incident #777 (Cable is cut)
+            777 can mean 3 things; write `guest:777` for guest 777, or `vlan:777` for VLAN 777, or `incident:777` for incident #777 (Cable is cut)
+            pve-02 can mean 2 things; write `node:pve-02` for node pve-02, or `guest:777` for guest 777
+            cannot find anything named PVE-03; did you mean pve-03?
+            cannot find anything named pve-03/bnd0; did you mean pve-03/bond0?"#]].assert_eq(&lines.join("\n"));
+
+        for typed in [
+            "",
+            " ",
+            "1",
+            "node:",
+            "pve",
+            "pve-03 ",
+            "sw-a/pve-01",
+            "switch:pve-03",
+        ] {
+            assert!(
+                things.find(typed, &|kind| kind != Kind::Vlan).is_err(),
+                "{typed}"
+            );
+        }
+    }
+
+    #[test]
+    fn wanted_kind_settles_a_name() {
+        let things = things();
+        let node = things.find("pve-02", &|kind| kind == Kind::Node);
+        assert_eq!(node.unwrap().spelling(), "node:pve-02");
+
+        let guest = things.find("guest:pve-02", &|kind| kind == Kind::Node);
+        assert!(matches!(guest, Err(LookupError::WrongKind { .. })));
+    }
+
+    #[test]
+    fn search_prefers_whole_names() {
+        let things = things();
+        for (typed, count) in [
+            (" PVE-03 ", 1),
+            ("VLAN 777", 1),
+            ("777", 3),
+            ("cable", 1),
+            ("/BOND0", 8),
+            ("zzz", 0),
+        ] {
+            let mut found = things.search(typed);
+            found.retain(|thing| !thing.id.contains('.'));
+            assert_eq!(found.len(), count, "{typed}");
+        }
+    }
+
+    #[test]
+    fn silent_and_leased_nodes_are_found() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        take(&mut fixture, "pve-02");
+        fixture.cluster.nodes.remove(&name("pve-02"));
+        fixture.now.mono_ms += 86_400_000;
+
+        let things = Things::of(&fixture.scene());
+        for typed in ["pve-01", "pve-02", "pve-01/bond0"] {
+            assert!(things.find(typed, &|_| true).is_ok(), "{typed}");
+        }
+    }
+
+    #[test]
+    fn link_includes_only_its_connections() {
+        let link = things().find("link:1", &|_| true).unwrap();
+        assert!(link.includes(&Element::knet(&name("pve-01"), &name("pve-02"), 1)));
+        assert!(!link.includes(&Element::knet(&name("pve-01"), &name("pve-02"), 0)));
+    }
+}
