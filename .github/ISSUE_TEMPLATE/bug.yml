@@ -19,7 +19,7 @@ body:
       description: |
         With one of these we can reproduce the problem without your cluster.
 
-        - For a wrong answer of `quorate check`: run `quorate replay ID --save verdict.json` with the verdict's id.
+        - For a wrong answer of `quorate check`: run `quorate check --replay ID --save verdict.json` with the verdict's id.
         - For a false or missing alert, or a node that is read incorrectly: run `quorate-agent capture --out DIR` on the affected nodes, and pack DIR as a .tar.gz file.
 
         Both contain the names and addresses of your nodes. Look through them before you attach them.
