@@ -119,15 +119,6 @@ impl Forecast {
         })
     }
 
-    /// Lets corosync's `last_man_standing_window` timer expire, if it is running.
-    pub fn let_window_pass(&self) -> Result<Self, ImpossibleEvent> {
-        if self.all().any(Voters::window_runs) {
-            self.step(&Event::WindowPasses)
-        } else {
-            Ok(self.clone())
-        }
-    }
-
     /// Returns the predicted partitions, ordered by their lowest node. Their members are certain,
     /// but whether they are quorate may not be.
     pub fn partitions(&self) -> Vec<Outlook> {
@@ -150,9 +141,5 @@ impl Forecast {
             .enumerate()
             .map(outlook)
             .collect()
-    }
-
-    fn all(&self) -> impl Iterator<Item = &Voters> {
-        std::iter::once(&self.likeliest).chain(&self.others)
     }
 }
