@@ -81,7 +81,7 @@ fn all_errors_are_reported_with_their_lines() {
             agent.toml:6: `journal.directory` must be an absolute path in quotes, and is a number
             agent.toml:8: `spool.max_mib` must be a whole number of MiB from 1 to 1024, and is 0
             agent.toml:10: `sources.disabled` has the unknown source "cehp"; did you mean "ceph"? Known sources: bonds, links, bridges, routes, interfaces, corosync, corosync_conf, cmap, quorumtool, members, ha, guests, tasks, storage, certificates, packages, lldp, ovs, ceph, journal, power, boot, time, host, agent, tests, logins
-            agent.toml:11: unknown key `collector`; did you mean `socket`? Known keys: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled, tests.echo
+            agent.toml:11: unknown key `collector`. Known keys: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled, tests.echo
         "#]],
     );
 }

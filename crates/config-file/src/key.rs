@@ -1,15 +1,22 @@
 //! Declares configuration keys and reports unknown ones.
 
+use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
 
 use toml::de::{DeTable, DeValue};
 
 use crate::value::{Taken, Value};
 
+/// A key that differs by more letters is another word, and is not suggested.
+const MAX_TYPOS: usize = 3;
+
 /// A program's configuration, or one table of it. [`keys!`](crate::keys) implements this trait.
 pub trait Settings: Default {
     /// The names of all keys. A key inside a table is written `table.key`.
     const KEYS: &'static [&'static str];
+
+    /// The same keys, with what a program needs to ask for them.
+    const DECLARED: &'static [DeclaredKey] = &[];
 
     /// The nested tables that have their own settings type, written `[name]` or, if repeatable,
     /// `[[name]]`.
@@ -25,6 +32,24 @@ pub trait Settings: Default {
     fn contradictions(&self) -> Vec<KeyConflict> {
         Vec::new()
     }
+}
+
+/// A key as [`keys!`](crate::keys) declares it.
+#[derive(Debug, Clone, Copy)]
+pub struct DeclaredKey {
+    pub name: &'static str,
+    /// The type of the parsed value.
+    pub type_id: TypeId,
+    pub question: Option<Question>,
+}
+
+/// How a program asks a person for a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Question {
+    /// Asked only if the key has a [`KeyConflict`], such as being missing.
+    IfNeeded(&'static str),
+    /// Always asked. An empty answer keeps the default.
+    Optional(&'static str),
 }
 
 /// Describes a nested TOML table that has its own settings type.
@@ -211,15 +236,18 @@ fn no_list(name: &str) -> String {
 ///
 /// `struct NAME;` overrides the default name `Config`. `check FUNCTION;` names a function that
 /// returns [`KeyConflict`]s. After the keys, `table NAME => FIELD: TYPE;` and
-/// `list NAME => FIELD: TYPE;` declare nested tables that implement [`Settings`].
+/// `list NAME => FIELD: TYPE;` declare nested tables that implement [`Settings`]. A key can end with
+/// a variant of [`Question`].
 #[macro_export]
 macro_rules! keys {
+    (@question) => { None };
+    (@question $when:ident $text:literal) => { Some($crate::Question::$when($text)) };
     (struct $name:ident; $($rest:tt)+) => {
         $crate::keys!(@of $name; $($rest)+);
     };
     (@of $config:ident;
      $(check $check:path;)?
-     $($(#[$doc:meta])* $key:literal => $field:ident: $kind:ty = $default:expr, $read:path;)*
+     $($(#[$doc:meta])* $key:literal => $field:ident: $kind:ty = $default:expr, $read:path $(, $when:ident($question:literal))?;)*
      $(table $($(#[$table_doc:meta])* $table:literal => $table_field:ident: $table_kind:ty;)+)?
      $(list $($(#[$list_doc:meta])* $list:literal => $list_field:ident: $row:ty;)+)?) => {
         #[derive(Debug, Clone, PartialEq, Eq)]
@@ -241,6 +269,12 @@ macro_rules! keys {
 
         impl $crate::Settings for $config {
             const KEYS: &'static [&'static str] = &[$($key),*];
+
+            const DECLARED: &'static [$crate::DeclaredKey] = &[$($crate::DeclaredKey {
+                name: $key,
+                type_id: ::std::any::TypeId::of::<$kind>(),
+                question: $crate::keys!(@question $($when $question)?),
+            }),*];
 
             const TABLES: &'static [$crate::TableKeys] = &[
                 $($($crate::TableKeys {
@@ -319,11 +353,19 @@ pub(crate) fn unknown<S: Settings>(above: &str, key: &str) -> String {
         .iter()
         .map(|table| (distance(table.name), table.name));
     let nearest = keys.chain(names).min_by_key(|(distance, _)| *distance);
-    let nearest = nearest.map_or("", |(_, known)| known);
-    format!(
-        "unknown key `{above}{key}`; did you mean `{above}{nearest}`? Known keys: {}",
-        all.join(", ")
-    )
+    let all = all.join(", ");
+
+    match nearest {
+        Some((typos, known)) if typos <= MAX_TYPOS || is_misspelt_table(key, known) => {
+            format!("unknown key `{above}{key}`; did you mean `{above}{known}`? Known keys: {all}")
+        }
+        _ => format!("unknown key `{above}{key}`. Known keys: {all}"),
+    }
+}
+
+fn is_misspelt_table(key: &str, known: &str) -> bool {
+    let table = known.split_once('.');
+    table.is_some_and(|(table, _)| strsim::osa_distance(key, table) <= MAX_TYPOS)
 }
 
 /// Returns the closest match for `word`, or "" if `words` is empty.
