@@ -7,6 +7,7 @@
 
 mod alerts;
 pub(crate) mod collector_root;
+mod delivery;
 mod gate;
 mod history;
 mod member_addresses;

@@ -304,6 +304,7 @@ fn with_receivers(mut status: v1::GetStatusResponse) -> v1::GetStatusResponse {
         pending: Some(3),
         failing_since_unix_ms,
         error: error.map(str::to_owned),
+        last_delivered_unix_ms: Some(500),
     };
     let cluster = &mut status.clusters[0];
     cluster.receivers = vec![

@@ -38,7 +38,7 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use facts::text::error_chain;
 
-use command::{alert_test, check_config, init, key, node, operator, run, token};
+use command::{check_config, init, key, node, operator, receiver, run, token};
 use exit::{NO_ANSWER, USAGE, print_error};
 
 pub use command::run::{RELOADED, TRENDS_NOT_SAVED};
@@ -79,7 +79,9 @@ enum CollectorCommand {
     #[command(subcommand)]
     Member(command::member::MemberCommand),
     CheckConfig(check_config::Args),
-    AlertTest(alert_test::Args),
+    /// Receivers of alerts; `quorate alerts` runs this itself
+    #[command(subcommand)]
+    Receiver(receiver::ReceiverCommand),
 }
 
 /// Returns the command-line definition, for the manual.
@@ -108,7 +110,7 @@ pub fn main() -> ExitCode {
         CollectorCommand::Move(args) => command::move_store::run(args),
         CollectorCommand::Member(command) => command::member::run(command),
         CollectorCommand::CheckConfig(args) => check_config::run(args),
-        CollectorCommand::AlertTest(args) => alert_test::run(args),
+        CollectorCommand::Receiver(command) => receiver::run(command),
     });
     match done {
         Ok(Ok(())) => ExitCode::SUCCESS,

@@ -38,17 +38,26 @@ impl Enrolment {
 
 /// Returns root's credentials and the program that gave them, if they apply on this machine.
 pub(super) fn credentials() -> Result<Option<(PathBuf, OperatorsFile)>, ClientError> {
+    match find() {
+        // The agent still works while collector.toml has a mistake.
+        Err(_) if Path::new(SOCKET).exists() => Ok(None),
+        found => found,
+    }
+}
+
+/// Returns the collector's program, if root's credentials apply on this machine.
+pub(super) fn program() -> Result<Option<PathBuf>, ClientError> {
+    Ok(find()?.map(|(program, _)| program))
+}
+
+fn find() -> Result<Option<(PathBuf, OperatorsFile)>, ClientError> {
     let own = std::env::current_exe().ok().filter(|_| is_root());
     let beside = own.map(|own| own.with_file_name("quorate-collector"));
     let Some(program) = beside.filter(|program| program.is_file()) else {
         return Ok(None);
     };
     let has_agent = Path::new(SOCKET).exists();
-    let file = match ask(&program) {
-        // The agent still works while collector.toml has a mistake.
-        Err(_) if has_agent => None,
-        asked => asked.map_err(|why| ClientError::NoRootKey { why })?,
-    };
+    let file = ask(&program).map_err(|why| ClientError::NoRootKey { why })?;
     let enrolment = std::fs::read(ENROLMENT).ok();
     let enrolment: Option<Enrolment> = enrolment.and_then(|it| serde_json::from_slice(&it).ok());
     let file = file.filter(|file| applies(&file.collector, enrolment.as_ref(), has_agent));

@@ -130,12 +130,12 @@ fn test_alert(collector: &Machine, status: &v1::GetStatusResponse) -> bool {
         return false;
     };
     let name = terminal::foreign(&format!("{} ({})", receiver.name, receiver.kind));
-    let sent = collector.run(r#"quorate-collector alert-test -- "$1""#, &[&receiver.name]);
+    let sent = collector.run(r#"quorate alerts test -- "$1""#, &[&receiver.name]);
     say(&match &sent {
         Ok(_) => format!("A test alert was delivered to {name}. Check that it reached you."),
         Err(error) => format!(
             "THE TEST ALERT TO {name} FAILED: {}. Fix the receiver in /etc/quorate/collector.toml on {host}, and \
-             test it there with `quorate-collector alert-test`.",
+             test it there with `quorate alerts test`.",
             error_chain(error)
         ),
     });

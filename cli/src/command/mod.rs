@@ -1,6 +1,7 @@
 //! The commands: one file each.
 
 mod action;
+mod alerts;
 mod check;
 mod doctor;
 mod events;
@@ -92,6 +93,7 @@ commands! {
         Install(install),
         Uninstall(uninstall),
         Login(login),
+        Alerts(alerts),
     }
 }
 

@@ -154,6 +154,8 @@ pub const MATRIX: &[Row] = &[
         "quorate.v1.Query/ListVerdicts",
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
+    ("quorate.v1.Delivery/ListReceivers", [No, Yes, Yes, Yes]),
+    ("quorate.v1.Delivery/TestReceiver", [No, No, Yes, No]),
     ("quorate.v1.Page/CreateLogin", [No, No, Yes, Yes]),
     ("grpc.health.v1.Health", [Yes, Yes, Yes, Yes]),
     ("grpc.reflection.v1.ServerReflection", [Yes, Yes, Yes, Yes]),

@@ -1,6 +1,5 @@
 //! The subcommands of `quorate-collector`, one file each.
 
-pub(crate) mod alert_test;
 pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod check_config;
@@ -11,6 +10,7 @@ pub(crate) mod member;
 pub(crate) mod move_store;
 pub(crate) mod node;
 pub(crate) mod operator;
+pub(crate) mod receiver;
 pub(crate) mod replace_ca;
 pub(crate) mod reset_ledger;
 pub(crate) mod run;

@@ -27,6 +27,7 @@ use crate::config::Config;
 use crate::declarations::Declarations;
 use crate::failover::{hand_over, pulse};
 use crate::grpc::alerts::AlertsService;
+use crate::grpc::delivery::ReceiverService;
 use crate::grpc::gate::GateService;
 use crate::grpc::receivers::Receivers;
 use crate::grpc::routes::routes;
@@ -42,6 +43,7 @@ use crate::network_test;
 use crate::notify::{DeliveryConfig, DeliveryService, Transport};
 use crate::process::log;
 use crate::process::machine;
+use crate::process::running;
 use crate::process::systemd::SystemdWatchdog;
 use crate::serve::{Collector, ServeError};
 use crate::trends::TrendRecorder;
@@ -90,6 +92,7 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     let (orders, transport) = (config.orders(), Transport::new()?);
     let ledger = Arc::new(open_ledger(config, &identities).await?);
     let collector = Collector::bind(identities, &config.listen()).await?;
+    let _running = running::announce(&config.state_dir);
     let http = config.http_listen.and_then(open_http);
     let page = open_page(config, &collector, &transport);
     let keepers = Arc::new(keepers(config, &collector, Arc::clone(&ledger)));
@@ -117,7 +120,6 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
         collector_id: identities.id().to_owned(),
         member: member_name.to_owned(),
     };
-    let receivers = delivery.receivers();
     let http = answer_http(http, sources(config, &collector, &delivery, &gate));
     let supervised = SystemdWatchdog::new(
         Arc::clone(&systemd),
@@ -125,8 +127,9 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
         Arc::clone(&ledger),
         &config.state_dir,
     );
-    let (routes, health) = services(&collector, &keepers, receivers).await?;
+    let (routes, health) = services(&collector, &keepers, delivery.receivers()).await?;
     let routes = routes
+        .add_service(ReceiverService::service(&delivery))
         .add_service(Arc::clone(&gate).service())
         .add_service(AlertsService::service(Arc::clone(&gate)));
     let (routes, page) = serve_page(page, &collector, routes, gate);

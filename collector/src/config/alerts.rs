@@ -141,7 +141,7 @@ impl RouteRow {
 }
 
 impl RouteRow {
-    fn leads_to(&self, receiver: &str) -> bool {
+    pub(super) fn leads_to(&self, receiver: &str) -> bool {
         self.to.iter().any(|to| to.fits(receiver))
     }
 }

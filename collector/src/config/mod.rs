@@ -5,6 +5,7 @@
 //! the keys defined here.
 
 mod alerts;
+pub(crate) mod edit;
 mod http;
 mod site;
 mod value;

@@ -215,7 +215,7 @@ fn invalid_routes_and_unrouted_receivers_are_reported() {
 fn receiver_errors_do_not_reveal_secrets() {
     check_wrong(
         "[[receiver.slack]]\n\
-         name = 'Ops'\n\
+         name = 'O ps'\n\
          token = 'xoxb-1'\n\
          [[receiver.ntfy]]\n\
          name = 'phone'\n\
@@ -230,7 +230,7 @@ fn receiver_errors_do_not_reveal_secrets() {
          name = 'x'\n",
         &expect![[r#"
             collector.toml:1: `receiver.slack.channel` is missing: `token` needs it
-            collector.toml:2: `receiver.slack.name` must be a name in quotes: at most 64 of a to z, 0 to 9 and -, and is "Ops"
+            collector.toml:2: `receiver.slack.name` must be a name in quotes: at most 64 letters, digits and -, and is "O ps"
             collector.toml:6: `receiver.ntfy.topic` must be a secret in quotes, or better "file:/absolute/path", "env:NAME" or "credential:NAME", and is a prefix with an invalid path or name
             collector.toml:7: `receiver.gotify.token` is missing
             collector.toml:9: `receiver.gotify.server` must be an address in quotes that begins with https:// or http://, with no password in it, and is something else

@@ -18,6 +18,21 @@ pub struct ReceiverHealth {
     pub failing_since_unix_ms: i64,
     /// The error of the last attempt, or empty if it succeeded.
     pub why: String,
+    /// When it last accepted a message at its present destination.
+    pub last_delivered_unix_ms: Option<i64>,
+}
+
+impl ReceiverHealth {
+    pub(super) fn message(&self) -> v1::Receiver {
+        v1::Receiver {
+            name: self.name.clone(),
+            kind: self.kind.clone(),
+            pending: None,
+            failing_since_unix_ms: Some(self.failing_since_unix_ms).filter(|since| *since != 0),
+            error: Some(self.why.clone()).filter(|why| !why.is_empty()),
+            last_delivered_unix_ms: self.last_delivered_unix_ms,
+        }
+    }
 }
 
 /// A function that returns the current health of all receivers.
@@ -26,11 +41,8 @@ pub type Receivers = Arc<dyn Fn() -> Vec<ReceiverHealth> + Send + Sync>;
 /// The receivers, each with the number of this cluster's alerts that wait for it.
 pub(crate) fn messages(receivers: &[ReceiverHealth], view: &ClusterView) -> Vec<v1::Receiver> {
     let message = |health: &ReceiverHealth| v1::Receiver {
-        name: health.name.clone(),
-        kind: health.kind.clone(),
         pending: alerts(view).map(|alerts| alerts.owed_to(&health.name).count() as u64),
-        failing_since_unix_ms: Some(health.failing_since_unix_ms).filter(|since| *since != 0),
-        error: Some(health.why.clone()).filter(|why| !why.is_empty()),
+        ..health.message()
     };
     receivers.iter().map(message).collect()
 }

@@ -36,9 +36,9 @@ config_file::keys! {
     struct AlertmanagerRow;
     check check_row;
     "name" => name: String = String::new(), name;
-    "server" => server: String = String::new(), web_address;
-    "user" => user: String = String::new(), word;
-    "password" => password: Secret = Secret::Unset, secret;
+    "server" => server: String = String::new(), web_address, IfNeeded("Server, such as http://127.0.0.1:9093");
+    "user" => user: String = String::new(), word, Optional("User, if the server needs a login");
+    "password" => password: Secret = Secret::Unset, secret, IfNeeded("Password");
     /// A bearer token, instead of `user` and `password`.
     "token" => token: Secret = Secret::Unset, secret;
 }

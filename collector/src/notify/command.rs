@@ -26,8 +26,8 @@ config_file::keys! {
     struct CommandRow;
     check check_row;
     "name" => name: String = String::new(), name;
-    "program" => program: Option<PathBuf> = None, absolute_or_none;
-    "arguments" => arguments: Vec<String> = Vec::new(), arguments;
+    "program" => program: Option<PathBuf> = None, absolute_or_none, IfNeeded("Absolute path of the program");
+    "arguments" => arguments: Vec<String> = Vec::new(), arguments, Optional("Arguments, separated by commas");
     /// Whether to send a message when the description of an open incident changes.
     "changes" => changes: bool = false, yes_or_no;
 }

@@ -112,6 +112,7 @@ impl DeliveryService {
                 transport: self.transport.clone(),
                 health: Arc::clone(&self.health),
                 stops: stops.clone(),
+                state_dir: self.state_dir.clone(),
             };
             workers.spawn(async move { (name, supervisor.run(outbox).await) });
         }
@@ -142,6 +143,7 @@ struct Supervisor {
     transport: Transport,
     health: Arc<DeliveryHealth>,
     stops: watch::Receiver<bool>,
+    state_dir: Option<PathBuf>,
 }
 
 impl Supervisor {
@@ -149,9 +151,10 @@ impl Supervisor {
         let (mut stops, mut pause) = (self.stops.clone(), Duration::ZERO);
         loop {
             let receiver = tokio::select! {
-                receiver = self.open(pause) => receiver,
+                receiver = self.open(pause) => Arc::new(receiver),
                 _ = stops.wait_for(|stops| *stops) => return outbox,
             };
+            self.health.uses(&receiver, self.state_dir.as_deref());
             let worker = Worker {
                 receiver,
                 keepers: Arc::clone(&self.keepers),

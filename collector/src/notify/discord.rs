@@ -35,7 +35,7 @@ config_file::keys! {
     struct DiscordRow;
     check check_row;
     "name" => name: String = String::new(), name;
-    "url" => url: Secret = Secret::Unset, secret;
+    "url" => url: Secret = Secret::Unset, secret, IfNeeded("Webhook URL, from the channel's Integrations");
 }
 
 fn check_row(row: &DiscordRow) -> Vec<config_file::KeyConflict> {

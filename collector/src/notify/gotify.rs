@@ -22,8 +22,8 @@ config_file::keys! {
     struct GotifyRow;
     check check_row;
     "name" => name: String = String::new(), name;
-    "server" => server: String = String::new(), web_address;
-    "token" => token: Secret = Secret::Unset, secret;
+    "server" => server: String = String::new(), web_address, IfNeeded("Server, as https://HOST");
+    "token" => token: Secret = Secret::Unset, secret, IfNeeded("Application token");
 }
 
 fn check_row(row: &GotifyRow) -> Vec<config_file::KeyConflict> {

@@ -1,13 +1,17 @@
 //! The health of each receiver, and the faults of the collector itself.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::collector_watch::CollectorWatch;
+use super::delivery_record::DeliveryRecord;
+use super::receivers::OpenReceiver;
+use super::{Transport, test_message};
 use crate::grpc::receivers::ReceiverHealth;
 use crate::wall_clock;
 
@@ -17,9 +21,18 @@ pub(super) const RECEIVER_RESTART: Duration = Duration::from_secs(60);
 /// The state that the workers share with the code that monitors and displays them.
 #[derive(Debug, Default)]
 pub(crate) struct DeliveryHealth {
-    receivers: Mutex<BTreeMap<String, (&'static str, Option<ReceiverFailure>)>>,
+    receivers: Mutex<BTreeMap<String, ReceiverState>>,
     /// Announces each new message about the collector itself.
     pub(super) collector: watch::Sender<CollectorWatch>,
+}
+
+#[derive(Debug, Default)]
+struct ReceiverState {
+    kind: &'static str,
+    failure: Option<ReceiverFailure>,
+    /// The receiver as its worker uses it, unless it is disabled.
+    open: Option<Arc<OpenReceiver>>,
+    record: Option<Arc<DeliveryRecord>>,
 }
 
 /// The failure of a receiver, which lasts until its next delivery.
@@ -49,13 +62,64 @@ impl DeliveryHealth {
         let mut known = self.lock();
         let mut before = std::mem::take(&mut *known);
         for (name, kind) in receivers {
-            let failure = before.remove(name).and_then(|(_, failure)| failure);
-            known.insert(name.to_owned(), (kind, failure));
+            let state = before.remove(name).unwrap_or_default();
+            known.insert(name.to_owned(), ReceiverState { kind, ..state });
+        }
+    }
+
+    /// Records which destination a receiver's worker sends to from now on.
+    pub(super) fn uses(&self, receiver: &Arc<OpenReceiver>, state_dir: Option<&Path>) {
+        let mut known = self.lock();
+        let Some(state) = known.get_mut(&receiver.name) else {
+            return;
+        };
+
+        state.open = Some(Arc::clone(receiver));
+        let new = DeliveryRecord::new(state_dir, receiver);
+        state
+            .record
+            .take_if(|old| old.destination != new.destination);
+        Arc::clone(state.record.get_or_insert(Arc::new(new))).load();
+    }
+
+    /// Sends a test message, which counts like an alert.
+    pub(crate) async fn test(&self, name: &str, transport: &Transport) -> Result<(), String> {
+        let receiver = self.open_receiver(name)?;
+        let result = test_message::send(&receiver, transport).await;
+
+        // A reload may have changed the destination meanwhile.
+        if !Arc::ptr_eq(&receiver, &self.open_receiver(name)?) {
+            return result;
+        }
+        match &result {
+            Ok(()) => {
+                self.arrived(name);
+            }
+            // No worker retries a test, so a probe must find out when the receiver works again.
+            Err(why) => {
+                if self.failed(name, why, false) {
+                    self.idle(name);
+                }
+            }
+        }
+        result
+    }
+
+    fn open_receiver(&self, name: &str) -> Result<Arc<OpenReceiver>, String> {
+        let known = self.lock();
+        let state = known.get(name).ok_or("it was removed")?;
+        match (&state.open, &state.failure) {
+            (Some(receiver), _) => Ok(Arc::clone(receiver)),
+            (None, Some(failure)) => Err(failure.why.clone()),
+            (None, None) => Err("it is still starting; try again".to_owned()),
         }
     }
 
     /// Records a delivery. Returns whether the receiver was failing before.
     pub(super) fn arrived(&self, name: &str) -> bool {
+        if let Some(record) = self.lock().get(name).and_then(|state| state.record.clone()) {
+            record.delivered(wall_clock::unix_ms());
+        }
         self.change(name, |failure| failure.take().is_some())
     }
 
@@ -70,6 +134,9 @@ impl DeliveryHealth {
 
     /// Records that the receiver cannot be opened. Returns whether that is new.
     pub(super) fn disabled(&self, name: &str, why: &str) -> bool {
+        if let Some(state) = self.lock().get_mut(name) {
+            (state.open, state.record) = (None, None);
+        }
         self.change(name, |failure| {
             !std::mem::replace(&mut renew(failure, why).is_disabled, true)
         })
@@ -84,7 +151,9 @@ impl DeliveryHealth {
 
     /// Records that the receiver's worker has nothing to send.
     pub(super) fn idle(&self, name: &str) {
-        if let Some((_, Some(failure))) = self.lock().get_mut(name) {
+        if let Some(state) = self.lock().get_mut(name)
+            && let Some(failure) = &mut state.failure
+        {
             failure.needs_probe = true;
         }
     }
@@ -93,19 +162,26 @@ impl DeliveryHealth {
         let known = self.lock();
         known
             .iter()
-            .filter_map(|(name, (_, failure))| Some((name.clone(), failure.clone()?)))
+            .filter_map(|(name, state)| Some((name.clone(), state.failure.clone()?)))
             .collect()
     }
 
     pub(crate) fn all(&self) -> Vec<ReceiverHealth> {
-        let known = self.lock();
-        let health = known.iter().map(|(name, (kind, failure))| ReceiverHealth {
-            name: name.clone(),
-            kind: (*kind).to_owned(),
-            failing_since_unix_ms: failure.as_ref().map_or(0, |it| it.since_unix_ms),
-            why: failure.as_ref().map_or(String::new(), |it| it.why.clone()),
-        });
-        health.collect()
+        let mut all = Vec::new();
+        for (name, state) in self.lock().iter() {
+            let failure = state.failure.as_ref();
+            all.push(ReceiverHealth {
+                name: name.clone(),
+                kind: state.kind.to_owned(),
+                failing_since_unix_ms: failure.map_or(0, |failure| failure.since_unix_ms),
+                why: failure.map_or(String::new(), |failure| failure.why.clone()),
+                last_delivered_unix_ms: state
+                    .record
+                    .as_ref()
+                    .and_then(|record| record.last_unix_ms()),
+            });
+        }
+        all
     }
 
     fn change(
@@ -116,10 +192,10 @@ impl DeliveryHealth {
         let mut known = self.lock();
         known
             .get_mut(name)
-            .is_some_and(|(_, failure)| change(failure))
+            .is_some_and(|state| change(&mut state.failure))
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, (&'static str, Option<ReceiverFailure>)>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, ReceiverState>> {
         self.receivers
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

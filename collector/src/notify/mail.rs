@@ -37,14 +37,14 @@ config_file::keys! {
     struct MailRow;
     check check_row;
     "name" => name: String = String::new(), name;
-    "server" => server: String = String::new(), word;
+    "server" => server: String = String::new(), word, IfNeeded("Host name of the mail server");
     /// 0 selects 587, 465 or 25, depending on `security`.
-    "port" => port: u16 = 0, port;
-    "security" => security: MailSecurity = MailSecurity::StartTls, security;
-    "user" => user: String = String::new(), word;
-    "password" => password: Secret = Secret::Unset, secret;
-    "from" => from: Option<Mailbox> = None, mailbox;
-    "to" => to: Vec<Mailbox> = Vec::new(), mailboxes;
+    "port" => port: u16 = 0, port, Optional("Port (Enter: 587, for tls 465, for none 25)");
+    "security" => security: MailSecurity = MailSecurity::StartTls, security, Optional("Encryption: starttls, tls or none (Enter: starttls)");
+    "user" => user: String = String::new(), word, Optional("User, if the server needs a login");
+    "password" => password: Secret = Secret::Unset, secret, IfNeeded("Password");
+    "from" => from: Option<Mailbox> = None, mailbox, IfNeeded("Sender's address");
+    "to" => to: Vec<Mailbox> = Vec::new(), mailboxes, IfNeeded("Recipients, separated by commas");
 }
 
 fn check_row(row: &MailRow) -> Vec<KeyConflict> {

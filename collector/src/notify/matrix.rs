@@ -28,10 +28,10 @@ config_file::keys! {
     struct MatrixRow;
     check check_row;
     "name" => name: String = String::new(), name;
-    "homeserver" => homeserver: String = String::new(), web_address;
-    "token" => token: Secret = Secret::Unset, secret;
+    "homeserver" => homeserver: String = String::new(), web_address, IfNeeded("Homeserver, as https://HOST");
+    "token" => token: Secret = Secret::Unset, secret, IfNeeded("Access token");
     /// `!id:server`, not an alias.
-    "room_id" => room_id: String = String::new(), word;
+    "room_id" => room_id: String = String::new(), word, IfNeeded("Room id, as !ID:SERVER");
 }
 
 fn check_row(row: &MatrixRow) -> Vec<config_file::KeyConflict> {

@@ -28,11 +28,11 @@ config_file::keys! {
     check check_row;
     "name" => name: String = String::new(), name;
     /// The URL of an incoming webhook.
-    "url" => url: Secret = Secret::Unset, secret;
+    "url" => url: Secret = Secret::Unset, secret, Optional("URL of an incoming webhook (Enter: use a token instead)");
     /// A bot's token. Requires `server` and `channel_id`.
-    "token" => token: Secret = Secret::Unset, secret;
-    "server" => server: String = String::new(), web_address;
-    "channel_id" => channel_id: String = String::new(), word;
+    "token" => token: Secret = Secret::Unset, secret, IfNeeded("Bot token");
+    "server" => server: String = String::new(), web_address, IfNeeded("Server, as https://HOST");
+    "channel_id" => channel_id: String = String::new(), word, IfNeeded("Channel id");
 }
 
 fn check_row(row: &MattermostRow) -> Vec<KeyConflict> {

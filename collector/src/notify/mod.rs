@@ -6,6 +6,8 @@
 mod backoff;
 mod collector_watch;
 mod delivery;
+pub(crate) mod delivery_record;
+pub(crate) mod draft;
 mod health;
 mod heartbeat;
 mod mask;
@@ -18,6 +20,7 @@ pub(crate) mod sample;
 mod secret;
 mod self_check;
 mod template;
+pub(crate) mod test_message;
 #[cfg(test)]
 mod testing;
 mod transport;
@@ -29,6 +32,7 @@ use std::time::Duration;
 use alerts::alert::Message;
 
 pub(crate) use delivery::{DeliveryConfig, DeliveryService};
+pub(crate) use health::DeliveryHealth;
 pub(crate) use heartbeat::Heartbeat;
 pub(crate) use mask::SecretMask;
 use receivers::ReceiverRow;
@@ -61,6 +65,11 @@ macro_rules! chats {
             struct ReceiverTables;
             list
             $($name => $file: $file::$row;)+
+        }
+
+        /// Returns an empty receiver of each kind.
+        pub(crate) fn drafts() -> Vec<draft::Draft> {
+            vec![$(draft::Draft::new::<$file::$row>($name)),+]
         }
 
         impl ReceiverTables {

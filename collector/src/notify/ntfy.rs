@@ -24,10 +24,10 @@ config_file::keys! {
     struct NtfyRow;
     check check_row;
     "name" => name: String = String::new(), name;
-    "server" => server: String = "https://ntfy.sh".to_owned(), web_address;
-    "topic" => topic: Secret = Secret::Unset, secret;
+    "server" => server: String = "https://ntfy.sh".to_owned(), web_address, Optional("Server (Enter: https://ntfy.sh)");
+    "topic" => topic: Secret = Secret::Unset, secret, IfNeeded("Topic");
     /// The access token for a protected topic.
-    "token" => token: Secret = Secret::Unset, secret;
+    "token" => token: Secret = Secret::Unset, secret, Optional("Access token, if the topic is protected");
 }
 
 /// Checks the required keys. The topic is a secret, because anyone who knows it can read it.

@@ -26,9 +26,9 @@ config_file::keys! {
     struct PagerDutyRow;
     check check_row;
     "name" => name: String = String::new(), name;
-    "routing_key" => routing_key: Secret = Secret::Unset, secret;
+    "routing_key" => routing_key: Secret = Secret::Unset, secret, IfNeeded("Integration key (Events API v2)");
     /// For accounts in Europe, `https://events.eu.pagerduty.com`.
-    "api" => api: String = "https://events.pagerduty.com".to_owned(), web_address;
+    "api" => api: String = "https://events.pagerduty.com".to_owned(), web_address, Optional("API, for Europe https://events.eu.pagerduty.com (Enter: US)");
 }
 
 fn check_row(row: &PagerDutyRow) -> Vec<config_file::KeyConflict> {

@@ -53,7 +53,35 @@ impl ReceiverRow<'_> {
     }
 }
 
+/// Finds the receiver that a person means. Case matters only if two names differ in nothing else.
+pub(crate) fn find_name<'a>(names: &[&'a str], wanted: &str) -> Result<&'a str, String> {
+    let exact = names.iter().find(|name| **name == wanted);
+    match exact.or_else(|| names.iter().find(|name| name.eq_ignore_ascii_case(wanted))) {
+        Some(name) => Ok(name),
+        None if names.is_empty() => Err(format!(
+            "there is no receiver {wanted:?}: the configuration names none"
+        )),
+        None => Err(format!(
+            "there is no receiver {wanted:?}; there are: {}",
+            names.join(", ")
+        )),
+    }
+}
+
 impl ReceiverTables {
+    pub(crate) fn names(&self) -> Vec<&str> {
+        self.named().iter().map(|row| row.receiver.name()).collect()
+    }
+
+    pub(crate) fn find(&self, wanted: &str) -> anyhow::Result<ReceiverRow<'_>> {
+        let name = find_name(&self.names(), wanted).map_err(anyhow::Error::msg)?;
+        let row = self
+            .named()
+            .into_iter()
+            .find(|row| row.receiver.name() == name);
+        row.ok_or_else(|| anyhow::anyhow!("there is no receiver {name:?}"))
+    }
+
     /// Adds a default receiver that mails root, if none is configured and this machine has a mail
     /// server.
     pub(crate) fn or_root(&mut self) {

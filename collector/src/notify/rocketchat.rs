@@ -47,12 +47,12 @@ config_file::keys! {
     check check_row;
     "name" => name: String = String::new(), name;
     /// The URL of an incoming webhook.
-    "url" => url: Secret = Secret::Unset, secret;
+    "url" => url: Secret = Secret::Unset, secret, Optional("URL of an incoming webhook (Enter: use a token instead)");
     /// A user's token. Requires `user_id`, `server` and `channel`.
-    "token" => token: Secret = Secret::Unset, secret;
-    "user_id" => user_id: String = String::new(), word;
-    "server" => server: String = String::new(), web_address;
-    "channel" => channel: String = String::new(), word;
+    "token" => token: Secret = Secret::Unset, secret, IfNeeded("Personal access token");
+    "user_id" => user_id: String = String::new(), word, IfNeeded("User id of that token");
+    "server" => server: String = String::new(), web_address, IfNeeded("Server, as https://HOST");
+    "channel" => channel: String = String::new(), word, IfNeeded("Channel, such as #alerts");
 }
 
 fn check_row(row: &RocketChatRow) -> Vec<KeyConflict> {

@@ -92,12 +92,10 @@ pub(super) fn web_address(value: &Value<'_>) -> Taken<String> {
 
 /// Parses a receiver's name, which is used in routes and in the log.
 pub(super) fn name(value: &Value<'_>) -> Taken<String> {
-    const ALLOWED: &str = "a name in quotes: at most 64 of a to z, 0 to 9 and -";
+    const ALLOWED: &str = "a name in quotes: at most 64 letters, digits and -";
     let name = text(value, ALLOWED)?;
     let is_name = (1..=MAX_NAME_CHARS).contains(&name.len())
-        && name
-            .chars()
-            .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
     if is_name {
         Ok(name.to_owned())
     } else {
@@ -109,6 +107,11 @@ pub(super) fn name(value: &Value<'_>) -> Taken<String> {
 /// means unset.
 pub(super) fn word(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str = "one line of at most 256 characters in quotes";
+    // Ids such as that of a Telegram chat look like numbers.
+    if let Some(number) = value.as_integer() {
+        return Ok(number.to_string());
+    }
+
     let word = text(value, ALLOWED)?;
     let is_word = word.trim() == word && word.len() <= 256 && !word.chars().any(char::is_control);
     if is_word {

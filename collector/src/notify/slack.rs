@@ -50,10 +50,10 @@ config_file::keys! {
     check check_row;
     "name" => name: String = String::new(), name;
     /// The URL of an incoming webhook.
-    "url" => url: Secret = Secret::Unset, secret;
+    "url" => url: Secret = Secret::Unset, secret, Optional("URL of an incoming webhook (Enter: use a token instead)");
     /// An app's token, `xoxb-…`, with the scope `chat:write`.
-    "token" => token: Secret = Secret::Unset, secret;
-    "channel" => channel: String = String::new(), word;
+    "token" => token: Secret = Secret::Unset, secret, IfNeeded("App token with the scope chat:write (xoxb-...)");
+    "channel" => channel: String = String::new(), word, IfNeeded("Channel, such as #alerts");
     "api" => api: String = "https://slack.com/api".to_owned(), web_address;
 }
 

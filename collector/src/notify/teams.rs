@@ -25,7 +25,7 @@ config_file::keys! {
     struct TeamsRow;
     check check_row;
     "name" => name: String = String::new(), name;
-    "url" => url: Secret = Secret::Unset, secret;
+    "url" => url: Secret = Secret::Unset, secret, IfNeeded("Webhook URL, from the Workflows app");
 }
 
 fn check_row(row: &TeamsRow) -> Vec<config_file::KeyConflict> {

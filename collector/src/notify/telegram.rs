@@ -27,9 +27,9 @@ config_file::keys! {
     struct TelegramRow;
     check check_row;
     "name" => name: String = String::new(), name;
-    "token" => token: Secret = Secret::Unset, secret;
+    "token" => token: Secret = Secret::Unset, secret, IfNeeded("Bot token, from @BotFather");
     /// A number, or `@channel`.
-    "chat_id" => chat_id: String = String::new(), word;
+    "chat_id" => chat_id: String = String::new(), word, IfNeeded("Chat id: a number, or @channel");
     /// The topic, in a group that has topics.
     "topic_id" => topic_id: Option<u32> = None, topic;
     "api" => api: String = "https://api.telegram.org".to_owned(), web_address;

@@ -27,9 +27,9 @@ config_file::keys! {
     struct WebhookRow;
     check check_row;
     "name" => name: String = String::new(), name;
-    "url" => url: Secret = Secret::Unset, secret;
+    "url" => url: Secret = Secret::Unset, secret, IfNeeded("URL");
     /// The signing key. If unset, requests are not signed.
-    "key" => key: Secret = Secret::Unset, secret;
+    "key" => key: Secret = Secret::Unset, secret, Optional("Key, if requests are to be signed");
     /// Whether to send a message when the description of an open incident changes.
     "changes" => changes: bool = false, yes_or_no;
     /// The template for the body. `None` sends the documented JSON.

@@ -60,7 +60,7 @@ impl RequestSender for Transport {
 
 /// Delivers the messages of one receiver.
 pub(super) struct Worker<S> {
-    pub(super) receiver: OpenReceiver,
+    pub(super) receiver: Arc<OpenReceiver>,
     pub(super) keepers: Arc<Keepers>,
     pub(super) transport: S,
     pub(super) health: Arc<DeliveryHealth>,
@@ -453,11 +453,11 @@ impl<S: RequestSender> Worker<S> {
                     now_unix_ms,
                 };
                 let (after, why) = match self.carry(&sending).await {
-                    None | Some(DeliveryOutcome::Delivered { .. }) => {
+                    Some(DeliveryOutcome::Delivered { .. }) => {
                         self.health.arrived(&self.receiver.name);
                         continue;
                     }
-                    Some(DeliveryOutcome::FirstIsGone) => continue,
+                    None | Some(DeliveryOutcome::FirstIsGone) => continue,
                     Some(DeliveryOutcome::Later { after, why }) => (after, why),
                     Some(DeliveryOutcome::Refused { why }) => (None, why),
                 };

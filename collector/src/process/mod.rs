@@ -4,5 +4,6 @@ pub(crate) mod log;
 pub(crate) mod machine;
 pub(crate) mod memory;
 pub(crate) mod owner;
+pub(crate) mod running;
 pub(crate) mod runtime;
 pub(crate) mod systemd;

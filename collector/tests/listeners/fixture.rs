@@ -392,6 +392,7 @@ fn receivers() -> Vec<ReceiverHealth> {
         kind: "slack".to_owned(),
         failing_since_unix_ms: 1_800_000_000_000,
         why: "answered 403".to_owned(),
+        last_delivered_unix_ms: None,
     };
     vec![well, failing]
 }

@@ -39,34 +39,20 @@ fn role_table_matches_the_docs() {
 #[test]
 fn every_grpc_method_is_in_the_permission_table() {
     let files = [
-        (
-            "Alerts",
-            include_str!("../../../proto/proto/quorate/v1/alerts.proto"),
-        ),
-        (
-            "Fleet",
-            include_str!("../../../proto/proto/quorate/v1/fleet.proto"),
-        ),
-        (
-            "Gate",
-            include_str!("../../../proto/proto/quorate/v1/gate.proto"),
-        ),
-        (
-            "Page",
-            include_str!("../../../proto/proto/quorate/v1/page.proto"),
-        ),
-        (
-            "Query",
-            include_str!("../../../proto/proto/quorate/v1/query.proto"),
-        ),
+        include_str!("../../../proto/proto/quorate/v1/alerts.proto"),
+        include_str!("../../../proto/proto/quorate/v1/fleet.proto"),
+        include_str!("../../../proto/proto/quorate/v1/gate.proto"),
+        include_str!("../../../proto/proto/quorate/v1/page.proto"),
+        include_str!("../../../proto/proto/quorate/v1/query.proto"),
     ];
     let mut methods = Vec::new();
-    for (service, text) in files {
-        let rpcs = text
-            .lines()
-            .filter_map(|line| line.trim().strip_prefix("rpc "));
-        let names = rpcs.filter_map(|rpc| rpc.split('(').next());
-        methods.extend(names.map(|name| format!("quorate.v1.{service}/{name}")));
+    let mut service = "";
+    for line in files.iter().flat_map(|text| text.lines()) {
+        match Vec::from_iter(line.trim().split([' ', '(']))[..] {
+            ["service", name, ..] => service = name,
+            ["rpc", name, ..] => methods.push(format!("quorate.v1.{service}/{name}")),
+            _ => {}
+        }
     }
     let rows = MATRIX.iter().map(|(method, _)| *method);
     let rows: Vec<&str> = rows.filter(|method| method.contains('/')).collect();

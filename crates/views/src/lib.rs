@@ -7,6 +7,7 @@
 //! page needs.
 
 // Conversions and layouts, which the terminal also uses.
+pub mod alerting;
 pub mod convert;
 pub mod details;
 pub mod item;

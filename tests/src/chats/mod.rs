@@ -101,12 +101,12 @@ fn read(reader: &mut BufReader<TcpStream>) -> Result<Came> {
     })
 }
 
-/// Runs `quorate-collector alert-test` with this configuration. `roots` replaces the system's
+/// Runs `quorate-collector receiver trace` with this configuration. `roots` replaces the system's
 /// trusted certificates.
 pub fn alert_test(config: &Path, roots: Option<&Path>, args: &[&str]) -> Result<Output> {
     let mut command = Command::new(collector_binary()?);
     command
-        .arg("alert-test")
+        .args(["receiver", "trace"])
         .args(args)
         .arg("--config")
         .arg(config);

@@ -1,4 +1,4 @@
-//! Runs `quorate-collector alert-test` against a server that accepts only what each service
+//! Runs `quorate-collector receiver trace` against a server that accepts only what each service
 //! documents.
 //!
 //! Needs python3.
@@ -154,14 +154,6 @@ fn command_receiver_gets_webhook_payload_and_verbatim_arguments() {
 #[ignore = "needs root"]
 fn alert_test_errors_state_the_problem_and_list_valid_choices() {
     let fakes = FakeReceivers::start();
-    let listed = fakes.test(&[]);
-    let printed = text(&listed);
-    expect![[r#"
-        RECEIVER         KIND
-        slack            slack
-        slack-hook       slack"#]]
-    .assert_eq(&printed.lines().take(3).collect::<Vec<_>>().join("\n"));
-    assert_eq!(printed.lines().count(), 17);
     let unknown = fakes.test(&["slak"]);
     assert_eq!(unknown.status.code(), Some(3));
     expect![[r#"there is no receiver "slak"; there are: slack, slack-hook, mattermost, mattermost-hook, rocketchat, rocketchat-hook, discord, teams, telegram, matrix, ntfy, gotify, alertmanager, pagerduty, webhook, command"#]].assert_eq(error_of(&text(&unknown)));

@@ -1,4 +1,4 @@
-//! Runs `quorate-collector alert-test` against real services: Debian's Alertmanager, a mail server
+//! Runs `quorate-collector receiver trace` against real services: Debian's Alertmanager, a mail server
 //! with TLS and a login, and a Matrix homeserver.
 //!
 //! Needs prometheus-alertmanager, curl and python3-venv.

@@ -117,6 +117,7 @@ fn picture(views: Vec<ClusterView>) -> MetricsSnapshot {
                 kind: "mail".to_owned(),
                 failing_since_unix_ms: 1_799_999_999_500,
                 why: "550 secret".to_owned(),
+                last_delivered_unix_ms: None,
             },
         ],
         collector_incidents: vec![proto::v1::Incident {

@@ -228,12 +228,12 @@ async fn run(
     let (stop, stops) = watch::channel(false);
     let attempts = Arc::default();
     let worker = Worker {
-        receiver: OpenReceiver {
+        receiver: Arc::new(OpenReceiver {
             name: RECEIVER.to_owned(),
             kind: "webhook",
             chat: Box::new(chat),
             place: String::new(),
-        },
+        }),
         news: keepers.alert_news(),
         keepers,
         transport: SimulatedReceiver {

@@ -42,7 +42,7 @@ fn finding(name: &str, failure: &FailingReceiver) -> Finding {
     } else {
         (
             format!("alerts do not reach receiver {name}"),
-            "`quorate-collector alert-test` with the receiver's name shows its answer.",
+            "`quorate alerts test` with the receiver's name shows its answer.",
         )
     };
 

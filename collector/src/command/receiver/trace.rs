@@ -1,4 +1,4 @@
-//! `quorate-collector alert-test`: sends a test message to one receiver, and prints the request and
+//! `quorate-collector receiver trace`: sends a sample to one receiver, and prints the request and
 //! the response with secrets masked.
 
 use std::fmt::Write as _;
@@ -12,7 +12,6 @@ use jiff::Timestamp;
 use serde_json::Value as Json;
 
 use super::ConfigArg;
-use super::table::table;
 use crate::exit::print;
 use crate::notify::receivers::OpenReceiver;
 use crate::notify::sample::{KINDS, SAMPLES};
@@ -24,13 +23,13 @@ use crate::notify::{
 /// How long the sample incident has lasted. An "opened" message uses zero instead.
 const LASTED: Duration = Duration::from_secs(425);
 
-/// Sends a test alert; without RECEIVER, lists the receivers
+/// Sends a sample without the running collector, and prints request and answer
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
     place: ConfigArg,
     /// The receiver's name in the configuration
-    receiver: Option<String>,
+    receiver: String,
     /// The sample incident to send
     #[arg(long, value_name = "SAMPLE", default_value = "switch-down", value_parser = samples())]
     incident: String,
@@ -52,33 +51,9 @@ fn kinds() -> PossibleValuesParser {
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let config = args.place.read_as_owner()?;
-    let named = config.receivers.named();
-    let Some(wanted) = &args.receiver else {
-        if named.is_empty() {
-            return print("no alert receivers are configured");
-        }
-        let rows = named
-            .iter()
-            .map(|one| [one.receiver.name().to_owned(), one.kind.to_owned()]);
-        return print(table(["RECEIVER", "KIND"], &rows.collect::<Vec<_>>()));
-    };
-    let Some(found) = named.iter().find(|one| one.receiver.name() == wanted) else {
-        let known: Vec<&str> = named.iter().map(|one| one.receiver.name()).collect();
-        if known.is_empty() {
-            bail!("there is no receiver {wanted:?}: the configuration names none");
-        }
-        bail!(
-            "there is no receiver {wanted:?}; there are: {}",
-            known.join(", ")
-        );
-    };
-    let opened = found.open()?;
+    let opened = config.receivers.find(&args.receiver)?.open()?;
     let message = sample(args, Timestamp::now()).context("there is no such sample")?;
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    let runtime = runtime.context("cannot start the runtime")?;
-    runtime.block_on(send(&opened, &message, args.first.as_deref()))
+    super::runtime()?.block_on(send(&opened, &message, args.first.as_deref()))
 }
 
 fn sample(args: &Args, now: Timestamp) -> Option<Message> {

@@ -1,0 +1,282 @@
+//! `quorate alerts`: shows, tests, adds and removes the receivers of alerts.
+
+use std::io;
+use std::os::unix::process::CommandExt as _;
+use std::process::{Command, ExitCode};
+
+use facts::shell;
+use facts::text::error_chain;
+use proto::v1;
+use views::alerting;
+
+use super::grid::{self, Cell, GridColumn};
+use crate::client::{Client, ClientArgs, ClientError};
+use crate::{answer, terminal};
+
+const NOT_DELIVERED: u8 = 1;
+const DEFAULT_WIDTH: usize = 80;
+
+/// Show, add and test the receivers of alerts
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  quorate alerts
+  quorate alerts add
+  quorate alerts test telegram
+
+Exit codes:
+   0  done
+   1  `test` was not delivered
+   3  no answer, or `add` or `remove` failed
+  64  wrong usage")]
+pub(crate) struct Args {
+    #[command(subcommand)]
+    action: Option<Action>,
+    #[command(flatten)]
+    client_args: ClientArgs,
+    /// Print one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    /// Add a receiver: asks what it needs, sends a test, and saves it
+    ///
+    /// Run it as root on the collector's machine. If the test fails, nothing is changed.
+    #[command(after_help = "\
+Examples:
+  quorate alerts add
+  quorate alerts add telegram chat_id=-1001234567890 token=- < token.txt
+  quorate alerts add slack name=ops url=file:/etc/quorate/slack-url")]
+    Add {
+        /// The service, such as telegram, slack or mail
+        kind: Option<String>,
+        /// Settings, as in collector.toml. The value - is read from standard input, which keeps a
+        /// secret out of `ps`
+        #[arg(value_name = "KEY=VALUE")]
+        settings: Vec<String>,
+        /// Save it without a test
+        #[arg(long)]
+        no_test: bool,
+    },
+    /// Let the collector send a test alert
+    Test {
+        /// The receiver [default: all]
+        name: Option<String>,
+        /// Print one JSON object
+        #[arg(long)]
+        json: bool,
+    },
+    /// Remove a receiver; run it as root on the collector's machine
+    Remove {
+        /// The receiver
+        name: String,
+    },
+}
+
+#[derive(Debug, thiserror::Error)]
+enum AlertsError {
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    #[error("alerts go nowhere: there is no receiver. Add one with `quorate alerts add`")]
+    NoReceiver,
+    #[error(
+        "only root on the collector's machine can change receivers, because they can run programs there. Use sudo there, or run `{0}`"
+    )]
+    NotOnCollector(String),
+    #[error("a node cannot send test alerts. Use Settings on the page, or run `{0}`")]
+    NotOperator(String),
+    #[error("cannot run quorate-collector")]
+    Exec(#[source] io::Error),
+}
+
+pub(crate) fn run(args: &Args) -> ExitCode {
+    match &args.action {
+        None => answer::give(list(args), args.json),
+        Some(Action::Test { name, json }) => {
+            let is_json = args.json || *json;
+            match test(&args.client_args, name.as_deref()) {
+                Ok(tests) => print_tests(&tests, is_json),
+                Err(error) => answer::give(Err(error), is_json),
+            }
+        }
+        Some(Action::Add {
+            kind,
+            settings,
+            no_test,
+        }) => {
+            let mut words = Vec::from_iter(no_test.then_some("--no-test"));
+            words.push("--");
+            words.extend(kind.iter().chain(settings).map(String::as_str));
+            edit(args, "add", &words)
+        }
+        Some(Action::Remove { name }) => edit(args, "remove", &["--", name]),
+    }
+}
+
+fn list(args: &Args) -> Result<String, ClientError> {
+    let list = Client::new(&args.client_args)?.receivers()?;
+    if args.json {
+        return Ok(answer::to_line(&list));
+    }
+    Ok(render(
+        &list.receivers,
+        terminal::width().unwrap_or(DEFAULT_WIDTH),
+    ))
+}
+
+fn render(receivers: &[v1::Receiver], width: usize) -> String {
+    let (state, summary) = alerting::headline(receivers);
+    let style = terminal::state_style(state.if_present());
+    let mut text = terminal::styled(style, &summary, 2, Some(width));
+    if receivers.is_empty() {
+        return text + "Add one with `quorate alerts add`.\n";
+    }
+
+    let mut columns =
+        ["RECEIVER", "SERVICE", "STATE", "LAST DELIVERY"].map(|head| GridColumn::new(head, []));
+    for receiver in receivers {
+        for (column, cell) in columns.iter_mut().zip(row(receiver)) {
+            column.cells.push(cell);
+        }
+    }
+    text += &format!("\n{}\n", grid::set(&columns, width));
+
+    for receiver in receivers {
+        if let Some(error) = &receiver.error {
+            let line = terminal::foreign(&format!("{}: {error}", receiver.name));
+            text += &terminal::wrap(&line, 2, Some(width));
+        }
+    }
+    text + "Send a test with `quorate alerts test`.\n"
+}
+
+fn row(receiver: &v1::Receiver) -> [Cell; 4] {
+    let (state, word) = alerting::state(receiver);
+    [
+        Cell::plain(terminal::foreign(&receiver.name)),
+        Cell::plain(terminal::foreign(&receiver.kind)),
+        Cell::styled(word, terminal::state_style(state.if_present())),
+        Cell::plain(
+            receiver
+                .last_delivered_unix_ms
+                .map_or("never".to_owned(), terminal::moment),
+        ),
+    ]
+}
+
+fn test(
+    client_args: &ClientArgs,
+    name: Option<&str>,
+) -> Result<Vec<v1::ReceiverTest>, AlertsError> {
+    let client = Client::new(client_args)?;
+    if client.is_via_agent() {
+        return Err(AlertsError::NotOperator(over_ssh(client_args, "test")));
+    }
+    if let Some(name) = name {
+        return Ok(vec![client.test_receiver(name)?]);
+    }
+
+    let mut tests = Vec::new();
+    for receiver in client.receivers()?.receivers {
+        // One refusal must not hide the other results.
+        tests.push(match client.test_receiver(&receiver.name) {
+            Ok(test) => test,
+            Err(error) => v1::ReceiverTest {
+                name: receiver.name,
+                is_delivered: false,
+                error: Some(error_chain(&error)),
+            },
+        });
+    }
+    if tests.is_empty() {
+        return Err(AlertsError::NoReceiver);
+    }
+    Ok(tests)
+}
+
+fn print_tests(tests: &[v1::ReceiverTest], is_json: bool) -> ExitCode {
+    let are_delivered = tests.iter().all(|test| test.is_delivered);
+    let code = if are_delivered { 0 } else { NOT_DELIVERED };
+    if is_json {
+        return answer::give_with(
+            code,
+            &answer::to_line(&serde_json::json!({ "tests": tests })),
+        );
+    }
+
+    let mut text = String::new();
+    for test in tests {
+        text += &terminal::wrap(
+            &terminal::foreign(&alerting::test_sentence(test)),
+            2,
+            terminal::width(),
+        );
+    }
+    answer::give_with(code, &text)
+}
+
+/// Becomes `quorate-collector`, which knows the receivers and owns their file.
+fn edit(args: &Args, verb: &str, words: &[&str]) -> ExitCode {
+    let error = match args.client_args.local_collector() {
+        Ok(Some(program)) => AlertsError::Exec(
+            Command::new(program)
+                .args(["receiver", verb])
+                .args(words)
+                .exec(),
+        ),
+        Ok(None) => {
+            let mut command = over_ssh(&args.client_args, verb);
+            // The words of `add` can be secret, and it asks for them.
+            if let Some(Action::Remove { .. }) = args.action {
+                command += " NAME";
+            }
+            AlertsError::NotOnCollector(command)
+        }
+        Err(error) => error.into(),
+    };
+    answer::give(Err(error), args.json)
+}
+
+/// Returns the command that does the same on the collector's machine.
+fn over_ssh(client_args: &ClientArgs, verb: &str) -> String {
+    let status = Client::new(client_args).and_then(|client| client.status(None, false));
+    let address = status
+        .ok()
+        .and_then(|status| status.address)
+        .unwrap_or_default();
+    let host = match address.rsplit_once(':') {
+        Some((host, _)) => host.trim_matches(['[', ']']),
+        None => "COLLECTOR",
+    };
+    shell!("ssh -t {} quorate alerts {}", format!("root@{host}"), verb).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use super::*;
+
+    #[test]
+    fn failing_receiver_shows_its_escaped_error() {
+        let receiver = v1::Receiver {
+            name: "ops".to_owned(),
+            kind: "slack".to_owned(),
+            failing_since_unix_ms: Some(1),
+            error: Some("answered 403\nGO".to_owned()),
+            ..v1::Receiver::default()
+        };
+        expect![[r#"
+            Alerts: ops fails
+
+              RECEIVER  SERVICE  STATE  LAST DELIVERY
+              ops       slack    fails  never
+
+            ops: answered 403\nGO
+            Send a test with `quorate alerts test`.
+        "#]]
+        .assert_eq(&anstream::adapter::strip_str(&render(&[receiver], 80)).to_string());
+    }
+}

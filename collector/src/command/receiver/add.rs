@@ -1,0 +1,186 @@
+//! Adds a receiver: asks, tests, and only then writes the configuration.
+
+use std::io::{self, IsTerminal as _, Write as _};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use anyhow::{Context as _, anyhow, bail, ensure};
+use facts::text::escape_unprintable;
+
+use super::prompt::{self, Round};
+use super::{ConfigArg, become_owner, reload, runtime};
+use crate::config::Config;
+use crate::config::edit::ConfigText;
+use crate::exit::{note, print};
+use crate::notify::delivery_record::DeliveryRecord;
+use crate::notify::draft::Draft;
+use crate::notify::{Transport, test_message};
+use crate::wall_clock;
+
+/// Asks what a receiver needs, tests it, and adds it to the configuration
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    place: ConfigArg,
+    /// The service, such as telegram or mail
+    kind: Option<String>,
+    /// Its settings; the value - is read from standard input
+    #[arg(value_name = "KEY=VALUE")]
+    settings: Vec<String>,
+    /// Adds it without a test
+    #[arg(long)]
+    no_test: bool,
+}
+
+pub(super) fn run(args: &Args) -> anyhow::Result<()> {
+    let file = ConfigText::open(args.place.config.as_deref())?;
+    let can_ask = io::stdin().is_terminal();
+
+    let mut draft = match &args.kind {
+        Some(kind) => prompt::find_kind(kind)?,
+        None if can_ask => prompt::kind()?,
+        None => bail!("name the service: {}", prompt::kinds()),
+    };
+    for setting in &args.settings {
+        apply(&mut draft, setting)?;
+    }
+    let name = choose_name(&mut draft, &file.config.receivers.names())?;
+
+    if can_ask {
+        let round = if args.settings.is_empty() {
+            Round::First
+        } else {
+            Round::Missing
+        };
+        prompt::fill(&mut draft, round)?;
+    }
+    check_complete(&draft)?;
+
+    while !args.no_test && !test(&file.with_receiver(&draft)?, &name)? {
+        ensure!(
+            can_ask && prompt::wants_retry()?,
+            "nothing was changed. Correct the settings, or add it anyway with --no-test"
+        );
+        prompt::fill(&mut draft, Round::Correction)?;
+    }
+
+    let changed = file.change(|file| file.with_receiver(&draft))?;
+    report(file, &name)?;
+    reload(&changed)
+}
+
+/// Applies `KEY=VALUE`. Errors do not repeat the argument, which can be a misplaced secret.
+fn apply(draft: &mut Draft, setting: &str) -> anyhow::Result<()> {
+    let (name, value) = setting.split_once('=').unwrap_or_default();
+    let Some(key) = draft.key(name) else {
+        let keys = Vec::from_iter(draft.keys.iter().map(|key| key.name));
+        bail!(
+            "write each setting as KEY=VALUE; {} has the keys {}",
+            draft.kind,
+            keys.join(", ")
+        );
+    };
+
+    let value = match value {
+        "-" => prompt::read_value(key, key.name)?,
+        value => value.to_owned(),
+    };
+    draft
+        .set(key, &value)
+        .map_err(|why| anyhow!("`{}` {why}", key.name))
+}
+
+/// Without a given name, uses the first free one of `mail`, `mail-2` and so on.
+fn choose_name(draft: &mut Draft, taken: &[&str]) -> anyhow::Result<String> {
+    if let Some(name) = draft.name() {
+        ensure!(
+            !taken.contains(&name.as_str()),
+            "the receiver {name} exists: choose another name, or first remove it with `quorate alerts remove`"
+        );
+        return Ok(name);
+    }
+
+    let (mut name, mut number) = (draft.kind.to_owned(), 1);
+    while taken.contains(&name.as_str()) {
+        number += 1;
+        name = format!("{}-{number}", draft.kind);
+    }
+    apply(draft, &format!("name={name}"))?;
+    Ok(name)
+}
+
+fn check_complete(draft: &Draft) -> anyhow::Result<()> {
+    let mut problems = Vec::new();
+    for conflict in draft.conflicts() {
+        problems.push(format!("`{}` {}", conflict.key, conflict.why));
+    }
+
+    ensure!(
+        problems.is_empty(),
+        "{}. Give settings as KEY=VALUE, or run this in a terminal to be asked",
+        problems.join("; ")
+    );
+    Ok(())
+}
+
+/// Tests in a child process, which gives up root. This process still needs root to write the file.
+fn test(file: &ConfigText, name: &str) -> anyhow::Result<bool> {
+    const FAILED: &str = "cannot run the test";
+    note("Sending a test alert...");
+
+    let mut command = Command::new(std::env::current_exe().context(FAILED)?);
+    command
+        .args(["receiver", "probe", "--", name])
+        .stdin(Stdio::piped());
+    let mut child = command.spawn().context(FAILED)?;
+
+    let written = child
+        .stdin
+        .take()
+        .map(|mut input| input.write_all(file.text.as_bytes()));
+    let status = child.wait().context(FAILED)?;
+    written.transpose().context(FAILED)?;
+    Ok(status.success())
+}
+
+/// The child process of [`test`].
+pub(super) fn probe(name: &str) -> anyhow::Result<()> {
+    let config: Config = config_file::parse(Path::new("-"), &io::read_to_string(io::stdin())?)?;
+    become_owner(&config)?;
+
+    let receiver = config.receivers.find(name)?.open()?;
+    if let Err(why) = runtime()?.block_on(test_message::send(&receiver, &Transport::new()?)) {
+        bail!("the test was not delivered: {}", escape_unprintable(&why));
+    }
+
+    let record = DeliveryRecord::new(Some(&config.state_dir), &receiver);
+    if let Err(error) = record.save(wall_clock::unix_ms()) {
+        note(format!(
+            "warning: cannot record the test: {error}. Repeat it with `quorate alerts test`."
+        ));
+    }
+    print("The test was delivered. Check that it reached you.")
+}
+
+fn report(mut before: ConfigText, name: &str) -> anyhow::Result<()> {
+    print(format!("Added {name} to {}.", before.path.display()))?;
+    if before.lacks_route(name) {
+        print("No route led to it, so it got one for all warnings and critical alerts.")?;
+    }
+    if before.is_public() {
+        note(
+            "warning: all users can read that file. If it has secrets, give it mode 0640 and the collector's group.",
+        );
+    }
+
+    let receivers = &mut before.config.receivers;
+    if receivers.names().is_empty() {
+        receivers.or_root();
+        if !receivers.names().is_empty() {
+            print(
+                "It replaces the default, which is mail to root (`quorate alerts add proxmox`).",
+            )?;
+        }
+    }
+    Ok(())
+}

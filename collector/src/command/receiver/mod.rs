@@ -1,0 +1,86 @@
+//! `quorate-collector receiver`: the part of `quorate alerts` that needs the collector's machine.
+//!
+//! A receiver can run a program and read files. So no request over the network can create one.
+
+mod add;
+mod prompt;
+mod trace;
+
+use anyhow::Context as _;
+use nix::sys::signal::{Signal, kill};
+use tokio::runtime::{Builder, Runtime};
+
+use super::{ConfigArg, become_owner};
+use crate::config::Config;
+use crate::config::edit::ConfigText;
+use crate::exit::print;
+use crate::identity::Identities;
+use crate::process::running;
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum ReceiverCommand {
+    Add(add::Args),
+    /// Removes a receiver from the configuration
+    Remove {
+        #[command(flatten)]
+        place: ConfigArg,
+        /// The receiver's name
+        name: String,
+    },
+    Trace(trace::Args),
+    /// Tests a receiver of the configuration on standard input, for `add`
+    #[command(hide = true)]
+    Probe {
+        name: String,
+    },
+}
+
+pub(crate) fn run(command: &ReceiverCommand) -> anyhow::Result<()> {
+    match command {
+        ReceiverCommand::Add(args) => add::run(args),
+        ReceiverCommand::Remove { place, name } => remove(place, name),
+        ReceiverCommand::Trace(args) => trace::run(args),
+        ReceiverCommand::Probe { name } => add::probe(name),
+    }
+}
+
+fn remove(place: &ConfigArg, name: &str) -> anyhow::Result<()> {
+    let file = ConfigText::open(place.config.as_deref())?;
+    let file = file.change(|file| file.without_receiver(name))?;
+
+    print(format!(
+        "Removed {name}. The old file is {}.",
+        file.backup().display()
+    ))?;
+    if file.config.receivers.names().is_empty() {
+        print("That was the last receiver. Add one with `quorate alerts add`.")?;
+    }
+    reload(&file)
+}
+
+fn reload(file: &ConfigText) -> anyhow::Result<()> {
+    // The collector's user controls the lock file, so root must not be the one who signals.
+    become_owner(&file.config)?;
+    Config::read_as_written(Some(&file.path))
+        .context("the collector's user cannot load the file")?;
+
+    let state_dir = &file.config.state_dir;
+    match running::find(state_dir).map(|collector| kill(collector, Signal::SIGHUP)) {
+        Some(Ok(())) => print("The collector applies the change now.")?,
+        _ => print(
+            "Found no running collector. Run `systemctl reload-or-restart quorate-collector`.",
+        )?,
+    }
+
+    if Identities::open(state_dir).is_ok_and(|identities| identities.membership().is_some()) {
+        print("Each member has its own configuration: do the same on the others.")?;
+    }
+    Ok(())
+}
+
+fn runtime() -> anyhow::Result<Runtime> {
+    Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .context("cannot start the runtime")
+}

@@ -1,0 +1,95 @@
+//! Remembers when a receiver last accepted a message, across restarts.
+//!
+//! Each receiver has a small file in the state directory. No alert waits for it.
+
+use std::fs::{self, DirBuilder};
+use std::io::{self, Write as _};
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicI64};
+
+use proto::hex::to_hex;
+use proto::token::fingerprint;
+use tokio::task::spawn_blocking;
+
+use super::receivers::OpenReceiver;
+
+/// Relative to the state directory.
+const DIR: &str = "delivered";
+const SAVE_EVERY_MS: u64 = 60_000;
+const NEVER: i64 = 0;
+
+#[derive(Debug)]
+pub(crate) struct DeliveryRecord {
+    /// `None` if nothing is saved.
+    path: Option<PathBuf>,
+    /// A hash of the receiver's settings and secrets. A delivery proves nothing about other ones.
+    pub(super) destination: String,
+    last_unix_ms: AtomicI64,
+    saved_unix_ms: AtomicI64,
+    /// Keeps a hung disk from taking one thread for each alert.
+    is_saving: AtomicBool,
+}
+
+impl DeliveryRecord {
+    pub(crate) fn new(state_dir: Option<&Path>, receiver: &OpenReceiver) -> Self {
+        let settings = format!("{} {:?}", receiver.place, receiver.chat.secrets());
+        Self {
+            path: state_dir.map(|dir| dir.join(DIR).join(&receiver.name)),
+            destination: to_hex(&fingerprint(settings.as_bytes())),
+            last_unix_ms: AtomicI64::new(NEVER),
+            saved_unix_ms: AtomicI64::new(NEVER),
+            is_saving: AtomicBool::new(false),
+        }
+    }
+
+    pub(super) fn last_unix_ms(&self) -> Option<i64> {
+        Some(self.last_unix_ms.load(SeqCst)).filter(|unix_ms| *unix_ms != NEVER)
+    }
+
+    /// Reads the file in the background. A missing or damaged one means never.
+    pub(super) fn load(self: Arc<Self>) {
+        let Some(path) = self.path.clone() else {
+            return;
+        };
+
+        spawn_blocking(move || {
+            let text = fs::read_to_string(path).unwrap_or_default();
+            if let Some(time) = text.strip_prefix(&self.destination) {
+                self.last_unix_ms
+                    .fetch_max(time.trim().parse().unwrap_or(NEVER), SeqCst);
+            }
+        });
+    }
+
+    /// Records a delivery, and saves it in the background.
+    pub(super) fn delivered(self: Arc<Self>, unix_ms: i64) {
+        self.last_unix_ms.store(unix_ms, SeqCst);
+        let is_due = unix_ms.abs_diff(self.saved_unix_ms.load(SeqCst)) >= SAVE_EVERY_MS;
+        if self.path.is_none() || !is_due || self.is_saving.swap(true, SeqCst) {
+            return;
+        }
+
+        spawn_blocking(move || {
+            // After a failure, the next delivery tries again.
+            if self.save(unix_ms).is_ok() {
+                self.saved_unix_ms.store(unix_ms, SeqCst);
+            }
+            self.is_saving.store(false, SeqCst);
+        });
+    }
+
+    pub(crate) fn save(&self, unix_ms: i64) -> io::Result<()> {
+        let path = self.path.as_deref().ok_or(io::ErrorKind::NotFound)?;
+        let dir = path.parent().ok_or(io::ErrorKind::NotFound)?;
+        DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
+
+        let mut file = tempfile::NamedTempFile::new_in(dir)?;
+        writeln!(file, "{} {unix_ms}", self.destination)?;
+        file.as_file().sync_all()?;
+        file.persist(path)?;
+        Ok(())
+    }
+}

@@ -1,0 +1,183 @@
+//! A receiver that a person is still describing. Its keys, questions and checks are those of its
+//! table in the configuration.
+
+use std::any::TypeId;
+use std::collections::BTreeMap;
+
+use config_file::{DeclaredKey, KeyConflict, Settings, Taken, Value};
+
+use super::Secret;
+
+/// Values in TOML's syntax, by key.
+type Literals = BTreeMap<&'static str, String>;
+
+pub(crate) struct Draft {
+    pub(crate) kind: &'static str,
+    pub(crate) keys: &'static [DeclaredKey],
+    literals: Literals,
+    check: fn(&Literals) -> Taken<Vec<KeyConflict>>,
+}
+
+impl Draft {
+    pub(super) fn new<Row: Settings>(kind: &'static str) -> Self {
+        Self {
+            kind,
+            keys: Row::DECLARED,
+            literals: Literals::new(),
+            check: check::<Row>,
+        }
+    }
+
+    pub(crate) fn key(&self, name: &str) -> Option<&'static DeclaredKey> {
+        let name = name.replace('-', "_").to_ascii_lowercase();
+        self.keys.iter().find(|key| key.name == name)
+    }
+
+    /// Sets a key to what a person typed, which needs no quotes. An error changes nothing.
+    pub(crate) fn set(&mut self, key: &DeclaredKey, typed: &str) -> Taken<()> {
+        let typed = typed.trim();
+        if typed.chars().any(char::is_control) {
+            return Err("must be one line without control characters".to_owned());
+        }
+
+        let literal = self.literal(key, typed);
+        self.accepts(key, &literal)?;
+        self.literals.insert(key.name, literal);
+        Ok(())
+    }
+
+    pub(crate) fn unset(&mut self, key: &DeclaredKey) {
+        self.literals.remove(key.name);
+    }
+
+    /// Returns the value as it can be shown, if the key is set.
+    pub(crate) fn shown(&self, key: &DeclaredKey) -> Option<&str> {
+        let literal = self.literals.get(key.name)?;
+        Some(if is_secret(key) { "***" } else { literal })
+    }
+
+    pub(crate) fn name(&self) -> Option<String> {
+        let value = Value::parse(self.literals.get("name")?).ok()?;
+        value.get_ref().as_str().map(str::to_owned)
+    }
+
+    /// Returns the keys that are missing or do not go together.
+    pub(crate) fn conflicts(&self) -> Vec<KeyConflict> {
+        // `set` has checked each value.
+        (self.check)(&self.literals).unwrap_or_default()
+    }
+
+    pub(crate) fn to_toml(&self) -> String {
+        let mut text = format!("[[receiver.{}]]\n", self.kind);
+        for key in self.keys {
+            if let Some(literal) = self.literals.get(key.name) {
+                text += &format!("{} = {literal}\n", key.name);
+            }
+        }
+        text
+    }
+
+    fn literal(&self, key: &DeclaredKey, typed: &str) -> String {
+        if is_secret(key) {
+            return quoted(typed);
+        }
+
+        let is_list = self.accepts(key, "[]").is_ok();
+        match Value::parse(typed).map(toml::Spanned::into_inner) {
+            Ok(Value::Array(_)) if is_list => typed.to_owned(),
+            Ok(Value::String(_)) if is_list => format!("[{typed}]"),
+            _ if is_list => {
+                let items = typed
+                    .split(',')
+                    .map(str::trim)
+                    .filter(|item| !item.is_empty());
+                format!("[{}]", Vec::from_iter(items.map(quoted)).join(", "))
+            }
+            Ok(Value::String(_)) => typed.to_owned(),
+            Ok(_) if self.accepts(key, &quoted(typed)).is_err() => typed.to_owned(),
+            _ => quoted(typed),
+        }
+    }
+
+    fn accepts(&self, key: &DeclaredKey, literal: &str) -> Taken<()> {
+        (self.check)(&Literals::from([(key.name, literal.to_owned())])).map(drop)
+    }
+}
+
+pub(crate) fn is_secret(key: &DeclaredKey) -> bool {
+    key.type_id == TypeId::of::<Secret>()
+}
+
+/// Without control characters, a JSON string is also a TOML string.
+fn quoted(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
+}
+
+fn check<Row: Settings>(literals: &Literals) -> Taken<Vec<KeyConflict>> {
+    let mut row = Row::default();
+    for (key, literal) in literals {
+        let value = Value::parse(literal).map_err(|error| error.message().to_owned())?;
+        row.take(key, value.get_ref()).transpose()?;
+    }
+    Ok(row.contradictions())
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use crate::notify::drafts;
+
+    #[test]
+    fn every_missing_key_has_a_question() {
+        for mut draft in drafts() {
+            draft.set(draft.key("name").unwrap(), "Ops").unwrap();
+            let mut conflicts = draft.conflicts();
+            if let Some(token) = draft.key("token") {
+                draft.set(token, "x").unwrap();
+                conflicts.extend(draft.conflicts());
+            }
+
+            for conflict in conflicts {
+                let key = draft.key(conflict.key).unwrap();
+                assert!(key.question.is_some(), "{} {}", draft.kind, key.name);
+            }
+        }
+    }
+
+    #[test]
+    fn typed_text_gets_the_type_of_its_key() {
+        let mut mail = drafts()
+            .into_iter()
+            .find(|draft| draft.kind == "mail")
+            .unwrap();
+        for (key, typed) in [
+            ("name", "1"),
+            ("server", "'mail.example'"),
+            ("port", " 25 "),
+            ("user", "\"a\" # b"),
+            ("password", r#""a\b""#),
+            ("to", "a@example.com, b@example.com,"),
+        ] {
+            mail.set(mail.key(key).unwrap(), typed).unwrap();
+        }
+        for (key, typed) in [
+            ("port", "70000"),
+            ("to", "nobody"),
+            ("password", "a\n[web]"),
+        ] {
+            mail.set(mail.key(key).unwrap(), typed).unwrap_err();
+        }
+
+        expect![[r#"
+            [[receiver.mail]]
+            name = "1"
+            server = 'mail.example'
+            port = 25
+            user = "\"a\" # b"
+            password = "\"a\\b\""
+            to = ["a@example.com", "b@example.com"]
+        "#]]
+        .assert_eq(&mail.to_toml());
+    }
+}

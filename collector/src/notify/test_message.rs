@@ -1,0 +1,46 @@
+//! Sends the fixed test message to a receiver.
+
+use alerts::alert::Message;
+
+use super::receivers::OpenReceiver;
+use super::{DeliveryOutcome, OutgoingMessage, SecretMask, Transport, sample};
+use crate::wall_clock;
+
+/// Makes one attempt. The error has no secrets.
+pub(crate) async fn send(receiver: &OpenReceiver, transport: &Transport) -> Result<(), String> {
+    let now_unix_ms = wall_clock::unix_ms();
+    // Each test has its own thread, because some services notify only once for a thread.
+    let key = format!("alert-test-{now_unix_ms}");
+    let sending = OutgoingMessage {
+        message: &Message {
+            at_unix_ms: now_unix_ms,
+            began_unix_ms: now_unix_ms,
+            link: String::new(),
+            remedy: vec!["Nothing is wrong. A real alert says here what to do.".to_owned()],
+            ..sample::switch_down()
+        },
+        key: &key,
+        thread: &key,
+        first: None,
+        is_recorded: true,
+        now_unix_ms,
+    };
+
+    let mask = SecretMask::new(&*receiver.chat);
+    let request = receiver
+        .chat
+        .request(&sending)
+        .ok_or("cannot build the message")?;
+    let answer = transport
+        .carry(&request)
+        .await
+        .map_err(|why| mask.hide(&why))?;
+
+    match receiver.chat.read(&sending, &mask.answer(answer)) {
+        DeliveryOutcome::Delivered { .. } => Ok(()),
+        DeliveryOutcome::Later { why, .. } | DeliveryOutcome::Refused { why } => {
+            Err(mask.hide(&why))
+        }
+        DeliveryOutcome::FirstIsGone => Err("it misses an earlier message".to_owned()),
+    }
+}
