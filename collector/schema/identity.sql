@@ -75,6 +75,12 @@ CREATE TABLE access_token (
     made_unix_s INTEGER NOT NULL,
     not_after_unix_s INTEGER
 ) STRICT;
+-- Passwords of the web page, as Argon2id in the PHC format. Each logs in as the identity that set it.
+CREATE TABLE password (
+    name TEXT PRIMARY KEY,
+    identity TEXT NOT NULL,
+    hash TEXT NOT NULL
+) STRICT;
 -- The provider's user that each account is bound to.
 CREATE TABLE login_binding (
     name TEXT PRIMARY KEY,

@@ -104,12 +104,17 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
     say("\nQuorate is installed. Its first findings:\n");
     print(&incidents::render(&status));
     say("");
-    let is_delivered = test_alert(collector, &status);
-    say("");
     match collector.json("quorate login --json", &[]) {
         Ok(link) => print(&page(link, &site.login, &collector.name)),
         Err(error) => say(&format!("No link to the page: {}", error_chain(&error))),
     }
+    say("");
+    let is_delivered = test_alert(collector, &status);
+    say(&format!(
+        "To get alerts by chat, push message or mail, run this as root on {}:",
+        collector.name
+    ));
+    say("  quorate alerts add");
     Ok(ExitCode::from(if is_delivered { 0 } else { NO_ALERT }))
 }
 
@@ -121,23 +126,17 @@ fn print(text: &str) {
 /// Sends a test to one receiver, so that not every channel of an existing collector is disturbed.
 fn test_alert(collector: &Machine, status: &v1::GetStatusResponse) -> bool {
     let mut receivers = status.clusters.iter().flat_map(|it| &it.receivers);
-    let host = &collector.name;
     let Some(receiver) = receivers.next() else {
-        say(&format!(
-            "NOBODY GETS ALERTS: no receiver is configured, and {host} has no mail server. Write a receiver into a \
-             file (examples: /etc/quorate/collector.toml on {host}), and run this command again with --config FILE."
-        ));
+        say("ALERTS GO NOWHERE: there is no receiver yet.");
         return false;
     };
+
+    // The reason for a failure is expected on standard error.
+    let sent = collector.run(r#"quorate alerts test -- "$1" >&2"#, &[&receiver.name]);
     let name = terminal::foreign(&format!("{} ({})", receiver.name, receiver.kind));
-    let sent = collector.run(r#"quorate alerts test -- "$1""#, &[&receiver.name]);
     say(&match &sent {
         Ok(_) => format!("A test alert was delivered to {name}. Check that it reached you."),
-        Err(error) => format!(
-            "THE TEST ALERT TO {name} FAILED: {}. Fix the receiver in /etc/quorate/collector.toml on {host}, and \
-             test it there with `quorate alerts test`.",
-            error_chain(error)
-        ),
+        Err(error) => format!("THE TEST ALERT FAILED: {}", error_chain(error)),
     });
     sent.is_ok()
 }
@@ -148,25 +147,38 @@ struct Link {
     url: String,
     valid_s: u32,
     fingerprint: Option<String>,
+    other_hosts: Vec<String>,
 }
 
-/// Explains how to open the page from a workstation. By default it listens only on the collector.
+/// Explains how to open the page from a workstation.
 fn page(link: Link, ssh_login: &str, collector: &str) -> String {
-    let address = link.url.split('/').nth(2);
-    let address = address.and_then(|text| text.parse::<SocketAddr>().ok());
-    let start = match address.filter(|address| address.ip().is_loopback()) {
-        Some(address) => format!(
-            "To open the page, run this on your workstation:\n  {}\nand then open",
+    let authority = link.url.split('/').nth(2).unwrap_or_default();
+    let port = authority
+        .rsplit(':')
+        .next()
+        .and_then(|port| port.parse::<u16>().ok());
+    let advice = match (authority.parse::<SocketAddr>(), port) {
+        (Ok(address), _) if address.ip().is_loopback() => format!(
+            "The page listens only on {collector}, so your workstation needs a tunnel:\n  {}\n",
             shell!("ssh -N -L {}:{} {}", address.port(), address, ssh_login)
         ),
-        None => "To see the page, open".to_owned(),
+        (_, Some(port)) => format!(
+            "If the page does not load, allow TCP port {port} from your workstation to {collector}.\n\
+             In Proxmox VE: select that node or guest, then Firewall > Add.\n\
+             Quorate never changes a firewall.\n"
+        ),
+        (_, None) => String::new(),
     };
+
     let link = login::text(&v1::LoginLink {
         url: link.url,
         valid_s: link.valid_s,
         fingerprint: link.fingerprint.unwrap_or_default(),
+        other_hosts: link.other_hosts,
     });
-    format!("{start}\n  {link}For a new link, run `quorate login` as root on {collector}.\n")
+    format!(
+        "Open the page, and choose your password:\n  {link}For a new link, run `quorate login` as root on {collector}.\n\n{advice}"
+    )
 }
 
 #[cfg(test)]
@@ -180,6 +192,7 @@ mod tests {
             url: url.to_owned(),
             valid_s: 900,
             fingerprint: None,
+            other_hosts: vec!["monitor".to_owned()],
         };
         page(link, "pi@monitor", "monitor")
     }
@@ -187,15 +200,20 @@ mod tests {
     #[test]
     fn only_a_page_on_loopback_needs_a_tunnel() {
         expect![[r#"
-            To open the page, run this on your workstation:
-              ssh -N -L 7462:127.0.0.1:7462 pi@monitor
-            and then open
-              https://127.0.0.1:7462/quorate/login/x
+            Open the page, and choose your password:
+              https://192.0.2.1:7462/quorate/login/x
 
             The link works once, within 15 minutes.
+            It also works with these hosts: monitor
             For a new link, run `quorate login` as root on monitor.
+
+            If the page does not load, allow TCP port 7462 from your workstation to monitor.
+            In Proxmox VE: select that node or guest, then Firewall > Add.
+            Quorate never changes a firewall.
         "#]]
-        .assert_eq(&page_at("https://127.0.0.1:7462/quorate/login/x"));
-        assert!(!page_at("https://192.0.2.1:7462/quorate/login/x").contains("ssh"));
+        .assert_eq(&page_at("https://192.0.2.1:7462/quorate/login/x"));
+
+        let local = page_at("https://127.0.0.1:7462/quorate/login/x");
+        assert!(local.contains("ssh -N -L 7462:127.0.0.1:7462 pi@monitor"));
     }
 }

@@ -15,7 +15,8 @@ Examples:
   quorate login
   xdg-open \"$(quorate login --json | jq -r .url)\"
 
-Whoever opens the link is logged in as you: do not pass it on.
+Whoever opens the link is logged in as you, and can set your password:
+do not pass it on.
 
 Exit codes:
    0  there is a link
@@ -36,6 +37,7 @@ struct LoginLink<'a> {
     /// The fingerprint of the web page's certificate. `null` if browsers trust the certificate, or
     /// if there is no TLS.
     fingerprint: Option<&'a str>,
+    other_hosts: &'a [String],
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
@@ -49,6 +51,7 @@ fn json(link: &v1::LoginLink) -> String {
         url: &link.url,
         valid_s: link.valid_s,
         fingerprint: Some(link.fingerprint.as_str()).filter(|known| !known.is_empty()),
+        other_hosts: &link.other_hosts,
     })
 }
 
@@ -58,6 +61,10 @@ pub(super) fn text(link: &v1::LoginLink) -> String {
         terminal::foreign(&link.url),
         link.valid_s / 60
     );
+    if !link.other_hosts.is_empty() {
+        let hosts = terminal::foreign(&link.other_hosts.join(", "));
+        text += &format!("It also works with these hosts: {hosts}\n");
+    }
     if !link.fingerprint.is_empty() {
         text.push_str(
             "The browser will warn about the collector's own certificate. Accept it if its SHA-256 is\n",

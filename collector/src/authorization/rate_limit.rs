@@ -8,21 +8,27 @@ use std::time::{Duration, Instant};
 const WINDOW: Duration = Duration::from_secs(60);
 /// The maximum number of tracked sources. When the table is full, a new source evicts the one with
 /// the oldest time window.
-const REMEMBERED: usize = 4_096;
+pub(crate) const REMEMBERED: usize = 4_096;
 
 /// Counts attempts per source. `K` identifies a source.
 #[derive(Debug)]
 pub(crate) struct RateLimit<K = IpAddr> {
-    /// The attempts allowed per source in one [`WINDOW`]. Further ones are refused until it ends.
+    /// The attempts allowed per source in one `window`. Further ones are refused until it ends.
     limit: u32,
+    window: Duration,
     by_source: BTreeMap<K, (Instant, u32)>,
     by_age: BTreeSet<(Instant, K)>,
 }
 
 impl<K: Ord + Clone> RateLimit<K> {
     pub(crate) fn new(limit: u32) -> Self {
+        Self::with_window(limit, WINDOW)
+    }
+
+    pub(crate) fn with_window(limit: u32, window: Duration) -> Self {
         Self {
             limit,
+            window,
             by_source: BTreeMap::new(),
             by_age: BTreeSet::new(),
         }
@@ -33,7 +39,7 @@ impl<K: Ord + Clone> RateLimit<K> {
         let Some((began, count)) = self.by_source.get(&from) else {
             return false;
         };
-        if now.saturating_duration_since(*began) >= WINDOW {
+        if now.saturating_duration_since(*began) >= self.window {
             self.by_age.remove(&(*began, from.clone()));
             self.by_source.remove(&from);
             return false;
@@ -51,6 +57,13 @@ impl<K: Ord + Clone> RateLimit<K> {
         let (began, count) = self.by_source.entry(from.clone()).or_insert((now, 0));
         self.by_age.insert((*began, from));
         *count += 1;
+    }
+
+    /// Takes back one attempt.
+    pub(crate) fn refund(&mut self, from: &K) {
+        if let Some((_, count)) = self.by_source.get_mut(from) {
+            *count = count.saturating_sub(1);
+        }
     }
 }
 

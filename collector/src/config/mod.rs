@@ -45,7 +45,7 @@ config_file::keys! {
     /// `None` disables the health and metrics endpoints.
     "http.listen" => http_listen: Option<SocketAddr> = Some((Ipv4Addr::LOCALHOST, HTTP_PORT).into()), http::listen;
     /// `None` disables the web UI.
-    "web.listen" => web_listen: Option<SocketAddr> = Some((Ipv4Addr::LOCALHOST, WEB_PORT).into()), web::listen;
+    "web.listen" => web_listen: Option<SocketAddr> = Some(everywhere(WEB_PORT)), web::listen;
     "web.tls" => web_tls: bool = true, yes_or_no;
     "web.certificate" => web_certificate: Option<PathBuf> = None, absolute_or_none;
     "web.key" => web_key: Option<PathBuf> = None, absolute_or_none;

@@ -10,6 +10,7 @@ use super::Config;
 use super::value::socket_address;
 use crate::addresses::{BadAddress, HostAddress};
 use crate::identity::Identities;
+use crate::process::machine;
 use crate::web::{OidcSettings, PageSettings, ProxyLogin};
 
 const MAX_CHARS: usize = 100;
@@ -39,6 +40,7 @@ impl Config {
             base: self.web_base.clone(),
             url: self.alerts_page.clone(),
             addresses: addresses.collect::<Result<_, BadAddress>>()?,
+            machine_hosts: machine::hosts(),
             frames: self.web_frames.clone(),
             trusted_proxies: self.web_trusted_proxies.clone(),
             proxy_login,

@@ -162,8 +162,9 @@ impl Identities {
     }
 }
 
+/// Ends every way into the page, including passwords.
 pub(super) fn end_all(changes: &Connection) -> Result<(), IdentityError> {
-    let ended = changes.execute_batch("DELETE FROM access_token");
+    let ended = changes.execute_batch("DELETE FROM access_token; DELETE FROM password");
     ended.doing("ending the access tokens")
 }
 

@@ -124,10 +124,7 @@ impl Identities {
     pub(crate) fn record_login(&self, person: &Peer, now: Timestamp) {
         let actor = person.actor();
         let recorded = self.act(&actor, now, |changes| {
-            let sql = "SELECT count(*) FROM audit WHERE who = ?1 AND did = ?2 AND at_unix_s > ?3";
-            let values = params![actor.who, LOGGED_IN, now.as_second() - 3_600];
-            let recent = changes.query_row(sql, values, |row| row.get::<_, u32>(0));
-            let has_room = recent.doing(READING)? < MAX_LOGINS_PER_HOUR;
+            let has_room = has_room(changes, &actor, LOGGED_IN, now)?;
             Ok::<_, IdentityError>((has_room, has_room.then(|| LOGGED_IN.to_owned())))
         });
         match recorded {
@@ -163,6 +160,19 @@ impl Identities {
 
 const READING: &str = "reading the audit log";
 const WRITING: &str = "writing the audit log";
+
+/// Whether an entry that even a viewer can cause is still within its hourly limit.
+pub(super) fn has_room(
+    changes: &Connection,
+    actor: &AuditActor,
+    did: &str,
+    now: Timestamp,
+) -> Result<bool, IdentityError> {
+    let sql = "SELECT count(*) FROM audit WHERE who = ?1 AND did = ?2 AND at_unix_s > ?3";
+    let values = params![actor.who, did, now.as_second() - 3_600];
+    let recent = changes.query_row(sql, values, |row| row.get::<_, u32>(0));
+    Ok(recent.doing(READING)? < MAX_LOGINS_PER_HOUR)
+}
 
 /// Appends an entry, and deletes the oldest one if the log is full.
 pub(super) fn append(

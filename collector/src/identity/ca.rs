@@ -32,7 +32,7 @@ use super::certificate::IssuedCertificate;
 use super::{IdentityError, random};
 
 pub(crate) const DIR: &str = "ca";
-const KEY: &str = "key.pem";
+pub(super) const KEY: &str = "key.pem";
 const CERTIFICATE: &str = "certificate.pem";
 /// The length of a PEM line (RFC 7468).
 const LINE: usize = 64;

@@ -15,7 +15,7 @@ use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
 
 use super::audit::AuditActor;
 use super::ca::NEVER;
-use super::{DatabaseContext, Identities, IdentityError};
+use super::{DatabaseContext, Identities, IdentityError, password};
 
 /// The lifetime of an operator's or viewer's certificate.
 pub const PERSON_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
@@ -87,6 +87,7 @@ impl Identities {
             let mut did = format!("made a certificate for {identity}: {issued}");
             for older in overridden_by(changes, identity)? {
                 revoke(changes, &older, "other rights", now)?;
+                password::forget_revoked(changes)?;
                 did = format!("{did}; revoked {older}");
             }
             Ok::<_, IdentityError>((issued, Some(did)))
@@ -119,6 +120,7 @@ impl Identities {
             let revoked = changes
                 .execute(sql, params![now.as_second(), format!("/{name}")])
                 .doing("revoking a certificate")?;
+            password::forget_revoked(changes)?;
             let did = format!("revoked the certificates of {name}");
             Ok((revoked, (revoked > 0).then_some(did)))
         })

@@ -16,6 +16,7 @@ pub mod member;
 mod member_key;
 pub mod node;
 pub mod nodelist;
+pub(crate) mod password;
 mod read_only;
 mod replica;
 mod reserve;
@@ -95,6 +96,8 @@ pub enum IdentityError {
     CaReplaced,
     #[error("cannot get random numbers from the system")]
     NoRandom,
+    #[error("cannot hash a password: {0}")]
+    Hash(String),
     #[error("cannot share the identities with the other members")]
     Store(#[from] DatabaseError),
     #[error(
@@ -227,7 +230,7 @@ impl Identities {
     }
 
     /// Raises the epoch after a restore, above any that this collector or a copy of it has had.
-    /// Also ends all access tokens, because some may have been revoked since the backup.
+    /// Also ends all access tokens and passwords: some may have been revoked since the backup.
     pub(crate) fn raise_epoch(&self, now: Timestamp) -> Result<(), IdentityError> {
         self.act(&AuditActor::terminal(), now, |changes| {
             changes

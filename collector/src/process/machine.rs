@@ -8,6 +8,8 @@ use std::path::Path;
 use facts::hardware_address::HardwareAddress;
 use health::topology::CollectorMachine;
 
+/// A node can have an address in hundreds of networks.
+const MAX_HOSTS: usize = 8;
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 const INTERFACES: &str = "/sys/class/net";
 
@@ -34,4 +36,30 @@ pub(crate) fn host_name() -> Option<String> {
     let name = name.trim();
     crate::addresses::HostAddress::parse(name).ok()?;
     Some(name.to_owned())
+}
+
+/// Returns the name and the addresses at which others may reach this machine, as written in a URL.
+pub(crate) fn hosts() -> Vec<String> {
+    let mut hosts = Vec::from_iter(host_name());
+    for interface in nix::ifaddrs::getifaddrs().into_iter().flatten() {
+        let Some(address) = interface.address else {
+            continue;
+        };
+
+        if let Some(v4) = address.as_sockaddr_in()
+            && !v4.ip().is_loopback()
+            && !v4.ip().is_link_local()
+        {
+            hosts.push(v4.ip().to_string());
+        }
+        if let Some(v6) = address.as_sockaddr_in6()
+            && !v6.ip().is_loopback()
+            && !v6.ip().is_unicast_link_local()
+        {
+            hosts.push(format!("[{}]", v6.ip()));
+        }
+    }
+
+    hosts.truncate(MAX_HOSTS);
+    hosts
 }

@@ -81,6 +81,12 @@ pub trait Admission: Send + Sync + 'static {
 
     /// The maximum lifetime of any connection.
     fn longest(&self) -> Option<Duration>;
+
+    /// Sees a connection before its handshake, and within the handshake's limits. Returns `None`
+    /// if it has answered the client itself.
+    fn intercept(&self, tcp: TcpStream) -> impl Future<Output = Option<TcpStream>> + Send {
+        std::future::ready(Some(tcp))
+    }
 }
 
 /// Admits agents and people by their certificates.
@@ -312,10 +318,14 @@ impl<H: Admission> TlsListener<H> {
     async fn shake(&self, tcp: TcpStream, address: SocketAddr) {
         // If this fails, the connection only has more latency.
         let _ = tcp.set_nodelay(true);
-        let handshake = Box::pin(self.tls.accept(tcp));
+        let handshake = Box::pin(async {
+            let tcp = self.host.intercept(tcp).await?;
+            Some(self.tls.accept(tcp).await)
+        });
         let tls = match timeout(HANDSHAKE, handshake).await {
-            Ok(Ok(tls)) => tls,
-            Ok(Err(error)) => {
+            Ok(None) => return,
+            Ok(Some(Ok(tls))) => tls,
+            Ok(Some(Err(error))) => {
                 let (reason, more) = why(&error);
                 return self.refusals.refuse(reason, address, more);
             }

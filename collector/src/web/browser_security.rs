@@ -56,15 +56,25 @@ fn refusal(server: &WebServer, request: &Request) -> Option<&'static str> {
     let host = of_uri.or_else(|| of_header?.to_str().ok());
     if !host.is_some_and(|host| server.settings.is_own_host(host)) {
         return Some(
-            "unknown host name for this page: put it into `alerts.page` of collector.toml",
+            "unknown host name for this page: use its IP address, or put the URL into `alerts.page` of collector.toml",
         );
     }
     let is_read = [Method::GET, Method::HEAD].contains(request.method());
     // Reject cross-site writes. Browsers send `Sec-Fetch-Site` over HTTPS and to localhost, and
-    // pages cannot forge it. Without TLS it is absent, and the SameSite cookie and each form's CSRF
-    // token give the protection.
-    let site = request.headers().get(SEC_FETCH_SITE);
-    if !is_read && site.is_some_and(|site| site != "same-origin") {
+    // pages cannot forge it. Otherwise `Origin` decides. A client that sends neither is no browser.
+    // This also protects the login forms, which have no session for a CSRF token.
+    let headers = request.headers();
+    let is_own = match (headers.get(SEC_FETCH_SITE), headers.get(header::ORIGIN)) {
+        (Some(site), _) => site == "same-origin",
+        (None, Some(origin)) => {
+            let origin = origin.to_str().unwrap_or_default();
+            server
+                .settings
+                .is_own_origin(origin, host.unwrap_or_default())
+        }
+        (None, None) => true,
+    };
+    if !is_read && !is_own {
         return Some("this form came from another site: reload the page and try again");
     }
     None
@@ -87,7 +97,8 @@ fn add_headers(frames: &[String], headers: &mut HeaderMap) {
     }
     let fixed = [
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-        (header::REFERRER_POLICY, "no-referrer"),
+        // With `no-referrer`, our own forms would have the `Origin` null.
+        (header::REFERRER_POLICY, "same-origin"),
     ];
     for (name, value) in fixed {
         headers.insert(name, HeaderValue::from_static(value));

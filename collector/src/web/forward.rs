@@ -9,7 +9,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::extract::{Request, State};
-use axum::http::header::HOST;
+use axum::http::header::{HOST, ORIGIN};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, StatusCode, Uri, Version};
 use axum::middleware::{Next, map_request};
@@ -48,7 +48,8 @@ pub(super) fn accept(router: Router) -> Router {
             request.extensions_mut().insert(Stranger { address });
         }
         request.extensions_mut().insert(Forwarded);
-        // The other member has checked the host name.
+        // The other member has checked the host name and the origin.
+        request.headers_mut().remove(ORIGIN);
         *request.uri_mut() = without_host(request.uri());
         request
             .headers_mut()
@@ -108,6 +109,7 @@ impl WebServer {
         let of_page = |target: Target| Some((self.reader(parts, &target)?.peer, target.cluster));
         let peer = match path.split('/').collect::<Vec<_>>().as_slice() {
             ["", "live"] => return of_page(Target::of_page(&values(query, "page").pop()?)?),
+            ["", "settings"] => self.visitor(parts)?.peer,
             ["", "badge", key, _] => self.of_key(AccessTokenKind::Badge, key, HERE)?,
             ["", "api", "v1", name] => self.program(parts, query, name)?,
             _ if parts.method.is_safe() => return of_page(Target::parse(path, query)?),

@@ -19,15 +19,14 @@ use tokio::time::sleep;
 use tonic::codegen::tokio_stream::StreamExt as _;
 use tonic::transport::server::Connected as _;
 
+use super::plain_http::BrowserAdmission;
 use crate::authorization::peer::Stranger;
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::backlog::Backlog;
 use crate::serve::ServeError;
 use crate::tls_listener::connections::Connections;
 use crate::tls_listener::handshakes::source;
-use crate::tls_listener::listener::{
-    self, Connection, EnrolmentAdmission, PAUSE, is_connection_error,
-};
+use crate::tls_listener::listener::{self, Connection, PAUSE, is_connection_error};
 
 /// The connection limits, in total and per address. All clients of a proxy share one address.
 const MAX_CONNECTIONS: usize = 2_048;
@@ -76,6 +75,7 @@ impl WebListener {
     pub(crate) async fn serve(
         self,
         tls: Option<Arc<ServerConfig>>,
+        host: BrowserAdmission,
         router: Router,
         refusals: Arc<Refusals>,
     ) {
@@ -89,7 +89,6 @@ impl WebListener {
         let Some(tls) = tls else {
             return accept_plain(&self.listener, &handler, &connections).await;
         };
-        let host = EnrolmentAdmission { longest: None };
         let mut incoming = listener::open(self.listener, tls, host, connections, refusals);
         while let Some(Ok(connection)) = incoming.next().await {
             let address = connection.connect_info().address;

@@ -6,6 +6,8 @@
 use std::sync::{Arc, PoisonError};
 use std::time::Instant;
 
+use axum::Form;
+use axum::extract::rejection::FormRejection;
 use axum::extract::{Path, State};
 use axum::http::header::SET_COOKIE;
 use axum::http::{HeaderMap, StatusCode};
@@ -19,6 +21,7 @@ use views::notice::LoginPage;
 use views::region::PageContext;
 
 use super::oidc::Provider;
+use super::password::PasswordForm;
 use super::server::WebServer;
 use super::visitor::Origin;
 use crate::authorization::peer::Peer;
@@ -49,6 +52,7 @@ pub(super) fn login_failed(server: &WebServer, code: StatusCode, why: &str) -> R
 struct LoginWords<'a> {
     token: &'a str,
     operator: &'a str,
+    has_password: bool,
     why: &'a str,
 }
 
@@ -63,17 +67,34 @@ pub(super) async fn show(
 ) -> Response {
     server.await_token(AccessTokenKind::Link, &link).await;
     match server.person_of(&link, origin) {
-        Ok(Some(person)) => {
-            let words = LoginWords {
-                token: &link,
-                operator: person.identity.name().as_str(),
-                why: "",
-            };
-            login_page(&server, StatusCode::OK, words)
-        }
-        Ok(None) => not_logged_in(&server),
+        Ok(Some(person)) => link_page(&server, StatusCode::OK, &link, &person, ""),
+        Ok(None) => link_is_gone(&server),
         Err(error) => unavailable(&error),
     }
+}
+
+fn link_page(
+    server: &WebServer,
+    code: StatusCode,
+    link: &str,
+    person: &Peer,
+    why: &str,
+) -> Response {
+    let words = LoginWords {
+        token: link,
+        operator: person.identity.name().as_str(),
+        has_password: server.identities.has_password(&person.identity),
+        why,
+    };
+    login_page(server, code, words)
+}
+
+fn link_is_gone(server: &WebServer) -> Response {
+    login_failed(
+        server,
+        StatusCode::UNAUTHORIZED,
+        "This link was used or has expired.",
+    )
 }
 
 fn login_page(server: &WebServer, code: StatusCode, words: LoginWords<'_>) -> Response {
@@ -99,6 +120,7 @@ fn login_page(server: &WebServer, code: StatusCode, words: LoginWords<'_>) -> Re
         token: words.token,
         operator: words.operator,
         provider: server.provider.as_ref().map_or("", Provider::host),
+        has_password: words.has_password,
         why: words.why,
     };
     (code, Html(frame.render(&page))).into_response()
@@ -109,30 +131,73 @@ fn unavailable(error: &IdentityError) -> Response {
     StatusCode::SERVICE_UNAVAILABLE.into_response()
 }
 
+/// Logs in with a link, and sets the password if the form has one.
 pub(super) async fn log_in(
     State(server): State<Arc<WebServer>>,
     origin: Origin,
     Path(link): Path<String>,
+    form: Result<Form<PasswordForm>, FormRejection>,
 ) -> Response {
+    // A valid link always works, even if somebody is guessing from the same address.
+    server.await_token(AccessTokenKind::Link, &link).await;
+    let person = match server.person_of(&link, origin) {
+        Ok(Some(person)) => person,
+        Ok(None) => return refuse_link(&server, origin),
+        Err(error) => return unavailable(&error),
+    };
+
+    // A mistake in the form does not use up the link.
+    let form = match form {
+        Ok(Form(form)) => form,
+        Err(FormRejection::InvalidFormContentType(_)) => PasswordForm::default(),
+        Err(rejection) => return rejection.into_response(),
+    };
+    let password = match form.new_password(&person) {
+        Ok(password) => password,
+        Err(error) => return link_page(&server, error.code(), &link, &person, &error.to_string()),
+    };
+
+    match server.redeem(&link, &person, password).await {
+        Ok(Some(session)) => logged_in(&server, &session, origin),
+        Ok(None) => refuse_link(&server, origin),
+        Err(error) => unavailable(&error),
+    }
+}
+
+fn refuse_link(server: &WebServer, origin: Origin) -> Response {
     if server.is_guessing(origin) {
         return StatusCode::TOO_MANY_REQUESTS.into_response();
     }
-    server.await_token(AccessTokenKind::Link, &link).await;
-    match server.session_of(&link, origin) {
-        Ok(Some(session)) => {
-            let cookie = server.cookie(&session, SESSION_LIFETIME.as_secs(), origin);
-            let first = format!("{}/", server.settings.base);
-            ([(SET_COOKIE, cookie)], Redirect::to(&first)).into_response()
+
+    server.count_failed_login(origin);
+    server
+        .refusals
+        .refuse(RefusalReason::Token, origin.address, "login at the page");
+    link_is_gone(server)
+}
+
+pub(super) async fn with_password(
+    State(server): State<Arc<WebServer>>,
+    origin: Origin,
+    Form(form): Form<PasswordForm>,
+) -> Response {
+    match server.password_session(&form, origin).await {
+        Ok(session) => logged_in(&server, &session, origin),
+        Err(error) => {
+            let words = LoginWords {
+                operator: &form.name,
+                why: &error.to_string(),
+                ..LoginWords::default()
+            };
+            login_page(&server, error.code(), words)
         }
-        Ok(None) => {
-            server.count_failed_login(origin);
-            server
-                .refusals
-                .refuse(RefusalReason::Token, origin.address, "login at the page");
-            not_logged_in(&server)
-        }
-        Err(error) => unavailable(&error),
     }
+}
+
+fn logged_in(server: &WebServer, session: &str, origin: Origin) -> Response {
+    let cookie = server.cookie(session, SESSION_LIFETIME.as_secs(), origin);
+    let first = format!("{}/", server.settings.base);
+    ([(SET_COOKIE, cookie)], Redirect::to(&first)).into_response()
 }
 
 pub(super) async fn log_out(
@@ -194,15 +259,22 @@ impl WebServer {
     }
 
     /// Consumes the link and creates a session.
-    fn session_of(&self, link: &str, origin: Origin) -> Result<Option<String>, IdentityError> {
-        let Some(person) = self.person_of(link, origin)? else {
-            return Ok(None);
-        };
+    async fn redeem(
+        &self,
+        link: &str,
+        person: &Peer,
+        password: Option<String>,
+    ) -> Result<Option<String>, IdentityError> {
         // If two requests use the link at once, only one succeeds.
         if !self.end_token(AccessTokenKind::Link, link)? {
             return Ok(None);
         }
-        self.open_session(&person).map(Some)
+        if let Some(password) = password
+            && !self.set_password(person, password, None).await?
+        {
+            return Ok(None);
+        }
+        self.open_session(person).map(Some)
     }
 
     pub(super) fn open_session(&self, person: &Peer) -> Result<String, IdentityError> {

@@ -44,6 +44,7 @@ impl PageSettings {
             url: format!("{}/login/{secret}", self.address()),
             valid_s: u32::try_from(LINK_LIFETIME.as_secs()).unwrap_or(u32::MAX),
             fingerprint: fingerprint.unwrap_or_default(),
+            other_hosts: self.other_hosts(),
         })
     }
 }

@@ -12,12 +12,16 @@ use super::browser_security::protect_browser;
 use super::compression::finish_compression;
 use super::server::WebServer;
 use super::validator::not_modified;
-use super::{api, badge, forms, forward, live, login, oidc, reader, search};
+use super::{api, badge, forms, forward, live, login, oidc, reader, search, settings_page};
 
 pub(super) fn routes(server: Arc<WebServer>) -> Router {
     let at = |path: &str| format!("{}{path}", server.settings.base);
     Router::new()
         .route(&at("/live"), get(live::live))
+        .route(
+            &at("/settings"),
+            get(settings_page::show).post(settings_page::test),
+        )
         .route(&at("/badge/{key}/{picture}"), get(badge::show))
         .route(&at("/api/v1/{name}"), get(api::show))
         .route(&at("/maintenance/begin"), post(forms::begin_maintenance))
@@ -28,7 +32,14 @@ pub(super) fn routes(server: Arc<WebServer>) -> Router {
         .fallback(get(reader::show))
         // The routes above are about a cluster. Every member serves those below by itself.
         .layer(from_fn_with_state(Arc::clone(&server), forward::to_decider))
-        .route(&at("/login"), get(login::show_help))
+        .route(
+            &at("/login"),
+            get(login::show_help).post(login::with_password),
+        )
+        .route(
+            &at("/settings/password"),
+            get(settings_page::show).post(settings_page::change_password),
+        )
         .route(&at("/login/{link}"), get(login::show).post(login::log_in))
         .route(&at("/oidc"), get(oidc::begin))
         .route(&at("/oidc/back"), get(oidc::finish))

@@ -14,6 +14,7 @@ use super::listener::{WebListener, serve_members};
 use super::login_links::LoginService;
 use super::oidc::Provider;
 use super::outlook::Outlooks;
+use super::plain_http::BrowserAdmission;
 use super::routes::routes;
 use super::server::WebServer;
 use super::services::LocalServices;
@@ -75,6 +76,7 @@ impl Web {
     ) -> impl Future<Output = ()> + use<> {
         let services = LocalServices::new(&collector.auth_layer(), services);
         tracing::info!("the page is at {}/", self.settings.address());
+        let admission = BrowserAdmission(self.settings.clone());
         let oidc = self.settings.oidc.clone();
         let server = Arc::new(WebServer::new(
             self.settings,
@@ -91,7 +93,7 @@ impl Web {
         async move {
             tokio::spawn(serve_members(members, forwarded, Arc::clone(&refusals)));
             tokio::select! {
-                () = self.listener.serve(self.tls, router, refusals) => {}
+                () = self.listener.serve(self.tls, admission, router, refusals) => {}
                 () = self.following => {}
             }
         }

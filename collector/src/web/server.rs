@@ -11,6 +11,7 @@ use super::compression::Precompressed;
 use super::live::{PageKey, RenderedPage};
 use super::oidc::Provider;
 use super::outlook::Outlooks;
+use super::password::PasswordLimits;
 use super::services::LocalServices;
 use super::settings::PageSettings;
 use super::shared::SharedValues;
@@ -40,6 +41,7 @@ pub(crate) struct WebServer {
     pub(super) page_quota: Quota,
     pub(super) forward_quota: Quota,
     pub(super) failed_logins: Mutex<RateLimit<IpAddr>>,
+    pub(super) password_limits: PasswordLimits,
     /// Increases when a certificate is issued or revoked.
     pub(super) identity_changes: watch::Receiver<u64>,
     /// The OpenID provider, if one is configured.
@@ -77,6 +79,7 @@ impl WebServer {
             page_quota: Quota::new(PAGES),
             forward_quota: Quota::new(FORWARDED),
             failed_logins: Mutex::new(RateLimit::new(MAX_FAILED_LOGINS)),
+            password_limits: PasswordLimits::new(),
             identity_changes: collector.changes(),
             provider,
             assets: assets.collect(),

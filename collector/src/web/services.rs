@@ -6,6 +6,7 @@
 use std::convert::Infallible;
 
 use proto::v1::alerts_client::AlertsClient;
+use proto::v1::delivery_client::DeliveryClient;
 use proto::v1::gate_client::GateClient;
 use proto::v1::query_client::QueryClient;
 use tonic::body::Body;
@@ -52,6 +53,10 @@ pub(super) struct PersonalServices(LocalChannel);
 impl PersonalServices {
     pub(super) fn query(&self) -> QueryClient<LocalChannel> {
         QueryClient::new(self.0.clone()).max_decoding_message_size(MAX_ANSWER_BYTES)
+    }
+
+    pub(super) fn delivery(&self) -> DeliveryClient<LocalChannel> {
+        DeliveryClient::new(self.0.clone())
     }
 
     pub(super) fn gate(&self) -> GateClient<LocalChannel> {

@@ -21,6 +21,8 @@ pub(crate) struct PageSettings {
     pub(crate) url: String,
     /// The collector's addresses.
     pub(crate) addresses: Vec<HostAddress>,
+    /// The name and addresses of this machine. A workstation may be in another network than the nodes.
+    pub(crate) machine_hosts: Vec<String>,
     /// The origins that can embed the wall screen's page in an `iframe`.
     pub(crate) frames: Vec<String>,
     pub(crate) trusted_proxies: Vec<IpAddr>,
@@ -58,9 +60,12 @@ impl PageSettings {
             return self.url.clone();
         }
         let scheme = if self.has_tls { "https" } else { "http" };
-        let known = self.addresses.first();
-        let host = match known.filter(|_| self.listen.ip().is_unspecified()) {
-            Some(address) => address.with(self.listen.port()),
+        let host = match self
+            .hosts()
+            .first()
+            .filter(|_| self.listen.ip().is_unspecified())
+        {
+            Some(host) => format!("{host}:{}", self.listen.port()),
             None => self.listen.to_string(),
         };
         format!("{scheme}://{host}{}", self.base)
@@ -79,14 +84,54 @@ impl PageSettings {
                 .any(|own| own.eq_ignore_ascii_case(name))
     }
 
+    /// Whether an `Origin` header names this page, which the browser has reached as `host`.
+    pub(super) fn is_own_origin(&self, origin: &str, host: &str) -> bool {
+        let Some((_, authority)) = origin.split_once("://") else {
+            return false;
+        };
+        authority.eq_ignore_ascii_case(host) || self.public_authority() == Some(authority)
+    }
+
+    /// Returns the hosts that can replace the one in [`Self::address`].
+    pub(super) fn other_hosts(&self) -> Vec<String> {
+        if !self.url.is_empty() || !self.listen.ip().is_unspecified() {
+            return Vec::new();
+        }
+        self.hosts()
+            .into_iter()
+            .skip(1)
+            .map(str::to_owned)
+            .collect()
+    }
+
+    fn hosts(&self) -> Vec<&str> {
+        let configured = self.addresses.iter().map(HostAddress::host);
+        let mut hosts = Vec::new();
+        for host in configured.chain(self.machine_hosts.iter().map(String::as_str)) {
+            let is_served = self.listen.is_ipv6() || !host.starts_with('[');
+            if is_served && !hosts.contains(&host) {
+                hosts.push(host);
+            }
+        }
+        hosts
+    }
+
+    fn public_authority(&self) -> Option<&str> {
+        self.url
+            .split('/')
+            .nth(2)
+            .filter(|authority| !authority.is_empty())
+    }
+
+    /// Returns the names and addresses for the certificate.
     fn names(&self) -> Vec<String> {
-        let url = self.url.split("://").nth(1).unwrap_or_default();
-        let of_url = url.split('/').next().unwrap_or_default();
-        let mut names = vec!["localhost".to_owned()];
-        let known = self.addresses.iter().map(HostAddress::host);
-        names.extend(known.chain([without_port(of_url)]).map(str::to_owned));
-        names.retain(|name| !name.is_empty() && !name.starts_with('['));
-        names
+        let mut hosts = vec!["localhost", "127.0.0.1"];
+        hosts.extend(self.hosts());
+        hosts.extend(self.public_authority().map(without_port));
+        hosts
+            .iter()
+            .map(|host| host.trim_matches(['[', ']']).to_owned())
+            .collect()
     }
 }
 
@@ -109,6 +154,7 @@ pub(super) mod tests {
             base: "/quorate".to_owned(),
             url: url.to_owned(),
             addresses: vec![HostAddress::parse("pve-mon.lan:7460").unwrap()],
+            machine_hosts: vec!["pve-mon".to_owned(), "[2001:db8::1]".to_owned()],
             frames: Vec::new(),
             trusted_proxies: Vec::new(),
             proxy_login: None,
@@ -128,6 +174,15 @@ pub(super) mod tests {
             address("[::]:7462", "https://q.example/q"),
             "https://q.example/q"
         );
+    }
+
+    #[test]
+    fn other_addresses_are_offered_and_certified() {
+        let open = settings("[::]:7462", "");
+        assert_eq!(open.other_hosts(), ["pve-mon", "[2001:db8::1]"]);
+        assert_eq!(open.names()[2..], ["pve-mon.lan", "pve-mon", "2001:db8::1"]);
+        assert_eq!(settings("0.0.0.0:7462", "").other_hosts(), ["pve-mon"]);
+        assert!(settings("127.0.0.1:7462", "").other_hosts().is_empty());
     }
 
     #[test]

@@ -47,7 +47,7 @@ impl FromRequestParts<Arc<WebServer>> for Visitor {
 }
 
 impl Visitor {
-    fn new(peer: Peer, secret: &str) -> Self {
+    pub(super) fn new(peer: Peer, secret: &str) -> Self {
         let form_token = fingerprint(format!("form {} {secret}", peer.serial).as_bytes());
         Self {
             peer,

@@ -26,7 +26,7 @@ pub(crate) struct PageServer {
     pub(crate) config: PathBuf,
     http: reqwest::Client,
     running: Running,
-    _dir: tempfile::TempDir,
+    dir: tempfile::TempDir,
 }
 
 impl PageServer {
@@ -38,6 +38,15 @@ impl PageServer {
         add(&config, "web.listen = '127.0.0.1:0'\nweb.tls = false\n");
         add(&config, more);
         done(&config, &["init", "--address", "127.0.0.1"]);
+        Self::run(config, dir)
+    }
+
+    pub(crate) fn restart(self) -> Self {
+        drop(self.running);
+        Self::run(self.config, self.dir)
+    }
+
+    fn run(config: PathBuf, dir: tempfile::TempDir) -> Self {
         let mut running = Running::start(&config);
         let line = running.line("/quorate/");
         let address = line
@@ -52,7 +61,7 @@ impl PageServer {
             config,
             http: http.build().unwrap(),
             running,
-            _dir: dir,
+            dir,
         }
     }
 
@@ -73,8 +82,54 @@ impl PageServer {
             .unwrap()
     }
 
+    pub(crate) async fn post(&self, path: &str, form: &str, headers: &[(&str, &str)]) -> Response {
+        let mut post = self
+            .http
+            .post(format!("{}{path}", self.address))
+            .header("content-type", "application/x-www-form-urlencoded");
+        for (name, value) in headers {
+            post = post.header(*name, *value);
+        }
+        post.body(form.to_owned()).send().await.unwrap()
+    }
+
+    /// Runs `operator add` with these arguments, and returns the path of its login link.
+    pub(crate) fn link(&self, args: &[&str]) -> String {
+        let output =
+            super::program::collector(&self.config, &[&["operator", "add"], args].concat());
+        let printed = String::from_utf8(output.stderr).unwrap();
+        let link = &printed[printed.find("/login/").unwrap()..];
+        link.lines().next().unwrap().to_owned()
+    }
+
+    /// Sends `form` to a new link, and returns the session's cookie.
+    pub(crate) async fn session(&self, args: &[&str], form: &str) -> String {
+        cookies(&self.post(&self.link(args), form, &[]).await).remove(0)
+    }
+
+    pub(crate) async fn settings(&self, session: &str) -> String {
+        self.get("/settings", header(COOKIE, session))
+            .await
+            .text()
+            .await
+            .unwrap()
+    }
+
+    /// Sends a form with the session's CSRF token.
+    pub(crate) async fn submit(&self, path: &str, form: &str, session: &str) -> Response {
+        let html = self.settings(session).await;
+        let (_, rest) = html.split_once("name=\"token\" value=\"").unwrap();
+        let (token, _) = rest.split_once('"').unwrap();
+        self.post(
+            path,
+            &format!("token={token}&{form}"),
+            &[("cookie", session)],
+        )
+        .await
+    }
+
     /// Returns the name of the logged-in user that the page shows.
-    async fn reader(&self, session: &str) -> Option<String> {
+    pub(crate) async fn reader(&self, session: &str) -> Option<String> {
         let page = self.get("/rules", header(COOKIE, session)).await;
         let html = page.text().await.unwrap();
         let menu = html.split("class=\"end\"").nth(1)?;
@@ -94,7 +149,7 @@ fn header(name: reqwest::header::HeaderName, value: &str) -> HeaderMap {
 }
 
 /// Returns `name=value` for each cookie that the response sets, except deletions.
-fn cookies(response: &Response) -> Vec<String> {
+pub(crate) fn cookies(response: &Response) -> Vec<String> {
     let set = response.headers().get_all(SET_COOKIE).iter();
     let set = set.map(|cookie| cookie.to_str().unwrap());
     let set = set.filter(|cookie| !cookie.contains("Max-Age=0"));
@@ -277,8 +332,8 @@ async fn refusal(response: Response) -> String {
 /// Runs the command that a refusal recommends in a shell, as an administrator would.
 async fn follow_advice(page: &PageServer, refused: Response) {
     let text = refusal(refused).await;
-    let (_, advice) = text.split_once("to run `quorate-collector ").unwrap();
-    let (arguments, _) = advice.split_once('`').unwrap();
+    let (_, advice) = text.split_once("to run <code>quorate-collector ").unwrap();
+    let (arguments, _) = advice.split_once("</code>").unwrap();
     let output = std::process::Command::new("sh")
         .args(["-c", &format!("\"$0\" {arguments} --config \"$1\"")])
         .arg(env!("CARGO_BIN_EXE_quorate-collector"))

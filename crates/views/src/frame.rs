@@ -84,6 +84,7 @@ impl Around<'_> {
             (Tab::Network, "Network", links.network()),
             (Tab::History, "History", links.history()),
             (Tab::Maintenance, "Updates", links.maintenance()),
+            (Tab::Settings, "Settings", links.settings()),
         ];
         tabs.into_iter()
             .map(|(tab, name, address)| (name, address, self.layout == Layout::Full(Some(tab))))

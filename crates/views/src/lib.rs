@@ -48,6 +48,7 @@ pub mod badge;
 pub mod notice;
 pub mod rules;
 pub mod search;
+pub mod settings;
 pub mod thing;
 
 pub use parts::Symbol;

@@ -126,6 +126,21 @@ impl Links {
         self.address(&below("/login", token), &[])
     }
 
+    /// The form target that logs in. Takes `name` and `password`.
+    pub fn password_login(&self) -> String {
+        self.address("/login", &[])
+    }
+
+    /// The Settings page. As a form target, it tests `receiver`.
+    pub fn settings(&self) -> String {
+        self.address("/settings", &[])
+    }
+
+    /// The form target that changes a password. Takes `password`, `new` and `again`.
+    pub fn change_password(&self) -> String {
+        self.address("/settings/password", &[])
+    }
+
     /// The URL that redirects to the OpenID Connect identity provider.
     pub fn provider(&self) -> String {
         self.address("/oidc", &[])

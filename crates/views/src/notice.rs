@@ -1,6 +1,7 @@
 //! The login page and the error page.
 
 use askama::Template;
+use facts::identity::Identity;
 
 use crate::parts;
 use crate::region::{Layout, Page, PageContext, Region};
@@ -11,14 +12,26 @@ use crate::region::{Layout, Page, PageContext, Region};
 #[template(path = "login.html", blocks = ["login"])]
 pub struct LoginPage<'a> {
     pub context: PageContext<'a>,
-    /// The link's token. If empty, the page explains how to get one.
+    /// The link's token. If empty, the page asks for a password.
     pub token: &'a str,
-    /// The operator that the link logs in.
+    /// The operator that the link logs in, or the name that was typed.
     pub operator: &'a str,
+    /// Whether the link's operator has a password.
+    pub has_password: bool,
     /// The display name of the identity provider. Can be empty.
     pub provider: &'a str,
     /// A sentence about what went wrong. Can be empty.
     pub why: &'a str,
+}
+
+impl LoginPage<'_> {
+    /// Most collectors have one account: root's, from `quorate install`.
+    fn suggested_name(&self) -> String {
+        match self.operator {
+            "" => Identity::collector_root().name().to_string(),
+            typed => typed.to_owned(),
+        }
+    }
 }
 
 impl Page for LoginPage<'_> {

@@ -41,6 +41,7 @@ pub enum Tab {
     Network,
     History,
     Maintenance,
+    Settings,
 }
 
 /// The kind of frame around the regions.

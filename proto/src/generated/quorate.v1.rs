@@ -8434,6 +8434,9 @@ pub struct LoginLink {
     /// certificate is not self-signed, or TLS is off.
     #[prost(string, tag = "3")]
     pub fingerprint: ::prost::alloc::string::String,
+    /// Other names and addresses of the machine, which can replace the host in `url`.
+    #[prost(string, repeated, tag = "4")]
+    pub other_hosts: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Generated client implementations.
 pub mod page_client {

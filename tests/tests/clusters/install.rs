@@ -1,7 +1,7 @@
 //! `quorate install` and `quorate uninstall` on three nodes, over real ssh. `install.sh` says what is
 //! simulated.
 //!
-//! Needs root, corosync, iproute2, util-linux and openssh-server.
+//! Needs root, corosync, curl, iproute2, util-linux and openssh-server.
 use std::process::Output;
 
 use quorate_tests::{
@@ -75,7 +75,17 @@ impl Site {
     fn check_works(&self, collector: &str, output: &Output) {
         assert!(self.has(collector, "/run/alerts"));
         let printed = text(output);
-        assert!(printed.contains("ssh -N -L 7462:"), "{printed}");
+        assert!(printed.contains("quorate alerts add"), "{printed}");
+        // Another machine opens the printed link, even without the s of https.
+        let link = printed
+            .split_whitespace()
+            .find(|word| word.contains("/login/"));
+        let link = link.unwrap().replace("https:", "http:");
+        self.run(
+            "pve-03",
+            &format!("curl -fsSkL {link} | grep new-password"),
+            0,
+        );
         assert!(!printed.contains("quorate1_"), "{printed}");
         let status = json(&self.run(collector, "quorate status --json", 0));
         let nodes = status["clusters"][0]["nodes"].as_array().unwrap();

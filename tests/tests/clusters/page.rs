@@ -32,7 +32,8 @@ fn is_any_go() -> String {
 
 fn log_in(cluster: &TestCluster, browser: &Browser) {
     let link = json(&ask(cluster, &["login", "--json"]));
-    browser.go_to(link["url"].as_str().unwrap()).unwrap();
+    let (_, secret) = link["url"].as_str().unwrap().rsplit_once('/').unwrap();
+    browser.go_to(&format!("{PAGE}/login/{secret}")).unwrap();
     is_whole(browser, "the login");
     browser.click("#login button").unwrap();
     wait_for(browser, "the first page to be live", IS_LIVE);
@@ -40,7 +41,7 @@ fn log_in(cluster: &TestCluster, browser: &Browser) {
     browser.go_to(link["url"].as_str().unwrap()).unwrap();
     assert_eq!(
         browser
-            .value("document.querySelector('#login button')")
+            .value("document.querySelector('#login [name=new]')")
             .unwrap(),
         Value::Null
     );

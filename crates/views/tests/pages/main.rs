@@ -204,6 +204,7 @@ impl Gallery<'_> {
                 context,
                 token,
                 operator,
+                has_password: false,
                 provider: "",
                 why: "",
             },
@@ -212,10 +213,27 @@ impl Gallery<'_> {
             context,
             token: "",
             operator: "",
+            has_password: false,
             provider: "login.example",
             why: "The provider did not log you in.",
         };
         self.add("/login/provider", &login);
+        let settings = views::settings::SettingsPage {
+            context,
+            receivers: &[proto::v1::Receiver {
+                name: "ops".to_owned(),
+                kind: "telegram".to_owned(),
+                failing_since_unix_ms: Some(1),
+                error: Some("answered 403".to_owned()),
+                ..Default::default()
+            }],
+            can_test: context.can_act,
+            account: &facts::identity::Identity::collector_root(),
+            has_password: context.can_act,
+            result: "",
+            is_done: true,
+        };
+        self.add("/settings", &settings);
         let error = ErrorPage {
             context,
             what: "There is no node pve-33",

@@ -52,8 +52,8 @@ impl DemoCluster for RealCluster {
     }
 
     fn reachable(&self, address: &str) -> String {
-        let here = format!("127.0.0.1:{}/", self.page_port);
-        address.replacen("127.0.0.1:7462/", &here, 1)
+        let path = address.splitn(4, '/').nth(3).unwrap_or_default();
+        format!("https://127.0.0.1:{}/{path}", self.page_port)
     }
 
     fn shell(&self) -> Result<Command> {

@@ -114,8 +114,13 @@ impl Visitor {
         curl_on(site, site.member(0).station(), args).0
     }
 
+    fn link(site: &MemberSite) -> String {
+        let link = login_link(site);
+        format!("{}/login/{}", Self::PAGE, link.rsplit('/').next().unwrap())
+    }
+
     pub(super) fn log_in(site: &MemberSite) -> Self {
-        assert_eq!(Self::status(site, &["-d", "", &login_link(site)]), "303");
+        assert_eq!(Self::status(site, &["-d", "", &Self::link(site)]), "303");
         let words = ["key", "add", "script", "--api"];
         let key = site.member(0).command(&site.cluster.rack, &words).unwrap();
         let bearer = format!("Authorization: Bearer {}", between(&key, "Bearer ", '\''));
@@ -129,7 +134,7 @@ impl Visitor {
         }
         Self {
             bearer,
-            unused_link: login_link(site),
+            unused_link: Self::link(site),
         }
     }
 
@@ -155,6 +160,34 @@ impl Visitor {
             assert!(works.is_ok(), "{args:?}: {last:?}");
         }
     }
+}
+
+#[test]
+#[ignore = "long: needs root"]
+fn password_works_on_every_member() {
+    let mut site = MemberSite::with_config(3, CONFIG);
+    let _nginx = start_nginx(&mut site);
+    let login = format!("{PAGE}/login");
+
+    for password in ["the-first-password", "the-second-password"] {
+        let new = format!("new={password}&again={password}");
+        assert_eq!(curl(&site, &["-d", &new, &login_link(&site)]).0, "303");
+        assert_everywhere(
+            &site,
+            &[&format!("{PAGE}/settings")],
+            "200",
+            "change-password",
+        );
+
+        let form = format!("name=anna&password={password}");
+        assert_everywhere(&site, &["-d", &form, &login], "303", "");
+    }
+    assert_everywhere(
+        &site,
+        &["-d", "name=anna&password=the-first-password", &login],
+        "401",
+        "",
+    );
 }
 
 /// Logs in, and uses the forms on every member.

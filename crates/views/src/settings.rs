@@ -1,0 +1,80 @@
+//! The Settings page: the receivers of alerts, and the visitor's account.
+
+use askama::Template;
+use facts::identity::Identity;
+use proto::v1::Receiver;
+
+use crate::alerting;
+use crate::parts::{self, Html, Symbol};
+use crate::region::{Layout, Page, PageContext, Region, Tab};
+
+pub const MIN_PASSWORD_CHARS: usize = 12;
+
+#[derive(Debug, Template)]
+#[template(path = "settings.html", blocks = ["settings", "receivers", "account", "checks"])]
+pub struct SettingsPage<'a> {
+    pub context: PageContext<'a>,
+    pub receivers: &'a [Receiver],
+    pub can_test: bool,
+    pub account: &'a Identity,
+    pub has_password: bool,
+    /// A sentence about the form that was just sent. Can be empty.
+    pub result: &'a str,
+    /// Whether that form succeeded.
+    pub is_done: bool,
+}
+
+impl Page for SettingsPage<'_> {
+    fn title(&self) -> String {
+        "Settings".to_owned()
+    }
+
+    fn layout(&self) -> Layout {
+        Layout::Full(Some(Tab::Settings))
+    }
+
+    fn regions(&self) -> Vec<Region> {
+        vec![
+            Region::new("settings", &self.as_settings()),
+            Region::new("receivers", &self.as_receivers()),
+            Region::new("account", &self.as_account()),
+            Region::new("checks", &self.as_checks()),
+        ]
+    }
+
+    fn forms(&self) -> &'static [&'static str] {
+        match (self.can_test, self.has_password) {
+            (true, true) => &["test-receiver", "change-password"],
+            (true, false) => &["test-receiver"],
+            (false, true) => &["change-password"],
+            (false, false) => &[],
+        }
+    }
+}
+
+impl SettingsPage<'_> {
+    fn summary(&self) -> Html {
+        let (state, words) = alerting::headline(self.receivers);
+        parts::state(Symbol::of_state(state), &words)
+    }
+
+    fn state(receiver: &Receiver) -> Html {
+        let (state, word) = alerting::state(receiver);
+        parts::state(Symbol::of_state(state), word)
+    }
+
+    fn last_delivery(&self, receiver: &Receiver) -> Option<Html> {
+        Some(parts::moment(
+            receiver.last_delivered_unix_ms?,
+            self.context.now,
+        ))
+    }
+
+    fn result_symbol(&self) -> Symbol {
+        if self.is_done {
+            Symbol::Good
+        } else {
+            Symbol::Bad
+        }
+    }
+}
