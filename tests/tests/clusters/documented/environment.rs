@@ -388,10 +388,24 @@ impl Environment {
 
     /// Adds a receiver with this name that accepts every alert.
     pub(super) fn have_a_receiver(&self, name: &str) -> Result<()> {
-        let receiver = format!(
-            "[[receiver.command]]\nname = \"{name}\"\nprogram = \"/usr/bin/tee\"\narguments = [\"/run/alerts\"]\n"
+        let add = format!(
+            "quorate alerts add command name={name} program=/usr/bin/tee arguments=/run/alerts"
         );
-        self.write(COLLECTOR, CONFIG, &format!("{}{receiver}", self.site))
+        let refused = self.shell(NODE, &add)?;
+        let advice = String::from_utf8_lossy(&refused.stderr);
+        ensure!(
+            advice.contains("ssh -t root@quorate.example"),
+            "{refused:?}"
+        );
+
+        let output = self.shell(COLLECTOR, &add)?;
+        ensure!(output.status.success(), "{output:?}");
+        wait_until("the collector to use the receiver", TIMEOUT, || {
+            let listed = self.shell(NODE, "quorate alerts")?.stdout;
+            Ok(listed
+                .starts_with(format!("Alerts: {name} ok").as_bytes())
+                .then_some(()))
+        })
     }
 
     /// Pulls a cable to open an incident. Its number replaces the example number in later commands.

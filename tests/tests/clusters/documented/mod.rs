@@ -15,12 +15,17 @@ use environment::{Environment, LEDGER};
 
 /// The documented commands that this test cannot run: each command's prefix, and the file that runs
 /// it instead.
-const ELSEWHERE: [(&str, &str); 8] = [
+const ELSEWHERE: [(&str, &str); 9] = [
     // Tested with the real packages on a plain Debian system.
     ("apt install", "tests/packages/installed.sh"),
     // These need ssh and apt.
     ("quorate install", "tests/tests/clusters/install.rs"),
     ("quorate uninstall", "tests/tests/clusters/install.rs"),
+    // It asks questions, and needs a service that answers.
+    (
+        "quorate alerts add",
+        "collector/tests/listeners/receivers.rs",
+    ),
     // These commands run this test.
     ("cargo xtask", "xtask/src/test/mod.rs"),
     ("cargo test", "xtask/src/test/binaries.rs"),
