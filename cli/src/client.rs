@@ -304,13 +304,12 @@ impl Client {
         })
     }
 
-    /// Like [`Self::status`], but fails if no member answers for one of the clusters.
+    /// Like [`Self::get_status`], but fails if no member answers for one of the clusters.
     pub(crate) fn complete_status(
         &self,
-        cluster: Option<&str>,
-        with_closed_incidents: bool,
+        request: &v1::GetStatusRequest,
     ) -> Result<v1::GetStatusResponse, ClientError> {
-        let all = self.status(cluster, with_closed_incidents)?;
+        let all = self.get_status(request)?;
         let store = all.store.as_ref();
         match store.and_then(|store| store.remote_clusters.first()) {
             Some(cluster) => Err(ClientError::NoMember {

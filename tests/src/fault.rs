@@ -76,7 +76,7 @@ impl Fault {
         rule: rule::network::mtu_mismatch::RULE,
         nodes: &["pve-06"],
         guests: &[],
-        look_at: "In the Storage column, pve-06 has MTU 1500 and all others have 9000.",
+        look_at: "Under Storage link, pve-06 has MTU 1500 and all others have 9000.",
     };
 
     pub const BOOT_BROKEN: Self = Self {
@@ -89,7 +89,7 @@ impl Fault {
         rule: rule::boot::boot_would_fail::RULE,
         nodes: &["pve-07"],
         guests: &[],
-        look_at: "pve-07 runs, but its Reboot column says NO-GO. Open the node to see why.",
+        look_at: "pve-07 runs, but \"Safe to reboot?\" says NO-GO. Open the node to see why.",
     };
 
     pub const NODE_OFF: Self = Self {
@@ -99,7 +99,7 @@ impl Fault {
         rule: rule::corosync::corosync_node_left::RULE,
         nodes: &["pve-05"],
         guests: &[(504, "print")],
-        look_at: "Quorum is 7 of 8. HA restarts three guests on pve-06, and VM 504 \"print\" stays down. See how the Reboot column changes.",
+        look_at: "Quorum is 7 of 8. HA restarts three guests on pve-06, and VM 504 \"print\" stays down. See how the last column changes.",
     };
 
     /// Returns the simulator's event that causes the fault, or the one that repairs it.

@@ -128,8 +128,7 @@ fn list(args: &Args) -> Result<String, ClientError> {
 
 fn render(receivers: &[v1::Receiver], width: usize) -> String {
     let (state, summary) = alerting::headline(receivers);
-    let style = terminal::state_style(state.if_present());
-    let mut text = terminal::styled(style, &summary, 2, Some(width));
+    let mut text = terminal::styled(style(state), &summary, 2, Some(width));
     if receivers.is_empty() {
         return text + "Add one with `quorate alerts add`.\n";
     }
@@ -152,12 +151,21 @@ fn render(receivers: &[v1::Receiver], width: usize) -> String {
     text + "Send a test with `quorate alerts test`.\n"
 }
 
+/// Only trouble has a colour.
+fn style(state: v1::State) -> anstyle::Style {
+    match state {
+        v1::State::Broken => terminal::BAD,
+        v1::State::Degraded => terminal::DOUBTFUL,
+        _ => terminal::PLAIN,
+    }
+}
+
 fn row(receiver: &v1::Receiver) -> [Cell; 4] {
     let (state, word) = alerting::state(receiver);
     [
         Cell::plain(terminal::foreign(&receiver.name)),
         Cell::plain(terminal::foreign(&receiver.kind)),
-        Cell::styled(word, terminal::state_style(state.if_present())),
+        Cell::styled(word, style(state)),
         Cell::plain(
             receiver
                 .last_delivered_unix_ms

@@ -210,8 +210,11 @@ fn ask(args: &Args) -> Result<Story, ClientError> {
         ControlFlow::Continue(())
     })?;
 
-    let cluster = Some(args.cluster.name.as_str()).filter(|name| !name.is_empty());
-    let status = client.complete_status(cluster, true)?;
+    let status = client.complete_status(&v1::GetStatusRequest {
+        cluster: args.cluster.name.clone(),
+        with_closed_incidents: true,
+        with_overview: false,
+    })?;
     let (mut incidents, mut skews_ms) = (Vec::new(), BTreeMap::new());
     for cluster in status.clusters {
         incidents.extend(cluster.incidents);

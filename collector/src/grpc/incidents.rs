@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use alerts::alert::{Alerts, MessageKind};
 use alerts::incident::{CloseReason, Fault, Incident, Line};
+use health::cluster::ConnectionState;
 use judge::finding::Finding;
 use proto::fact::family_to_wire;
 use proto::v1;
@@ -26,10 +27,27 @@ pub(crate) fn incidents(view: &ClusterView, with_closed: bool, now: Now) -> Vec<
         .collect()
 }
 
-/// Returns the resets that open incidents predict. They also count once their nodes are silent.
+/// Returns the resets that open incidents predict.
 pub(crate) fn pending_reset(view: &ClusterView) -> Option<v1::PendingReset> {
-    let faults = view.incidents.open();
-    views::convert::pending_reset(faults.filter_map(|fault| fault.said.prediction.as_deref()))
+    let mut predictions = Vec::new();
+    for fault in view.incidents.open() {
+        if let Some(found) = fault.finding(&view.found) {
+            predictions.extend(found.prediction.as_deref().cloned());
+            continue;
+        }
+
+        // A node that reports and no longer has the fault is safe. A silent one is not.
+        if let Some(mut prediction) = fault.said.prediction.as_deref().cloned() {
+            prediction.boot_ids.retain(|name, _| {
+                let node = view.nodes.get(name);
+                node.is_some_and(|node| node.hearing != ConnectionState::Connected)
+            });
+            if !prediction.boot_ids.is_empty() {
+                predictions.push(prediction);
+            }
+        }
+    }
+    views::convert::pending_reset(&predictions)
 }
 
 /// Converts an open fault of the collector itself. No command takes its number, so that is left out.

@@ -102,6 +102,11 @@ impl Links {
         self.address("/maintenance/end", &[])
     }
 
+    /// The target of the search form. Takes `q`, and the cluster, because a form replaces the query.
+    pub fn search(&self) -> String {
+        format!("{}/search", self.base)
+    }
+
     pub fn rules(&self) -> String {
         self.address("/rules", &[])
     }

@@ -5,10 +5,10 @@ use std::cmp::Reverse;
 
 use proto::v1::{AgentState, ClusterStatus, Incident, PartitionVotes, State};
 
-use crate::causes;
 use crate::item::Item;
 use crate::parts::{self, Symbol};
 use crate::text::count;
+use crate::{alerting, causes};
 
 /// A cluster's open incidents, sorted by how much attention they need.
 #[derive(Debug)]
@@ -132,6 +132,12 @@ impl<'a> Summary<'a> {
             tiles.push((&subsystem.name, item.with_hint(&subsystem.sentence)));
         }
         tiles
+    }
+
+    /// Says whether alerts reach anybody. It follows the word "Alerts".
+    pub fn alerts(&self) -> Item {
+        let (state, words) = alerting::summary(&self.status.receivers);
+        Item::new(Symbol::of_state(state), words)
     }
 
     /// Returns warnings about the monitoring itself.

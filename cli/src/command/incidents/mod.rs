@@ -21,8 +21,12 @@ pub(super) fn about(
     thing: Option<&v1::Thing>,
     with_closed: bool,
 ) -> Result<v1::GetStatusResponse, ClientError> {
-    let cluster = Some(cluster).filter(|name| !name.is_empty());
-    let mut status = client.complete_status(cluster, with_closed)?;
+    let mut status = client.complete_status(&v1::GetStatusRequest {
+        cluster: cluster.to_owned(),
+        with_closed_incidents: with_closed,
+        // The present state of a thing includes its health.
+        with_overview: thing.is_some() && !with_closed,
+    })?;
 
     if let Some(thing) = thing {
         for cluster in &mut status.clusters {

@@ -38,7 +38,7 @@ Exit codes:
       cluster, an unknown or ambiguous name
   64  wrong usage")]
 pub(crate) struct Args {
-    /// An incident to show in full, or a node, guest, switch, port, storage or VLAN to show with its open incidents
+    /// An incident to show in full, or a node, guest, switch, port, storage or VLAN to show with its problems
     pub(super) thing: Option<String>,
     /// Print the names of nodes and switches for shell completion, or nothing after one second
     #[arg(long, conflicts_with_all = ["thing", "json"])]

@@ -80,6 +80,11 @@ impl StatusText<'_> {
             text += &self.short("muted", incident);
         }
 
+        if let Some(first) = summary.problems.first() {
+            let number = first.number;
+            text += &self.line(PLAIN, &format!("  Details: `quorate status incident:{number}`. To mute: `quorate mute {number} --for 2h`."));
+        }
+
         text += &self.nodes(status);
         text += &links::render(status.link_matrix.as_ref(), self.width);
 
@@ -98,7 +103,11 @@ impl StatusText<'_> {
         let first = format!("{HEAD}{title}{HEAD:#}: {headline}");
 
         let mut tiles = Vec::new();
-        for (name, tile) in summary.tiles() {
+        for (name, tile) in summary
+            .tiles()
+            .into_iter()
+            .chain([("Alerts", summary.alerts())])
+        {
             let (name, state) = (terminal::foreign(name), node_table::coloured(&tile));
             tiles.push(format!("{name} {state}"));
         }

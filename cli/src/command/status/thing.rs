@@ -1,11 +1,12 @@
-//! `quorate status THING`: one incident, or the open incidents of anything else.
+//! `quorate status THING`: one incident, or the health and the open incidents of anything else.
 
 use proto::v1::{self, ThingKind};
 use serde::Serialize;
+use views::details::Details;
 
-use super::Args;
+use super::{Args, table};
 use crate::client::{Client, ClientError};
-use crate::command::{incidents, severity};
+use crate::command::{incidents, node_table, severity};
 use crate::terminal::HEAD;
 use crate::{answer, terminal};
 
@@ -25,26 +26,36 @@ pub(super) fn ask(args: &Args, cluster: &str, name: &str) -> Result<String, Clie
     if args.json {
         return Ok(answer::to_line(&ThingStatus { thing, status }));
     }
-    Ok(status
-        .clusters
-        .iter()
-        .map(|cluster| render(&thing, cluster, terminal::width()))
-        .collect())
+
+    let mut text = table::pending_resets(&status, terminal::table_width());
+    for cluster in &status.clusters {
+        text += &render(&thing, cluster, terminal::width());
+    }
+    Ok(text)
+}
+
+fn details<'a>(thing: &v1::Thing, cluster: &'a v1::ClusterStatus) -> Option<Details<'a>> {
+    match thing.kind() {
+        ThingKind::Node => Details::of_node(cluster, &thing.id),
+        ThingKind::Guest => Details::of_guest(cluster, thing.id.parse().ok()?),
+        ThingKind::Switch => Details::of_switch(cluster, &thing.id),
+        _ => None,
+    }
 }
 
 fn render(thing: &v1::Thing, cluster: &v1::ClusterStatus, width: Option<usize>) -> String {
+    let details = details(thing, cluster);
+
     let mut paragraphs = Vec::new();
-    if thing.kind() != ThingKind::Incident {
+    if let Some(details) = &details {
+        paragraphs.push(node_table::heading(details, terminal::table_width()));
+    } else if thing.kind() != ThingKind::Incident {
         let count = match cluster.incidents.len() {
             0 => "no open incident".to_owned(),
             count => facts::text::counted(count, "open incident"),
         };
-        paragraphs.push(terminal::styled(
-            HEAD,
-            &format!("{}: {count}", thing.label),
-            2,
-            width,
-        ));
+        let heading = format!("{}: {count}", thing.label);
+        paragraphs.push(terminal::styled(HEAD, &heading, 2, width));
     }
 
     let mut shown = Vec::from_iter(&cluster.incidents);
@@ -52,5 +63,10 @@ fn render(thing: &v1::Thing, cluster: &v1::ClusterStatus, width: Option<usize>) 
     for incident in shown {
         paragraphs.push(incidents::render_incident(cluster, incident, width));
     }
-    paragraphs.join("\n")
+
+    let mut text = paragraphs.join("\n");
+    for list in details.iter().flat_map(|details| &details.lists) {
+        text += &node_table::list(list, terminal::table_width());
+    }
+    text
 }

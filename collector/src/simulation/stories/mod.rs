@@ -140,11 +140,11 @@ impl Story {
     fn advance(&mut self, ms: u64) {
         let end_ms = self.simulation.now_ms() + ms;
         while self.simulation.now_ms() < end_ms {
-            let sent = self.transcript.notifications;
+            let written = self.transcript.text.len();
             self.simulation.step(end_ms);
             self.transcript.follow(&self.simulation.collector.log);
 
-            if self.transcript.notifications > sent {
+            if self.transcript.text.len() > written {
                 self.take_screen();
             }
         }
@@ -157,7 +157,7 @@ impl Story {
             .screens
             .iter()
             .all(|known| known.line() != screen.line());
-        if is_new && !screen.problems().is_empty() {
+        if is_new && screen.has_news() {
             self.screens.push(screen);
         }
     }

@@ -1,4 +1,4 @@
-//! Checks the first screen during a story, as whoever gets a message would find it.
+//! Checks the first screen during a story, after each step of an incident and each message.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -40,8 +40,12 @@ impl Screen {
         }
     }
 
+    pub(super) fn has_news(&self) -> bool {
+        !self.problems().is_empty() || self.status.pending_reset.is_some()
+    }
+
     /// Returns the problems that are found now.
-    pub(super) fn problems(&self) -> Vec<&v1::Incident> {
+    fn problems(&self) -> Vec<&v1::Incident> {
         let mut problems = Summary::new(&self.status, &[]).problems;
         problems.retain(|incident| incident.is_found);
         problems
@@ -84,17 +88,31 @@ impl Screen {
 
     /// Fails if a node with a problem looks healthy. `UPDATE_EXPECT` cannot loosen this.
     pub(super) fn check(&self) -> Result<()> {
+        let marked = Vec::from_iter(self.marks().into_values().flatten());
+
         for incident in self.problems() {
-            let subject = incident.subject.as_ref().and_then(v1::Subject::node);
-            if let Some(node) = subject.and_then(|name| self.status.overview().node(name))
-                && Symbol::of_incident(incident) > Symbol::Plain
-            {
-                let (name, headline) = (&node.name, &incident.headline);
-                ensure!(
-                    node.state() != v1::State::Working,
-                    "{name} is not marked: {headline}"
-                );
+            // One incident can be about several nodes, of which some have recovered.
+            let is_of_node = incident
+                .subject
+                .as_ref()
+                .and_then(v1::Subject::node)
+                .is_some();
+            if is_of_node && Symbol::of_incident(incident) > Symbol::Plain {
+                let is_marked = marked.iter().any(|node| incident.concerns_node(node));
+                ensure!(is_marked, "no node is marked for: {}", incident.headline);
             }
+        }
+
+        for node in self
+            .status
+            .pending_reset
+            .iter()
+            .flat_map(|reset| &reset.nodes)
+        {
+            ensure!(
+                marked.contains(&node.as_str()),
+                "{node} is healthy, but is said to reset"
+            );
         }
         Ok(())
     }
@@ -169,9 +187,13 @@ pub(super) fn check_in_browser(
                 "{line}: {id} is not named"
             );
         }
+    }
 
+    // This check is slow, so it gets the screen with the most to say.
+    if let Some(busiest) = screens.iter().max_by_key(|screen| screen.line().len()) {
+        busiest.open(browser, folder.path())?;
         let barriers = browser.barriers()?.unwrap_or_default();
-        ensure!(barriers.is_empty(), "{line}: {barriers:#?}");
+        ensure!(barriers.is_empty(), "{barriers:#?}");
     }
     Ok(())
 }

@@ -114,8 +114,7 @@ fn tour(screen: &Screen, mut scene: Simulation) -> Result<()> {
     scene.cluster.set(Fault::BOOT_BROKEN, false)
 }
 
-/// Takes the README's pictures: a dead switch, the prediction for the other one, and the networks
-/// with two mistakes.
+/// Takes the README's pictures: a simulated failure, two mistakes on the first screen, and the history.
 pub(super) fn take_pictures(out: &Path) -> Result<()> {
     shell::need(&[
         ("chromium", "chromium"),
@@ -126,27 +125,23 @@ pub(super) fn take_pictures(out: &Path) -> Result<()> {
     let mut cluster = SimulatedCluster::start_with_past()?;
     let browser = cluster.browser()?;
     browser.look(Look::LIGHT)?;
-    cluster.set(Fault::SWITCH_OFF, true)?;
-    cluster.set(Fault::BOOT_BROKEN, true)?;
-    browser.wait_for_text("news", "pve-07")?;
-    browser.wait_for_text("news", "sw-b")?;
-    browser.wait_for_text("next", "all nodes lose quorum")?;
-    fs::write(out.join("now.png"), browser.picture()?)?;
 
-    browser.go_to(&cluster.url("/what-if"))?;
-    browser.click(".map .switch")?;
-    browser.wait_for_text("outcome", "all nodes lose quorum")?;
+    browser.go_to(&cluster.url("/?down=switch:sw-a&down=pve-03"))?;
+    browser.wait_for_text("outcome", "stays down")?;
     fs::write(out.join("what-if.png"), browser.picture()?)?;
 
-    cluster.set(Fault::SWITCH_OFF, false)?;
+    browser.go_to(&cluster.url("/history?range=7d"))?;
+    browser.wait_for_text("live", "live")?;
+    fs::write(out.join("history.png"), browser.picture()?)?;
+
     cluster.set(Fault::MTU_WRONG, true)?;
     cluster.set(Fault::VLAN_MISSING, true)?;
-    browser.go_to(&cluster.url("/network"))?;
-    browser.wait_for_text("guest-vlans", "does not carry VLAN 102")?;
-    browser.wait_for_text("network-summary", "1 of 5 networks degraded")?;
-    // After a minute, the plots are still empty.
-    browser.value("document.querySelectorAll('#guest-vlans ~ *').forEach((it) => it.remove())")?;
-    fs::write(out.join("network.png"), browser.picture()?)?;
+    browser.go_to(&cluster.url("/"))?;
+    browser.wait_for_text("news", "2 problems")?;
+    browser.wait_for_text("news", "chat ok")?;
+    browser.wait_for_text("nodes", "WARN")?;
+    fs::write(out.join("cluster.png"), browser.picture()?)?;
+
     println!("the pictures are in {}", out.display());
     Ok(())
 }
