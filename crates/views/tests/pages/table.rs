@@ -58,9 +58,9 @@ fn marks(site: &str, down: &[&str]) -> String {
 #[test]
 fn one_switch_costs_redundancy() {
     expect![[r#"
-        pve-01 warn, eno1 off, eno3 off, 0 bad, 25G 9000 warn
-        pve-02 warn, eno1 off, eno3 off, 0 bad, 25G 9000 warn
-        pve-03 warn, eno1 off, eno3 off, 0 bad, 25G 9000 warn
+        pve-01 warn, eno1 off, eno3 off, L0 bad, degraded warn
+        pve-02 warn, eno1 off, eno3 off, L0 bad, degraded warn
+        pve-03 warn, eno1 off, eno3 off, L0 bad, degraded warn
     "#]]
     .assert_eq(&marks(DEMO, &["switch:sw-a"]));
 }
@@ -80,7 +80,7 @@ fn dead_node_shows_the_fate_of_each_guest() {
     expect![[r#"
         pve-01 good
         pve-02 good
-        pve-03 off, eno1 off, eno3 off, eno2 off, eno4 off, 0 off, 1 off, nas off, ci-runner bad, wiki warn, redis warn, mail warn
+        pve-03 off, eno1 off, eno3 off, eno2 off, eno4 off, L0 off, L1 off, nas off, ci-runner bad, wiki warn, redis warn, mail warn
     "#]].assert_eq(&marks(DEMO, &["pve-03"]));
 }
 
@@ -97,9 +97,9 @@ fn lost_storage_hits_all_its_guests() {
 #[test]
 fn mesh_shows_its_peers() {
     expect![[r#"
-        pve-01 warn, pve-02 off, 0 warn
-        pve-02 off, nic0 off, pve-03 off, pve-01 off, 0 off, local-lvm off, web-2 bad
-        pve-03 warn, pve-02 off, 0 warn
+        pve-01 warn, pve-02 off, L0 warn
+        pve-02 off, nic0 off, pve-03 off, pve-01 off, L0 off, local-lvm off, web-2 bad
+        pve-03 warn, pve-02 off, L0 warn
     "#]]
     .assert_eq(&marks("extends = 'mesh-routed'", &["pve-02"]));
 }

@@ -113,18 +113,18 @@ fn every_healthy_layout_looks_healthy() {
 fn faults_mark_their_nodes() {
     expect![[r#"
         pve: Some data is missing
-          Quorum 8 of 8, can lose 3; HA ok
+          Quorum 8 of 8, can lose 3; HA ok; Alerts go nowhere: no receiver
           No agent on pve-08: run `quorate install` again
 
-          NODE      sw-a  sw-b  COROSYNC    STORAGE     VLANS     GUESTS  REBOOT
-          + pve-01  ++    ++    ++ 0.2 ms   + 25G 9000  + 3 of 3  4       GO
-          ! pve-02  ++    ++    +! 0.2 ms   + 25G 9000  + 3 of 3  4       ask
-          ! pve-03  ++    x+    ++ 0.2 ms   ! 25G 9000  ! 3 of 3  4       UNKNOWN
-          ! pve-04  ++    ++    +! 0.2 ms   + 25G 9000  + 3 of 3  4       UNKNOWN
-          ? pve-05  ??    ??    ?? no data  ? nas       ? 3       4       UNKNOWN
-          + pve-06  ++    ++    ++ 0.2 ms   + 25G 9000  + 3 of 3  4       UNKNOWN
-          + pve-07  ++    ++    ++ 0.2 ms   + 25G 9000  + 3 of 3  4       UNKNOWN
-          ? pve-08              no data                                   UNKNOWN
+          NODE      sw-a  sw-b  COROSYNC    STORAGE     VLANS       GUESTS  REBOOT
+          + pve-01  ++    ++    ++ 0.2 ms   + 25G 9000  + 3 of 3    4       GO
+          ! pve-02  ++    ++    +! 0.2 ms   + 25G 9000  + 3 of 3    4       ask
+          ! pve-03  ++    x+    ++ 0.2 ms   ! degraded  ! degraded  4       UNKNOWN
+          ! pve-04  ++    ++    +! 0.2 ms   + 25G 9000  + 3 of 3    4       UNKNOWN
+          ? pve-05  ??    ??    ?? no data  ? nas       ? 3         4       UNKNOWN
+          + pve-06  ++    ++    ++ 0.2 ms   + 25G 9000  + 3 of 3    4       UNKNOWN
+          + pve-07  ++    ++    ++ 0.2 ms   + 25G 9000  + 3 of 3    4       UNKNOWN
+          ? pve-08              no data                                     UNKNOWN
           (+ working, ! degraded, ? unknown, x broken)
 
                   LINK 1
@@ -189,7 +189,7 @@ fn incidents_are_sorted_by_the_attention_they_need() {
     ];
     expect![[r#"
         pve: 2 problems
-          Quorum 2 of 2, no vote to spare; HA ok
+          Quorum 2 of 2, no vote to spare; HA ok; Alerts go nowhere: no receiver
 
           #5 critical: switch sw-a is down
             What to do:
@@ -201,6 +201,7 @@ fn incidents_are_sorted_by_the_attention_they_need() {
             The fault is no longer seen. Wait: the incident closes once that is stable,
             usually after 30 s.
           #2 muted: switch sw-d is down
+          Details: `quorate status incident:5`. To mute: `quorate mute 5 --for 2h`.
 
           NODE      sw-a  sw-b  COROSYNC   STORAGE     VLANS     GUESTS  24 H    REBOOT
           + pve-01  ++    ++    ++ 0.2 ms  + 25G 9000  + 3 of 3  4       ______  GO
@@ -238,7 +239,8 @@ fn missing_data_is_no_all_clear() {
     status.unsaved_incident_updates = 2;
     expect![[r#"
         pve: Some data is missing
-          Quorum unknown; HA unknown, no node with quorum reports it
+          Quorum unknown; HA unknown, no node with quorum reports it; Alerts go nowhere:
+          no receiver
           This collector gives no verdicts while another one also claims the cluster
           Newer changes are not shown: the collector has not saved them yet
 
