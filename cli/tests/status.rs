@@ -237,6 +237,25 @@ fn part(event: u64, sentence: Option<&str>) -> v1::ListHistoryResponse {
     entry.map_or(Item::Start(cursor), Item::Entry).into()
 }
 
+fn overview() -> v1::Overview {
+    let states = [
+        ("pve-01", v1::State::Working),
+        ("pve-02", v1::State::Unspecified),
+    ];
+    let nodes = states.map(|(name, state)| v1::NodeOverview {
+        name: name.to_owned(),
+        state: state.into(),
+        membership: state.into(),
+        is_current: state == v1::State::Working,
+        ..v1::NodeOverview::default()
+    });
+
+    v1::Overview {
+        nodes: nodes.to_vec(),
+        switches: Vec::new(),
+    }
+}
+
 fn status() -> v1::GetStatusResponse {
     let node = v1::NodeStatus {
         node: "pve-01".to_owned(),
@@ -264,7 +283,7 @@ fn status() -> v1::GetStatusResponse {
             ledger_error: None,
             receivers: Vec::new(),
             undelivered_alerts: None,
-            overview: None,
+            overview: Some(overview()),
             pending_reset: None,
             subsystems: Vec::new(),
             votes: vec![v1::PartitionVotes {

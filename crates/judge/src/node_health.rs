@@ -69,6 +69,10 @@ impl<'a> NodeFaults<'a> {
             node.include(&health.status(&part(name.clone())));
         }
 
+        for status in health.unread_for_guests(name) {
+            node.include(&status);
+        }
+
         match traced.filter(|traced| traced.is_current) {
             Some(traced) => node.include_guest_needs(health, name, traced),
             None if node.state.is_usable() => node.add(State::Unknown, "its network is unknown"),

@@ -106,6 +106,10 @@
         else part.textContent = part.localName === "b" ? verdict.dataset.verdict || "UNKNOWN" : "";
       }
     }
+    for (const shape of document.querySelectorAll(".item:is(.good, .assumed) > svg")) {
+      shape.setAttribute("aria-label", "unknown");
+      shape.firstElementChild.setAttribute("href", "#unknown");
+    }
     mark("?");
   };
 

@@ -140,17 +140,21 @@ impl ClusterPage<'_> {
         }
     }
 
+    fn simulation(&self) -> Simulation<'_> {
+        Simulation {
+            overview: self.status.overview(),
+            failures: self.failures(),
+            outcome: self.outcome(),
+        }
+    }
+
     fn table(&self) -> TableHtml<'_> {
         let overview = self.status.overview();
 
         // Without an outcome, a grey part among green ones would pass for a harmless failure.
         let mut table = match self.outcome() {
             None => NodeTable::new(overview),
-            outcome => NodeTable::simulated(&Simulation {
-                overview,
-                failures: self.failures(),
-                outcome,
-            }),
+            Some(_) => NodeTable::simulated(&self.simulation()),
         };
 
         // History and verdicts are about the real cluster.

@@ -66,7 +66,8 @@ impl IncidentPage<'_> {
 
     fn symbol(&self) -> Symbol {
         match self.incident.closed_unix_ms {
-            Some(_) => Symbol::Good,
+            Some(_) if self.incident.recovery.is_some() => Symbol::Good,
+            Some(_) => Symbol::Plain,
             None => Symbol::of_severity(self.incident.severity()),
         }
     }

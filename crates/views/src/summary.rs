@@ -3,6 +3,7 @@
 
 use std::cmp::Reverse;
 
+use proto::v1::purpose::Kind;
 use proto::v1::{AgentState, ClusterStatus, Incident, PartitionVotes, State};
 
 use crate::item::Item;
@@ -100,6 +101,13 @@ impl<'a> Summary<'a> {
 
         let mut states = Vec::from_iter(nodes.iter().map(|node| node.state()));
         states.extend(status.subsystems.iter().map(|subsystem| subsystem.state()));
+        for need in nodes.iter().flat_map(|node| &node.needs) {
+            if matches!(need.kind(), Some(Kind::CorosyncLink(_)))
+                && need.state() == State::Unspecified
+            {
+                states.push(State::Unspecified);
+            }
+        }
         if nodes.is_empty() || status.unsaved_incident_updates > 0 {
             states.push(State::Unspecified);
         }
@@ -118,7 +126,9 @@ impl<'a> Summary<'a> {
             }
             tiles.push(("Quorum", item));
         }
-        if tiles.is_empty() {
+        let nodes = self.status.overview().nodes.as_slice();
+        let is_standalone = matches!(nodes, [node] if node.membership() == State::Absent);
+        if tiles.is_empty() && !is_standalone {
             let unknown = Item::state(Symbol::Unknown).with_hint("no node reports its votes");
             tiles.push(("Quorum", unknown));
         }

@@ -1,4 +1,4 @@
-//! `quorate status`: the cluster at a glance: votes, what is wrong, links, bonds, nodes.
+//! `quorate status`: the problems and the node table of a cluster, or the health of one thing.
 
 mod links;
 mod names;

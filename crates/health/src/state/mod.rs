@@ -179,6 +179,22 @@ impl<'a> Health<'a> {
         elements.into_iter().collect()
     }
 
+    /// Returns a status for each missing reading without which a node's guests cannot be judged.
+    pub fn unread_for_guests(&self, name: &NodeName) -> Vec<Status> {
+        let Some(node) = self.node(name) else {
+            return Vec::new();
+        };
+
+        let mut unread = Vec::new();
+        if node.guests().is_none() {
+            unread.push(Status::unread(node, Family::Guests));
+        }
+        if node.storage().is_none() {
+            unread.push(Status::unread(node, Family::Storage));
+        }
+        unread
+    }
+
     fn node(&self, name: &NodeName) -> Option<&FreshNode<'a>> {
         self.nodes.iter().find(|node| node.name() == name)
     }

@@ -6,6 +6,7 @@ use facts::guests::GuestKind;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 use health::element::Element;
+use health::purpose::Purpose;
 use health::state::{Guest, Harm, State};
 use health::topology::{
     FarEnd, GraphNode, Need, PathState, PortGrouping, Reporter, SwitchBasis, SwitchId, SwitchOf,
@@ -187,11 +188,16 @@ impl<'a> Builder<'a> {
         is_known.then_some(id)
     }
 
-    /// Returns `None` for a network that the node lacks on purpose.
+    /// Returns `None` for a network that the node lacks on purpose, and for an inactive storage
+    /// that nothing uses, such as a backup server that sleeps.
     fn need(&self, node: &Reporter<'_>, need: &Need) -> Option<v1::NeedOverview> {
         let attachment = self.survey.attachment(node, need, None);
-        let ports = attachment.ports.iter();
+        let is_idle = matches!(need.purpose, Purpose::Storage(_)) && !need.is_in_use();
+        if is_idle && attachment.state == Some(State::Broken) {
+            return None;
+        }
 
+        let ports = attachment.ports.iter();
         Some(v1::NeedOverview {
             purpose: Some((&need.purpose).into()),
             name: need.purpose.to_string(),

@@ -208,7 +208,9 @@ impl RowBuilder<'_> {
                 symbol: worst.symbol,
                 ..Item::plain(format!("{} of {all} hit", hurt.count()))
             },
-            None if !self.node.is_current => Item::default(),
+            None if !self.node.is_current || self.node.state() == State::Unspecified => {
+                Item::default()
+            }
             _ => Item::plain(all.to_string()),
         };
         cell

@@ -80,10 +80,39 @@ impl<'a> Simulation<'a> {
     }
 
     pub(super) fn need(&self, node: &NodeOverview, need: &NeedOverview) -> Symbol {
-        if self.is_node_off(&node.name) {
+        if self.is_node_off(&node.name) || self.is_storage_off(need) {
             return Symbol::Off;
         }
-        Symbol::of_need(need).max(self.loss(node, need))
+
+        let symbol = Symbol::of_need(need).max(self.loss(node, need));
+        if is_ceph(need) && symbol != Symbol::Bad && self.loses_ceph_node() {
+            return Symbol::Unknown;
+        }
+        symbol
+    }
+
+    fn is_storage_off(&self, need: &NeedOverview) -> bool {
+        let Some(Kind::Storage(id)) = need.kind() else {
+            return false;
+        };
+        self.parts()
+            .any(|part| matches!(part, Part::Storage(off) if off == id))
+    }
+
+    /// Whether a node leaves Ceph's networks. The what-if does not know if Ceph survives that.
+    pub(crate) fn loses_ceph_node(&self) -> bool {
+        if self.outcome.is_none() {
+            return false;
+        }
+
+        for node in &self.overview.nodes {
+            for need in node.needs.iter().filter(|need| is_ceph(need)) {
+                if self.membership(node).is_some() || self.loss(node, need) == Symbol::Bad {
+                    return true;
+                }
+            }
+        }
+        false
     }
 
     /// Returns what the failures alone do to a need.
@@ -170,6 +199,13 @@ impl<'a> Simulation<'a> {
 
         Some(Item::guest_state(guest)).filter(|state| state.symbol == Some(Symbol::Bad))
     }
+}
+
+fn is_ceph(need: &NeedOverview) -> bool {
+    matches!(
+        need.kind(),
+        Some(Kind::CephPublic(_) | Kind::CephCluster(_))
+    )
 }
 
 /// Words a forecast: `restarts on pve-02`.

@@ -1,6 +1,7 @@
 //! Snapshots of the status without colours, on simulated sites.
 
 use expect_test::{expect, expect_file};
+use facts::reading::Reading;
 use health::cluster::ConnectionState;
 use health::cluster::network_testing::{disconnect, pull};
 use judge::rule;
@@ -141,6 +142,16 @@ fn faults_mark_their_nodes() {
           corosync link 1: pve-04 hears pve-02, but not the other way round
     "#]]
     .assert_eq(&show(troubled(8)));
+}
+
+#[test]
+fn unread_guests_are_no_good_news() {
+    let mut fixture = demo(2);
+    fixture.edit("pve-02", |report| report.guests = Reading::NeverHeard);
+
+    let text = show(status(&fixture));
+    assert!(text.starts_with("pve: Some data is missing"), "{text}");
+    assert!(text.contains("? pve-02"), "{text}");
 }
 
 #[test]
