@@ -85,6 +85,10 @@ enum AlertsError {
         "only root on the collector's machine can change receivers, because they can run programs there. Use sudo there, or run `{0}`"
     )]
     NotOnCollector(String),
+    #[error(
+        "only root on the collector's machine can change receivers: run `{command}`. For the collector on this machine, run `quorate-collector receiver {verb}` as root"
+    )]
+    OtherCollector { command: String, verb: String },
     #[error("a node cannot send test alerts. Use Settings on the page, or run `{0}`")]
     NotOperator(String),
     #[error("cannot run quorate-collector")]
@@ -240,11 +244,23 @@ fn edit(args: &Args, verb: &str, words: &[&str]) -> ExitCode {
             if let Some(Action::Remove { .. }) = args.action {
                 command += " NAME";
             }
-            AlertsError::NotOnCollector(command)
+            // A node can host the collector of another cluster.
+            if is_collector_installed() {
+                AlertsError::OtherCollector {
+                    command,
+                    verb: verb.to_owned(),
+                }
+            } else {
+                AlertsError::NotOnCollector(command)
+            }
         }
         Err(error) => error.into(),
     };
     answer::give(Err(error), args.json)
+}
+
+fn is_collector_installed() -> bool {
+    std::env::current_exe().is_ok_and(|own| own.with_file_name("quorate-collector").is_file())
 }
 
 /// Returns the command that does the same on the collector's machine.

@@ -59,7 +59,9 @@ impl fmt::Display for Action {
             Self::Configure(CollectorSettings { config: None, .. }) => {
                 f.write_str("set the heartbeat in collector.toml")
             }
-            Self::Configure(_) => f.write_str("replace collector.toml"),
+            Self::Configure(_) => {
+                f.write_str("replace collector.toml (drops receivers from `quorate alerts add`)")
+            }
             Self::SetUp { address } => write!(f, "set up a collector at {address}"),
             Self::Start => f.write_str("start the collector"),
             Self::Join(NameState::Free) => f.write_str("join the collector"),

@@ -141,6 +141,16 @@ impl RouteRow {
 }
 
 impl RouteRow {
+    /// Whether the route leaves out some warnings or critical alerts.
+    pub(super) fn has_filter(&self) -> bool {
+        self.severity > Severity::Warning
+            || !self.rules.is_empty()
+            || !self.nodes.is_empty()
+            || !self.clusters.is_empty()
+            || !self.days.is_empty()
+            || self.hours.from_min != self.hours.to_min
+    }
+
     pub(super) fn leads_to(&self, receiver: &str) -> bool {
         self.to.iter().any(|to| to.fits(receiver))
     }

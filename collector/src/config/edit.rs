@@ -60,6 +60,23 @@ impl ConfigText {
         !routes.is_empty() && !routes.iter().any(|route| route.leads_to(name))
     }
 
+    /// Whether there are routes, and each one has a filter.
+    pub(crate) fn filters_all_routes(&self) -> bool {
+        let routes = &self.config.routes;
+        !routes.is_empty() && routes.iter().all(|route| route.has_filter())
+    }
+
+    /// Whether routes lead to this receiver, and each of them has a filter.
+    pub(crate) fn filters_routes_to(&self, name: &str) -> bool {
+        let mut routes = self
+            .config
+            .routes
+            .iter()
+            .filter(|route| route.leads_to(name))
+            .peekable();
+        routes.peek().is_some() && routes.all(|route| route.has_filter())
+    }
+
     pub(crate) fn is_public(&self) -> bool {
         fs::metadata(&self.path).is_ok_and(|file| file.mode() & OTHERS_READ != 0)
     }
@@ -85,6 +102,24 @@ impl ConfigText {
             kinds.and_then(|kinds| kinds.get(receiver.kind)),
             receiver.row,
         )?;
+        spans.extend(self.own_route_spans(name)?);
+
+        let (_, rest) = self.split_lines(&spans);
+        Self::parse(&self.path, rest)
+            .context("nothing was changed; first take the receiver out of its routes")
+    }
+
+    /// Returns the text of the routes that name only this receiver.
+    pub(crate) fn own_routes(&self, name: &str) -> anyhow::Result<String> {
+        let (routes, _) = self.split_lines(&self.own_route_spans(name)?);
+        Ok(routes)
+    }
+
+    fn own_route_spans(&self, name: &str) -> anyhow::Result<Vec<Range<usize>>> {
+        let receiver = self.config.receivers.find(name)?;
+        let document = DeValue::Table(DeTable::parse(&self.text)?.into_inner());
+
+        let mut spans = Vec::new();
         for (row, route) in self.config.routes.iter().enumerate() {
             if route
                 .to
@@ -94,20 +129,25 @@ impl ConfigText {
                 spans.extend(self.spans(document.get("route"), row)?);
             }
         }
+        Ok(spans)
+    }
 
-        let (mut text, mut start) = (String::new(), 0);
+    /// Returns the lines that overlap a span, and all other lines.
+    fn split_lines(&self, spans: &[Range<usize>]) -> (String, String) {
+        let (mut inside, mut outside, mut start) = (String::new(), String::new(), 0);
         for line in self.text.split_inclusive('\n') {
             let end = start + line.len();
-            if !spans
+            if spans
                 .iter()
                 .any(|span| span.start < end && start < span.end)
             {
-                text += line;
+                inside += line;
+            } else {
+                outside += line;
             }
             start = end;
         }
-        Self::parse(&self.path, text)
-            .context("nothing was changed; first take the receiver out of its routes")
+        (inside, outside)
     }
 
     /// Returns the positions of the header and the values of one `[[table]]`.
@@ -200,6 +240,19 @@ mod tests {
         );
         let rest = parse(&text).unwrap().without_receiver("B").unwrap();
         assert_eq!(rest.text, format!("# 1\n# 2\n# 3\n{A}{route}"));
+    }
+
+    #[test]
+    fn removal_can_leave_only_filtered_routes() {
+        let own = "[[route]]\nto = ['a']\n";
+        let narrow = "[[route]]\nto = ['*']\nclusters = ['lab']\n";
+        let file = parse(&format!("{A}[[receiver.proxmox]]\n{own}{narrow}")).unwrap();
+
+        assert_eq!(file.own_routes("a").unwrap(), own);
+        assert!(file.filters_routes_to("root"));
+        assert!(!file.filters_routes_to("a"));
+        assert!(!file.filters_all_routes());
+        assert!(file.without_receiver("a").unwrap().filters_all_routes());
     }
 
     #[test]

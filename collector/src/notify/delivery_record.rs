@@ -29,6 +29,8 @@ pub(crate) struct DeliveryRecord {
     pub(super) destination: String,
     last_unix_ms: AtomicI64,
     saved_unix_ms: AtomicI64,
+    /// The last attempt to deliver failed.
+    is_failing: AtomicBool,
     /// Keeps a hung disk from taking one thread for each alert.
     is_saving: AtomicBool,
 }
@@ -41,6 +43,7 @@ impl DeliveryRecord {
             destination: to_hex(&fingerprint(settings.as_bytes())),
             last_unix_ms: AtomicI64::new(NEVER),
             saved_unix_ms: AtomicI64::new(NEVER),
+            is_failing: AtomicBool::new(false),
             is_saving: AtomicBool::new(false),
         }
     }
@@ -67,6 +70,7 @@ impl DeliveryRecord {
     /// Records a delivery, and saves it in the background.
     pub(super) fn delivered(self: Arc<Self>, unix_ms: i64) {
         self.last_unix_ms.store(unix_ms, SeqCst);
+        self.is_failing.store(false, SeqCst);
         let is_due = unix_ms.abs_diff(self.saved_unix_ms.load(SeqCst)) >= SAVE_EVERY_MS;
         if self.path.is_none() || !is_due || self.is_saving.swap(true, SeqCst) {
             return;
@@ -77,6 +81,33 @@ impl DeliveryRecord {
             if self.save(unix_ms).is_ok() {
                 self.saved_unix_ms.store(unix_ms, SeqCst);
             }
+            self.is_saving.store(false, SeqCst);
+            if self.is_failing.load(SeqCst) {
+                self.delete();
+            }
+        });
+    }
+
+    /// Deletes the file at the first failure, so that a restart does not show the receiver as ok.
+    pub(super) fn failed(self: Arc<Self>) {
+        if !self.is_failing.swap(true, SeqCst) {
+            self.delete();
+        }
+    }
+
+    fn delete(self: Arc<Self>) {
+        let Some(path) = self.path.clone() else {
+            return;
+        };
+        // A save that is under way deletes the file when it ends.
+        if self.is_saving.swap(true, SeqCst) {
+            return;
+        }
+
+        spawn_blocking(move || {
+            // There is no file if nothing was ever delivered.
+            let _ = fs::remove_file(path);
+            self.saved_unix_ms.store(NEVER, SeqCst);
             self.is_saving.store(false, SeqCst);
         });
     }

@@ -125,6 +125,9 @@ impl DeliveryHealth {
 
     /// Records a failure. Returns whether it is the first one since the last delivery.
     pub(super) fn failed(&self, name: &str, why: &str, is_critical: bool) -> bool {
+        if let Some(record) = self.lock().get(name).and_then(|state| state.record.clone()) {
+            record.failed();
+        }
         self.change(name, |failure| {
             let is_first = failure.is_none();
             renew(failure, why).is_critical |= is_critical;

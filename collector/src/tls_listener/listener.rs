@@ -1,7 +1,7 @@
 //! A TLS listener: accepts connections, performs their handshakes and admits permitted clients.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use facts::text::error_chain;
 use jiff::Timestamp;
+use nix::libc::EAFNOSUPPORT;
 use rustls::pki_types::CertificateDer;
 use rustls::{CertificateError, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -169,7 +170,16 @@ pub(crate) fn bind_with_send_buffer(
     bytes: Option<u32>,
 ) -> io::Result<TcpListener> {
     let socket = if address.is_ipv6() {
-        TcpSocket::new_v6()?
+        match TcpSocket::new_v6() {
+            // The kernel was started with `ipv6.disable=1`.
+            Err(error)
+                if address.ip().is_unspecified() && error.raw_os_error() == Some(EAFNOSUPPORT) =>
+            {
+                let any = SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port()));
+                return bind_with_send_buffer(any, bytes);
+            }
+            socket => socket?,
+        }
     } else {
         TcpSocket::new_v4()?
     };

@@ -153,6 +153,13 @@ pub(super) fn probe(name: &str) -> anyhow::Result<()> {
         bail!("the test was not delivered: {}", escape_unprintable(&why));
     }
 
+    // A program that works here can still fail in the service's sandbox.
+    if receiver.kind == "command" {
+        return print(
+            "The program ran, but outside the service's sandbox. Test it there with `quorate alerts test`.",
+        );
+    }
+
     let record = DeliveryRecord::new(Some(&config.state_dir), &receiver);
     if let Err(error) = record.save(wall_clock::unix_ms()) {
         note(format!(
@@ -166,6 +173,11 @@ fn report(mut before: ConfigText, name: &str) -> anyhow::Result<()> {
     print(format!("Added {name} to {}.", before.path.display()))?;
     if before.lacks_route(name) {
         print("No route led to it, so it got one for all warnings and critical alerts.")?;
+    }
+    if before.filters_routes_to(name) {
+        print(
+            "All routes to it have filters, so it gets only the alerts that match. For all alerts, give it a [[route]] without filters.",
+        )?;
     }
     if before.is_public() {
         note(

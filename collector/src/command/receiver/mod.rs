@@ -13,7 +13,7 @@ use tokio::runtime::{Builder, Runtime};
 use super::{ConfigArg, become_owner};
 use crate::config::Config;
 use crate::config::edit::ConfigText;
-use crate::exit::print;
+use crate::exit::{note, print};
 use crate::identity::Identities;
 use crate::process::running;
 
@@ -46,12 +46,24 @@ pub(crate) fn run(command: &ReceiverCommand) -> anyhow::Result<()> {
 
 fn remove(place: &ConfigArg, name: &str) -> anyhow::Result<()> {
     let file = ConfigText::open(place.config.as_deref())?;
-    let file = file.change(|file| file.without_receiver(name))?;
+    let mut routes = String::new();
+    let file = file.change(|file| {
+        routes = file.own_routes(name)?;
+        file.without_receiver(name)
+    })?;
 
     print(format!(
         "Removed {name}. The old file is {}.",
         file.backup().display()
     ))?;
+    if !routes.is_empty() {
+        print(format!("Also removed its routes:\n{}", routes.trim_end()))?;
+    }
+    if file.filters_all_routes() {
+        note(
+            "warning: all remaining routes have filters. An alert that matches none goes nowhere.",
+        );
+    }
     if file.config.receivers.names().is_empty() {
         print("That was the last receiver. Add one with `quorate alerts add`.")?;
     }
