@@ -1,15 +1,14 @@
 //! The Alerts service: mutes.
 //!
 //! The Gate service authorizes each request, and the task that owns the cluster stores the result.
-//! A mute is stored before its acceptances and ended after them, so that a failure in between never
-//! leaves a verdict milder than the operator believes.
+//! A mute is stored before its acceptances and ended or replaced after them, so that a failure in
+//! between never leaves a verdict milder than the operator believes.
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use alerts::alert::{Mute, MuteRefusal, MuteRequest, NewMute, moment};
-use alerts::incident::Incident;
+use alerts::alert::{AlertStep, Mute, MuteRequest, NewMute, moment};
 use health::element::Element;
 use judge::gate::{self, ReasonKind, RequestOutcome};
 use proto::v1;
@@ -81,6 +80,34 @@ impl AlertsService {
         outcome
     }
 
+    /// Revokes acceptances. Stops at the first failure, and returns its outcome.
+    async fn revoke(
+        &self,
+        asker: &Asker,
+        cluster: &KnownCluster,
+        acceptances: &BTreeSet<(ReasonKind, Element)>,
+    ) -> Result<Option<v1::Outcome>, Status> {
+        for (kind, subject) in acceptances {
+            let named = [format!("{} of {subject}", kind.name())];
+            let revoke = LeaseRequest::RevokeAcceptance {
+                kind: kind.name().to_owned(),
+                subject: subject.to_string(),
+                by: asker.name(),
+            };
+            let response = self
+                .gate
+                .change(asker, cluster, ("revoke", &named), revoke)
+                .await?;
+
+            // A refusal means that the acceptance has already ended.
+            let outcome = response.outcome.unwrap_or_default();
+            if !outcome.is_done() && outcome.status() != v1::OutcomeStatus::Refused {
+                return Ok(Some(outcome));
+            }
+        }
+        Ok(None)
+    }
+
     async fn begin(&self, asker: &Asker, request: v1::MuteRequest) -> Result<v1::Outcome, Status> {
         let cluster = self.gate.authorize(asker, &request.cluster, &[])?;
         let reason = line("reason", &request.reason)?;
@@ -108,9 +135,12 @@ impl AlertsService {
             reason,
             accepted: warnings.clone(),
         };
-        let mut outcome = self
-            .change(asker, &cluster, &keeper, MuteRequest::Begin(new))
-            .await;
+        let begin = MuteRequest::Begin(new);
+        let dropped = dropped_acceptances(&keeper, &begin);
+        if let Some(failure) = self.revoke(asker, &cluster, &dropped).await? {
+            return Ok(failure);
+        }
+        let mut outcome = self.change(asker, &cluster, &keeper, begin).await;
 
         for (kind, subject) in warnings {
             if !outcome.is_done() {
@@ -158,23 +188,8 @@ impl AlertsService {
             .alerts
             .mutes_about(incident, &view.incidents, keeper.now().unix_ms)
         {
-            for (kind, subject) in &mute.accepted {
-                let named = [format!("{} of {subject}", kind.name())];
-                let revoke = LeaseRequest::RevokeAcceptance {
-                    kind: kind.name().to_owned(),
-                    subject: subject.to_string(),
-                    by: asker.name(),
-                };
-                let response = self
-                    .gate
-                    .change(asker, &cluster, ("revoke", &named), revoke)
-                    .await?;
-
-                // A refusal means that the acceptance has already ended.
-                let outcome = response.outcome.unwrap_or_default();
-                if !outcome.is_done() && outcome.status() != v1::OutcomeStatus::Refused {
-                    return Ok(outcome);
-                }
+            if let Some(failure) = self.revoke(asker, &cluster, &mute.accepted).await? {
+                return Ok(failure);
             }
         }
 
@@ -233,19 +248,30 @@ impl Alerts for AlertsService {
     }
 }
 
+/// Returns what the replaced mutes accept and the new one does not. An invalid request drops nothing.
+fn dropped_acceptances(keeper: &Keeper, request: &MuteRequest) -> BTreeSet<(ReasonKind, Element)> {
+    let (view, now_unix_ms) = (keeper.view(), keeper.now().unix_ms);
+    let step = request.step(&view.alerts, &view.incidents, &view.found, now_unix_ms);
+    let Ok(AlertStep::Muted(new)) = step else {
+        return BTreeSet::new();
+    };
+
+    let mut dropped = BTreeSet::new();
+    for old in view.alerts.mutes(now_unix_ms) {
+        if old.is_replaced_by(&new) {
+            dropped.extend(old.accepted.difference(&new.accepted).cloned());
+        }
+    }
+    dropped
+}
+
 /// Returns the warnings of an incident that can be accepted, or why there are none.
 fn acceptable(
     known: &LeaseView<'_>,
     number: u64,
 ) -> Result<BTreeSet<(ReasonKind, Element)>, String> {
-    let Some(incident) = known
-        .view
-        .incidents
-        .incident(number)
-        .filter(Incident::is_open)
-    else {
-        return Err(MuteRefusal::NoIncident(number).to_string());
-    };
+    let incidents = &known.view.incidents;
+    let incident = NewMute::target(incidents, number).map_err(|why| why.to_string())?;
 
     let found = &known.view.found;
     let faults = [incident.cause].into_iter().chain(incident.open_faults());
@@ -256,6 +282,19 @@ fn acceptable(
         return Err(format!(
             "#{number} has no warning that verdicts can accept now: mute it without accepting"
         ));
+    }
+
+    let covered = gate::covered_by(&known.scene(), found, &warnings);
+    for fault in incidents.open() {
+        if let Some(other) = fault.finding(found)
+            && !own.contains(&other)
+            && covered.iter().any(|one| one.covers(other))
+        {
+            return Err(format!(
+                "accepting #{number} would also accept {} of {}, which is not part of it: mute it without accepting",
+                other.rule, other.subject
+            ));
+        }
     }
     Ok(warnings)
 }

@@ -153,8 +153,11 @@ async fn operator_can_mute_accept_and_unmute() {
         reason: String::new(),
         ..mute(number)
     };
-    check(anna.mute(accepting).await, Done);
+    check(anna.mute(accepting.clone()).await, Done);
     check(anna.mute(mute(number)).await, Done);
+    assert_eq!(mutes(&mut anna).await.acceptances, []);
+
+    check(anna.mute(accepting).await, Done);
     let list = mutes(&mut anna).await;
     assert_eq!((list.mutes.len(), list.acceptances.len()), (1, 1));
 

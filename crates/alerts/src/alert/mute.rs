@@ -28,7 +28,7 @@ pub struct Mute {
     pub until_unix_ms: i64,
     pub by: String,
     pub reason: String,
-    /// The acceptances to revoke if somebody ends the mute.
+    /// The acceptances to revoke if somebody ends or replaces the mute.
     pub accepted: BTreeSet<(ReasonKind, Element)>,
     faults: Vec<Extent>,
 }
@@ -41,6 +41,8 @@ struct Extent {
     severity: Severity,
     nodes: BTreeSet<NodeName>,
     hurt: BTreeSet<(u32, Harm)>,
+    symptoms: BTreeSet<Element>,
+    values: Vec<u32>,
 }
 
 impl Extent {
@@ -51,11 +53,15 @@ impl Extent {
             severity: fault.said.severity,
             nodes: fault.said.nodes.clone(),
             hurt: BTreeSet::new(),
+            symptoms: BTreeSet::new(),
+            values: Vec::new(),
         };
 
         if let Some(found) = fault.finding(findings) {
             extent.severity = extent.severity.max(found.severity);
             extent.nodes.extend(found.nodes.iter().cloned());
+            extent.symptoms.clone_from(&found.symptoms);
+            extent.values.clone_from(&found.values);
         }
         for hurt in fault
             .said
@@ -93,11 +99,11 @@ impl Mute {
         self.known(fault.rule, &fault.subject).is_some()
     }
 
-    /// Whether a newer mute is about the same problem.
-    pub(super) fn is_replaced_by(&self, newer: &Self) -> bool {
+    /// Whether a newer mute has the same number or exactly the same faults.
+    pub fn is_replaced_by(&self, newer: &Self) -> bool {
         let mut faults = newer.faults.iter();
-        self.incident == newer.incident
-            || faults.any(|fault| self.known(fault.rule, &fault.subject).is_some())
+        let knows_all = faults.all(|fault| self.known(fault.rule, &fault.subject).is_some());
+        self.incident == newer.incident || (knows_all && self.faults.len() == newer.faults.len())
     }
 
     /// Whether this fault of the incident is no worse news than what was muted.
@@ -113,10 +119,17 @@ impl Mute {
             }
         }
 
-        match self.known(fault.rule, &fault.subject) {
-            Some(known) => now.severity <= known.severity && now.nodes.is_subset(&known.nodes),
-            None => self.covers_new(fault, &now, incident),
+        let Some(known) = self.known(fault.rule, &fault.subject) else {
+            return self.covers_new(fault, &now, incident);
+        };
+
+        // A fault that is about to close has no finding, and so no values to compare.
+        if fault.finding(findings).is_some() && now.values != known.values {
+            return false;
         }
+        now.severity <= known.severity
+            && now.nodes.is_subset(&known.nodes)
+            && now.symptoms.is_subset(&known.symptoms)
     }
 
     /// Whether a fault that came later is only a mild effect or cause of a muted one.
@@ -160,8 +173,10 @@ impl Alerts {
 
         let mut needed = Vec::new();
         for fault in incident.open_faults() {
-            let mut mutes = related.iter();
-            needed.push(*mutes.find(|mute| mute.covers(fault, incident, findings))?);
+            let covering = related
+                .iter()
+                .filter(|mute| mute.covers(fault, incident, findings));
+            needed.push(*covering.max_by_key(|mute| mute.until_unix_ms)?);
         }
         needed.into_iter().min_by_key(|mute| mute.until_unix_ms)
     }
@@ -173,12 +188,18 @@ impl Alerts {
         incidents: &Incidents,
         now_unix_ms: i64,
     ) -> Vec<&Mute> {
-        let incident = incidents.incident(number);
+        if let Some(exact) = self.mutes(now_unix_ms).find(|mute| mute.incident == number) {
+            return vec![exact];
+        }
+
+        // An old number does not stand for the larger incident that it has merged into.
+        let incident = incidents
+            .incident(number)
+            .filter(|incident| incident.number == number);
         let faults = incident.map(|incident| incident.faults).unwrap_or_default();
 
         let mut mutes = Vec::from_iter(self.mutes(now_unix_ms));
-        mutes
-            .retain(|mute| mute.incident == number || faults.iter().any(|fault| mute.knows(fault)));
+        mutes.retain(|mute| faults.iter().any(|fault| mute.knows(fault)));
         mutes
     }
 
@@ -228,6 +249,10 @@ pub enum MuteRefusal {
     TooMany,
     #[error("there is no open incident #{0}: `quorate status` lists them")]
     NoIncident(Number),
+    #[error(
+        "#{old} is now part of #{current}: see `quorate status {current}` before you mute that"
+    )]
+    Merged { old: Number, current: Number },
     #[error("cannot mute #{0}: a node is about to reset itself")]
     ResetPending(Number),
     #[error("#{0} is not muted: `quorate mute` lists what is")]
@@ -245,8 +270,7 @@ impl MuteRequest {
     ) -> Result<AlertStep, MuteRefusal> {
         match self {
             Self::Begin(new) => {
-                let incident = incidents.incident(new.incident).filter(Incident::is_open);
-                let incident = incident.ok_or(MuteRefusal::NoIncident(new.incident))?;
+                let incident = NewMute::target(incidents, new.incident)?;
                 new.step(alerts, &incident, findings, now_unix_ms)
             }
             Self::End { incident } => {
@@ -263,6 +287,19 @@ impl MuteRequest {
 }
 
 impl NewMute {
+    /// Returns the open incident with exactly this number.
+    pub fn target(incidents: &Incidents, number: Number) -> Result<Incident<'_>, MuteRefusal> {
+        let incident = incidents.incident(number).filter(Incident::is_open);
+        let incident = incident.ok_or(MuteRefusal::NoIncident(number))?;
+        if incident.number != number {
+            return Err(MuteRefusal::Merged {
+                old: number,
+                current: incident.number,
+            });
+        }
+        Ok(incident)
+    }
+
     fn step(
         &self,
         alerts: &Alerts,
@@ -290,15 +327,10 @@ impl NewMute {
             mute.faults.push(Extent::of(fault, findings));
         }
 
-        let mut others = 0;
-        for old in alerts.mutes(now_unix_ms) {
-            if old.is_replaced_by(&mute) {
-                mute.accepted.extend(old.accepted.iter().cloned());
-            } else {
-                others += 1;
-            }
-        }
-        if others >= MAX_MUTES {
+        let others = alerts
+            .mutes(now_unix_ms)
+            .filter(|old| !old.is_replaced_by(&mute));
+        if others.count() >= MAX_MUTES {
             return Err(MuteRefusal::TooMany);
         }
         Ok(AlertStep::Muted(Box::new(mute)))

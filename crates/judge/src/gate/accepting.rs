@@ -125,6 +125,20 @@ pub fn acceptable(
     keys
 }
 
+/// Returns all findings that accepting these warnings would cover.
+pub fn covered_by(
+    scene: &Scene<'_>,
+    found: &[Finding],
+    warnings: &BTreeSet<(ReasonKind, Element)>,
+) -> Vec<AcceptedFinding> {
+    let mut covered = Vec::new();
+    for (kind, subject) in warnings {
+        let findings = standing(scene, found, *kind).remove(subject);
+        covered.extend(findings.unwrap_or_default());
+    }
+    covered
+}
+
 /// Finds the acceptance to revoke.
 pub fn revoke_acceptance<'a>(
     leases: &'a Leases,

@@ -159,6 +159,22 @@ fn new_mute_replaces_the_old_one() {
 }
 
 #[test]
+fn mute_of_a_part_outlasts_that_of_the_merged_incident() {
+    let mut harness = AlertHarness::muted();
+    harness.opens(2, "port-down", bond("pve-01"), Severity::Critical);
+    harness.under(1, 2);
+    assert_eq!(
+        harness.mute(1, MIN),
+        Err(MuteRefusal::Merged { old: 1, current: 2 })
+    );
+
+    harness.mute(2, MIN).unwrap();
+    harness.request(&MuteRequest::End { incident: 2 }).unwrap();
+    let left = harness.alerts.mutes(harness.now).map(|mute| mute.incident);
+    assert_eq!(Vec::from_iter(left), [1]);
+}
+
+#[test]
 fn invalid_requests_are_refused() {
     let mut harness = AlertHarness::muted();
     for for_ms in [0, -1, 367 * 24 * 60 * MIN] {
