@@ -87,7 +87,7 @@ pub(crate) fn name(failure: &Failure, overview: &Overview) -> String {
         None => "an unknown part".to_owned(),
     };
     match failure.is_mute {
-        true => format!("{name} (mute)"),
+        true => format!("{name} (hanging)"),
         false => name,
     }
 }

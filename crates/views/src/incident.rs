@@ -8,7 +8,7 @@ use proto::v1::{
 use crate::convert::HasText;
 use crate::parts::{self, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
-use crate::text;
+use crate::{causes, text};
 
 #[derive(Debug, Template)]
 #[template(path = "incident.html", blocks = ["incident", "cause", "fix", "lines", "act"])]
@@ -104,6 +104,11 @@ impl IncidentPage<'_> {
 
     /// Returns the changes that came just before the incident opened or came back.
     fn suspects(&self) -> Vec<&SettingChange> {
+        // Advice is often far older than its incident.
+        if causes::is_weak_point(self.incident) {
+            return Vec::new();
+        }
+
         let starts = [self.incident.opened_unix_ms, self.incident.since_unix_ms()];
         let mut suspects = Vec::new();
         for change in self.changes {

@@ -137,7 +137,7 @@ impl<'a> LinkPicture<'a> {
             };
             lines.push((
                 Symbol::Bad,
-                format!("{} {verb} nobody", self.names(&cut_off)),
+                format!("{} {verb} nobody on this link", self.names(&cut_off)),
             ));
         }
         let is_explained = |node: &usize| cut_off.contains(node) || silent.contains(node);
