@@ -1,10 +1,11 @@
 //! A word with its symbol: the smallest part of the tables that page and terminal share.
 
+use askama::filters::Safe;
 use proto::v1::failure::Part;
 use proto::v1::{GuestOverview, NeedOverview, NodeInterface, State};
 
 use crate::links::Links;
-use crate::parts::Symbol;
+use crate::parts::{self, Html, Symbol};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Item {
@@ -63,6 +64,10 @@ impl Item {
     pub(crate) fn of_part(mut self, part: Part) -> Self {
         self.target = Some(Target::Part(part));
         self
+    }
+
+    pub(crate) fn shape(&self) -> Html {
+        self.symbol.map_or(Safe(String::new()), parts::symbol)
     }
 
     pub(crate) fn of_guest(mut self, id: u32) -> Self {

@@ -9,7 +9,6 @@ use jiff::Timestamp;
 pub(crate) use proto::json::word as severity_word;
 use proto::v1::{Answer, Incident, Rank, Reason, Severity, State};
 
-use crate::item::Item;
 use crate::text;
 
 /// HTML that a template inserts without escaping.
@@ -132,11 +131,6 @@ pub(crate) fn symbol(symbol: Symbol) -> Html {
     Safe(format!(
         "<svg class=\"symbol {name}\" aria-hidden=\"true\"><use href=\"#{name}\"/></svg>"
     ))
-}
-
-/// The shape of an item, if it has one.
-pub(crate) fn shape(item: &Item) -> Html {
-    item.symbol.map_or(Safe(String::new()), symbol)
 }
 
 /// The shape for the health of an element. It can stand without a word, so it has a label.
