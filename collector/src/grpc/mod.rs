@@ -4,7 +4,6 @@
 pub(crate) mod accepted;
 pub mod alerts;
 pub(crate) mod ceph;
-pub(crate) mod delivery;
 pub mod enrol;
 mod find_cluster;
 pub mod fleet;

@@ -23,7 +23,7 @@ pub struct ReceiverHealth {
 }
 
 impl ReceiverHealth {
-    pub(super) fn message(&self) -> v1::Receiver {
+    pub(crate) fn message(&self) -> v1::Receiver {
         v1::Receiver {
             name: self.name.clone(),
             kind: self.kind.clone(),

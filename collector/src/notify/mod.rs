@@ -14,6 +14,7 @@ mod mask;
 mod message_json;
 pub(crate) mod outbox;
 mod parts;
+pub(crate) mod receiver_service;
 pub(crate) mod receivers;
 mod row;
 pub(crate) mod sample;

@@ -10,11 +10,11 @@ use proto::v1::delivery_server::{Delivery, DeliveryServer};
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 
-use super::receivers::ReceiverHealth;
+use super::receivers::find_name;
+use super::{DeliveryHealth, DeliveryService, Transport};
 use crate::authorization::rate_limit::RateLimit;
 use crate::authorization::role::asker;
-use crate::notify::receivers::find_name;
-use crate::notify::{DeliveryHealth, DeliveryService, Transport};
+use crate::grpc::receivers::ReceiverHealth;
 
 const MESSAGE_BYTES: usize = 1 << 10;
 /// For each receiver, from all callers together. Tests must not use up a service's own limit.
