@@ -66,7 +66,9 @@ impl SimulatedCluster {
 
     /// Like `start`, with 30 days of incidents, maintenance, changes and measurements.
     pub fn start_with_past() -> Result<Self> {
-        let cluster = Self::launch(SiteSize::DEMO, crate::past::write)?;
+        let cluster = Self::launch(SiteSize::DEMO, |dir| {
+            crate::past::write(dir, SiteSize::DEMO.nodes)
+        })?;
         cluster.wait_for_exit_code(&["check", "pve-03"], |code| code == GO)?;
         Ok(cluster)
     }

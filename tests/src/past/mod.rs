@@ -26,7 +26,6 @@ use site::{Node, Site};
 
 use crate::fault::Fault;
 use crate::fleet::{FIRST_CLUSTER, demo_site};
-use crate::simulated::SiteSize;
 
 const HOUR: Minutes = 60;
 /// The time of day of last night's incident, in UTC.
@@ -48,8 +47,8 @@ struct Past {
 }
 
 /// Writes the past of the demo's site into the new ledger in this directory.
-pub(crate) fn write(state_dir: &Path) -> Result<()> {
-    let site = demo_site(SiteSize::DEMO.nodes, 0)?;
+pub(crate) fn write(state_dir: &Path, nodes: usize) -> Result<()> {
+    let site = demo_site(nodes, 0)?;
     let past = Past::new(&site, minutes(Timestamp::now().as_millisecond()))?;
 
     let mut rows = Vec::new();
