@@ -400,11 +400,18 @@ impl Environment {
 
         let output = self.shell(COLLECTOR, &add)?;
         ensure!(output.status.success(), "{output:?}");
-        wait_until("the collector to use the receiver", TIMEOUT, || {
+
+        // A program counts as tested only once the service itself has run it.
+        self.wait_for_alerts(&format!("Alerts go nowhere: {name} untested"))?;
+        let output = self.shell(COLLECTOR, "quorate alerts test")?;
+        ensure!(output.status.success(), "{output:?}");
+        self.wait_for_alerts(&format!("Alerts: {name} ok"))
+    }
+
+    fn wait_for_alerts(&self, headline: &str) -> Result<()> {
+        wait_until(headline, TIMEOUT, || {
             let listed = self.shell(NODE, "quorate alerts")?.stdout;
-            Ok(listed
-                .starts_with(format!("Alerts: {name} ok").as_bytes())
-                .then_some(()))
+            Ok(listed.starts_with(headline.as_bytes()).then_some(()))
         })
     }
 
