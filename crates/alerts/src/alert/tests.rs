@@ -195,11 +195,22 @@ impl AlertHarness {
     }
 
     fn mute(&mut self, incident: Number, for_ms: i64) -> Result<(), MuteRefusal> {
-        self.request(&MuteRequest::Begin(NewMute {
+        self.mute_with(&self.findings(), incident, for_ms)
+    }
+
+    fn mute_with(
+        &mut self,
+        findings: &[Finding],
+        incident: Number,
+        for_ms: i64,
+    ) -> Result<(), MuteRefusal> {
+        let request = MuteRequest::Begin(NewMute {
             incident,
             until_unix_ms: self.now + for_ms,
             ..NewMute::default()
-        }))
+        });
+        self.fold(request.step(&self.alerts, &self.incidents, findings, self.now)?);
+        Ok(())
     }
 
     fn fold(&mut self, step: AlertStep) {

@@ -16,6 +16,8 @@ pub(super) struct AlertPipeline {
     pub(super) cluster: testing::ClusterFixture,
     pub(super) watch: IncidentWatch,
     pub(super) chat: AlertHarness,
+    /// The findings of the last run. A mute remembers their symptoms.
+    findings: Vec<Finding>,
 }
 
 impl AlertPipeline {
@@ -26,12 +28,14 @@ impl AlertPipeline {
             cluster: cluster.clone(),
             watch: IncidentWatch::default(),
             chat,
+            findings: Vec::new(),
         }
     }
 
     /// Advances the clock by each of `pauses_s` and evaluates `findings` after each. Returns the
     /// messages that notify a person.
     pub(super) fn run(&mut self, findings: &[Finding], pauses_s: &[u64]) -> Vec<Message> {
+        self.findings = findings.to_vec();
         for pause_s in pauses_s {
             self.cluster.advance_s(*pause_s);
             let scene = self.cluster.scene();
@@ -53,7 +57,7 @@ impl AlertPipeline {
     pub(super) fn mute_all(&mut self) {
         let open = self.chat.incidents.open();
         for incident in Vec::from_iter(open.map(|fault| fault.place.incident)) {
-            let muted = self.chat.mute(incident, 600 * MIN);
+            let muted = self.chat.mute_with(&self.findings, incident, 600 * MIN);
             assert!(matches!(muted, Ok(()) | Err(MuteRefusal::ResetPending(_))));
         }
     }
