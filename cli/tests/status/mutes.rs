@@ -154,9 +154,10 @@ fn status_shows_failing_alert_receiver() {
     assert_eq!(
         cluster["receivers"],
         json!([
-            {"name": "well", "kind": "slack", "pending": 3, "last_delivered": null, "failing_since": null, "error": null},
-            {"name": "ops-slack", "kind": "slack", "pending": 3, "last_delivered": null, "failing_since": "1970-01-01T00:00:01Z",
-             "error": "answered 403"},
+            {"name": "well", "kind": "slack", "pending": 3, "last_delivered": "1970-01-01T00:00:00.5Z",
+             "failing_since": null, "error": null},
+            {"name": "ops-slack", "kind": "slack", "pending": 3, "last_delivered": "1970-01-01T00:00:00.5Z",
+             "failing_since": "1970-01-01T00:00:01Z", "error": "answered 403"},
         ])
     );
     assert_eq!(cluster["undelivered_alerts"], 2);

@@ -26,7 +26,7 @@ const LIMITS: &[(&str, &str, &[&str])] = &[
     ("16, 32, 256 MiB", "keeper/fact_limits.rs", &["MAX_FAMILY_BYTES: usize = 16 << 20", "MAX_NODE_BYTES: usize = 32 << 20", "MAX_CLUSTER_BYTES: usize = 256 << 20"]),
     ("one event or request | 64 KiB", "keeper/mod.rs", &["MAX_EVENT_BYTES: usize = 64 << 10"]),
     ("10 per address, 50 per account, in 15 minutes", "web/password.rs", &["GUESSES_PER_SOURCE: u32 = 10", "GUESSES_PER_ACCOUNT: u32 = 50", "WINDOW_MINUTES: u64 = 15"]),
-    ("3 a minute per receiver", "grpc/delivery.rs", &["TESTS_PER_MINUTE: u32 = 3"]),
+    ("3 a minute per receiver", "notify/receiver_service.rs", &["TESTS_PER_MINUTE: u32 = 3"]),
     ("32 open, 300 a minute", "web/server.rs", &["PAGES: Limits = (\"the page\", 32, 300)"]),
     ("90 days, 2,000,000 events per cluster, 4 GiB", "ledger/retention.rs", &["max_age: Duration::from_hours(90 * 24)", "max_events: 2_000_000", "max_bytes: 4 << 30"]),
     ("30 days, 512 MiB each", "verdicts/file.rs", &["MAX_AGE_MS: i64 = 30 * 24 * HOUR_MS", "MAX_BYTES: i64 = 512 << 20"]),
