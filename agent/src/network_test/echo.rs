@@ -152,14 +152,8 @@ struct Path {
 impl Path {
     fn open(peer: NodeName, destination: IpAddr) -> io::Result<Self> {
         let (socket, mtu) = socket::udp_to(destination)?;
-        let echo = Echo {
-            peer,
-            source: socket.local_addr()?.ip(),
-            destination,
-            bytes: mtu.min(u16::MAX.into()),
-            delivery: None,
-            is_filtered: false,
-        };
+        let (source, bytes) = (socket.local_addr()?.ip(), mtu.min(u16::MAX.into()));
+        let echo = Echo::new(Some(peer), source, destination, bytes);
         let count = Count::default();
         Ok(Self {
             socket,

@@ -24,26 +24,58 @@ pub struct NetworkTests {
 pub enum Delivery {
     Lost,
     SmallOnly,
+    /// A part of the packets keeps getting lost. Only echo tests find this.
+    Lossy,
     Passed,
 }
 
-/// An echo test to an address of another node.
+/// An echo test to another node, a storage server or a gateway. Its figures cover both directions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Echo {
-    pub peer: NodeName,
+    /// `None` for a storage server or a gateway.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer: Option<NodeName>,
+    /// The bridge of an overlay, if the packets pass through its tunnel. Both addresses are link-local
+    /// then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overlay: Option<IfaceName>,
     pub source: IpAddr,
     pub destination: IpAddr,
     /// The size of the full-size packet, with its IP header.
     pub bytes: u32,
-    /// `None` if the address has never answered, or if this node's firewall stops the packets.
+    /// `None` if the path cannot be measured, usually because a firewall drops the packets.
     pub delivery: Option<Delivery>,
-    /// Whether the test got no answer, although the destination answers ARP or neighbour discovery. A
-    /// firewall lets those pass.
+    /// Whether the test got no answer, although the destination answers something else, such as ARP.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_filtered: bool,
+    /// The largest packet that got an answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub largest_bytes: Option<u32>,
+    /// The recent share of lost packets, among those that are not too large.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss_permille: Option<u32>,
+    /// The shortest round trip of the latest round.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub latency_us: Option<u32>,
 }
 
 impl Echo {
+    /// Creates a test without a result.
+    pub fn new(peer: Option<NodeName>, source: IpAddr, destination: IpAddr, bytes: u32) -> Self {
+        Self {
+            peer,
+            overlay: None,
+            source,
+            destination,
+            bytes,
+            delivery: None,
+            is_filtered: false,
+            largest_bytes: None,
+            loss_permille: None,
+            latency_us: None,
+        }
+    }
+
     pub fn is_answered(&self) -> bool {
         self.delivery
             .is_some_and(|delivery| delivery != Delivery::Lost)

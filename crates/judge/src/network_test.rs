@@ -225,7 +225,7 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
             Some(delivery) => delivery == Delivery::Lost && summary.faults.is_empty(),
             None => true,
         });
-        unanswered.extend(silent.map(|it| it.peer.clone()));
+        unanswered.extend(silent.filter_map(|it| it.peer.clone()));
         let frames = node.tests().and_then(|tests| tests.frames.as_ref());
         no_frames.extend(frames.is_none().then(|| node.name().clone()));
         if summary.faults.is_empty() && frames.is_some_and(has_deaf_port) {

@@ -78,13 +78,11 @@ pub fn bad_port(
 pub fn test_echoes(fixture: &mut ClusterFixture, delivery: impl Fn(u32, u32) -> Option<Delivery>) {
     fixture.edit_all(|node, report| {
         let own = number_of(node);
+        let address = |node: u32| ip(&format!("10.40.0.{node}"));
         let echo = |peer: u32| Echo {
-            peer: node_name(peer),
-            source: ip(&format!("10.40.0.{own}")),
-            destination: ip(&format!("10.40.0.{peer}")),
-            bytes: 9_000,
             delivery: delivery(own, peer),
             is_filtered: delivery(own, peer).is_none(),
+            ..Echo::new(Some(node_name(peer)), address(own), address(peer), 9_000)
         };
         let mut tests = report.tests.known().cloned().unwrap_or_default();
         tests.echoes = (1..=3).filter(|peer| *peer != own).map(echo).collect();

@@ -373,7 +373,7 @@ fn echo(graph: &Graph, testers: &Testers<'_>, name: &NodeName, echo: &Echo) -> O
         stack.defect.is_none().then_some((end, fits))
     };
     let (from, fits_here) = end(name, echo.source, echo.destination)?;
-    let (to, fits_there) = end(&echo.peer, echo.destination, echo.source)?;
+    let (to, fits_there) = end(echo.peer.as_ref()?, echo.destination, echo.source)?;
     let mut needs = graph.nodes.get(name)?.needs.iter();
     let has_corosync = needs
         .any(|it| matches!(it.purpose, Purpose::Corosync(_)) && it.address == Some(echo.source));

@@ -335,13 +335,10 @@ impl Sources<'_> {
                     Some(_) => Delivery::Passed,
                 };
                 let source = self.simulator.source_address(self.node, destination);
+                let source = source.unwrap_or(own.addr());
                 let echo = Echo {
-                    peer: node_name(peer)?,
-                    source: source.unwrap_or(own.addr()),
-                    destination,
-                    bytes,
                     delivery: Some(delivery),
-                    is_filtered: false,
+                    ..Echo::new(Some(node_name(peer)?), source, destination, bytes)
                 };
                 echoes.insert((peer, destination), echo);
             }
