@@ -13,7 +13,6 @@ mod socket;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
@@ -27,7 +26,7 @@ use facts::reading::Reading;
 use facts::report::{Fact, Facts, Family};
 use facts::text::error_chain;
 use health::topology::PortId;
-use health::topology::endpoints::{self, Endpoint};
+use health::topology::endpoints::{self, Endpoint, Server};
 use ipnet::IpNet;
 use jiff::Timestamp;
 use proto::fact::ReadFact;
@@ -36,20 +35,21 @@ use tokio::sync::oneshot;
 use crate::host::{Host, HostError, Timeouts};
 use crate::latest_facts::LatestFacts;
 use crate::source::SOURCES;
-use echo::Echoes;
+use echo::{Echoes, Own, Plan};
 pub(crate) use profile::tolerates_failed_logins;
 use profile::{FrameProfile, Profile, Profiles};
 use session::Session;
 use setting::{Record, Setting, StateFile as _};
 
-/// The interval of echo tests. It is shorter after a failure, to confirm it and to see its end, and
-/// while the agents of a new cluster may still be finding each other.
-const INTERVAL: Duration = Duration::from_secs(30);
+/// The interval of echo tests. A firewall forgets an idle connection after 30 s.
+const INTERVAL: Duration = Duration::from_secs(20);
+/// The interval during a failure, and while the agents of a new cluster may still be finding each other.
 const SHORT_INTERVAL: Duration = Duration::from_secs(10);
 const START_UP: Duration = Duration::from_secs(60);
 /// The time in which the other sources deliver their first readings.
 const FIRST_ROUND: Duration = Duration::from_secs(2);
-/// The minimum time between two rounds, however often the collector asks.
+/// The minimum time between two rounds, however often the collector asks. Rounds follow each other
+/// this closely until their result is certain.
 const MIN_INTERVAL: Duration = Duration::from_secs(5);
 /// The age at which the other nodes' profiles are read again for echo tests.
 const MAX_PROFILE_AGE: Duration = Duration::from_secs(300);
@@ -180,6 +180,8 @@ pub(crate) struct Tester {
     profiles: Profiles,
     profiles_read: Option<Instant>,
     echoes: Echoes,
+    /// The last known storage servers and gateways.
+    servers: Vec<Server>,
     last_round: Option<Instant>,
     traffic_read: Option<Instant>,
     setting: Option<Setting>,
@@ -200,6 +202,7 @@ impl Tester {
             profiles: Profiles::new(),
             profiles_read: None,
             echoes: Echoes::default(),
+            servers: Vec::new(),
             last_round: None,
             traffic_read: None,
             setting: None,
@@ -222,8 +225,7 @@ impl Tester {
         self.load_setting();
         publish(self.fact());
         loop {
-            let is_hurried = self.echoes.has_failure() || started.elapsed() < START_UP;
-            let interval = if is_hurried { SHORT_INTERVAL } else { INTERVAL };
+            let interval = self.interval(started);
             let due = self
                 .last_round
                 .map_or(started + FIRST_ROUND, |at| at + interval);
@@ -252,6 +254,16 @@ impl Tester {
                 }
                 Err(RecvTimeoutError::Disconnected) => return,
             }
+        }
+    }
+
+    fn interval(&self, started: Instant) -> Duration {
+        if self.echoes.is_undecided() {
+            MIN_INTERVAL
+        } else if self.echoes.has_failure() || started.elapsed() < START_UP {
+            SHORT_INTERVAL
+        } else {
+            INTERVAL
         }
     }
 
@@ -352,17 +364,17 @@ impl Tester {
 
     fn own_profile(&mut self, own: &NodeName, facts: &Snapshot) -> Result<Profile, TestError> {
         let addresses = endpoints::addresses(facts).ok_or(TestError::Unknown("the network"))?;
-        let addresses = addresses.iter().filter(|_| self.options.has_echo_tests);
-        let addresses = addresses.map(IpNet::addr).collect();
-        let tolerates_failed_logins =
-            self.options.has_echo_tests && !profile::bans_failed_logins(&self.host());
+        let mut profile = Profile::default();
+        if self.options.has_echo_tests {
+            profile.addresses = addresses.iter().map(IpNet::addr).collect();
+            for overlay in endpoints::overlays(facts) {
+                profile.overlays.insert(overlay.bridge, overlay.address);
+            }
+            profile.tolerates_failed_logins = !profile::bans_failed_logins(&self.host());
+        }
+
         let Some(setting) = &self.setting else {
-            let frames = None;
-            return Ok(Profile {
-                addresses,
-                frames,
-                tolerates_failed_logins,
-            });
+            return Ok(profile);
         };
         let guest_networks = endpoints::guest_networks(facts);
         let peers = profile::peers(&self.profiles, own).into_iter();
@@ -377,11 +389,7 @@ impl Tester {
             guest_networks,
             endpoints: self.endpoints.clone(),
         });
-        Ok(Profile {
-            addresses,
-            frames,
-            tolerates_failed_logins,
-        })
+        Ok(Profile { frames, ..profile })
     }
 
     /// Runs the echo tests.
@@ -390,21 +398,39 @@ impl Tester {
         if let Err(error) = self.refresh(false) {
             tracing::debug!("network tests: {}", error_chain(&error));
         }
+
+        let plan = self.plan().unwrap_or_default();
+        self.echoes.run(plan);
+    }
+
+    /// Returns `None` if echo tests are off, or if the cluster or the node's network is unknown.
+    fn plan(&mut self) -> Option<Plan> {
         let facts = self.snapshot();
-        let own = endpoints::addresses(&facts).filter(|_| self.options.has_echo_tests);
-        let Some((cluster, own)) = self.cluster.as_ref().zip(own) else {
-            return self.echoes.results.clear();
+        let cluster = self
+            .cluster
+            .as_ref()
+            .filter(|_| self.options.has_echo_tests)?;
+        if let Some(servers) = endpoints::servers(&facts, &cluster.own) {
+            self.servers = servers;
+        }
+
+        let mut own = Own {
+            addresses: endpoints::addresses(&facts)?,
+            routed: BTreeSet::new(),
+            overlays: endpoints::overlays(&facts),
+            servers: self.servers.clone(),
         };
-        let lookups = facts
+        for lookup in facts
             .routes()
             .into_iter()
-            .flat_map(|routes| &routes.lookups);
-        let routed = BTreeSet::from_iter(lookups.flat_map(|it| &it.destinations).copied());
+            .flat_map(|routes| &routes.lookups)
+        {
+            own.routed.extend(&lookup.destinations);
+        }
+
         let mut peers = profile::peers(&self.profiles, &cluster.own);
-        let exists = |address: &IpAddr| peers.iter().any(|(_, it)| it.addresses.contains(address));
-        self.echoes.retain(exists);
         peers.retain(|(name, _)| cluster.members.get(*name) == Some(&true));
-        self.echoes.run(echo::targets(&own, &routed, &peers));
+        Some(Plan::new(&own, &peers))
     }
 
     fn ports(&self, setting: &Setting) -> Vec<TestPort> {
@@ -441,7 +467,7 @@ impl Tester {
             stopped: self.record.stopped.clone(),
             arrivals: self.record.arrivals.iter().map(aged).collect(),
         });
-        let echoes = self.echoes.results.clone();
+        let echoes = self.echoes.results();
         Fact::Tests(Reading::Known {
             value: NetworkTests { echoes, frames },
             at: Timestamp::now(),

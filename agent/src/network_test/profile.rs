@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use facts::name::NodeName;
+use facts::name::{IfaceName, NodeName};
 use health::topology::endpoints::{Endpoint, GuestNetworks};
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +30,8 @@ const BANNING_PROGRAMS: &[&str] = &[
 pub(super) struct Profile {
     /// Empty if echo tests are off.
     pub(super) addresses: BTreeSet<IpAddr>,
+    /// The link-local address of each bridge through whose tunnel the node tests.
+    pub(super) overlays: BTreeMap<IfaceName, IpAddr>,
     pub(super) frames: Option<FrameProfile>,
     /// Whether nothing on the node bans an address for failed ssh logins. False if echo tests are off.
     pub(super) tolerates_failed_logins: bool,

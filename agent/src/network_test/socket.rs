@@ -1,7 +1,7 @@
 //! The sockets of echo tests and frame tests.
 
-use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::fd::AsRawFd as _;
 
 use nix::errno::Errno;
@@ -11,8 +11,8 @@ use nix::sys::socket::{MsgFlags, bind, getsockopt, recv, setsockopt};
 use nix::{getsockopt_impl, libc, setsockopt_impl};
 use socket2::{Domain, Protocol, SockFilter, Socket, Type};
 
-/// The port of the discard service. Nothing listens there, and nothing is harmed if something does.
-const DISCARD_PORT: u16 = 9;
+pub(super) const UDP_HEADER_BYTES: u32 = 8;
+const TCP_HEADER_BYTES: u32 = 20;
 /// IEEE 802's first EtherType for local experiments.
 pub(super) const ETHER_TYPE: u16 = 0x88b5;
 /// The length of a frame's addresses, EtherType, VLAN field and token, without a tag.
@@ -67,23 +67,81 @@ getsockopt_impl!(
     GetStruct<libc::tpacket_stats>
 );
 
-/// Opens a socket to the discard port that never fragments. Also returns the MTU of its route.
-pub(super) fn udp_to(destination: IpAddr) -> io::Result<(UdpSocket, u32)> {
-    let any = match destination {
-        IpAddr::V4(_) => IpAddr::from(Ipv4Addr::UNSPECIFIED),
-        IpAddr::V6(_) => IpAddr::from(Ipv6Addr::UNSPECIFIED),
-    };
-    let socket = UdpSocket::bind((any, 0))?;
-    socket.set_nonblocking(true)?;
-    socket.connect((destination, DISCARD_PORT))?;
-    let mtu = if destination.is_ipv4() {
+pub(super) fn ip_header_bytes(address: IpAddr) -> u32 {
+    if address.is_ipv4() { 20 } else { 40 }
+}
+
+/// Opens a socket to one destination that never blocks and never fragments.
+pub(super) fn udp(source: Option<SocketAddr>, destination: SocketAddr) -> io::Result<UdpSocket> {
+    let kind = Type::DGRAM.nonblocking();
+    let socket = Socket::new(Domain::for_address(destination), kind, None)?;
+    if destination.is_ipv4() {
         setsockopt(&socket, MtuDiscover, &libc::IP_PMTUDISC_DO)?;
-        getsockopt(&socket, IpMtu)?
     } else {
         setsockopt(&socket, Ipv6MtuDiscover, &libc::IPV6_PMTUDISC_DO)?;
+    }
+
+    if let Some(source) = source {
+        // The sockets to several destinations share one port.
+        socket.set_reuse_address(true)?;
+        socket.bind(&source.into())?;
+    }
+    socket.connect(&destination.into())?;
+    Ok(socket.into())
+}
+
+/// Returns the source address and the MTU of the kernel's route. Nothing is sent.
+pub(super) fn route_to(destination: SocketAddr) -> io::Result<(IpAddr, u32)> {
+    let socket = udp(None, destination)?;
+    let mtu = if destination.is_ipv4() {
+        getsockopt(&socket, IpMtu)?
+    } else {
         getsockopt(&socket, Ipv6Mtu)?
     };
-    Ok((socket, mtu.unsigned_abs()))
+    Ok((socket.local_addr()?.ip(), mtu.unsigned_abs()))
+}
+
+/// A TCP connection that is opened in the background, and carries no data.
+#[derive(Debug)]
+pub(super) struct TcpAttempt {
+    socket: Socket,
+    destination: IpAddr,
+}
+
+/// The answer of a host that accepted or refused a connection.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct TcpAnswer {
+    /// If it was accepted, the largest packet without TCP options that both ends have agreed on.
+    pub(super) bytes: Option<u32>,
+}
+
+impl TcpAttempt {
+    pub(super) fn start(destination: SocketAddr) -> io::Result<Self> {
+        let kind = Type::STREAM.nonblocking();
+        let socket = Socket::new(Domain::for_address(destination), kind, None)?;
+        match socket.connect(&destination.into()) {
+            Err(error) if error.raw_os_error() != Some(libc::EINPROGRESS) => Err(error),
+            _ => Ok(Self {
+                socket,
+                destination: destination.ip(),
+            }),
+        }
+    }
+
+    /// Closes the connection. Returns `None` if the host has not answered.
+    pub(super) fn answer(self) -> Option<TcpAnswer> {
+        // A server can reset a connection that it has accepted, because it stayed idle.
+        let error = self.socket.take_error().ok()?.map(|error| error.kind());
+        let is_accepted = match error {
+            Some(ErrorKind::ConnectionRefused) => return Some(TcpAnswer { bytes: None }),
+            Some(kind) => matches!(kind, ErrorKind::ConnectionReset | ErrorKind::BrokenPipe),
+            None => self.socket.peer_addr().is_ok(),
+        };
+
+        let headers = ip_header_bytes(self.destination) + TCP_HEADER_BYTES;
+        let bytes = self.socket.tcp_mss().ok().map(|mss| mss + headers);
+        is_accepted.then_some(TcpAnswer { bytes })
+    }
 }
 
 /// Accepts incoming test frames whose tag is the one that their VLAN field names. The kernel removes

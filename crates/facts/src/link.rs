@@ -94,6 +94,10 @@ impl Link {
         }
     }
 
+    pub fn is_tunnel(&self) -> bool {
+        self.kind.as_deref() == Some("vxlan")
+    }
+
     /// Whether cards with this driver are known to hang under TCP segmentation offload.
     pub fn can_hang_with_tso(&self) -> bool {
         self.driver.as_deref() == Some("e1000e")

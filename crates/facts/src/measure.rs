@@ -85,6 +85,11 @@ const MEASURES: &[Row] = &[
     (Family::Ovs, &[], &["seen"]),
     (Family::Power, &[], &["queued_jobs"]),
     (Family::Storage, &[], &["at"]),
+    (
+        Family::Tests,
+        &[("latency_us", 500.0), ("loss_permille", 0.0)],
+        &[],
+    ),
 ];
 
 /// A latency that changes by this many microseconds is a fault or its end, and is sent at once.

@@ -29,6 +29,18 @@ pub enum Delivery {
     Passed,
 }
 
+impl Delivery {
+    /// Names the packets that get lost. `None` if the test has passed.
+    pub fn lost_packets(self) -> Option<&'static str> {
+        match self {
+            Self::Lost => Some("all packets"),
+            Self::SmallOnly => Some("large packets"),
+            Self::Lossy => Some("some packets"),
+            Self::Passed => None,
+        }
+    }
+}
+
 /// An echo test to another node, a storage server or a gateway. Its figures cover both directions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Echo {
@@ -41,14 +53,17 @@ pub struct Echo {
     pub overlay: Option<IfaceName>,
     pub source: IpAddr,
     pub destination: IpAddr,
-    /// The size of the full-size packet, with its IP header.
+    /// The size that `delivery` is about, with the IP header. That is the MTU, unless a server has a smaller one.
     pub bytes: u32,
     /// `None` if the path cannot be measured, usually because a firewall drops the packets.
     pub delivery: Option<Delivery>,
-    /// Whether the test got no answer, although the destination answers something else, such as ARP.
+    /// Whether the test got no answer, although the destination answers ARP or neighbour discovery.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_filtered: bool,
-    /// The largest packet that got an answer.
+    /// Whether the test got no answer, and neither did ARP or neighbour discovery. No firewall explains that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unresolved: bool,
+    /// The largest packet that gets an answer. `None` while the search for it goes on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub largest_bytes: Option<u32>,
     /// The recent share of lost packets, among those that are not too large.
@@ -70,6 +85,7 @@ impl Echo {
             bytes,
             delivery: None,
             is_filtered: false,
+            is_unresolved: false,
             largest_bytes: None,
             loss_permille: None,
             latency_us: None,

@@ -174,6 +174,20 @@ words! {
 }
 
 impl StorageKind {
+    /// Returns the TCP port on which the server of such a storage usually listens. A directory can be
+    /// on any server, and most often is on NFS.
+    pub fn port(&self) -> u16 {
+        match self {
+            Self::Cifs => 445,
+            Self::Glusterfs => 24_007,
+            Self::Cephfs | Self::Rbd => 3_300,
+            Self::Iscsi | Self::IscsiDirect | Self::ZfsOverIscsi => 3_260,
+            Self::BackupServer => 8_007,
+            Self::Esxi => 443,
+            _ => 2_049,
+        }
+    }
+
     /// Whether this kind is always shared, regardless of the configuration.
     fn is_remote(&self) -> bool {
         !matches!(

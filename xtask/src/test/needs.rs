@@ -19,6 +19,7 @@ const PROGRAMS: &[(&str, &str)] = &[
     ("corosync-qdevice", "corosync-qdevice"),
     ("corosync-vqsim", "corosync-vqsim"),
     ("ip", "iproute2"),
+    ("nft", "nftables"),
     ("nsenter", "util-linux"),
     ("mkfs.ext4", "e2fsprogs"),
     ("faketime", "faketime"),

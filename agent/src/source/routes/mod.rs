@@ -92,27 +92,42 @@ pub(crate) fn note_connection(address: IpAddr) {
     }
 }
 
-/// Whether an address in one of the node's own networks answers ARP or neighbour discovery, and not
-/// from a guest of this node.
-pub(crate) fn is_neighbour(address: IpAddr) -> io::Result<bool> {
+/// The result of the kernel's last attempt to find the hardware address of a neighbour.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Resolution {
+    Answered,
+    Failed,
+    UnderWay,
+    /// The kernel has not asked, or a guest of this node has answered.
+    Unknown,
+}
+
+/// Returns whether an address in one of the node's own networks answers ARP or neighbour discovery.
+pub(crate) fn resolution(address: IpAddr) -> io::Result<Resolution> {
     let mut links = Links {
         kernel: Kernel::open()?,
         by_index: BTreeMap::new(),
     };
     let route = links.kernel.lookup(address, None)?;
     let Some(hop) = route.as_ref().and_then(first_hop) else {
-        return Ok(false);
+        return Ok(Resolution::Unknown);
     };
 
     let entry = links.kernel.neighbour(address, hop.interface)?;
-    let Some(NeighbourState::Valid(mac)) = entry.map(|entry| entry.state) else {
-        return Ok(false);
+    let mac = match entry.map(|entry| entry.state) {
+        Some(NeighbourState::Valid(mac)) => mac,
+        Some(NeighbourState::Failed) => return Ok(Resolution::Failed),
+        Some(NeighbourState::Undecided) => return Ok(Resolution::UnderWay),
+        None => return Ok(Resolution::Unknown),
     };
     let Some(port) = links.bridge_port(hop.interface, &mac)? else {
-        return Ok(true);
+        return Ok(Resolution::Answered);
     };
-    let port = links.name(port)?;
-    Ok(port.is_some_and(|name| !is_guest_interface(name.as_str())))
+
+    match links.name(port)? {
+        Some(name) if !is_guest_interface(name.as_str()) => Ok(Resolution::Answered),
+        _ => Ok(Resolution::Unknown),
+    }
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

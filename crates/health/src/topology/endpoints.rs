@@ -1,7 +1,9 @@
-//! Lists what a node's active tests cover: its addresses, and the VLANs in use on each port.
+//! Lists what a node's active tests cover: its addresses, overlays and servers, and the VLANs in use
+//! on each port.
 //!
 //! The agent calls this with its own facts, so a collector has no say in it.
 
+use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ipnet::IpNet;
@@ -12,12 +14,31 @@ use super::view::NodeView;
 use super::{Failover, PathState, Stack, StackPort};
 use facts::bond::is_passing;
 use facts::link::Link;
-use facts::name::{IfaceName, VlanId};
+use facts::name::{IfaceName, NodeName, VlanId};
 use facts::planned::Running;
 use facts::report::Facts;
 
 /// The maximum number of endpoints of one node: 256 VLANs on two ports.
 pub const MAX_ENDPOINTS: usize = 512;
+
+/// The maximum number of overlays that one node tests.
+const MAX_OVERLAYS: usize = 4;
+
+/// A bridge with a VXLAN tunnel. Packets to another node's link-local address pass through it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Overlay {
+    pub bridge: IfaceName,
+    pub ifindex: u32,
+    pub address: IpAddr,
+}
+
+/// A storage server or a gateway.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Server {
+    pub address: IpAddr,
+    /// The TCP port of the storage. `None` for a gateway.
+    pub port: Option<u16>,
+}
 
 /// Bridges, each with a VLAN tag that guests have on it.
 pub type GuestNetworks = BTreeSet<(IfaceName, Option<VlanId>)>;
@@ -71,6 +92,84 @@ fn prefixed<'a>(view: &NodeView<'a>) -> Vec<(&'a Link, IpNet)> {
 pub fn addresses(facts: &impl Facts) -> Option<BTreeSet<IpNet>> {
     let all = prefixed(&view(facts)?).into_iter();
     Some(all.map(|(_, address)| address).collect())
+}
+
+/// Returns one overlay for each set of tunnel peers and MTU. The others have the same way.
+pub fn overlays(facts: &impl Facts) -> Vec<Overlay> {
+    let Some(view) = view(facts) else {
+        return Vec::new();
+    };
+
+    let mut kinds: BTreeMap<_, Overlay> = BTreeMap::new();
+    for tunnel in view.links.iter().filter(|link| link.is_tunnel()) {
+        let bridge = tunnel
+            .master
+            .as_ref()
+            .and_then(|name| view.link(name.as_str()));
+        let Some(overlay) = bridge.and_then(overlay) else {
+            continue;
+        };
+
+        let peers = view
+            .configured(&tunnel.name)
+            .map(|tunnel| &tunnel.tunnel_peers);
+        let first = kinds
+            .entry((peers, tunnel.mtu_bytes))
+            .or_insert_with(|| overlay.clone());
+        // All nodes must choose the same bridge.
+        if overlay.bridge < first.bridge {
+            *first = overlay;
+        }
+    }
+    kinds.into_values().take(MAX_OVERLAYS).collect()
+}
+
+fn overlay(bridge: &Link) -> Option<Overlay> {
+    let addresses = bridge.addresses.iter().flatten().map(|own| own.address);
+    let address = addresses
+        .filter(|address| matches!(address, IpAddr::V6(address) if address.is_unicast_link_local()))
+        .min()?;
+
+    Some(Overlay {
+        bridge: bridge.name.clone(),
+        ifindex: bridge.ifindex?,
+        address,
+    })
+}
+
+/// Returns the gateways and the servers of the node's storages, or `None` if they are unknown.
+pub fn servers(facts: &impl Facts, node: &NodeName) -> Option<Vec<Server>> {
+    let (view, storage) = (view(facts)?, facts.storage()?);
+
+    let mut ports: BTreeMap<IpAddr, Option<u16>> = BTreeMap::new();
+    for is_ipv4 in [true, false] {
+        for hop in view.default_route(is_ipv4).active {
+            ports.extend(hop.gateway.map(|gateway| (gateway, None)));
+        }
+    }
+    for config in storage.configured.as_ref()? {
+        if !config.is_for(node) {
+            continue;
+        }
+
+        let mut addresses = Vec::from_iter(config.hosts().filter_map(|host| view.resolve(host)));
+        let mut targets = storage.iscsi_portals.iter();
+        let portals = targets.find(|portals| addresses.iter().any(|own| portals.contains(own)));
+        addresses.extend(portals.into_iter().flatten());
+        for address in addresses {
+            ports
+                .entry(address)
+                .or_default()
+                .get_or_insert(config.kind.port());
+        }
+    }
+
+    ports.retain(|address, _| !address.is_loopback() && view.homes(*address).next().is_none());
+    Some(Vec::from_iter(
+        ports
+            .into_iter()
+            .map(|(address, port)| Server { address, port }),
+    ))
 }
 
 /// Returns the networks of the node's running guests.

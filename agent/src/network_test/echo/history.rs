@@ -1,0 +1,264 @@
+//! The recent packets on one path, and what their answers show. It has no I/O and no clock.
+//!
+//! A fault must show in several rounds. So a failover does not count, and neither do the answers that
+//! a busy node sends late.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
+
+const MAX_ROUNDS: usize = 24;
+/// The number of packets over which loss is measured, and the number in a row that end it.
+const LOSS_WINDOW: u32 = 500;
+const RECOVERY_PACKETS: u32 = 150;
+/// Loss is a fault from this share, if it shows in this many rounds. TCP slows down a lot above it.
+const LASTING_PERMILLE: u32 = 20;
+const LASTING_ROUNDS: usize = 3;
+/// The number of full-size packets that must get lost in a row, and the minimum of rounds for that.
+const LARGE_PACKETS: usize = 6;
+const LARGE_ROUNDS: usize = 2;
+/// The number of sizes that one step of the search tries.
+const SEARCH_SIZES: u32 = 20;
+
+#[derive(Debug, Clone)]
+pub(super) struct Packet {
+    pub(super) id: u64,
+    /// Packets of one flow take the same ports.
+    pub(super) flow: usize,
+    pub(super) bytes: u32,
+    pub(super) sent_at: Instant,
+    pub(super) round_trip: Option<Duration>,
+    /// False if the packet may be too large, so that its loss says nothing about others.
+    pub(super) shows_loss: bool,
+}
+
+impl Packet {
+    fn is_answered(&self) -> bool {
+        self.round_trip.is_some()
+    }
+}
+
+type Round = Vec<Packet>;
+
+/// A flow that passes small packets, but no full-size ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Narrow {
+    pub(super) flow: usize,
+    /// The largest size that was answered, and the next one that was not.
+    passes: u32,
+    fails: u32,
+}
+
+impl Narrow {
+    /// Returns the largest size that passes, once the search has found it.
+    pub(super) fn limit(self) -> Option<u32> {
+        (self.passes + 1 == self.fails).then_some(self.passes)
+    }
+
+    /// Returns the sizes to try next, the largest first: a server answers only the first few.
+    pub(super) fn next_sizes(self) -> Vec<u32> {
+        let mut sizes = BTreeSet::from([self.passes, self.fails]);
+        for step in 1..SEARCH_SIZES {
+            sizes.insert(self.passes + (self.fails - self.passes) * step / SEARCH_SIZES);
+        }
+        sizes.into_iter().rev().collect()
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Loss {
+    pub(super) permille: u32,
+    /// The number of rounds that lost packets.
+    rounds: usize,
+}
+
+impl Loss {
+    pub(super) fn is_lasting(self) -> bool {
+        self.rounds >= LASTING_ROUNDS && self.permille >= LASTING_PERMILLE
+    }
+
+    pub(super) fn is_undecided(self) -> bool {
+        (1..LASTING_ROUNDS).contains(&self.rounds)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct History {
+    /// The newest round is first.
+    rounds: VecDeque<Round>,
+    pub(super) full_bytes: u32,
+    /// Whether the far end limits its answers, as kernels do with ICMP.
+    is_rate_limited: bool,
+}
+
+impl History {
+    pub(super) fn new(is_rate_limited: bool) -> Self {
+        Self {
+            is_rate_limited,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn begin_round(&mut self, full_bytes: u32) {
+        if std::mem::replace(&mut self.full_bytes, full_bytes) != full_bytes {
+            self.rounds.clear();
+        }
+        self.rounds.truncate(MAX_ROUNDS - 1);
+        self.rounds.push_front(Round::new());
+    }
+
+    pub(super) fn add(&mut self, packet: Packet) {
+        if let Some(round) = self.rounds.front_mut() {
+            round.push(packet);
+        }
+    }
+
+    /// Records an answer, also a late one.
+    pub(super) fn answer(&mut self, id: u64, at: Instant) {
+        let mut packets = self.rounds.iter_mut().flatten();
+        if let Some(packet) = packets.find(|packet| packet.id == id) {
+            let round_trip = at.saturating_duration_since(packet.sent_at);
+            packet.round_trip.get_or_insert(round_trip);
+        }
+    }
+
+    /// Stops counting full-size packets as loss if their size explains it.
+    pub(super) fn end_round(&mut self) {
+        if self.narrow().is_none() {
+            return;
+        }
+        for packet in self.rounds.iter_mut().flatten() {
+            packet.shows_loss &= packet.bytes < self.full_bytes;
+        }
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        let mut latest = self.rounds.front().into_iter().flatten();
+        latest.any(|packet| !packet.is_answered())
+    }
+
+    /// Counts the latest rounds in a row that got no answer at all.
+    pub(super) fn silent_rounds(&self) -> usize {
+        let rounds = self.rounds.iter();
+        rounds.take_while(|round| !is_heard(round)).count()
+    }
+
+    /// Returns the shortest round trip of the latest round.
+    pub(super) fn latency(&self) -> Option<Duration> {
+        let latest = self.rounds.front()?.iter();
+        latest.filter_map(|packet| packet.round_trip).min()
+    }
+
+    /// Returns the largest size that was answered in the last two rounds with any answer.
+    pub(super) fn largest_answered(&self) -> Option<u32> {
+        let packets = self.heard().take(LARGE_ROUNDS).flatten();
+        let answered = packets.filter(|packet| packet.is_answered());
+        answered.map(|packet| packet.bytes).max()
+    }
+
+    /// Whether one of the last two rounds lost a packet. A round without any answer is an outage.
+    pub(super) fn has_recent_loss(&self) -> bool {
+        let mut recent = self.rounds.iter().take(2);
+        recent.any(|round| is_heard(round) && self.count(round).1 > 0)
+    }
+
+    pub(super) fn loss(&self) -> Loss {
+        let (mut sent, mut lost, mut rounds) = (0, 0, 0);
+        let mut sent_since_first_loss = 0;
+        for round in self.heard() {
+            if sent >= LOSS_WINDOW || (sent >= RECOVERY_PACKETS && lost == 0) {
+                break;
+            }
+
+            let (sent_now, lost_now) = self.count(round);
+            sent += sent_now;
+            if lost_now > 0 {
+                lost += lost_now;
+                rounds += 1;
+                sent_since_first_loss = sent;
+            }
+        }
+
+        // The time before a fault would dilute it. A single lost packet should be diluted.
+        let total = match rounds >= LASTING_ROUNDS {
+            true => sent_since_first_loss,
+            false => sent,
+        };
+        let permille = (lost * 1_000).checked_div(total).unwrap_or(0);
+        Loss { permille, rounds }
+    }
+
+    /// Returns the first flow that drops full-size packets.
+    pub(super) fn narrow(&self) -> Option<Narrow> {
+        let flows = BTreeSet::from_iter(self.heard().next()?.iter().map(|packet| packet.flow));
+        flows.into_iter().find_map(|flow| self.narrow_flow(flow))
+    }
+
+    fn narrow_flow(&self, flow: usize) -> Option<Narrow> {
+        let mut packets: Vec<&Packet> = Vec::new();
+        let (mut large, mut rounds) = (0, 0);
+        for round in self.heard() {
+            if large >= LARGE_PACKETS && rounds >= LARGE_ROUNDS {
+                break;
+            }
+
+            rounds += 1;
+            for packet in round.iter().filter(|packet| packet.flow == flow) {
+                if packet.bytes == self.full_bytes && packet.is_answered() {
+                    return None;
+                }
+                large += usize::from(packet.bytes == self.full_bytes);
+                packets.push(packet);
+            }
+        }
+        if large < LARGE_PACKETS || rounds < LARGE_ROUNDS || !self.passes_small(&packets) {
+            return None;
+        }
+
+        let answered = packets.iter().filter(|packet| packet.is_answered());
+        let passes = answered.map(|packet| packet.bytes).max()?;
+        let sizes = packets.iter().map(|packet| packet.bytes);
+        let fails = sizes.filter(|bytes| *bytes > passes).min()?;
+        Some(Narrow {
+            flow,
+            passes,
+            fails,
+        })
+    }
+
+    /// Whether three of four small packets passed. Otherwise chance can explain the large ones.
+    fn passes_small(&self, packets: &[&Packet]) -> bool {
+        let (mut sent, mut answered) = (0, 0);
+        for packet in packets {
+            if packet.shows_loss && packet.bytes < self.full_bytes {
+                sent += 1;
+                answered += u32::from(packet.is_answered());
+            }
+        }
+        answered * 4 >= sent * 3
+    }
+
+    fn heard(&self) -> impl Iterator<Item = &Round> {
+        self.rounds.iter().filter(|round| is_heard(round))
+    }
+
+    /// Returns the numbers of sent and of lost packets.
+    fn count(&self, round: &Round) -> (u32, u32) {
+        let mut packets = Vec::from_iter(round.iter().filter(|packet| packet.shows_loss));
+        // A rate limit drops the end of a round. So only a packet before the last answer can be lost.
+        if self.is_rate_limited {
+            let last = packets.iter().rposition(|packet| packet.is_answered());
+            packets.truncate(last.unwrap_or(0));
+        }
+
+        let (mut sent, mut lost) = (0, 0);
+        for packet in packets {
+            sent += 1;
+            lost += u32::from(!packet.is_answered());
+        }
+        (sent, lost)
+    }
+}
+
+fn is_heard(round: &Round) -> bool {
+    round.iter().any(Packet::is_answered)
+}

@@ -1,0 +1,385 @@
+//! The sockets and the result of the tests with one target.
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::os::fd::{AsFd as _, BorrowedFd};
+use std::time::{Duration, Instant};
+
+use facts::network_tests::{Delivery, Echo};
+
+use super::history::{History, Narrow, Packet};
+use super::target::{RESPONDER_PORT, SENDER_PORTS, Target};
+use crate::network_test::socket::{self, TcpAttempt};
+use crate::source::routes::{Resolution, resolution};
+
+/// A packet begins with its id. The rest is padding.
+pub(super) const ID_BYTES: usize = 8;
+/// The size of a small packet, with the headers of IPv4 or IPv6.
+const SMALL_BYTES: u32 = 64;
+/// Every network passes this size. A smaller limit comes from a far end that limits its answers.
+const MIN_LIMIT_BYTES: u32 = 576;
+/// The port of the discard service. Nothing listens there, and nothing is harmed if something does.
+const DISCARD_PORT: u16 = 9;
+/// The port of pveproxy.
+const NODE_PORT: u16 = 8006;
+/// The number of rounds without any answer after which a path is lost.
+const SILENT_ROUNDS: usize = 2;
+/// The number of steps in which one round searches for the largest size, between nodes.
+const SEARCH_STEPS: usize = 3;
+/// The time after which a server is asked again which size its TCP accepts.
+const TCP_SIZE_AGE: Duration = Duration::from_secs(600);
+/// The length of the TCP options that a segment size leaves out.
+const TCP_OPTION_BYTES: u32 = 12;
+/// The maximum number of packets that are read from one socket at once.
+const MAX_READS: usize = 64;
+
+#[derive(Debug)]
+pub(super) struct Path {
+    pub(super) target: Target,
+    /// The addresses and the MTU. `None` until the kernel has had a route.
+    route: Option<Echo>,
+    /// To a node, the socket of each flow.
+    flows: Vec<UdpSocket>,
+    /// To a server, the socket of each unanswered packet. An ICMP error does not tell the packet's id.
+    pending: Vec<(u64, UdpSocket)>,
+    history: History,
+    next_id: u64,
+    /// Whether silence is a fault: the target has answered, and no firewall explains the change.
+    expects_answers: bool,
+    /// Whether this round has met a firewall, or a node whose agent does not answer.
+    is_refused: bool,
+    is_narrow: bool,
+    neighbour: Resolution,
+    /// A connection to the target's own service. It gets the time until the next round.
+    attempt: Option<TcpAttempt>,
+    /// When a server last told the largest packet that its TCP accepts, and that size.
+    tcp_bytes: Option<(Instant, Option<u32>)>,
+}
+
+impl Path {
+    pub(super) fn new(target: Target) -> Self {
+        Self {
+            history: History::new(matches!(target, Target::Server(_))),
+            next_id: RandomState::new().hash_one(0),
+            target,
+            route: None,
+            flows: Vec::new(),
+            pending: Vec::new(),
+            expects_answers: false,
+            is_refused: false,
+            is_narrow: false,
+            neighbour: Resolution::Unknown,
+            attempt: None,
+            tcp_bytes: None,
+        }
+    }
+
+    pub(super) fn source(&self) -> Option<IpAddr> {
+        Some(self.route.as_ref()?.source)
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        self.history.is_waiting()
+    }
+
+    pub(super) fn has_recent_loss(&self) -> bool {
+        !self.is_gateway() && self.history.has_recent_loss()
+    }
+
+    pub(super) fn is_undecided(&self) -> bool {
+        if self.route.is_none() {
+            return false;
+        }
+
+        // The further round lets the kernel's own questions to the neighbour time out.
+        match self.history.silent_rounds() {
+            0 if self.is_gateway() => false,
+            0 => {
+                self.history.loss().is_undecided() || self.attempt.is_some() || self.is_searching()
+            }
+            rounds => rounds <= SILENT_ROUNDS,
+        }
+    }
+
+    pub(super) fn sockets(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
+        let pending = self.pending.iter().map(|(_, socket)| socket);
+        self.flows.iter().chain(pending).map(UdpSocket::as_fd)
+    }
+
+    pub(super) fn begin(&mut self) {
+        self.receive();
+        self.pending.clear();
+        self.is_refused = false;
+
+        if let Err(error) = self.open() {
+            tracing::debug!("no echo test with {}: {error}", self.address(0).ip());
+        }
+        let Some(route) = &self.route else {
+            return;
+        };
+        let full_bytes = route.bytes;
+
+        // The next packet makes the kernel ask again, which hides a failure of its last attempt.
+        self.read_neighbour();
+        self.history.begin_round(full_bytes);
+    }
+
+    /// Looks up whether a silent target answers ARP or neighbour discovery.
+    fn read_neighbour(&mut self) {
+        let address = self.address(0);
+        let is_link_local = matches!(address, SocketAddr::V6(address) if address.scope_id() != 0);
+        if self.history.silent_rounds() == 0 || is_link_local {
+            self.neighbour = Resolution::Unknown;
+            return;
+        }
+
+        match resolution(address.ip()) {
+            Ok(Resolution::UnderWay) => {}
+            state => self.neighbour = state.unwrap_or(Resolution::Unknown),
+        }
+    }
+
+    /// Follows changes of the route and the MTU.
+    fn open(&mut self) -> io::Result<()> {
+        let destination = self.address(DISCARD_PORT);
+        let (source, mtu) = socket::route_to(destination)?;
+        let mut route = Echo::new(None, source, destination.ip(), mtu.min(u16::MAX.into()));
+
+        if let Target::Node(pair) = &self.target {
+            route.peer = Some(pair.peer.clone());
+            route.overlay = pair.overlay.as_ref().map(|(bridge, _)| bridge.clone());
+            route.source = pair.own;
+
+            let other = pair.socket_address(pair.other, RESPONDER_PORT);
+            for port in SENDER_PORTS.into_iter().skip(self.flows.len()) {
+                let own = pair.socket_address(pair.own, port);
+                self.flows.push(socket::udp(Some(own), other)?);
+            }
+        }
+
+        self.route = Some(route);
+        Ok(())
+    }
+
+    fn address(&self, port: u16) -> SocketAddr {
+        match &self.target {
+            Target::Node(pair) => pair.socket_address(pair.other, port),
+            Target::Server(server) => SocketAddr::new(server.address, port),
+        }
+    }
+
+    /// Returns the port of the service that the node uses on the target.
+    fn service_port(&self) -> Option<u16> {
+        match &self.target {
+            Target::Node(_) => Some(NODE_PORT),
+            Target::Server(server) => server.port,
+        }
+    }
+
+    /// Routers limit their answers and have their own MTU, so their figures are never a fault.
+    fn is_gateway(&self) -> bool {
+        self.service_port().is_none()
+    }
+
+    fn is_searching(&self) -> bool {
+        let narrow = self.history.narrow();
+        narrow.is_some_and(|narrow| narrow.limit().is_none())
+    }
+
+    /// Sends the packets of one step. A path that stays silent gets as few as possible.
+    pub(super) fn send_packets(&mut self) {
+        let (full, small) = (self.history.full_bytes, SMALL_BYTES);
+        let is_dormant = self.history.silent_rounds() > SILENT_ROUNDS + 1;
+        // Linux answers six packets at once, and then one each second.
+        let (flows, sizes): (usize, &[u32]) = match (&self.target, is_dormant) {
+            (Target::Node(_), false) => (self.flows.len(), &[full, small, small]),
+            (Target::Node(_), true) => (self.flows.len(), &[small]),
+            (Target::Server(_), false) => (1, &[full, full, small, small, small]),
+            (Target::Server(_), true) => (1, &[small]),
+        };
+
+        for bytes in sizes {
+            for flow in 0..flows {
+                self.send(flow, *bytes, *bytes == small || !self.is_narrow);
+            }
+        }
+    }
+
+    /// Sends the packets of a further step, and returns whether there are any.
+    pub(super) fn send_more(&mut self, step: usize, is_suspect: bool) -> bool {
+        if self.route.is_none() || self.history.silent_rounds() > 0 {
+            return false;
+        }
+
+        let is_node = matches!(self.target, Target::Node(_));
+        let mut has_sent = false;
+        if is_node && is_suspect {
+            self.send_packets();
+            has_sent = true;
+        }
+
+        // The first step also confirms a limit that is already known.
+        if let Some(narrow) = self.history.narrow()
+            && (step == 1 || (is_node && step <= SEARCH_STEPS && narrow.limit().is_none()))
+        {
+            for bytes in narrow.next_sizes() {
+                self.send(narrow.flow, bytes, false);
+            }
+            has_sent = true;
+        }
+        has_sent
+    }
+
+    fn send(&mut self, flow: usize, bytes: u32, shows_loss: bool) {
+        if self.route.is_none() {
+            return;
+        }
+
+        let id = self.next_id;
+        self.next_id = id.wrapping_add(1);
+        let headers = socket::ip_header_bytes(self.address(0).ip()) + socket::UDP_HEADER_BYTES;
+        let mut payload = id.to_be_bytes().to_vec();
+        payload.resize(bytes.saturating_sub(headers) as usize, 0);
+
+        let sent_at = Instant::now();
+        match self.transmit(flow, id, &payload) {
+            Ok(()) => self.history.add(Packet {
+                id,
+                flow,
+                bytes,
+                sent_at,
+                round_trip: None,
+                shows_loss,
+            }),
+            Err(error) => self.note(&error),
+        }
+    }
+
+    fn transmit(&mut self, flow: usize, id: u64, payload: &[u8]) -> io::Result<()> {
+        if let Some(socket) = self.flows.get(flow) {
+            return socket.send(payload).map(drop);
+        }
+
+        let socket = socket::udp(None, self.address(DISCARD_PORT))?;
+        socket.send(payload)?;
+        self.pending.push((id, socket));
+        Ok(())
+    }
+
+    fn note(&mut self, error: &io::Error) {
+        let kind = error.kind();
+        self.is_refused |= matches!(
+            kind,
+            ErrorKind::PermissionDenied | ErrorKind::ConnectionRefused
+        );
+    }
+
+    pub(super) fn receive(&mut self) {
+        let mut errors = Vec::new();
+        for socket in &self.flows {
+            for _ in 0..MAX_READS {
+                let mut id = [0; ID_BYTES];
+                match socket.recv(&mut id) {
+                    Ok(ID_BYTES) => self.history.answer(u64::from_be_bytes(id), Instant::now()),
+                    Ok(_) => {}
+                    Err(error) if error.kind() == ErrorKind::WouldBlock => break,
+                    Err(error) => errors.push(error),
+                }
+            }
+        }
+        for error in errors {
+            self.note(&error);
+        }
+
+        self.pending.retain(|(id, socket)| {
+            let kind = socket.recv(&mut [0]).err().map(|error| error.kind());
+            if kind == Some(ErrorKind::ConnectionRefused) {
+                self.history.answer(*id, Instant::now());
+            }
+            kind == Some(ErrorKind::WouldBlock)
+        });
+    }
+
+    /// Ends a round. If its result could have a harmless reason, asks the target's own service.
+    pub(super) fn finish(&mut self) {
+        self.history.end_round();
+        self.read_neighbour();
+        self.is_narrow = self.history.narrow().is_some();
+        let answer = self.attempt.take().map(TcpAttempt::answer);
+
+        let needs_attempt = if self.history.silent_rounds() == 0 {
+            self.expects_answers = !self.is_gateway();
+            if let Some(answer) = answer {
+                self.tcp_bytes = Some((Instant::now(), answer.and_then(|answer| answer.bytes)));
+            }
+            if !self.is_narrow {
+                self.tcp_bytes = None;
+            }
+
+            let is_known = self
+                .tcp_bytes
+                .is_some_and(|(at, _)| at.elapsed() < TCP_SIZE_AGE);
+            self.is_narrow && !is_known && matches!(self.target, Target::Server(_))
+        } else {
+            let is_filtered = self.is_refused || answer.flatten().is_some();
+            self.expects_answers &= !is_filtered;
+            self.expects_answers
+        };
+
+        if let Some(port) = self.service_port().filter(|_| needs_attempt) {
+            self.attempt = TcpAttempt::start(self.address(port)).ok();
+        }
+    }
+
+    pub(super) fn result(&self) -> Option<Echo> {
+        let mut echo = self.route.clone()?;
+        let silent_rounds = self.history.silent_rounds();
+        let largest = self.history.largest_answered();
+
+        if silent_rounds >= SILENT_ROUNDS || largest.is_none() {
+            let is_lost = self.expects_answers && silent_rounds >= SILENT_ROUNDS;
+            echo.delivery = is_lost.then_some(Delivery::Lost);
+            echo.is_filtered = self.neighbour == Resolution::Answered;
+            echo.is_unresolved = self.neighbour == Resolution::Failed;
+            return Some(echo);
+        }
+
+        let (loss, narrow) = (self.history.loss(), self.history.narrow());
+        let latency = self.history.latency();
+        echo.latency_us = latency.and_then(|time| u32::try_from(time.as_micros()).ok());
+        echo.loss_permille = Some(loss.permille);
+        echo.largest_bytes = match narrow {
+            Some(narrow) => narrow.limit().filter(|bytes| *bytes >= MIN_LIMIT_BYTES),
+            None => largest.filter(|bytes| *bytes == echo.bytes),
+        };
+
+        if narrow.is_some_and(|narrow| self.is_too_narrow(narrow)) {
+            echo.delivery = Some(Delivery::SmallOnly);
+            return Some(echo);
+        }
+
+        // A pass proves only the size that was answered.
+        echo.bytes = echo.largest_bytes.unwrap_or(SMALL_BYTES);
+        echo.delivery = Some(match loss.is_lasting() && !self.is_gateway() {
+            true => Delivery::Lossy,
+            false => Delivery::Passed,
+        });
+        Some(echo)
+    }
+
+    /// A server with a smaller MTU drops large test packets too, but its TCP then asks for small ones.
+    fn is_too_narrow(&self, narrow: Narrow) -> bool {
+        if matches!(self.target, Target::Node(_)) {
+            return true;
+        }
+        let Some((_, Some(tcp_bytes))) = self.tcp_bytes else {
+            return false;
+        };
+
+        match narrow.limit() {
+            Some(limit) => limit >= MIN_LIMIT_BYTES && tcp_bytes > limit,
+            None => tcp_bytes + TCP_OPTION_BYTES >= self.history.full_bytes,
+        }
+    }
+}
