@@ -21,6 +21,7 @@ use crate::plan::Plan;
 use crate::program::{Program, children};
 
 mod cables;
+mod members;
 
 /// The number of the first machine outside the cluster (station). Its IP addresses end in 210.
 const FIRST_STATION: usize = 200;

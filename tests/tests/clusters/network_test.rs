@@ -1,17 +1,29 @@
 //! Tests `quorate network test` on a real cluster. VLANs, bonds and port security are left to the trials.
 //!
-//! Needs root, corosync, iproute2 and util-linux.
+//! Needs root, corosync, iproute2, nftables and util-linux.
 use std::process::Command;
 
 use quorate_tests::{
     Plan, RELAXED_THRESHOLDS, TIMEOUT, TestCluster, agent_binary, declaration, wait_until,
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 use tempfile::TempDir;
 
 use super::{ask, text};
 
 const NODES: [&str; 3] = ["pve-01", "pve-02", "pve-03"];
+
+/// Like the firewall of Proxmox VE, this accepts only replies and corosync.
+const FIREWALL: &str = "nft -f - <<END
+table inet firewall {
+  chain input {
+    type filter hook input priority 0; policy drop
+    iif lo accept
+    ct state established,related accept
+    udp dport 5404-5412 accept
+  }
+}
+END";
 
 #[track_caller]
 fn run(command: &mut Command) {
@@ -21,27 +33,23 @@ fn run(command: &mut Command) {
 
 /// Starts a cluster whose nodes have the list of members, and share `/etc/pve/priv` like pmxcfs.
 fn start() -> (TestCluster, TempDir) {
+    start_with("true")
+}
+
+/// The same, but runs a script on each node before its agent knows the others.
+fn start_with(script: &str) -> (TestCluster, TempDir) {
     let plan = Plan::new(NODES.len(), 2);
     let toml = format!("{RELAXED_THRESHOLDS}\n{}", declaration(&plan));
     let mut cluster = TestCluster::with_config(plan, &toml).unwrap();
-    let (rack, shared) = (&cluster.rack, tempfile::tempdir().unwrap());
-    let entry = |(id, node): (u32, &'static str)| {
-        let ip = rack.address(node, 0).unwrap();
-        (node, json!({"id": id, "online": 1, "ip": ip}))
-    };
     for node in NODES {
-        let members = json!({
-            "nodename": node,
-            "version": 1,
-            "cluster": {"name": "rack", "version": 1, "nodes": NODES.len(), "quorate": 1},
-            "nodelist": Value::from_iter((1..).zip(NODES).map(entry)),
-        });
-        let path = rack.path(node, "/etc/pve/.members").unwrap();
-        std::fs::write(path, members.to_string()).unwrap();
-        let dir = shared.path().display();
-        let share = format!("mkdir -p /etc/pve/priv && mount --bind {dir} /etc/pve/priv");
-        run(rack.command(node, "sh").unwrap().args(["-c", &share]));
+        run(cluster
+            .rack
+            .command(node, "sh")
+            .unwrap()
+            .args(["-c", script]));
     }
+
+    let shared = cluster.rack.share_etc_pve(&NODES).unwrap();
     restart_agents(&mut cluster);
     (cluster, shared)
 }
@@ -107,6 +115,28 @@ fn echo_tests_locate_the_switch_port_that_drops_jumbo_frames() {
     opened.unwrap();
 
     allow_jumbo("p3-1");
+    test_until(&cluster, &[], 0, all_pass);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn echo_tests_measure_loss_behind_a_firewall() {
+    let (cluster, _shared) = start_with(FIREWALL);
+    let all_pass = |results: &Value| results["echo_paths_passed"] == 12;
+    test_until(&cluster, &[], 0, all_pass);
+
+    // Corosync keeps its packets, so only the tests can find this.
+    let fabric = cluster.rack.fabric().to_string();
+    let nft = |rules: &str| {
+        run(Command::new("nsenter").args(["--target", &fabric, "--net", "nft", rules]))
+    };
+    nft("add table bridge loss
+         add chain bridge loss forward { type filter hook forward priority 0; }
+         add rule bridge loss forward oifname p3-1 udp dport 7460-7468 numgen random mod 5 0 drop");
+    let is_located = |results: &Value| results["faults"][0]["subject"]["label"] == "pve-03/eth1";
+    test_until(&cluster, &[], 2, is_located);
+
+    nft("delete table bridge loss");
     test_until(&cluster, &[], 0, all_pass);
 }
 

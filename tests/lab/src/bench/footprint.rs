@@ -16,9 +16,11 @@ use crate::shipped;
 
 const LINKS: usize = 2;
 const NODE: &str = "pve-01";
+/// The nodes whose agents exchange echo tests with the measured one.
+const PARTNERS: [&str; 3] = ["pve-06", "pve-07", "pve-08"];
 const ASK_EVERY_S: u64 = 15;
 /// Time for startup work to finish before measuring.
-const SETTLE: Duration = Duration::from_secs(30);
+const SETTLE: Duration = Duration::from_secs(70);
 
 struct OtherAgent {
     node: &'static str,
@@ -69,6 +71,12 @@ pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
     let binary = agent_binary(args)?;
     let mut rack = Rack::new(8, LINKS)?;
     let uplink = BenchUplink::begin(&mut rack, LINKS, NODE, &binary.to_string_lossy())?;
+    let _shared = rack.share_etc_pve(&[&[NODE][..], &PARTNERS].concat())?;
+    let mut partners = Vec::new();
+    for node in PARTNERS {
+        partners.push(rack.start(node, &binary.to_string_lossy(), &["run"])?);
+    }
+
     let mut programs = vec![rack.start(NODE, &binary.to_string_lossy(), &["run"])?];
     for other in &OTHERS {
         programs.push(rack.start(other.node, "bash", &["-ec", other.start])?);
