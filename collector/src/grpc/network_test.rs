@@ -36,6 +36,7 @@ pub(super) async fn response(
             stops: summary.stops.iter().map(fault).collect(),
             ports: summary.ports.iter().map(port).collect(),
             not_tested: summary.not_tested,
+            unproven: summary.unproven,
             ..response
         })
     })

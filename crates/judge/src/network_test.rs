@@ -1,5 +1,6 @@
 //! Decides which ports may send test frames, and sums up the results of all active tests.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::finding::Finding;
@@ -56,6 +57,8 @@ pub struct Summary {
     pub unneeded: Vec<Finding>,
     pub stops: Vec<Finding>,
     pub ports: Vec<PlannedPort>,
+    /// The needs that no result proves or disproves, and failed tests without a fault, as sentences.
+    pub unproven: Vec<String>,
     /// The gaps in the tests and their reasons, as sentences.
     pub not_tested: Vec<String>,
 }
@@ -94,7 +97,7 @@ pub fn can_prove_a_move(scene: &Scene<'_>) -> bool {
 
         for need in &traced.needs {
             if (need.arriving_guest.is_some() || need.purpose == Purpose::Migration)
-                && need.stacks().any(|stack| is_testable(&node, stack))
+                && need.stacks().any(|stack| is_testable(stack))
                 && health
                     .proof(&node, need)
                     .is_some_and(|proof| !proof.is_proven())
@@ -209,6 +212,7 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
         unneeded,
         stops: rule::findings_of(frame_tests_stopped::RULE, scene),
         ports: plan(scene),
+        unproven: unproven(scene),
         ..Summary::default()
     };
     let (mut no_echoes, mut unanswered, mut no_frames) = (Vec::new(), Vec::new(), Vec::new());
@@ -220,12 +224,8 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
         let passed = echoes.iter().map(|it| it.delivery);
         summary.echoes_passed += passed.filter(|it| *it == Some(Delivery::Passed)).count();
         no_echoes.extend(echoes.is_empty().then(|| node.name().clone()));
-        // A firewall that is switched on later loses packets without any fault to explain it.
-        let silent = echoes.iter().filter(|it| match it.delivery {
-            Some(delivery) => delivery == Delivery::Lost && summary.faults.is_empty(),
-            None => true,
-        });
-        unanswered.extend(silent.filter_map(|it| it.peer.clone()));
+        let silent = echoes.iter().filter(|echo| echo.delivery.is_none());
+        unanswered.extend(silent.filter_map(|echo| echo.peer.clone()));
         let frames = node.tests().and_then(|tests| tests.frames.as_ref());
         no_frames.extend(frames.is_none().then(|| node.name().clone()));
         if summary.faults.is_empty() && frames.is_some_and(has_deaf_port) {
@@ -247,7 +247,7 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
         ),
         (
             unanswered,
-            "some addresses do not answer; a firewall may drop UDP port 9",
+            "some addresses do not answer; a filter may drop UDP ports 7460 to 7468",
         ),
         (
             no_frames,
@@ -263,6 +263,36 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
         .map(|(nodes, why)| format!("{}: {why}", listed(nodes)))
         .collect();
     summary
+}
+
+/// Describes what speaks against a pass: needs that are only assumed, and echo tests that have not passed.
+fn unproven(scene: &Scene<'_>) -> Vec<String> {
+    let (health, graph) = (scene.health(), scene.cluster.graph(scene.now));
+    let mut nodes: BTreeMap<String, BTreeSet<&NodeName>> = BTreeMap::new();
+    for (name, traced) in graph.current() {
+        let Some(node) = scene.node(name) else {
+            continue;
+        };
+
+        for need in &traced.needs {
+            if (need.is_in_use() || need.purpose.is_between_nodes())
+                && let Some(proof) = health.proof(&node, need)
+                && !proof.is_proven()
+            {
+                let words = format!("{} is only assumed: {proof}", need.purpose);
+                nodes.entry(words).or_default().insert(name);
+            }
+        }
+        for echo in node.tests().into_iter().flat_map(|tests| &tests.echoes) {
+            if let Some(packets) = echo.delivery.and_then(Delivery::lost_packets) {
+                let words = format!("{packets} to {} are lost", echo.destination);
+                nodes.entry(words).or_default().insert(name);
+            }
+        }
+    }
+
+    let lines = nodes.into_iter();
+    Vec::from_iter(lines.map(|(words, nodes)| format!("{}: {words}", listed(nodes))))
 }
 
 /// Whether frames were sent to one of the ports, and none has arrived.

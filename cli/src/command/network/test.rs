@@ -14,7 +14,7 @@ use crate::{answer, exit};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const FAILED: u8 = 2;
 
-/// Send test packets between the nodes, to find faults inside switches
+/// Send test packets to nodes and servers, to find faults inside switches
 ///
 /// Echo tests cover the paths that the nodes use now. Frame tests also cover standby ports and guest
 /// VLANs, on the nodes where root has run `quorate-agent frame-tests enable`. The first run tries one
@@ -27,8 +27,8 @@ Examples:
 
 Exit codes:
    0  PASSED: no test found a fault; read what was not tested. Or --dry-run
-   2  FAILED: a switch drops traffic that a node needs
-   3  UNKNOWN: nothing could be tested, frame tests did not finish, or no answer
+   2  FAILED: traffic that a node needs is lost
+   3  UNKNOWN: a network in use is not proven, tests did not finish, or no answer
   64  wrong usage")]
 pub(super) struct Args {
     /// Send nothing; list the ports for frame tests and their MAC addresses
@@ -92,6 +92,9 @@ fn conclusion(results: &v1::TestNetworkResponse) -> (u8, Style, &'static str, St
     } else if results.echo_paths_passed == 0 && results.frame_paths_passed == 0 {
         let words = "no path could be tested".to_owned();
         (exit::UNKNOWN, DOUBTFUL, "UNKNOWN", words)
+    } else if !results.unproven.is_empty() {
+        let words = format!("some networks are not proven; {passed}");
+        (exit::UNKNOWN, DOUBTFUL, "UNKNOWN", words)
     } else {
         (0, GOOD, "PASSED", passed)
     }
@@ -103,6 +106,9 @@ fn render(results: &v1::TestNetworkResponse, width: Option<usize>) -> (u8, Strin
     for found in results.faults.iter().chain(&results.stops) {
         text += &item(&sentence(found), width);
         text += &terminal::remedy(&found.remedy, width);
+    }
+    if results.faults.is_empty() {
+        text += &section("Not proven", results.unproven.iter().cloned(), width);
     }
     let unneeded = results.unneeded_faults.iter().map(sentence);
     text += &section("Faults in VLANs that only other nodes use", unneeded, width);

@@ -89,3 +89,44 @@ pub fn test_echoes(fixture: &mut ClusterFixture, delivery: impl Fn(u32, u32) -> 
         report.tests = known(tests);
     });
 }
+
+/// The number that [`set_echoes`] gives to a server.
+pub const SERVER: u32 = 0;
+
+/// Replaces the results of the site's own echo tests in a subnet, such as `10.40.0`. `delivery` gets
+/// the numbers of both ends. Paths lose 30 % or pass 1500 bytes, if they fail in that way.
+pub fn set_echoes(
+    fixture: &mut ClusterFixture,
+    subnet: &str,
+    delivery: impl Fn(u32, u32) -> Delivery,
+) {
+    fixture.edit_all(|node, report| {
+        let mut tests = report.tests.known().cloned().unwrap();
+        for echo in &mut tests.echoes {
+            if !echo.destination.to_string().starts_with(subnet) {
+                continue;
+            }
+
+            let result = delivery(
+                number_of(node),
+                echo.peer.as_ref().map_or(SERVER, number_of),
+            );
+            echo.delivery = Some(result);
+            (echo.largest_bytes, echo.loss_permille) = match result {
+                Delivery::Lost => (None, None),
+                Delivery::SmallOnly => (Some(1_500), Some(0)),
+                Delivery::Lossy => (Some(echo.bytes), Some(300)),
+                Delivery::Passed => (Some(echo.bytes), Some(0)),
+            };
+        }
+        report.tests = known(tests);
+    });
+}
+
+/// Returns the results of echo tests in which one node or the server fails with everybody.
+pub fn bad_end(bad: u32, failure: Delivery) -> impl Fn(u32, u32) -> Delivery {
+    move |from, to| match from == bad || to == bad {
+        true => failure,
+        false => Delivery::Passed,
+    }
+}

@@ -1,6 +1,7 @@
 //! The health of a need: its paths inside the node, its tests, and whether the far end answers.
 
 use facts::name::{IfaceName, NodeName};
+use facts::network_tests::Delivery;
 use facts::report::{Facts as _, Family};
 use facts::routes::NeighbourEntry;
 
@@ -9,7 +10,7 @@ use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::tested::Loss;
-use crate::topology::{Basis, Defect, GraphNode, Need, PathState, Stack, guest_need};
+use crate::topology::{Basis, Defect, GraphNode, Need, Path, PathState, Stack, guest_need};
 
 impl Health<'_> {
     /// Returns the node's needs, with the storages in use that have no path of their own.
@@ -65,12 +66,12 @@ impl Health<'_> {
         }
 
         let mut paths = Vec::new();
-        for stack in need.stacks() {
-            let mut path = self.stack_status(node, stack);
-            for words in self.test_problems(node.name(), stack) {
-                path.include(Status::seen(State::Degraded, node, Family::Tests, words));
+        for path in &need.paths {
+            let mut status = self.stack_status(node, &path.stack);
+            for words in self.test_problems(node.name(), need, path) {
+                status.include(Status::seen(State::Degraded, node, Family::Tests, words));
             }
-            paths.push(path);
+            paths.push(status);
         }
         let mut status = Status::redundant(paths, 1);
 
@@ -138,38 +139,59 @@ impl Health<'_> {
         }
     }
 
-    /// Describes where active tests lose the traffic of a stack, also on standby ports.
-    fn test_problems(&self, node: &NodeName, stack: &Stack) -> Vec<String> {
+    /// Describes where active tests lose the traffic of a path, also on standby ports.
+    fn test_problems(&self, node: &NodeName, need: &Need, path: &Path) -> Vec<String> {
+        let (tested, stack) = (&self.graph.tested, &path.stack);
         let mut problems = Vec::new();
 
         // A fault of the whole bond stands for those of its ports.
         problems.extend(
             stack
                 .card()
-                .and_then(|card| self.test_loss(node, card, stack)),
+                .and_then(|card| self.test_loss((node, card), need, stack)),
         );
         if problems.is_empty() {
             for port in &stack.ports {
-                problems.extend(self.test_loss(node, &port.name, stack));
+                problems.extend(self.test_loss((node, &port.name), need, stack));
             }
         }
 
-        if self.graph.tested.is_split(node, stack) {
+        if tested.is_split(node, need, stack) {
             let vlan = in_vlan(stack);
             problems.push(format!("some test packets{vlan} are lost between nodes"));
+        }
+        if problems.is_empty()
+            && let Some(server) = path.destination
+            && let Some(answer) = tested.server_answer(node, need, path)
+            && let Some(packets) = answer.lost_packets()
+        {
+            problems.push(format!("{packets} to {server} are lost"));
         }
         problems
     }
 
-    fn test_loss(&self, node: &NodeName, port: &IfaceName, stack: &Stack) -> Option<String> {
-        let size = match self.graph.tested.loss(node, port, stack)? {
-            Loss::All => String::new(),
-            Loss::Large(bytes) => format!(" of {bytes} bytes"),
+    fn test_loss(
+        &self,
+        (node, port): (&NodeName, &IfaceName),
+        need: &Need,
+        stack: &Stack,
+    ) -> Option<String> {
+        let (loss, figures) = self.graph.tested.loss((node, port), need, stack)?;
+        let packets = match (loss, figures.largest_bytes) {
+            (Loss::All, _) => "test packets".to_owned(),
+            (Loss::Some, _) => "some test packets".to_owned(),
+            (Loss::Large(_), Some(largest)) => format!("test packets above {largest} bytes"),
+            (Loss::Large(bytes), None) => format!("test packets of {bytes} bytes"),
         };
-        Some(format!(
-            "test packets{size}{} are lost at {port}",
-            in_vlan(stack)
-        ))
+        Some(format!("{packets}{} are lost at {port}", in_vlan(stack)))
+    }
+
+    /// Whether all servers of a storage have stopped answering the node: its tests and TCP, or ARP.
+    pub fn is_unanswered(&self, node: &FreshNode<'_>, need: &Need) -> bool {
+        let tested = &self.graph.tested;
+        let is_lost = |path| tested.server_answer(node.name(), need, path) == Some(Delivery::Lost);
+        failed_neighbour(node, need).is_some()
+            || (!need.paths.is_empty() && need.paths.iter().all(is_lost))
     }
 
     /// Judges a storage by the answers that the reporting nodes get from it.
@@ -182,6 +204,9 @@ impl Health<'_> {
                 .get(node.name())
                 .and_then(|node| node.storage(id))
             {
+                Some(need) if self.graph.tested.has_server_problem(node.name(), need) => {
+                    answers.push(self.need_status(node, need));
+                }
                 Some(need) => answers.extend(Self::far_end_answer(node, need)),
                 None if node.storage().is_none() => {
                     answers.push(Status::unread(node, Family::Storage));

@@ -36,7 +36,7 @@ pub enum Proof {
     /// There was traffic earlier, but now only other nodes have it.
     FellSilent,
     Unanswered,
-    /// Only a test shows that a switch passes jumbo frames, and a firewall stops the tests.
+    /// Only a test shows that a switch passes jumbo frames, and none gets an answer.
     SizeUntested(u32),
 }
 
@@ -90,7 +90,7 @@ impl Health<'_> {
         match need.purpose {
             Purpose::Corosync(_) | Purpose::ZoneExit(_) => None,
             Purpose::Guests { .. } => Some(self.guest_proof(node, need, stack)),
-            Purpose::Storage(_) => self.size_proof(node, stack),
+            Purpose::Storage(_) => self.size_proof(node, need, stack),
             Purpose::Gateway | Purpose::Qdevice | Purpose::Collector => server_proof(node, need),
             Purpose::Management
             | Purpose::Migration
@@ -125,7 +125,10 @@ impl Health<'_> {
         if traffic.is_some_and(|traffic| traffic.silence < Silence::Long) {
             return Proof::Traffic;
         }
-        if self.is_tested(node, stack) {
+        let is_echoed = echoes(node).any(|echo| {
+            echo.is_answered() && echo.overlay.is_some() && echo.overlay.as_ref() == stack.top()
+        });
+        if is_echoed || self.is_tested(node, stack) {
             return Proof::Test;
         }
         if self.carries_corosync(node, stack) {
@@ -156,7 +159,7 @@ impl Health<'_> {
     ) -> bool {
         let traffic = self.traffic_on(node, stack);
         let knows_addresses = traffic.is_some_and(|traffic| traffic.addresses > 0);
-        let has_listened = |time| receivers(node, stack).all(|(port, _)| listens(node, port, time));
+        let has_listened = |time| receivers(stack).all(|(port, _)| listens(node, port, time));
 
         let is_silent = knows_addresses
             || has_listened(SignedDuration::from_secs(Silence::LONG_S.cast_signed()));
@@ -192,10 +195,7 @@ impl Health<'_> {
         self.needs_of(node.name()).any(|need| {
             let is_unused =
                 matches!(need.purpose, Purpose::Guests { .. }) && need.guests.is_empty();
-            !is_unused
-                && need
-                    .stacks()
-                    .any(|other| is_same_network(node, other, stack))
+            !is_unused && need.stacks().any(|other| is_same_network(other, stack))
         })
     }
 
@@ -205,7 +205,7 @@ impl Health<'_> {
                 return false;
             };
             need.only_stack()
-                .is_some_and(|other| is_same_network(node, other, stack))
+                .is_some_and(|other| is_same_network(other, stack))
                 && knet::answer(node, link).is_some_and(|answer| answer.state == State::Working)
         })
     }
@@ -217,7 +217,7 @@ impl Health<'_> {
             return false;
         }
 
-        let hears_tags = receivers(node, stack).any(|(port, _)| {
+        let hears_tags = receivers(stack).any(|(port, _)| {
             let mut heard = self.traffic_of(node).into_iter().flat_map(BTreeMap::keys);
             heard.any(|(other, _)| other == port)
         });
@@ -234,7 +234,8 @@ impl Health<'_> {
     /// Returns the proof of a network between nodes.
     fn peer_proof(&self, node: &FreshNode<'_>, need: &Need) -> Proof {
         let mut is_unanswered = false;
-        for echo in echoes(node).filter(|echo| Some(echo.source) == need.address) {
+        let with_peers = echoes(node).filter(|echo| echo.peer.is_some());
+        for echo in with_peers.filter(|echo| Some(echo.source) == need.address) {
             if echo.is_answered() || echo.is_filtered {
                 return Proof::Answer;
             }
@@ -268,29 +269,40 @@ impl Health<'_> {
 
     /// A storage is active as soon as small packets pass. Returns the proof for jumbo frames, if echo
     /// tests try to find it.
-    fn size_proof(&self, node: &FreshNode<'_>, stack: &Stack) -> Option<Proof> {
+    fn size_proof(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> Option<Proof> {
         let bytes = stack.mtu_bytes().filter(|mtu| *mtu > STANDARD_MTU)?;
-        let addresses = node.link(stack.top()?)?.addresses.as_ref()?;
-        let is_own = |address| addresses.iter().any(|own| own.address == address);
+        let tested = &self.graph.tested;
+        if need
+            .paths
+            .iter()
+            .any(|path| tested.server_answer(node.name(), need, path).is_some())
+        {
+            return None;
+        }
 
-        let mut is_filtered = false;
-        for echo in echoes(node).filter(|echo| is_own(echo.source)) {
-            if echo.delivery == Some(Delivery::Passed) {
+        // The server's port is the same for all nodes, so a test with another node is enough.
+        let addresses = node.link(stack.top()?)?.addresses.as_ref()?;
+        let mut is_unanswered = false;
+        for echo in echoes(node) {
+            if addresses.iter().all(|own| own.address != echo.source) {
+                continue;
+            }
+            if echo.delivery >= Some(Delivery::Lossy) && echo.bytes >= bytes {
                 return None;
             }
-            is_filtered |= echo.is_filtered;
+            is_unanswered |= echo.is_filtered;
         }
 
         match self.is_tested(node, stack) {
             true => Some(Proof::Test),
-            false => is_filtered.then_some(Proof::SizeUntested(bytes)),
+            false => is_unanswered.then_some(Proof::SizeUntested(bytes)),
         }
     }
 
     /// Whether a port in use has just passed frame tests. They do not enter tunnels.
     fn is_tested(&self, node: &FreshNode<'_>, stack: &Stack) -> bool {
-        tunnel_of(node, stack).is_none()
-            && receivers(node, stack).any(|(port, _)| self.passes_frames(node, port, stack))
+        stack.tunnel.is_none()
+            && receivers(stack).any(|(port, _)| self.passes_frames(node, port, stack))
     }
 
     fn passes_frames(&self, node: &FreshNode<'_>, port: &IfaceName, stack: &Stack) -> bool {
@@ -300,7 +312,7 @@ impl Health<'_> {
 
     fn traffic_on(&self, node: &FreshNode<'_>, stack: &Stack) -> Option<Traffic> {
         let all = self.traffic_of(node)?;
-        receivers(node, stack)
+        receivers(stack)
             .filter_map(|(port, vlan)| all.get(&(port.clone(), vlan)).copied())
             .reduce(Traffic::best)
     }
@@ -325,25 +337,14 @@ pub fn has_carried(node: &FreshNode<'_>, port: &IfaceName, stack: &Stack) -> boo
 }
 
 /// Whether frame tests can prove the stack.
-pub fn is_testable(node: &FreshNode<'_>, stack: &Stack) -> bool {
-    endpoints::is_testable(stack) && tunnel_of(node, stack).is_none()
-}
-
-/// Returns the tunnel that the stack's frames enter, if there is one.
-fn tunnel_of<'s>(node: &FreshNode<'_>, stack: &'s Stack) -> Option<&'s IfaceName> {
-    stack.through.iter().find(|name| {
-        let link = node.link(name);
-        link.is_some_and(|link| link.kind.as_deref() == Some("vxlan"))
-    })
+pub fn is_testable(stack: &Stack) -> bool {
+    endpoints::is_testable(stack) && stack.tunnel.is_none()
 }
 
 /// Returns the places at which the stack's frames arrive now: its tunnel, or else its active ports.
-fn receivers<'s>(
-    node: &FreshNode<'_>,
-    stack: &'s Stack,
-) -> impl Iterator<Item = (&'s IfaceName, Option<VlanId>)> + use<'s> {
+fn receivers(stack: &Stack) -> impl Iterator<Item = (&IfaceName, Option<VlanId>)> {
     let mut places = Vec::new();
-    if let Some(tunnel) = tunnel_of(node, stack) {
+    if let Some(tunnel) = &stack.tunnel {
         places.push((tunnel, None));
         return places.into_iter();
     }
@@ -356,10 +357,8 @@ fn receivers<'s>(
     places.into_iter()
 }
 
-fn is_same_network(node: &FreshNode<'_>, one: &Stack, other: &Stack) -> bool {
-    one.vlans == other.vlans
-        && one.shares_a_port_with(other)
-        && tunnel_of(node, one) == tunnel_of(node, other)
+fn is_same_network(one: &Stack, other: &Stack) -> bool {
+    one.vlans == other.vlans && one.shares_a_port_with(other) && one.tunnel == other.tunnel
 }
 
 fn server_proof(node: &FreshNode<'_>, need: &Need) -> Option<Proof> {
@@ -379,7 +378,7 @@ fn echoes<'n>(node: &'n FreshNode<'_>) -> impl Iterator<Item = &'n Echo> {
 }
 
 fn last_carried(node: &FreshNode<'_>, stack: &Stack) -> Option<Timestamp> {
-    receivers(node, stack)
+    receivers(stack)
         .filter_map(|(port, vlan)| carried_at(node, port, vlan))
         .max()
 }

@@ -22,6 +22,8 @@ const MAX_PORTS: usize = 32;
 const MAX_MEMBERS: usize = 1_024;
 /// The maximum number of peers whose routes are followed for one tunnel.
 const MAX_TUNNEL_PEERS: usize = 64;
+/// The bytes that VXLAN over IPv4 adds to a packet.
+const TUNNEL_HEADER_BYTES: u32 = 50;
 
 /// The part of a path that lies inside one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -35,6 +37,8 @@ pub struct Stack {
     pub grouping: PortGrouping,
     /// The interface with the smallest MTU, and that MTU.
     pub narrowest: Option<(IfaceName, u32)>,
+    /// The VXLAN interface that the frames enter, if there is one.
+    pub tunnel: Option<IfaceName>,
     pub defect: Option<Defect>,
     /// Whether the traffic stays inside the node on purpose.
     pub is_internal: bool,
@@ -267,6 +271,12 @@ impl Stack {
 
     pub fn mtu_bytes(&self) -> Option<u32> {
         self.narrowest.as_ref().map(|(_, mtu)| *mtu)
+    }
+
+    /// The largest payload on the cable, with the headers of a tunnel.
+    pub fn wire_bytes(&self) -> Option<u32> {
+        let headers = self.tunnel.as_ref().map_or(0, |_| TUNNEL_HEADER_BYTES);
+        Some(self.mtu_bytes()?.saturating_add(headers))
     }
 
     /// Whether the stack ends in something that cannot be followed, such as a VPN.
@@ -602,6 +612,7 @@ impl<'v, 'a> Search<'v, 'a> {
         lower.sort_by_key(|link| &link.name);
         lower.dedup_by_key(|link| &link.name);
         self.stack.vlans.clear();
+        self.stack.tunnel.get_or_insert_with(|| link.name.clone());
         self.is_from_node = true;
         if lower.len() > 1 {
             self.fork = Some(PortGrouping::Several);

@@ -100,7 +100,8 @@ fn likewise(guests: BTreeSet<&Guest>) -> String {
 fn remedy(node: &FreshNode<'_>, path: &Unproven) -> String {
     let name = node.name();
     if let Proof::SizeUntested(_) = path.proof {
-        return "Allow UDP port 9 between the nodes in the firewall, then run `quorate network test`."
+        return "Allow UDP port 9 to the storage server, or UDP ports 7460 to 7468 between the nodes. Then \
+                run `quorate network test`."
             .to_owned();
     }
     if path.proof == Proof::Unanswered {

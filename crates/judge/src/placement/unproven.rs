@@ -91,7 +91,7 @@ impl Placement<'_> {
             purpose,
             stack: stack.clone(),
             proof,
-            is_testable: is_testable(node, stack),
+            is_testable: is_testable(stack),
         })
     }
 }

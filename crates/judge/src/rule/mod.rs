@@ -268,6 +268,7 @@ registry! {
 #[cfg(test)]
 mod tests {
     mod cluster;
+    mod echoes;
     mod guests;
     mod ordinary;
     mod stories;

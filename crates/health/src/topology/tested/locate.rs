@@ -1,146 +1,225 @@
-//! Finds the places that explain a set of passed and failed tests.
+//! Finds the smallest set of places that explains some passed and failed tests.
 //!
-//! A failed test alone blames nobody. An end is blamed only if its partner works with others.
+//! A failed test alone blames nobody. A party is blamed only if its partner works with others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{End, Loss, Observation, Split};
+use super::{Loss, Observation, Split};
 use facts::network_tests::Delivery;
 
 /// The maximum number of frame sizes that are examined, and of splits for each.
 const MAX_SIZES: usize = 4;
 const MAX_SPLITS: usize = 256;
 
-#[derive(Debug, Default)]
-pub(super) struct Located {
-    pub(super) drops: BTreeMap<End, Loss>,
-    pub(super) splits: Vec<Split>,
+#[derive(Debug)]
+pub(super) struct Located<P> {
+    pub(super) drops: BTreeMap<P, Loss>,
+    pub(super) splits: Vec<Split<P>>,
 }
 
-/// A test from one end to another.
-type Edge<'a> = (&'a End, &'a End);
-
-/// `may_be_firewalled` says that a node's firewall can explain the loss of small packets.
-pub(super) fn locate(all: &[Observation], may_be_firewalled: bool) -> Located {
-    let too_large = all.iter().filter(|it| it.delivery == Delivery::SmallOnly);
-    let sizes = BTreeSet::from_iter(too_large.map(|it| it.bytes));
+/// `is_spread` accepts the parties that use another port for some of their partners.
+pub(super) fn locate<P: Ord + Clone>(
+    all: &[Observation<P>],
+    is_spread: impl Fn(&P) -> bool,
+) -> Located<P> {
+    let too_large = all
+        .iter()
+        .filter(|test| test.delivery == Delivery::SmallOnly);
+    let sizes = BTreeSet::from_iter(too_large.map(|test| test.bytes));
     let sizes = sizes.into_iter().take(MAX_SIZES).map(Loss::Large);
-    let mut located = Located::default();
-    for loss in [Loss::All].into_iter().chain(sizes) {
-        let edges = |has_passed: bool| {
-            let matching = all.iter().filter(|it| it.passes(loss) == Some(has_passed));
-            Vec::from_iter(matching.map(|it| (&it.from, &it.to)))
-        };
-        let mut failed = edges(false);
+
+    let mut located = Located {
+        drops: BTreeMap::new(),
+        splits: Vec::new(),
+    };
+    for loss in [Loss::All, Loss::Some].into_iter().chain(sizes) {
+        let mut failed = Vec::from_iter(all.iter().filter(|test| test.passes(loss) == Some(false)));
         if failed.is_empty() {
             continue;
         }
-        let passed = Passed::new(&edges(true));
-        let is_doubtful = may_be_firewalled && loss == Loss::All;
-        let (sends_none, receives_none): (BTreeSet<&End>, BTreeSet<&End>) = (
-            BTreeSet::from_iter(failed.iter().filter_map(|it| passed.bad_sender(*it))),
-            BTreeSet::from_iter(failed.iter().filter_map(|it| passed.bad_receiver(*it))),
-        );
-        let blamed = if is_doubtful {
-            // A firewall lets the node's own tests out.
-            &sends_none & &receives_none
-        } else {
-            &sends_none | &receives_none
-        };
-        for end in blamed {
-            located.drops.entry(end.clone()).or_insert(loss);
+
+        let passed = Passed::new(all, loss);
+        for party in passed.blamed(&failed, loss) {
+            located.drops.entry(party.clone()).or_insert(loss);
         }
-        let is_blamed = |end: &End| located.drops.contains_key(end);
-        failed.retain(|(from, to)| !is_doubtful && !is_blamed(from) && !is_blamed(to));
-        located.splits.extend(passed.splits(&failed, loss));
+
+        failed.retain(|test| {
+            let is_explained = test
+                .parties()
+                .iter()
+                .any(|party| located.drops.contains_key(party));
+            !is_explained && (loss != Loss::All || test.is_certain)
+        });
+        let (within, between): (Vec<_>, Vec<_>) = failed
+            .into_iter()
+            .partition(|test| passed.is_within_group(test));
+        located.splits.extend(passed.splits(&between, loss));
+        located.add_bad_members(&within, loss, &is_spread);
     }
     located
 }
 
-/// The passed tests, and the groups of ends that they connect.
-struct Passed<'a> {
-    senders: BTreeSet<&'a End>,
-    receivers: BTreeSet<&'a End>,
-    /// The first end of each end's group. An end without any passed test is in no group.
-    leaders: BTreeMap<&'a End, &'a End>,
+impl<P: Ord + Clone> Located<P> {
+    /// Explains failed tests between parties that both work with others. That is chance, unless a bond
+    /// takes part: one bad member loses only the partners that are hashed to it.
+    fn add_bad_members(
+        &mut self,
+        failed: &[&Observation<P>],
+        loss: Loss,
+        is_spread: impl Fn(&P) -> bool,
+    ) {
+        let mut pairs = BTreeSet::new();
+        for test in failed {
+            let [from, to] = test.parties();
+            if is_spread(from) || is_spread(to) {
+                pairs.insert([from.min(to), from.max(to)]);
+            }
+        }
+
+        let loss = if loss == Loss::All { Loss::Some } else { loss };
+        let mut common = Vec::from_iter(pairs.first().into_iter().flatten());
+        common.retain(|party| pairs.iter().all(|pair| pair.contains(party)));
+        if let [party] = common.as_slice() {
+            self.drops.insert(P::clone(party), loss);
+            return;
+        }
+
+        for pair in pairs.into_iter().take(MAX_SPLITS) {
+            let sides = pair.map(single);
+            self.splits.push(Split { loss, sides });
+        }
+    }
 }
 
-impl<'a> Passed<'a> {
-    fn new(edges: &[Edge<'a>]) -> Self {
-        let mut partners: BTreeMap<&End, Vec<&End>> = BTreeMap::new();
-        for (from, to) in edges.iter().copied() {
-            partners.entry(from).or_default().push(to);
-            partners.entry(to).or_default().push(from);
+/// The passed tests, and the groups of parties that they connect.
+struct Passed<'a, P> {
+    senders: BTreeSet<&'a P>,
+    receivers: BTreeSet<&'a P>,
+    /// The first member of each party's group. A party without any passed test is in no group.
+    leaders: BTreeMap<&'a P, &'a P>,
+}
+
+impl<'a, P: Ord + Clone> Passed<'a, P> {
+    fn new(all: &'a [Observation<P>], loss: Loss) -> Self {
+        let (mut senders, mut receivers) = (BTreeSet::new(), BTreeSet::new());
+        let mut partners: BTreeMap<&P, Vec<&P>> = BTreeMap::new();
+        for test in all.iter().filter(|test| test.passes(loss) == Some(true)) {
+            senders.insert(&test.from);
+            receivers.insert(&test.to);
+            partners.entry(&test.from).or_default().push(&test.to);
+            partners.entry(&test.to).or_default().push(&test.from);
         }
-        let mut leaders: BTreeMap<&End, &End> = BTreeMap::new();
+
+        let mut leaders: BTreeMap<&P, &P> = BTreeMap::new();
         while let Some((leader, mut pending)) = partners.pop_first() {
             leaders.insert(leader, leader);
-            while let Some(end) = pending.pop() {
-                leaders.insert(end, leader);
-                pending.extend(partners.remove(end).unwrap_or_default());
+            while let Some(party) = pending.pop() {
+                leaders.insert(party, leader);
+                pending.extend(partners.remove(party).unwrap_or_default());
             }
         }
         Self {
-            senders: edges.iter().map(|(from, _)| *from).collect(),
-            receivers: edges.iter().map(|(_, to)| *to).collect(),
+            senders,
+            receivers,
             leaders,
         }
     }
 
-    /// Whether `end` belongs to another working group than `partner`. Then the fault is between the
-    /// groups, even if all of the end's tests in one direction have failed.
-    fn is_elsewhere(&self, end: &End, partner: &End) -> bool {
-        let leader = self.leaders.get(end);
+    /// Returns the parties that fail in one direction with everybody, while their partners do not.
+    fn blamed(&self, failed: &[&'a Observation<P>], loss: Loss) -> BTreeSet<&'a P> {
+        let (mut mute, mut deaf, mut blamed) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        for test in failed {
+            let (sender, receiver) = (self.bad_sender(test), self.bad_receiver(test));
+            mute.extend(sender);
+            deaf.extend(receiver);
+            if loss != Loss::All || test.is_certain {
+                blamed.extend(sender.or(receiver));
+            }
+        }
+
+        // A node's firewall can explain the other failures, but only those in one direction.
+        blamed.extend(&mute & &deaf);
+        blamed
+    }
+
+    /// Whether `party` belongs to another working group than `partner`. Then the fault is between the
+    /// groups, even if all of the party's tests in one direction have failed.
+    fn is_elsewhere(&self, party: &P, partner: &P) -> bool {
+        let leader = self.leaders.get(party);
         leader.is_some() && leader != self.leaders.get(partner)
     }
 
-    fn bad_sender(&self, (from, to): Edge<'a>) -> Option<&'a End> {
+    fn bad_sender(&self, test: &'a Observation<P>) -> Option<&'a P> {
+        let [from, to] = test.parties();
         let is_alone = !self.senders.contains(from) && self.receivers.contains(to);
         (is_alone && !self.is_elsewhere(from, to)).then_some(from)
     }
 
-    fn bad_receiver(&self, (from, to): Edge<'a>) -> Option<&'a End> {
+    fn bad_receiver(&self, test: &'a Observation<P>) -> Option<&'a P> {
+        let [from, to] = test.parties();
         let is_alone = !self.receivers.contains(to) && self.senders.contains(from);
         (is_alone && !self.is_elsewhere(to, from)).then_some(to)
     }
 
-    /// Returns the pairs of groups or single ends that these failed tests separate. A failure within
-    /// a group is chance, unless it is all that is known of that direction.
-    fn splits(&self, failed: &[Edge<'a>], loss: Loss) -> Vec<Split> {
-        let leader = |end: &'a End| self.leaders.get(end).copied().unwrap_or(end);
+    fn leader(&self, party: &'a P) -> &'a P {
+        self.leaders.get(party).copied().unwrap_or(party)
+    }
+
+    /// Whether passed tests connect both parties, and the failure is not all that is known of its
+    /// direction.
+    fn is_within_group(&self, test: &'a Observation<P>) -> bool {
+        let [from, to] = test.parties();
+        self.leader(from) == self.leader(to)
+            && (self.senders.contains(from) || self.receivers.contains(to))
+    }
+
+    /// Returns the pairs of groups or single parties that these failed tests separate.
+    fn splits(&self, failed: &[&'a Observation<P>], loss: Loss) -> Vec<Split<P>> {
         let (mut groups, mut singles) = (BTreeSet::new(), BTreeSet::new());
-        for (from, to) in failed.iter().copied() {
-            let (one, other) = (leader(from), leader(to));
-            if one != other {
-                groups.insert([one.min(other), one.max(other)]);
-            } else if !self.senders.contains(from) && !self.receivers.contains(to) {
-                singles.insert([from, to]);
+        for test in failed {
+            let [from, to] = test.parties().map(|party| self.leader(party));
+            if from == to {
+                singles.insert(test.parties());
+            } else {
+                groups.insert([from.min(to), from.max(to)]);
             }
         }
-        let mut members: BTreeMap<&End, BTreeSet<End>> = BTreeMap::new();
-        for (end, leader) in &self.leaders {
-            members.entry(*leader).or_default().insert((*end).clone());
+
+        let mut splits = Vec::new();
+        for leaders in groups.into_iter().take(MAX_SPLITS) {
+            let sides = leaders.map(|leader| self.group(leader));
+            splits.push(Split { loss, sides });
         }
-        let single = |end: &End| BTreeSet::from([end.clone()]);
-        let group = |end: &End| members.get(end).cloned().unwrap_or_else(|| single(end));
-        let groups = groups.into_iter().map(|pair| pair.map(group));
-        let all = groups.chain(singles.into_iter().map(|pair| pair.map(single)));
-        let splits = all.take(MAX_SPLITS).map(|sides| Split { loss, sides });
-        splits.collect()
+        for pair in singles.into_iter().take(MAX_SPLITS - splits.len()) {
+            let sides = pair.map(single);
+            splits.push(Split { loss, sides });
+        }
+        splits
     }
+
+    fn group(&self, leader: &P) -> BTreeSet<P> {
+        let mut members = single(leader);
+        for (party, own_leader) in &self.leaders {
+            if *own_leader == leader {
+                members.insert(P::clone(party));
+            }
+        }
+        members
+    }
+}
+
+fn single<P: Ord + Clone>(party: &P) -> BTreeSet<P> {
+    BTreeSet::from([party.clone()])
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::End;
     use super::*;
     use crate::cluster::testing::{iface, node_name};
 
     fn end(node: u32) -> End {
-        End {
-            node: node_name(node),
-            port: iface("nic0"),
-            vlan: None,
-        }
+        End::new(&node_name(node), &iface("nic0"), None)
     }
 
     /// Returns the tests of a ring in which each node sends to the next two.
@@ -155,6 +234,9 @@ mod tests {
                 false => Delivery::Passed,
             },
             is_recent: true,
+            is_certain: true,
+            largest_bytes: None,
+            loss_permille: 0,
         };
         let pairs = pairs.filter(|(from, to)| from != to);
         pairs.map(observation).collect()
@@ -164,12 +246,13 @@ mod tests {
     fn one_bad_port_is_located_in_any_direction() {
         let kinds = [
             (Delivery::Lost, Loss::All),
+            (Delivery::Lossy, Loss::Some),
             (Delivery::SmallOnly, Loss::Large(9_000)),
         ];
         for (nodes, (failure, loss)) in (3..=9).flat_map(|nodes| kinds.map(|it| (nodes, it))) {
             for (sends, receives) in [(false, false), (true, false), (false, true)] {
                 let fails = |from, to| (from == 2 && !sends) || (to == 2 && !receives);
-                let located = locate(&ring(nodes, failure, fails), false);
+                let located = locate(&ring(nodes, failure, fails), |_| false);
                 assert_eq!(located.drops, BTreeMap::from([(end(2), loss)]), "{nodes}");
                 assert!(located.splits.is_empty(), "{nodes}");
             }
@@ -179,7 +262,7 @@ mod tests {
     #[test]
     fn two_bad_neighbours_do_not_blame_the_node_that_sends_only_to_them() {
         let fails = |from, to| [from, to].iter().any(|node| [3, 4].contains(node));
-        let located = locate(&ring(8, Delivery::Lost, fails), false);
+        let located = locate(&ring(8, Delivery::Lost, fails), |_| false);
         assert_eq!(Vec::from_iter(located.drops.into_keys()), [end(3), end(4)]);
         assert!(located.splits.is_empty());
     }
@@ -187,7 +270,7 @@ mod tests {
     #[test]
     fn fault_between_two_switches_blames_no_port() {
         let fails = |from: u32, to: u32| (from <= 4) != (to <= 4);
-        let located = locate(&ring(8, Delivery::Lost, fails), false);
+        let located = locate(&ring(8, Delivery::Lost, fails), |_| false);
         assert!(located.drops.is_empty());
         let sides = [1..=4, 5..=8].map(|nodes| nodes.map(end).collect());
         let loss = Loss::All;
@@ -198,24 +281,40 @@ mod tests {
     fn two_nodes_cannot_tell_which_port_is_bad() {
         for both_ways in [true, false] {
             let fails = |from, _| both_ways || from == 1;
-            let located = locate(&ring(2, Delivery::SmallOnly, fails), false);
+            let located = locate(&ring(2, Delivery::SmallOnly, fails), |_| false);
             assert_eq!((located.drops.len(), located.splits.len()), (0, 1));
         }
     }
 
     #[test]
     fn single_failed_test_is_chance() {
-        let located = locate(&ring(8, Delivery::Lost, |a, b| (a, b) == (2, 3)), false);
+        let located = locate(&ring(8, Delivery::Lost, |a, b| (a, b) == (2, 3)), |_| false);
         assert!(located.drops.is_empty() && located.splits.is_empty());
     }
 
     #[test]
+    fn bond_with_one_bad_member_is_what_the_failed_pairs_have_in_common() {
+        let fails = |from, to| [(2, 3), (1, 2)].contains(&(from, to));
+        let located = locate(&ring(8, Delivery::Lost, fails), |_| true);
+        assert_eq!(located.drops, BTreeMap::from([(end(2), Loss::Some)]));
+
+        let one_pair = locate(&ring(8, Delivery::Lost, |a, b| (a, b) == (2, 3)), |_| true);
+        assert!(one_pair.drops.is_empty());
+        assert_eq!(one_pair.splits[0].sides, [single(&end(2)), single(&end(3))]);
+    }
+
+    #[test]
     fn firewall_on_one_node_or_all_is_no_fault() {
+        let doubtful = |mut tests: Vec<Observation>| {
+            tests.iter_mut().for_each(|test| test.is_certain = false);
+            locate(&tests, |_| true)
+        };
+
         for on_all in [true, false] {
-            let located = locate(&ring(4, Delivery::Lost, |_, to| on_all || to == 2), true);
+            let located = doubtful(ring(4, Delivery::Lost, |_, to| on_all || to == 2));
             assert!(located.drops.is_empty() && located.splits.is_empty());
         }
         let cut_off = ring(4, Delivery::Lost, |from, to| from == 2 || to == 2);
-        assert!(locate(&cut_off, true).drops.contains_key(&end(2)));
+        assert!(doubtful(cut_off).drops.contains_key(&end(2)));
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! A result counts only while both nodes report and both ports have a link.
 
+mod echo;
 mod locate;
 
 use core::net::IpAddr;
@@ -11,13 +12,15 @@ use super::graph::Reporter;
 use super::view::NodeView;
 use super::{Graph, Need, Path, PathState, PortId, Stack};
 use crate::purpose::Purpose;
+use echo::Station;
 use facts::name::{IfaceName, NodeName, VlanId};
-use facts::network_tests::{Delivery, Echo, NetworkTests, TestPort};
+use facts::network_tests::{Delivery, NetworkTests, TestPort};
 use facts::report::Facts as _;
 
-/// The maximum number of results that count per node, for each kind of test.
-const MAX_ECHOES: usize = 64;
+/// The maximum number of frame results that count per node.
 const MAX_ARRIVALS: usize = 4_096;
+/// Guests fill packets up to this size, whatever their bridge allows.
+const STANDARD_MTU: u32 = 1_500;
 
 /// One VLAN on a port. The port is a bond if the switch chooses among its members.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,41 +29,122 @@ pub struct End {
     pub port: IfaceName,
     /// The tag on the cable.
     pub vlan: Option<VlanId>,
+    pub scope: Scope,
+}
+
+/// The traffic at an end that a test stands for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Scope {
+    All,
+    /// The traffic in VXLAN tunnels.
+    Overlay,
+    /// The node's own traffic on a [`Detour`]. The port itself can be fine.
+    Own,
+}
+
+/// A route that leads past the interface that is in the destination's subnet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Detour {
+    /// The node's address in that subnet, and its interface.
+    pub address: IpAddr,
+    pub home: IfaceName,
+    pub used: IfaceName,
+    /// Whether `used` has an address in the same subnet.
+    pub is_duplicate: bool,
 }
 
 /// The frames that a path drops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Loss {
     All,
+    /// A part of the frames of any size.
+    Some,
     /// Those with a payload of this size. Small ones pass.
     Large(u32),
 }
 
 /// Two sets of ends that do not reach each other, although no single end is to blame.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Split {
+pub struct Split<P = End> {
     pub loss: Loss,
-    pub sides: [BTreeSet<End>; 2],
+    pub sides: [BTreeSet<P>; 2],
 }
 
-/// The result of the tests from one end to another.
+impl Split {
+    fn has(&self, end: &End) -> bool {
+        self.sides.iter().any(|side| side.contains(end))
+    }
+}
+
+/// A storage server that loses some of the packets of these ends.
 #[derive(Debug, Clone)]
-struct Observation {
-    from: End,
-    to: End,
+pub struct ServerFault {
+    pub loss: Loss,
+    pub ends: BTreeSet<End>,
+    /// False if the fault can as well be at the ends.
+    pub is_certain: bool,
+}
+
+/// The worst figures among some failed echo tests.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Figures {
+    /// The largest packet that passes, if larger ones are lost.
+    pub largest_bytes: Option<u32>,
+    pub loss_permille: u32,
+}
+
+impl Figures {
+    fn include(&mut self, test: &Observation<Station>) {
+        self.merge(Self {
+            largest_bytes: test
+                .largest_bytes
+                .filter(|_| test.delivery == Delivery::SmallOnly),
+            loss_permille: test.loss_permille,
+        });
+    }
+
+    pub fn merge(&mut self, other: Self) {
+        self.largest_bytes = self
+            .largest_bytes
+            .into_iter()
+            .chain(other.largest_bytes)
+            .min();
+        self.loss_permille = self.loss_permille.max(other.loss_permille);
+    }
+}
+
+/// The result of the tests from one party to another.
+#[derive(Debug, Clone)]
+struct Observation<P = End> {
+    from: P,
+    to: P,
     bytes: u32,
     delivery: Delivery,
     is_recent: bool,
+    /// False if a firewall can explain that all packets are lost.
+    is_certain: bool,
+    largest_bytes: Option<u32>,
+    loss_permille: u32,
 }
 
-impl Observation {
+impl<P> Observation<P> {
+    fn parties(&self) -> [&P; 2] {
+        [&self.from, &self.to]
+    }
+
     /// Whether the frames passed that `loss` is about. `None` if the test does not show that.
     fn passes(&self, loss: Loss) -> Option<bool> {
         match (loss, self.delivery) {
             (Loss::All, delivery) => Some(delivery != Delivery::Lost),
-            (Loss::Large(bytes), Delivery::Passed) if self.bytes >= bytes => Some(true),
+            (Loss::Some, Delivery::Lossy) => Some(false),
+            (Loss::Some, Delivery::Passed | Delivery::SmallOnly) if self.loss_permille == 0 => {
+                Some(true)
+            }
+            (Loss::Large(bytes), Delivery::Passed | Delivery::Lossy) if self.bytes >= bytes => {
+                Some(true)
+            }
             (Loss::Large(bytes), Delivery::SmallOnly) if self.bytes <= bytes => Some(false),
-            (Loss::Large(_), _) => None,
+            (Loss::Some | Loss::Large(_), _) => None,
         }
     }
 }
@@ -70,13 +154,21 @@ pub struct Tested {
     /// The ends whose switch ports drop frames.
     pub drops: BTreeMap<End, Loss>,
     pub splits: Vec<Split>,
+    pub server_faults: BTreeMap<IpAddr, ServerFault>,
+    /// The detours that tests take, by the port that they leave by.
+    pub detours: BTreeMap<PortId, Detour>,
+    /// The result of each node's own test with a server, once it is certain.
+    server_answers: BTreeMap<(NodeName, IpAddr), Delivery>,
+    figures: BTreeMap<Station, Figures>,
     frames: Vec<Observation>,
     /// The ports that passed a test of any kind.
     working: BTreeSet<PortId>,
-    /// The ports and bonds that have received test frames at some time.
+    /// The ports and bonds that have passed a test at some time.
     once_working: BTreeSet<PortId>,
     /// The bond of each port that receives as part of one.
     aggregates: BTreeMap<PortId, IfaceName>,
+    /// The bonds that spread echo tests over several ports.
+    spread: BTreeSet<PortId>,
 }
 
 /// A reporting node with test results.
@@ -88,28 +180,35 @@ struct Tester<'a> {
 type Testers<'a> = BTreeMap<&'a NodeName, Tester<'a>>;
 
 impl End {
-    fn new(node: &NodeName, port: &IfaceName, vlan: Option<VlanId>) -> Self {
-        let (node, port) = (node.clone(), port.clone());
-        Self { node, port, vlan }
+    pub fn new(node: &NodeName, port: &IfaceName, vlan: Option<VlanId>) -> Self {
+        Self {
+            node: node.clone(),
+            port: port.clone(),
+            vlan,
+            scope: Scope::All,
+        }
     }
 
     pub fn port_id(&self) -> PortId {
         (self.node.clone(), self.port.clone())
     }
 
-    /// Whether the stack's frames leave the node here.
-    pub fn is_below(&self, stack: &Stack) -> bool {
-        let has_port = stack.has_port(&self.port) || stack.card() == Some(&self.port);
-        has_port && stack.vlans.first() == self.vlan.as_ref()
-    }
-}
-
-impl Loss {
-    fn hits(self, stack: &Stack) -> bool {
-        match self {
-            Self::All => true,
-            Self::Large(bytes) => stack.mtu_bytes().is_some_and(|mtu| mtu >= bytes),
+    fn with_scope(&self, scope: Scope) -> Self {
+        Self {
+            scope,
+            ..self.clone()
         }
+    }
+
+    /// Whether the need's frames on this stack leave the node here.
+    fn carries(&self, need: &Need, stack: &Stack) -> bool {
+        let has_port = stack.has_port(&self.port) || stack.card() == Some(&self.port);
+        let is_in_scope = match self.scope {
+            Scope::All => true,
+            Scope::Overlay => stack.tunnel.is_some(),
+            Scope::Own => stack.tunnel.is_some() || !need.purpose.is_guest_network(),
+        };
+        has_port && is_in_scope && stack.vlans.first() == self.vlan.as_ref()
     }
 }
 
@@ -118,37 +217,81 @@ impl Tested {
         graph: &Graph,
         nodes: &'a [(Reporter<'a>, Option<NodeView<'a>>)],
     ) -> Self {
-        let reporting = nodes.iter().filter(|(node, _)| node.fresh.is_some());
-        let testers: Testers<'a> = reporting
-            .filter_map(|(node, view)| {
-                let (tests, view) = (node.tests()?, view.as_ref()?);
-                Some((node.name(), Tester { tests, view }))
-            })
-            .collect();
+        let mut testers = Testers::new();
+        for (node, view) in nodes.iter().filter(|(node, _)| node.fresh.is_some()) {
+            if let (Some(tests), Some(view)) = (node.tests(), view) {
+                testers.insert(node.name(), Tester { tests, view });
+            }
+        }
+
         let mut tested = Self::default();
         let mut echoes = Vec::new();
         for (name, tester) in &testers {
-            let own = tester.tests.echoes.iter().take(MAX_ECHOES);
-            echoes.extend(own.filter_map(|it| echo(graph, &testers, name, it)));
+            echoes.extend(tested.read_echoes(graph, &testers, name));
             tested.add_frames(graph, &testers, name, tester);
         }
-        tested.drop_filtered(&echoes);
-        tested.working = working(tested.frames.iter().chain(&echoes));
-        let (by_frames, by_echoes) = (
-            locate::locate(&tested.frames, false),
-            locate::locate(&echoes, true),
-        );
-        tested.drops = by_echoes.drops;
+        tested.add_echo_ports(&echoes);
+        tested.drop_filtered();
+        tested.working.extend(working(&tested.frames));
+
+        let by_echoes = tested.locate_echoes(&echoes);
+        let by_frames = locate::locate(&tested.frames, |_| false);
         tested.drops.extend(by_frames.drops);
-        let all = by_frames.splits.into_iter();
-        let (silenced, mut splits): (Vec<_>, Vec<_>) =
-            all.partition(|it| tested.has_gone_silent(it));
-        let ends = silenced.into_iter().flat_map(|it| it.sides).flatten();
-        tested.drops.extend(ends.map(|end| (end, Loss::All)));
-        splits.extend(by_echoes.splits);
-        splits.retain(|split| tested.is_fault(split));
-        tested.splits = splits;
+        tested.add_splits(by_frames.splits, by_echoes);
+        tested.drop_explained_overlays();
         tested
+    }
+
+    fn add_echo_ports(&mut self, echoes: &[Observation<Station>]) {
+        for echo in echoes {
+            let ports = echo
+                .parties()
+                .into_iter()
+                .filter_map(Station::end)
+                .map(End::port_id);
+            match echo.delivery {
+                Delivery::Lost => self.once_working.extend(ports),
+                _ => self.working.extend(ports),
+            }
+        }
+    }
+
+    fn add_splits(&mut self, by_frames: Vec<Split>, by_echoes: Vec<Split>) {
+        // The echo tests of only two ports cannot tell a hung switch from one bad port.
+        let mut splits = Vec::new();
+        for (found, has_addresses) in [(by_frames, false), (by_echoes, true)] {
+            for split in found {
+                if self.has_gone_silent(&split) && (!has_addresses || self.once_working.len() > 2) {
+                    let ends = split.sides.into_iter().flatten();
+                    self.drops.extend(ends.map(|end| (end, Loss::All)));
+                } else {
+                    splits.push((split, has_addresses));
+                }
+            }
+        }
+
+        for (split, has_addresses) in splits {
+            if self.is_fault(&split, has_addresses) {
+                self.splits.push(split);
+            }
+        }
+    }
+
+    /// Forgets the failed tests in tunnels whose underlay fails too.
+    fn drop_explained_overlays(&mut self) {
+        let mut failing = BTreeSet::from_iter(self.drops.keys().cloned());
+        failing.extend(
+            self.splits
+                .iter()
+                .flat_map(|split| split.sides.iter().flatten().cloned()),
+        );
+        let is_explained = |end: &End| {
+            end.scope == Scope::Overlay && failing.contains(&end.with_scope(Scope::All))
+        };
+
+        self.drops.retain(|end, _| !is_explained(end));
+        self.splits
+            .retain(|split| !split.sides.iter().flatten().any(is_explained));
     }
 
     fn add_frames(
@@ -185,20 +328,23 @@ impl Tested {
                 bytes: flow.bytes,
                 delivery: arrival.delivery,
                 is_recent: arrival.is_recent,
+                is_certain: true,
+                largest_bytes: None,
+                loss_permille: 0,
             }));
         }
     }
 
     /// Forgets the frames of ports that pass echoes but no frame at all. Their switch ports accept
     /// only known MAC addresses, so the frames say nothing about them.
-    fn drop_filtered(&mut self, echoes: &[Observation]) {
-        let passing = working(self.frames.iter());
+    fn drop_filtered(&mut self) {
+        let passing = working(&self.frames);
         let senders = self
             .frames
             .iter()
             .filter(|it| it.delivery != Delivery::Lost);
         let senders = BTreeSet::from_iter(senders.map(|it| self.receiver(&it.from).port_id()));
-        let mut filtered = working(echoes.iter());
+        let mut filtered = self.working.clone();
         filtered.retain(|port| !passing.contains(port) && !senders.contains(port));
         let mut frames = std::mem::take(&mut self.frames);
         let is_filtered = |end: &End| filtered.contains(&self.receiver(end).port_id());
@@ -214,16 +360,21 @@ impl Tested {
     }
 
     /// Two single ends that never reached anything show a missing VLAN only if their ports pass
-    /// other tests. Untagged frames can be unwanted on a trunk.
-    fn is_fault(&self, split: &Split) -> bool {
-        let is_single = split.sides.iter().all(|side| side.len() == 1);
-        let mut ends = split.sides.iter().flatten();
-        let is_explained = |end: &End| self.drops.contains_key(end);
-        match split.loss {
-            _ if is_single && ends.clone().any(is_explained) => false,
-            Loss::All if is_single => ends.all(|it| it.vlan.is_some() && self.works(&it.port_id())),
-            _ => true,
+    /// other tests. Untagged frames can be unwanted on a trunk, unless the nodes have addresses there.
+    fn is_fault(&self, split: &Split, has_addresses: bool) -> bool {
+        if split.sides.iter().any(|side| side.len() > 1) {
+            return true;
         }
+
+        let ends = Vec::from_iter(split.sides.iter().flatten());
+        if ends.iter().any(|end| self.drops.contains_key(end)) {
+            return false;
+        }
+        has_addresses
+            || split.loss != Loss::All
+            || ends
+                .iter()
+                .all(|end| end.vlan.is_some() && self.works(&end.port_id()))
     }
 
     /// Returns the end at which the frames for `end` arrive: its bond, or else itself.
@@ -242,7 +393,9 @@ impl Tested {
     /// Whether the port drops all frames of some VLAN.
     pub(crate) fn is_dropping(&self, port: &PortId) -> bool {
         let mut drops = self.drops.iter();
-        drops.any(|(end, loss)| *loss == Loss::All && end.port_id() == *port)
+        drops.any(|(end, loss)| {
+            *loss == Loss::All && end.scope == Scope::All && end.port_id() == *port
+        })
     }
 
     /// Whether the port has passed any test.
@@ -250,21 +403,79 @@ impl Tested {
         self.working.contains(port)
     }
 
-    /// Returns which of the stack's frames are dropped at this port or bond.
-    pub fn loss(&self, node: &NodeName, port: &IfaceName, stack: &Stack) -> Option<Loss> {
+    pub fn figures_at(&self, end: &End) -> Figures {
+        let figures = self.figures.get(&Station::Node(end.clone()));
+        figures.copied().unwrap_or_default()
+    }
+
+    pub fn figures_of(&self, server: IpAddr) -> Figures {
+        let figures = self.figures.get(&Station::Server(server));
+        figures.copied().unwrap_or_default()
+    }
+
+    /// Whether this loss at `end` concerns the frames of a need on one of its stacks.
+    fn hits(&self, end: &End, loss: Loss, need: &Need, stack: &Stack) -> bool {
+        let Loss::Large(bytes) = loss else {
+            return end.carries(need, stack);
+        };
+
+        let size = match end.scope {
+            Scope::Overlay => stack.mtu_bytes(),
+            Scope::All | Scope::Own => stack.wire_bytes(),
+        };
+        let largest = self.figures_at(end).largest_bytes;
+        let is_too_large =
+            size.is_some_and(|size| size > largest.unwrap_or(bytes.saturating_sub(1)));
+        is_too_large && end.carries(need, stack)
+    }
+
+    /// Returns which of a need's frames are dropped at this port or bond, with the figures.
+    pub fn loss(
+        &self,
+        (node, port): (&NodeName, &IfaceName),
+        need: &Need,
+        stack: &Stack,
+    ) -> Option<(Loss, Figures)> {
+        if self.drops.is_empty() {
+            return None;
+        }
+
         let end = End::new(node, port, stack.vlans.first().copied());
-        self.drops.get(&end).copied().filter(|it| it.hits(stack))
+        for scope in [Scope::All, Scope::Overlay, Scope::Own] {
+            let end = end.with_scope(scope);
+            if let Some(loss) = self.drops.get(&end)
+                && self.hits(&end, *loss, need, stack)
+            {
+                return Some((*loss, self.figures_at(&end)));
+            }
+        }
+        None
     }
 
-    /// Whether some of the stack's frames are lost on the way to other nodes, at no single port.
-    pub fn is_split(&self, node: &NodeName, stack: &Stack) -> bool {
-        let splits = self.splits.iter().filter(|it| it.loss.hits(stack));
-        let mut ends = splits.flat_map(|it| it.sides.iter().flatten());
-        ends.any(|end| end.node == *node && end.is_below(stack))
+    /// Whether some of a need's frames are lost on the way to other nodes, at no single port.
+    pub fn is_split(&self, node: &NodeName, need: &Need, stack: &Stack) -> bool {
+        self.splits.iter().any(|split| {
+            let mut ends = split.sides.iter().flatten();
+            ends.any(|end| end.node == *node && self.hits(end, split.loss, need, stack))
+        })
     }
 
-    /// Whether frame tests show that this port would break the need. Only storage traffic is sure to
-    /// fill large frames.
+    /// Returns the result of the node's own test with the storage server of a path.
+    pub fn server_answer(&self, node: &NodeName, need: &Need, path: &Path) -> Option<Delivery> {
+        let server = path.destination.filter(|_| need.purpose.is_storage())?;
+        self.server_answers.get(&(node.clone(), server)).copied()
+    }
+
+    /// Whether the node's own test with one of the servers of a storage fails.
+    pub(crate) fn has_server_problem(&self, node: &NodeName, need: &Need) -> bool {
+        let mut answers = need
+            .paths
+            .iter()
+            .filter_map(|path| self.server_answer(node, need, path));
+        answers.any(|answer| answer != Delivery::Passed)
+    }
+
+    /// Whether tests show that this port would break the need.
     pub(crate) fn breaks(
         &self,
         node: &NodeName,
@@ -272,31 +483,44 @@ impl Tested {
         need: &Need,
         stack: &Stack,
     ) -> bool {
-        let is_storage = matches!(
-            need.purpose,
-            Purpose::Storage(_) | Purpose::CephPublic | Purpose::CephCluster
-        );
-        let loss = self.loss(node, port, stack);
-        loss.is_some_and(|loss| loss == Loss::All || is_storage)
+        match self.loss((node, port), need, stack) {
+            Some((Loss::All, _)) => true,
+            Some((Loss::Large(_), _)) => fills_frames(need, stack),
+            Some((Loss::Some, _)) | None => false,
+        }
     }
 
-    /// Whether tests show that none of the ports in use on these paths carries the need.
+    /// Whether tests show that none of these paths, as they are used now, carries the need.
     pub fn breaks_all<'p>(
         &self,
         node: &NodeName,
         need: &Need,
         paths: impl IntoIterator<Item = &'p Path>,
     ) -> bool {
-        let fails = |path: &Path| {
-            let stack = &path.stack;
-            let breaks = |name: &IfaceName| self.breaks(node, name, need, stack);
-            let ports = stack.ports.iter();
-            let active = ports.filter(|it| it.state != PathState::Down && !it.is_standby);
-            stack.card().is_some_and(breaks)
-                || active.map(|it| breaks(&it.name)).min() == Some(true)
-        };
-        let in_use = paths.into_iter().filter(|it| !it.is_backup);
-        in_use.map(fails).min() == Some(true)
+        let mut in_use = paths.into_iter().filter(|path| !path.is_backup).peekable();
+        in_use.peek().is_some() && in_use.all(|path| self.breaks_path(node, need, path))
+    }
+
+    fn breaks_path(&self, node: &NodeName, need: &Need, path: &Path) -> bool {
+        // The test with the server itself knows best, for example that it uses no jumbo frames.
+        if let Some(answer) = self.server_answer(node, need, path) {
+            return answer <= Delivery::SmallOnly;
+        }
+
+        let stack = &path.stack;
+        if stack
+            .card()
+            .is_some_and(|card| self.breaks(node, card, need, stack))
+        {
+            return true;
+        }
+
+        let mut active = Vec::from_iter(&stack.ports);
+        active.retain(|port| port.state != PathState::Down && !port.is_standby);
+        !active.is_empty()
+            && active
+                .iter()
+                .all(|port| self.breaks(node, &port.name, need, stack))
     }
 
     /// Whether this port has recently passed the stack's VLAN at full size, both ways, with ports that
@@ -309,7 +533,11 @@ impl Tested {
         stays: impl Fn(&End) -> bool,
     ) -> Option<bool> {
         let end = End::new(node, port, stack.vlans.first().copied());
-        if self.drops.get(&end).is_some_and(|loss| loss.hits(stack)) {
+        let is_hit = match self.drops.get(&end) {
+            Some(Loss::Large(bytes)) => stack.wire_bytes() >= Some(*bytes),
+            loss => loss.is_some(),
+        };
+        if is_hit {
             return Some(false);
         }
         let size = Loss::Large(stack.mtu_bytes().filter(|_| stack.vlans.len() <= 1)?);
@@ -327,8 +555,11 @@ impl Graph {
     pub fn needs_at<'a>(&'a self, end: &End, loss: Loss) -> Vec<&'a Need> {
         let needs = self.nodes.get(&end.node).into_iter();
         let needs = needs.flat_map(|node| &node.needs);
-        let suffers = |stack: &Stack| end.is_below(stack) && loss.hits(stack);
-        needs.filter(|need| need.stacks().any(suffers)).collect()
+        let suffers = |need: &&Need| {
+            need.stacks()
+                .any(|stack| self.tested.hits(end, loss, need, stack))
+        };
+        needs.filter(suffers).collect()
     }
 
     pub fn is_standby_port(&self, (node, port): &PortId) -> bool {
@@ -338,10 +569,22 @@ impl Graph {
     }
 }
 
-fn working<'a>(all: impl Iterator<Item = &'a Observation>) -> BTreeSet<PortId> {
-    let passed = all.filter(|it| it.delivery != Delivery::Lost);
+/// Whether the need's traffic is sure to use the largest frames that its interfaces allow.
+fn fills_frames(need: &Need, stack: &Stack) -> bool {
+    match need.purpose {
+        Purpose::Storage(_) | Purpose::CephPublic | Purpose::CephCluster | Purpose::Migration => {
+            true
+        }
+        Purpose::Guests { .. } => stack.mtu_bytes().is_some_and(|mtu| mtu <= STANDARD_MTU),
+        _ => false,
+    }
+}
+
+fn working(frames: &[Observation]) -> BTreeSet<PortId> {
+    let passed = frames.iter().filter(|test| test.delivery != Delivery::Lost);
     passed
-        .flat_map(|it| [it.from.port_id(), it.to.port_id()])
+        .flat_map(Observation::parties)
+        .map(End::port_id)
         .collect()
 }
 
@@ -352,42 +595,4 @@ fn live_port<'a>(graph: &Graph, testers: &Testers<'a>, id: &PortId) -> Option<&'
     let tests: &'a NetworkTests = testers.get(node)?.tests;
     let mut ports = tests.frames.as_ref()?.ports.iter();
     ports.find(|port| port.name == *name && state == PathState::Up)
-}
-
-/// Places an echo test between the ports that carry it. Returns `None` if readable facts already
-/// explain its result.
-fn echo(graph: &Graph, testers: &Testers<'_>, name: &NodeName, echo: &Echo) -> Option<Observation> {
-    let end = |node: &NodeName, own: IpAddr, other: IpAddr| {
-        let view = testers.get(node)?.view;
-        view.homes(own).next()?;
-        let hop = view.route_to(other, Some(own)).active.into_iter().next()?;
-        let stack = Stack::below(view, &hop.interface);
-        let live = stack.ports.iter().filter(|it| it.state == PathState::Up);
-        let port = match Vec::from_iter(live.filter(|it| !it.is_standby)).as_slice() {
-            [] => return None,
-            [port] => port.name.clone(),
-            _ => stack.card()?.clone(),
-        };
-        let fits = stack.mtu_bytes().is_some_and(|mtu| mtu >= echo.bytes);
-        let end = End::new(node, &port, stack.vlans.first().copied());
-        stack.defect.is_none().then_some((end, fits))
-    };
-    let (from, fits_here) = end(name, echo.source, echo.destination)?;
-    let (to, fits_there) = end(echo.peer.as_ref()?, echo.destination, echo.source)?;
-    let mut needs = graph.nodes.get(name)?.needs.iter();
-    let has_corosync = needs
-        .any(|it| matches!(it.purpose, Purpose::Corosync(_)) && it.address == Some(echo.source));
-    let (delivery, bytes) = match echo.delivery? {
-        // Corosync tests its links itself, and much more often.
-        Delivery::Lost if has_corosync => return None,
-        Delivery::SmallOnly if !(fits_here && fits_there) => (Delivery::Passed, 0),
-        delivery => (delivery, echo.bytes),
-    };
-    (from.node != to.node).then_some(Observation {
-        from,
-        to,
-        bytes,
-        delivery,
-        is_recent: true,
-    })
 }

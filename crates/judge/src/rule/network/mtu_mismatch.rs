@@ -145,7 +145,10 @@ mod tests {
         fixture.edit_all(|node, report| {
             for echo in &mut value(&mut report.tests).echoes {
                 echo.source = ip(&format!("10.1.0.{}", number_of(node)));
-                echo.destination = ip(&format!("10.1.0.{}", number_of(&echo.peer)));
+                echo.destination = ip(&format!(
+                    "10.1.0.{}",
+                    number_of(echo.peer.as_ref().unwrap())
+                ));
             }
         });
     }

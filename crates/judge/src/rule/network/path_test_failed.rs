@@ -1,16 +1,19 @@
-//! Reports the places at which echo tests or frame tests lose packets of any size, and not just in
-//! some VLANs.
+//! Reports the places at which echo tests or frame tests lose packets of any size, and not just all
+//! those of some VLANs. A cause on the node comes before one in a switch.
 
 use std::collections::BTreeSet;
 
-use crate::finding::Finding;
+use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::network::test_places::{self, Place, Selection};
 use crate::rule_spec::*;
 use crate::text::Text;
+use facts::shell;
 use health::element::Element;
-use health::purpose::Purpose;
-use health::topology::{Graph, Need, SwitchId, Topology};
+use health::purpose::{self, Purpose};
+use health::state::State;
+use health::topology::tested::{Detour, Loss, Scope};
+use health::topology::{Graph, Need, PortId, SwitchId, Topology};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "path-test-failed",
@@ -26,6 +29,9 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     acceptable: true,
     recovery: "no test fails there any more",
 });
+
+/// From this share of lost packets, TCP hardly gets anything through.
+const CRITICAL_PERMILLE: u32 = 100;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     faults(scene, true)
@@ -45,6 +51,135 @@ pub(crate) fn faults(scene: &Scene<'_>, is_needed: bool) -> Vec<Finding> {
 }
 
 fn finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
+    let losses = place.losses();
+    let port = place.ports.keys().next().filter(|_| place.is_at_ports);
+
+    if let Some(port) = port
+        && let Some(detour) = graph.tested.detours.get(port)
+        && losses.iter().all(|(.., scope)| *scope == Scope::Own)
+    {
+        return of_detour(scene, graph, place, (port, detour));
+    }
+    if losses.iter().all(|(loss, ..)| *loss == Loss::Some) || place.blind_bond(graph).is_some() {
+        return of_partial_loss(scene, graph, place);
+    }
+    if losses.iter().all(|(.., scope)| *scope == Scope::Overlay) {
+        return of_overlay(scene, graph, place);
+    }
+    of_switch(scene, graph, place)
+}
+
+fn of_detour(
+    scene: &Scene<'_>,
+    graph: &Graph,
+    place: &Place,
+    ((node, _), detour): (&PortId, &Detour),
+) -> Finding {
+    let Detour {
+        address,
+        home,
+        used,
+        ..
+    } = detour;
+    let (headline, remedy) = match detour.is_duplicate {
+        true => (
+            format!("{node} has the subnet of {address} on both {home} and {used}"),
+            format!(
+                "Remove the address from the wrong interface. `{}` on {node} lists them.",
+                shell!("ip -brief address")
+            ),
+        ),
+        false => (
+            format!("a route on {node} diverts the subnet of {address} from {home} to {used}"),
+            format!(
+                "Remove that route. `{}` on {node} shows it.",
+                shell!("ip route show dev {}", used)
+            ),
+        ),
+    };
+
+    let text = Text::new(
+        headline,
+        format!("its packets leave by {used}, and get lost"),
+    );
+    let mut found = place.total_loss(graph, text);
+    found.subject = Element::Iface(node.clone(), used.clone());
+    found.symptoms = [found.subject.clone()].into();
+    place.complete(found.takes(place.impact(scene, graph)), &remedy)
+}
+
+fn of_overlay(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
+    let headline = match place.ports.keys().next().filter(|_| place.is_at_ports) {
+        Some((node, _)) => format!("the VXLAN tunnels of {node} pass no packets"),
+        None => "VXLAN tunnels between nodes pass no packets".to_owned(),
+    };
+
+    let found = place.total_loss(graph, Text::new(headline, &place.detail));
+    let remedy = "Check that no firewall drops VXLAN, usually UDP port 4789, and compare the zone's \
+                  peers on all nodes.";
+    place.complete(found.takes(place.impact(scene, graph)), remedy)
+}
+
+fn of_partial_loss(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
+    let needs = place.needs(graph);
+    let purposes = BTreeSet::from_iter(needs.iter().map(|(_, need)| &need.purpose));
+    let permille = place.figures(graph).loss_permille.min(1_000);
+    let share = match permille {
+        0 => "the packets of some nodes".to_owned(),
+        _ => format!("about {} % of the test packets", permille.div_ceil(10)),
+    };
+
+    let (name, remedy) = match place.blind_bond(graph) {
+        Some((node, bond)) => (
+            format!("{bond} of {node}"),
+            "This bond does not negotiate with the switch. Check that its mode fits the switch \
+             ports, and that each member passes traffic. 802.3ad and active-backup are safer.",
+        ),
+        None => (
+            place.name.clone(),
+            "Check the cables and the error counters at both ends, and look for traffic that fills \
+             a port. In a bond, one bad member is enough.",
+        ),
+    };
+    let mut text = Text::new(format!("{name} loses packets"), share).and(&place.detail);
+    if !purposes.is_empty() {
+        text = text.and(&format!("it carries {}", purpose::listed(purposes)));
+    }
+
+    let is_heavy = permille >= CRITICAL_PERMILLE && needs.iter().any(|(_, need)| need.is_vital());
+    let severity = if is_heavy {
+        Severity::Critical
+    } else {
+        place.severity(graph)
+    };
+    let mut found =
+        Finding::new(severity, place.subject.clone(), text).takes(place.impact(scene, graph));
+    if place.is_at_ports {
+        found = found.takes(all_traffic(scene, graph, place));
+    }
+
+    // A port's own errors or flaps are the cause, if it has any.
+    let troubled = troubled_ports(scene, &needs);
+    if place.is_at_ports && !troubled.is_empty() {
+        found = found.is_loss_of(troubled);
+    }
+    place.complete(found, remedy)
+}
+
+fn troubled_ports(scene: &Scene<'_>, needs: &[(&PortId, &Need)]) -> BTreeSet<Element> {
+    let mut ports = BTreeSet::new();
+    for ((node, _), need) in needs {
+        for port in need.stacks().flat_map(|stack| &stack.ports) {
+            ports.insert(Element::Iface(node.clone(), port.name.clone()));
+        }
+    }
+
+    let health = scene.health();
+    ports.retain(|port| health.state(port) == State::Degraded);
+    ports
+}
+
+fn of_switch(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     let (name, (traffic, count)) = (&place.name, place.traffic());
     let mut takes = place.impact(scene, graph);
 
@@ -67,7 +202,7 @@ fn finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
 
     // The failure of a single VLAN does not show that a switch hangs.
     takes.extend(all_traffic(scene, graph, place));
-    let is_one_vlan = count == 1 && place.losses().iter().all(|(_, vlan)| vlan.is_some());
+    let is_one_vlan = count == 1 && place.losses().iter().all(|(_, vlan, _)| vlan.is_some());
     if !is_one_vlan && place.ports.len() > 1 {
         takes.extend(nodes_behind_switch(scene, place));
     }
@@ -76,8 +211,8 @@ fn finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     if is_one_vlan {
         text = text.and(&format!("only {traffic} is tested"));
     }
-    let remedy =
-        "Check the switch port: is it blocked, in another VLAN, or limited to known MAC addresses?";
+    let remedy = "Check that the cable is in the right switch port. Is that port blocked, in another \
+                  VLAN, or limited to known MAC addresses?";
     place.complete(place.total_loss(graph, text).takes(takes), remedy)
 }
 
@@ -90,8 +225,10 @@ fn all_traffic(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Vec<Element> 
             continue;
         };
 
-        for need in node.needs_on(port) {
-            elements.extend(test_places::impact_of(scene, name, need));
+        for need in &node.needs {
+            if need.stacks().any(|stack| stack.uses(port)) {
+                elements.extend(test_places::impact_of(scene, name, need));
+            }
         }
     }
     elements

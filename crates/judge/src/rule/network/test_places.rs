@@ -1,9 +1,10 @@
 //! Groups the failed echo tests and frame tests by the place that is to blame.
 
+use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::delay::Delay;
-use crate::finding::Finding;
+use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::network::stack::Damage;
 use crate::rule::network::vlans::VlanSet;
@@ -11,29 +12,30 @@ use crate::text::Text;
 use facts::name::{NodeName, VlanId, enumerated};
 use facts::report::{Facts as _, Family};
 use health::element::Element;
+use health::purpose::Purpose;
 use health::state::impact;
-use health::topology::tested::{End, Loss, Split};
-use health::topology::{Graph, Need, PortId, SwitchId, SwitchOf, Topology};
+use health::topology::tested::{End, Figures, Loss, Scope, ServerFault, Split};
+use health::topology::{Failover, Graph, Need, PortId, Stack, SwitchId, SwitchOf, Topology};
 
-/// An agent repeats a failed round of echo tests after this time.
-const ECHO_REPEATS_MS: u64 = 10_000;
+/// The delay of a finding from tests. An agent repeats a failed round of echo tests after ten seconds.
+const CONFIRMED: Delay = Delay::CONFIRM.after_timer(10_000);
 
 /// The maximum number of ports in a list.
 const MAX_NAMED: usize = 3;
 
 /// The frames that a port drops in each VLAN.
-pub(super) type Losses = BTreeSet<(Loss, Option<VlanId>)>;
+pub(super) type Losses = BTreeSet<(Loss, Option<VlanId>, Scope)>;
 
 /// Selects the failed tests to look at.
 #[derive(Clone, Copy)]
 pub(super) struct Selection {
-    /// Tests in which small frames pass, or else those in which nothing does.
+    /// Tests in which small frames pass, or else those that lose frames of any size.
     pub(super) is_large: bool,
     /// Faults that harm a need, or else those in VLANs that only other nodes use.
     pub(super) is_needed: bool,
 }
 
-/// A port, a switch or a link between switches at which test packets are lost.
+/// A port, a server, a switch or a link between switches at which test packets are lost.
 pub(super) struct Place {
     pub(super) subject: Element,
     /// The subject of a sentence: `sw-b port 7 (pve-03 eno2, standby)`.
@@ -43,11 +45,13 @@ pub(super) struct Place {
     pub(super) ports: BTreeMap<PortId, Losses>,
     /// Whether the ports themselves are to blame, and not something between them.
     pub(super) is_at_ports: bool,
+    /// The storage server, if the ports lose only their packets to it.
+    pub(super) server: Option<IpAddr>,
 }
 
 impl Selection {
     fn has_size(self, loss: Loss) -> bool {
-        (loss != Loss::All) == self.is_large
+        matches!(loss, Loss::Large(_)) == self.is_large
     }
 }
 
@@ -60,7 +64,7 @@ impl Place {
     pub(super) fn traffic(&self) -> (String, usize) {
         let mut tagged = VlanSet::EMPTY;
         let mut words = Vec::new();
-        for (_, vlan) in self.losses() {
+        for (_, vlan, _) in self.losses() {
             match vlan {
                 Some(vlan) => tagged.insert(vlan),
                 None => words = vec!["untagged traffic".to_owned()],
@@ -84,9 +88,59 @@ impl Place {
         self.is_at_ports && !self.ports.keys().any(|port| graph.tested.works(port))
     }
 
-    /// Whether only tagged frames are lost, and others pass.
+    /// Whether all tagged frames of some VLANs are lost, others pass, and nothing on the nodes explains it.
     pub(super) fn loses_only_vlans(&self, graph: &Graph) -> bool {
-        !self.is_silent(graph) && self.losses().iter().all(|(_, vlan)| vlan.is_some())
+        let is_vlan = |(loss, vlan, scope): &(Loss, Option<VlanId>, Scope)| {
+            *loss == Loss::All && vlan.is_some() && *scope == Scope::All
+        };
+        !self.is_silent(graph)
+            && self.losses().iter().all(is_vlan)
+            && self.blind_bond(graph).is_none()
+    }
+
+    /// Returns the bond, if the place is one that spreads its traffic without asking the switch.
+    pub(super) fn blind_bond(&self, graph: &Graph) -> Option<&PortId> {
+        let needs = self.needs(graph);
+        let (id, need) = needs
+            .first()
+            .filter(|_| self.is_at_ports && self.ports.len() == 1)?;
+        let mut bonds = need.stacks().filter_map(Stack::bond);
+        let is_blind = bonds.any(|bond| bond.bond == id.1 && bond.failover == Failover::Blind);
+        self.ports.keys().next().filter(|_| is_blind)
+    }
+
+    /// Returns the ends, each with what it loses.
+    fn ends(&self) -> Vec<(&PortId, End, Loss)> {
+        let mut ends = Vec::new();
+        for (id, losses) in &self.ports {
+            for (loss, vlan, scope) in losses {
+                let end = End {
+                    scope: *scope,
+                    ..End::new(&id.0, &id.1, *vlan)
+                };
+                ends.push((id, end, *loss));
+            }
+        }
+        ends
+    }
+
+    pub(super) fn figures(&self, graph: &Graph) -> Figures {
+        if let Some(server) = self.server {
+            return graph.tested.figures_of(server);
+        }
+
+        let mut figures = Figures::default();
+        for (_, end, _) in self.ends() {
+            figures.merge(graph.tested.figures_at(&end));
+        }
+        figures
+    }
+
+    /// Returns the severity that follows from the needs that are broken now.
+    pub(super) fn severity(&self, graph: &Graph) -> Severity {
+        let mut needs = self.needs(graph);
+        needs.retain(|((node, _), need)| graph.tested.breaks_all(node, need, &need.paths));
+        Damage(needs.into_iter().map(|(_, need)| need).collect()).severity()
     }
 
     /// Returns the finding for the loss of frames of any size, with the needs that it breaks.
@@ -109,20 +163,20 @@ impl Place {
         if self.is_standby(graph) {
             text = text.and("a failover would break that traffic");
         }
-        Finding::new(damage.severity(), self.subject.clone(), text)
+        let severity = damage.severity().max(self.severity(graph));
+        Finding::new(severity, self.subject.clone(), text)
     }
 
     /// Returns the needs whose frames are lost now, each with the port that it uses.
     pub(super) fn needs<'a>(&'a self, graph: &'a Graph) -> Vec<(&'a PortId, &'a Need)> {
         let mut needs = Vec::new();
-        for (id, losses) in &self.ports {
+        for (id, end, loss) in self.ends() {
             if graph.is_standby_port(id) {
                 continue;
             }
 
-            for (loss, vlan) in losses {
-                let (node, port, vlan) = (id.0.clone(), id.1.clone(), *vlan);
-                for need in graph.needs_at(&End { node, port, vlan }, *loss) {
+            for need in graph.needs_at(&end, loss) {
+                if self.server.is_none_or(|server| leads_to(need, server)) {
                     needs.push((id, need));
                 }
             }
@@ -133,14 +187,13 @@ impl Place {
     /// Returns the elements that fail with the ports.
     pub(super) fn impact(&self, scene: &Scene<'_>, graph: &Graph) -> Vec<Element> {
         let mut elements = Vec::new();
-        if !self.is_at_ports {
-            return elements;
+        for ((node, _), need) in self.needs(graph) {
+            if self.is_at_ports || graph.tested.breaks_all(node, need, &need.paths) {
+                elements.extend(impact_of(scene, node, need));
+            }
         }
 
-        for ((node, _), need) in self.needs(graph) {
-            elements.extend(impact_of(scene, node, need));
-        }
-        for (port, losses) in &self.ports {
+        for (port, losses) in self.ports.iter().filter(|_| self.is_at_ports) {
             elements.extend(vlans_at(port, losses));
             for member in graph.tested.members(port) {
                 elements.extend(vlans_at(&member, losses));
@@ -157,18 +210,21 @@ impl Place {
         }
 
         let mut values = Vec::new();
-        for (loss, vlan) in self.losses() {
+        for (loss, vlan, _) in self.losses() {
             values.push(vlan.map_or(0, |vlan| vlan.get().into()));
             if let Loss::Large(bytes) = loss {
                 values.push(bytes);
             }
         }
 
+        // The next round of a third node often tells which of two ports it is.
+        let is_pair =
+            !self.is_at_ports && self.ports.len() <= 2 && found.severity < Severity::Critical;
         found
             .identified_by(values)
-            .delay(Delay::CONFIRM.after_timer(ECHO_REPEATS_MS))
+            .delay(if is_pair { Delay::LASTING } else { CONFIRMED })
             .remedy_in_steps([remedy, "Then run `quorate network test` again."].map(str::to_owned))
-            .undo("Restore the settings of the switch.")
+            .undo("Restore the settings that you changed.")
     }
 }
 
@@ -176,8 +232,14 @@ impl Place {
 pub(super) fn find(scene: &Scene<'_>, selection: Selection) -> Vec<Place> {
     let graph = scene.cluster.graph(scene.now);
     let (ports, splits) = (bad_ports(&graph, selection), splits(&graph, selection));
+    let mut places = Vec::new();
+    for (address, fault) in &graph.tested.server_faults {
+        if selection.is_needed && selection.has_size(fault.loss) {
+            places.extend(at_server(&graph, *address, fault));
+        }
+    }
     if ports.is_empty() && splits.is_empty() {
-        return Vec::new();
+        return places;
     }
     let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
 
@@ -190,7 +252,6 @@ pub(super) fn find(scene: &Scene<'_>, selection: Selection) -> Vec<Place> {
     let between = between_ports(&topology, &splits);
     let between = between.filter(|place| !by_subject.contains_key(&place.subject));
 
-    let mut places = Vec::new();
     for (subject, ports) in by_subject {
         places.extend(at_ports(scene, &topology, subject, ports));
     }
@@ -216,7 +277,7 @@ fn bad_ports(graph: &Graph, selection: Selection) -> BTreeMap<PortId, Losses> {
 
         if has_need(graph, end, *loss) == selection.is_needed {
             let losses = ports.entry(end.port_id()).or_default();
-            losses.insert((*loss, end.vlan));
+            losses.insert((*loss, end.vlan, end.scope));
         }
     }
     ports
@@ -245,6 +306,11 @@ fn subject(
     port: &PortId,
     losses: &Losses,
 ) -> Element {
+    // A firewall or a route is a matter of the node.
+    if losses.iter().all(|(.., scope)| *scope != Scope::All) {
+        return Element::Iface(port.0.clone(), port.1.clone());
+    }
+
     let switch = switch_of(topology, port);
     let mut alike = Vec::new();
     for (other, other_losses) in all {
@@ -291,7 +357,47 @@ fn at_ports(
         detail,
         ports,
         is_at_ports: true,
+        server: None,
     })
+}
+
+/// Returns `None` if nothing needs the server now.
+fn at_server(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Option<Place> {
+    let mut ports: BTreeMap<PortId, Losses> = BTreeMap::new();
+    let mut storages = BTreeSet::new();
+    for end in &fault.ends {
+        let losses = ports.entry(end.port_id()).or_default();
+        losses.insert((fault.loss, end.vlan, end.scope));
+
+        for need in graph.needs_at(end, fault.loss) {
+            if let Purpose::Storage(id) = &need.purpose
+                && need.is_in_use()
+                && leads_to(need, address)
+            {
+                storages.insert(id);
+            }
+        }
+    }
+
+    let (storage, nodes) = (*storages.first()?, some_of(ports.keys()));
+    let detail = match fault.is_certain {
+        true => format!("tests with {address} fail from {nodes}"),
+        false => format!("the fault is at {address}, at {nodes}, or between them"),
+    };
+    Some(Place {
+        subject: Element::Storage(storage.clone()),
+        name: format!("the way to storage {storage}"),
+        detail,
+        ports,
+        is_at_ports: false,
+        server: Some(address),
+    })
+}
+
+fn leads_to(need: &Need, server: IpAddr) -> bool {
+    need.paths
+        .iter()
+        .any(|path| path.destination == Some(server))
 }
 
 /// Returns one place for all splits: one link between two switches usually explains them.
@@ -307,11 +413,25 @@ fn between_ports(topology: &Topology, splits: &[&Split]) -> Option<Place> {
             for end in side {
                 own_switches.insert(switch_of(topology, &end.port_id()));
                 let losses = ports.entry(end.port_id()).or_default();
-                losses.insert((split.loss, end.vlan));
+                losses.insert((split.loss, end.vlan, end.scope));
             }
             is_by_switch &= own_switches.len() == 1;
             switches.extend(own_switches);
         }
+    }
+
+    let (from, to) = (some_of(from.iter()), some_of(to.iter()));
+    let mut detail = format!("tests fail from {from} to {to}");
+    let is_everywhere = splits
+        .iter()
+        .flat_map(|split| &split.sides)
+        .all(|side| side.len() == 1);
+    if is_everywhere {
+        let all = some_of(ports.keys());
+        detail = match ports.len() {
+            2 => format!("the fault is at {from}, at {to}, or between them"),
+            _ => format!("tests fail between {all}"),
+        };
     }
 
     let (subject, name) = match Vec::from_iter(switches).as_slice() {
@@ -320,16 +440,24 @@ fn between_ports(topology: &Topology, splits: &[&Split]) -> Option<Place> {
             let name = format!("the link between {first} and {second}");
             (Element::Switch(first.to_owned()), name)
         }
+        // One switch is a smaller explanation than most of its ports.
+        [Some(switch)] if ports.len() > 2 => {
+            let switch = label(topology, switch);
+            (
+                Element::Switch(switch.to_owned()),
+                format!("switch {switch}"),
+            )
+        }
         _ => (Element::Cluster, "the network between nodes".to_owned()),
     };
 
-    let (from, to) = (some_of(from.iter()), some_of(to.iter()));
     Some(Place {
         subject,
         name,
-        detail: format!("tests fail from {from} to {to}"),
+        detail,
         ports,
         is_at_ports: false,
+        server: None,
     })
 }
 
@@ -393,7 +521,7 @@ fn some_of<'a>(ports: impl ExactSizeIterator<Item = &'a PortId>) -> String {
 /// Returns the VLANs to which the fault of a port is limited. None if it also loses untagged traffic.
 fn vlans_at((node, port): &PortId, losses: &Losses) -> Vec<Element> {
     let mut vlans = Vec::new();
-    for (_, vlan) in losses {
+    for (_, vlan, _) in losses {
         let Some(vlan) = vlan else {
             return Vec::new();
         };

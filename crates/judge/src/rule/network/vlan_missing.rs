@@ -47,7 +47,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut tested = BTreeSet::new();
     for place in failed_tests(scene, true) {
         for ((node, _), losses) in place.ports.iter().filter(|_| place.is_at_ports) {
-            tested.extend(losses.iter().map(|(_, vlan)| (node.clone(), *vlan)));
+            tested.extend(losses.iter().map(|(_, vlan, _)| (node.clone(), *vlan)));
         }
         if place.loses_only_vlans(&graph) {
             found.push(by_tests(scene, &graph, &place));

@@ -16,6 +16,7 @@ use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
+use health::state::Health;
 use health::state::need::failed_neighbour;
 use health::topology::{Graph, Need};
 
@@ -40,17 +41,22 @@ struct Loss<'a> {
     /// The path to the server. `None` for a local storage.
     need: Option<&'a Need>,
     has_running_guests: bool,
-    /// Whether the server, or the router before it, does not answer ARP.
+    /// Whether the server, or the router before it, does not answer.
     is_unreachable: bool,
+    /// Whether the first of them does not even answer ARP.
+    lacks_neighbour: bool,
 }
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let graph = scene.cluster.graph(scene.now);
+    let (health, graph) = (scene.health(), scene.cluster.graph(scene.now));
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let mut losses: BTreeMap<&str, Vec<Loss<'_>>> = BTreeMap::new();
     for node in &nodes {
-        for id in failing(&graph, node) {
-            losses.entry(id).or_default().extend(loss(&graph, node, id));
+        for id in failing(&health, &graph, node) {
+            losses
+                .entry(id)
+                .or_default()
+                .extend(loss(&health, &graph, node, id));
         }
     }
     losses.retain(|_, losses| !losses.is_empty());
@@ -77,7 +83,11 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found.into_iter().map(|(_, finding)| finding).collect()
 }
 
-fn failing<'a>(graph: &'a Graph, node: &'a FreshNode<'_>) -> BTreeSet<&'a str> {
+fn failing<'a>(
+    health: &Health<'_>,
+    graph: &'a Graph,
+    node: &'a FreshNode<'_>,
+) -> BTreeSet<&'a str> {
     let inactive = node.storage().and_then(|storage| storage.inactive.as_ref());
     let needs = graph
         .nodes
@@ -86,7 +96,7 @@ fn failing<'a>(graph: &'a Graph, node: &'a FreshNode<'_>) -> BTreeSet<&'a str> {
         .flat_map(|it| &it.needs);
     // pvestatd can hang on a dead server, and then reports nothing at all.
     let unreachable = needs.filter_map(|need| match &need.purpose {
-        Purpose::Storage(id) if failed_neighbour(node, need).is_some() => Some(id),
+        Purpose::Storage(id) if health.is_unanswered(node, need) => Some(id),
         _ => None,
     });
     inactive
@@ -98,7 +108,12 @@ fn failing<'a>(graph: &'a Graph, node: &'a FreshNode<'_>) -> BTreeSet<&'a str> {
 }
 
 /// Returns `None` if nothing on the node needs the storage.
-fn loss<'a>(graph: &'a Graph, node: &FreshNode<'a>, id: &str) -> Option<Loss<'a>> {
+fn loss<'a>(
+    health: &Health<'_>,
+    graph: &'a Graph,
+    node: &FreshNode<'a>,
+    id: &str,
+) -> Option<Loss<'a>> {
     let name = node.name();
     let part = graph.nodes.get(name)?;
     let own = part.storage(id).filter(|need| need.is_in_use())?;
@@ -109,7 +124,8 @@ fn loss<'a>(graph: &'a Graph, node: &FreshNode<'a>, id: &str) -> Option<Loss<'a>
         node: name,
         need: traced.or(ceph),
         has_running_guests: !own.guests.is_empty(),
-        is_unreachable: failed_neighbour(node, own).is_some(),
+        is_unreachable: health.is_unanswered(node, own),
+        lacks_neighbour: failed_neighbour(node, own).is_some(),
     })
 }
 
@@ -121,7 +137,7 @@ fn finding(scene: &Scene<'_>, id: &str, losses: &[Loss<'_>]) -> Finding {
         (Severity::Warning, "an HA guest or a running job needs it")
     };
     let mut text = Text::new(format!("storage {id} is down on {names}"), detail);
-    let unreachable = losses.iter().filter(|loss| loss.is_unreachable);
+    let unreachable = losses.iter().filter(|loss| loss.lacks_neighbour);
     let first_hop = unreachable
         .filter_map(|loss| loss.need?.paths.first())
         .next();
@@ -132,7 +148,7 @@ fn finding(scene: &Scene<'_>, id: &str, losses: &[Loss<'_>]) -> Finding {
     }
     let subject = Element::Storage(id.to_owned());
     let symptom = |loss: &Loss<'_>| match loss.need {
-        Some(need) if loss.is_unreachable && need.paths.iter().all(|it| it.gateway.is_some()) => {
+        Some(need) if loss.lacks_neighbour && need.paths.iter().all(|it| it.gateway.is_some()) => {
             Element::Need(loss.node.clone(), Purpose::Gateway)
         }
         Some(need) => symptom(scene, loss.node, need),

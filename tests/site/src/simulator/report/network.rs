@@ -10,7 +10,7 @@ use facts::hardware_address::HardwareAddress;
 use facts::interfaces::Interfaces;
 use facts::link::{Link, Statistics};
 use facts::lldp::{Chassis, Neighbour};
-use facts::name::{IfaceName, VlanId};
+use facts::name::{IfaceName, NodeName, VlanId};
 use facts::network_tests::{Delivery, Echo, NetworkTests};
 use facts::ovs::Ovs;
 use facts::routes::{Lookup, NeighbourEntry, NextHop, Routes};
@@ -25,6 +25,7 @@ const LACP_PASSING: u32 = 63;
 const LACP_DEFAULTED: u32 = 71;
 /// The number of peers that an agent sends echo tests to, in each network.
 const ECHO_PARTNERS: usize = 2;
+const ECHO_LATENCY_US: u32 = 120;
 
 impl Sources<'_> {
     pub(super) fn links(&self) -> Vec<Link> {
@@ -313,7 +314,7 @@ impl Sources<'_> {
         }))
     }
 
-    /// Returns the results of echo tests: in each of the node's networks, to the next peers.
+    /// Returns the results of echo tests: with the next peers in each network, and with storage servers.
     pub(super) fn tests(&self) -> Result<NetworkTests> {
         let mut peers = Vec::from_iter(self.peers());
         peers.rotate_left(self.node.0 - 1);
@@ -328,25 +329,43 @@ impl Sources<'_> {
             }
 
             for (peer, destination) in partners.into_iter().take(ECHO_PARTNERS) {
-                let bytes = self.mtu_towards(destination);
-                let delivery = match self.simulator.paths.noticed_bytes(self.node, destination) {
-                    None | Some(0) => Delivery::Lost,
-                    Some(passing) if passing < bytes => Delivery::SmallOnly,
-                    Some(_) => Delivery::Passed,
-                };
                 let source = self.simulator.source_address(self.node, destination);
                 let source = source.unwrap_or(own.addr());
-                let echo = Echo {
-                    delivery: Some(delivery),
-                    ..Echo::new(Some(node_name(peer)?), source, destination, bytes)
-                };
-                echoes.insert((peer, destination), echo);
+                let echo = self.echo(Some(node_name(peer)?), source, destination);
+                echoes.insert((Some(peer), destination), echo);
+            }
+        }
+
+        for storage in self.simulator.site.storages.values() {
+            if let Ok(server) = storage.server.parse()
+                && let Some(source) = self.simulator.source_address(self.node, server)
+                && source != server
+            {
+                echoes.insert((None, server), self.echo(None, source, server));
             }
         }
         Ok(NetworkTests {
             echoes: echoes.into_values().collect(),
             frames: None,
         })
+    }
+
+    fn echo(&self, peer: Option<NodeName>, source: IpAddr, destination: IpAddr) -> Echo {
+        let mut echo = Echo::new(peer, source, destination, self.mtu_towards(destination));
+        let passing = self.simulator.paths.noticed_bytes(self.node, destination);
+        let Some(passing) = passing.filter(|bytes| *bytes > 0) else {
+            echo.delivery = Some(Delivery::Lost);
+            return echo;
+        };
+
+        echo.delivery = Some(match passing < echo.bytes {
+            true => Delivery::SmallOnly,
+            false => Delivery::Passed,
+        });
+        echo.largest_bytes = Some(passing.min(echo.bytes));
+        echo.loss_permille = Some(0);
+        echo.latency_us = Some(ECHO_LATENCY_US);
+        echo
     }
 
     /// Returns the MTU of the interface through which the node sends to an address.

@@ -17,7 +17,7 @@ use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::knet;
-use health::topology::tested::Loss;
+use health::topology::tested::{Loss, Scope};
 use health::topology::{Graph, Stack};
 
 /// knet starts with small packets on a new link, and probes larger ones at this interval.
@@ -86,24 +86,33 @@ fn places(scene: &Scene<'_>, is_needed: bool) -> Vec<Place> {
 
 fn of_tests(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     let bytes = match place.losses().first() {
-        Some((Loss::Large(bytes), _)) => *bytes,
+        Some((Loss::Large(bytes), ..)) => *bytes,
         _ => 0,
     };
-    let (traffic, _) = place.traffic();
+    let traffic = match place.losses().first() {
+        Some((.., Scope::Overlay)) => "VXLAN tunnels".to_owned(),
+        _ => place.traffic().0,
+    };
+    let small = match place.figures(graph).largest_bytes {
+        Some(largest) => format!("up to {largest} bytes"),
+        None => "small frames".to_owned(),
+    };
 
-    let mut text = Text::new(drops(&place.name, bytes), &place.detail).and(&format!(
-        "small frames pass in {traffic}, but not {bytes} bytes"
-    ));
+    let mut text = Text::new(drops(&place.name, bytes), &place.detail)
+        .and(&format!("{small} pass in {traffic}, but not {bytes} bytes"));
     if place.is_standby(graph) {
         text = text.and("a failover would break that traffic");
     }
 
     let remedy = if place.is_at_ports {
-        "On the switch, compare the port's frame size with that of another node's port."
+        "On the switch, compare the port's frame size with that of another node's port, and check \
+         that the cable is in the right port."
+    } else if place.server.is_some() {
+        "Check the frame size of the server's switch port, and of the links on the way there."
     } else {
         "Check the frame size of these switch ports, and of the links between the switches."
     };
-    let found = Finding::new(Severity::Warning, place.subject.clone(), text);
+    let found = Finding::new(place.severity(graph), place.subject.clone(), text);
     place.complete(found.takes(place.impact(scene, graph)), remedy)
 }
 

@@ -1,0 +1,296 @@
+//! Places each echo test between the ports that carry it, and finds what explains the failed ones.
+
+use core::net::IpAddr;
+use std::collections::BTreeSet;
+
+use facts::name::{IfaceName, NodeName};
+use facts::network_tests::{Delivery, Echo};
+
+use super::locate;
+use super::{Detour, End, Loss, Observation, Scope, ServerFault, Split, Tested, Testers};
+use crate::purpose::Purpose;
+use crate::topology::view::{NodeView, covers};
+use crate::topology::{Graph, PathState, Stack};
+
+/// The maximum number of results that count per node.
+const MAX_ECHOES: usize = 64;
+
+/// The far end of an echo test.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Station {
+    Node(End),
+    Server(IpAddr),
+}
+
+impl Station {
+    pub(super) fn end(&self) -> Option<&End> {
+        match self {
+            Self::Node(end) => Some(end),
+            Self::Server(_) => None,
+        }
+    }
+}
+
+/// The way of a test inside one node.
+struct Exit {
+    end: End,
+    /// Whether the node's interfaces allow the size of the test.
+    fits: bool,
+    /// Whether the end is a bond that spreads its traffic over several ports.
+    is_spread: bool,
+    detour: Option<Detour>,
+}
+
+impl Tested {
+    /// Returns the echo tests of one node, without those that readable facts explain.
+    pub(super) fn read_echoes(
+        &mut self,
+        graph: &Graph,
+        testers: &Testers<'_>,
+        name: &NodeName,
+    ) -> Vec<Observation<Station>> {
+        let echoes = testers
+            .get(name)
+            .into_iter()
+            .flat_map(|own| &own.tests.echoes);
+        let mut observations = Vec::new();
+        for echo in echoes.take(MAX_ECHOES) {
+            observations.extend(self.read_echo(graph, testers, name, echo));
+        }
+
+        // A server that has stopped answering TCP too shows that no firewall is the reason.
+        let mut cut_off = BTreeSet::new();
+        for test in &observations {
+            if test.delivery == Delivery::Lost && test.to.end().is_none() {
+                cut_off.insert(test.from.clone());
+            }
+        }
+        for test in &mut observations {
+            test.is_certain |= cut_off.contains(&test.from);
+        }
+        observations
+    }
+
+    fn read_echo(
+        &mut self,
+        graph: &Graph,
+        testers: &Testers<'_>,
+        name: &NodeName,
+        echo: &Echo,
+    ) -> Option<Observation<Station>> {
+        let mut delivery = delivery(graph, name, echo)?;
+        let here = exit(testers, name, echo, (echo.source, echo.destination))?;
+        let mut fits = here.fits;
+
+        let to = match &echo.peer {
+            Some(peer) if peer == name => return None,
+            Some(peer) => {
+                let there = exit(testers, peer, echo, (echo.destination, echo.source))?;
+                fits &= there.fits;
+                self.remember(there)
+            }
+            None => Station::Server(echo.destination),
+        };
+
+        let mut bytes = echo.bytes;
+        if delivery == Delivery::SmallOnly && !fits {
+            (delivery, bytes) = (Delivery::Passed, 0);
+        }
+        if echo.peer.is_none() && (delivery != Delivery::Passed || echo.largest_bytes.is_some()) {
+            self.server_answers
+                .insert((name.clone(), echo.destination), delivery);
+        }
+
+        Some(Observation {
+            from: self.remember(here),
+            is_certain: echo.is_unresolved,
+            to,
+            bytes,
+            delivery,
+            is_recent: true,
+            largest_bytes: echo.largest_bytes,
+            loss_permille: echo.loss_permille.unwrap_or(0),
+        })
+    }
+
+    fn remember(&mut self, exit: Exit) -> Station {
+        if exit.is_spread {
+            self.spread.insert(exit.end.port_id());
+        }
+        if let Some(detour) = exit.detour {
+            self.detours.insert(exit.end.port_id(), detour);
+        }
+        Station::Node(exit.end)
+    }
+
+    /// Blames ports and servers for the failed echo tests, and returns the splits that are left.
+    pub(super) fn locate_echoes(&mut self, echoes: &[Observation<Station>]) -> Vec<Split> {
+        let located = locate::locate(echoes, |station| {
+            let end = station.end();
+            end.is_some_and(|end| self.spread.contains(&end.port_id()))
+        });
+        for (station, loss) in located.drops {
+            match station {
+                Station::Node(end) => drop(self.drops.insert(end, loss)),
+                Station::Server(address) => self.add_server_fault(echoes, address, loss, true),
+            }
+        }
+        for echo in echoes
+            .iter()
+            .filter(|echo| echo.delivery != Delivery::Passed)
+        {
+            for station in [&echo.from, &echo.to] {
+                self.figures
+                    .entry(station.clone())
+                    .or_default()
+                    .include(echo);
+            }
+        }
+
+        let (mut splits, mut with_servers) = (Vec::new(), Vec::new());
+        for split in located.splits {
+            let sides = split.sides.each_ref().map(ends_of);
+            if sides.iter().any(BTreeSet::is_empty) {
+                with_servers.push(split);
+            } else {
+                let loss = split.loss;
+                splits.push(Split { loss, sides });
+            }
+        }
+
+        // A fault between the nodes explains their tests with a server too.
+        for Split { loss, sides } in with_servers {
+            let stations = Vec::from_iter(sides.iter().flatten());
+            let mut ends = stations.iter().filter_map(|station| station.end());
+            if ends.any(|end| splits.iter().any(|split| split.has(end))) {
+                continue;
+            }
+
+            for side in sides.iter().filter(|side| side.len() == 1) {
+                if let Some(Station::Server(address)) = side.first() {
+                    self.add_server_fault(echoes, *address, loss, false);
+                }
+            }
+        }
+        splits
+    }
+
+    /// A server that answers nothing is down, and that is a matter of its storages.
+    fn add_server_fault(
+        &mut self,
+        echoes: &[Observation<Station>],
+        address: IpAddr,
+        loss: Loss,
+        is_certain: bool,
+    ) {
+        if loss == Loss::All {
+            return;
+        }
+
+        let mut ends = BTreeSet::new();
+        for echo in echoes {
+            if echo.to == Station::Server(address) && echo.passes(loss) == Some(false) {
+                ends.extend(echo.from.end().cloned());
+            }
+        }
+
+        // One element is a smaller explanation than the ports of several nodes.
+        let is_certain = is_certain || ends.len() > 2;
+        self.server_faults.entry(address).or_insert(ServerFault {
+            loss,
+            ends,
+            is_certain,
+        });
+    }
+}
+
+fn ends_of(stations: &BTreeSet<Station>) -> BTreeSet<End> {
+    stations.iter().filter_map(Station::end).cloned().collect()
+}
+
+/// Returns the result of a test, or `None` if it says nothing about the path.
+fn delivery(graph: &Graph, name: &NodeName, echo: &Echo) -> Option<Delivery> {
+    let (mut has_corosync, mut joins_nodes) = (false, false);
+    for need in &graph.nodes.get(name)?.needs {
+        if echo.peer.is_some() && need.address == Some(echo.source) {
+            has_corosync |= matches!(need.purpose, Purpose::Corosync(_));
+            joins_nodes = true;
+        }
+    }
+
+    // Two addresses in one subnet need not reach each other, unless the cluster relies on that.
+    let was_never_reached = joins_nodes && echo.is_unresolved;
+    let delivery = echo
+        .delivery
+        .or(was_never_reached.then_some(Delivery::Lost))?;
+
+    // Corosync tests its links itself, and much more often.
+    (delivery != Delivery::Lost || !has_corosync).then_some(delivery)
+}
+
+/// Follows a test from the address `own` of a node down to its ports.
+fn exit(
+    testers: &Testers<'_>,
+    node: &NodeName,
+    echo: &Echo,
+    (own, other): (IpAddr, IpAddr),
+) -> Option<Exit> {
+    let view = testers.get(node)?.view;
+    let (stack, scope, detour) = match &echo.overlay {
+        Some(bridge) => {
+            let stack = Stack::below(view, bridge);
+            stack.tunnel.as_ref()?;
+            (stack, Scope::Overlay, None)
+        }
+        None => {
+            view.homes(own).next()?;
+            let route = view.route_to(other, Some(own));
+            let hop = route.active.first()?;
+            let detour = detour(view, other, &hop.interface).filter(|_| !route.is_dynamic);
+            let scope = detour.as_ref().map_or(Scope::All, |_| Scope::Own);
+            (Stack::below(view, &hop.interface), scope, detour)
+        }
+    };
+    if stack.defect.is_some() {
+        return None;
+    }
+
+    let mut live = Vec::from_iter(&stack.ports);
+    live.retain(|port| port.state == PathState::Up && !port.is_standby);
+    let port = match live.as_slice() {
+        // The ports below an EVPN tunnel are unknown.
+        [] if scope == Scope::Overlay && stack.is_untraced() => stack.card()?,
+        [] => return None,
+        [port] => &port.name,
+        _ => stack.card()?,
+    };
+
+    let end = End {
+        scope,
+        ..End::new(node, port, stack.vlans.first().copied())
+    };
+    Some(Exit {
+        end,
+        fits: stack.mtu_bytes().is_some_and(|mtu| mtu >= echo.bytes),
+        is_spread: live.len() > 1 && stack.bond().is_some(),
+        detour,
+    })
+}
+
+/// Returns a detour if the node sends by `used`, although another interface is in the destination's
+/// subnet. The ports of a mesh have one address in common, and are no detour.
+fn detour(view: &NodeView<'_>, destination: IpAddr, used: &IfaceName) -> Option<Detour> {
+    let near = Vec::from_iter(view.addresses().filter(|(_, own)| covers(own, destination)));
+    let is_on_used = |address: IpAddr| view.homes(address).any(|(link, _)| link.name == *used);
+
+    let (home, own) = near.iter().find(|(link, own)| {
+        let is_loopback = link.name.as_str() == "lo" || link.kind.as_deref() == Some("dummy");
+        !is_loopback && !is_on_used(own.address)
+    })?;
+    Some(Detour {
+        address: own.address,
+        home: home.name.clone(),
+        used: used.clone(),
+        is_duplicate: near.iter().any(|(link, _)| link.name == *used),
+    })
+}

@@ -1,0 +1,259 @@
+//! Tests what the rules and the health of needs make of echo tests.
+
+use expect_test::expect;
+use facts::link::Address;
+use facts::network_tests::Delivery::{Lossy, Lost, Passed, SmallOnly};
+use facts::network_tests::Echo;
+use health::cluster::tested_testing::{SERVER, bad_end, set_echoes};
+use health::element::Element;
+use health::purpose::Purpose;
+use health::state::State;
+
+use crate::network_test;
+use crate::network_testing::*;
+use crate::testing::node_name;
+
+const STORAGE: &str = "10.40.0";
+
+const VXLAN: &str = "
+auto nic2
+iface nic2 inet static
+ address 10.40.0.{n}/24
+ mtu 9000
+auto vxlan_net
+iface vxlan_net
+ vxlan-id 10
+ vxlan_remoteip 10.40.0.1
+ vxlan_remoteip 10.40.0.2
+ vxlan_remoteip 10.40.0.3
+ mtu 1500
+auto net
+iface net
+ bridge_ports vxlan_net
+ mtu 1500
+";
+
+fn storage_states(fixture: &ClusterFixture) -> Vec<State> {
+    let scene = fixture.scene();
+    let need = |node| Element::Need(node_name(node), Purpose::Storage("nas".to_owned()));
+    Vec::from_iter((1..=3).map(|node| scene.health().state(&need(node))))
+}
+
+fn edit_echoes(fixture: &mut ClusterFixture, edit: impl Fn(u32, &mut Vec<Echo>)) {
+    fixture.edit_all(|node, report| edit(number_of(node), &mut value(&mut report.tests).echoes));
+}
+
+/// Builds a site whose guests are in a VXLAN zone, with tests through its tunnels.
+fn overlay(fails: impl Fn(u32, u32) -> bool) -> ClusterFixture {
+    let mut fixture = layout(3, &format!("{STOCK}{VXLAN}"), &["10.10.0"], &[]);
+    fixture.edit_all(|_, report| card(report).bridge = Some("net".to_owned()));
+
+    let address = |node: u32| ip(&format!("fe80::{node}"));
+    edit_echoes(&mut fixture, |own, echoes| {
+        for peer in (1..=3).filter(|peer| *peer != own) {
+            echoes.push(Echo {
+                overlay: Some(iface("net")),
+                delivery: Some(if fails(own, peer) { Lost } else { Passed }),
+                ..Echo::new(Some(node_name(peer)), address(own), address(peer), 1_500)
+            });
+        }
+    });
+    fixture
+}
+
+#[test]
+fn loss_at_a_port_degrades_only_its_node() {
+    let mut fixture = separate();
+    assert_eq!(alarms(&fixture), "");
+
+    set_echoes(&mut fixture, STORAGE, bad_end(2, Lossy));
+    expect![""].assert_eq(&alarms(&fixture));
+    let states = [State::Working, State::Degraded, State::Working];
+    assert_eq!(storage_states(&fixture), states);
+    assert_eq!(network_test::summary(&fixture.scene()).faults.len(), 1);
+}
+
+#[test]
+fn port_is_blamed_before_its_partners_have_noticed() {
+    for failure in [Lossy, Lost, SmallOnly] {
+        let mut fixture = separate();
+        set_echoes(&mut fixture, STORAGE, |from, _| {
+            if from == 2 { failure } else { Passed }
+        });
+
+        let said = alarms(&fixture);
+        assert!(said.starts_with("critical pve-02/nic2"), "{said}");
+        assert_eq!(said.lines().count(), 1, "{said}");
+    }
+}
+
+#[test]
+fn server_is_blamed_if_the_nodes_reach_each_other() {
+    let mut fixture = separate();
+    set_echoes(&mut fixture, STORAGE, bad_end(SERVER, SmallOnly));
+    expect![""].assert_eq(&alarms(&fixture));
+    assert_eq!(storage_states(&fixture), [State::Broken; 3]);
+
+    set_echoes(&mut fixture, STORAGE, bad_end(SERVER, Lossy));
+    expect![""].assert_eq(&alarms(&fixture));
+    assert_eq!(storage_states(&fixture), [State::Degraded; 3]);
+
+    set_echoes(&mut fixture, STORAGE, bad_end(SERVER, Lost));
+    expect![""].assert_eq(&alarms(&fixture));
+}
+
+#[test]
+fn backup_server_without_a_job_is_no_fault() {
+    for failure in [Lossy, Lost, SmallOnly] {
+        let mut fixture = separate();
+        set_echoes(&mut fixture, "10.10.0", bad_end(SERVER, failure));
+        assert_eq!(alarms(&fixture), "");
+    }
+}
+
+#[test]
+fn one_switch_explains_the_failure_of_all_its_ports() {
+    let mut fixture = separate();
+    for failure in [SmallOnly, Lossy, Lost] {
+        set_echoes(&mut fixture, STORAGE, |_, _| failure);
+
+        let said = alarms(&fixture);
+        assert!(said.starts_with("critical switch sw-s"), "{said}");
+        assert_eq!(said.lines().count(), 1, "{said}");
+    }
+}
+
+#[test]
+fn two_nodes_name_the_alternatives_unless_a_server_decides() {
+    let mut fixture = layout(2, &format!("{STOCK}{SEPARATE}"), &["10.20.0"], &[]);
+    set_echoes(&mut fixture, STORAGE, bad_end(2, Lossy));
+    assert!(alarms(&fixture).starts_with("critical pve-02/nic2"));
+
+    edit_echoes(&mut fixture, |_, echoes| {
+        echoes.retain(|echo| echo.peer.is_some())
+    });
+    expect![""].assert_eq(&alarms(&fixture));
+}
+
+#[test]
+fn server_without_jumbo_frames_keeps_working_behind_a_narrow_port() {
+    let mut fixture = separate();
+    set_echoes(&mut fixture, STORAGE, bad_end(2, SmallOnly));
+    assert_eq!(storage_states(&fixture)[1], State::Broken);
+
+    edit_echoes(&mut fixture, |_, echoes| {
+        for echo in echoes.iter_mut().filter(|echo| echo.peer.is_none()) {
+            (echo.delivery, echo.bytes, echo.largest_bytes) = (Some(Passed), 1_500, Some(1_500));
+        }
+    });
+    assert_eq!(storage_states(&fixture)[1], State::Degraded);
+    assert!(alarms(&fixture).starts_with("warning pve-02/nic2"));
+}
+
+#[test]
+fn second_interface_in_the_subnet_is_blamed_before_the_switch() {
+    let mut fixture = separate();
+    fixture.edit("pve-03", |report| {
+        link(report, "vmbr1")
+            .addresses
+            .get_or_insert_default()
+            .push(Address {
+                address: ip("10.40.0.103"),
+                prefix_len: Some(24),
+                peer: None,
+                scope: None,
+            });
+        for destination in [NAS, "10.40.0.1", "10.40.0.2"] {
+            set_lookup(report, destination, hop("vmbr1", None));
+        }
+    });
+    assert_eq!(alarms(&fixture), "");
+
+    set_echoes(&mut fixture, STORAGE, bad_end(3, Lost));
+    expect![""].assert_eq(&alarms(&fixture));
+}
+
+#[test]
+fn bond_without_lacp_is_blamed_before_a_vlan() {
+    let mut fixture = trunk("bond-mode balance-rr");
+    set_echoes(&mut fixture, STORAGE, bad_end(2, Lost));
+    expect![""].assert_eq(&alarms(&fixture));
+}
+
+#[test]
+fn mute_member_of_a_bond_loses_only_some_partners() {
+    let mut fixture = trunk(LACP);
+    set_echoes(&mut fixture, STORAGE, |from, to| {
+        let is_hashed_there = [(3, 1), (1, 3), (3, SERVER)].contains(&(from, to));
+        if is_hashed_there { Lost } else { Passed }
+    });
+    expect![""].assert_eq(&alarms(&fixture));
+}
+
+#[test]
+fn address_that_never_answered_counts_only_in_a_network_of_the_cluster() {
+    let mut fixture = trunk(LACP);
+    edit_echoes(&mut fixture, |own, echoes| {
+        echoes.retain(|echo| echo.peer.is_some() && echo.bytes == 9_000);
+        for echo in echoes.iter_mut() {
+            if own == 2 || echo.peer == Some(node_name(2)) {
+                (echo.delivery, echo.is_unresolved) = (None, true);
+            }
+        }
+    });
+    assert_eq!(alarms(&fixture), "");
+
+    migrate_by_ha(&mut fixture);
+    fixture.edit_all(|_, report| {
+        let datacenter = value(&mut report.ha).config.datacenter.as_mut().unwrap();
+        datacenter.migration_network = Some("10.40.0.0/24".to_owned());
+    });
+    expect![""].assert_eq(&alarms(&fixture));
+}
+
+#[test]
+fn tunnel_that_fails_above_a_working_underlay_points_to_the_firewall() {
+    assert_eq!(alarms(&overlay(|_, _| false)), "");
+
+    let fixture = overlay(|from, to| from == 2 || to == 2);
+    expect![""].assert_eq(&alarms(&fixture));
+    assert_eq!(storage_states(&fixture), [State::Working; 3]);
+}
+
+#[test]
+fn underlay_must_pass_the_headers_of_the_tunnel_too() {
+    let mut fixture = overlay(|_, _| false);
+    set_echoes(&mut fixture, STORAGE, bad_end(2, SmallOnly));
+
+    let guests = Purpose::Guests {
+        bridge: iface("net"),
+        vlan: None,
+    };
+    let need = Element::Need(node_name(2), guests);
+    assert_eq!(fixture.scene().health().state(&need), State::Broken);
+
+    edit_echoes(&mut fixture, |_, echoes| {
+        for echo in echoes
+            .iter_mut()
+            .filter(|echo| echo.delivery == Some(SmallOnly))
+        {
+            echo.largest_bytes = Some(1_550);
+        }
+    });
+    assert_eq!(fixture.scene().health().state(&need), State::Working);
+}
+
+#[test]
+fn jumbo_frames_without_any_answer_are_not_proven() {
+    let mut fixture = separate();
+    let unproven = |fixture: &ClusterFixture| network_test::summary(&fixture.scene()).unproven;
+    assert_eq!(unproven(&fixture), [""; 0]);
+
+    edit_echoes(&mut fixture, |_, echoes| {
+        for echo in echoes {
+            (echo.delivery, echo.is_filtered) = (None, true);
+        }
+    });
+    assert_eq!(alarms(&fixture), "");
+    expect![""].assert_eq(&unproven(&fixture).join("\n"));
+}
