@@ -4,26 +4,44 @@ use std::sync::Arc;
 
 use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, Owed};
 use crate::incident::{Fault, Incidents, is_recent};
-use judge::finding::Severity;
+use health::state::Harm;
+use judge::finding::{Finding, Severity};
 use judge::rule::{InMaintenance, Urgency};
 
 /// How long a critical fault must last before an alert is sent. The delay filters out short
 /// faults.
 const CRITICAL_LASTS_MS: i64 = 15_000;
+/// How long guests must be hurt before an alert is sent, including the finding's own delay. A card
+/// that `ifreload` resets, or a switch's failover, is back sooner.
+const HURTS_MS: i64 = 10_000;
 /// How long a fault below critical severity must last before an alert is sent.
 const WARNING_LASTS_MS: i64 = 60_000;
 
 /// Whether the fault has been open long enough for an alert to be sent.
-pub(super) fn lasts(open: &Fault, incidents: &Incidents, now: i64) -> bool {
+pub(super) fn lasts(open: &Fault, findings: &[Finding], incidents: &Incidents, now: i64) -> bool {
     let waits_ms = match (open.rule.urgency, open.said.severity) {
         (Urgency::AtOnce, _) => 0,
-        (Urgency::IfItLasts, Severity::Critical) => CRITICAL_LASTS_MS,
+        (Urgency::IfItLasts, Severity::Critical) => critical_wait_ms(open.finding(findings)),
         (Urgency::IfItLasts, _) => WARNING_LASTS_MS,
         (Urgency::WeakPoint, _) => return false,
     };
     let has_waited = |one: &Fault| !is_recent(one.since_unix_ms(), waits_ms, now);
     let mut all = incidents.faults();
     has_waited(open) || all.any(|earlier| continues(open, earlier) && has_waited(earlier))
+}
+
+/// Returns how long a critical fault must be open. Guests that only may be offline do not shorten the
+/// wait: their node is silent, and the other nodes need time to show why.
+fn critical_wait_ms(finding: Option<&Finding>) -> i64 {
+    let Some(finding) = finding else {
+        return CRITICAL_LASTS_MS;
+    };
+
+    let mut guests = finding.text.hurt.iter();
+    if guests.all(|guest| guest.harm == Harm::MayBeOffline) {
+        return CRITICAL_LASTS_MS;
+    }
+    HURTS_MS.saturating_sub_unsigned(finding.delay.ms()).max(0)
 }
 
 /// Whether `open` describes the fault of `earlier` with a wider subject. A flapping link

@@ -91,7 +91,7 @@ impl<'a> LeadSelector<'a> {
 
     fn is_due(&self, fault: &Fault) -> bool {
         self.in_threads.contains(&fault.id)
-            || (lasts(fault, self.incidents, self.unix_ms) && self.is_present(fault))
+            || (lasts(fault, self.findings, self.incidents, self.unix_ms) && self.is_present(fault))
     }
 
     /// A fault stays open for a while after its problem has disappeared. It must not trigger an alert

@@ -131,10 +131,15 @@ fn loss<'a>(
 
 fn finding(scene: &Scene<'_>, id: &str, losses: &[Loss<'_>]) -> Finding {
     let names = listed(losses.iter().map(|loss| loss.node));
-    let (severity, detail) = if losses.iter().any(|loss| loss.has_running_guests) {
-        (Severity::Critical, "")
+    let (severity, delay, detail) = if losses.iter().any(|loss| loss.has_running_guests) {
+        (Severity::Critical, Delay::SPREAD, "")
     } else {
-        (Severity::Warning, "an HA guest or a running job needs it")
+        // A newly enabled storage has to become active.
+        (
+            Severity::Warning,
+            Delay::LASTING,
+            "an HA guest or a running job needs it",
+        )
     };
     let mut text = Text::new(format!("storage {id} is down on {names}"), detail);
     let unreachable = losses.iter().filter(|loss| loss.lacks_neighbour);
@@ -157,8 +162,7 @@ fn finding(scene: &Scene<'_>, id: &str, losses: &[Loss<'_>]) -> Finding {
     let found = Finding::new(severity, subject, text)
         .is_loss_of(losses.iter().map(symptom))
         .affects(losses.iter().map(|loss| loss.node))
-        // All nodes have to notice a dead server, and a newly enabled storage has to become active.
-        .delay(Delay::LASTING)
+        .delay(delay)
         .remedy(format!(
             "Check the server of {id} and the path to it. `{}` on a node shows the error.",
             shell!("pvesm status --storage {}", id)
