@@ -13,6 +13,13 @@ use crate::host::Host;
 const INTERFACES: &str = "sys/class/net";
 /// The maximum number of ports whose traffic is reported. SR-IOV can create hundreds.
 const MAX_PORTS: usize = 32;
+/// Drivers count a frame that found no buffer in any of these, and some in two. `rx_dropped` is not
+/// among them, because frames of unknown protocols raise it on healthy ports.
+const OVERFLOW_COUNTERS: [&str; 3] = [
+    "statistics/rx_missed_errors",
+    "statistics/rx_fifo_errors",
+    "statistics/rx_over_errors",
+];
 
 /// Reads the node's load and memory usage. Returns `Absent` when examining a capture instead of a
 /// live node.
@@ -113,12 +120,23 @@ fn port_traffic(host: &Host, name: &str) -> Option<PortTraffic> {
         return None;
     }
     let count = |file: &str| read(file)?.trim().parse::<u64>().ok();
-    let port = PortTraffic {
+    let rx_bytes = count("statistics/rx_bytes")?;
+    let tx_bytes = count("statistics/tx_bytes")?;
+    if rx_bytes == 0 && tx_bytes == 0 {
+        return None;
+    }
+
+    Some(PortTraffic {
         name: IfaceName::new(name).ok()?,
-        rx_bytes: count("statistics/rx_bytes")?,
-        tx_bytes: count("statistics/tx_bytes")?,
-    };
-    (port.rx_bytes > 0 || port.tx_bytes > 0).then_some(port)
+        rx_bytes,
+        tx_bytes,
+        rx_packets: count("statistics/rx_packets").unwrap_or(0),
+        rx_missed: OVERFLOW_COUNTERS
+            .into_iter()
+            .filter_map(count)
+            .max()
+            .unwrap_or(0),
+    })
 }
 
 #[cfg(test)]
@@ -165,11 +183,21 @@ mod tests {
             std::fs::write(own.join("uevent"), uevent).unwrap();
             std::fs::write(own.join("statistics/rx_bytes"), bytes).unwrap();
             std::fs::write(own.join("statistics/tx_bytes"), "0\n").unwrap();
+            for (counter, count) in [
+                ("packets", "5"),
+                ("fifo_errors", "3"),
+                ("over_errors", "3"),
+                ("dropped", "90"),
+            ] {
+                std::fs::write(own.join(format!("statistics/rx_{counter}")), count).unwrap();
+            }
         }
         let used = PortTraffic {
             name: IfaceName::new("eno1").unwrap(),
             rx_bytes: 7,
             tx_bytes: 0,
+            rx_packets: 5,
+            rx_missed: 3,
         };
         assert_eq!(traffic(&Host::captured(dir.path()).unwrap()), [used]);
     }

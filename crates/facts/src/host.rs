@@ -26,12 +26,17 @@ pub struct HostLoad {
     pub traffic: Vec<PortTraffic>,
 }
 
-/// The byte counters of a port, since its driver was loaded.
+/// The traffic counters of a port, since its driver was loaded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PortTraffic {
     pub name: IfaceName,
     pub rx_bytes: u64,
     pub tx_bytes: u64,
+    #[serde(default)]
+    pub rx_packets: u64,
+    /// The frames that the card dropped because its buffers were full.
+    #[serde(default)]
+    pub rx_missed: u64,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

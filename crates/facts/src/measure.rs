@@ -2,8 +2,9 @@
 //! themselves. A changed fact is sent to the collector at once. A changed measure is sent with it,
 //! or after a delay. Otherwise eight idle nodes would send all day.
 //!
-//! Error counters are not measures, because every increase matters. The number of learnt addresses
-//! is one, but not whether a VLAN is silent, quiet or busy.
+//! Error counters are not measures, because every increase matters. The frames that a full port
+//! drops are one, because healthy cards drop a few. So is the number of learnt addresses,
+//! but not whether a VLAN is silent, quiet or busy.
 
 use serde_json::Value;
 
@@ -67,8 +68,9 @@ const MEASURES: &[Row] = &[
             ("memory_percent", 5.0),
             ("rx_bytes", 1e9),
             ("tx_bytes", 1e9),
+            ("rx_missed", 1_000.0),
         ],
-        &["uptime_s", "over_1_min", "over_15_min"],
+        &["uptime_s", "over_1_min", "over_15_min", "rx_packets"],
     ),
     (
         Family::Journal,
@@ -246,6 +248,14 @@ mod tests {
         let delay = |bytes| difference(Family::Host, &host(0), &host(bytes));
         assert_eq!(delay(1 << 20), Some(SendDelay::QuarterHour));
         assert_eq!(delay(1 << 30), Some(SendDelay::Minute));
+    }
+
+    #[test]
+    fn dropped_frames_are_never_sent_at_once() {
+        let host = |frames: u64| json!({"traffic": [{"rx_packets": frames, "rx_missed": frames}]});
+        let delay = |frames| difference(Family::Host, &host(0), &host(frames));
+        assert_eq!(delay(20), Some(SendDelay::QuarterHour));
+        assert_eq!(delay(60_000), Some(SendDelay::Minute));
     }
 
     #[test]

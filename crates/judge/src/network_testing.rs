@@ -27,6 +27,21 @@ pub fn layout(nodes: u32, text: &str, rings: &[&str], switches: &[&str]) -> Clus
     base::layout(nodes, text, rings, switches).into()
 }
 
+/// Lets a minute pass in which a port receives so many full frames, and drops `missed` more.
+pub fn add_traffic(fixture: &mut ClusterFixture, node: &str, port: &str, frames: u64, missed: u64) {
+    fixture.advance_s(60).edit(node, |report| {
+        let host = value(&mut report.host);
+        host.uptime_s += 60;
+        for counters in &mut host.traffic {
+            if counters.name.as_str() == port {
+                counters.rx_bytes += frames * 1_500;
+                counters.rx_packets += frames;
+                counters.rx_missed += missed;
+            }
+        }
+    });
+}
+
 /// Returns the warnings and critical findings that no other finding explains.
 pub fn alarms(fixture: &ClusterFixture) -> String {
     let mut all = rule::findings(&fixture.scene());

@@ -4,6 +4,7 @@
 //! compare with the past find nothing.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -17,6 +18,7 @@ use facts::cmap::Cmap;
 use facts::corosync::Corosync;
 use facts::ha::{FencingState, Ha, HaNodeState, LrmState};
 use facts::hardware_address::HardwareAddress;
+use facts::host::{HostLoad, PortTraffic};
 use facts::link::Link;
 use facts::lldp::Neighbour;
 use facts::name::{IfaceName, NodeName};
@@ -34,6 +36,12 @@ pub(super) const MAX_TRANSITIONS: usize = 32;
 pub(super) const MAX_SAMPLES: usize = 16;
 /// The minimum interval between two samples of a counter.
 pub(super) const SAMPLE_EVERY_MS: u64 = 60_000;
+/// An outage of this length is reported by itself, and can be the reboot of the other end.
+const LONG_OUTAGE_MS: u64 = 60_000;
+/// Short outages within this time count as one. A link can bounce while it negotiates.
+const ONE_OUTAGE_MS: u64 = 120_000;
+/// A port overflows if it drops this many frames a minute, and one in this many of all frames.
+const OVERFLOW_FRAMES: u64 = 1_000;
 
 /// A counter's value at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,6 +112,10 @@ impl TransitionTimes {
         self.at_ms.push_back(now.mono_ms);
     }
 
+    fn is_empty(&self) -> bool {
+        self.at_ms.is_empty()
+    }
+
     pub fn latest_ms(&self) -> Option<u64> {
         self.at_ms.back().copied()
     }
@@ -140,6 +152,79 @@ pub struct PortPast {
     /// When a routing daemon last used the port. Its routes vanish with the carrier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub routed_ms: Option<u64>,
+    /// The ends of the short outages since the port was last booted or reconfigured.
+    #[serde(default, skip_serializing_if = "TransitionTimes::is_empty")]
+    pub short_outages: TransitionTimes,
+    /// The frames dropped per minute, for each report in which the port overflowed. Newest last.
+    #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
+    pub overflows: VecDeque<Sample>,
+    /// The traffic between the last two reports in Mbit/s, in the busier direction.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load_mbps: Option<Sample>,
+}
+
+impl PortPast {
+    /// Records a short outage that ends with this report. Call it before `lost_carrier_ms` is updated.
+    fn learn_outage(&mut self, before: &Link, link: &Link, now: Now) {
+        // Many cards reset their link when `ifreload` changes them.
+        if (before.ifindex, before.mtu_bytes, &before.master)
+            != (link.ifindex, link.mtu_bytes, &link.master)
+            || link.admin_up == Some(false)
+        {
+            self.short_outages = TransitionTimes::default();
+            return;
+        }
+
+        let was_short = match (before.carrier, link.carrier) {
+            (Some(false), Some(true)) => self
+                .lost_carrier_ms
+                .is_some_and(|lost_ms| now.mono_ms.saturating_sub(lost_ms) < LONG_OUTAGE_MS),
+            // Only the kernel's counter shows an outage that is over before the agent reads the link.
+            (Some(true), Some(true)) => carrier_changes(before)
+                .zip(carrier_changes(link))
+                .is_some_and(|(was, is)| is > was),
+            _ => false,
+        };
+        if was_short && self.short_outages.within(ONE_OUTAGE_MS, now) == 0 {
+            self.short_outages.happened(now);
+        }
+    }
+
+    /// Records the load and the dropped frames between two readings that are `seconds` apart.
+    fn learn_traffic(
+        &mut self,
+        was: &PortTraffic,
+        is: &PortTraffic,
+        seconds: NonZeroU64,
+        now: Now,
+    ) {
+        let at_ms = now.mono_ms;
+        let received = is.rx_bytes.saturating_sub(was.rx_bytes);
+        let sent = is.tx_bytes.saturating_sub(was.tx_bytes);
+        let count = received.max(sent) / seconds / 125_000;
+        self.load_mbps = Some(Sample { at_ms, count });
+
+        let missed = is.rx_missed.saturating_sub(was.rx_missed);
+        let frames = is.rx_packets.saturating_sub(was.rx_packets);
+        let count = missed.saturating_mul(60) / seconds;
+        if count < OVERFLOW_FRAMES || missed < frames / OVERFLOW_FRAMES {
+            return;
+        }
+
+        // A verdict asks for extra reports, which must not make one burst look like several.
+        let newest = self.overflows.back();
+        if newest.is_some_and(|sample| at_ms.saturating_sub(sample.at_ms) < SAMPLE_EVERY_MS / 2) {
+            return;
+        }
+        if self.overflows.len() == MAX_SAMPLES {
+            self.overflows.pop_front();
+        }
+        self.overflows.push_back(Sample { at_ms, count });
+    }
+}
+
+fn carrier_changes(link: &Link) -> Option<u64> {
+    link.statistics.as_ref()?.carrier_changes
 }
 
 /// A value from a node's history that a rule compared the current state with, such as a port's best
@@ -367,6 +452,7 @@ impl NodePast {
                 port.damaged = Counter::default();
                 port.tx_errors = Counter::default();
                 port.carrier_changes = Counter::default();
+                port.short_outages = TransitionTimes::default();
             }
         }
         self.power(seen, now);
@@ -421,6 +507,11 @@ impl NodePast {
             && let Some(ha) = ha.known()
         {
             self.ha(ha, now);
+        }
+        if let Some((Some(Fact::Host(was)), Fact::Host(is))) = news(Family::Host)
+            && let Some((was, is)) = was.known().zip(is.known())
+        {
+            self.traffic(was, is, now);
         }
     }
 
@@ -550,6 +641,9 @@ impl NodePast {
             if !was.is_empty() && !before.is_some_and(is_same) {
                 port.learns_since_ms = Some(now.mono_ms);
             }
+            if let Some(before) = before {
+                port.learn_outage(before, link, now);
+            }
             if let Some((was, is)) = before.and_then(|before| before.carrier.zip(link.carrier))
                 && was != is
             {
@@ -575,6 +669,20 @@ impl NodePast {
                 if let Some(count) = count {
                     counter.count(count, now);
                 }
+            }
+        }
+    }
+
+    fn traffic(&mut self, was: &HostLoad, is: &HostLoad, now: Now) {
+        let Some(seconds) = NonZeroU64::new(is.uptime_s.saturating_sub(was.uptime_s)) else {
+            return;
+        };
+
+        for port in &is.traffic {
+            if let Some(before) = was.traffic.iter().find(|before| before.name == port.name)
+                && let Some(past) = self.ports.get_mut(&port.name)
+            {
+                past.learn_traffic(before, port, seconds, now);
             }
         }
     }

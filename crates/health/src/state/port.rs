@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use facts::bond::Duplex;
 use facts::journal::{JournalEvent, Meaning};
 use facts::link::Link;
 use facts::name::IfaceName;
@@ -15,27 +16,124 @@ pub use crate::topology::signal::{Signal, bond_of};
 
 /// The time over which a port's errors are counted.
 const ERROR_WINDOW_MS: u64 = 600_000;
+/// Short outages are counted over this many flap windows.
+const SLOW_FLAP_WINDOWS: u64 = 6;
+/// The number of reports with an overflow that is more than a burst. They are about a minute apart.
+const LASTING_OVERFLOWS: u64 = 3;
+/// The share of its speed from which a port counts as full, and how long that measurement is valid.
+const FULL_PERCENT: u64 = 70;
+const LOAD_VALID_MS: u64 = 180_000;
 
-/// If the port flaps, returns the number of its recent carrier changes. The kernel's counter is used
-/// too, because a port can flap faster than the agent reports.
-pub fn flaps(node: &FreshNode<'_>, port: &IfaceName, tuned: &NodeThresholds<'_>) -> Option<u64> {
+/// The recent carrier changes of a port that flaps.
+#[derive(Debug, Clone, Copy)]
+pub struct Flaps {
+    pub changes: u64,
+    pub within_minutes: u64,
+}
+
+/// Returns the port's recent carrier changes, if it flaps. The kernel's counter is used too, because
+/// a port can flap faster than the agent reports.
+pub fn flaps(node: &FreshNode<'_>, port: &IfaceName, tuned: &NodeThresholds<'_>) -> Option<Flaps> {
     let tuned = tuned.interface(port);
     let past = node.node.past.ports.get(port)?;
     let window_ms = u64::from(tuned.flap_window_s()) * 1_000;
+    let limit = u64::from(tuned.flaps());
 
-    let observed = u64::try_from(past.carrier.within(window_ms, node.now)).unwrap_or(u64::MAX);
+    let observed = past.carrier.within(window_ms, node.now) as u64;
     let changes = observed.max(past.carrier_changes.rose_within(window_ms, node.now));
-    (changes >= u64::from(tuned.flaps())).then_some(changes)
+    if changes >= limit {
+        return Some(Flaps {
+            changes,
+            within_minutes: window_ms / 60_000,
+        });
+    }
+
+    // A port that fails every few minutes never reaches the limit within one window.
+    let goes_on = past.short_outages.within(window_ms, node.now) > 0;
+    let window_ms = window_ms * SLOW_FLAP_WINDOWS;
+    let changes = 2 * past.short_outages.within(window_ms, node.now) as u64;
+    (goes_on && changes > limit).then_some(Flaps {
+        changes,
+        within_minutes: window_ms / 60_000,
+    })
+}
+
+/// A reason why a port loses frames while its link is up.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FrameLoss {
+    HalfDuplex,
+    /// The description of the errors of the last ten minutes.
+    Errors(String),
+    /// The card's buffers are full, so it drops frames.
+    Overflow {
+        per_minute: u64,
+    },
+}
+
+/// Returns why the port loses frames, if it does. Half duplex comes first, because it causes errors.
+pub fn frame_loss(
+    node: &FreshNode<'_>,
+    link: &Link,
+    tuned: &NodeThresholds<'_>,
+) -> Option<FrameLoss> {
+    if is_half_duplex(link) && is_needed(node, &link.name) {
+        return Some(FrameLoss::HalfDuplex);
+    }
+    if let Some(errors) = errors(node, &link.name, tuned) {
+        return Some(FrameLoss::Errors(errors));
+    }
+
+    let per_minute = overflow(node, &link.name)?;
+    is_needed(node, &link.name).then_some(FrameLoss::Overflow { per_minute })
+}
+
+fn is_half_duplex(link: &Link) -> bool {
+    // The generic USB drivers cannot read the duplex mode, and report half.
+    let driver = link.driver.as_deref().unwrap_or_default();
+    let is_made_up = driver.starts_with("cdc_") || driver == "rndis_host";
+
+    link.duplex == Some(Duplex::Half) && Signal::of(link).is_up() && !is_made_up
+}
+
+fn is_needed(node: &FreshNode<'_>, port: &IfaceName) -> bool {
+    let graph = node.cluster.graph(node.now);
+    let traced = graph.nodes.get(node.name());
+    traced.is_some_and(|traced| traced.needs_on(port).next().is_some())
+}
+
+/// Returns the mean number of frames dropped per minute, if the port keeps overflowing.
+fn overflow(node: &FreshNode<'_>, port: &IfaceName) -> Option<u64> {
+    let (mut reports, mut sum) = (0, 0_u64);
+    for sample in &node.node.past.ports.get(port)?.overflows {
+        if node.now.mono_ms.saturating_sub(sample.at_ms) <= ERROR_WINDOW_MS {
+            reports += 1;
+            sum = sum.saturating_add(sample.count);
+        }
+    }
+
+    sum.checked_div(reports)
+        .filter(|_| reports >= LASTING_OVERFLOWS)
+}
+
+/// Whether the byte counters show that the port runs close to its speed.
+pub fn is_full(node: &FreshNode<'_>, port: &IfaceName) -> bool {
+    let load = node
+        .node
+        .past
+        .ports
+        .get(port)
+        .and_then(|past| past.load_mbps);
+    let speed_mbps = node.link(port).and_then(|link| link.speed_mbps);
+    let (Some(load), Some(speed_mbps)) = (load, speed_mbps) else {
+        return false;
+    };
+
+    node.now.mono_ms.saturating_sub(load.at_ms) <= LOAD_VALID_MS
+        && load.count.saturating_mul(100) >= u64::from(speed_mbps) * FULL_PERCENT
 }
 
 /// Describes the port's errors of the last ten minutes, if there are too many.
-///
-/// `rx_dropped` is ignored, because frames of unknown protocols raise it on healthy ports.
-pub fn errors(
-    node: &FreshNode<'_>,
-    port: &IfaceName,
-    tuned: &NodeThresholds<'_>,
-) -> Option<String> {
+fn errors(node: &FreshNode<'_>, port: &IfaceName, tuned: &NodeThresholds<'_>) -> Option<String> {
     let past = node.node.past.ports.get(port)?;
     let limit = u64::from(tuned.interface(port).port_errors());
 
@@ -172,8 +270,13 @@ pub(super) fn status(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'
     if is_nic(link) {
         if flaps(node, name, tuned).is_some() {
             status.add(State::Degraded, format!("{name} flaps"));
-        } else if let Some(errors) = errors(node, name, tuned) {
-            status.add(State::Degraded, format!("{errors} on {name}"));
+        } else if let Some(loss) = frame_loss(node, link, tuned) {
+            let words = match loss {
+                FrameLoss::HalfDuplex => format!("{name} runs at half duplex"),
+                FrameLoss::Errors(errors) => format!("{errors} on {name}"),
+                FrameLoss::Overflow { .. } => format!("{name} is full and drops frames"),
+            };
+            status.add(State::Degraded, words);
         }
     }
 

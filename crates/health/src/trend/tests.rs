@@ -93,6 +93,8 @@ fn traffic(uptime_s: u64, rx_bytes: u64) -> impl FnOnce(&mut NodeReport) {
             name: iface("eno1"),
             rx_bytes,
             tx_bytes: 0,
+            rx_packets: 0,
+            rx_missed: 0,
         };
         report.host = known(HostLoad {
             uptime_s,

@@ -35,15 +35,16 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<
 }
 
 fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
-    let Some(times) = port::flaps(node, &bond.name, tuned) else {
+    let Some(flaps) = port::flaps(node, &bond.name, tuned) else {
         return changes_over(node, bond, tuned);
     };
+    let times = flaps.changes;
     let name = node.name();
     let text = Text::new(
         format!("{} of {name} flaps", bond.name),
         format!(
             "its link changed {times} times within {} minutes, cutting its traffic each time",
-            tuned.flap_window_s() / 60
+            flaps.within_minutes
         ),
     );
     let links = node.links().into_iter().flatten();

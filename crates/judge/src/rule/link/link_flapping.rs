@@ -38,13 +38,14 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<
 }
 
 fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
-    let times = port::flaps(node, &link.name, tuned)?;
+    let flaps = port::flaps(node, &link.name, tuned)?;
+    let times = flaps.changes;
     let (name, port) = (node.name(), &link.name);
     let text = Text::new(
         format!("{port} of {name} flaps"),
         format!(
             "its link changed {times} times within {} minutes",
-            tuned.flap_window_s() / 60
+            flaps.within_minutes
         ),
     );
     let thing = Element::Iface(name.clone(), port.clone());
@@ -119,5 +120,58 @@ mod tests {
             });
         }
         assert!(fixture.found(RULE).is_empty());
+    }
+
+    /// Takes the link away for `down_s`, `period_s` after the last time.
+    fn interrupt(fixture: &mut ClusterFixture, down_s: u64, period_s: u64) {
+        for (seconds, carrier) in [(period_s - down_s, false), (down_s, true)] {
+            fixture.advance_s(seconds).edit("pve-03", |report| {
+                value(&mut report.links)[0].carrier = Some(carrier);
+            });
+        }
+    }
+
+    #[test]
+    fn reports_a_short_outage_every_few_minutes() {
+        let mut fixture = ClusterFixture::healthy();
+        for _ in 0..4 {
+            assert!(fixture.found(RULE).is_empty());
+            interrupt(&mut fixture, 3, 330);
+        }
+        expect![
+            "warning pve-03/eno1: eno1 of pve-03 flaps: its link changed 8 times within 60 minutes"
+        ]
+        .assert_eq(&fixture.sentences(RULE));
+
+        fixture.advance_s(601);
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn ignores_reboots_of_the_switch() {
+        let mut fixture = ClusterFixture::healthy();
+        for _ in 0..3 {
+            interrupt(&mut fixture, 75, 900);
+            // The link bounces once more when the switch loads its configuration.
+            interrupt(&mut fixture, 3, 130);
+            assert!(fixture.found(RULE).is_empty());
+        }
+    }
+
+    #[test]
+    fn ignores_reboots_and_reloads_of_the_node() {
+        let mut fixture = ClusterFixture::healthy();
+        for _ in 0..5 {
+            fixture.reboot("pve-03");
+            interrupt(&mut fixture, 3, 330);
+            assert!(fixture.found(RULE).is_empty());
+        }
+        for mtu in 2_000..2_005 {
+            fixture.edit("pve-03", |report| {
+                value(&mut report.links)[0].mtu_bytes = Some(mtu)
+            });
+            interrupt(&mut fixture, 3, 330);
+            assert!(fixture.found(RULE).is_empty());
+        }
     }
 }

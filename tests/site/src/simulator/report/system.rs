@@ -163,6 +163,8 @@ impl Sources<'_> {
                 name: IfaceName::new(&card.name)?,
                 rx_bytes: uptime_ms * TRAFFIC_BYTES_PER_MS,
                 tx_bytes: uptime_ms * TRAFFIC_BYTES_PER_MS,
+                rx_packets: uptime_ms * TRAFFIC_BYTES_PER_MS / 1_500,
+                rx_missed: 0,
             });
         }
         Ok(HostLoad {
