@@ -24,6 +24,7 @@ mod status;
 pub mod switch;
 #[cfg(test)]
 mod tests;
+pub mod transfer;
 pub mod vlan;
 pub mod votes;
 

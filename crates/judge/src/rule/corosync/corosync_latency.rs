@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::blame;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
@@ -54,10 +55,11 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 bad.iter().filter(|pair| pairs.contains(pair)).collect(),
             ),
             FaultGroup::Node(node, links) => {
-                let what = format!("link {} of {node} is slow to all its peers", listed(links.keys()));
+                let subject = crate::rule::network::stack::culprit(scene, &node, links.keys());
+                let what = format!("link {} of {node} is slow to all its peers{}", listed(links.keys()), blame::at_port(&subject));
                 let of = |pair: &&NodePair| (pair.one == node || pair.other == node) && links.contains_key(&pair.link);
                 let pairs = bad.iter().filter(of).collect();
-                (crate::rule::network::stack::culprit(scene, &node, links.keys()), what, pairs)
+                (subject, what, pairs)
             }
             FaultGroup::Pair(pair) => {
                 let what = format!("corosync link {} between {} and {} is slow", pair.link, pair.one, pair.other);
@@ -68,7 +70,12 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let worst = pairs.iter().filter_map(|pair| highest(pair)).max().unwrap_or_default();
         let is_critical = worst >= u64::from(scene.thresholds.latency_critical_us);
         let severity = if is_critical { Severity::Critical } else { Severity::Warning };
-        let text = Text::new(what, format!("{}.{} ms on average", worst / 1_000, worst % 1_000 / 100));
+        let mut text = Text::new(what, format!("{}.{} ms on average", worst / 1_000, worst % 1_000 / 100));
+        if let [pair] = pairs.as_slice() {
+            text = text.and(&blame::alternatives(scene, pair));
+        }
+        let suspects = blame::suspects(&subject, pairs.iter().copied());
+        let text = text.and(&blame::competing_task(&nodes, &suspects));
         let found = Finding::new(severity, subject, text)
             .delay(if pairs.iter().all(is_confirmed) { Delay::SPREAD } else { Delay::LASTING })
             .is_loss_of(pairs.iter().map(|pair| pair.element()))

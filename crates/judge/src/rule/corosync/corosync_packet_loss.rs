@@ -5,20 +5,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::blame;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
+use crate::rule::network::stack::culprit;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::cmap::RECENT_LOSS;
 use facts::name::{LinkNumber, NodeName};
 use facts::name_list::listed;
-use facts::report::Family;
+use facts::report::{Facts as _, Family};
 use facts::text::counted;
 use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
 use health::element::Element;
+use health::purpose::Purpose;
 use health::state::knet::{NodePair, is_connected, link_measures, statistic, transitions};
 use health::state::membership::{id_of, names};
+use health::state::port;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-packet-loss",
@@ -54,6 +58,7 @@ struct LossyPair<'a> {
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let mut by_link: BTreeMap<LinkNumber, Vec<LossyPair<'_>>> = BTreeMap::new();
+    let mut slightly_lossy = Vec::new();
     for (pair, mut ends) in link_measures(&nodes, RECENT_LOSS, WARNING_PERMILLE) {
         ends.retain(|node, _| !is_regrouping(&nodes, node, &pair));
         let permille = ends.values().max().copied().unwrap_or_default().min(1_000);
@@ -64,52 +69,108 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 permille,
                 reporters,
             });
+        } else if permille > 0 {
+            slightly_lossy.push(pair);
         }
     }
+
     let mut by_subject: BTreeMap<Element, Vec<LossyPair<'_>>> = BTreeMap::new();
     for (link, mut lossy) in by_link {
-        let subject = subject(link, &lossy);
+        let subject = match lossy.as_slice() {
+            [only] => subject_of_pair(scene, &nodes, &only.pair, &slightly_lossy),
+            _ => subject(link, &lossy),
+        };
         if let Element::Node(node) = &subject {
             lossy.retain(|one| one.pair.has(node));
         }
         by_subject.entry(subject).or_default().extend(lossy);
     }
+
     let found = by_subject.into_iter();
     found
-        .map(|(subject, lossy)| {
-            let mut found = finding(subject, &lossy, &nodes);
-            if let Element::Node(node) = &found.subject {
-                let links: BTreeSet<_> = lossy.iter().map(|one| one.pair.link).collect();
-                found.subject = crate::rule::network::stack::culprit(scene, node, &links);
-            }
-            found
-        })
+        .map(|(subject, lossy)| finding(scene, subject, &lossy, &nodes))
         .collect()
 }
 
 /// Returns whether `name` has just lost or regained a node outside `pair` on the same link. It then
 /// counts unanswered pings to healthy peers too, which says nothing about the network between them.
 ///
-/// Loss itself takes links down briefly. So a link with a sustained loss of its own is no sign of a
-/// lost node: the agent reports none for a peer that left or stopped answering.
+/// Loss itself takes links down briefly. So the pair still counts if its own link went down too, and
+/// the other link has a sustained loss: the agent reports none for a peer that left.
 fn is_regrouping(nodes: &[FreshNode<'_>], name: &NodeName, pair: &NodePair) -> bool {
     let node = nodes.iter().find(|node| node.name() == name);
     let (Some(node), Some((_, conf))) = (node, nodelist(nodes)) else {
         return false;
     };
 
-    names(conf)
-        .filter(|(id, peer)| {
-            !pair.has(peer) && statistic(node, *id, pair.link, RECENT_LOSS).is_none()
-        })
-        .filter_map(|(id, _)| transitions(node, id, pair.link))
-        .any(|changes| changes.within(REGROUPING_MS, node.now) > 0)
+    let is_stable =
+        !names(conf).any(|(id, peer)| pair.has(&peer) && was_interrupted(node, id, pair.link));
+    names(conf).any(|(id, peer)| {
+        !pair.has(&peer)
+            && was_interrupted(node, id, pair.link)
+            && (is_stable || statistic(node, id, pair.link, RECENT_LOSS).is_none())
+    })
+}
+
+fn was_interrupted(node: &FreshNode<'_>, id: u32, link: LinkNumber) -> bool {
+    transitions(node, id, link).is_some_and(|changes| changes.within(REGROUPING_MS, node.now) > 0)
+}
+
+/// Blames one end of the only lossy pair, if weaker evidence points at that end alone.
+///
+/// A bad port often shows on one pair only. A small loss stays below the limit on the others, and a
+/// large one takes them down, which the agent does not count as loss.
+fn subject_of_pair(
+    scene: &Scene<'_>,
+    nodes: &[FreshNode<'_>],
+    pair: &NodePair,
+    slightly_lossy: &[NodePair],
+) -> Element {
+    let mut suspects = Vec::new();
+    for name in [&pair.one, &pair.other] {
+        let loses_more = slightly_lossy
+            .iter()
+            .any(|other| other.link == pair.link && other.has(name));
+        let node = nodes.iter().find(|node| node.name() == name);
+        if loses_more
+            || node.is_some_and(|node| {
+                loses_others(nodes, node, pair) || has_bad_port(scene, node, pair.link)
+            })
+        {
+            suspects.push(name);
+        }
+    }
+
+    match suspects.as_slice() {
+        [name] => Element::Node((*name).clone()),
+        _ => pair.element(),
+    }
+}
+
+/// Whether the node's link to a node outside `pair` has recently gone down or come up.
+fn loses_others(nodes: &[FreshNode<'_>], node: &FreshNode<'_>, pair: &NodePair) -> bool {
+    let Some((_, conf)) = nodelist(nodes) else {
+        return false;
+    };
+    names(conf).any(|(id, peer)| !pair.has(&peer) && was_interrupted(node, id, pair.link))
+}
+
+/// Whether the counters of a port under this link show lost frames.
+fn has_bad_port(scene: &Scene<'_>, node: &FreshNode<'_>, link: LinkNumber) -> bool {
+    let graph = scene.cluster.graph(scene.now);
+    let Some(need) = graph.need(node.name(), &Purpose::Corosync(link)) else {
+        return false;
+    };
+
+    let tuned = scene.tuned(node.name());
+    need.stacks()
+        .flat_map(|stack| &stack.ports)
+        .filter(|member| !member.is_standby)
+        .filter_map(|member| node.link(&member.name))
+        .any(|card| port::frame_loss(node, card, &tuned).is_some())
 }
 
 fn subject(link: LinkNumber, lossy: &[LossyPair<'_>]) -> Element {
-    if let [only] = lossy {
-        return only.pair.element();
-    }
     let total: u64 = lossy.iter().map(|one| one.permille).sum();
     let mut shares: BTreeMap<&NodeName, u64> = BTreeMap::new();
     for one in lossy {
@@ -143,28 +204,30 @@ fn has_other_link(pair: &NodePair, lossy: &BTreeSet<LinkNumber>, nodes: &[FreshN
     })
 }
 
-fn finding(subject: Element, lossy: &[LossyPair<'_>], nodes: &[FreshNode<'_>]) -> Finding {
-    let links: BTreeSet<LinkNumber> = lossy.iter().map(|one| one.pair.link).collect();
-    let total: u64 = lossy.iter().map(|one| one.permille).sum();
-    let permille = total.checked_div(lossy.len() as u64).unwrap_or_default();
+fn describe(scene: &Scene<'_>, subject: &Element, lossy: &[LossyPair<'_>], permille: u64) -> Text {
+    let links: BTreeSet<LinkNumber> = lossy.iter().map(|loss| loss.pair.link).collect();
     let share = format!("about {} % of the pings", (permille + 5) / 10);
     let link = listed(&links);
-    let text = match &subject {
-        Element::Node(node) => {
-            let ends = lossy
-                .iter()
-                .flat_map(|one| [&one.pair.one, &one.pair.other]);
-            let peers: BTreeSet<&NodeName> = ends.filter(|end| *end != node).collect();
-            let what = match links.len() {
-                1 => format!("corosync link {link} of {node} loses packets"),
-                _ => format!("corosync links {link} of {node} lose packets"),
-            };
-            Text::new(what, format!("{share} with {}", listed(peers)))
-        }
-        Element::Knet { from, to, .. } => Text::new(
+
+    if let Some(node) = subject.node() {
+        let ends = lossy
+            .iter()
+            .flat_map(|loss| [&loss.pair.one, &loss.pair.other]);
+        let peers: BTreeSet<&NodeName> = ends.filter(|end| *end != node).collect();
+        let port = blame::at_port(subject);
+        let what = match links.len() {
+            1 => format!("corosync link {link} of {node} loses packets{port}"),
+            _ => format!("corosync links {link} of {node} lose packets{port}"),
+        };
+        return Text::new(what, format!("{share} with {}", listed(peers)));
+    }
+
+    match lossy {
+        [LossyPair { pair, .. }] => Text::new(
             format!("corosync link {link} loses packets"),
-            format!("{share} between {from} and {to}"),
-        ),
+            format!("{share} between {} and {}", pair.one, pair.other),
+        )
+        .and(&blame::alternatives(scene, pair)),
         _ => Text::new(
             format!("corosync network {link} loses packets"),
             format!(
@@ -172,7 +235,27 @@ fn finding(subject: Element, lossy: &[LossyPair<'_>], nodes: &[FreshNode<'_>]) -
                 counted(lossy.len() as u64, "pair")
             ),
         ),
+    }
+}
+
+fn finding(
+    scene: &Scene<'_>,
+    subject: Element,
+    lossy: &[LossyPair<'_>],
+    nodes: &[FreshNode<'_>],
+) -> Finding {
+    let links: BTreeSet<LinkNumber> = lossy.iter().map(|one| one.pair.link).collect();
+    let total: u64 = lossy.iter().map(|one| one.permille).sum();
+    let permille = total.checked_div(lossy.len() as u64).unwrap_or_default();
+    let subject = match subject {
+        Element::Node(node) => culprit(scene, &node, &links),
+        other => other,
     };
+
+    let suspects = blame::suspects(&subject, lossy.iter().map(|loss| &loss.pair));
+    let text =
+        describe(scene, &subject, lossy, permille).and(&blame::competing_task(nodes, &suspects));
+
     let has_no_spare = |one: &LossyPair<'_>| !has_other_link(&one.pair, &links, nodes);
     let severity = if permille >= CRITICAL_PERMILLE && lossy.iter().any(has_no_spare) {
         Severity::Critical
@@ -331,5 +414,63 @@ mod tests {
         };
         assert!(waits(3));
         assert!(!waits(2));
+    }
+
+    #[test]
+    fn small_loss_to_another_peer_shows_the_port() {
+        let fixture = loses(&[1], |from, to| match (from, to) {
+            (1, 3) => 12,
+            (3, 2) => 6,
+            _ => 0,
+        });
+        assert_eq!(fixture.found(RULE), ["warning pve-03/eno3"]);
+    }
+
+    #[test]
+    fn counters_show_which_port_of_a_pair_is_bad() {
+        let mut fixture = loses(&[1], |from, to| if (from, to) == (1, 3) { 12 } else { 0 });
+        fixture.advance_s(60).edit("pve-03", |report| {
+            let port = crate::network_testing::link(report, "eno3");
+            port.statistics.as_mut().unwrap().rx_crc_errors = Some(500);
+        });
+        assert_eq!(fixture.found(RULE), ["warning pve-03/eno3"]);
+    }
+
+    #[test]
+    fn heavy_loss_does_not_blame_the_other_nodes() {
+        // The links of pve-03 keep going down, so the others also lose pings to each other.
+        let mut fixture = ClusterFixture::with_nodes(3);
+        for connected in [1, 0, 1, 0] {
+            for (node, peer) in [("pve-01", 2), ("pve-02", 1)] {
+                let keys = [
+                    (
+                        format!("node{peer}.link1.recent_loss_permille"),
+                        CmapValue::U32(180),
+                    ),
+                    (
+                        "node3.link1.recent_loss_permille".to_owned(),
+                        CmapValue::U32(300),
+                    ),
+                    ("node3.link1.connected".to_owned(), CmapValue::U8(connected)),
+                ];
+                let keys = keys.map(|(key, value)| (format!("stats.knet.{key}"), value));
+                fixture.edit(node, |report| report.cmap = known(Cmap::from_iter(keys)));
+            }
+        }
+        assert!(fixture.found(RULE).is_empty());
+
+        fixture.edit("pve-01", |report| {
+            crate::testing::set_cmap(
+                report,
+                [("stats.knet.node3.link1.connected", CmapValue::U8(1))],
+            );
+        });
+        fixture.edit("pve-02", |report| {
+            crate::testing::set_cmap(
+                report,
+                [("stats.knet.node3.link1.connected", CmapValue::U8(1))],
+            );
+        });
+        assert_eq!(fixture.found(RULE), ["warning pve-03/eno3"]);
     }
 }

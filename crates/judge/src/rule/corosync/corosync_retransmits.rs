@@ -1,6 +1,7 @@
 //! Finds totem retransmits, which mean that messages are lost or late. They can be harmless for
 //! months and then break a membership.
 
+use super::blame;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
@@ -44,7 +45,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let text = Text::new(
         "corosync retransmitted messages within the last 10 minutes",
         listed(counts),
-    );
+    )
+    .and(&competing_task(scene, &nodes));
     let found = Finding::new(Severity::Warning, Element::Cluster, text).remedy(
         "Something loses or delays packets: check errors and load of the ports under corosync's addresses, at \
          latency (`corosync-cmapctl -m stats | grep latency`), and whether backup, storage or migration shares the \
@@ -58,6 +60,17 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         )
     };
     vec![per_node.iter().fold(found, words)]
+}
+
+/// A message can be lost at any node. Unless it fails or has a lower priority, the first link carries
+/// them all.
+fn competing_task(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> String {
+    let Some(link) = scene.health().knet_networks().first().copied() else {
+        return String::new();
+    };
+
+    let ends = nodes.iter().map(|node| (node.name(), link)).collect();
+    blame::competing_task(nodes, &ends)
 }
 
 #[cfg(test)]

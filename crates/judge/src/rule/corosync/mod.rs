@@ -1,5 +1,6 @@
 //! The rules about corosync and pmxcfs.
 
+mod blame;
 pub(super) mod lowered_votes;
 pub(super) mod rejoin;
 
