@@ -12,6 +12,7 @@ pub mod impact;
 mod interface;
 pub mod knet;
 pub mod lacp;
+pub mod mac;
 pub mod membership;
 pub mod monitoring;
 pub mod need;

@@ -1,5 +1,5 @@
 //! Finds another machine that uses a node's address, and a guest that uses that of a gateway or a
-//! server.
+//! server. Also finds a node's hardware address on another node, interface or guest.
 //!
 //! The peers' neighbour entries for the address must alternate between the node and a foreign
 //! hardware address. One change proves nothing: cards get replaced, and bonds fail over.
@@ -13,11 +13,14 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::hardware_address::HardwareAddress;
 use facts::link::Link;
-use facts::name::NodeName;
+use facts::name::{IfaceName, NodeName};
 use facts::name_list::listed;
 use facts::report::{Fact, Facts as _, Family};
 use health::cluster::{FreshNode, Node};
 use health::element::Element;
+use health::purpose::Purpose;
+use health::state::mac::MacConflict;
+use health::topology::Graph;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "address-duplicate",
@@ -63,8 +66,122 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             found.seen_in(it, Family::Routes, words.clone())
         }))
     });
-    let by_subject: BTreeMap<Element, Finding> = found.map(|it| (it.subject.clone(), it)).collect();
+
+    let mut by_subject = BTreeMap::new();
+    for finding in found.chain(of_macs(scene)) {
+        by_subject.insert(finding.subject.clone(), finding);
+    }
     by_subject.into_values().collect()
+}
+
+/// Reports each set of machines once. A cloned node shares all its addresses with the original.
+fn of_macs(scene: &Scene<'_>) -> Vec<Finding> {
+    let mut by_owners: BTreeMap<_, (Vec<HardwareAddress>, MacConflict)> = BTreeMap::new();
+    for (mac, conflict) in scene.health().mac_conflicts() {
+        let nodes = BTreeSet::from_iter(conflict.interfaces.iter().map(|(node, _)| node.clone()));
+        let (macs, all) = by_owners
+            .entry((nodes, conflict.guests.clone()))
+            .or_default();
+        macs.push(mac);
+        all.interfaces.extend(conflict.interfaces);
+        all.guests = conflict.guests;
+    }
+
+    let conflicts = by_owners.values();
+    conflicts
+        .filter_map(|(macs, conflict)| of_mac(scene, macs, conflict))
+        .collect()
+}
+
+fn of_mac(scene: &Scene<'_>, macs: &[HardwareAddress], conflict: &MacConflict) -> Option<Finding> {
+    let (first_node, first_interface) = conflict.interfaces.first()?;
+    let nodes = BTreeSet::from_iter(conflict.interfaces.iter().map(|(node, _)| node));
+    let owners = match (conflict.guests.first(), nodes.len()) {
+        (Some(guest), _) => format!("guest {} and {}", guest.id, listed(&nodes)),
+        (None, 1) => format!("two interfaces of {first_node}"),
+        (None, _) => listed(&nodes),
+    };
+
+    let places = conflict
+        .interfaces
+        .iter()
+        .map(|(node, interface)| format!("{node} {interface}"));
+    let macs = Vec::from_iter(macs.iter().map(ToString::to_string)).join(", ");
+    let text = Text::new(
+        format!("{owners} have the same MAC address"),
+        format!(
+            "traffic for {} can reach the wrong one ({macs})",
+            Vec::from_iter(places).join(", ")
+        ),
+    );
+    let remedy = match conflict.guests.first() {
+        Some(guest) => format!("Give the network card of guest {} another MAC address.", guest.id),
+        None => "Give one of them another MAC address. Look for a copied `hwaddress` in /etc/network/interfaces, \
+                 and for a copied /etc/machine-id."
+            .to_owned(),
+    };
+
+    let graph = scene.cluster.graph(scene.now);
+    let subject = Element::Iface(first_node.clone(), first_interface.clone());
+    // The failures of the interfaces are the effect and not the cause.
+    let mut found = Finding::new(Severity::Critical, subject, text)
+        .is_loss_of([])
+        .affects(nodes)
+        .remedy(remedy);
+    for (node, interface) in &conflict.interfaces {
+        found = found.takes(disturbed(&graph, node, interface)).seen_in(
+            node,
+            Family::Links,
+            format!("{interface}: MAC address in use elsewhere"),
+        );
+    }
+    for guest in &conflict.guests {
+        found = found.seen_in(
+            &guest.node,
+            Family::Guests,
+            format!("guest {}: {macs}", guest.id),
+        );
+    }
+    Some(found)
+}
+
+/// Returns what can fail while the traffic for an interface goes astray. The other nodes of its
+/// networks miss answers too.
+fn disturbed(graph: &Graph, name: &NodeName, interface: &IfaceName) -> Vec<Element> {
+    let mut elements = vec![Element::Iface(name.clone(), interface.clone())];
+    let (mut loses_a_link, mut keeps_a_link) = (false, false);
+
+    for need in graph
+        .nodes
+        .get(name)
+        .into_iter()
+        .flat_map(|node| &node.needs)
+    {
+        let stack = need.stacks().find(|stack| stack.top() == Some(interface));
+        let Some(stack) = stack.filter(|_| !need.purpose.is_guest_network()) else {
+            keeps_a_link |= matches!(need.purpose, Purpose::Corosync(_));
+            continue;
+        };
+
+        let ports = stack.ports.iter().map(|port| &port.name);
+        for below in stack.through.iter().chain(ports) {
+            elements.push(Element::Iface(name.clone(), below.clone()));
+        }
+        for node in graph.nodes.keys() {
+            if node == name || need.purpose.is_between_nodes() {
+                elements.push(Element::Need(node.clone(), need.purpose.clone()));
+            }
+        }
+        if let Purpose::Corosync(link) = need.purpose {
+            elements.push(Element::Network(link));
+            loses_a_link = true;
+        }
+    }
+
+    if loses_a_link && !keeps_a_link {
+        elements.push(Element::Node(name.clone()));
+    }
+    elements
 }
 
 /// Returns the node's last known interfaces. The conflict can have silenced its agent.
@@ -224,6 +341,106 @@ mod tests {
                 rivals: [GUEST, OUTSIDE].map(mac).into(),
                 ..neighbour(GATEWAY, "vmbr0", OUTSIDE)
             }];
+        });
+        assert!(fixture.found(super::RULE).is_empty());
+    }
+
+    const COPIED: &str = "02:00:00:00:99:99";
+
+    fn copy_mac(fixture: &mut ClusterFixture, interfaces: &[(&str, &str)]) {
+        for (node, name) in interfaces {
+            fixture.edit(node, |report| link(report, name).mac = Some(mac(COPIED)));
+        }
+    }
+
+    #[test]
+    fn duplicate_mac_explains_what_a_third_node_sees() {
+        let mut fixture = separate();
+        copy_mac(&mut fixture, &[("pve-01", "nic1"), ("pve-02", "nic1")]);
+        disconnect(&mut fixture, 0, |from, to| from + to != 4);
+        expect![""].assert_eq(&alarms(&fixture));
+    }
+
+    #[test]
+    fn cloned_node_is_one_finding() {
+        let mut fixture = separate();
+        copy_mac(&mut fixture, &[("pve-01", "nic1"), ("pve-02", "nic1")]);
+        for node in ["pve-01", "pve-02"] {
+            fixture.edit(node, |report| {
+                link(report, "nic2").mac = Some(mac("02:00:00:00:99:98"))
+            });
+        }
+        assert_eq!(fixture.found(super::RULE), ["critical pve-01/nic1"]);
+    }
+
+    #[test]
+    fn two_ports_of_a_node_need_their_own_macs_in_one_subnet() {
+        let second = "auto nic1\niface nic1 inet static\n address 10.10.0.1{n}/24\n";
+        let mut fixture = layout(3, &format!("{STOCK}{second}"), &["10.10.0"], &[]);
+        assert!(fixture.found(super::RULE).is_empty());
+
+        copy_mac(&mut fixture, &[("pve-03", "vmbr0"), ("pve-03", "nic1")]);
+        expect![""].assert_eq(&fixture.sentences(super::RULE));
+    }
+
+    #[test]
+    fn guest_counts_while_it_runs_in_the_network_of_the_node() {
+        let with_copy = |mut fixture: ClusterFixture| {
+            copy_mac(&mut fixture, &[("pve-03", "vmbr0")]);
+            fixture.edit("pve-01", |report| {
+                card(report).hardware_address = Some(mac(COPIED))
+            });
+            fixture
+        };
+        assert!(with_copy(separate()).found(super::RULE).is_empty());
+        assert!(with_copy(trunk(LACP)).found(super::RULE).is_empty());
+
+        let mut fixture = with_copy(stock(3));
+        expect![""].assert_eq(&fixture.sentences(super::RULE));
+        fixture.edit("pve-01", |report| {
+            value(&mut report.guests).here[0].running = Some(false)
+        });
+        assert!(fixture.found(super::RULE).is_empty());
+    }
+
+    #[test]
+    fn same_mac_in_different_networks_is_harmless() {
+        let mut fixture = separate();
+        copy_mac(
+            &mut fixture,
+            &[("pve-01", "nic1"), ("pve-01", "vmbr0"), ("pve-02", "nic2")],
+        );
+        assert!(fixture.found(super::RULE).is_empty());
+
+        let mut fixture = trunk(LACP);
+        copy_mac(
+            &mut fixture,
+            &["nic0", "nic1", "bond0", "bond0.20", "vmbr0"].map(|name| ("pve-01", name)),
+        );
+        assert!(fixture.found(super::RULE).is_empty());
+    }
+
+    #[test]
+    fn anycast_internal_and_management_interfaces_are_harmless() {
+        let others = "
+auto vnet1
+iface vnet1 inet static
+ address 10.77.0.1/24
+ bridge-ports nic2
+auto docker0
+iface docker0 inet static
+ address 172.17.0.{n}/16
+ bridge-ports none
+auto nic3
+iface nic3 inet static
+ address 169.254.3.{n}/24
+";
+        let mut fixture = layout(3, &format!("{STOCK}{others}"), &["10.10.0"], &[]);
+        fixture.edit_all(|_, report| {
+            card(report).bridge = Some("vnet1".to_owned());
+            for name in ["vnet1", "docker0", "nic3"] {
+                link(report, name).mac = Some(mac(COPIED));
+            }
         });
         assert!(fixture.found(super::RULE).is_empty());
     }
