@@ -25,9 +25,11 @@ const SETTLE: Duration = Duration::from_secs(3);
 
 /// Install Quorate on the whole cluster
 ///
-/// Run it as root on a node. It shows its plan and asks once. Then it sets up the collector, and installs and
+/// Run it as root on a node. It shows its plan and asks. Then it sets up the collector, and installs and
 /// joins one node after the other over the cluster's ssh. It stops at the first failure; run it again to
 /// continue, or to join nodes that are new, reinstalled or revoked. It upgrades nothing.
+///
+/// If guests use VLANs or a bond has a standby port, it offers frame tests at the end. The default is no.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -59,6 +61,10 @@ pub(crate) struct Args {
     /// can send alerts
     #[arg(long, value_name = "FILE")]
     heartbeat_url_file: Option<PathBuf>,
+    /// Also enable frame tests on each node; --yes alone never does. They add a MAC address to each port, which
+    /// can trip port security, and have not been tried on real switches
+    #[arg(long)]
+    frame_tests: bool,
     #[command(flatten)]
     run: RunArgs,
 }
@@ -91,7 +97,10 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
     };
     let address = args.address.as_deref();
     let site = Site::examine(Some(&args.collector), address, &args.run.skip)?;
-    let plan = Plan::install(&site, &source, &settings)?;
+    let mut plan = Plan::install(&site, &source, &settings)?;
+    if args.frame_tests {
+        plan.add_frame_tests(&site);
+    }
     if !Executor::new(&site).run(&plan, &args.run)? {
         return Ok(ExitCode::SUCCESS);
     }
@@ -115,7 +124,52 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
         collector.name
     ));
     say("  quorate alerts add");
+
+    if args.frame_tests || offer_frame_tests(&site, &args.run)? {
+        say("\nStart the frame tests at a time when you can reach the switches:");
+        say("  quorate network test");
+    }
     Ok(ExitCode::from(if is_delivered { 0 } else { NO_ALERT }))
+}
+
+/// Offers frame tests if they can find something here. Returns whether they were enabled.
+fn offer_frame_tests(site: &Site, run: &RunArgs) -> Result<bool, SetupError> {
+    let mut plan = Plan::default();
+    plan.add_frame_tests(site);
+    if plan.is_empty() {
+        return Ok(false);
+    }
+
+    let network = Client::through_agent().network(&v1::GetNetworkRequest::default());
+    if !network.is_ok_and(|network| needs_frame_tests(&network)) {
+        return Ok(false);
+    }
+
+    say("\nOptional: only frame tests can test this cluster's guest VLANs or standby ports.");
+    if run.is_interactive() && Executor::new(site).offer(&plan, "Enable frame tests?")? {
+        return Ok(true);
+    }
+
+    say(
+        "They stay off. To see their plan and their risk, run this command again with --frame-tests --dry-run.",
+    );
+    Ok(false)
+}
+
+/// Whether the cluster has paths that echo tests do not reach.
+fn needs_frame_tests(network: &v1::GetNetworkResponse) -> bool {
+    let has_vlan = network
+        .guest_vlans
+        .iter()
+        .any(|vlan| vlan.cable_vlan.is_some());
+    let has_standby = network
+        .networks
+        .iter()
+        .flat_map(|network| &network.attachments)
+        .flat_map(|attachment| &attachment.ports)
+        .any(|port| port.is_standby);
+
+    network.nodes.len() > 1 && (has_vlan || has_standby)
 }
 
 fn print(text: &str) {
@@ -195,6 +249,30 @@ mod tests {
             other_hosts: vec!["monitor".to_owned()],
         };
         page(link, "pi@monitor", "monitor")
+    }
+
+    #[test]
+    fn frame_tests_are_offered_for_vlans_and_standby_ports() {
+        let mut plain = v1::GetNetworkResponse {
+            nodes: vec![v1::NetworkNode::default(); 2],
+            networks: vec![v1::Network::default()],
+            guest_vlans: vec![v1::GuestVlan::default()],
+            ..v1::GetNetworkResponse::default()
+        };
+        plain.networks[0].attachments.push(v1::Attachment {
+            ports: vec![v1::NetworkPort::default()],
+            ..v1::Attachment::default()
+        });
+        assert!(!needs_frame_tests(&plain));
+
+        let mut tagged = plain.clone();
+        tagged.guest_vlans[0].cable_vlan = Some(30);
+        assert!(needs_frame_tests(&tagged));
+        tagged.nodes.pop();
+        assert!(!needs_frame_tests(&tagged));
+
+        plain.networks[0].attachments[0].ports[0].is_standby = true;
+        assert!(needs_frame_tests(&plain));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Shows a plan, asks once, and executes its steps until one fails.
 
-use std::io;
+use std::io::{self, IsTerminal as _};
 use std::net::{TcpStream, ToSocketAddrs as _};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -44,6 +44,13 @@ pub(crate) struct RunArgs {
     yes: bool,
 }
 
+impl RunArgs {
+    /// Whether a person answers questions. `--yes` and a pipe agree only to the plan.
+    pub(crate) fn is_interactive(&self) -> bool {
+        !self.yes && io::stdin().is_terminal()
+    }
+}
+
 /// The output of `quorate-collector token create --json`.
 #[derive(Deserialize)]
 struct Token {
@@ -84,6 +91,16 @@ impl<'a> Executor<'a> {
         let done = self.execute_all(plan);
         self.revoke_tokens();
         done.map(|()| true)
+    }
+
+    /// Shows an optional plan, and executes it only if the admin says yes to `question`.
+    pub(crate) fn offer(mut self, plan: &Plan<'_>, question: &str) -> Result<bool, SetupError> {
+        let is_shown = terminal::print(&(plan.render(terminal::width()) + "\n")).is_ok();
+        if !(is_shown && terminal::confirm(question)) {
+            return Ok(false);
+        }
+
+        self.execute_all(plan).map(|()| true)
     }
 
     fn execute_all(&mut self, plan: &Plan<'_>) -> Result<(), SetupError> {
@@ -129,6 +146,7 @@ impl<'a> Executor<'a> {
                 return self.check_agent(machine);
             }
             Action::CheckAgent => return self.check_agent(machine),
+            Action::EnableFrameTests => machine.run("quorate-agent frame-tests enable", &[]),
             Action::Stop => machine.run("systemctl stop quorate-collector.service", &[]),
             Action::StopAgent => machine.run("systemctl stop quorate-agent.service", &[]),
             Action::RemoveSharedDir => machine.run(REMOVE_SHARED_DIR, &[SHARED_DIR]),

@@ -15,6 +15,11 @@ const CLI: &str = "quorate";
 const AGENT: &str = "quorate-agent";
 const COLLECTOR: &str = "quorate-collector";
 
+const FRAME_TESTS: &str = "Frame tests find a VLAN that is missing on a switch port, also on a standby port, before \
+    a guest or a failover needs it. They have a risk: each port gets one more MAC address in every VLAN in use. That \
+    can trip port security, which shuts the port down, or a hoster's filter. They have not been tried on real \
+    switches yet. Nothing is sent before you run `quorate network test`.";
+
 /// Changes to the collector's configuration.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CollectorSettings {
@@ -36,6 +41,7 @@ pub(super) enum Action {
     Start,
     Join(NameState),
     CheckAgent,
+    EnableFrameTests,
     Stop,
     StopAgent,
     RemoveSharedDir,
@@ -70,6 +76,7 @@ impl fmt::Display for Action {
                 f.write_str("join the collector again, although this node was REVOKED")
             }
             Self::CheckAgent => f.write_str("check that the agent reports"),
+            Self::EnableFrameTests => f.write_str("enable frame tests, and restart the agent"),
             Self::Stop => f.write_str("stop the collector"),
             Self::StopAgent => f.write_str("stop the agent"),
             Self::RemoveSharedDir => write!(f, "remove {SHARED_DIR}"),
@@ -120,6 +127,21 @@ impl<'a> Plan<'a> {
         }
         plan.notes = install_notes(site, source, settings);
         Ok(plan)
+    }
+
+    /// Adds frame tests for the nodes that lack them. Enabling them again would drop a node's
+    /// options, and would end a stop that protects a port.
+    pub(crate) fn add_frame_tests(&mut self, site: &'a Site) {
+        if site.nodes.iter().all(|node| node.survey.has_frame_tests) {
+            return;
+        }
+
+        for node in &site.nodes {
+            if !node.survey.has_frame_tests {
+                self.add(node, vec![Action::EnableFrameTests, Action::CheckAgent]);
+            }
+        }
+        self.notes.push(FRAME_TESTS.to_owned());
     }
 
     /// Plans the removal. This node comes last: until then it has `quorate`, and the enrolment that

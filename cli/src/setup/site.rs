@@ -51,6 +51,8 @@ pub(super) struct Survey {
     pub(super) enrolment: Option<Enrolment>,
     pub(super) has_repository: bool,
     pub(super) has_shared_dir: bool,
+    /// Whether root has enabled frame tests, even if they have stopped since.
+    pub(super) has_frame_tests: bool,
     /// The cluster's id, as Proxmox VE's CA gives it also without an enrolment.
     pub(super) cluster_id: Option<String>,
     pub(super) is_virtual: bool,

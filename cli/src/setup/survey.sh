@@ -52,6 +52,7 @@ cat <<END
   "enrolment": ${enrolment:-null},
   "has_repository": $(is test -e "$2"),
   "has_shared_dir": $(is test -e "$3"),
+  "has_frame_tests": $(is test -e /var/lib/quorate/agent/frame-tests.json),
   "cluster_id": ${cluster_id:-null},
   "is_virtual": $(is systemd-detect-virt),
   "resolves_collector": $(is resolves "${4:-}"),

@@ -242,3 +242,27 @@ fn node_from_another_cluster_joins_this_one() {
         "{text}"
     );
 }
+
+#[test]
+fn frame_tests_come_with_their_risk_and_are_never_enabled_twice() {
+    let mut site = site(CollectorPlace::Inside(0));
+    site.nodes[1].survey.has_frame_tests = true;
+    let mut plan = Plan::default();
+    plan.add_frame_tests(&site);
+    let expected = expect![[r#"
+        The plan, one machine after the other:
+          pve-01, pve-03
+            enable frame tests, and restart the agent
+            check that the agent reports
+
+        Frame tests find a VLAN that is missing on a switch port, also on a standby port, before a guest or a failover needs it. They have a risk: each port gets one more MAC address in every VLAN in use. That can trip port security, which shuts the port down, or a hoster's filter. They have not been tried on real switches yet. Nothing is sent before you run `quorate network test`.
+    "#]];
+    check(Ok(plan), &expected);
+
+    for node in &mut site.nodes {
+        node.survey.has_frame_tests = true;
+    }
+    let mut plan = Plan::default();
+    plan.add_frame_tests(&site);
+    assert!(plan.is_empty() && plan.notes.is_empty());
+}
