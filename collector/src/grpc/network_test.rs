@@ -1,9 +1,11 @@
 //! Builds the answer to `quorate network test`.
 
 use judge::finding::Finding;
+use judge::network::MeasuredNetwork;
 use judge::network_test::{self, PlannedPort, PortState};
 use proto::v1;
 use tonic::Status;
+use views::convert::IntoMessage;
 
 use crate::declarations::Declarations;
 use crate::grpc::query::run_blocking;
@@ -26,7 +28,9 @@ pub(super) async fn response(
     keeper.refresh().await;
     run_blocking(move || {
         let view = keeper.view();
-        let summary = network_test::summary(&declared.scene(&view.seen, keeper.now()));
+        let scene = declared.scene(&view.seen, keeper.now());
+        let summary = network_test::summary(&scene);
+        let measured = MeasuredNetwork::all(&scene);
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         Ok(v1::TestNetworkResponse {
             echo_paths_passed: count(summary.echoes_passed),
@@ -37,6 +41,7 @@ pub(super) async fn response(
             ports: summary.ports.iter().map(port).collect(),
             not_tested: summary.not_tested,
             unproven: summary.unproven,
+            measured: measured.iter().map(IntoMessage::into_message).collect(),
             ..response
         })
     })

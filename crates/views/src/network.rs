@@ -56,6 +56,12 @@ impl NetworkPage<'_> {
         network_layout::networks(self.network)
     }
 
+    fn figures(&self) -> Vec<Table> {
+        let mut tables = network_layout::figures(self.network);
+        tables.extend(network_layout::error_counters(self.network));
+        tables
+    }
+
     fn grid(&self) -> Option<Table> {
         network_layout::guest_vlans(self.network)
     }

@@ -634,6 +634,420 @@ impl ThingKind {
         }
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetNetworkRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// Only this node. Empty for all nodes.
+    #[prost(string, tag = "2")]
+    pub node: ::prost::alloc::string::String,
+}
+/// The networks of a cluster, and how each node is attached to them.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetNetworkResponse {
+    /// Sorted by name.
+    #[prost(message, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<NetworkNode>,
+    /// Corosync's networks first, the guests' bridges last.
+    #[prost(message, repeated, tag = "2")]
+    pub networks: ::prost::alloc::vec::Vec<Network>,
+    /// Each bridge and VLAN tag that a guest uses, also a stopped one.
+    #[prost(message, repeated, tag = "3")]
+    pub guest_vlans: ::prost::alloc::vec::Vec<GuestVlan>,
+    /// How many more of them exceed the limit of this answer.
+    #[prost(uint32, tag = "4")]
+    pub guest_vlans_omitted: u32,
+    /// The echo tests of the nodes that report. For one node, those from and to it.
+    #[prost(message, repeated, tag = "5")]
+    pub measured: ::prost::alloc::vec::Vec<MeasuredNetwork>,
+}
+/// The echo tests in one subnet or overlay.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MeasuredNetwork {
+    /// For people: `corosync link 0 and management`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Not set for an overlay, and for addresses that reach each other only by routes.
+    #[prost(string, optional, tag = "2")]
+    pub subnet: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "3")]
+    pub purposes: ::prost::alloc::vec::Vec<Purpose>,
+    /// Sorted by node. A node tests its next two nodes, and its storage servers and gateways.
+    #[prost(message, repeated, tag = "4")]
+    pub paths: ::prost::alloc::vec::Vec<EchoPath>,
+}
+/// The echo test from a node to one address. Its figures cover both directions.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EchoPath {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// The node that has the destination. Not set for a storage server or a gateway.
+    #[prost(string, optional, tag = "2")]
+    pub peer: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, tag = "3")]
+    pub source: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub destination: ::prost::alloc::string::String,
+    /// Unknown if the path cannot be measured.
+    #[prost(enumeration = "EchoResult", tag = "5")]
+    #[serde(
+        rename = "result",
+        serialize_with = "crate::json::field::word::<crate::v1::EchoResult, _>"
+    )]
+    #[schemars(with = "crate::v1::EchoResult")]
+    pub result: i32,
+    /// Whether the test gets no answer, although the destination answers something else, such as ARP.
+    #[prost(bool, tag = "6")]
+    pub is_filtered: bool,
+    /// The recent share of lost packets, among those that are not too large.
+    #[prost(uint32, optional, tag = "7")]
+    pub loss_permille: ::core::option::Option<u32>,
+    /// The shortest round trip of the latest round.
+    #[prost(uint32, optional, tag = "8")]
+    pub latency_us: ::core::option::Option<u32>,
+    /// The largest packet that got an answer, with its IP header.
+    #[prost(uint32, optional, tag = "9")]
+    pub largest_bytes: ::core::option::Option<u32>,
+    /// The size that should pass.
+    #[prost(uint32, tag = "10")]
+    pub full_bytes: u32,
+}
+/// A node, apart from its networks.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NetworkNode {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// Whether it reports its interfaces now. Otherwise all values are the last known ones, and all states are unknown.
+    #[prost(bool, tag = "2")]
+    pub is_current: bool,
+    /// When its interfaces were last read. Only set if they are known but not current.
+    #[prost(int64, optional, tag = "3")]
+    #[serde(rename = "last_read", serialize_with = "crate::json::field::unix_ms")]
+    #[schemars(with = "Option<jiff::Timestamp>")]
+    pub last_read_unix_ms: ::core::option::Option<i64>,
+    /// The ports that belong to none of the networks.
+    #[prost(message, repeated, tag = "4")]
+    pub unused_ports: ::prost::alloc::vec::Vec<NetworkPort>,
+}
+/// The purposes that take the same way out of each node.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Network {
+    /// For people: `corosync link 0 and management (vmbr0)`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub purposes: ::prost::alloc::vec::Vec<Purpose>,
+    /// The worst state among the nodes that report.
+    #[prost(enumeration = "State", tag = "3")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
+    )]
+    #[schemars(with = "crate::v1::State")]
+    pub state: i32,
+    /// One for each node that needs the network.
+    #[prost(message, repeated, tag = "4")]
+    pub attachments: ::prost::alloc::vec::Vec<Attachment>,
+}
+/// The way from one node into a network. Unknown values are not set.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Attachment {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// Absent if the node does not have this bridge, and none of its guests needs it.
+    #[prost(enumeration = "State", tag = "2")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
+    )]
+    #[schemars(with = "crate::v1::State")]
+    pub state: i32,
+    /// The node's own address in the network.
+    #[prost(string, optional, tag = "3")]
+    pub address: ::core::option::Option<::prost::alloc::string::String>,
+    /// The bridges, VLAN interfaces and bonds above the ports, from the top down.
+    #[prost(message, repeated, tag = "4")]
+    pub interfaces: ::prost::alloc::vec::Vec<AttachedInterface>,
+    /// The VLAN tags on the cable.
+    #[prost(uint32, repeated, tag = "5")]
+    pub vlans: ::prost::alloc::vec::Vec<u32>,
+    /// For a guests' bridge that filters VLANs: those that its uplink allows.
+    #[prost(message, repeated, tag = "6")]
+    pub allowed_vlans: ::prost::alloc::vec::Vec<VlanRange>,
+    /// The smallest MTU of the interfaces and ports.
+    #[prost(uint32, optional, tag = "7")]
+    pub mtu_bytes: ::core::option::Option<u32>,
+    #[prost(message, optional, tag = "8")]
+    pub bond: ::core::option::Option<AttachedBond>,
+    #[prost(message, repeated, tag = "9")]
+    pub ports: ::prost::alloc::vec::Vec<NetworkPort>,
+    /// Whether the traffic stays inside the node.
+    #[prost(bool, tag = "10")]
+    pub is_internal: bool,
+    /// Why it is not known to work, for people: `eno2 is down`.
+    #[prost(string, repeated, tag = "11")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// What the rules find on this way, apart from `problems`. They do not change `state`.
+    #[prost(message, repeated, tag = "12")]
+    pub findings: ::prost::alloc::vec::Vec<NetworkFinding>,
+    /// The subnet of `address`: `10.30.0.0/24`. Not set for a single address, such as a /32.
+    #[prost(string, optional, tag = "13")]
+    pub subnet: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// A bridge, VLAN interface, tunnel or bond.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AttachedInterface {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint32, optional, tag = "2")]
+    pub mtu_bytes: ::core::option::Option<u32>,
+}
+/// Consecutive VLAN ids.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VlanRange {
+    #[prost(uint32, tag = "1")]
+    pub first: u32,
+    #[prost(uint32, tag = "2")]
+    pub last: u32,
+}
+/// A bond of Linux or Open vSwitch.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AttachedBond {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Such as `802.3ad` or `active-backup`.
+    #[prost(string, optional, tag = "2")]
+    pub mode: ::core::option::Option<::prost::alloc::string::String>,
+    /// `fast` or `slow`. Open vSwitch does not report it.
+    #[prost(string, optional, tag = "3")]
+    pub lacp_rate: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether the other end answers LACP. Not set without LACP.
+    #[prost(bool, optional, tag = "4")]
+    pub has_lacp_partner: ::core::option::Option<bool>,
+}
+/// A network card, and the other end of its cable.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NetworkPort {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Absent for a spare card without a link.
+    #[prost(enumeration = "State", tag = "2")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
+    )]
+    #[schemars(with = "crate::v1::State")]
+    pub state: i32,
+    /// Not set while the port is down.
+    #[prost(uint32, optional, tag = "3")]
+    pub speed_mbps: ::core::option::Option<u32>,
+    #[prost(uint32, optional, tag = "4")]
+    pub mtu_bytes: ::core::option::Option<u32>,
+    /// The switch's declared name, LLDP name, chassis id or LACP system id.
+    #[prost(string, optional, tag = "5")]
+    pub switch: ::core::option::Option<::prost::alloc::string::String>,
+    /// The switch's name for its port, from LLDP.
+    #[prost(string, optional, tag = "6")]
+    pub switch_port: ::core::option::Option<::prost::alloc::string::String>,
+    /// The node at the other end, if the cable joins two nodes.
+    #[prost(string, optional, tag = "7")]
+    pub peer: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether it carries nothing until another port fails.
+    #[prost(bool, tag = "8")]
+    pub is_standby: bool,
+    /// The error counters that are not zero.
+    #[prost(message, repeated, tag = "9")]
+    pub errors: ::prost::alloc::vec::Vec<ErrorCounter>,
+}
+/// A counter of a card's driver. It starts at zero when the driver is loaded.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ErrorCounter {
+    /// The kernel's name for it, such as `rx_crc_errors`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub count: u64,
+}
+/// A fault that a rule finds now.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NetworkFinding {
+    /// `quorate explain RULE` says what it means.
+    #[prost(string, tag = "1")]
+    pub rule: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub headline: ::prost::alloc::string::String,
+}
+/// The network of all guest cards with one bridge and VLAN tag.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GuestVlan {
+    #[prost(string, tag = "1")]
+    pub bridge: ::prost::alloc::string::String,
+    /// The tag in the guests' configuration.
+    #[prost(uint32, optional, tag = "2")]
+    pub tag: ::core::option::Option<u32>,
+    /// The tag on the cable. An SDN vnet has one although its guests have none.
+    #[prost(uint32, optional, tag = "3")]
+    pub cable_vlan: ::core::option::Option<u32>,
+    /// The worst state among the nodes that report.
+    #[prost(enumeration = "State", tag = "4")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
+    )]
+    #[schemars(with = "crate::v1::State")]
+    pub state: i32,
+    /// One for each node, in the order of `nodes`.
+    #[prost(message, repeated, tag = "5")]
+    pub nodes: ::prost::alloc::vec::Vec<GuestVlanNode>,
+}
+/// Whether a guest would have its network on one node.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GuestVlanNode {
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// Absent if the node does not have this bridge, and none of its guests needs it.
+    #[prost(enumeration = "State", tag = "2")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
+    )]
+    #[schemars(with = "crate::v1::State")]
+    pub state: i32,
+    /// The number of guests that run in it on this node.
+    #[prost(uint32, tag = "3")]
+    pub guests: u32,
+    /// For people: `bond0 does not carry VLAN 30`.
+    #[prost(string, repeated, tag = "4")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "5")]
+    pub findings: ::prost::alloc::vec::Vec<NetworkFinding>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetPathRequest {
+    #[prost(string, tag = "1")]
+    pub cluster: ::prost::alloc::string::String,
+    /// A node, or a guest as `102`, `vm:102` or `ct:102`.
+    #[prost(string, tag = "2")]
+    pub source: ::prost::alloc::string::String,
+    /// A node or a storage; for a guest, a storage. Empty for all storages of the source, and a guest's networks.
+    #[prost(string, tag = "3")]
+    pub destination: ::prost::alloc::string::String,
+}
+/// The paths between two nodes, to storages, or into a guest's networks.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetPathResponse {
+    /// For people: `vm:102 on pve-03 to storage nas`.
+    #[prost(string, tag = "1")]
+    pub title: ::prost::alloc::string::String,
+    /// One for each network that joins the nodes, or for each storage and guest network.
+    #[prost(message, repeated, tag = "2")]
+    pub paths: ::prost::alloc::vec::Vec<NetworkPath>,
+}
+/// One way from a node to another node, to a storage, or into a guest's network.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NetworkPath {
+    /// For people: `corosync link 0 and management (vmbr0)`.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub purposes: ::prost::alloc::vec::Vec<Purpose>,
+    #[prost(enumeration = "State", tag = "3")]
+    #[serde(
+        rename = "state",
+        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
+    )]
+    #[schemars(with = "crate::v1::State")]
+    pub state: i32,
+    /// The hops inside the first node. Not set for a storage that has no path through the network.
+    #[prost(message, optional, tag = "4")]
+    pub source: ::core::option::Option<Attachment>,
+    /// The known switches, routers, nodes and guests between the two ends.
+    #[prost(message, repeated, tag = "5")]
+    pub via: ::prost::alloc::vec::Vec<Subject>,
+    /// The hops inside the second node. Not set for a storage or a guest's network.
+    #[prost(message, optional, tag = "6")]
+    pub destination: ::core::option::Option<Attachment>,
+    /// The addresses of the storage's servers.
+    #[prost(string, repeated, tag = "7")]
+    pub servers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The smallest MTU on the nodes. The MTU of a switch or a server is not known.
+    #[prost(uint32, optional, tag = "8")]
+    pub mtu_bytes: ::core::option::Option<u32>,
+    /// The interface that has this MTU.
+    #[prost(message, optional, tag = "9")]
+    pub narrowest: ::core::option::Option<Subject>,
+    /// The ports, switches and nodes of which any one can fail.
+    #[prost(message, repeated, tag = "10")]
+    pub redundant: ::prost::alloc::vec::Vec<Subject>,
+    /// The ports, switches and nodes whose failure alone breaks the path.
+    #[prost(message, repeated, tag = "11")]
+    pub single_points: ::prost::alloc::vec::Vec<Subject>,
+    /// The ports whose switch is not identified. It can be a single point of failure too.
+    #[prost(message, repeated, tag = "12")]
+    pub unknown_switches: ::prost::alloc::vec::Vec<Subject>,
+    /// For people: problems of the path as a whole. Those of one end are in its attachment.
+    #[prost(string, repeated, tag = "13")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum EchoResult {
+    #[serde(rename = "unknown")]
+    Unspecified = 0,
+    #[serde(rename = "passed")]
+    Passed = 1,
+    /// A part of the packets keeps getting lost.
+    #[serde(rename = "lossy")]
+    Lossy = 2,
+    /// Small packets pass, but not the full size.
+    #[serde(rename = "small_only")]
+    SmallOnly = 3,
+    #[serde(rename = "lost")]
+    Lost = 4,
+}
+impl EchoResult {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "ECHO_RESULT_UNSPECIFIED",
+            Self::Passed => "ECHO_RESULT_PASSED",
+            Self::Lossy => "ECHO_RESULT_LOSSY",
+            Self::SmallOnly => "ECHO_RESULT_SMALL_ONLY",
+            Self::Lost => "ECHO_RESULT_LOST",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "ECHO_RESULT_UNSPECIFIED" => Some(Self::Unspecified),
+            "ECHO_RESULT_PASSED" => Some(Self::Passed),
+            "ECHO_RESULT_LOSSY" => Some(Self::Lossy),
+            "ECHO_RESULT_SMALL_ONLY" => Some(Self::SmallOnly),
+            "ECHO_RESULT_LOST" => Some(Self::Lost),
+            _ => None,
+        }
+    }
+}
 /// A person's part in something. Names and typed reasons are never in a headline, a detail or a remedy.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1267,6 +1681,9 @@ pub struct TestNetworkResponse {
     /// What else the tests do not cover and why, as sentences.
     #[prost(string, repeated, tag = "9")]
     pub not_tested: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The figures of the echo tests.
+    #[prost(message, repeated, tag = "10")]
+    pub measured: ::prost::alloc::vec::Vec<MeasuredNetwork>,
 }
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3555,305 +3972,6 @@ pub mod alerts_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetNetworkRequest {
-    #[prost(string, tag = "1")]
-    pub cluster: ::prost::alloc::string::String,
-    /// Only this node. Empty for all nodes.
-    #[prost(string, tag = "2")]
-    pub node: ::prost::alloc::string::String,
-}
-/// The networks of a cluster, and how each node is attached to them.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetNetworkResponse {
-    /// Sorted by name.
-    #[prost(message, repeated, tag = "1")]
-    pub nodes: ::prost::alloc::vec::Vec<NetworkNode>,
-    /// Corosync's networks first, the guests' bridges last.
-    #[prost(message, repeated, tag = "2")]
-    pub networks: ::prost::alloc::vec::Vec<Network>,
-    /// Each bridge and VLAN tag that a guest uses, also a stopped one.
-    #[prost(message, repeated, tag = "3")]
-    pub guest_vlans: ::prost::alloc::vec::Vec<GuestVlan>,
-    /// How many more of them exceed the limit of this answer.
-    #[prost(uint32, tag = "4")]
-    pub guest_vlans_omitted: u32,
-}
-/// A node, apart from its networks.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct NetworkNode {
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    /// Whether it reports its interfaces now. Otherwise all values are the last known ones, and all states are unknown.
-    #[prost(bool, tag = "2")]
-    pub is_current: bool,
-    /// When its interfaces were last read. Only set if they are known but not current.
-    #[prost(int64, optional, tag = "3")]
-    #[serde(rename = "last_read", serialize_with = "crate::json::field::unix_ms")]
-    #[schemars(with = "Option<jiff::Timestamp>")]
-    pub last_read_unix_ms: ::core::option::Option<i64>,
-    /// The ports that belong to none of the networks.
-    #[prost(message, repeated, tag = "4")]
-    pub unused_ports: ::prost::alloc::vec::Vec<NetworkPort>,
-}
-/// The purposes that take the same way out of each node.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Network {
-    /// For people: `corosync link 0 and management (vmbr0)`.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(message, repeated, tag = "2")]
-    pub purposes: ::prost::alloc::vec::Vec<Purpose>,
-    /// The worst state among the nodes that report.
-    #[prost(enumeration = "State", tag = "3")]
-    #[serde(
-        rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
-    )]
-    #[schemars(with = "crate::v1::State")]
-    pub state: i32,
-    /// One for each node that needs the network.
-    #[prost(message, repeated, tag = "4")]
-    pub attachments: ::prost::alloc::vec::Vec<Attachment>,
-}
-/// The way from one node into a network. Unknown values are not set.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Attachment {
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    /// Absent if the node does not have this bridge, and none of its guests needs it.
-    #[prost(enumeration = "State", tag = "2")]
-    #[serde(
-        rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
-    )]
-    #[schemars(with = "crate::v1::State")]
-    pub state: i32,
-    /// The node's own address in the network.
-    #[prost(string, optional, tag = "3")]
-    pub address: ::core::option::Option<::prost::alloc::string::String>,
-    /// The bridges, VLAN interfaces and bonds above the ports, from the top down.
-    #[prost(message, repeated, tag = "4")]
-    pub interfaces: ::prost::alloc::vec::Vec<AttachedInterface>,
-    /// The VLAN tags on the cable.
-    #[prost(uint32, repeated, tag = "5")]
-    pub vlans: ::prost::alloc::vec::Vec<u32>,
-    /// For a guests' bridge that filters VLANs: those that its uplink allows.
-    #[prost(message, repeated, tag = "6")]
-    pub allowed_vlans: ::prost::alloc::vec::Vec<VlanRange>,
-    /// The smallest MTU of the interfaces and ports.
-    #[prost(uint32, optional, tag = "7")]
-    pub mtu_bytes: ::core::option::Option<u32>,
-    #[prost(message, optional, tag = "8")]
-    pub bond: ::core::option::Option<AttachedBond>,
-    #[prost(message, repeated, tag = "9")]
-    pub ports: ::prost::alloc::vec::Vec<NetworkPort>,
-    /// Whether the traffic stays inside the node.
-    #[prost(bool, tag = "10")]
-    pub is_internal: bool,
-    /// Why it is not known to work, for people: `eno2 is down`.
-    #[prost(string, repeated, tag = "11")]
-    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// What the rules find on this way, apart from `problems`. They do not change `state`.
-    #[prost(message, repeated, tag = "12")]
-    pub findings: ::prost::alloc::vec::Vec<NetworkFinding>,
-}
-/// A bridge, VLAN interface, tunnel or bond.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AttachedInterface {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(uint32, optional, tag = "2")]
-    pub mtu_bytes: ::core::option::Option<u32>,
-}
-/// Consecutive VLAN ids.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct VlanRange {
-    #[prost(uint32, tag = "1")]
-    pub first: u32,
-    #[prost(uint32, tag = "2")]
-    pub last: u32,
-}
-/// A bond of Linux or Open vSwitch.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AttachedBond {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// Such as `802.3ad` or `active-backup`.
-    #[prost(string, optional, tag = "2")]
-    pub mode: ::core::option::Option<::prost::alloc::string::String>,
-    /// `fast` or `slow`. Open vSwitch does not report it.
-    #[prost(string, optional, tag = "3")]
-    pub lacp_rate: ::core::option::Option<::prost::alloc::string::String>,
-    /// Whether the other end answers LACP. Not set without LACP.
-    #[prost(bool, optional, tag = "4")]
-    pub has_lacp_partner: ::core::option::Option<bool>,
-}
-/// A network card, and the other end of its cable.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkPort {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    /// Absent for a spare card without a link.
-    #[prost(enumeration = "State", tag = "2")]
-    #[serde(
-        rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
-    )]
-    #[schemars(with = "crate::v1::State")]
-    pub state: i32,
-    /// Not set while the port is down.
-    #[prost(uint32, optional, tag = "3")]
-    pub speed_mbps: ::core::option::Option<u32>,
-    #[prost(uint32, optional, tag = "4")]
-    pub mtu_bytes: ::core::option::Option<u32>,
-    /// The switch's declared name, LLDP name, chassis id or LACP system id.
-    #[prost(string, optional, tag = "5")]
-    pub switch: ::core::option::Option<::prost::alloc::string::String>,
-    /// The switch's name for its port, from LLDP.
-    #[prost(string, optional, tag = "6")]
-    pub switch_port: ::core::option::Option<::prost::alloc::string::String>,
-    /// The node at the other end, if the cable joins two nodes.
-    #[prost(string, optional, tag = "7")]
-    pub peer: ::core::option::Option<::prost::alloc::string::String>,
-    /// Whether it carries nothing until another port fails.
-    #[prost(bool, tag = "8")]
-    pub is_standby: bool,
-}
-/// A fault that a rule finds now.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkFinding {
-    /// `quorate explain RULE` says what it means.
-    #[prost(string, tag = "1")]
-    pub rule: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub headline: ::prost::alloc::string::String,
-}
-/// The network of all guest cards with one bridge and VLAN tag.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GuestVlan {
-    #[prost(string, tag = "1")]
-    pub bridge: ::prost::alloc::string::String,
-    /// The tag in the guests' configuration.
-    #[prost(uint32, optional, tag = "2")]
-    pub tag: ::core::option::Option<u32>,
-    /// The tag on the cable. An SDN vnet has one although its guests have none.
-    #[prost(uint32, optional, tag = "3")]
-    pub cable_vlan: ::core::option::Option<u32>,
-    /// The worst state among the nodes that report.
-    #[prost(enumeration = "State", tag = "4")]
-    #[serde(
-        rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
-    )]
-    #[schemars(with = "crate::v1::State")]
-    pub state: i32,
-    /// One for each node, in the order of `nodes`.
-    #[prost(message, repeated, tag = "5")]
-    pub nodes: ::prost::alloc::vec::Vec<GuestVlanNode>,
-}
-/// Whether a guest would have its network on one node.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GuestVlanNode {
-    #[prost(string, tag = "1")]
-    pub node: ::prost::alloc::string::String,
-    /// Absent if the node does not have this bridge, and none of its guests needs it.
-    #[prost(enumeration = "State", tag = "2")]
-    #[serde(
-        rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
-    )]
-    #[schemars(with = "crate::v1::State")]
-    pub state: i32,
-    /// The number of guests that run in it on this node.
-    #[prost(uint32, tag = "3")]
-    pub guests: u32,
-    /// For people: `bond0 does not carry VLAN 30`.
-    #[prost(string, repeated, tag = "4")]
-    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(message, repeated, tag = "5")]
-    pub findings: ::prost::alloc::vec::Vec<NetworkFinding>,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetPathRequest {
-    #[prost(string, tag = "1")]
-    pub cluster: ::prost::alloc::string::String,
-    /// A node, or a guest as `102`, `vm:102` or `ct:102`.
-    #[prost(string, tag = "2")]
-    pub source: ::prost::alloc::string::String,
-    /// A node or a storage; for a guest, a storage. Empty for all storages of the source.
-    #[prost(string, tag = "3")]
-    pub destination: ::prost::alloc::string::String,
-}
-/// The paths between two nodes, or to storages.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct GetPathResponse {
-    /// For people: `vm:102 on pve-03 to storage nas`.
-    #[prost(string, tag = "1")]
-    pub title: ::prost::alloc::string::String,
-    /// One for each network that joins the nodes, or for each storage.
-    #[prost(message, repeated, tag = "2")]
-    pub paths: ::prost::alloc::vec::Vec<NetworkPath>,
-}
-/// One way from a node to another node or to a storage.
-#[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct NetworkPath {
-    /// For people: `corosync link 0 and management (vmbr0)`.
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(message, repeated, tag = "2")]
-    pub purposes: ::prost::alloc::vec::Vec<Purpose>,
-    #[prost(enumeration = "State", tag = "3")]
-    #[serde(
-        rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::State, _>"
-    )]
-    #[schemars(with = "crate::v1::State")]
-    pub state: i32,
-    /// The hops inside the first node. Not set for a storage that has no path through the network.
-    #[prost(message, optional, tag = "4")]
-    pub source: ::core::option::Option<Attachment>,
-    /// The known switches, routers, nodes and guests between the two ends.
-    #[prost(message, repeated, tag = "5")]
-    pub via: ::prost::alloc::vec::Vec<Subject>,
-    /// The hops inside the second node. Not set for a storage.
-    #[prost(message, optional, tag = "6")]
-    pub destination: ::core::option::Option<Attachment>,
-    /// The addresses of the storage's servers.
-    #[prost(string, repeated, tag = "7")]
-    pub servers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The smallest MTU on the nodes. The MTU of a switch or a server is not known.
-    #[prost(uint32, optional, tag = "8")]
-    pub mtu_bytes: ::core::option::Option<u32>,
-    /// The interface that has this MTU.
-    #[prost(message, optional, tag = "9")]
-    pub narrowest: ::core::option::Option<Subject>,
-    /// The ports, switches and nodes of which any one can fail.
-    #[prost(message, repeated, tag = "10")]
-    pub redundant: ::prost::alloc::vec::Vec<Subject>,
-    /// The ports, switches and nodes whose failure alone breaks the path.
-    #[prost(message, repeated, tag = "11")]
-    pub single_points: ::prost::alloc::vec::Vec<Subject>,
-    /// The ports whose switch is not identified. It can be a single point of failure too.
-    #[prost(message, repeated, tag = "12")]
-    pub unknown_switches: ::prost::alloc::vec::Vec<Subject>,
-    /// For people: problems of the path as a whole. Those of one end are in its attachment.
-    #[prost(string, repeated, tag = "13")]
-    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-}
 /// The health of each node and switch.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -3927,7 +4045,7 @@ pub struct NodeOverview {
 }
 /// A port that some need uses.
 #[derive(serde::Serialize, schemars::JsonSchema)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PortOverview {
     #[prost(message, optional, tag = "1")]
     pub port: ::core::option::Option<NetworkPort>,

@@ -32,6 +32,18 @@ pub(super) fn retain(overview: &mut v1::GetNetworkResponse, thing: &v1::Thing) {
                 .iter()
                 .any(|attachment| uses(attachment, thing))
     });
+
+    let kept = &overview.networks;
+    overview.measured.retain(|measured| {
+        kept.iter()
+            .flat_map(|network| &network.purposes)
+            .any(|purpose| measured.purposes.contains(purpose))
+    });
+
+    for node in &mut overview.nodes {
+        node.unused_ports
+            .retain(|port| format!("{}/{}", node.node, port.name) == thing.id);
+    }
 }
 
 fn is_vlan(thing: &v1::Thing, id: u32) -> bool {

@@ -3,6 +3,8 @@
 mod filter;
 mod path;
 mod test;
+#[cfg(test)]
+mod tests;
 
 use std::process::ExitCode;
 
@@ -15,8 +17,9 @@ use crate::{answer, terminal};
 
 /// Show ports, bonds, MTUs and VLANs, or trace a path
 ///
-/// Nodes that are set up alike share one row, and `*` marks a value that differs from the other nodes. The last
-/// table shows on which nodes each guest VLAN works. The exit code says only if the collector answered.
+/// Nodes that are set up alike share one row, and `*` marks a value that differs from the other nodes. Further
+/// tables show on which nodes each guest VLAN works, the loss, latency and packet size that the echo tests
+/// measure, and the ports' errors. The exit code says only if the collector answered.
 ///
 /// With two names or a guest, shows each hop, the smallest MTU, and what is redundant or broken. No packet is sent.
 #[derive(Debug, clap::Args)]
@@ -27,6 +30,7 @@ Examples:
   quorate network
   quorate network pve-03
   quorate network pve-01 pve-03
+  quorate network vm:102
   quorate network vm:102 nas
   quorate network test
   quorate network --json | jq '.networks[] | {name, state}'
@@ -40,7 +44,7 @@ Exit codes:
 pub(crate) struct Args {
     #[command(subcommand)]
     what: Option<NetworkCommand>,
-    /// Only the networks of this node, switch, port, VLAN, storage or corosync link. For a guest, the paths to its storages
+    /// Only the networks of this node, switch, port, VLAN, storage or corosync link. For a guest, its storages and networks
     thing: Option<String>,
     /// Trace the path to this node or storage
     #[arg(value_name = "THING")]
@@ -130,6 +134,12 @@ fn render(network: &v1::GetNetworkResponse, width: Option<usize>) -> String {
     }
     if tables.iter().any(network_layout::Table::has_differences) {
         text += "\n* differs from the other nodes\n";
+    }
+
+    let mut figures = network_layout::figures(network);
+    figures.extend(network_layout::error_counters(network));
+    for shown in &figures {
+        text += &table(shown, width);
     }
     text
 }

@@ -1,4 +1,4 @@
-//! The hops between two nodes, or from a node or a guest to its storage.
+//! The hops between two nodes, from a node or a guest to its storage, and into a guest's networks.
 
 use proto::v1::{self, ThingKind};
 use views::network_layout::{self, Line, Tone};

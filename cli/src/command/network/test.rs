@@ -6,8 +6,10 @@ use anstyle::Style;
 use facts::name_list::listed;
 use facts::text::counted;
 use proto::v1::{self, FrameTestState};
+use views::network_layout;
 
 use crate::client::{Client, ClientArgs, ClientError};
+use crate::command::network_table::table;
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, foreign, wrap};
 use crate::{answer, exit};
 
@@ -110,6 +112,9 @@ fn render(results: &v1::TestNetworkResponse, width: Option<usize>) -> (u8, Strin
     if results.faults.is_empty() {
         text += &section("Not proven", results.unproven.iter().cloned(), width);
     }
+    for matrix in network_layout::matrices(&results.measured) {
+        text += &table(&matrix, Some(terminal::table_width()));
+    }
     let unneeded = results.unneeded_faults.iter().map(sentence);
     text += &section("Faults in VLANs that only other nodes use", unneeded, width);
     let skipped = [FrameTestState::Indispensable, FrameTestState::Settling];
@@ -199,6 +204,13 @@ mod tests {
         assert_eq!(code(&results), 3);
         results.faults.push(v1::TestFinding::default());
         assert_eq!(code(&results), 2);
+    }
+
+    #[test]
+    fn passed_run_has_its_matrix() {
+        let mut results = with_port(FrameTestState::Ready);
+        results.measured = super::super::tests::measured(3).measured;
+        assert!(render(&results, None).1.contains("0% 0.12 9000"));
     }
 
     #[test]

@@ -2,7 +2,10 @@
 
 use core::net::IpAddr;
 
+use ipnet::IpNet;
+
 use super::findings;
+use super::measured::subnet_of;
 use super::port::{Port, link};
 use crate::finding::Finding;
 use crate::rule::RuleId;
@@ -19,6 +22,7 @@ use health::topology::{Basis, Need, Path, Reporter, Topology};
 pub struct Attachment {
     pub state: Option<State>,
     pub address: Option<IpAddr>,
+    pub subnet: Option<IpNet>,
     /// The interfaces above the ports, from the top down, each with its MTU.
     pub interfaces: Vec<(IfaceName, Option<u32>)>,
     /// The VLAN tags on the cable.
@@ -157,6 +161,7 @@ impl<'a> Survey<'a> {
         } else {
             let top = stacks.iter().find_map(|stack| stack.top());
             attachment.address = need.address.or_else(|| address(node, top?));
+            attachment.subnet = attachment.address.and_then(|own| subnet_of(node, own));
         }
 
         attachment

@@ -7,6 +7,7 @@
 
 mod attachment;
 mod findings;
+mod measured;
 mod overview;
 mod port;
 #[cfg(test)]
@@ -15,6 +16,7 @@ mod trace;
 
 pub use attachment::{Attachment, Survey};
 pub(crate) use findings::is_fault;
+pub use measured::MeasuredNetwork;
 pub use overview::{GuestVlan, Network, Overview, OverviewNode};
 pub use port::Port;
 pub use trace::{Route, Trace};

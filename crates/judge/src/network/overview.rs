@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::attachment::Survey;
-use super::{Attachment, Port};
+use super::{Attachment, MeasuredNetwork, Port};
 use crate::finding::Finding;
 use crate::scene::Scene;
 use facts::name::{IfaceName, NodeName, enumerated};
@@ -24,6 +24,7 @@ pub struct Overview {
     pub networks: Vec<Network>,
     pub guest_vlans: Vec<GuestVlan>,
     pub guest_vlans_omitted: usize,
+    pub measured: Vec<MeasuredNetwork>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,7 +60,7 @@ impl Overview {
     /// Describes all nodes. `found` are the current findings.
     pub fn new(scene: &Scene<'_>, found: &[Finding]) -> Self {
         let survey = Survey::new(scene, found);
-        Self::build(scene, &survey, &survey.nodes)
+        Self::build(scene, &survey, None)
     }
 
     /// Describes one node, with the guest networks of the whole cluster.
@@ -68,10 +69,11 @@ impl Overview {
         let names = survey.nodes.iter().map(Reporter::name);
         let node = survey.node(name);
         let node = node.ok_or_else(|| UnknownName::new("node", name, names))?;
-        Ok(Self::build(scene, &survey, &[*node]))
+        Ok(Self::build(scene, &survey, Some(node)))
     }
 
-    fn build(scene: &Scene<'_>, survey: &Survey<'_>, nodes: &[Reporter<'_>]) -> Self {
+    fn build<'a>(scene: &Scene<'_>, survey: &Survey<'a>, only: Option<&Reporter<'a>>) -> Self {
+        let nodes = only.map_or(survey.nodes.as_slice(), std::slice::from_ref);
         let wanted = guest_purposes(survey);
         let guest_vlans_omitted = wanted.len().saturating_sub(MAX_GUEST_VLANS);
         let wanted = Vec::from_iter(wanted.into_iter().take(MAX_GUEST_VLANS));
@@ -91,6 +93,7 @@ impl Overview {
             nodes: nodes.iter().map(node).collect(),
             guest_vlans: guest_vlans(survey, nodes, &wanted),
             guest_vlans_omitted,
+            measured: MeasuredNetwork::collect(survey, only.map(Reporter::name)),
             networks,
         }
     }

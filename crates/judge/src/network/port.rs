@@ -1,6 +1,6 @@
 //! A port, with the details that the graph does not need.
 
-use facts::link::Link;
+use facts::link::{Link, Statistics};
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 use health::element::Element;
@@ -23,6 +23,8 @@ pub struct Port {
     pub switch_port: Option<String>,
     /// The node at the other end, if the cable joins two nodes.
     pub peer: Option<NodeName>,
+    /// The error counters that are not zero, by the kernel's names.
+    pub errors: Vec<(&'static str, u64)>,
 }
 
 impl Port {
@@ -61,6 +63,10 @@ impl Port {
                 .filter(|_| switch.is_none())
                 .cloned(),
             switch: switch.map(|id| switch_label(topology, id)),
+            errors: link
+                .and_then(|link| link.statistics.as_ref())
+                .map(errors)
+                .unwrap_or_default(),
         }
     }
 
@@ -71,6 +77,22 @@ impl Port {
     pub(super) fn has_problem(&self) -> bool {
         matches!(self.state, Some(State::Degraded | State::Broken))
     }
+}
+
+fn errors(statistics: &Statistics) -> Vec<(&'static str, u64)> {
+    let counters = [
+        ("rx_errors", statistics.rx_errors),
+        ("rx_crc_errors", statistics.rx_crc_errors),
+        ("tx_errors", statistics.tx_errors),
+    ];
+
+    let mut errors = Vec::new();
+    for (name, count) in counters {
+        if let Some(count @ 1..) = count {
+            errors.push((name, count));
+        }
+    }
+    errors
 }
 
 fn switch_label(topology: &Topology, id: SwitchId) -> String {

@@ -4,11 +4,13 @@ use crate::network_testing::*;
 use crate::rule;
 use crate::testing::{add_guest, name};
 use facts::ceph::{Ceph, CephNetworks};
+use facts::link::Statistics;
 use facts::network_tests::Delivery::{Lost, Passed, SmallOnly};
+use facts::network_tests::Echo;
 use facts::reading::Reading;
 use facts::storage::StorageKind;
 use health::cluster::ConnectionState;
-use health::cluster::tested_testing::{bad_port, test_frames};
+use health::cluster::tested_testing::{bad_port, test_echoes, test_frames};
 use health::element::Element;
 use health::purpose::Purpose;
 
@@ -421,8 +423,14 @@ fn cut_ring_leads_through_the_third_node() {
 fn guest_is_traced_to_its_storage() {
     let fixture = separate();
     let traced = trace(&fixture, "vm:102", None);
-    assert_eq!(traced.title, "vm:102 on pve-02 to its storages");
-    assert_eq!(traced.routes, trace(&fixture, "102", Some("nas")).routes);
+    assert_eq!(
+        traced.title,
+        "vm:102 on pve-02 to its storages and networks"
+    );
+    assert_eq!(
+        traced.routes[..1],
+        trace(&fixture, "102", Some("nas")).routes
+    );
     let route = &traced.routes[0];
     assert_eq!((route.state, &route.servers), (Working, &vec![ip(NAS)]));
     assert_eq!(labels(&route.single_points), "pve-02/nic2, switch sw-s");
@@ -509,4 +517,106 @@ fn path_to_ceph_has_the_smallest_mtu_of_all_nodes() {
     assert_eq!(labels(&route.single_points), "pve-02/nic2, switch sw-s");
     let port = Element::Iface(name("pve-03"), iface("nic2"));
     assert_eq!(route.narrowest, Some((port, 1_500)));
+}
+
+#[test]
+fn guest_is_traced_into_its_own_network() {
+    let mut fixture = trunk(LACP);
+    let route = trace(&fixture, "102", None).routes.remove(1);
+    assert_eq!(route.name(), "guest VLAN 30 on vmbr0");
+    assert_eq!((route.state, &route.ends[0].1.vlans), (Working, &vec![30]));
+    assert_eq!(labels(&route.via), "switch sw-a, switch sw-b");
+
+    pull(&mut fixture, "pve-02", "nic1");
+    let route = trace(&fixture, "102", None).routes.remove(1);
+    assert_eq!(route.state, Degraded);
+    assert_eq!(labels(&route.single_points), "pve-02/nic0, switch sw-a");
+
+    fixture.edit("pve-02", |report| card(report).is_unplugged = true);
+    assert_eq!(trace(&fixture, "102", None).routes.len(), 1);
+}
+
+#[test]
+fn stopped_guest_shows_the_vlan_that_it_would_lack() {
+    let mut fixture = trunk(LACP);
+    fixture.edit("pve-02", |report| {
+        card(report).vlan = Some(vlan(99));
+        value(&mut report.guests).here[0].running = Some(false);
+    });
+
+    let route = trace(&fixture, "102", None).routes.remove(1);
+    assert_eq!(route.state, Broken, "{route:#?}");
+}
+
+/// Returns a cluster whose only echo tests are those between the nodes in the storage network.
+fn with_storage_echoes() -> ClusterFixture {
+    let mut fixture = separate();
+    test_echoes(&mut fixture, |_, _| Some(Passed));
+    fixture
+}
+
+#[test]
+fn echoes_are_grouped_by_subnet_and_overlay() {
+    let mut fixture = with_storage_echoes();
+    fixture.edit("pve-01", |report| {
+        let peer = Some(name("pve-02"));
+        value(&mut report.tests).echoes.extend([
+            Echo::new(None, ip("10.40.0.1"), ip(NAS), 9_000),
+            Echo::new(None, ip("10.10.0.1"), ip("192.0.2.7"), 1_500),
+            Echo::new(peer.clone(), ip("10.99.0.1"), ip("10.99.0.2"), 1_500),
+            Echo {
+                overlay: Some(iface("vnet1")),
+                ..Echo::new(peer, ip("fe80::1"), ip("fe80::2"), 1_450)
+            },
+        ]);
+    });
+
+    let mut shown = Vec::new();
+    for network in overview(&fixture).measured {
+        let (name, subnet) = (network.name(), network.subnet);
+        shown.push(format!("{name} {subnet:?} {}", network.echoes.len()));
+    }
+    assert_eq!(
+        shown,
+        [
+            "corosync link 1, management and storage pbs Some(10.10.0.0/24) 1",
+            "storage nas Some(10.40.0.0/24) 7",
+            "guest network vnet1 None 1",
+            "other addresses None 1",
+        ]
+    );
+}
+
+#[test]
+fn one_node_has_the_echoes_from_and_to_it() {
+    let fixture = with_storage_echoes();
+    let overview = Overview::of_node(&fixture.scene(), &[], "pve-03").unwrap();
+    assert_eq!(overview.measured[0].echoes.len(), 4);
+}
+
+#[test]
+fn silent_node_has_no_figures() {
+    let mut fixture = with_storage_echoes();
+    fixture.hearing("pve-02", ConnectionState::Silent);
+
+    let echoes = overview(&fixture).measured.remove(0).echoes;
+    assert_eq!(echoes.len(), 4);
+    assert!(echoes.iter().all(|(node, _)| node.as_str() != "pve-02"));
+}
+
+#[test]
+fn attachment_has_its_subnet_and_error_counters() {
+    let mut fixture = separate();
+    fixture.edit("pve-01", |report| {
+        link(report, "nic2").statistics = Some(Statistics {
+            rx_crc_errors: Some(7),
+            tx_errors: Some(0),
+            carrier_changes: Some(2),
+            ..Statistics::default()
+        });
+    });
+
+    let shown = attachment(&fixture, &nas(), "pve-01");
+    assert_eq!(shown.subnet, "10.40.0.0/24".parse().ok());
+    assert_eq!(shown.ports[0].errors, [("rx_crc_errors", 7)]);
 }

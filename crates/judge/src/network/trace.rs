@@ -1,4 +1,4 @@
-//! The ways between two nodes, or from a node or a guest to its storage.
+//! The ways between two nodes, from a node or a guest to its storage, and into a guest's networks.
 
 use core::net::IpAddr;
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ use health::element::Element;
 use health::purpose::Purpose;
 use health::state::{State, Status};
 use health::topology::{
-    Failures, Need, PathState, PortFailure, Reporter, SwitchId, SwitchOf, storages,
+    Failures, Need, PathState, PortFailure, Reporter, SwitchId, SwitchOf, network_of, storages,
 };
 use health::unknown_name::UnknownName;
 
@@ -28,11 +28,11 @@ const MAX_STORAGES: usize = 64;
 pub struct Trace {
     /// Names both ends: `vm:102 on pve-03 to storage nas`.
     pub title: String,
-    /// One for each network that joins the nodes, or for each storage.
+    /// One for each network that joins the nodes, or for each storage and guest network.
     pub routes: Vec<Route>,
 }
 
-/// One way from a node to another node or to a storage.
+/// One way from a node to another node, to a storage, or into a guest's network.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Route {
     pub purposes: Vec<Purpose>,
@@ -54,7 +54,7 @@ pub struct Route {
 
 impl Trace {
     /// Traces from a node or a guest to a node or a storage, as a person typed them. Without `to`,
-    /// it traces to all storages of the source. The name of a node wins over any other.
+    /// it traces to all storages of the source, and into a guest's networks. The name of a node wins over any other.
     pub fn new(
         scene: &Scene<'_>,
         found: &[Finding],
@@ -98,11 +98,21 @@ impl Trace {
                 ..to_storage(&survey, node, id, storage)
             }
         };
+        let mut routes = Vec::from_iter(ids.into_iter().take(MAX_STORAGES).map(route));
+
+        let target = match (to, guest) {
+            (Some(id), _) => format!("storage {id}"),
+            (None, None) => "its storages".to_owned(),
+            (None, Some(guest)) => {
+                routes.extend(guest_networks(&survey, node, guest));
+                "its storages and networks".to_owned()
+            }
+        };
+
         let source = guest.map_or_else(String::new, |it| format!("{} on ", it.service_id()));
-        let target = to.map_or_else(|| "its storages".to_owned(), |id| format!("storage {id}"));
         Ok(Self {
             title: format!("{source}{} to {target}", node.name()),
-            routes: ids.into_iter().take(MAX_STORAGES).map(route).collect(),
+            routes,
         })
     }
 }
@@ -196,6 +206,37 @@ fn between_nodes(survey: &Survey<'_>, one: &Reporter<'_>, other: &Reporter<'_>) 
     }
     let named = |(route, purposes): (Route, Vec<Purpose>)| Route { purposes, ..route };
     routes.into_iter().map(named).collect()
+}
+
+/// Traces the network of each card that is plugged in, whether or not the guest runs.
+fn guest_networks(survey: &Survey<'_>, node: &Reporter<'_>, guest: &Guest) -> Vec<Route> {
+    let mut purposes = Vec::new();
+    for card in guest.config.iter().flat_map(|config| &config.nets) {
+        if !card.is_unplugged
+            && let Some(purpose) = network_of(card)
+        {
+            add_once(&mut purposes, purpose);
+        }
+    }
+
+    let traced = node.guest_needs(&purposes);
+    let mut routes = Vec::new();
+    for (index, purpose) in purposes.into_iter().enumerate() {
+        // The graph's need knows its guests, but a stopped guest may have none there.
+        let known = survey.topology.graph.need(node.name(), &purpose);
+        let way = known.or(traced.get(index)).map(|need| Way {
+            survey,
+            source: (node, need),
+            peer: None,
+        });
+
+        let mut route = way
+            .and_then(|way| way.route())
+            .unwrap_or_else(|| Route::without_path(State::Unknown, "the path cannot be traced"));
+        route.purposes = vec![purpose];
+        routes.push(route);
+    }
+    routes
 }
 
 fn to_storage(

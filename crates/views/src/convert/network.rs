@@ -2,8 +2,11 @@
 
 use super::{FromModel, count};
 use facts::name::NodeName;
+use facts::network_tests::{Delivery, Echo};
 use health::element::Element;
-use judge::network::{Attachment, GuestVlan, Network, Overview, OverviewNode, Port, Route, Trace};
+use judge::network::{
+    Attachment, GuestVlan, MeasuredNetwork, Network, Overview, OverviewNode, Port, Route, Trace,
+};
 
 use proto::v1;
 
@@ -14,6 +17,23 @@ impl FromModel<&Overview> for v1::GetNetworkResponse {
             networks: overview.networks.iter().map(network).collect(),
             guest_vlans: overview.guest_vlans.iter().map(guest_vlan).collect(),
             guest_vlans_omitted: count(overview.guest_vlans_omitted),
+            measured: overview
+                .measured
+                .iter()
+                .map(FromModel::from_model)
+                .collect(),
+        }
+    }
+}
+
+impl FromModel<&MeasuredNetwork> for v1::MeasuredNetwork {
+    fn from_model(network: &MeasuredNetwork) -> Self {
+        let echoes = network.echoes.iter();
+        Self {
+            name: network.name(),
+            subnet: network.subnet.map(|subnet| subnet.to_string()),
+            purposes: network.purposes.iter().map(v1::Purpose::from).collect(),
+            paths: echoes.map(|(node, echo)| echo_path(node, echo)).collect(),
         }
     }
 }
@@ -24,6 +44,29 @@ impl FromModel<&Trace> for v1::GetPathResponse {
             title: trace.title.clone(),
             paths: trace.routes.iter().map(path).collect(),
         }
+    }
+}
+
+fn echo_path(node: &NodeName, echo: &Echo) -> v1::EchoPath {
+    let result = match echo.delivery {
+        None => v1::EchoResult::Unspecified,
+        Some(Delivery::Passed) => v1::EchoResult::Passed,
+        Some(Delivery::Lossy) => v1::EchoResult::Lossy,
+        Some(Delivery::SmallOnly) => v1::EchoResult::SmallOnly,
+        Some(Delivery::Lost) => v1::EchoResult::Lost,
+    };
+
+    v1::EchoPath {
+        node: node.to_string(),
+        peer: echo.peer.as_ref().map(ToString::to_string),
+        source: echo.source.to_string(),
+        destination: echo.destination.to_string(),
+        result: result.into(),
+        is_filtered: echo.is_filtered,
+        loss_permille: echo.loss_permille,
+        latency_us: echo.latency_us,
+        largest_bytes: echo.largest_bytes,
+        full_bytes: echo.bytes,
     }
 }
 
@@ -98,6 +141,7 @@ fn attachment(node: &NodeName, it: &Attachment) -> v1::Attachment {
         node: node.to_string(),
         state: state(it.state),
         address: it.address.map(|address| address.to_string()),
+        subnet: it.subnet.map(|subnet| subnet.to_string()),
         interfaces: interfaces.collect(),
         vlans: it.vlans.iter().copied().map(u32::from).collect(),
         allowed_vlans: allowed.collect(),
@@ -125,6 +169,10 @@ pub(super) fn findings(attachment: &Attachment) -> Vec<v1::NetworkFinding> {
 }
 
 pub(super) fn port(port: &Port) -> v1::NetworkPort {
+    let errors = port.errors.iter().map(|(name, count)| v1::ErrorCounter {
+        name: (*name).to_owned(),
+        count: *count,
+    });
     v1::NetworkPort {
         name: port.name.to_string(),
         state: state(port.state),
@@ -134,6 +182,7 @@ pub(super) fn port(port: &Port) -> v1::NetworkPort {
         switch: port.switch.clone(),
         switch_port: port.switch_port.clone(),
         peer: port.peer.as_ref().map(ToString::to_string),
+        errors: errors.collect(),
     }
 }
 

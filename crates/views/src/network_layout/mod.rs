@@ -1,5 +1,7 @@
 //! Lays out networks and paths as tables, which the terminal and the web page only have to draw.
 
+mod counters;
+mod figures;
 mod grid;
 mod hops;
 mod networks;
@@ -7,6 +9,8 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+pub use counters::error_counters;
+pub use figures::{figures, matrices};
 pub use grid::guest_vlans;
 pub use hops::paths;
 pub use networks::{networks, summary, unused_ports};

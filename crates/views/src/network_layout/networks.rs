@@ -15,6 +15,8 @@ use proto::v1::{
 const MAX_SWITCH_PORT_CHARS: usize = 24;
 /// The maximum number of VLAN ranges on one line of a cell.
 const RANGES_PER_LINE: usize = 4;
+/// The maximum number of subnets in a title. A routed network can have one for each node.
+const MAX_SUBNETS: usize = 3;
 
 struct Column {
     head: &'static str,
@@ -195,7 +197,7 @@ fn network(network: &Network, is_one_node: bool, has_states: bool, notes: Vec<Li
     }
     let heads = ["Nodes"].into_iter().chain(has_states.then_some("State"));
     Table {
-        title: capitalized(&network.name),
+        title: title(network),
         state: Some(table::state(network.state())),
         heads: heads
             .chain(COLUMNS.map(|it| it.head))
@@ -203,6 +205,19 @@ fn network(network: &Network, is_one_node: bool, has_states: bool, notes: Vec<Li
             .collect(),
         rows,
         notes,
+    }
+}
+
+/// Names a network with its subnets: `Storage nas in 10.30.0.0/24`.
+fn title(network: &Network) -> String {
+    let name = capitalized(&network.name);
+    let attachments = network.attachments.iter();
+    let subnets = BTreeSet::from_iter(attachments.filter_map(|own| own.subnet.as_deref()));
+
+    match subnets.len() {
+        0 => name,
+        1..=MAX_SUBNETS => format!("{name} in {}", Vec::from_iter(subnets).join(", ")),
+        count => format!("{name} in {count} subnets"),
     }
 }
 
@@ -249,6 +264,11 @@ fn add_switch_ports(switches: &mut [Line], group: &[&Attachment]) {
 }
 
 fn interfaces(attachment: &Attachment) -> Vec<Line> {
+    // A plain card is its own interface.
+    if attachment.interfaces.is_empty() && !attachment.ports.is_empty() {
+        return per_port(&attachment.ports, |port| port.name.clone());
+    }
+
     let names = attachment.interfaces.iter().map(|it| Line::plain(&it.name));
     let internal = attachment.is_internal.then(|| Line::plain("(internal)"));
     names.chain(internal).collect()

@@ -11,6 +11,7 @@ fn attachment(number: usize) -> v1::Attachment {
         switch: Some(switch.to_owned()),
         switch_port: Some(format!("Et{number}")),
         peer: None,
+        errors: Vec::new(),
     };
     v1::Attachment {
         node: format!("pve-{number:02}"),
@@ -51,6 +52,7 @@ fn healthy(nodes: usize, vlans: u32) -> v1::GetNetworkResponse {
         nodes: attachments.iter().map(node).collect(),
         guest_vlans: (1..=vlans).map(vlan).collect(),
         guest_vlans_omitted: 0,
+        measured: Vec::new(),
         networks: vec![v1::Network {
             name: "storage nas".to_owned(),
             purposes: Vec::new(),
@@ -265,4 +267,56 @@ fn path_leads_down_one_node_and_up_the_other() {
             "not redundant: switch sw-a"
         ]
     );
+}
+
+#[test]
+fn title_has_each_subnet() {
+    let mut response = healthy(3, 0);
+    assert_eq!(networks(&response)[0].title, "Storage nas");
+
+    for (attachment, bits) in response.networks[0]
+        .attachments
+        .iter_mut()
+        .zip([24, 24, 25])
+    {
+        attachment.subnet = Some(format!("10.40.0.0/{bits}"));
+    }
+    assert_eq!(
+        networks(&response)[0].title,
+        "Storage nas in 10.40.0.0/24, 10.40.0.0/25"
+    );
+}
+
+#[test]
+fn plain_card_is_its_own_interface() {
+    let mut response = healthy(1, 0);
+    let attachment = &mut response.networks[0].attachments[0];
+    attachment.interfaces.clear();
+    attachment.ports.pop();
+    assert_eq!(networks(&response)[0].rows[0].cells[1][0].text, "eno1");
+}
+
+#[test]
+fn only_ports_with_errors_are_listed_and_only_once() {
+    let mut response = healthy(32, 0);
+    assert_eq!(error_counters(&response), None);
+
+    let counter = |name: &str, count| v1::ErrorCounter {
+        name: name.to_owned(),
+        count,
+    };
+    let attachments = &mut response.networks[0].attachments;
+    attachments[0].ports[0].errors = vec![counter("tx_errors", 3)];
+    attachments[1].ports[1].errors = vec![counter("rx_errors", 90)];
+    response.networks.push(response.networks[0].clone());
+    let table = error_counters(&response).unwrap();
+    assert_eq!(table.heads, ["Port", "rx_errors", "tx_errors"]);
+    assert_eq!(rows(&table), ["pve-02 eno2|90|", "pve-01 eno1||3"]);
+
+    for attachment in &mut response.networks[1].attachments {
+        attachment.ports[0].errors = vec![counter("tx_errors", 1)];
+    }
+    let table = error_counters(&response).unwrap();
+    assert_eq!(rows(&table)[0], "pve-02 eno2|90|");
+    assert!(notes(&table)[0].starts_with("25 more ports"));
 }

@@ -146,3 +146,28 @@ fn page_without_reports_claims_nothing() {
     let html = render("empty", &v1::GetNetworkResponse::default());
     assert!(html.contains("headline unknown"), "{html}");
 }
+
+#[test]
+fn loss_opens_the_matrix() {
+    let mut response = with_nodes(3);
+    response.measured = vec![v1::MeasuredNetwork {
+        name: "storage nas".to_owned(),
+        paths: vec![v1::EchoPath {
+            node: "pve-01".to_owned(),
+            destination: "10.40.0.200".to_owned(),
+            result: v1::EchoResult::Passed.into(),
+            loss_permille: Some(0),
+            latency_us: Some(120),
+            largest_bytes: Some(9_000),
+            ..v1::EchoPath::default()
+        }],
+        ..v1::MeasuredNetwork::default()
+    }];
+    let html = render("measured", &response);
+    assert!(html.contains("0.12 ms") && !html.contains("10.40.0.200"));
+
+    let path = &mut response.measured[0].paths[0];
+    path.set_result(v1::EchoResult::Lossy);
+    path.loss_permille = Some(320);
+    assert!(render("lossy", &response).contains("32% 0.12 9000"));
+}

@@ -1,0 +1,258 @@
+//! The figures of the echo tests: one row for each network, and a matrix with each path.
+
+use std::collections::BTreeSet;
+
+use facts::name_list::listed;
+use proto::v1::{EchoPath, EchoResult, GetNetworkResponse, MeasuredNetwork};
+
+use super::table::{Line, Row, Table, Tone, capitalized, grouped};
+
+/// The maximum number of nodes that each get a column. In a larger cluster, most of those cells
+/// would be empty, because a node tests only its next two.
+const MAX_NODE_COLUMNS: usize = 4;
+
+/// Sums up each network, and adds the matrix of those with a fault. An answer about one node has
+/// only the matrices.
+pub fn figures(response: &GetNetworkResponse) -> Vec<Table> {
+    let networks = &response.measured;
+    if networks.is_empty() || response.nodes.len() == 1 {
+        return matrices(networks);
+    }
+
+    let mut overview = Table {
+        title: "Echo tests".to_owned(),
+        state: None,
+        heads: ["Network", "Worst loss", "Round trip", "Largest"]
+            .map(str::to_owned)
+            .into(),
+        rows: networks.iter().map(summary_row).collect(),
+        notes: Vec::new(),
+    };
+
+    let mut tables = Vec::new();
+    for network in networks {
+        if network.paths.iter().any(is_faulty) {
+            tables.push(matrix(network));
+        } else {
+            overview.notes.extend(silent_addresses(network));
+        }
+    }
+
+    tables.insert(0, overview);
+    tables
+}
+
+/// Lays out each network with a row for each node that sends, and a cell for each destination.
+pub fn matrices(networks: &[MeasuredNetwork]) -> Vec<Table> {
+    networks.iter().map(matrix).collect()
+}
+
+fn title(network: &MeasuredNetwork) -> String {
+    let name = capitalized(&network.name);
+    match &network.subnet {
+        Some(subnet) => format!("{name} in {subnet}"),
+        None => name,
+    }
+}
+
+fn summary_row(network: &MeasuredNetwork) -> Row {
+    let paths = &network.paths;
+    let loss = paths.iter().filter_map(loss_permille).max();
+    let latencies = paths.iter().filter_map(|path| path.latency_us);
+    let sizes = paths.iter().filter_map(|path| path.largest_bytes);
+
+    let mut loss_tone = Tone::Plain;
+    let mut size_tone = Tone::Plain;
+    for path in paths {
+        match path.result() {
+            EchoResult::SmallOnly => size_tone = tone(path),
+            _ => loss_tone = loss_tone.max(tone(path)),
+        }
+    }
+
+    let latency = range(latencies, milliseconds).map(|range| format!("{range} ms"));
+    let cells = [
+        Line::plain(title(network)),
+        Line::new(or_dash(loss.map(percent)), loss_tone),
+        Line::plain(or_dash(latency)),
+        Line::new(or_dash(range(sizes, |bytes| bytes.to_string())), size_tone),
+    ];
+    Row {
+        node: None,
+        cells: cells.map(|line| vec![line]).into(),
+    }
+}
+
+fn matrix(network: &MeasuredNetwork) -> Table {
+    let mut peers = BTreeSet::new();
+    let mut servers = BTreeSet::new();
+    for path in &network.paths {
+        match &path.peer {
+            Some(peer) => peers.insert(peer.as_str()),
+            None => servers.insert(path.destination.as_str()),
+        };
+    }
+
+    let is_folded = peers.len() > MAX_NODE_COLUMNS;
+    let mut heads = vec!["From"];
+    if is_folded {
+        heads.push("To");
+    } else {
+        heads.extend(&peers);
+    }
+    heads.extend(&servers);
+
+    let mut rows = Vec::new();
+    for (node, paths) in grouped(&network.paths, |path| path.node.clone()) {
+        let mut cells = vec![vec![Line::plain(&node)]];
+        if is_folded {
+            cells.push(paths.iter().copied().filter_map(named_cell).collect());
+        } else {
+            for peer in &peers {
+                cells.push(cells_where(&paths, |path| path.peer() == *peer));
+            }
+        }
+        for server in &servers {
+            cells.push(cells_where(&paths, |path| {
+                path.peer.is_none() && path.destination == *server
+            }));
+        }
+
+        rows.push(Row {
+            node: Some(node),
+            cells,
+        });
+    }
+
+    Table {
+        title: title(network),
+        state: Some(Line::plain("loss, round trip in ms, largest packet")),
+        heads: heads.into_iter().map(str::to_owned).collect(),
+        rows,
+        notes: silent_addresses(network),
+    }
+}
+
+fn cells_where(paths: &[&EchoPath], is_wanted: impl Fn(&EchoPath) -> bool) -> Vec<Line> {
+    let wanted = paths.iter().copied().filter(|path| is_wanted(path));
+    wanted.map(cell).collect()
+}
+
+/// Returns the cell of a path to another node, after that node's name.
+fn named_cell(path: &EchoPath) -> Option<Line> {
+    let peer = path.peer.as_ref()?;
+    let Line { text, tone } = cell(path);
+    Some(Line::new(format!("{peer}: {text}"), tone))
+}
+
+/// Formats one path: `0% 0.12 9000`, or `0% 0.12 1500<9000` if its full size does not pass.
+fn cell(path: &EchoPath) -> Line {
+    if path.result() == EchoResult::Lost {
+        return Line::new("no answer", tone(path));
+    }
+    if is_silent(path) {
+        return Line::plain("not measured");
+    }
+
+    let loss = or_dash(path.loss_permille.map(percent));
+    let latency = or_dash(path.latency_us.map(milliseconds));
+    let largest = path.largest_bytes.map(|bytes| bytes.to_string());
+    let size = match path.result() {
+        EchoResult::SmallOnly => format!("{}<{}", largest.unwrap_or_default(), path.full_bytes),
+        _ => or_dash(largest),
+    };
+    Line::new(format!("{loss} {latency} {size}"), tone(path))
+}
+
+/// Names the addresses that give no answer. The senders are named if another one gets an answer.
+fn silent_addresses(network: &MeasuredNetwork) -> Vec<Line> {
+    let mut silent = Vec::new();
+    for (address, paths) in grouped(&network.paths, |path| path.destination.clone()) {
+        let unanswered = paths.iter().copied().filter(|path| is_silent(path));
+        for (reason, group) in grouped(unanswered, |path| silence(path)) {
+            let senders = if group.len() == paths.len() {
+                String::new()
+            } else {
+                format!(" to {}", listed(group.iter().map(|path| &path.node)))
+            };
+            silent.push((address.clone(), senders, reason));
+        }
+    }
+
+    // Shorter texts come first, so that 10.0.0.9 stands before 10.0.0.10.
+    silent.sort_by_key(|(address, ..)| (address.len(), address.clone()));
+
+    let mut notes = Vec::new();
+    for ((senders, (words, tone)), group) in
+        grouped(silent, |(_, senders, reason)| (senders.clone(), *reason))
+    {
+        let addresses = listed(group.iter().map(|(address, ..)| address));
+        let text = format!("no answer from {addresses}{senders}{words}");
+        notes.push(Line::new(text, tone));
+    }
+    notes.sort_by_key(|note| std::cmp::Reverse(note.tone));
+    notes
+}
+
+/// Returns what a missing answer means, as the end of a sentence.
+fn silence(path: &EchoPath) -> (&'static str, Tone) {
+    if path.result() == EchoResult::Lost {
+        ("", Tone::Bad)
+    } else if path.is_filtered {
+        (": not measured, a firewall drops the tests", Tone::Plain)
+    } else {
+        (": not measured, it never answered", Tone::Unknown)
+    }
+}
+
+fn is_silent(path: &EchoPath) -> bool {
+    match path.result() {
+        EchoResult::Lost => true,
+        EchoResult::Unspecified => path.latency_us.is_none() && path.largest_bytes.is_none(),
+        EchoResult::Passed | EchoResult::Lossy | EchoResult::SmallOnly => false,
+    }
+}
+
+fn is_faulty(path: &EchoPath) -> bool {
+    tone(path) != Tone::Plain
+}
+
+fn tone(path: &EchoPath) -> Tone {
+    match path.result() {
+        EchoResult::Passed | EchoResult::Unspecified => Tone::Plain,
+        EchoResult::Lossy => Tone::Doubtful,
+        EchoResult::SmallOnly | EchoResult::Lost => Tone::Bad,
+    }
+}
+
+/// A path that has just failed loses everything, whatever its recent average is.
+fn loss_permille(path: &EchoPath) -> Option<u32> {
+    match path.result() {
+        EchoResult::Lost => Some(1_000),
+        _ if is_silent(path) => None,
+        _ => path.loss_permille,
+    }
+}
+
+fn percent(permille: u32) -> String {
+    format!("{}%", f64::from(permille) / 10.0)
+}
+
+fn milliseconds(us: u32) -> String {
+    let decimals = if us < 10_000 { 2 } else { 0 };
+    format!("{:.decimals$}", f64::from(us) / 1_000.0)
+}
+
+/// Formats the smallest and the largest value: `1500..9000`. `None` if there is no value.
+fn range(values: impl Iterator<Item = u32>, format: fn(u32) -> String) -> Option<String> {
+    let values = BTreeSet::from_iter(values);
+    let (least, most) = (format(*values.first()?), format(*values.last()?));
+    if least == most {
+        return Some(least);
+    }
+    Some(format!("{least}..{most}"))
+}
+
+fn or_dash(text: Option<String>) -> String {
+    text.unwrap_or_else(|| "-".to_owned())
+}
