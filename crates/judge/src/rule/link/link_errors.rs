@@ -85,7 +85,9 @@ fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<
 
     let words = format!("{port}: {}", text.detail);
     let subject = Element::Iface(name.clone(), port.clone());
-    let found = Finding::new(Severity::Warning, subject, text)
+    let found = Finding::new(Severity::Warning, subject.clone(), text)
+        // This explains the test packets that the port loses.
+        .takes([subject])
         .seen_in(name, Family::Links, words)
         .remedy(remedy)
         .undo(undo);
