@@ -138,13 +138,13 @@ mod tests {
         let mut fixture = stock(3);
         suffer(&mut fixture, RECENT_LOSS, 50);
         start(&mut fixture, "pve-03", TaskKind::Backup);
-        expect![""].assert_eq(&fixture.sentences(corosync_packet_loss::RULE));
+        expect!["critical pve-03/nic0: corosync link 0 of pve-03 loses packets at nic0: about 5 % of the pings with pve-01, pve-02; the backup of guest 103 to pbs probably fills nic0 of pve-03"].assert_eq(&fixture.sentences(corosync_packet_loss::RULE));
 
         fixture.edit("pve-03", |report| {
             link(report, "nic0").speed_mbps = Some(1_000)
         });
         add_traffic(&mut fixture, "pve-03", "nic0", 4_700_000, 0);
-        expect![""].assert_eq(&fixture.sentences(corosync_packet_loss::RULE));
+        expect!["critical pve-03/nic0: corosync link 0 of pve-03 loses packets at nic0: about 5 % of the pings with pve-01, pve-02; the backup of guest 103 to pbs fills nic0 of pve-03"].assert_eq(&fixture.sentences(corosync_packet_loss::RULE));
     }
 
     #[test]
@@ -161,7 +161,7 @@ mod tests {
         });
         suffer(&mut fixture, RECENT_LATENCY, 6_000);
         start(&mut fixture, "pve-01", TaskKind::MigrateVm);
-        expect![""].assert_eq(&fixture.sentences(corosync_latency::RULE));
+        expect!["critical pve-03/nic0: link 0 of pve-03 is slow to all its peers at nic0: 6.0 ms on average; the migration of guest 103 from pve-01 probably fills nic0 of pve-03"].assert_eq(&fixture.sentences(corosync_latency::RULE));
     }
 
     #[test]
@@ -176,8 +176,8 @@ mod tests {
             }
             fixture.sentences(corosync_retransmits::RULE)
         };
-        expect![""].assert_eq(&sentences(stock(3)));
-        expect![""].assert_eq(&sentences(separate()));
+        expect!["warning the cluster: corosync retransmitted messages within the last 10 minutes: pve-01 500; the backup of guest 103 to pbs probably fills nic0 of pve-03"].assert_eq(&sentences(stock(3)));
+        expect!["warning the cluster: corosync retransmitted messages within the last 10 minutes: pve-01 500"].assert_eq(&sentences(separate()));
     }
 
     #[test]

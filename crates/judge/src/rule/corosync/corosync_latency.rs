@@ -123,7 +123,7 @@ mod tests {
         assert!(takes(|_, _| 300).found(RULE).is_empty());
         expect!["warning corosync network 1: corosync network 1 is slow between all nodes: 2.5 ms on average"].assert_eq(&takes(|_, _| 2_500).sentences(RULE));
         expect![
-            "critical pve-03/eno3: link 1 of pve-03 is slow to all its peers: 6.0 ms on average"
+            "critical pve-03/eno3: link 1 of pve-03 is slow to all its peers at eno3: 6.0 ms on average"
         ]
         .assert_eq(
             &takes(|from, to| if from == 3 || to == 3 { 6_000 } else { 300 }).sentences(RULE),

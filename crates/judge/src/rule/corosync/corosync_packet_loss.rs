@@ -14,7 +14,7 @@ use crate::text::Text;
 use facts::cmap::RECENT_LOSS;
 use facts::name::{LinkNumber, NodeName};
 use facts::name_list::listed;
-use facts::report::{Facts as _, Family};
+use facts::report::Family;
 use facts::text::counted;
 use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
@@ -321,9 +321,9 @@ mod tests {
 
     #[test]
     fn names_the_node_the_pair_or_the_network() {
-        expect!["warning pve-03/eno3: corosync link 1 of pve-03 loses packets: about 5 % of the pings with pve-01, pve-02, pve-04"].assert_eq(&loses(&[1], of_node_3).sentences(RULE));
+        expect!["warning pve-03/eno3: corosync link 1 of pve-03 loses packets at eno3: about 5 % of the pings with pve-01, pve-02, pve-04"].assert_eq(&loses(&[1], of_node_3).sentences(RULE));
         expect!["warning corosync network 1: corosync network 1 loses packets: about 5 % of the pings between 6 pairs of nodes"].assert_eq(&loses(&[1], |_, _| 50).sentences(RULE));
-        expect!["warning pve-01 to pve-02 over link 1: corosync link 1 loses packets: about 5 % of the pings between pve-01 and pve-02"].assert_eq(
+        expect!["warning pve-01 to pve-02 over link 1: corosync link 1 loses packets: about 5 % of the pings between pve-01 and pve-02; the fault is at pve-01 eno3, at pve-02 eno3 or between them"].assert_eq(
             &loses(&[1], |from, to| if from + to == 3 { 50 } else { 0 }).sentences(RULE),
         );
     }

@@ -358,7 +358,7 @@ mod tests {
         let mut fixture = separate();
         copy_mac(&mut fixture, &[("pve-01", "nic1"), ("pve-02", "nic1")]);
         disconnect(&mut fixture, 0, |from, to| from + to != 4);
-        expect![""].assert_eq(&alarms(&fixture));
+        expect!["critical pve-01/nic1: pve-01, pve-02 have the same MAC address: traffic for pve-01 nic1, pve-02 nic1 can reach the wrong one (02:00:00:00:99:99)"].assert_eq(&alarms(&fixture));
     }
 
     #[test]
@@ -380,7 +380,7 @@ mod tests {
         assert!(fixture.found(super::RULE).is_empty());
 
         copy_mac(&mut fixture, &[("pve-03", "vmbr0"), ("pve-03", "nic1")]);
-        expect![""].assert_eq(&fixture.sentences(super::RULE));
+        expect!["critical pve-03/nic1: two interfaces of pve-03 have the same MAC address: traffic for pve-03 nic1, pve-03 vmbr0 can reach the wrong one (02:00:00:00:99:99)"].assert_eq(&fixture.sentences(super::RULE));
     }
 
     #[test]
@@ -396,7 +396,7 @@ mod tests {
         assert!(with_copy(trunk(LACP)).found(super::RULE).is_empty());
 
         let mut fixture = with_copy(stock(3));
-        expect![""].assert_eq(&fixture.sentences(super::RULE));
+        expect!["critical pve-03/vmbr0: guest 101 and pve-03 have the same MAC address: traffic for pve-03 vmbr0 can reach the wrong one (02:00:00:00:99:99)"].assert_eq(&fixture.sentences(super::RULE));
         fixture.edit("pve-01", |report| {
             value(&mut report.guests).here[0].running = Some(false)
         });
