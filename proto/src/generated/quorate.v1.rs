@@ -1681,6 +1681,9 @@ pub struct TestNetworkResponse {
     /// What else the tests do not cover and why, as sentences.
     #[prost(string, repeated, tag = "9")]
     pub not_tested: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The needs that are only assumed and the echo tests that have not passed, as sentences.
+    #[prost(string, repeated, tag = "11")]
+    pub unproven: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The figures of the echo tests.
     #[prost(message, repeated, tag = "10")]
     pub measured: ::prost::alloc::vec::Vec<MeasuredNetwork>,
