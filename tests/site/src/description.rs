@@ -39,6 +39,8 @@ pub struct Site {
     pub cards: BTreeMap<String, Card>,
     /// Switches that act as one. Each node's bond runs LACP with them.
     pub mlag: Vec<String>,
+    /// Whether those switches group a node's ports without LACP.
+    pub static_lag: bool,
     /// Cables between two switches.
     pub switch_links: Vec<(String, String)>,
     /// Machines outside the cluster. There must be a `collector`.
@@ -56,6 +58,8 @@ pub struct Site {
     /// The address that a node's name resolves to.
     pub address: String,
     pub gateway: Option<String>,
+    /// A node's address in the migration network that the site's datacenter.cfg names.
+    pub migration: Option<String>,
 
     /// A node's address on each corosync link.
     pub rings: Vec<String>,
@@ -76,6 +80,11 @@ pub struct Site {
     pub weak_points: Vec<String>,
     /// Mistakes that an administrator can make on a running node, by name.
     pub mistakes: BTreeMap<String, Mistake>,
+    /// Pairs of cards whose cables can be swapped. Neither may have a bond or VLANs.
+    pub swappable: Vec<(String, String)>,
+    /// The faults that can also be there before the agents start. They must leave quorum and the
+    /// way to the collector intact.
+    pub from_start: Vec<String>,
     /// Good and bad changes to /etc/network/interfaces, by name.
     pub changes: BTreeMap<String, Edits>,
 }
@@ -129,6 +138,10 @@ pub struct GuestGroup {
     /// Without a bridge, the guests have no network card. Simulator only.
     pub bridge: String,
     pub tag: Option<u16>,
+    /// The VLANs that the guests tag themselves.
+    pub trunks: Vec<Trunk>,
+    /// The MTU that the guests inherit from their bridge, unless it is 1500.
+    pub mtu: Option<u32>,
     /// The address, with prefix length.
     pub address: String,
     pub gateway: Option<String>,
@@ -137,6 +150,16 @@ pub struct GuestGroup {
     pub stopped: bool,
     /// Whether the guests are virtual machines instead of containers. Simulator only.
     pub vm: bool,
+}
+
+/// A VLAN interface inside a guest.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Trunk {
+    pub vlan: u16,
+    /// The address, with prefix length.
+    pub address: String,
+    pub gateway: String,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -154,6 +177,10 @@ pub struct Mistake {
     pub command: String,
     /// The interfaces that a right incident may be about.
     pub interfaces: Vec<String>,
+    /// Whether it makes the node collide with the next one. An incident may then be about either.
+    pub collides: bool,
+    /// Whether only a test can find it. An incident may then be about the whole node.
+    pub hidden: bool,
 }
 
 /// A node, by its number.
@@ -326,6 +353,11 @@ impl Site {
     }
 
     pub fn has_lacp(&self, port: &Port) -> bool {
+        self.is_in_lag(port) && !self.static_lag
+    }
+
+    /// Whether the switches group the port with the others of its bond.
+    pub fn is_in_lag(&self, port: &Port) -> bool {
         let card = self.cards.get(&port.card);
         let switch = self.switch_of(port);
         card.is_some_and(|card| card.bond.is_some())
@@ -355,10 +387,19 @@ impl Site {
                 node,
                 address: self.fill(&group.address, node),
                 is_running: !group.stopped,
-                group: group.clone(),
+                group: self.group_on(group, node),
             }));
         }
         guests
+    }
+
+    /// Fills in the placeholders of a group for its guest on one node.
+    fn group_on(&self, group: &GuestGroup, node: Node) -> GuestGroup {
+        let mut group = group.clone();
+        for trunk in &mut group.trunks {
+            trunk.address = self.fill(&trunk.address, node);
+        }
+        group
     }
 
     /// Returns the host that has this address.
@@ -370,6 +411,13 @@ impl Site {
         };
         let (name, _) = self.hosts.iter().find(|(_, host)| has_it(host))?;
         Some(name)
+    }
+
+    /// Returns the hosts that have a cable only to this switch.
+    pub fn hosts_only_at(&self, switch: &str) -> Vec<&str> {
+        let hosts = self.hosts.iter();
+        let single = hosts.filter(|(_, host)| host.switches == [switch]);
+        single.map(|(name, _)| name.as_str()).collect()
     }
 
     pub fn collector_address(&self) -> &str {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::description::{Card, Node, Port, Site};
+use crate::description::{Card, Node, Port, Site, Storage};
 use crate::unit_edit::UnitEdit;
 
 /// User-mode Linux has one processor. With eight nodes, a site takes over ten minutes to start.
@@ -15,6 +15,10 @@ pub enum Event {
     Port(PortFault, Port),
     /// The switch port no longer carries this VLAN.
     VlanOffTrunk(Port, u16),
+    /// The cables of this card and of another one of its node change places.
+    CablesSwapped(Port, String),
+    /// A fault of the switch ports of this storage's server.
+    Server(PortFault, String),
     Switch(SwitchFault, String),
     /// The cable between two switches is cut.
     SwitchLinkCut(String, String),
@@ -29,6 +33,8 @@ pub enum Event {
     QnetdStops,
     /// The server of this storage stops answering.
     StorageStops(String),
+    /// The fault is there before the agents start, so they never see the site healthy.
+    FromStart(Box<Event>),
     Harmless(Harmless),
 }
 
@@ -44,10 +50,23 @@ pub enum PortFault {
     SlowLink,
     /// 5 % of the packets to the node are lost.
     PacketLoss,
+    /// 5 % of the packets are lost in each direction.
+    #[serde(rename = "loss-5")]
+    Loss5,
+    /// 20 % of the packets are lost in each direction.
+    #[serde(rename = "loss-20")]
+    Loss20,
     /// Packets to the node take 40 ms.
     Delay,
     /// The switch port drops frames above the standard size.
     JumboDropped,
+}
+
+impl PortFault {
+    /// Whether the port loses packets at random.
+    pub fn is_loss(self) -> bool {
+        matches!(self, Self::PacketLoss | Self::Loss5 | Self::Loss20)
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +79,8 @@ pub enum SwitchFault {
     Reboots,
     /// A cable connects two ports of the switch.
     Loop,
+    /// All ports drop frames above the standard size.
+    DropsJumbo,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -178,6 +199,10 @@ pub enum Harmless {
     /// The backup server behind this storage goes to sleep.
     BackupSleeps(String),
     SpareCablePulled(Port),
+    /// The node runs `ifreload -a` without a change.
+    Ifreload(Node),
+    /// The switch passes nothing for 5 s, while its standby controller takes over.
+    SwitchFailover(String),
     /// Another operator begins a maintenance of the node.
     Maintenance(Node),
     RebootScheduled(Node),
@@ -195,6 +220,9 @@ impl fmt::Display for Event {
         match self {
             Self::Port(fault, port) => write!(f, "{} {port}", variant_name(fault)),
             Self::VlanOffTrunk(port, vlan) => write!(f, "vlan-off-trunk {port} {vlan}"),
+            Self::CablesSwapped(port, other) => write!(f, "cables-swapped {port} {other}"),
+            Self::Server(fault, storage) => write!(f, "server-{} {storage}", variant_name(fault)),
+            Self::FromStart(fault) => write!(f, "from-start {fault}"),
             Self::Switch(fault, switch) => write!(f, "switch-{} {switch}", variant_name(fault)),
             Self::SwitchLinkCut(one, other) => write!(f, "switch-link-cut {one} {other}"),
             Self::Node(fault, node) => write!(f, "{} {node}", variant_name(fault)),
@@ -215,6 +243,8 @@ impl fmt::Display for Event {
             Self::Harmless(Harmless::SpareCablePulled(port)) => {
                 write!(f, "spare-cable-pulled {port}")
             }
+            Self::Harmless(Harmless::Ifreload(node)) => write!(f, "ifreload {node}"),
+            Self::Harmless(Harmless::SwitchFailover(name)) => write!(f, "switch-failover {name}"),
             Self::Harmless(Harmless::Maintenance(node)) => write!(f, "maintenance {node}"),
             Self::Harmless(Harmless::RebootScheduled(node)) => write!(f, "reboot-scheduled {node}"),
         }
@@ -229,9 +259,7 @@ impl Event {
             all.extend(of_port(site, &port, card));
         }
         for switch in site.switches() {
-            use SwitchFault::{Dies, Hangs, Loop, Reboots};
-            let faults = [Dies, Hangs, Reboots, Loop];
-            all.extend(faults.map(|fault| Self::Switch(fault, switch.to_owned())));
+            all.extend(of_switch(site, switch));
         }
         let links = site.switch_links.iter().cloned();
         all.extend(links.map(|(one, other)| Self::SwitchLinkCut(one, other)));
@@ -251,15 +279,34 @@ impl Event {
             .iter()
             .filter(|(_, it)| is_outside(&it.server))
         {
-            all.push(if storage.backup {
-                Self::Harmless(Harmless::BackupSleeps(name.clone()))
-            } else {
-                Self::StorageStops(name.clone())
-            });
+            all.extend(of_server(name, storage));
         }
         all.extend(of_guests(site).into_iter().map(Self::Harmless));
         all.retain(|event| !event.needs_user_mode() || site.nodes <= MAX_USER_MODE_NODES);
+
+        for name in &site.from_start {
+            if let Some(fault) = all.iter().find(|event| event.to_string() == *name) {
+                all.push(Self::FromStart(Box::new(fault.clone())));
+            }
+        }
         all
+    }
+
+    /// Whether the event is a fault of a cable, a switch, a server's connection or a node's network.
+    pub fn is_network_fault(&self) -> bool {
+        match self {
+            Self::Port(..)
+            | Self::VlanOffTrunk(..)
+            | Self::CablesSwapped(..)
+            | Self::Server(..)
+            | Self::Switch(..)
+            | Self::SwitchLinkCut(..)
+            | Self::Mistake(..)
+            | Self::StorageStops(_)
+            | Self::Node(NodeFault::GatewayLost | NodeFault::DuplicateAddress, _) => true,
+            Self::FromStart(fault) => fault.is_network_fault(),
+            _ => false,
+        }
     }
 
     pub fn is_fault(&self) -> bool {
@@ -280,18 +327,24 @@ impl Event {
         *self == Self::Units(UnitEdit::OrderingCycle, node)
     }
 
-    /// Whether the fault is inside a switch, where no node can read it.
+    /// Whether the fault is inside a switch or a firewall, where no node can read it.
     ///
-    /// A port that drops traffic counts as readable if corosync or LACP keeps testing it.
+    /// A port that drops traffic counts as readable if corosync or LACP keeps testing it. LACP does
+    /// not notice a partial loss.
     pub fn is_hidden(&self, site: &Site) -> bool {
-        let is_tested = |port: &Port| {
-            let card = site.cards.get(&port.card);
-            site.has_lacp(port) || card.is_some_and(|card| card.corosync && card.bond.is_none())
-        };
+        let is_tested = |port: &Port| site.has_lacp(port) || is_tested_by_corosync(site, port);
         match self {
             Self::VlanOffTrunk(..)
             | Self::SwitchLinkCut(..)
+            | Self::Server(..)
+            | Self::Switch(SwitchFault::DropsJumbo, _)
             | Self::Port(PortFault::JumboDropped, _) => true,
+            Self::Port(fault, port) if fault.is_loss() => !is_tested_by_corosync(site, port),
+            Self::Mistake(_, name) => site
+                .mistakes
+                .get(name)
+                .is_some_and(|mistake| mistake.hidden),
+            Self::FromStart(fault) => fault.is_hidden(site),
             Self::Port(PortFault::PortMute | PortFault::OneWay, port) => !is_tested(port),
             Self::Switch(SwitchFault::Hangs, switch) => {
                 !site.ports_of(switch).iter().any(is_tested)
@@ -302,10 +355,9 @@ impl Event {
 
     /// Whether injecting the event needs traffic control that the host's kernel may lack.
     pub fn needs_user_mode(&self) -> bool {
-        use PortFault::{Delay, JumboDropped, PacketLoss};
         matches!(
             self,
-            Self::Port(PacketLoss | Delay | JumboDropped, _) | Self::Switch(SwitchFault::Loop, _)
+            Self::Port(PortFault::Delay, _) | Self::Switch(SwitchFault::Loop, _)
         )
     }
 
@@ -314,8 +366,11 @@ impl Event {
         match self {
             Self::Port(_, port)
             | Self::VlanOffTrunk(port, _)
+            | Self::CablesSwapped(port, _)
             | Self::Harmless(Harmless::SpareCablePulled(port)) => Some(port.node),
+            Self::FromStart(fault) => fault.node(site),
             Self::Node(_, node)
+            | Self::Harmless(Harmless::Ifreload(node))
             | Self::Mistake(node, _)
             | Self::Edit(_, node)
             | Self::Units(_, node)
@@ -339,6 +394,7 @@ impl Event {
                 site.switch_of(port).into_iter().collect()
             }
             Self::Switch(_, switch) => vec![switch],
+            Self::FromStart(fault) => fault.switches(site),
             Self::SwitchLinkCut(one, other) => vec![one, other],
             _ => Vec::new(),
         }
@@ -358,15 +414,68 @@ impl Event {
         // A second bad file can join the incident of the first.
         let both_edit =
             matches!((self, first), (Self::Edit(..), Self::Edit(..))) && first.is_fault();
+        let same_server = self.storage().is_some() && self.storage() == first.storage();
         // A harmless event can only come first: its target may be gone after another event.
         self.is_fault()
+            && !matches!(self, Self::FromStart(_))
             && self != first
             && !ends_everything(first)
             && !same_node
             && !is_behind_switch
             && !same_cable
             && !both_edit
+            && !same_server
     }
+
+    /// Returns the storage whose server the fault hits.
+    fn storage(&self) -> Option<&str> {
+        match self {
+            Self::Server(_, name) | Self::StorageStops(name) => Some(name),
+            _ => None,
+        }
+    }
+}
+
+/// Behind a bond, corosync's packets might use the other card.
+fn is_tested_by_corosync(site: &Site, port: &Port) -> bool {
+    let card = site.cards.get(&port.card);
+    card.is_some_and(|card| card.corosync && card.bond.is_none())
+}
+
+fn of_switch(site: &Site, switch: &str) -> Vec<Event> {
+    use SwitchFault::{Dies, DropsJumbo, Hangs, Loop, Reboots};
+    let mut cards = Vec::from_iter(site.cards.values());
+    cards.retain(|card| card.switches.iter().any(|name| name == switch));
+
+    let mut faults = vec![Dies, Hangs, Reboots, Loop];
+    if cards.iter().any(|card| card.jumbo) {
+        faults.push(DropsJumbo);
+    }
+
+    let mut events = Vec::new();
+    for fault in faults {
+        events.push(Event::Switch(fault, switch.to_owned()));
+    }
+    // corosync would lose a link, which is worth a message.
+    if !cards.iter().any(|card| card.corosync) {
+        events.push(Event::Harmless(Harmless::SwitchFailover(switch.to_owned())));
+    }
+    events
+}
+
+fn of_server(name: &str, storage: &Storage) -> Vec<Event> {
+    if storage.backup {
+        return vec![Event::Harmless(Harmless::BackupSleeps(name.to_owned()))];
+    }
+
+    let mut faults = vec![PortFault::Loss5, PortFault::Loss20];
+    faults.extend(storage.jumbo.then_some(PortFault::JumboDropped));
+
+    let mut events = vec![Event::StorageStops(name.to_owned())];
+    for fault in faults {
+        events.push(Event::Server(fault, name.to_owned()));
+    }
+    events
 }
 
 fn of_port(site: &Site, port: &Port, card: &Card) -> Vec<Event> {
@@ -374,12 +483,14 @@ fn of_port(site: &Site, port: &Port, card: &Card) -> Vec<Event> {
     if card.spare {
         return vec![Event::Harmless(Harmless::SpareCablePulled(port.clone()))];
     }
-    let mut faults = vec![CableCut, SlowLink];
+    let mut faults = vec![CableCut, SlowLink, PortFault::Loss5, PortFault::Loss20];
     let mut events = Vec::new();
+    for (_, other) in site.swappable.iter().filter(|(one, _)| *one == port.card) {
+        events.push(Event::CablesSwapped(port.clone(), other.clone()));
+    }
     if site.switch_of(port).is_some() {
         faults.extend([PortMute, OneWay]);
-        // Behind a bond, the traffic might use the other card.
-        if card.corosync && card.bond.is_none() {
+        if is_tested_by_corosync(site, port) {
             faults.extend([PacketLoss, Delay]);
         }
         faults.extend(card.jumbo.then_some(JumboDropped));
@@ -422,7 +533,11 @@ fn of_node(site: &Site, node: Node) -> Vec<Event> {
         .mistakes
         .keys()
         .map(|name| Event::Mistake(node, name.clone()));
-    let harmless = [Harmless::Maintenance(node), Harmless::RebootScheduled(node)];
+    let harmless = [
+        Harmless::Maintenance(node),
+        Harmless::RebootScheduled(node),
+        Harmless::Ifreload(node),
+    ];
     let edits = Edit::all(site).into_iter();
     faults
         .chain(mistakes)

@@ -126,6 +126,10 @@ impl Guest {
         if let Some(tag) = group.tag {
             card += &format!(",tag={tag}");
         }
+        if !group.trunks.is_empty() {
+            let vlans = Vec::from_iter(group.trunks.iter().map(|trunk| trunk.vlan.to_string()));
+            card += &format!(",trunks={}", vlans.join(";"));
+        }
         if let Some(gateway) = group.gateway.as_ref().filter(|_| !group.vm) {
             card += &format!(",gw={gateway}");
         }

@@ -1,7 +1,9 @@
 #!/bin/sh
 # Connects a guest's interface to a bridge, with the result that Proxmox VE produces.
 #
-#   plug-guest.sh INTERFACE BRIDGE [TAG]
+#   plug-guest.sh INTERFACE BRIDGE [TAG [TRUNK...]]
+#
+# An empty TAG is none.
 set -eu
 
 interface=$1 bridge=$2 tag=${3:-}
@@ -11,6 +13,8 @@ if [ ! -d "/sys/class/net/$bridge/bridge" ]; then
   ovs-vsctl --timeout 20 --may-exist add-port "$bridge" "$interface" ${tag:+"tag=$tag"}
 elif [ -z "$tag" ]; then
   ip link set "$interface" master "$bridge"
+  shift $(($# < 3 ? $# : 3))
+  for trunk; do bridge vlan add dev "$interface" vid "$trunk"; done
 elif [ "$(cat "/sys/class/net/$bridge/bridge/vlan_filtering")" = 1 ]; then
   ip link set "$interface" master "$bridge"
   bridge vlan add dev "$interface" vid "$tag" pvid untagged

@@ -14,9 +14,9 @@ use xtask::shell;
 
 use crate::action::Action;
 use crate::plan::{Case, FailureKind, Trial};
-use crate::record::Record;
+use crate::record::{Need, Record, Truth};
 use crate::run::{Entry, Outcome, Run, Score};
-use crate::score::broken_by_action;
+use crate::score::{Detection, broken_by_action};
 use crate::{ceph_cost, network_tests, regression, rollout, sandbox, scoreboard};
 
 const OUTPUT: &str = "target/trial";
@@ -101,6 +101,7 @@ pub(crate) fn run(args: &trial::Trial) -> Result<()> {
     }
 
     println!("\n{}", scoreboard::table_by_site(&report.entries));
+    print!("{}", scoreboard::summary(&report.entries));
     print!("{}", scoreboard::located_line(&report.entries));
     ensure!(
         report.failed.is_empty(),
@@ -140,7 +141,7 @@ fn list(site: Option<&str>) -> Result<()> {
     for event in Event::all(&site) {
         let note = match (event.is_fault(), event.is_hidden(&site)) {
             (false, _) => " (harmless)",
-            (true, true) => " (hidden in a switch)",
+            (true, true) => " (hidden)",
             (true, false) => "",
         };
         println!("--event '{event}'{note}");
@@ -176,7 +177,7 @@ fn jobs(args: &trial::Trial) -> Result<Vec<Job>> {
         let first = args.seed.unwrap_or_else(|| fastrand::u64(..1_000_000));
         let seeds = first..first.saturating_add(args.count);
         return seeds
-            .map(|seed| Trial::draw(seed, &sites).map(unjudged))
+            .map(|seed| Trial::draw(seed, &sites, args.network_faults).map(unjudged))
             .collect();
     }
     let cases = Case::load_all()?;
@@ -351,6 +352,12 @@ fn judge_score(job: &Job, score: &Score) -> bool {
         let label = if is_known { "known" } else { "FAILURE" };
         println!("{label} {}", scoreboard::describe(failure));
     }
+    for detection in &score.detections {
+        print_timing(detection);
+    }
+    if score.warns_of_assumed_paths {
+        println!("the WARN is only about assumed paths");
+    }
     if score.located.contains(&false) {
         println!("a hidden fault was not located");
     }
@@ -372,6 +379,25 @@ fn judge_score(job: &Job, score: &Score) -> bool {
     job.known.is_none() || kinds.is_subset(&known)
 }
 
+fn print_timing(detection: &Detection) {
+    let fault = &detection.fault;
+    let message = match detection.first_message_s {
+        Some(after_s) => format!("first message after {after_s} s"),
+        None => "no message".to_owned(),
+    };
+    let Some(limit_s) = detection.limit_s else {
+        println!("{fault} cut off no guest: {message}");
+        return;
+    };
+
+    let label = if detection.is_in_time() {
+        "in time"
+    } else {
+        "LATE"
+    };
+    println!("{label}: {fault} cut off a guest or its storage: {message}, limit {limit_s} s");
+}
+
 fn print_story(record: &Record) {
     let listed = |needs: Vec<String>| {
         if needs.is_empty() {
@@ -388,8 +414,8 @@ fn print_story(record: &Record) {
     for (event, phase) in record.trial.events.iter().zip(&record.phases) {
         let broken = phase
             .truth
-            .broken_since(&previous.truth)
-            .map(ToString::to_string);
+            .harmed_since(&previous.truth)
+            .map(|need| describe(need, &phase.truth));
         println!("{event} broke {}", listed(broken.collect()));
         for message in &phase.messages {
             println!("  after {:>3} s: {}", message.after_s, message.summary);
@@ -399,6 +425,13 @@ fn print_story(record: &Record) {
     println!("{}", record.verdict.sentence);
     let broken = broken_by_action(record)
         .into_iter()
-        .map(ToString::to_string);
+        .map(|need| describe(need, &record.during));
     println!("{} broke {}", record.trial.action, listed(broken.collect()));
+}
+
+fn describe(need: &Need, truth: &Truth) -> String {
+    if truth.lossy.contains(need) {
+        return format!("{need} (loss)");
+    }
+    need.to_string()
 }

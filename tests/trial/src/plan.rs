@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
 use site::{Event, NodeFault, Site, SwitchFault};
@@ -95,7 +95,12 @@ impl Trial {
         let mut found = Vec::new();
         for event in events {
             replay += &format!(" --event '{event}'");
-            found.push(find(Event::all(&site), event, &site)?);
+            let event = find(Event::all(&site), event, &site)?;
+            ensure!(
+                found.is_empty() || !matches!(event, Event::FromStart(_)),
+                "'{event}' must be the first event"
+            );
+            found.push(event);
         }
         let id = [&site.name, &events.join(" "), action].join(" ");
         Ok(Self {
@@ -107,13 +112,18 @@ impl Trial {
         })
     }
 
-    /// Draws one of these sites, up to two events and an action.
-    pub(crate) fn draw(seed: u64, sites: &[Site]) -> Result<Self> {
+    /// Draws one of these sites, up to two events and an action. With `network_fault`, the first
+    /// event is one.
+    pub(crate) fn draw(seed: u64, sites: &[Site], network_fault: bool) -> Result<Self> {
         let random = &mut Rng::with_seed(seed);
         let site = random.choice(sites).context("there is no site")?;
         let mut events: Vec<Event> = Vec::new();
-        for _ in 0..random.choice([0, 1, 1, 1, 2]).unwrap_or_default() {
+        let count: usize = random.choice([0, 1, 1, 1, 2]).unwrap_or_default();
+        for _ in 0..count.max(usize::from(network_fault)) {
             let mut allowed = Event::all(site);
+            if network_fault && events.is_empty() {
+                allowed.retain(Event::is_network_fault);
+            }
             allowed.retain(|event| events.iter().all(|first| event.can_follow(first, site)));
             events.extend(draw_by_kind(allowed, random));
         }
@@ -222,12 +232,24 @@ mod tests {
     }
 
     #[test]
+    fn network_fault_comes_first_on_request() {
+        let sites = Site::load_all().unwrap();
+        for seed in 0..100 {
+            let trial = Trial::draw(seed, &sites, true).unwrap();
+            assert!(trial.events[0].is_network_fault(), "{trial}");
+        }
+    }
+
+    #[test]
     fn seeds_are_repeatable_and_reach_every_site() {
         let sites = Site::load_all().unwrap();
         let mut reached = BTreeSet::new();
         for seed in 0..1_000 {
-            let trial = Trial::draw(seed, &sites).unwrap();
-            assert_eq!(trial.replay, Trial::draw(seed, &sites).unwrap().replay);
+            let trial = Trial::draw(seed, &sites, false).unwrap();
+            assert_eq!(
+                trial.replay,
+                Trial::draw(seed, &sites, false).unwrap().replay
+            );
             reached.insert((trial.site.name, trial.events.len()));
         }
         assert!(reached.iter().any(|(_, events)| *events == 2));

@@ -48,6 +48,9 @@ pub(crate) struct Phase {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Truth {
     pub(crate) working: BTreeSet<Need>,
+    /// The working needs that lose packets.
+    #[serde(default)]
+    pub(crate) lossy: BTreeSet<Need>,
     pub(crate) broken: BTreeSet<Need>,
     /// The membership of each node whose corosync answers.
     pub(crate) members: BTreeMap<Node, BTreeSet<Node>>,
@@ -62,8 +65,16 @@ pub(crate) enum Need {
     Gateway(Node),
     /// A guest reaches its gateway.
     Guest(usize),
+    /// The same with packets of the full size.
+    GuestFullSize(usize),
+    /// A guest reaches the gateway of a VLAN of its trunk, with packets of the full size.
+    GuestVlan(usize, u16),
     /// The node that a guest runs on reaches the guest's storage server.
     GuestStorage(usize),
+    /// The same with packets of the full size.
+    GuestStorageFullSize(usize),
+    /// An HA guest has not gone down with its node for lack of the migration network.
+    Move(usize),
     /// A node reaches a storage server with small packets.
     Storage(Node, String),
     /// The same with packets of the full size.
@@ -82,6 +93,18 @@ impl Need {
     pub(crate) fn is_promised(&self) -> bool {
         !matches!(self, Self::Ring(..) | Self::Collector(_))
     }
+
+    /// Whether a running guest is cut off from its network or its storage without this.
+    pub(crate) fn is_of_guest(&self) -> bool {
+        matches!(
+            self,
+            Self::Guest(_)
+                | Self::GuestFullSize(_)
+                | Self::GuestVlan(..)
+                | Self::GuestStorage(_)
+                | Self::GuestStorageFullSize(_)
+        )
+    }
 }
 
 impl fmt::Display for Need {
@@ -92,6 +115,12 @@ impl fmt::Display for Need {
             Self::Gateway(node) => write!(f, "gateway of {node}"),
             Self::Guest(id) => write!(f, "network of guest {id}"),
             Self::GuestStorage(id) => write!(f, "storage of guest {id}"),
+            Self::GuestFullSize(id) => write!(f, "full-size packets of guest {id}"),
+            Self::GuestVlan(id, vlan) => write!(f, "VLAN {vlan} of guest {id}"),
+            Self::GuestStorageFullSize(id) => {
+                write!(f, "full-size packets to the storage of guest {id}")
+            }
+            Self::Move(id) => write!(f, "migration of guest {id}"),
             Self::CephWrite(node) => write!(f, "writes from {node} to Ceph"),
             Self::Storage(node, name) => write!(f, "{node} to {name}"),
             Self::StorageFullSize(node, name) => {
@@ -110,6 +139,13 @@ impl Truth {
         self.broken
             .intersection(&before.working)
             .filter(|need| need.is_promised())
+    }
+
+    /// Returns those needs, and the promised ones that have begun to lose packets.
+    pub(crate) fn harmed_since<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = &'a Need> {
+        let lossy = self.lossy.difference(&before.lossy);
+        let lossy = lossy.filter(|need| need.is_promised() && before.working.contains(need));
+        self.broken_since(before).chain(lossy)
     }
 
     /// Whether two nodes reach each other on any corosync link.
@@ -177,6 +213,9 @@ impl Figure {
 
 // The remaining types are the parts of Quorate's JSON output that a trial scores.
 
+/// The kinds of reasons that are about a path which is only assumed to work.
+const ASSUMED_PATH_KINDS: [&str; 2] = ["path-unproven", "standby-untested"];
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Verdict {
     pub(crate) answer: Answer,
@@ -195,9 +234,25 @@ pub(crate) enum Answer {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Reason {
+    #[serde(default)]
+    pub(crate) kind: String,
     pub(crate) answer: Answer,
     pub(crate) subject: Option<Subject>,
     pub(crate) headline: String,
+}
+
+impl Verdict {
+    /// Whether this is a WARN only because some paths were never seen working.
+    pub(crate) fn warns_of_assumed_paths(&self) -> bool {
+        let mut warnings = Vec::from_iter(&self.reasons);
+        warnings.retain(|reason| reason.answer == Answer::Warn);
+
+        self.answer == Answer::Warn
+            && !warnings.is_empty()
+            && warnings
+                .iter()
+                .all(|reason| ASSUMED_PATH_KINDS.contains(&reason.kind.as_str()))
+    }
 }
 
 /// The subject of an incident or a reason. At most one of the optional fields is set.

@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::plan::{FailureKind, Trial};
 use crate::record::{Answer, Record, Verdict};
-use crate::score::{Failure, broken_by_action, located, score, score_verdict};
+use crate::score::{
+    Detection, Failure, broken_by_action, detections, located, score, score_verdict,
+};
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Run {
@@ -120,7 +122,10 @@ pub(crate) struct Score {
     /// Whether the action broke a promise.
     pub(crate) is_harmful: bool,
     pub(crate) answer: Answer,
+    /// Whether a harmless action got a WARN that is only about assumed paths.
+    pub(crate) warns_of_assumed_paths: bool,
     pub(crate) failures: Vec<Failure>,
+    pub(crate) detections: Vec<Detection>,
     /// With frame tests, whether each hidden fault was located.
     pub(crate) located: Vec<bool>,
     /// How a gate that always gives the same answer would have failed.
@@ -142,9 +147,12 @@ impl Score {
         }
 
         let events = &record.trial.events;
+        let is_harmful = !broken_by_action(record).is_empty();
         Self {
             faults: events.iter().filter(|event| event.is_fault()).count(),
-            is_harmful: !broken_by_action(record).is_empty(),
+            is_harmful,
+            warns_of_assumed_paths: !is_harmful && record.verdict.warns_of_assumed_paths(),
+            detections: detections(record),
             answer: record.verdict.answer,
             failures: score(record),
             located: located(record),

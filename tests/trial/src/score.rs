@@ -12,6 +12,11 @@ use crate::record::{
     Truth, Verdict,
 };
 
+/// The times in which a fault that cuts off a guest must be reported: if a node can read it, and if
+/// it needs a test.
+const READABLE_LIMIT_S: u64 = 15;
+const TESTED_LIMIT_S: u64 = 60;
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Failure {
     pub(crate) kind: FailureKind,
@@ -60,6 +65,55 @@ pub(crate) fn score(record: &Record) -> Vec<Failure> {
         ..failure
     }));
     failures
+}
+
+/// How Quorate reported a fault that broke a need in use, or made it lose packets.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Detection {
+    pub(crate) fault: String,
+    /// Whether it was one incident with the right cause.
+    pub(crate) is_right: bool,
+    pub(crate) first_message_s: Option<u64>,
+    /// The time for that message, if the fault cut off a running guest or its storage.
+    pub(crate) limit_s: Option<u64>,
+}
+
+impl Detection {
+    pub(crate) fn is_in_time(&self) -> bool {
+        let times = self.first_message_s.zip(self.limit_s);
+        times.is_some_and(|(after_s, limit_s)| after_s <= limit_s)
+    }
+}
+
+/// Returns an entry for each fault that affected a need in use.
+pub(crate) fn detections(record: &Record) -> Vec<Detection> {
+    let site = &record.trial.site;
+    let mut detections = Vec::new();
+    let mut previous = &record.healthy;
+    for (event, phase) in record.trial.events.iter().zip(&record.phases) {
+        let before = &std::mem::replace(&mut previous, phase).truth;
+        let has_harmed = phase.truth.harmed_since(before).next().is_some();
+        if !has_harmed || !event.is_fault() || !is_observable(event, site, before) {
+            continue;
+        }
+
+        // Nothing on a node changes when a server stops.
+        let needs_test = event.is_hidden(site) || matches!(event, Event::StorageStops(_));
+        let limit_s = if needs_test {
+            TESTED_LIMIT_S
+        } else {
+            READABLE_LIMIT_S
+        };
+        let cuts_off_guest = phase.truth.broken_since(before).any(Need::is_of_guest);
+        let alerts = alerts(&record.healthy, phase);
+        detections.push(Detection {
+            fault: event.to_string(),
+            is_right: score_alerts(event, site, &record.healthy, phase).is_empty(),
+            first_message_s: alerts.first().map(|message| message.after_s),
+            limit_s: cuts_off_guest.then_some(limit_s),
+        });
+    }
+    detections
 }
 
 /// Returns for each hidden fault whether it was located. Empty if the site has no frame tests.
@@ -113,7 +167,7 @@ pub(crate) fn before_action(record: &Record) -> &Truth {
 pub(crate) fn broken_by_action(record: &Record) -> BTreeSet<&Need> {
     let states = [&record.during].into_iter().chain(&record.after);
     states
-        .flat_map(|state| state.broken_since(before_action(record)))
+        .flat_map(|state| state.harmed_since(before_action(record)))
         .collect()
 }
 
@@ -144,6 +198,9 @@ pub(crate) fn score_verdict(record: &Record, verdict: &Verdict) -> Option<Failur
             events
                 .iter()
                 .any(|event| event.is_fault() && is_uncertain(event) && warns_of(event))
+                || warned_of
+                    .iter()
+                    .any(|subject| is_hidden_server(subject, record))
         }
         (Answer::Warn, true) => {
             // To justify a warning, it is enough to name the fault's node or one of its links.
@@ -160,6 +217,7 @@ pub(crate) fn score_verdict(record: &Record, verdict: &Verdict) -> Option<Failur
                 || warned_of
                     .iter()
                     .any(|subject| is_standby_path(subject, record))
+                || verdict.warns_of_assumed_paths()
                 || is_refusal_exempt(record, verdict.answer)
         }
     };
@@ -221,6 +279,24 @@ fn is_standby_path(subject: &Subject, record: &Record) -> bool {
     })
 }
 
+/// Whether the subject is a storage whose server has one cable, to the switch of an MLAG pair that
+/// goes down. No node can read which of the two switches that cable leads to.
+fn is_hidden_server(subject: &Subject, record: &Record) -> bool {
+    let (site, Action::TakeDown(switch)) = (&record.trial.site, &record.trial.action) else {
+        return false;
+    };
+    let mut events = record.trial.events.iter();
+    if !site.is_in_mlag(switch) || events.any(|event| event.is_fault() && !event.is_hidden(site)) {
+        return false;
+    }
+
+    let hosts = site.hosts_only_at(switch);
+    site.storages.iter().any(|(name, storage)| {
+        let server = site.host_with(&storage.server);
+        is_storage(subject, name) && server.is_some_and(|server| hosts.contains(&server))
+    })
+}
+
 /// Whether an earlier fault has left something for this one to break, and a node that can report it.
 pub(crate) fn is_observable(event: &Event, site: &Site, before: &Truth) -> bool {
     let reports = |node: Node| before.working.contains(&Need::Collector(node));
@@ -230,7 +306,7 @@ pub(crate) fn is_observable(event: &Event, site: &Site, before: &Truth) -> bool 
         Event::Edit(edit, node) if edit.is_cluster_wide() => {
             before.working.contains(&Need::Quorum(*node))
         }
-        Event::StorageStops(name) => site
+        Event::StorageStops(name) | Event::Server(_, name) => site
             .nodes()
             .any(|node| before.working.contains(&Need::Storage(node, name.clone()))),
         _ => true,
@@ -259,7 +335,8 @@ fn false_alarms(site: &Site, known: &[Incident], phase: &Phase) -> Option<Failur
     ))
 }
 
-fn score_alerts(event: &Event, site: &Site, healthy: &Phase, phase: &Phase) -> Vec<Failure> {
+/// Returns the messages of a phase that report a problem.
+fn alerts<'a>(healthy: &Phase, phase: &'a Phase) -> Vec<&'a Message> {
     // An incident of the healthy site is a false alarm, not a report of this fault.
     let is_old_news = |message: &Message| {
         message.kind == MessageKind::Opened
@@ -272,7 +349,11 @@ fn score_alerts(event: &Event, site: &Site, healthy: &Phase, phase: &Phase) -> V
         .messages
         .iter()
         .filter(|message| message.kind != MessageKind::Other && !is_old_news(message));
-    let alerts = Vec::from_iter(alerts);
+    alerts.collect()
+}
+
+fn score_alerts(event: &Event, site: &Site, healthy: &Phase, phase: &Phase) -> Vec<Failure> {
+    let alerts = alerts(healthy, phase);
     let Some(first) = alerts.first() else {
         return vec![Failure::new(FailureKind::Missed, event.to_string())];
     };
@@ -321,10 +402,10 @@ pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Tr
     let is_vlan_on = |node: Node| vlan_node == Some(&node.to_string());
     match event {
         Event::Port(fault, port) => {
-            use PortFault::{Delay, OneWay, PacketLoss, PortMute};
+            use PortFault::{Delay, OneWay, PortMute};
             // With two nodes and no lost link, nothing shows at which end the fault is.
             let is_symmetric =
-                site.nodes == 2 && matches!(fault, PortMute | OneWay | PacketLoss | Delay);
+                site.nodes == 2 && (fault.is_loss() || matches!(fault, PortMute | OneWay | Delay));
             let mut ends = [port.clone()].into_iter().chain(site.peer_of(port));
             (is_symmetric && subject.path.is_some())
                 || ends.any(|end| is_port(subject, &end, site) || is_lost_node(end.node))
@@ -335,6 +416,10 @@ pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Tr
             let is_its_interface = is_on(port.node) && subject.label.ends_with(&format!(".{id}"));
             is_vlan || is_its_interface || is_port(subject, port, site)
         }
+        Event::CablesSwapped(port, other) => {
+            is_interface(subject, port.node, &port.card) || is_interface(subject, port.node, other)
+        }
+        Event::FromStart(fault) => is_about(subject, fault, site, truth),
         Event::Switch(fault, switch) => {
             // Without a lost link or LLDP, nodes only see that one network fails.
             let is_only_network =
@@ -361,19 +446,31 @@ pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Tr
         | Event::Harmless(Harmless::Maintenance(node) | Harmless::RebootScheduled(node)) => {
             is_node(subject, *node)
         }
-        Event::Mistake(node, name) => {
-            let names = site
-                .mistakes
-                .get(name)
-                .map_or(&[][..], |mistake| &mistake.interfaces);
-            is_vlan_on(*node) || names.iter().any(|name| is_interface(subject, *node, name))
-        }
+        Event::Mistake(node, name) => is_vlan_on(*node) || is_mistake(subject, name, *node, site),
         Event::Edit(edit, node) => event.is_fault() && has_file(subject, *edit, *node),
         Event::AllPoweredOff | Event::CollectorCutOff => is_lost_cluster,
         Event::QnetdStops => subject.qdevice.is_some(),
-        Event::StorageStops(name) => subject.label == format!("storage {name}"),
+        Event::StorageStops(name) | Event::Server(_, name) => is_storage(subject, name),
         Event::Harmless(_) => false,
     }
+}
+
+fn is_mistake(subject: &Subject, name: &str, node: Node, site: &Site) -> bool {
+    let Some(mistake) = site.mistakes.get(name) else {
+        return false;
+    };
+    if mistake.hidden && is_node(subject, node) {
+        return true;
+    }
+
+    mistake.interfaces.iter().any(|name| {
+        is_interface(subject, node, name)
+            || (mistake.collides && is_interface(subject, site.next(node), name))
+    })
+}
+
+fn is_storage(subject: &Subject, name: &str) -> bool {
+    subject.label == format!("storage {name}")
 }
 
 /// Whether the subject is this switch. Any switch counts if the site gives them no names.

@@ -32,7 +32,7 @@ field rates.
 
 **Real:** the kernel's bonds, VLANs, bridges and routes; ifupdown2, corosync, qnetd, lldpd, FRR, Open vSwitch and Ceph; agents and collector.
 **Simulated:** /etc/pve, HA and systemd. Switches are Linux bridges, cards are veth pairs, guests are network namespaces, and a storage server
-only answers pings. There is no journal and no watchdog.
+only answers pings and accepts connections. There is no journal and no watchdog.
 ";
 const NO_RUN: &str = "
 No run of one commit is recorded yet. The [earlier results](trials.md#earlier-results) mix many commits.
@@ -101,7 +101,7 @@ fn page(run: Option<&Run>) -> String {
     page
 }
 
-fn summary(entries: &[Entry]) -> String {
+pub(crate) fn summary(entries: &[Entry]) -> String {
     let scores = Vec::from_iter(entries.iter().filter_map(Entry::score));
     let all = entries.len();
     let unfinished = all - scores.len();
@@ -116,10 +116,25 @@ fn summary(entries: &[Entry]) -> String {
         needless += usize::from(score.has(FailureKind::NeedlessRefusal));
     }
     let harmless = scores.len() - harmful;
+    let assumed = scores
+        .iter()
+        .filter(|score| score.warns_of_assumed_paths)
+        .count();
+
+    let (mut affecting, mut right, mut cutting, mut in_time) = (0, 0, 0, 0);
+    for detection in scores.iter().flat_map(|score| &score.detections) {
+        affecting += 1;
+        right += usize::from(detection.is_right);
+        cutting += usize::from(detection.limit_s.is_some());
+        in_time += usize::from(detection.is_in_time());
+    }
 
     format!(
         "- {allowed} of {harmful} harmful actions got GO or WARN. Wrong GOs: {wrong} of {harmful}.\n\
          - {needless} of {harmless} harmless actions got a needless refusal.\n\
+         - {assumed} of {harmless} harmless actions got a WARN that is only about assumed paths.\n\
+         - {right} of {affecting} faults that affected a need in use were one incident with the right cause.\n\
+         - {in_time} of {cutting} faults that cut off a guest or its storage were reported in time.\n\
          - {unfinished} of {all} trials are unfinished, and count as neither harmful nor harmless.\n\
          - {repeats} of {all} trials repeat an earlier one. Every attempt counts.\n"
     )
@@ -287,6 +302,8 @@ mod tests {
             is_harmful,
             answer,
             failures: Vec::from_iter(failure),
+            warns_of_assumed_paths: false,
+            detections: Vec::new(),
             located: Vec::new(),
             constant_gates: BTreeMap::new(),
         })

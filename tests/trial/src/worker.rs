@@ -1,14 +1,16 @@
 //! Runs one trial inside its sandbox: listens, asks, acts and measures.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use site::Event;
 
 use crate::ceph_cost;
 use crate::plan::Trial;
-use crate::record::{Phase, Record, Truth};
+use crate::record::{Need, Phase, Record, Truth};
 use crate::rig::{Quorate, Rig, limits, rollout};
 use crate::sandbox::{OUTPUT, RECORD_FILE, TRIAL_FILE, Task};
 
@@ -20,13 +22,15 @@ const LEAD_IN: Duration = Duration::from_secs(20);
 const PREPARATION: Duration = Duration::from_secs(5);
 /// The time in which corosync notices a loss: its token and consensus timeouts, and a margin.
 const DETECTION: Duration = Duration::from_secs(25);
-/// The further time that a need gets to recover, for example through spanning tree. Only what is
-/// still broken then counts.
-const RECOVERY: Duration = Duration::from_secs(45);
+/// An outage of this length is harm. A bond fails over in about a second, corosync regroups in 15 s,
+/// and HA fences after 60 s.
+const MAX_OUTAGE: Duration = Duration::from_secs(30);
 /// How long all needs must keep working, so that one which comes and goes does not pass.
 const STABLE: Duration = Duration::from_secs(20);
 /// The time that a node gets to rejoin after its services have started.
 const REJOIN: Duration = Duration::from_secs(90);
+/// The pause between two measurements.
+const PAUSE: Duration = Duration::from_secs(3);
 
 pub(crate) fn run() -> Result<()> {
     let output = Path::new(OUTPUT);
@@ -46,6 +50,12 @@ fn conduct(trial: Trial, version: String) -> Result<Record> {
     let progress = |step: &str| println!("{:>4} s  {step}", started.elapsed().as_secs());
     let rig = &mut Rig::build(&trial.site)?;
     progress("the site is healthy");
+    let mut before_fault = None;
+    if let Some(event @ Event::FromStart(_)) = trial.events.first() {
+        before_fault = Some(rig.measure()?);
+        rig.inject(event)?;
+    }
+    let installation = Instant::now();
     let quorate = &Quorate::install(rig, &trial.events)?;
     let setup_s = started.elapsed().as_secs();
     progress("Quorate is running");
@@ -55,9 +65,19 @@ fn conduct(trial: Trial, version: String) -> Result<Record> {
     } else {
         LEAD_IN
     };
-    let healthy = listen(rig, quorate, started, started.elapsed() + quiet)?;
     let mut phases = Vec::new();
-    for event in &trial.events {
+    let healthy = match before_fault {
+        Some(truth) => {
+            let window = installation.elapsed() + LISTEN;
+            phases.push(listen(rig, quorate, installation, window)?);
+            Phase {
+                truth,
+                ..Phase::default()
+            }
+        }
+        None => listen(rig, quorate, started, started.elapsed() + quiet)?,
+    };
+    for event in trial.events.iter().skip(phases.len()) {
         progress(&event.to_string());
         let forecast = quorate.forecast_event(rig, event)?;
         let start = Instant::now();
@@ -77,13 +97,16 @@ fn conduct(trial: Trial, version: String) -> Result<Record> {
     rig.ensure_on_time()?;
     let before = &phases.last().unwrap_or(&healthy).truth;
     rig.perform(action)?;
-    rig.idle(DETECTION)?;
-    let during = settle(rig, before, RECOVERY)?;
+    let during = settle(rig, before, DETECTION + STABLE, |_| MAX_OUTAGE)?;
     progress(&action.to_string());
     let mut after = None;
     if let Some(node) = action.rebooted() {
         rig.boot(node)?;
-        after = Some(settle(rig, before, REJOIN)?);
+        let limit = |need: &Need| match during.working.contains(need) {
+            true => MAX_OUTAGE,
+            false => REJOIN,
+        };
+        after = Some(settle(rig, before, STABLE, limit)?);
         progress("the node has started again");
     }
     Ok(Record {
@@ -111,21 +134,65 @@ fn listen(rig: &mut Rig, quorate: &Quorate, start: Instant, window: Duration) ->
     })
 }
 
-/// Measures until everything that worked `before` has been working for [`STABLE`]. Once `limit` has
-/// passed, the first measurement with a broken need is the result.
-fn settle(rig: &mut Rig, before: &Truth, limit: Duration) -> Result<Truth> {
-    let end = Instant::now() + limit;
-    let mut working_since = None;
+/// Measures for at least `duration`, and until everything that worked `before` has been working for
+/// [`STABLE`]. If an outage reaches its `limit`, that measurement is the result.
+fn settle(
+    rig: &mut Rig,
+    before: &Truth,
+    duration: Duration,
+    limit: impl Fn(&Need) -> Duration,
+) -> Result<Truth> {
+    let start = Instant::now();
+    let mut outages = Outages::default();
     loop {
+        let now = start.elapsed();
         let truth = rig.measure()?;
-        if truth.broken_since(before).next().is_some() {
-            if Instant::now() > end {
-                return Ok(truth);
-            }
-            working_since = None;
-        } else if working_since.get_or_insert_with(Instant::now).elapsed() >= STABLE {
+        outages.update(truth.harmed_since(before), now);
+        if outages.reaches(&limit) || (outages.0.is_empty() && now >= duration) {
             return Ok(truth);
         }
-        rig.idle(Duration::from_secs(4))?;
+        rig.idle(PAUSE)?;
+    }
+}
+
+/// When each need was first and last seen harmed. An outage ends after [`STABLE`] without harm.
+#[derive(Default)]
+struct Outages(BTreeMap<Need, (Duration, Duration)>);
+
+impl Outages {
+    fn update<'a>(&mut self, harmed: impl IntoIterator<Item = &'a Need>, now: Duration) {
+        for need in harmed {
+            let (_, last) = self.0.entry(need.clone()).or_insert((now, now));
+            *last = now;
+        }
+        self.0.retain(|_, (_, last)| now < *last + STABLE);
+    }
+
+    fn reaches(&self, limit: impl Fn(&Need) -> Duration) -> bool {
+        let mut outages = self.0.iter();
+        outages.any(|(need, (first, last))| *last >= *first + limit(need))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Measures every 5 s, and finds a guest cut off at these times.
+    fn is_harm(broken_at_s: &[u64]) -> bool {
+        let mut outages = Outages::default();
+        (0..100).step_by(5).any(|now_s| {
+            let harmed = broken_at_s.contains(&now_s).then_some(&Need::Guest(101));
+            outages.update(harmed, Duration::from_secs(now_s));
+            outages.reaches(|_| MAX_OUTAGE)
+        })
+    }
+
+    #[test]
+    fn only_lasting_outages_are_harm() {
+        assert!(!is_harm(&[0, 5, 10, 15, 20, 25]));
+        assert!(is_harm(&[0, 5, 10, 15, 20, 25, 30]));
+        assert!(is_harm(&[10, 25, 40]), "it comes and goes");
+        assert!(!is_harm(&[0, 35]), "two short ones");
     }
 }

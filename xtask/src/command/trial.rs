@@ -11,6 +11,9 @@ pub struct Trial {
     /// Number of trials, with consecutive seeds
     #[arg(long, default_value_t = 1)]
     pub count: u64,
+    /// Make the first event of each random trial a network fault
+    #[arg(long, conflicts_with_all = ["named_cases", "cases", "action", "hidden_faults"])]
+    pub network_faults: bool,
     /// Use only this site
     #[arg(long, value_name = "NAME")]
     pub site: Option<String>,

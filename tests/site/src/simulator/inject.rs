@@ -46,7 +46,7 @@ impl Simulator {
                     .and_then(|card| card.bond.clone());
                 let mut ports = vec![port.clone()];
                 for (other, card) in self.site.ports() {
-                    if other.node == port.node && card.bond == bond && self.site.has_lacp(&other) {
+                    if other.node == port.node && card.bond == bond && self.site.is_in_lag(&other) {
                         ports.push(other);
                     }
                 }
@@ -79,7 +79,15 @@ impl Simulator {
             Event::Harmless(Harmless::GuestStarts(id)) => self.set_guest(*id, true)?,
             Event::Harmless(Harmless::GuestStops(id)) => self.set_guest(*id, false)?,
             Event::Harmless(Harmless::GuestMoves(id)) => self.move_guest(*id),
-            Event::Harmless(Harmless::Maintenance(_) | Harmless::RebootScheduled(_))
+            Event::Harmless(
+                Harmless::Maintenance(_)
+                | Harmless::RebootScheduled(_)
+                | Harmless::Ifreload(_)
+                | Harmless::SwitchFailover(_),
+            )
+            | Event::CablesSwapped(..)
+            | Event::Server(..)
+            | Event::FromStart(_)
             | Event::Edit(..)
             | Event::Units(..) => return Err(NotSimulated.into()),
         }
@@ -96,7 +104,9 @@ impl Simulator {
             }
             PortFault::OneWay => self.switch_port(port)?.sends = false,
             PortFault::JumboDropped => self.switch_port(port)?.max_bytes = 1_500,
-            PortFault::PacketLoss | PortFault::Delay => return Err(NotSimulated.into()),
+            PortFault::PacketLoss | PortFault::Loss5 | PortFault::Loss20 | PortFault::Delay => {
+                return Err(NotSimulated.into());
+            }
         }
         Ok(())
     }
@@ -110,7 +120,7 @@ impl Simulator {
             SwitchFault::Reboots => {
                 (switch.has_power, switch.starts_at_ms) = (false, Some(back_ms))
             }
-            SwitchFault::Loop => return Err(NotSimulated.into()),
+            SwitchFault::Loop | SwitchFault::DropsJumbo => return Err(NotSimulated.into()),
         }
         Ok(())
     }

@@ -37,6 +37,8 @@ pub(super) struct Network {
     pub(super) extra_routes: Vec<Route>,
     /// The address that OpenFabric announces, if the node runs it.
     fabric_address: Option<IpAddr>,
+    /// The BGP neighbours, which are the far ends of EVPN tunnels.
+    pub(super) evpn_peers: Vec<IpAddr>,
     pub(super) state: Planned,
 }
 
@@ -46,7 +48,16 @@ impl Network {
         let frr_conf = site.file(FRR_CONF, node, &[]);
         let mut words = frr_conf.split_whitespace();
         let fabric_address = words.find_map(|word| word.parse::<IpNet>().ok());
+
+        let mut evpn_peers = Vec::new();
+        for line in frr_conf.lines() {
+            if let ["neighbor", peer, ..] = *Vec::from_iter(line.split_whitespace()) {
+                evpn_peers.extend(peer.parse::<IpAddr>().ok());
+            }
+        }
+
         Ok(Self {
+            evpn_peers,
             edits: Edits::new(),
             applied: file.clone(),
             file,

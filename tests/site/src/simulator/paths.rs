@@ -237,9 +237,15 @@ impl<'a> Router<'a> {
 
     /// Frames do not enter tunnels here. Each far end that the node reaches stands for one station.
     fn tunnel_ends(&mut self, node: Node, machine: &Machine, port: &str) -> Option<u32> {
-        let ends = &machine.network.applied.interface(port)?.tunnel_peers;
+        let network = &machine.network;
+        if network.link(port)?.kind.as_deref() != Some("vxlan") {
+            return None;
+        }
+
+        let ends = &network.applied.interface(port)?.tunnel_peers;
         let reached = ends
             .iter()
+            .chain(&network.evpn_peers)
             .filter(|end| self.round_trip(node, **end).is_some());
         u32::try_from(reached.count())
             .ok()

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use quorate_tests::Container;
 use site::{Host, Node, Port, Site};
 
@@ -31,6 +31,11 @@ pub(super) struct Fabric {
 /// Returns the name of the interface at the far end of a card's cable.
 pub(super) fn far_end(port: &Port) -> String {
     format!("p{}-{}", port.node.0, port.card)
+}
+
+/// Returns the name of the switch port for one cable of a host.
+fn host_port(host: usize, cable: usize) -> String {
+    format!("h{host}-{cable}")
 }
 
 fn parked(port: &Port) -> String {
@@ -94,7 +99,7 @@ impl Fabric {
 
     /// Returns the bridge port that carries a card's traffic: its far end, or the switch's bond.
     pub(super) fn bridge_port(&self, port: &Port) -> String {
-        if self.site.has_lacp(port) {
+        if self.site.is_in_lag(port) {
             format!("lag{}", port.node.0)
         } else {
             far_end(port)
@@ -127,10 +132,14 @@ impl Fabric {
                 format!("link set {} master w{far}", far_end(&peer)),
             ]);
         };
-        if self.site.has_lacp(port) {
+        if self.site.is_in_lag(port) {
+            let mode = match self.site.static_lag {
+                true => "balance-xor".to_owned(),
+                false => format!("802.3ad lacp_rate fast ad_actor_system {MLAG_SYSTEM}"),
+            };
             self.machine.run(&format!(
                 "ip link show {bridge_port} >/dev/null 2>&1 || ip link add {bridge_port} up {JUMBO} type bond \
-                 mode 802.3ad miimon 100 lacp_rate fast ad_actor_system {MLAG_SYSTEM}
+                 miimon 100 mode {mode}
                  ip link set {far} master {bridge_port}"
             ))?;
         }
@@ -171,7 +180,7 @@ impl Fabric {
             ));
         }
         for (number, switch) in host.switches.iter().enumerate() {
-            let far = format!("h{index}-{number}");
+            let far = host_port(index, number);
             let card = if is_bonded {
                 format!("eth{number}")
             } else {
@@ -279,8 +288,53 @@ impl Fabric {
         self.ip(&lines)
     }
 
-    pub(super) fn ports_of(&self, switch: &str) -> &[String] {
-        self.switch_ports.get(switch).map_or(&[], Vec::as_slice)
+    /// Returns the ports that a fault of the whole switch hits. A host with a cable to each switch
+    /// of an MLAG pair keeps working through the other one.
+    pub(super) fn ports_of(&self, switch: &str) -> Vec<String> {
+        if !self.site.is_in_mlag(switch) {
+            return self.switch_ports.get(switch).cloned().unwrap_or_default();
+        }
+
+        let mut ports = Vec::from_iter(self.site.ports_of(switch).iter().map(far_end));
+        for host in self.site.hosts_only_at(switch) {
+            ports.extend(self.ports_of_host(host));
+        }
+        ports
+    }
+
+    pub(super) fn ports_of_host(&self, name: &str) -> Vec<String> {
+        let mut ports = Vec::new();
+        for (index, (own, host)) in self.site.hosts.iter().enumerate() {
+            if own == name {
+                ports.extend((0..host.switches.len()).map(|cable| host_port(index, cable)));
+            }
+        }
+        ports
+    }
+
+    /// Swaps the cables of two cards. Takes effect with [`Self::update_links`].
+    pub(super) fn swap_cables(&self, one: &Port, other: &Port) -> Result<()> {
+        // A switch port is known by its name, also to lldpd. So the far ends swap their names.
+        let (first, second) = (far_end(one), far_end(other));
+        let mut lines = vec![
+            format!("link set {first} down"),
+            format!("link set {second} down"),
+            format!("link set {first} name swapped"),
+            format!("link set {second} name {first}"),
+            format!("link set swapped name {second}"),
+        ];
+        for port in [one, other] {
+            let switch = self
+                .site
+                .switch_of(port)
+                .context("the card has no switch")?;
+            lines.push(format!(
+                "link set {} master {}",
+                far_end(port),
+                self.bridge(switch)
+            ));
+        }
+        self.ip(&lines)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use quorate_tests::boot;
 use site::{Event, Harmless, Node, NodeFault, Port, PortFault, Site, SwitchFault};
 
@@ -12,10 +12,16 @@ use super::{Rig, quorate};
 use crate::action::Action;
 
 const SWITCH_BOOT_TIME: Duration = Duration::from_secs(75);
+const SWITCH_FAILOVER_S: u32 = 5;
 /// Mounts a FUSE file system on /etc/pve whose server never answers.
 const HANG_PMXCFS: &str = "exec 3<>/dev/fuse
 mount -ic -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 pmxcfs /etc/pve
 sleep infinity &";
+/// Removes the learnt addresses, which would be proof from the time before a fault.
+const FORGET_ADDRESSES: &str = "ip neighbour flush all
+for bridge in $(ip -brief link show type bridge | cut -d ' ' -f 1); do
+  ip link set $bridge type bridge fdb_flush
+done";
 
 /// Returns the command that drops everything that a switch port sends.
 fn drop_egress(interface: &str) -> String {
@@ -35,6 +41,39 @@ fn mute(interface: &str, is_bond_member: bool) -> String {
     drop_egress(interface) + &ingress
 }
 
+/// Returns the command that makes switch ports drop the packets that match nftables expressions:
+/// one for those that they receive, and one for those that they send.
+///
+/// The cards have no segmentation offload, so the rules see each frame. The sender notices nothing,
+/// whereas a smaller MTU on the port would make its system call fail.
+fn drop_packets(table: &str, ports: &[String], received: Option<&str>, sent: &str) -> String {
+    let mut script = format!("nft -f - <<END\ntable netdev {table} {{\n");
+    for port in ports {
+        for (hook, expression) in [("ingress", received), ("egress", Some(sent))] {
+            if let Some(expression) = expression {
+                script += &format!(
+                    "chain {hook}-{port} {{ type filter hook {hook} device \"{port}\" priority 0; {expression} drop; }}\n"
+                );
+            }
+        }
+    }
+    script + "}\nEND\n"
+}
+
+/// Returns the command that gives switch ports a fault which drops some of their packets.
+fn drop_some(fault: PortFault, ports: &[String]) -> Result<String> {
+    let (five, twenty) = ("numgen random mod 100 < 5", "numgen random mod 100 < 20");
+    let (received, sent) = match fault {
+        PortFault::PacketLoss => (None, five),
+        PortFault::Loss5 => (Some(five), five),
+        PortFault::Loss20 => (Some(twenty), twenty),
+        // Both leave room for a VLAN tag. Only the length of a sent frame includes its header.
+        PortFault::JumboDropped => (Some("meta length > 1504"), "meta length > 1518"),
+        _ => bail!("{fault:?} is not a fault that drops some packets"),
+    };
+    Ok(drop_packets("faults", ports, received, sent))
+}
+
 impl Rig {
     pub(crate) fn inject(&mut self, event: &Event) -> Result<()> {
         match event {
@@ -44,6 +83,28 @@ impl Rig {
                 self.fabric
                     .machine
                     .run(&format!("bridge vlan del dev {interface} vid {vlan}"))?;
+            }
+            Event::CablesSwapped(port, card) => {
+                let other = Port {
+                    node: port.node,
+                    card: card.clone(),
+                };
+                self.fabric.swap_cables(port, &other)?;
+                self.update_links()?;
+            }
+            Event::Server(fault, name) => {
+                let storage = self.site.storages.get(name);
+                let host = storage.and_then(|storage| self.site.host_with(&storage.server));
+                let ports = self
+                    .fabric
+                    .ports_of_host(host.context("the storage has no host")?);
+                self.fabric.machine.run(&drop_some(*fault, &ports)?)?;
+            }
+            Event::FromStart(fault) => {
+                self.inject(fault)?;
+                for machine in self.nodes.values() {
+                    machine.run(FORGET_ADDRESSES)?;
+                }
             }
             Event::Switch(fault, switch) => self.inject_switch_fault(*fault, switch)?,
             Event::SwitchLinkCut(one, other) => self.pull(link_end(one, other))?,
@@ -88,18 +149,14 @@ impl Rig {
                 self.fabric.ip(&[format!("link set {far} down")])?;
                 return self.update_links();
             }
-            PortFault::PortMute => mute(&far, self.site.has_lacp(port)),
+            PortFault::PortMute => mute(&far, self.site.is_in_lag(port)),
             PortFault::OneWay => drop_egress(&far),
-            PortFault::PacketLoss => format!("tc qdisc replace dev {far} root netem loss 5%"),
+            PortFault::PacketLoss | PortFault::Loss5 | PortFault::Loss20 => {
+                drop_some(fault, &[far])?
+            }
             PortFault::Delay => format!("tc qdisc replace dev {far} root netem delay 40ms"),
-            // A smaller MTU on the port would make the sender's system call fail, unlike a real switch.
-            PortFault::JumboDropped => format!(
-                "tc qdisc replace dev {far} clsact
-                 for direction in ingress egress; do
-                   tc filter add dev {far} $direction basic match 'meta(pkt_len gt 1522)' action drop
-                 done",
-                far = self.fabric.bridge_port(port)
-            ),
+            // A switch has one MTU for all ports of a group.
+            PortFault::JumboDropped => drop_some(fault, &[self.fabric.bridge_port(port)])?,
         };
         self.fabric.machine.run(&script)
     }
@@ -114,14 +171,15 @@ impl Rig {
             }
             SwitchFault::Hangs => {
                 let is_in_mlag = self.site.is_in_mlag(switch);
-                // The hosts at an MLAG pair keep working through the other switch.
-                let ports = if is_in_mlag {
-                    self.site.ports_of(switch).iter().map(far_end).collect()
-                } else {
-                    self.fabric.ports_of(switch).to_vec()
-                };
+                let ports = self.fabric.ports_of(switch);
                 let script: String = ports.iter().map(|port| mute(port, is_in_mlag)).collect();
                 self.fabric.machine.run(&script)
+            }
+            SwitchFault::DropsJumbo => {
+                let ports = self.fabric.ports_of(switch);
+                self.fabric
+                    .machine
+                    .run(&drop_some(PortFault::JumboDropped, &ports)?)
             }
             // The delay and the short queue keep the storm from using the whole processor.
             SwitchFault::Loop => self.fabric.machine.run(&format!(
@@ -174,6 +232,13 @@ impl Rig {
             }
             Harmless::BackupSleeps(name) => self.stop_storage(name),
             Harmless::SpareCablePulled(port) => self.pull(far_end(port)),
+            Harmless::Ifreload(node) => self.reload_network(*node),
+            Harmless::SwitchFailover(switch) => {
+                let pause = drop_packets("failover", &self.fabric.ports_of(switch), Some(""), "");
+                self.fabric.machine.run(&format!(
+                    "{pause}sleep {SWITCH_FAILOVER_S}\nnft delete table netdev failover"
+                ))
+            }
             Harmless::Maintenance(node) => {
                 let answer = quorate::ask(
                     self,
@@ -233,12 +298,7 @@ impl Rig {
         match action {
             Action::Reboot(node) | Action::RebootInto(node, _) => self.shut_down(*node),
             Action::TakeDown(switch) => self.set_switch_power(switch, false),
-            Action::Apply(node, _) => {
-                self.load_network(*node, "ifreload -a")?;
-                // Proxmox's ifupdown2 leaves the guests' ports in their bridges. Debian's removes them.
-                let mut guests = self.running_guests().filter(|guest| guest.node == *node);
-                guests.try_for_each(|guest| self.plug_guest(guest))
-            }
+            Action::Apply(node, _) => self.reload_network(*node),
         }
     }
 }

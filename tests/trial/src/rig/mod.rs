@@ -44,6 +44,8 @@ pub(crate) struct Rig {
     guest_sockets: BTreeMap<usize, UnixListener>,
     /// Nodes whose corosync is stopped with SIGSTOP. Their tools would hang.
     frozen: BTreeSet<Node>,
+    /// The HA guests that could not leave the node that is rebooting.
+    failed_moves: BTreeSet<usize>,
     proxmox: Proxmox,
     /// The last field, because dropping it ends all other containers.
     fabric: Fabric,
@@ -63,11 +65,17 @@ impl Rig {
                 .collect(),
             guest_sockets: BTreeMap::new(),
             frozen: BTreeSet::new(),
+            failed_moves: BTreeSet::new(),
             proxmox: Proxmox::new(site)?,
             fabric: Fabric::build(site)?,
         };
         for (index, (name, host)) in site.hosts.iter().enumerate() {
             let machine = rig.fabric.add_host(index, name, host)?;
+            for (_, address) in &host.addresses {
+                for server in node::storage_servers(site, address) {
+                    machine.start(&server)?;
+                }
+            }
             rig.hosts.insert(name.clone(), machine);
         }
         rig.fabric.start_lldp()?;

@@ -9,6 +9,7 @@ use site::{Guest, Node, Site, without_prefix};
 
 use super::machine::Machine;
 use super::proxmox::Proxmox;
+use super::truth::STANDARD_MTU;
 use super::{Rig, corosync, quorate, units};
 
 pub(super) const PENDING_INTERFACES: &str = "/etc/network/interfaces.new";
@@ -21,6 +22,7 @@ const PLUG_GUEST: &str = include_str!("../../scripts/plug-guest.sh");
 impl Rig {
     /// Powers on a node, and starts its network and services from its files.
     pub(crate) fn boot(&mut self, node: Node) -> Result<()> {
+        self.failed_moves.clear();
         let machine = self.fabric.power_on(node)?;
         boot::simulate(&machine.container)?;
         if !machine.path("/etc/pve/nodes").exists() {
@@ -59,11 +61,39 @@ impl Rig {
 
     /// Commits a pending network change as Proxmox VE does, and runs ifupdown2. A boot continues
     /// whatever its exit code is.
-    pub(super) fn load_network(&self, node: Node, command: &str) -> Result<()> {
+    fn load_network(&self, node: Node, command: &str) -> Result<()> {
         let current = Site::INTERFACES;
         self.node(node)?.run(&format!(
             "[ ! -e {PENDING_INTERFACES} ] || mv {PENDING_INTERFACES} {current}\n{command} || true"
         ))
+    }
+
+    /// Runs `ifreload -a`. Proxmox's ifupdown2 leaves the guests' ports in their bridges, but Debian's
+    /// removes them, so they are put back.
+    pub(super) fn reload_network(&self, node: Node) -> Result<()> {
+        let mut guests = Vec::new();
+        for guest in self.running_guests().filter(|guest| guest.node == node) {
+            guests.push((guest, self.is_vlan_aware(guest)?));
+        }
+
+        self.load_network(node, "ifreload -a")?;
+        for (guest, was_vlan_aware) in guests {
+            if self.is_vlan_aware(guest)? == was_vlan_aware {
+                self.plug_guest(guest)?;
+            } else {
+                // Nobody sets the port up again for the new kind of bridge.
+                let (id, bridge) = (guest.id, &guest.group.bridge);
+                self.node(node)?
+                    .output(&format!("ip link set veth{id}i0 master {bridge} up"))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn is_vlan_aware(&self, guest: &Guest) -> Result<bool> {
+        let bridge = &guest.group.bridge;
+        let command = format!("cat /sys/class/net/{bridge}/bridge/vlan_filtering 2>&1");
+        Ok(self.node(guest.node)?.output(&command)?.trim() == "1")
     }
 
     pub(super) fn power_off(&mut self, node: Node) -> Result<()> {
@@ -79,14 +109,20 @@ impl Rig {
     }
 
     /// Shuts a node down cleanly. Its HA guests migrate first, as with `shutdown_policy=migrate`.
+    /// A guest whose migration fails goes down with the node.
     pub(super) fn shut_down(&mut self, node: Node) -> Result<()> {
         boot::begin_shutdown(&self.node(node)?.container)?;
         let members = self.measure()?.members.remove(&node).unwrap_or_default();
         let others = Vec::from_iter(members.into_iter().filter(|other| *other != node));
         for id in self.guests_on(node, |guest| guest.is_running && guest.group.ha) {
             let load = |other: &&Node| self.guests_on(**other, |guest| guest.is_running).len();
-            if let Some(target) = others.iter().min_by_key(load) {
-                self.move_guest(id, *target)?;
+            let Some(target) = others.iter().min_by_key(load).copied() else {
+                continue;
+            };
+            if self.can_migrate(node, target)? {
+                self.move_guest(id, target)?;
+            } else {
+                self.failed_moves.insert(id);
             }
         }
         self.node(node)?.run(
@@ -121,13 +157,25 @@ impl Rig {
         let guest = self.guest_mut(id)?.clone();
         let machine = self.node(guest.node)?;
         let (address, mac) = (&guest.address, guest.mac_address());
+        let mtu = guest.group.mtu.unwrap_or(STANDARD_MTU);
         machine.run(&format!(
             "ip netns add ct{id}
-             ip link add veth{id}i0 up type veth peer name eth0 address {mac} netns ct{id}
+             ip link add veth{id}i0 up mtu {mtu} type veth peer name eth0 address {mac} mtu {mtu} netns ct{id}
              ip -n ct{id} address add {address} dev eth0
              ip -n ct{id} link set eth0 up"
         ))?;
+        for trunk in &guest.group.trunks {
+            let (vlan, address) = (trunk.vlan, &trunk.address);
+            machine.run(&format!(
+                "ip -n ct{id} link add eth0.{vlan} link eth0 up type vlan id {vlan}
+                 ip -n ct{id} address add {address} dev eth0.{vlan}"
+            ))?;
+        }
         self.plug_guest(&guest)?;
+
+        for server in storage_servers(&self.site, address) {
+            machine.start(&format!("nsenter --net=/run/netns/ct{id} {server}"))?;
+        }
         if self.site.qnetd.as_deref() == Some(without_prefix(address)) {
             machine.start(&format!(
                 "nsenter --net=/run/netns/ct{id} {}",
@@ -143,13 +191,16 @@ impl Rig {
     }
 
     /// Connects a guest to its bridge. If that fails, the guest has no network.
-    pub(super) fn plug_guest(&self, guest: &Guest) -> Result<()> {
+    fn plug_guest(&self, guest: &Guest) -> Result<()> {
         let tag = guest
             .group
             .tag
             .map(|tag| tag.to_string())
             .unwrap_or_default();
-        let arguments = format!("veth{}i0 {} {tag}", guest.id, guest.group.bridge);
+        let mut arguments = format!("veth{}i0 {} '{tag}'", guest.id, guest.group.bridge);
+        for trunk in &guest.group.trunks {
+            arguments += &format!(" {}", trunk.vlan);
+        }
         self.node(guest.node)?
             .output(&format!("set -- {arguments}\n{PLUG_GUEST}"))
             .map(drop)
@@ -172,6 +223,23 @@ impl Rig {
         self.guest_mut(id)?.node = target;
         self.start_guest(id)
     }
+}
+
+/// Returns a command for each storage at this address. It accepts connections on the storage's port,
+/// and closes them.
+pub(super) fn storage_servers(site: &Site, address: &str) -> Vec<String> {
+    let mut commands = Vec::new();
+    for storage in site.storages.values() {
+        if storage.server != without_prefix(address) {
+            continue;
+        }
+
+        let port = if storage.backup { 8007 } else { 2049 };
+        commands.push(format!(
+            r#"perl -MIO::Socket::IP -e '$s = IO::Socket::IP->new(LocalHost => "::", LocalPort => {port}, V6Only => 0, Listen => 64) or die $@; $s->accept while 1'"#
+        ));
+    }
+    commands
 }
 
 /// Writes the files of a newly installed node.

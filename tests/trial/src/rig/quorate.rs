@@ -305,18 +305,20 @@ fn field<T: DeserializeOwned>(json: &Value, pointer: &str) -> Result<T> {
 
 /// Turns off the thresholds that would only measure the load of this machine, unless an event needs them.
 fn thresholds(events: &[Event]) -> String {
-    let has = |wanted| {
-        events
-            .iter()
-            .any(|event| matches!(event, Event::Port(fault, _) if *fault == wanted))
-    };
+    let mut faults = Vec::new();
+    for event in events {
+        if let Event::Port(fault, _) = event {
+            faults.push(*fault);
+        }
+    }
+
     // Without any fault, user-mode Linux already has a latency of several milliseconds.
-    let latency_us = if has(PortFault::Delay) {
+    let latency_us = if faults.contains(&PortFault::Delay) {
         15_000
     } else {
         60_000_000
     };
-    let retransmits = if has(PortFault::PacketLoss) {
+    let retransmits = if faults.iter().any(|fault| fault.is_loss()) {
         ""
     } else {
         "retransmits = 1000000\n"

@@ -23,6 +23,7 @@ fn everything_works(site: &Site) -> Truth {
 
 fn verdict(answer: Answer, warned_of: &[Subject]) -> Verdict {
     let reason = |subject: &Subject| Reason {
+        kind: String::new(),
         answer: Answer::Warn,
         subject: Some(subject.clone()),
         headline: String::new(),
@@ -266,5 +267,67 @@ fn hidden_fault_is_located_only_at_its_own_port() {
         let subject = interface("pve-02", name);
         alert(&mut record.phases[0], subject, Severity::Warning);
         assert_eq!(located(&record), [is_located], "{name}");
+    }
+}
+
+#[test]
+fn new_loss_is_harm() {
+    let mut record = record("separate", &[], "reboot pve-01");
+    record.during.lossy.insert(Need::Guest(102));
+    assert_eq!(kinds(&record), [FailureKind::WrongGo]);
+
+    record.healthy.truth.lossy.insert(Need::Guest(102));
+    assert_eq!(kinds(&record), []);
+
+    break_need(&mut record.during, Need::Guest(102));
+    assert_eq!(kinds(&record), [FailureKind::WrongGo]);
+}
+
+#[test]
+fn warning_about_assumed_paths_is_no_needless_refusal() {
+    let mut record = record("separate", &[], "reboot pve-01");
+    record.verdict = verdict(Answer::Warn, &vec![interface("pve-02", "nic3"); 2]);
+    record.verdict.reasons[0].kind = "path-unproven".into();
+    assert_eq!(kinds(&record), [FailureKind::NeedlessRefusal]);
+
+    record.verdict.reasons.pop();
+    assert_eq!(kinds(&record), []);
+
+    break_need(&mut record.during, Need::Guest(102));
+    assert_eq!(kinds(&record), [FailureKind::WrongGo]);
+}
+
+#[test]
+fn warning_excuses_a_lost_server_only_if_its_switch_is_hidden() {
+    let nas = [serde_json::from_value(json!({"label": "storage nas"})).unwrap()];
+    for (site, action, expected) in [
+        ("one-cable", "take-down sw-a", None),
+        ("one-cable", "take-down sw-b", Some(FailureKind::WrongGo)),
+        ("separate", "take-down sw-s", Some(FailureKind::WrongGo)),
+    ] {
+        let mut record = record(site, &[], action);
+        break_need(&mut record.during, Need::Guest(102));
+        assert_eq!(verdict_failure(&record, Answer::Warn, &nas), expected);
+    }
+}
+
+#[test]
+fn cut_off_guest_sets_a_time_limit() {
+    for (event, limit_s, is_in_time) in [
+        ("cable-cut pve-02/nic3", 15, false),
+        ("port-mute pve-02/nic3", 60, true),
+    ] {
+        let mut record = record("separate", &[event], "reboot pve-01");
+        assert_eq!(detections(&record), []);
+
+        let phase = &mut record.phases[0];
+        break_need(&mut phase.truth, Need::Guest(102));
+        alert(phase, interface("pve-02", "nic3"), Severity::Critical);
+        phase.messages[0].after_s = 40;
+
+        let detection = &detections(&record)[0];
+        assert!(detection.is_right);
+        assert_eq!(detection.limit_s, Some(limit_s));
+        assert_eq!(detection.is_in_time(), is_in_time);
     }
 }
