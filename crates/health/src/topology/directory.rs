@@ -195,6 +195,15 @@ pub fn network_of(card: &GuestNet) -> Option<Purpose> {
     Some(Purpose::Guests { bridge, vlan })
 }
 
+/// Returns the VLANs that the card's `trunks` name one by one. A range only says what the guest may
+/// use, and a bridge often carries less.
+pub(crate) fn trunk_vlans(card: &GuestNet) -> impl Iterator<Item = VlanId> {
+    card.trunks
+        .iter()
+        .filter(|range| range.start() == range.end())
+        .filter_map(|range| VlanId::new((*range.start()).into()).ok())
+}
+
 /// Returns the storages of the disks that the guest runs from.
 pub fn storages(guest: &Guest) -> impl Iterator<Item = &str> {
     let disks = guest.config.iter().flat_map(|config| &config.disks);

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::directory::cards;
+use super::directory::{cards, trunk_vlans};
 use super::view::NodeView;
 use super::{Failover, PathState, Stack, StackPort};
 use facts::bond::is_passing;
@@ -176,10 +176,15 @@ pub fn servers(facts: &impl Facts, node: &NodeName) -> Option<Vec<Server>> {
 pub fn guest_networks(facts: &impl Facts) -> GuestNetworks {
     let guests = facts.guests().into_iter().flat_map(|it| &it.here);
     let running = guests.filter(|guest| guest.running != Some(false));
-    running
-        .flat_map(cards)
-        .filter_map(|(card, _)| Some((IfaceName::new(card.bridge.clone()?).ok()?, card.vlan)))
-        .collect()
+
+    let mut networks = GuestNetworks::new();
+    for (card, _) in running.flat_map(cards) {
+        if let Some(Ok(bridge)) = card.bridge.clone().map(IfaceName::new) {
+            networks.extend(trunk_vlans(card).map(|vlan| (bridge.clone(), Some(vlan))));
+            networks.insert((bridge, card.vlan));
+        }
+    }
+    networks
 }
 
 /// Returns the endpoints of the node's addresses and of these guest networks.

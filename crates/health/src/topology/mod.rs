@@ -37,6 +37,7 @@ use facts::name::{IfaceName, NodeName};
 pub use cables::is_between_nodes;
 pub use change::{Change, Harm, HarmKind};
 pub use contradiction::{Contradiction, contradictions};
+pub(crate) use directory::trunk_vlans;
 pub use directory::{network_of, storages};
 pub use evaluate::{Effect, Failures, LostPeer, PortFailure};
 pub use graph::{FarEnd, Graph, GraphNode, GraphPort};

@@ -3,12 +3,12 @@
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::directory::{Directory, HaGuest, PeerNetwork, cards, storages};
+use super::directory::{Directory, HaGuest, PeerNetwork, cards, storages, trunk_vlans};
 use super::graph::Reporter;
 use super::view::{NodeView, RouteChoice, covers};
 use super::{Basis, Defect, Host, Need, Path, Stack};
 use crate::purpose::Purpose;
-use facts::guests::Guest;
+use facts::guests::{Guest, GuestNet};
 use facts::name::{NodeName, VlanId};
 use facts::report::Facts as _;
 use facts::routes::{NextHop, RoutedZone};
@@ -381,7 +381,7 @@ impl Tracer<'_, '_> {
         let mut needs: BTreeMap<Purpose, Need> = BTreeMap::new();
         let trace = |purpose: &Purpose| guest_network(self.view, purpose);
         for guest in running_guests(self.node) {
-            for (card, purpose) in cards(guest) {
+            for (card, purpose) in self.networks_of(guest) {
                 if needs.len() < MAX_NEEDS || needs.contains_key(&purpose) {
                     let need = needs.entry(purpose).or_insert_with_key(trace);
                     add_once(&mut need.guests, guest.id);
@@ -408,6 +408,27 @@ impl Tracer<'_, '_> {
             }
         }
         needs.into_values().collect()
+    }
+
+    /// Returns the networks of a guest's cards, and the VLANs that their trunks name.
+    fn networks_of<'g>(&self, guest: &'g Guest) -> Vec<(&'g GuestNet, Purpose)> {
+        let mut networks = Vec::new();
+        for (card, purpose) in cards(guest) {
+            networks.push((card, purpose));
+
+            // A Linux bridge that is not VLAN-aware ignores `trunks`, and passes all tags.
+            let bridge = card.bridge.as_deref().and_then(|name| self.view.link(name));
+            let Some(bridge) = bridge.filter(|link| {
+                link.kind.as_deref() != Some("bridge") || link.vlan_filtering == Some(true)
+            }) else {
+                continue;
+            };
+            for vlan in trunk_vlans(card) {
+                let (bridge, vlan) = (bridge.name.clone(), Some(vlan.get()));
+                networks.push((card, Purpose::Guests { bridge, vlan }));
+            }
+        }
+        networks
     }
 }
 

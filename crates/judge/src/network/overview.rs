@@ -226,7 +226,17 @@ fn guest_purposes(survey: &Survey<'_>) -> BTreeSet<Purpose> {
     let guests = reports.flat_map(|it| &it.here);
     let configs = guests.filter_map(|guest| guest.config.as_ref());
     let cards = configs.filter(|it| !it.template).flat_map(|it| &it.nets);
-    cards.filter_map(network_of).collect()
+    let mut purposes = BTreeSet::from_iter(cards.filter_map(network_of));
+
+    // Only the graph knows on which bridges the VLANs of a trunk count.
+    for node in survey.topology.graph.nodes.values() {
+        for need in &node.needs {
+            if matches!(need.purpose, Purpose::Guests { .. }) {
+                purposes.insert(need.purpose.clone());
+            }
+        }
+    }
+    purposes
 }
 
 /// Returns the untagged network of each bridge that guests use or can be expected to use.

@@ -14,7 +14,7 @@ use facts::name::{IfaceName, NodeName, VlanId};
 use facts::report::Facts as _;
 
 use super::Health;
-use crate::topology::is_uplink;
+use crate::topology::{is_uplink, trunk_vlans};
 
 /// One VLAN that is missing at one interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -100,7 +100,10 @@ impl Health<'_> {
         for guests in self.enrolled().filter_map(|node| node.seen.guests()) {
             let configs = guests.here.iter().flat_map(|guest| &guest.config);
             for card in configs.flat_map(|config| &config.nets) {
-                if let (Some(bridge), Some(tag)) = (&card.bridge, card.vlan) {
+                let Some(bridge) = &card.bridge else {
+                    continue;
+                };
+                for tag in card.vlan.into_iter().chain(trunk_vlans(card)) {
                     tags.entry(bridge.as_str()).or_default().insert(tag);
                 }
             }

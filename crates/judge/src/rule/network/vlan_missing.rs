@@ -489,6 +489,37 @@ mod tests {
     }
 
     #[test]
+    fn trunk_needs_the_vlans_that_it_names() {
+        let with = |mut fixture: ClusterFixture, trunks: &[std::ops::RangeInclusive<u16>]| {
+            fixture.edit("pve-03", |report| {
+                (card(report).vlan, card(report).trunks) = (None, trunks.to_vec());
+            });
+            fixture
+        };
+
+        let lacking = with(trunk(LACP), &[30..=30, 99..=99]);
+        expect![[r#"critical pve-03/vmbr0: VM 103 "web-3" has no network: VLAN 99 is missing on vmbr0 of pve-03: no path to guest VLAN 99 on vmbr0"#]].assert_eq(&alarms(&lacking));
+        let grid = crate::network::Overview::new(&lacking.scene(), &[]).guest_vlans;
+        let row = grid.iter().find(|row| row.tag == Some(99)).unwrap();
+        assert_eq!(row.state, Some(health::state::State::Broken));
+
+        assert_eq!(alarms(&with(trunk(LACP), &[30..=30, 31..=31])), "");
+        assert_eq!(alarms(&with(trunk(LACP), &[2..=4094, 30..=35])), "");
+        assert_eq!(alarms(&with(stock(3), &[30..=30, 99..=99])), "");
+    }
+
+    #[test]
+    fn vlan_of_a_trunk_is_compared_between_nodes() {
+        let mut fixture = trunk(LACP);
+        fixture.edit("pve-01", |report| card(report).trunks = vec![31..=31]);
+        fixture.edit("pve-02", |report| {
+            let uplink = &mut value(&mut report.bridges)[0].ports[0];
+            uplink.vlans.as_mut().unwrap().last_mut().unwrap().last = vlan(30);
+        });
+        expect![[r#"warning pve-02/vmbr0: VLAN 31 is missing on vmbr0 of pve-02: a guest that moves there would have no network"#]].assert_eq(&alarms(&fixture));
+    }
+
+    #[test]
     fn ha_guest_needs_its_vlan_on_other_nodes() {
         let mut fixture = trunk(LACP);
         migrate_by_ha(&mut fixture);
