@@ -22,7 +22,11 @@ impl From<Outcome> for v1::WhatIfResponse {
             fencing: outcome.fencing.iter().map(fencing).collect(),
             regrouping: outcome.reforming.map(regrouping),
             explanation: outcome.trace,
-            unknowns: outcome.unknown,
+            unknowns: outcome
+                .unknown
+                .into_iter()
+                .chain(outcome.unplaced.map(|servers| servers.to_string()))
+                .collect(),
             need_losses: outcome.needs.iter().map(need_loss).collect(),
             not_checked: outcome.not_checked,
             consequences: outcome.consequences,

@@ -206,6 +206,12 @@ listen = "{enrolment}"
 listen = ""
 [web]
 listen = "127.0.0.1:{page_port}"
+[[switch]]
+name = "sw-a"
+servers = ["nas", "backup", "10.10.0.1"]
+[[switch]]
+name = "sw-b"
+servers = ["nas", "backup", "10.10.0.1"]
 [[dependency]]
 service = "collector"
 on = "external"

@@ -4,6 +4,7 @@
 //! Both apply to all clusters of this collector: patterns and overrides match nodes in any cluster.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use config_file::value::{refused, text, texts, whole_number};
@@ -28,6 +29,7 @@ config_file::keys! {
     check check_switch;
     "name" => name: String = String::new(), switch_name;
     "ports" => ports: Vec<PortPattern> = Vec::new(), ports;
+    "servers" => servers: Vec<String> = Vec::new(), servers;
 }
 
 config_file::keys! {
@@ -116,6 +118,7 @@ impl Config {
         let switches = self.switches.iter().map(|row| DeclaredSwitch {
             name: row.name.clone(),
             ports: row.ports.clone(),
+            servers: row.servers.clone(),
         });
         let dependencies = self.dependencies.iter().filter_map(|row| {
             Some(Dependency {
@@ -147,7 +150,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
     for (row, switch) in config.switches.iter().enumerate() {
         if !switch.name.is_empty() && named.insert(&switch.name, row).is_some() {
             let why = format!(
-                "{:?} is named by two [[switch]]: put all of its ports into one",
+                "{:?} is named by two [[switch]]: put all of its ports and servers into one",
                 switch.name
             );
             found.push(KeyConflict::new("switch.name", why).in_row(row));
@@ -178,10 +181,8 @@ fn check_switch(row: &SwitchRow) -> Vec<KeyConflict> {
         .name
         .is_empty()
         .then(|| KeyConflict::new("name", "is missing"));
-    let ports = row
-        .ports
-        .is_empty()
-        .then(|| KeyConflict::new("ports", "is missing"));
+    let ports = (row.ports.is_empty() && row.servers.is_empty())
+        .then(|| KeyConflict::new("ports", "is missing: list ports, servers or both"));
     name.into_iter().chain(ports).collect()
 }
 
@@ -220,6 +221,26 @@ fn ports(value: &Value<'_>) -> Taken<Vec<PortPattern>> {
         return Err(refused(ALLOWED, "an empty list"));
     }
     Ok(ports)
+}
+
+fn servers(value: &Value<'_>) -> Taken<Vec<String>> {
+    const ALLOWED: &str =
+        "a list of storage ids or addresses in quotes, such as [\"nas\", \"10.0.0.1\"]";
+    let mut servers = Vec::new();
+    for name in texts(value, ALLOWED)? {
+        if !is_storage_id(name) && name.parse::<IpAddr>().is_err() {
+            return Err(refused(ALLOWED, format_args!("{name:?}")));
+        }
+        servers.push(name.to_owned());
+    }
+    Ok(servers)
+}
+
+fn is_storage_id(name: &str) -> bool {
+    name.starts_with(|first: char| first.is_ascii_alphabetic())
+        && name
+            .chars()
+            .all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter))
 }
 
 fn service(value: &Value<'_>) -> Taken<Option<SharedService>> {

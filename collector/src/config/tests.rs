@@ -97,6 +97,15 @@ fn declarations_and_thresholds_are_read() {
 }
 
 #[test]
+fn switch_can_have_only_servers() {
+    let config = parse("[[switch]]\nname = 'sw-a'\nservers = ['nas', 'fd00::1']\n").unwrap();
+    assert_eq!(config.site().switches[0].servers, ["nas", "fd00::1"]);
+
+    assert!(parse("[[switch]]\nname = 'sw-a'\nservers = ['10.0.0.1/24']\n").is_err());
+    assert!(parse("[[switch]]\nname = 'sw-a'\n").is_err());
+}
+
+#[test]
 fn all_declaration_errors_are_reported_with_line_numbers() {
     check_wrong(
         "[[switch]]\n\
@@ -122,8 +131,8 @@ fn all_declaration_errors_are_reported_with_line_numbers() {
         &expect![[r#"
             collector.toml:2: `switch.name` must be a name in quotes, of at most 100 characters, and is ""
             collector.toml:3: `switch.ports` must be a list of ports in quotes, such as ["pve-0[1-8]/eno1"]: "pve-01" names no port: write NODE/INTERFACE, as in pve-0[1-8]/eno1
-            collector.toml:4: unknown key `switch.port`; did you mean `switch.ports`? Known keys: name, ports
-            collector.toml:9: `switch.name` "a" is named by two [[switch]]: put all of its ports into one
+            collector.toml:4: unknown key `switch.port`; did you mean `switch.ports`? Known keys: name, ports, servers
+            collector.toml:9: `switch.name` "a" is named by two [[switch]]: put all of its ports and servers into one
             collector.toml:10: `switch.ports` names */eno1, which already belongs to switch "a"
             collector.toml:11: `switch.name` is missing
             collector.toml:12: `switch.ports` must be a list of ports in quotes, such as ["pve-0[1-8]/eno1"], and is a text

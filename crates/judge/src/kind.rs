@@ -9,6 +9,8 @@ pub(crate) enum Scope {
     Quorum,
     Network,
     Guests,
+    /// Like `Guests`, but a storage or a gateway belongs to the network.
+    GuestsOrServer,
     Return,
     /// The reason stands alone, such as another maintenance.
     NoPromise,
@@ -106,8 +108,9 @@ kinds! {
     StandbyUntested = "standby-untested" => Network,
     /// HA could move a guest to a node that lacks its network or storage.
     GuestStranded = "guest-stranded" => Guests,
-    /// HA could move a guest to a node on which its network was never seen working.
-    PathUnproven = "path-unproven" => Guests,
+    /// HA could move a guest to a node on which its network was never seen working. Or a server
+    /// might be plugged only into the switch that goes down.
+    PathUnproven = "path-unproven" => GuestsOrServer,
     NodeDown = "node-down" => Quorum,
     NodeGoing = "node-going" => Quorum,
     NodeComing = "node-coming" => Quorum,

@@ -89,8 +89,23 @@ impl Site {
         for switch in self.switches() {
             let ports = Vec::from_iter(self.ports_of(switch).iter().map(ToString::to_string));
             text += &format!("[[switch]]\nname = {switch:?}\nports = {ports:?}\n");
+            text += &format!("servers = {:?}\n", self.servers_of(switch));
         }
         text
+    }
+
+    /// Returns the addresses of the hosts that are plugged into a switch, except the collector.
+    pub fn servers_of(&self, switch: &str) -> Vec<String> {
+        let mut servers = Vec::new();
+        for (name, host) in &self.hosts {
+            if name == "collector" || !host.switches.iter().any(|own| own == switch) {
+                continue;
+            }
+            for (_, address) in &host.addresses {
+                servers.extend(address.split('/').next().map(str::to_owned));
+            }
+        }
+        servers
     }
 }
 

@@ -14,6 +14,7 @@ mod monitoring;
 #[cfg(any(test, feature = "testing"))]
 pub mod network_testing;
 mod node;
+mod outage;
 mod past;
 mod port_use;
 #[cfg(any(test, feature = "testing"))]
@@ -34,6 +35,7 @@ pub use freshness::limit_ms;
 pub use identities::{IdentityRecords, NodeIdentities};
 pub use monitoring::{AgentRecord, CollectorRecord, FailingReceiver, Monitoring, RivalCollector};
 pub use node::{HeldFact, Node, NodeFacts};
+pub use outage::{PortOutage, ServerReply};
 pub use past::{
     BondPast, GoingDown, NodePast, PortPast, RememberedValue, Return, Sample, ShutdownProgress,
     SwitchChassis, TransitionTimes,

@@ -9,6 +9,7 @@
 use core::net::IpAddr;
 
 pub use crate::cluster::testing::{ClusterFixture, iface, known, mac, value};
+use crate::topology::DeclaredSwitch;
 use facts::guests::GuestNet;
 use facts::ha::{HaService, ServiceState};
 use facts::ha_config::HaResource;
@@ -152,6 +153,15 @@ fn description(nodes: u32, text: &str, rings: &[&str], switches: &[&str]) -> Str
         site += &format!("cards.nic{number}.switches = ['{switch}']\n");
     }
     site
+}
+
+/// Declares the servers of a switch that LLDP names.
+pub fn declare_servers(fixture: &mut ClusterFixture, switch: &str, servers: &[&str]) {
+    fixture.site.switches.push(DeclaredSwitch {
+        name: switch.to_owned(),
+        ports: Vec::new(),
+        servers: servers.iter().map(ToString::to_string).collect(),
+    });
 }
 
 pub fn number_of(node: &NodeName) -> u32 {

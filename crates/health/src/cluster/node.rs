@@ -111,6 +111,7 @@ impl Node {
             let past = Arc::make_mut(&mut self.past);
             past.learn(&self.seen, &seen, now);
             past.learn_port_use(&seen, now);
+            past.learn_outages(&seen, now);
             past.learn_countdowns(&self.name, &seen, now);
             past.learn_shutdown(&self.name, &seen, now);
         }

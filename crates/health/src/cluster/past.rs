@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{NodeFacts, Now};
+use super::{NodeFacts, Now, PortOutage};
 use crate::cluster::ConnectionState;
 use facts::bond::Bond;
 use facts::bridge::Bridge;
@@ -294,6 +294,8 @@ pub struct BondPast {
 pub struct NodePast {
     pub ports: BTreeMap<IfaceName, PortPast>,
     pub bonds: BTreeMap<IfaceName, BondPast>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub outages: BTreeMap<IfaceName, PortOutage>,
     /// The up and down times of each corosync link to a peer, by corosync's statistics key
     /// (`stats.knet.node2.link0`).
     pub knet: BTreeMap<String, TransitionTimes>,

@@ -401,6 +401,7 @@ pub fn declared(rows: &[(&str, &[&str])]) -> Site {
     let switches = rows.iter().map(|(name, ports)| DeclaredSwitch {
         name: (*name).to_owned(),
         ports: ports.iter().map(pattern).collect(),
+        servers: Vec::new(),
     });
     Site {
         switches: switches.collect(),

@@ -5,7 +5,10 @@ mod edge;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
 use crate::element::Element;
+use crate::purpose;
 use crate::whatif::{FailureMode, Outcome, WhatIf};
 
 pub use edge::{FailureMargin, edge};
@@ -47,7 +50,7 @@ pub fn risks(what_if: &mut WhatIf, depth: Depth) -> Risks {
     let mut parts = Vec::from_iter(what_if.parts().cloned().enumerate());
     parts.retain(|(_, part)| what_if.can_break(part));
 
-    let mut singles = Vec::new();
+    let (mut singles, mut unplaced) = (Vec::new(), BTreeSet::new());
     for (id, part) in parts {
         let mut outcome = what_if.outcome_of(&[(id, FailureMode::Dark)]);
         let rank = (outcome.worst, outcome.rank);
@@ -62,6 +65,14 @@ pub fn risks(what_if: &mut WhatIf, depth: Depth) -> Risks {
             }
         }
         all.risks.push(outcome);
+
+        if let Some(servers) = what_if.unplaced_servers(&[(id, FailureMode::Dark)]) {
+            unplaced.extend(servers.losses.into_iter().map(|loss| loss.purpose));
+        }
+    }
+    if !unplaced.is_empty() {
+        let purposes = purpose::listed(&unplaced);
+        all.not_checked.push(format!("the switch of {purposes}"));
     }
 
     if depth == Depth::Pairs {

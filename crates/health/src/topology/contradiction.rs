@@ -1,9 +1,12 @@
-//! Compares the declared switches with the LLDP neighbours on the same ports.
+//! Compares the declared switches with the LLDP neighbours on the same ports, and their servers with
+//! those that the cluster uses.
 
+use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{PortId, Site, switch};
+use super::{PortId, Site, SwitchOf, Topology, switch};
 use crate::cluster::{Cluster, Now};
+use crate::unknown_name::UnknownName;
 use facts::report::Facts as _;
 
 /// A switch declaration that conflicts with LLDP or with another declaration.
@@ -47,7 +50,72 @@ pub fn contradictions(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradic
         found.extend(shared(chassis, names, &neighbours, site));
     }
     found.extend(twice(cluster, now, site));
+    found.extend(unknown_names(cluster, now, site));
     found
+}
+
+/// Reports an unknown storage of a known switch, and an unknown switch of a known server. Anything
+/// else that is unknown can belong to another cluster of the same collector.
+fn unknown_names(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
+    let mut found = Vec::new();
+    if site.switches.iter().all(|switch| switch.servers.is_empty()) {
+        return found;
+    }
+
+    let topology = Topology::from_cluster(cluster, now, site);
+    let storages = storage_ids(cluster);
+    for declared in &site.switches {
+        let mut errors = Vec::new();
+        if topology.switch_called(&declared.name).is_some() {
+            for name in declared.servers.iter().filter(|_| !storages.is_empty()) {
+                if name.parse::<IpAddr>().is_err() && !storages.contains(name.as_str()) {
+                    errors.push(UnknownName::new("storage", name, &storages));
+                }
+            }
+        } else if declared.ports.is_empty()
+            && declared
+                .servers
+                .iter()
+                .any(|name| topology.has_server(name))
+            && knows_all_switches(&topology)
+        {
+            let labels = topology.switches.values().map(|switch| &switch.label);
+            errors.push(UnknownName::new("switch", &declared.name, labels));
+        }
+
+        found.extend(errors.iter().map(|error| Contradiction {
+            switch: declared.name.clone(),
+            sentence: error.to_string(),
+            seen: Vec::new(),
+        }));
+    }
+    found
+}
+
+fn storage_ids(cluster: &Cluster) -> BTreeSet<&str> {
+    let nodes = cluster.nodes.values();
+    nodes
+        .filter_map(|node| node.seen.storage()?.configured.as_ref())
+        .flatten()
+        .map(|storage| storage.id.as_str())
+        .collect()
+}
+
+/// Whether no switch can be hidden behind a silent node, or behind a port in use that lacks LLDP.
+fn knows_all_switches(topology: &Topology) -> bool {
+    for (name, node) in &topology.graph.nodes {
+        if !node.is_current {
+            return false;
+        }
+        for port in node.ports.keys() {
+            let switch = topology.switch_of(name, port);
+            let is_known = matches!(switch, SwitchOf::Known(_) | SwitchOf::None);
+            if !is_known && node.needs_on(port).next().is_some() {
+                return false;
+            }
+        }
+    }
+    true
 }
 
 fn chassis_of_ports(cluster: &Cluster, now: Now) -> BTreeMap<PortId, String> {

@@ -1,5 +1,6 @@
 //! Evaluates the needs of a graph from which some elements are taken away.
 
+use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::graph::Network;
@@ -22,6 +23,10 @@ pub struct Failures {
     pub networks: BTreeSet<LinkNumber>,
     /// Pairs of switches that no longer reach each other, by their ports.
     pub splits: Vec<[BTreeSet<PortId>; 2]>,
+    /// The servers and routers that fail with their switch.
+    pub servers: BTreeSet<IpAddr>,
+    /// Those that might, because their switch is unknown. See [`Self::with_unplaced_servers`].
+    pub unplaced_servers: BTreeSet<IpAddr>,
     /// Whether something outside the nodes fails, which any untraced path can depend on.
     pub is_outside: bool,
     /// Whether fast LACP drops a mute port before corosync's token times out.
@@ -71,6 +76,19 @@ impl Failures {
         let own = self.interfaces.entry(node.clone()).or_default();
         let known = own.entry(interface.clone()).or_insert(failure);
         *known = failure.max(*known);
+    }
+
+    /// Returns the worst case, in which the servers with an unknown switch fail too.
+    pub fn with_unplaced_servers(&self) -> Self {
+        Self {
+            servers: &self.servers | &self.unplaced_servers,
+            ..self.clone()
+        }
+    }
+
+    fn has_server_of(&self, path: &Path) -> bool {
+        let mut servers = path.servers.iter();
+        servers.any(|address| self.servers.contains(address))
     }
 
     pub(crate) fn is_down(&self, node: &NodeName) -> bool {
@@ -439,6 +457,7 @@ impl<'a> Local<'a> {
         };
         let touches_path = |path: &Path| {
             self.breaks(&path.stack)
+                || self.failures.has_server_of(path)
                 || path.stack.ports.iter().any(touches_port)
                 || path
                     .hosts
@@ -528,6 +547,10 @@ impl<'a> Local<'a> {
     }
 
     fn path(&self, path: &Path) -> PathState {
+        if self.failures.has_server_of(path) {
+            return PathState::Down;
+        }
+
         let hosts = path.hosts.iter().map(|host| self.host(host));
         // Beside an uplink, a cable to another node leads only to that node.
         let has_uplink =

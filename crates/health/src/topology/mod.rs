@@ -6,7 +6,8 @@
 //! simulations and the gate all call that function.
 //!
 //! [`Topology`] adds the switches. A switch is identified by the operator's declaration
-//! ([`Site`]), else by LLDP, else by its LACP system.
+//! ([`Site`]), else by LLDP, else by its LACP system. It also knows which switches a [`Server`]
+//! depends on.
 
 mod cables;
 mod change;
@@ -18,6 +19,7 @@ mod graph;
 mod need;
 mod pattern;
 mod place;
+mod server;
 pub(crate) mod signal;
 mod site;
 mod stack;
@@ -28,6 +30,7 @@ mod tests;
 mod trace;
 mod view;
 
+use core::net::IpAddr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -45,6 +48,7 @@ pub use graph::{Reporter, guest_need};
 pub use need::{Basis, Host, Need, Path};
 pub use pattern::{BadPortPattern, PortPattern};
 pub use place::{claims, place};
+pub use server::Server;
 pub use site::{CollectorMachine, DeclaredSwitch, Dependency, ServicePlace, SharedService, Site};
 pub use stack::{BondRequirement, Defect, Failover, PortGrouping, Stack, StackPort};
 pub use stack::{is_nic, is_port, is_uplink};
@@ -68,6 +72,7 @@ pub struct Topology {
     /// The ports of the nodes that report.
     pub ports: BTreeMap<PortId, SwitchOf>,
     pub switches: BTreeMap<SwitchId, Switch>,
+    pub servers: BTreeMap<IpAddr, Server>,
 }
 
 impl Topology {
@@ -81,6 +86,7 @@ impl Topology {
             ..Self::default()
         };
         switch::find(&mut topology, cluster, now, site);
+        topology.servers = server::find(&topology, cluster, site);
         topology
     }
 

@@ -57,6 +57,8 @@ pub struct Path {
     pub relays: BTreeSet<NodeName>,
     /// The nodes that run the router or the server, themselves or in a guest.
     pub hosts: Vec<Host>,
+    /// The addresses of the router and the server, unless they run in the cluster.
+    pub servers: Vec<IpAddr>,
     /// Whether the path is used only after another one has failed.
     pub is_backup: bool,
     /// Whether a route leads the traffic away from the interface that has the node's own address.

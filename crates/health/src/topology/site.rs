@@ -28,12 +28,16 @@ pub struct CollectorMachine {
     pub hardware_addresses: BTreeSet<HardwareAddress>,
 }
 
-/// A switch that the operator named, with the node ports that are plugged into it.
+/// A switch that the operator named, with the node ports and the servers that are plugged into it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeclaredSwitch {
     pub name: String,
+    /// Empty if LLDP knows the switch by this name.
     pub ports: Vec<PortPattern>,
+    /// Storage ids and addresses.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub servers: Vec<String>,
 }
 
 /// A service that the cluster depends on, and the place where it runs.

@@ -18,6 +18,7 @@ fn declared(rows: &[(&str, &str)]) -> Site {
     let switches = rows.iter().map(|(name, ports)| DeclaredSwitch {
         name: (*name).to_owned(),
         ports: vec![PortPattern::new(ports).unwrap()],
+        servers: Vec::new(),
     });
     Site {
         switches: switches.collect(),

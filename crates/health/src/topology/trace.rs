@@ -177,12 +177,13 @@ impl Tracer<'_, '_> {
                 let entry = self.view.neighbour(address, &hop.interface);
                 self.directory.host_of(address, name, entry)
             };
-            let hosts: Vec<_> = hop
-                .gateway
-                .into_iter()
-                .chain(server)
-                .filter_map(host)
-                .collect();
+            let (mut hosts, mut servers) = (Vec::new(), Vec::new());
+            for address in hop.gateway.into_iter().chain(server) {
+                match host(address) {
+                    Some(host) => hosts.push(host),
+                    None => servers.push(address),
+                }
+            }
             let mut stack = Stack::below(self.view, &hop.interface);
             let first = hop.gateway.or(server).and_then(host);
             if first.is_some_and(|first| first.node == *name) && stack.defect.is_none() {
@@ -192,6 +193,7 @@ impl Tracer<'_, '_> {
                 gateway: hop.gateway,
                 destination: server.or(hop.gateway),
                 hosts,
+                servers,
                 is_backup,
                 ..stack.into()
             }

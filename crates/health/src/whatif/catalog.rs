@@ -205,6 +205,14 @@ impl Catalog {
                 failures.fail(node, port, failure);
             }
         }
+
+        let mut ids = BTreeSet::new();
+        for (part, _) in &switches {
+            if let Element::Switch(name) = part {
+                ids.extend(topology.switches.keys().find(|id| id.0 == *name));
+            }
+        }
+        topology.fail_servers(&ids, &mut failures);
         failures
     }
 }

@@ -1,6 +1,7 @@
 //! Sorts the graph's effects into those on quorum and those on storage, guests and other networks.
 
-use std::collections::BTreeMap;
+use core::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::WhatIf;
 use super::catalog::ItemId;
@@ -9,7 +10,7 @@ use super::mask::NodeMask;
 use super::present::MAX_LINKS;
 use crate::element::Element;
 use crate::purpose::Purpose;
-use crate::topology::{Effect, Failures, Host, PathState};
+use crate::topology::{Effect, Failures, Host, Need, PathState};
 use facts::name::NodeName;
 use facts::report::Facts as _;
 
@@ -54,6 +55,37 @@ pub struct NeedLoss {
     pub guests: Vec<u32>,
     /// The failed node that runs the server or the router.
     pub host: Option<Host>,
+    /// The servers and routers on its paths that fail with a switch.
+    pub servers: BTreeSet<IpAddr>,
+}
+
+impl NeedLoss {
+    pub(super) fn new(need: &Need, state: PathState) -> Self {
+        Self {
+            purpose: need.purpose.clone(),
+            nodes: Vec::new(),
+            is_certain: state == PathState::Down,
+            is_vital: false,
+            has_job: false,
+            is_traced: need.is_traced(),
+            guests: Vec::new(),
+            host: None,
+            servers: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn add(&mut self, node: &NodeName, need: &Need, failed_servers: &BTreeSet<IpAddr>) {
+        self.is_vital |= need.is_vital();
+        self.has_job |= need.has_job;
+        if self.nodes.last() != Some(node) {
+            self.nodes.push(node.clone());
+            self.guests.extend(&need.guests);
+        }
+
+        let servers = need.paths.iter().flat_map(|path| &path.servers);
+        self.servers
+            .extend(servers.filter(|address| failed_servers.contains(*address)));
+    }
 }
 
 impl Impact {
@@ -256,24 +288,13 @@ fn add_loss<'a>(
     let loss = losses.entry((&need.purpose, state, is_vital, is_traced));
     let loss = loss.or_insert_with(|| {
         let mut hosts = need.paths.iter().flat_map(|path| &path.hosts);
+        let host = hosts.find(|host| failures.nodes.contains(&host.node));
         NeedLoss {
-            purpose: need.purpose.clone(),
-            nodes: Vec::new(),
-            is_certain: state == PathState::Down,
-            is_vital,
-            has_job: false,
-            is_traced,
-            guests: Vec::new(),
-            host: hosts
-                .find(|host| failures.nodes.contains(&host.node))
-                .cloned(),
+            host: host.cloned(),
+            ..NeedLoss::new(need, state)
         }
     });
-    loss.has_job |= need.has_job;
-    if loss.nodes.last() != Some(effect.node) {
-        loss.nodes.push(effect.node.clone());
-        loss.guests.extend(&need.guests);
-    }
+    loss.add(effect.node, need, &failures.servers);
 }
 
 /// Losses that read as one statement: the same nodes lose them, for the same reason.
@@ -281,8 +302,8 @@ fn add_loss<'a>(
 pub struct LossGroup<'a> {
     pub first: &'a NeedLoss,
     pub purposes: Vec<&'a Purpose>,
-    pub nodes: std::collections::BTreeSet<&'a NodeName>,
-    pub guests: std::collections::BTreeSet<u32>,
+    pub nodes: BTreeSet<&'a NodeName>,
+    pub guests: BTreeSet<u32>,
 }
 
 impl<'a> LossGroup<'a> {

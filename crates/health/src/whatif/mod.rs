@@ -22,6 +22,7 @@ mod reach;
 mod sentence;
 #[cfg(test)]
 pub(crate) mod tests;
+mod unplaced;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -39,6 +40,7 @@ pub use impact::LossGroup;
 pub use impact::NeedLoss;
 pub use outcome::{Fencing, NetworkLoss, Outcome, Partition, Rank, Reforming};
 pub use present::NotKnown;
+pub use unplaced::UnplacedServers;
 
 use catalog::{Catalog, Item, ItemId};
 use present::Present;
@@ -140,7 +142,10 @@ impl WhatIf {
     /// Simulates the failures in `hypothesis`. Fails if it names a part that does not exist.
     pub fn play(&mut self, hypothesis: &Hypothesis) -> Result<Outcome, UnknownName> {
         let failed = self.failed(hypothesis)?;
-        Ok(self.outcome_of(&failed))
+        Ok(Outcome {
+            unplaced: self.unplaced_servers(&failed),
+            ..self.outcome_of(&failed)
+        })
     }
 
     pub fn failed(

@@ -2,7 +2,7 @@
 
 use super::mask::NodeMask;
 use super::play::PlayResult;
-use super::{Certainty, FENCES_AFTER_S, Failure, NeedLoss, WATCHDOG_MS, WhatIf};
+use super::{Certainty, FENCES_AFTER_S, Failure, NeedLoss, UnplacedServers, WATCHDOG_MS, WhatIf};
 use facts::ha::Armed;
 use facts::name::{LinkNumber, NodeName};
 
@@ -86,6 +86,8 @@ pub struct Outcome {
     pub gone: Vec<NodeName>,
     pub networks: Vec<NetworkLoss>,
     pub needs: Vec<NeedLoss>,
+    /// What else is lost if servers are plugged into a failed switch. A ranking of risks leaves it out.
+    pub unplaced: Option<UnplacedServers>,
     pub fencing: Vec<Fencing>,
     /// The time that corosync needs to form a new membership. `None` if no membership changes, or
     /// if no node reports the timeouts.
@@ -151,6 +153,7 @@ impl WhatIf {
             gone: self.names(&result.removed),
             networks: self.networks(result),
             needs: result.affected.needs.clone(),
+            unplaced: None,
             not_checked: self.not_checked(Some(result)),
             fencing: self.fencing(result),
             reforming: self.reforming(result),

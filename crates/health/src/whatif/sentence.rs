@@ -504,7 +504,7 @@ impl WhatIf {
         };
         if result.failed.iter().any(is_split) && !result.affected.needs.is_empty() {
             unknown.push(
-                "No node can tell on which of the two switches a server or a router is.".to_owned(),
+                "Servers and routers count as being on either of the two switches.".to_owned(),
             );
         }
         unknown.extend(self.unknown_paths(is_in_doubt, is_struck));
@@ -608,7 +608,7 @@ impl WhatIf {
             )
         }) {
             lines.push(
-                "servers, routers and other switches that are plugged into a failed switch"
+                "other devices on a failed switch, such as switches and the guests' routers"
                     .to_owned(),
             );
         }

@@ -31,10 +31,12 @@ pub(super) fn evaluate(
     dark: &Outcome,
     reasons: &mut Vec<Reason>,
 ) {
-    let groups = LossGroup::of(&dark.needs, |loss| answer(case, loss));
+    let groups = LossGroup::of(&dark.needs, |loss| {
+        (answer(case, loss), loss.servers.clone())
+    });
     reasons.extend(groups.iter().map(|group| lost(case, what_if, group, dark)));
     let unread = unread(case, what_if);
-    reasons.extend(kept(case, &groups).filter(|_| unread.is_none()));
+    reasons.extend(kept(case, &groups).filter(|_| unread.is_none() && dark.unplaced.is_none()));
     if !dark.not_checked.is_empty() {
         let text = Text::new("not checked", dark.not_checked.join("; "));
         reasons.push(Reason::note(ReasonKind::NotChecked, Element::Cluster, text));
@@ -47,6 +49,7 @@ pub(super) fn evaluate(
         return;
     }
     reasons.extend(unread);
+    reasons.extend(unplaced_servers(case, what_if, dark));
     reasons.extend(dark.networks.iter().map(corosync_link));
     reasons.extend(untested_standbys(case, what_if, dark));
     if dark.is_quorum_kept() == Certainty::Yes {
@@ -151,7 +154,7 @@ fn answer(case: &Case<'_>, loss: &NeedLoss) -> Answer {
 }
 
 /// Describes a loss, with the guests first: `32 guests would lose storage and network`.
-fn loss_text(what_if: &WhatIf, group: &LossGroup<'_>, outcome: &Outcome) -> Text {
+fn loss_text(what_if: &WhatIf, group: &LossGroup<'_>, losses: &[NeedLoss]) -> Text {
     let verb = if group.first.is_certain {
         "would"
     } else {
@@ -164,7 +167,7 @@ fn loss_text(what_if: &WhatIf, group: &LossGroup<'_>, outcome: &Outcome) -> Text
     );
 
     let names = what_if.guest_names(group);
-    let harm = harm(group, outcome);
+    let harm = harm(group, losses);
     match (group.guests.len(), group.purposes.len()) {
         (0, 1) => Text::from(all),
         (0, count) => {
@@ -180,9 +183,9 @@ fn loss_text(what_if: &WhatIf, group: &LossGroup<'_>, outcome: &Outcome) -> Text
 }
 
 /// Says what each guest of the group loses.
-fn harm(group: &LossGroup<'_>, outcome: &Outcome) -> &'static str {
+fn harm(group: &LossGroup<'_>, losses: &[NeedLoss]) -> &'static str {
     let (mut without_storage, mut without_network) = (BTreeSet::new(), BTreeSet::new());
-    for loss in &outcome.needs {
+    for loss in losses {
         if !group.purposes.contains(&&loss.purpose) {
             continue;
         }
@@ -209,7 +212,7 @@ fn harm(group: &LossGroup<'_>, outcome: &Outcome) -> &'static str {
 
 fn lost(case: &Case<'_>, what_if: &WhatIf, group: &LossGroup<'_>, outcome: &Outcome) -> Reason {
     let (first, names) = (group.first, case.request.names());
-    let mut text = loss_text(what_if, group, outcome);
+    let mut text = loss_text(what_if, group, &outcome.needs);
     if first.has_job {
         text = text.and("a running job writes to it");
     }
@@ -229,6 +232,10 @@ fn lost(case: &Case<'_>, what_if: &WhatIf, group: &LossGroup<'_>, outcome: &Outc
         None if !first.is_certain => (
             "its path is not known well enough".to_owned(),
             Some(outcome.unknown.join(" ")).filter(|it| !it.is_empty()),
+        ),
+        None if !first.servers.is_empty() => (
+            format!("the only way to {} is through {names}", enumerated(&first.servers)),
+            Some("Connect that machine to a second switch first, and declare it there in collector.toml. Or stop what depends on it.".to_owned()),
         ),
         None if case.request.things.is_empty() => (
             format!("the traffic passes through {names}"),
@@ -250,6 +257,29 @@ fn lost(case: &Case<'_>, what_if: &WhatIf, group: &LossGroup<'_>, outcome: &Outc
         (_, None) => Element::Cluster,
     };
     Reason::new(answer(case, first), kind, subject, text.and(&why)).remedy_in_steps(remedy)
+}
+
+/// Warns of each storage in use, and of the gateway, that might be plugged only into a requested switch.
+fn unplaced_servers(case: &Case<'_>, what_if: &WhatIf, dark: &Outcome) -> Vec<Reason> {
+    let Some(unplaced) = &dark.unplaced else {
+        return Vec::new();
+    };
+
+    let mut reasons = Vec::new();
+    for group in LossGroup::of(&unplaced.losses, |loss| loss.purpose.clone()) {
+        let servers = enumerated(&group.first.servers);
+        let text = loss_text(what_if, &group, &unplaced.losses).and(&format!(
+            "{servers} might be plugged only into {}",
+            case.request.names()
+        ));
+        let subject = match &group.first.purpose {
+            Purpose::Storage(id) => Element::Storage(id.clone()),
+            _ => Element::Gateway(servers),
+        };
+        let reason = Reason::warning(ReasonKind::PathUnproven, subject, text);
+        reasons.push(reason.remedy(unplaced.remedy()));
+    }
+    reasons
 }
 
 /// Returns a reason if some member's needs are not all known. Any of them can use the switch.

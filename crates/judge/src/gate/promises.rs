@@ -70,6 +70,10 @@ impl Reason {
             Scope::Quorum => Some(Promise::Quorum),
             Scope::Network => Some(Promise::Network),
             Scope::Guests => Some(Promise::Guests),
+            Scope::GuestsOrServer => match self.subject {
+                Element::Storage(_) | Element::Gateway(_) => Some(Promise::Network),
+                _ => Some(Promise::Guests),
+            },
             Scope::Return => Some(Promise::Return),
             Scope::NoPromise => None,
             Scope::BySubject => of_subject(&self.subject),

@@ -46,7 +46,7 @@ pub struct Route {
     pub narrowest: Option<(Element, u32)>,
     pub redundant: Vec<Element>,
     pub single_points: Vec<Element>,
-    /// The ports whose switch is not identified.
+    /// The ports and storages whose switch is not identified.
     pub unknown_switches: Vec<Element>,
     /// The problems that belong to neither end.
     pub problems: Vec<String>,
@@ -400,8 +400,12 @@ impl Way<'_> {
                 }
             }
         }
-        for switch in switches.iter().filter_map(|id| topology.switches.get(*id)) {
+        for (id, switch) in switches
+            .iter()
+            .filter_map(|id| topology.switches.get_key_value(*id))
+        {
             let mut failures = unplaced.clone();
+            topology.fail_servers(&BTreeSet::from([id]), &mut failures);
             for (node, port) in &switch.ports {
                 failures.fail(node, port, PortFailure::Dark);
             }
@@ -421,6 +425,13 @@ impl Way<'_> {
             }
 
             match self.state(&failures) {
+                Some(PathState::Up)
+                    if self.state(&failures.with_unplaced_servers()) != Some(PathState::Up) =>
+                {
+                    if let Purpose::Storage(id) = &self.source.1.purpose {
+                        add_once(&mut route.unknown_switches, Element::Storage(id.clone()));
+                    }
+                }
                 Some(PathState::Up) => route.redundant.push(thing),
                 Some(PathState::Down) => route.single_points.push(thing),
                 Some(PathState::Unknown) | None => {}

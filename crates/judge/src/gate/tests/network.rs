@@ -3,6 +3,7 @@
 mod changes;
 mod meshes;
 mod options;
+mod servers;
 mod tested;
 
 use super::*;
@@ -165,6 +166,8 @@ fn node_that_runs_router_or_storage_is_part_of_the_path() {
 #[test]
 fn standby_port_warns_until_it_has_carried_the_traffic() {
     let mut fixture = trunk(ACTIVE_BACKUP);
+    declare_servers(&mut fixture, "sw-a", &[NAS, GATEWAY]);
+    declare_servers(&mut fixture, "sw-b", &[NAS, GATEWAY]);
     let untested = |fixture: &ClusterFixture| {
         let mut reasons = take_down(fixture, "sw-a").reasons;
         reasons.retain(|it| it.kind == ReasonKind::StandbyUntested && it.answer == Answer::Warn);

@@ -1,7 +1,9 @@
 //! Tests the lines that a verdict has for the four promises.
 
 use super::*;
-use crate::network_testing::{ACTIVE_BACKUP, disconnect, separate, stock, trunk};
+use crate::network_testing::{
+    ACTIVE_BACKUP, GATEWAY, NAS, declare_servers, disconnect, separate, stock, trunk,
+};
 use facts::report::Family;
 
 /// Checks that the lines agree with the answer and the reasons, and that no objection is hidden.
@@ -173,7 +175,10 @@ fn warning_does_not_repeat_the_votes() {
 #[test]
 fn untested_standby_port_leads_the_warning_about_its_switch() {
     let switch = [Element::Switch("sw-a".to_owned())];
-    let verdict = without_these(&trunk(ACTIVE_BACKUP), &switch);
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    declare_servers(&mut fixture, "sw-a", &[NAS, GATEWAY]);
+    declare_servers(&mut fixture, "sw-b", &[NAS, GATEWAY]);
+    let verdict = without_these(&fixture, &switch);
     assert_eq!(verdict.reasons[0].kind, ReasonKind::StandbyUntested);
     expect![[r#"
         Quorum Warn: switch sw-a can keep its links up and drop all traffic
@@ -184,7 +189,7 @@ fn untested_standby_port_leads_the_warning_about_its_switch() {
           Warn Some(Quorum): switch sw-a can keep its links up and drop all traffic
           Go Some(Quorum): 3 of 3 votes remain, 2 needed
           Go Some(Network): every node keeps a path to its storages and networks
-        not checked: the return of switch sw-a; whether quorate-collector depends on switch sw-a; servers, routers and other switches that are plugged into a failed switch; manual mounts and other traffic outside Proxmox VE"#]].assert_eq(&lines(&verdict));
+        not checked: the return of switch sw-a; whether quorate-collector depends on switch sw-a; other devices on a failed switch, such as switches and the guests' routers; manual mounts and other traffic outside Proxmox VE"#]].assert_eq(&lines(&verdict));
 }
 
 #[test]

@@ -28,6 +28,7 @@ fn start(site: Site) -> (Simulator, ClusterFixture) {
         fixture.site.switches.push(DeclaredSwitch {
             name: name.to_owned(),
             ports: ports.collect(),
+            servers: site.servers_of(name),
         });
     }
     (simulator, fixture)

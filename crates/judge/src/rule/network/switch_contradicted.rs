@@ -38,6 +38,12 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     }
     let finding = |(switch, found): (String, Vec<health::topology::Contradiction>)| {
         let sentences: Vec<String> = found.iter().map(|one| one.sentence.clone()).collect();
+        let remedy = if found.iter().all(|conflict| conflict.seen.is_empty()) {
+            "Correct [[switch]] in collector.toml, and restart the collector."
+        } else {
+            "Follow the cable of the port that sees a different switch than the others. If it is where it belongs, \
+             correct [[switch]] in collector.toml, and restart the collector."
+        };
         let seen = found.into_iter().flat_map(|one| one.seen);
         let headline = format!("the cabling of switch {switch} contradicts collector.toml");
         let text = Text::new(headline, sentences.join("; "));
@@ -45,10 +51,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         seen.fold(finding, |finding, ((node, iface), chassis)| {
             finding.seen_in(&node, Family::Lldp, format!("{iface}: chassis {chassis}"))
         })
-        .remedy(
-            "Follow the cable of the port that sees a different switch than the others. If it is where it belongs, \
-             correct [[switch]] in collector.toml, and restart the collector.",
-        )
+        .remedy(remedy)
         .undo("Put the former [[switch]] back.")
     };
     of_switch.into_iter().map(finding).collect()
@@ -67,6 +70,7 @@ mod tests {
             .map(|(name, ports)| DeclaredSwitch {
                 name: (*name).to_owned(),
                 ports: vec![PortPattern::new(ports).unwrap()],
+                servers: Vec::new(),
             })
             .collect();
     }

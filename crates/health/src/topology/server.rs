@@ -1,0 +1,242 @@
+//! Finds the switches that storage servers and routers outside the cluster depend on.
+//!
+//! No node can read that. It is declared, or learnt while a switch is down.
+
+use core::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Failures, PathState, Site, Switch, SwitchBasis, SwitchId, SwitchOf, Topology};
+use crate::cluster::{Cluster, PortOutage, ServerReply};
+use crate::purpose::Purpose;
+use facts::name::{IfaceName, NodeName};
+
+/// A machine outside the cluster that a path leads to, or through.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Server {
+    /// The ids of the storages that it serves.
+    pub storages: BTreeSet<String>,
+    /// The switches that it is declared for. Any one of them is enough.
+    declared: BTreeSet<SwitchId>,
+    /// The switches at which the nodes' paths to it begin.
+    reached_over: BTreeSet<SwitchId>,
+    /// The switches without which it kept answering.
+    survived: BTreeSet<SwitchId>,
+    /// The switches with which it stopped answering.
+    failed_with: BTreeSet<SwitchId>,
+}
+
+impl Server {
+    fn is_called(&self, address: IpAddr, name: &str) -> bool {
+        self.storages.contains(name) || name.parse() == Ok(address)
+    }
+
+    /// Returns whether it is still reached after the `failed` switches have joined the `dark` ones.
+    fn state(&self, failed: &BTreeSet<&SwitchId>, dark: &BTreeSet<&SwitchId>) -> PathState {
+        let has_failed = |switch: &SwitchId| failed.contains(switch);
+        let is_down = |switch: &SwitchId| failed.contains(switch) || dark.contains(switch);
+
+        // This outweighs a declaration, because one of two cables can be dead.
+        if self.failed_with.iter().any(has_failed) {
+            return PathState::Down;
+        }
+        if self.declared.iter().any(has_failed) && self.declared.iter().all(is_down) {
+            return PathState::Down;
+        }
+        if !self.declared.is_empty() || !self.reached_over.iter().any(has_failed) {
+            return PathState::Up;
+        }
+
+        // It has survived its switches only one at a time.
+        let down = Vec::from_iter(self.reached_over.iter().filter(|switch| is_down(switch)));
+        match down.as_slice() {
+            [only] if self.survived.contains(*only) => PathState::Up,
+            _ => PathState::Unknown,
+        }
+    }
+}
+
+impl Topology {
+    /// Adds the servers that fail with these switches, and those that might.
+    pub fn fail_servers(&self, switches: &BTreeSet<&SwitchId>, failures: &mut Failures) {
+        if switches.is_empty() {
+            return;
+        }
+
+        let mut dark = BTreeSet::new();
+        for (id, switch) in &self.switches {
+            if self.is_dark(switch) {
+                dark.insert(id);
+            }
+        }
+
+        for (address, server) in &self.servers {
+            match server.state(switches, &dark) {
+                PathState::Down => failures.servers.insert(*address),
+                PathState::Unknown => failures.unplaced_servers.insert(*address),
+                PathState::Up => continue,
+            };
+        }
+    }
+
+    /// Finds a switch by the name that it has in collector.toml or LLDP, or by its chassis id.
+    pub(super) fn switch_called(&self, name: &str) -> Option<&SwitchId> {
+        let (id, _) = self.switches.iter().find(|(id, switch)| {
+            switch.basis != SwitchBasis::Lacp && (id.0 == name || switch.label == name)
+        })?;
+        Some(id)
+    }
+
+    pub(super) fn has_server(&self, name: &str) -> bool {
+        let mut servers = self.servers.iter();
+        servers.any(|(address, server)| server.is_called(*address, name))
+    }
+
+    fn is_dark(&self, switch: &Switch) -> bool {
+        switch.ports.iter().all(|(node, port)| {
+            let node = self.graph.nodes.get(node);
+            let port = node.and_then(|node| node.ports.get(port));
+            port.is_some_and(|port| port.state == PathState::Down)
+        })
+    }
+}
+
+pub(super) fn find(
+    topology: &Topology,
+    cluster: &Cluster,
+    site: &Site,
+) -> BTreeMap<IpAddr, Server> {
+    let mut servers = on_paths(topology);
+
+    for declared in &site.switches {
+        let Some(switch) = topology.switch_called(&declared.name) else {
+            continue;
+        };
+        for (address, server) in &mut servers {
+            let mut names = declared.servers.iter();
+            if names.any(|name| server.is_called(*address, name)) {
+                server.declared.insert(switch.clone());
+            }
+        }
+    }
+
+    for (id, switch) in &topology.switches {
+        let Some(outage) = SwitchOutage::latest(cluster, switch) else {
+            continue;
+        };
+        for (address, server) in &mut servers {
+            match outage.state_of(topology, *address) {
+                PathState::Up => server.survived.insert(id.clone()),
+                PathState::Down => server.failed_with.insert(id.clone()),
+                PathState::Unknown => continue,
+            };
+        }
+    }
+    servers
+}
+
+fn on_paths(topology: &Topology) -> BTreeMap<IpAddr, Server> {
+    let mut servers: BTreeMap<IpAddr, Server> = BTreeMap::new();
+    for (name, node) in topology.graph.current() {
+        for need in &node.needs {
+            for path in &need.paths {
+                for address in &path.servers {
+                    let server = servers.entry(*address).or_default();
+                    if let Purpose::Storage(id) = &need.purpose
+                        && path.destination == Some(*address)
+                    {
+                        server.storages.insert(id.clone());
+                    }
+                    for port in &path.stack.ports {
+                        if let SwitchOf::Known(switch) = topology.switch_of(name, &port.name) {
+                            server.reached_over.insert(switch.clone());
+                        }
+                    }
+                }
+            }
+        }
+    }
+    servers
+}
+
+/// A time in which no port of a switch had a link.
+struct SwitchOutage<'a> {
+    cluster: &'a Cluster,
+    ports: Vec<(&'a NodeName, &'a PortOutage)>,
+    /// When the last port had been down for long enough to trust the tests.
+    settled_ms: u64,
+}
+
+impl<'a> SwitchOutage<'a> {
+    fn latest(cluster: &'a Cluster, switch: &'a Switch) -> Option<Self> {
+        // The ports of a single node cannot tell a dead switch from a pulled cable.
+        if switch.ports.first()?.0 == switch.ports.last()?.0 {
+            return None;
+        }
+
+        let mut ports = Vec::new();
+        for (node, port) in &switch.ports {
+            ports.push((node, port_outage(cluster, node, port)?));
+        }
+        let from_ms = ports.iter().map(|(_, outage)| outage.from_ms).max()?;
+        Some(Self {
+            cluster,
+            ports,
+            settled_ms: from_ms.saturating_add(PortOutage::SETTLED_MS),
+        })
+    }
+
+    /// Returns whether the nodes that had another way to the server got answers. They must agree.
+    fn state_of(&self, topology: &Topology, address: IpAddr) -> PathState {
+        let mut replies = Vec::new();
+        for (node, outage) in &self.ports {
+            if self.had_other_port(topology, node, address) {
+                replies.extend(outage.servers.get(&address).copied());
+            }
+        }
+
+        let (mut has_answered, mut has_missed, mut state) = (false, false, PathState::Unknown);
+        for reply in replies {
+            has_answered |= matches!(reply, ServerReply::Answered(_));
+            has_missed |= matches!(reply, ServerReply::Interrupted | ServerReply::Silent(_));
+            match reply {
+                ServerReply::Answered(at_ms) if self.covers(at_ms) => state = PathState::Up,
+                ServerReply::Silent(at_ms) if self.covers(at_ms) => state = PathState::Down,
+                _ => {}
+            }
+        }
+
+        if has_answered && has_missed {
+            return PathState::Unknown;
+        }
+        state
+    }
+
+    fn covers(&self, at_ms: u64) -> bool {
+        at_ms >= self.settled_ms && self.ports.iter().all(|(_, outage)| outage.covers(at_ms))
+    }
+
+    /// Whether one of the node's ports towards the server has kept its link since before the tests.
+    fn had_other_port(&self, topology: &Topology, name: &NodeName, address: IpAddr) -> bool {
+        let Some(node) = topology.graph.nodes.get(name) else {
+            return false;
+        };
+
+        node.needs
+            .iter()
+            .flat_map(|need| &need.paths)
+            .filter(|path| path.servers.contains(&address))
+            .flat_map(|path| &path.stack.ports)
+            .any(|port| match port_outage(self.cluster, name, &port.name) {
+                Some(outage) => outage.until_ms.is_some_and(|ms| ms < self.settled_ms),
+                None => port.state == PathState::Up,
+            })
+    }
+}
+
+fn port_outage<'a>(
+    cluster: &'a Cluster,
+    node: &NodeName,
+    port: &IfaceName,
+) -> Option<&'a PortOutage> {
+    cluster.nodes.get(node)?.past.outages.get(port)
+}
