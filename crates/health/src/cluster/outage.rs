@@ -1,5 +1,5 @@
-//! Remembers which servers kept answering while a port had no link. If the port's whole switch was
-//! down, that shows whether they depend on it.
+//! Remembers which servers fell silent while a port had no link. If the port's whole switch was
+//! down, they depend on it.
 
 use core::net::IpAddr;
 use std::collections::BTreeMap;
@@ -29,11 +29,8 @@ pub struct PortOutage {
 #[serde(rename_all = "snake_case")]
 pub enum ServerReply {
     Awaited,
-    /// It missed a test early on. Later answers prove nothing, because a switch that boots can bring
-    /// up the server's port before those of the nodes.
-    Interrupted,
-    /// It answered all tests up to this time.
-    Answered(u64),
+    /// It answered after the outage had settled.
+    Answered,
     /// It was still silent at this time.
     Silent(u64),
 }
@@ -63,19 +60,20 @@ impl PortOutage {
             return;
         };
         let at_ms = u64::try_from(tests.read_at_ms).unwrap_or_default();
-        let is_settled = at_ms >= self.from_ms.saturating_add(Self::SETTLED_MS);
+        if at_ms < self.from_ms.saturating_add(Self::SETTLED_MS) {
+            return;
+        }
 
         for echo in server_echoes(facts) {
-            let Some(reply) = self.servers.get_mut(&echo.destination) else {
+            let Some(reply @ ServerReply::Awaited) = self.servers.get_mut(&echo.destination) else {
                 continue;
             };
-            *reply = match (*reply, echo.delivery) {
-                (ServerReply::Answered(_) | ServerReply::Silent(_), _) => continue,
-                (_, Some(Delivery::Lost)) if is_settled => ServerReply::Silent(at_ms),
-                (_, Some(Delivery::Lost) | None) => ServerReply::Interrupted,
-                (ServerReply::Awaited, Some(_)) if is_settled => ServerReply::Answered(at_ms),
-                (_, Some(_)) => continue,
-            };
+
+            if echo.is_answered() {
+                *reply = ServerReply::Answered;
+            } else if echo.delivery == Some(Delivery::Lost) || echo.is_unresolved {
+                *reply = ServerReply::Silent(at_ms);
+            }
         }
     }
 }

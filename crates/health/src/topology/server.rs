@@ -1,6 +1,7 @@
 //! Finds the switches that storage servers and routers outside the cluster depend on.
 //!
-//! No node can read that. It is declared, or learnt while a switch is down.
+//! No node can read that. It is declared, or learnt when a server fails with a switch. One that keeps
+//! answering proves nothing: a switch whose ports to the nodes are shut down looks dead too.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,8 +20,6 @@ pub struct Server {
     declared: BTreeSet<SwitchId>,
     /// The switches at which the nodes' paths to it begin.
     reached_over: BTreeSet<SwitchId>,
-    /// The switches without which it kept answering.
-    survived: BTreeSet<SwitchId>,
     /// The switches with which it stopped answering.
     failed_with: BTreeSet<SwitchId>,
 }
@@ -45,13 +44,7 @@ impl Server {
         if !self.declared.is_empty() || !self.reached_over.iter().any(has_failed) {
             return PathState::Up;
         }
-
-        // It has survived its switches only one at a time.
-        let down = Vec::from_iter(self.reached_over.iter().filter(|switch| is_down(switch)));
-        match down.as_slice() {
-            [only] if self.survived.contains(*only) => PathState::Up,
-            _ => PathState::Unknown,
-        }
+        PathState::Unknown
     }
 }
 
@@ -124,11 +117,9 @@ pub(super) fn find(
             continue;
         };
         for (address, server) in &mut servers {
-            match outage.state_of(topology, *address) {
-                PathState::Up => server.survived.insert(id.clone()),
-                PathState::Down => server.failed_with.insert(id.clone()),
-                PathState::Unknown => continue,
-            };
+            if outage.has_silenced(topology, *address) {
+                server.failed_with.insert(id.clone());
+            }
         }
     }
     servers
@@ -185,30 +176,21 @@ impl<'a> SwitchOutage<'a> {
         })
     }
 
-    /// Returns whether the nodes that had another way to the server got answers. They must agree.
-    fn state_of(&self, topology: &Topology, address: IpAddr) -> PathState {
-        let mut replies = Vec::new();
+    /// Whether the nodes that had another way to the server lost it. They must agree.
+    fn has_silenced(&self, topology: &Topology, address: IpAddr) -> bool {
+        let mut is_silent = false;
         for (node, outage) in &self.ports {
-            if self.had_other_port(topology, node, address) {
-                replies.extend(outage.servers.get(&address).copied());
+            if !self.had_other_port(topology, node, address) {
+                continue;
+            }
+
+            match outage.servers.get(&address) {
+                Some(ServerReply::Answered) => return false,
+                Some(ServerReply::Silent(at_ms)) => is_silent |= self.covers(*at_ms),
+                Some(ServerReply::Awaited) | None => {}
             }
         }
-
-        let (mut has_answered, mut has_missed, mut state) = (false, false, PathState::Unknown);
-        for reply in replies {
-            has_answered |= matches!(reply, ServerReply::Answered(_));
-            has_missed |= matches!(reply, ServerReply::Interrupted | ServerReply::Silent(_));
-            match reply {
-                ServerReply::Answered(at_ms) if self.covers(at_ms) => state = PathState::Up,
-                ServerReply::Silent(at_ms) if self.covers(at_ms) => state = PathState::Down,
-                _ => {}
-            }
-        }
-
-        if has_answered && has_missed {
-            return PathState::Unknown;
-        }
-        state
+        is_silent
     }
 
     fn covers(&self, at_ms: u64) -> bool {

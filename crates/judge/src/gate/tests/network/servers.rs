@@ -171,8 +171,9 @@ const SW_A: [(&str, &str); 3] = [("pve-01", "nic0"), ("pve-02", "nic0"), ("pve-0
 fn outage_of_a_switch_shows_which_servers_depend_on_it() {
     use Delivery::{Lost, Passed};
 
+    // Somebody may have shut down only the ports to the nodes.
     let survived = check_after_outage(&SW_A, &[Passed, Passed]);
-    expect(&survived, Answer::Go, ReasonKind::NetworkKept);
+    expect(&survived, Answer::Warn, ReasonKind::PathUnproven);
 
     let failed = check_after_outage(&SW_A, &[Lost, Lost, Passed]);
     expect(&failed, Answer::NoGo, ReasonKind::NetworkLost);
@@ -184,9 +185,9 @@ fn short_partial_or_wider_outage_shows_nothing() {
 
     let both = [SW_A, SW_A.map(|(node, _)| (node, "nic1"))].concat();
     let cases: [(&[(&str, &str)], &[Delivery]); 4] = [
-        (&SW_A, &[Passed]),
+        (&SW_A, &[Lost]),
         (&SW_A, &[Lost, Passed, Passed]),
-        (&SW_A[..2], &[Passed, Passed]),
+        (&SW_A[..2], &[Lost, Lost]),
         (&both, &[Lost, Lost]),
     ];
     for (ports, nas) in cases {
