@@ -51,6 +51,8 @@ const FIRST_ROUND: Duration = Duration::from_secs(2);
 /// The minimum time between two rounds, however often the collector asks. Rounds follow each other
 /// this closely until their result is certain.
 const MIN_INTERVAL: Duration = Duration::from_secs(5);
+/// The pause before a round that confirms a failure for the collector.
+const SECOND_ROUND: Duration = Duration::from_millis(1_200);
 /// The age at which the other nodes' profiles are read again for echo tests.
 const MAX_PROFILE_AGE: Duration = Duration::from_secs(300);
 const MAX_WAITING: usize = 8;
@@ -298,6 +300,11 @@ impl Tester {
                     .is_none_or(|at| at.elapsed() >= MIN_INTERVAL);
                 if is_rested && self.session.is_none() {
                     self.round();
+                    // A verdict must not rest on an older pass, if this round has failed.
+                    if self.echoes.is_undecided() {
+                        thread::sleep(SECOND_ROUND);
+                        self.round();
+                    }
                 }
             }
             Step::Try { port } => self.try_port(&port)?,
@@ -395,7 +402,8 @@ impl Tester {
     /// Runs the echo tests.
     fn round(&mut self) {
         self.last_round = Some(Instant::now());
-        if let Err(error) = self.refresh(false) {
+        // A node that has stopped answering may have another address.
+        if let Err(error) = self.refresh(self.echoes.has_new_silence()) {
             tracing::debug!("network tests: {}", error_chain(&error));
         }
 

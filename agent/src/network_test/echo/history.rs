@@ -7,11 +7,16 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
 const MAX_ROUNDS: usize = 24;
-/// The number of packets over which loss is measured, and the number in a row that end it.
+/// The fewest and the most packets over which loss is measured.
+const MIN_PACKETS: u32 = 12;
 const LOSS_WINDOW: u32 = 500;
+/// The number of answers in a row that end a loss. A server gets far fewer packets than a node.
 const RECOVERY_PACKETS: u32 = 150;
-/// Loss is a fault from this share, if it shows in this many rounds. TCP slows down a lot above it.
+const RECOVERY_PACKETS_OF_SERVER: u32 = 48;
+/// Loss is a fault from this share, if it has hit this many packets and rounds. TCP slows down a lot
+/// above it.
 const LASTING_PERMILLE: u32 = 20;
+const LASTING_PACKETS: u32 = 5;
 const LASTING_ROUNDS: usize = 3;
 /// The number of full-size packets that must get lost in a row, and the minimum of rounds for that.
 const LARGE_PACKETS: usize = 6;
@@ -66,18 +71,24 @@ impl Narrow {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Loss {
-    pub(super) permille: u32,
-    /// The number of rounds that lost packets.
+    /// `None` until enough packets were counted.
+    pub(super) permille: Option<u32>,
+    /// The numbers of lost packets, and of the rounds that lost them.
+    pub(super) packets: u32,
     rounds: usize,
 }
 
 impl Loss {
+    fn is_repeated(self) -> bool {
+        self.packets >= LASTING_PACKETS && self.rounds >= LASTING_ROUNDS
+    }
+
     pub(super) fn is_lasting(self) -> bool {
-        self.rounds >= LASTING_ROUNDS && self.permille >= LASTING_PERMILLE
+        self.is_repeated() && self.permille >= Some(LASTING_PERMILLE)
     }
 
     pub(super) fn is_undecided(self) -> bool {
-        (1..LASTING_ROUNDS).contains(&self.rounds)
+        self.packets > 0 && !self.is_repeated()
     }
 }
 
@@ -162,29 +173,34 @@ impl History {
     }
 
     pub(super) fn loss(&self) -> Loss {
-        let (mut sent, mut lost, mut rounds) = (0, 0, 0);
-        let mut sent_since_first_loss = 0;
+        let recovery = match self.is_rate_limited {
+            true => RECOVERY_PACKETS_OF_SERVER,
+            false => RECOVERY_PACKETS,
+        };
+
+        let mut loss = Loss::default();
+        let (mut sent, mut sent_since_first_loss) = (0, 0);
         for round in self.heard() {
-            if sent >= LOSS_WINDOW || (sent >= RECOVERY_PACKETS && lost == 0) {
+            if sent >= LOSS_WINDOW || (sent >= recovery && loss.packets == 0) {
                 break;
             }
 
             let (sent_now, lost_now) = self.count(round);
             sent += sent_now;
             if lost_now > 0 {
-                lost += lost_now;
-                rounds += 1;
+                loss.packets += lost_now;
+                loss.rounds += 1;
                 sent_since_first_loss = sent;
             }
         }
 
         // The time before a fault would dilute it. A single lost packet should be diluted.
-        let total = match rounds >= LASTING_ROUNDS {
+        let total = match loss.is_repeated() {
             true => sent_since_first_loss,
             false => sent,
         };
-        let permille = (lost * 1_000).checked_div(total).unwrap_or(0);
-        Loss { permille, rounds }
+        loss.permille = (sent >= MIN_PACKETS).then(|| loss.packets * 1_000 / total.max(1));
+        loss
     }
 
     /// Returns the first flow that drops full-size packets.
@@ -210,7 +226,8 @@ impl History {
                 packets.push(packet);
             }
         }
-        if large < LARGE_PACKETS || rounds < LARGE_ROUNDS || !self.passes_small(&packets) {
+        let is_size = self.is_rate_limited || self.passes_small(&packets);
+        if large < LARGE_PACKETS || rounds < LARGE_ROUNDS || !is_size {
             return None;
         }
 

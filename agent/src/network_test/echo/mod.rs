@@ -46,6 +46,10 @@ impl Echoes {
         deliveries.any(|delivery| delivery != Delivery::Passed)
     }
 
+    pub(super) fn has_new_silence(&self) -> bool {
+        self.paths.iter().any(Path::has_just_fallen_silent)
+    }
+
     /// Whether some path needs further rounds before its result is certain.
     pub(super) fn is_undecided(&self) -> bool {
         self.paths.iter().any(Path::is_undecided)

@@ -10,7 +10,7 @@ use facts::network_tests::{Delivery, Echo};
 
 use super::history::{History, Narrow, Packet};
 use super::target::{RESPONDER_PORT, SENDER_PORTS, Target};
-use crate::network_test::socket::{self, TcpAttempt};
+use crate::network_test::socket::{self, TcpAnswer, TcpAttempt};
 use crate::source::routes::{Resolution, resolution};
 
 /// A packet begins with its id. The rest is padding.
@@ -27,8 +27,9 @@ const NODE_PORT: u16 = 8006;
 const SILENT_ROUNDS: usize = 2;
 /// The number of steps in which one round searches for the largest size, between nodes.
 const SEARCH_STEPS: usize = 3;
-/// The time after which a server is asked again which size its TCP accepts.
-const TCP_SIZE_AGE: Duration = Duration::from_secs(600);
+/// The time after which a server's TCP is asked again, if it has accepted a connection and if not.
+const ACCEPTED_AGE: Duration = Duration::from_secs(600);
+const UNACCEPTED_AGE: Duration = Duration::from_secs(60);
 /// The length of the TCP options that a segment size leaves out.
 const TCP_OPTION_BYTES: u32 = 12;
 /// The maximum number of packets that are read from one socket at once.
@@ -53,8 +54,10 @@ pub(super) struct Path {
     neighbour: Resolution,
     /// A connection to the target's own service. It gets the time until the next round.
     attempt: Option<TcpAttempt>,
-    /// When a server last told the largest packet that its TCP accepts, and that size.
-    tcp_bytes: Option<(Instant, Option<u32>)>,
+    /// The largest packet that a server's TCP accepts. `None` unless it has accepted a connection.
+    tcp_bytes: Option<u32>,
+    /// When a server was last asked for that.
+    asked_at: Option<Instant>,
 }
 
 impl Path {
@@ -72,6 +75,7 @@ impl Path {
             neighbour: Resolution::Unknown,
             attempt: None,
             tcp_bytes: None,
+            asked_at: None,
         }
     }
 
@@ -87,6 +91,10 @@ impl Path {
         !self.is_gateway() && self.history.has_recent_loss()
     }
 
+    pub(super) fn has_just_fallen_silent(&self) -> bool {
+        self.history.silent_rounds() == SILENT_ROUNDS
+    }
+
     pub(super) fn is_undecided(&self) -> bool {
         if self.route.is_none() {
             return false;
@@ -96,7 +104,9 @@ impl Path {
         match self.history.silent_rounds() {
             0 if self.is_gateway() => false,
             0 => {
-                self.history.loss().is_undecided() || self.attempt.is_some() || self.is_searching()
+                self.history.loss().is_undecided()
+                    || (self.is_narrow && self.attempt.is_some())
+                    || self.is_searching()
             }
             rounds => rounds <= SILENT_ROUNDS,
         }
@@ -305,30 +315,44 @@ impl Path {
     pub(super) fn finish(&mut self) {
         self.history.end_round();
         self.read_neighbour();
-        self.is_narrow = self.history.narrow().is_some();
         let answer = self.attempt.take().map(TcpAttempt::answer);
 
-        let needs_attempt = if self.history.silent_rounds() == 0 {
-            self.expects_answers = !self.is_gateway();
-            if let Some(answer) = answer {
-                self.tcp_bytes = Some((Instant::now(), answer.and_then(|answer| answer.bytes)));
-            }
-            if !self.is_narrow {
-                self.tcp_bytes = None;
-            }
-
-            let is_known = self
-                .tcp_bytes
-                .is_some_and(|(at, _)| at.elapsed() < TCP_SIZE_AGE);
-            self.is_narrow && !is_known && matches!(self.target, Target::Server(_))
-        } else {
+        let needs_attempt = if self.history.silent_rounds() > 0 {
             let is_filtered = self.is_refused || answer.flatten().is_some();
             self.expects_answers &= !is_filtered;
             self.expects_answers
+        } else if let Target::Server(_) = self.target {
+            self.follow_server(answer)
+        } else {
+            self.expects_answers = true;
+            false
         };
+        self.is_narrow = self.history.narrow().is_some();
 
         if let Some(port) = self.service_port().filter(|_| needs_attempt) {
             self.attempt = TcpAttempt::start(self.address(port)).ok();
+        }
+    }
+
+    /// Learns from the last connection to a server that answers, and returns whether to make another.
+    fn follow_server(&mut self, attempt: Option<Option<TcpAnswer>>) -> bool {
+        if let Some(answer) = attempt {
+            self.tcp_bytes = answer.and_then(|answer| answer.bytes);
+            self.asked_at = Some(Instant::now());
+        }
+        // The port is only the usual one. Unless it is open, TCP cannot tell a fault from a firewall.
+        self.expects_answers = self.tcp_bytes.is_some();
+
+        let is_narrow = self.history.narrow().is_some();
+        if is_narrow && !self.is_narrow {
+            // The server may have just got a smaller MTU.
+            (self.tcp_bytes, self.asked_at) = (None, None);
+        }
+
+        let age = self.asked_at.map_or(Duration::MAX, |at| at.elapsed());
+        match self.tcp_bytes {
+            Some(_) => is_narrow && age >= ACCEPTED_AGE,
+            None => age >= UNACCEPTED_AGE,
         }
     }
 
@@ -348,7 +372,7 @@ impl Path {
         let (loss, narrow) = (self.history.loss(), self.history.narrow());
         let latency = self.history.latency();
         echo.latency_us = latency.and_then(|time| u32::try_from(time.as_micros()).ok());
-        echo.loss_permille = Some(loss.permille);
+        echo.loss_permille = loss.permille;
         echo.largest_bytes = match narrow {
             Some(narrow) => narrow.limit().filter(|bytes| *bytes >= MIN_LIMIT_BYTES),
             None => largest.filter(|bytes| *bytes == echo.bytes),
@@ -359,7 +383,10 @@ impl Path {
             return Some(echo);
         }
 
-        // A pass proves only the size that was answered.
+        // A pass proves only the size that was answered, and only if TCP is known to stay below it.
+        if narrow.is_some() && self.tcp_bytes.is_none() && !self.is_gateway() {
+            echo.largest_bytes = None;
+        }
         echo.bytes = echo.largest_bytes.unwrap_or(SMALL_BYTES);
         echo.delivery = Some(match loss.is_lasting() && !self.is_gateway() {
             true => Delivery::Lossy,
@@ -373,7 +400,7 @@ impl Path {
         if matches!(self.target, Target::Node(_)) {
             return true;
         }
-        let Some((_, Some(tcp_bytes))) = self.tcp_bytes else {
+        let Some(tcp_bytes) = self.tcp_bytes else {
             return false;
         };
 

@@ -98,13 +98,13 @@ fn lasting_loss_is_measured_and_ends() {
         let loss = wire.history.loss();
         assert!(loss.is_lasting(), "{seed}: {loss:?}");
         assert!(
-            loss.permille.abs_diff(percent * 10) < 70,
+            loss.permille.unwrap().abs_diff(percent * 10) < 70,
             "{seed}: {loss:?}"
         );
         assert_eq!(wire.history.narrow(), None, "{seed}");
 
         wire.play(2, |_, _, _| true);
-        assert_eq!(wire.history.loss().permille, 0);
+        assert_eq!(wire.history.loss().packets, 0);
     }
 }
 
@@ -139,8 +139,32 @@ fn rate_limit_of_a_server_is_no_fault() {
         let mut wire = Wire::to_server();
         wire.play(30, |_, _, answers| answers < limit);
         assert!(wire.is_healthy(), "{limit}");
-        assert_eq!(wire.history.loss().permille, 0);
+        assert_eq!(wire.history.loss().packets, 0);
     }
+}
+
+#[test]
+fn small_mtu_of_a_server_with_a_rate_limit_is_no_loss() {
+    for limit in 1..=3 {
+        let mut wire = Wire::to_server();
+        for _ in 0..10 {
+            wire.play(1, |_, bytes, answers| bytes <= 1_500 && answers < limit);
+            assert!(!wire.history.loss().is_lasting(), "{limit}");
+        }
+    }
+}
+
+#[test]
+fn few_lost_packets_to_a_server_are_no_fault() {
+    let mut wire = Wire::to_server();
+    for _ in 0..4 {
+        let mut sent = 0;
+        wire.play(2, |_, _, _| {
+            sent += 1;
+            sent != 3
+        });
+    }
+    assert!(wire.is_healthy());
 }
 
 #[test]
@@ -156,7 +180,7 @@ fn search_finds_the_largest_size_without_calling_it_loss() {
         for (mut wire, burst) in [(Wire::to_node(), u32::MAX), (Wire::to_server(), 6)] {
             wire.play(8, |_, bytes, answers| bytes <= limit && answers < burst);
             assert_eq!(wire.history.narrow().unwrap().limit(), Some(limit));
-            assert_eq!(wire.history.loss().permille, 0);
+            assert_eq!(wire.history.loss().packets, 0);
 
             wire.play(1, |_, _, _| true);
             assert!(wire.is_healthy());
@@ -173,7 +197,7 @@ fn one_flow_shows_a_bad_member_of_a_bond() {
     let mut wire = Wire::to_node();
     wire.play(3, |flow, _, _| flow != 2);
     assert_eq!(wire.history.narrow(), None);
-    assert_eq!(wire.history.loss().permille, 250);
+    assert_eq!(wire.history.loss().permille, Some(250));
 }
 
 #[test]
@@ -269,7 +293,7 @@ fn kernel_of_a_server_answers_without_any_capability() {
         port: Some(2_049),
     });
     let echo = run_until(&mut Echoes::default(), &server, Some(Delivery::Passed));
-    assert_eq!((echo.peer, echo.loss_permille), (None, Some(0)));
+    assert_eq!((echo.peer, echo.latency_us.is_some()), (None, true));
 }
 
 #[test]

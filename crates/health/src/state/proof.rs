@@ -71,7 +71,7 @@ impl fmt::Display for Proof {
         match self {
             Self::Traffic => f.write_str("traffic arrives"),
             Self::Answer => f.write_str("neighbours answer"),
-            Self::Test => f.write_str("test frames pass"),
+            Self::Test => f.write_str("tests pass"),
             Self::Remembered => f.write_str("traffic has arrived before"),
             Self::NeverSeen => f.write_str("no traffic was ever seen"),
             Self::FellSilent => f.write_str("traffic has stopped, but not on other nodes"),
@@ -85,7 +85,7 @@ impl Health<'_> {
     /// Returns `None` if there is nothing to prove: the need stays inside the node, has no known port,
     /// or has a daemon that reports on it.
     pub fn proof(&self, node: &FreshNode<'_>, need: &Need) -> Option<Proof> {
-        let stack = need.stacks().find(|stack| !stack.ports.is_empty())?;
+        let stack = need.stacks().find(|stack| stack.leaves_node())?;
 
         match need.purpose {
             Purpose::Corosync(_) | Purpose::ZoneExit(_) => None,
@@ -125,11 +125,11 @@ impl Health<'_> {
         if traffic.is_some_and(|traffic| traffic.silence < Silence::Long) {
             return Proof::Traffic;
         }
-        let is_echoed = echoes(node).any(|echo| {
-            echo.is_answered() && echo.overlay.is_some() && echo.overlay.as_ref() == stack.top()
-        });
-        if is_echoed || self.is_tested(node, stack) {
+        if self.is_tested(node, stack) {
             return Proof::Test;
+        }
+        if let Some(proof) = tunnel_proof(node, stack) {
+            return proof;
         }
         if self.carries_corosync(node, stack) {
             return Proof::Answer;
@@ -359,6 +359,23 @@ fn receivers(stack: &Stack) -> impl Iterator<Item = (&IfaceName, Option<VlanId>)
 
 fn is_same_network(one: &Stack, other: &Stack) -> bool {
     one.vlans == other.vlans && one.shares_a_port_with(other) && one.tunnel == other.tunnel
+}
+
+/// Returns the result of the echo tests through the stack's tunnel, if there are any. EVPN learns no
+/// addresses from frames, so one of its tunnels has to stand for the others.
+fn tunnel_proof(node: &FreshNode<'_>, stack: &Stack) -> Option<Proof> {
+    stack.tunnel.as_ref()?;
+
+    let mut proof = None;
+    for echo in echoes(node).filter(|echo| echo.overlay.is_some()) {
+        if echo.overlay.as_ref() == stack.top() || stack.is_untraced() {
+            if echo.is_answered() {
+                return Some(Proof::Test);
+            }
+            proof = Some(Proof::Unanswered);
+        }
+    }
+    proof
 }
 
 fn server_proof(node: &FreshNode<'_>, need: &Need) -> Option<Proof> {

@@ -113,6 +113,15 @@ pub fn overlays(facts: &impl Facts) -> Vec<Overlay> {
         let peers = view
             .configured(&tunnel.name)
             .map(|tunnel| &tunnel.tunnel_peers);
+        // With EVPN, a gateway has the same addresses on all nodes, and a VRF's bridge has no neighbours.
+        let has_gateway = view
+            .addresses()
+            .any(|(link, _)| link.name == overlay.bridge);
+        let is_routed = has_gateway || overlay.bridge.as_str().starts_with("vrfbr");
+        if is_routed && peers.is_none_or(Vec::is_empty) {
+            continue;
+        }
+
         let first = kinds
             .entry((peers, tunnel.mtu_bytes))
             .or_insert_with(|| overlay.clone());

@@ -476,6 +476,7 @@ impl<'a> Local<'a> {
         }
         let mut states = need.paths.iter().map(|path| match need.purpose {
             _ if self.fails_over_in_vain(need, &path.stack) => PathState::Down,
+            _ if self.graph.tested.is_failed_server(self.name, need, path) => PathState::Down,
             Purpose::Guests { .. } => self.guest_path(path),
             _ => self.path(path),
         });

@@ -279,6 +279,11 @@ impl Stack {
         Some(self.mtu_bytes()?.saturating_add(headers))
     }
 
+    /// Whether the frames reach a port or a tunnel.
+    pub fn leaves_node(&self) -> bool {
+        !self.ports.is_empty() || self.tunnel.is_some()
+    }
+
     /// Whether the stack ends in something that cannot be followed, such as a VPN.
     pub fn is_untraced(&self) -> bool {
         self.ports.is_empty() && self.defect.is_none() && !self.is_internal

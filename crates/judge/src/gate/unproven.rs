@@ -110,6 +110,11 @@ fn remedy(node: &FreshNode<'_>, path: &Unproven) -> String {
             path.purpose
         );
     }
+    if path.stack.is_untraced() {
+        return "Only a vnet without a gateway can be tested. Add one to the EVPN zone, then run `quorate \
+                network test`."
+            .to_owned();
+    }
     if !path.is_testable {
         return format!(
             "No test covers {}. Let {name} or a guest on it ping another node or its guest there, then check again.",

@@ -84,7 +84,7 @@ impl Placement<'_> {
             return None;
         }
 
-        let stack = need.stacks().find(|stack| !stack.ports.is_empty())?;
+        let stack = need.stacks().find(|stack| stack.leaves_node())?;
         Some(Unproven {
             guest: guest.clone(),
             node: node.name().clone(),

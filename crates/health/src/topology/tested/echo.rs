@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use facts::name::{IfaceName, NodeName};
 use facts::network_tests::{Delivery, Echo};
 
-use super::locate;
+use super::locate::{self, Located};
 use super::{Detour, End, Loss, Observation, Scope, ServerFault, Split, Tested, Testers};
 use crate::purpose::Purpose;
 use crate::topology::view::{NodeView, covers};
@@ -103,13 +103,15 @@ impl Tested {
 
         Some(Observation {
             from: self.remember(here),
-            is_certain: echo.is_unresolved,
+            // A tunnel hides the tests from the firewalls on its way.
+            is_certain: echo.is_unresolved || echo.overlay.is_some(),
+            overlay: echo.overlay.clone(),
             to,
             bytes,
             delivery,
             is_recent: true,
             largest_bytes: echo.largest_bytes,
-            loss_permille: echo.loss_permille.unwrap_or(0),
+            loss_permille: echo.loss_permille,
         })
     }
 
@@ -125,10 +127,25 @@ impl Tested {
 
     /// Blames ports and servers for the failed echo tests, and returns the splits that are left.
     pub(super) fn locate_echoes(&mut self, echoes: &[Observation<Station>]) -> Vec<Split> {
-        let located = locate::locate(echoes, |station| {
+        let is_spread = |station: &Station| {
             let end = station.end();
             end.is_some_and(|end| self.spread.contains(&end.port_id()))
-        });
+        };
+
+        // The passes of one overlay say nothing about another.
+        let mut located = Located::default();
+        for overlay in BTreeSet::from_iter(echoes.iter().map(|echo| &echo.overlay)) {
+            let own = Vec::from_iter(
+                echoes
+                    .iter()
+                    .filter(|echo| echo.overlay == *overlay)
+                    .cloned(),
+            );
+            let found = locate::locate(&own, is_spread);
+            located.drops.extend(found.drops);
+            located.splits.extend(found.splits);
+        }
+
         for (station, loss) in located.drops {
             match station {
                 Station::Node(end) => drop(self.drops.insert(end, loss)),
@@ -175,7 +192,6 @@ impl Tested {
         splits
     }
 
-    /// A server that answers nothing is down, and that is a matter of its storages.
     fn add_server_fault(
         &mut self,
         echoes: &[Observation<Station>],
@@ -183,10 +199,6 @@ impl Tested {
         loss: Loss,
         is_certain: bool,
     ) {
-        if loss == Loss::All {
-            return;
-        }
-
         let mut ends = BTreeSet::new();
         for echo in echoes {
             if echo.to == Station::Server(address) && echo.passes(loss) == Some(false) {
@@ -238,6 +250,8 @@ fn exit(
     let view = testers.get(node)?.view;
     let (stack, scope, detour) = match &echo.overlay {
         Some(bridge) => {
+            let mut addresses = view.link(bridge.as_str())?.addresses.iter().flatten();
+            addresses.find(|known| known.address == own)?;
             let stack = Stack::below(view, bridge);
             stack.tunnel.as_ref()?;
             (stack, Scope::Overlay, None)

@@ -17,6 +17,15 @@ pub(super) struct Located<P> {
     pub(super) splits: Vec<Split<P>>,
 }
 
+impl<P> Default for Located<P> {
+    fn default() -> Self {
+        Self {
+            drops: BTreeMap::new(),
+            splits: Vec::new(),
+        }
+    }
+}
+
 /// `is_spread` accepts the parties that use another port for some of their partners.
 pub(super) fn locate<P: Ord + Clone>(
     all: &[Observation<P>],
@@ -28,10 +37,7 @@ pub(super) fn locate<P: Ord + Clone>(
     let sizes = BTreeSet::from_iter(too_large.map(|test| test.bytes));
     let sizes = sizes.into_iter().take(MAX_SIZES).map(Loss::Large);
 
-    let mut located = Located {
-        drops: BTreeMap::new(),
-        splits: Vec::new(),
-    };
+    let mut located = Located::default();
     for loss in [Loss::All, Loss::Some].into_iter().chain(sizes) {
         let mut failed = Vec::from_iter(all.iter().filter(|test| test.passes(loss) == Some(false)));
         if failed.is_empty() {
@@ -139,7 +145,16 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
 
         // A node's firewall can explain the other failures, but only those in one direction.
         blamed.extend(&mute & &deaf);
-        blamed
+
+        // Two parties that fail only with each other are alternatives, not two faults.
+        let mut confirmed = BTreeSet::new();
+        for test in failed {
+            let [from, to] = test.parties();
+            if blamed.contains(from) != blamed.contains(to) {
+                confirmed.extend([from, to]);
+            }
+        }
+        &blamed & &confirmed
     }
 
     /// Whether `party` belongs to another working group than `partner`. Then the fault is between the
@@ -165,12 +180,12 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
         self.leaders.get(party).copied().unwrap_or(party)
     }
 
-    /// Whether passed tests connect both parties, and the failure is not all that is known of its
-    /// direction.
+    /// Whether passed tests connect both parties, and each has passed one in this direction.
     fn is_within_group(&self, test: &'a Observation<P>) -> bool {
         let [from, to] = test.parties();
         self.leader(from) == self.leader(to)
-            && (self.senders.contains(from) || self.receivers.contains(to))
+            && self.senders.contains(from)
+            && self.receivers.contains(to)
     }
 
     /// Returns the pairs of groups or single parties that these failed tests separate.
@@ -236,7 +251,8 @@ mod tests {
             is_recent: true,
             is_certain: true,
             largest_bytes: None,
-            loss_permille: 0,
+            loss_permille: Some(0),
+            overlay: None,
         };
         let pairs = pairs.filter(|(from, to)| from != to);
         pairs.map(observation).collect()

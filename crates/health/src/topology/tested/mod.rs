@@ -99,7 +99,7 @@ impl Figures {
             largest_bytes: test
                 .largest_bytes
                 .filter(|_| test.delivery == Delivery::SmallOnly),
-            loss_permille: test.loss_permille,
+            loss_permille: test.loss_permille.unwrap_or(0),
         });
     }
 
@@ -124,7 +124,8 @@ struct Observation<P = End> {
     /// False if a firewall can explain that all packets are lost.
     is_certain: bool,
     largest_bytes: Option<u32>,
-    loss_permille: u32,
+    loss_permille: Option<u32>,
+    overlay: Option<IfaceName>,
 }
 
 impl<P> Observation<P> {
@@ -137,7 +138,9 @@ impl<P> Observation<P> {
         match (loss, self.delivery) {
             (Loss::All, delivery) => Some(delivery != Delivery::Lost),
             (Loss::Some, Delivery::Lossy) => Some(false),
-            (Loss::Some, Delivery::Passed | Delivery::SmallOnly) if self.loss_permille == 0 => {
+            (Loss::Some, Delivery::Passed | Delivery::SmallOnly)
+                if self.loss_permille == Some(0) =>
+            {
                 Some(true)
             }
             (Loss::Large(bytes), Delivery::Passed | Delivery::Lossy) if self.bytes >= bytes => {
@@ -277,21 +280,32 @@ impl Tested {
         }
     }
 
-    /// Forgets the failed tests in tunnels whose underlay fails too.
+    /// Forgets the failed tests in tunnels that a fault of their underlay explains.
     fn drop_explained_overlays(&mut self) {
-        let mut failing = BTreeSet::from_iter(self.drops.keys().cloned());
-        failing.extend(
-            self.splits
-                .iter()
-                .flat_map(|split| split.sides.iter().flatten().cloned()),
-        );
-        let is_explained = |end: &End| {
-            end.scope == Scope::Overlay && failing.contains(&end.with_scope(Scope::All))
+        let mut failing = self.drops.clone();
+        for split in &self.splits {
+            failing.extend(
+                split
+                    .sides
+                    .iter()
+                    .flatten()
+                    .map(|end| (end.clone(), split.loss)),
+            );
+        }
+        let is_explained = |end: &End, loss: Loss| {
+            let below = failing.get(&end.with_scope(Scope::All));
+            end.scope == Scope::Overlay
+                && below.is_some_and(|below| *below == Loss::All || loss != Loss::All)
         };
 
-        self.drops.retain(|end, _| !is_explained(end));
-        self.splits
-            .retain(|split| !split.sides.iter().flatten().any(is_explained));
+        self.drops.retain(|end, loss| !is_explained(end, *loss));
+        self.splits.retain(|split| {
+            !split
+                .sides
+                .iter()
+                .flatten()
+                .any(|end| is_explained(end, split.loss))
+        });
     }
 
     fn add_frames(
@@ -330,7 +344,8 @@ impl Tested {
                 is_recent: arrival.is_recent,
                 is_certain: true,
                 largest_bytes: None,
-                loss_permille: 0,
+                loss_permille: None,
+                overlay: None,
             }));
         }
     }
@@ -464,6 +479,14 @@ impl Tested {
     pub fn server_answer(&self, node: &NodeName, need: &Need, path: &Path) -> Option<Delivery> {
         let server = path.destination.filter(|_| need.purpose.is_storage())?;
         self.server_answers.get(&(node.clone(), server)).copied()
+    }
+
+    /// Whether this server of a storage fails its test, while another one passes.
+    pub fn is_failed_server(&self, node: &NodeName, need: &Need, path: &Path) -> bool {
+        let works = |path| Some(self.server_answer(node, need, path)? >= Delivery::Lossy);
+        need.paths.len() > 1
+            && works(path) == Some(false)
+            && need.paths.iter().any(|other| works(other) == Some(true))
     }
 
     /// Whether the node's own test with one of the servers of a storage fails.

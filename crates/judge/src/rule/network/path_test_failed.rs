@@ -66,6 +66,17 @@ fn finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     if losses.iter().all(|(.., scope)| *scope == Scope::Overlay) {
         return of_overlay(scene, graph, place);
     }
+    if let Some(server) = place.server {
+        let text = Text::new(
+            format!("{} has lost a server", place.subject),
+            &place.detail,
+        );
+        let found = Finding::new(Severity::Warning, place.subject.clone(), text);
+        return place.complete(
+            found,
+            &format!("Check {server}, its cable and its switch port."),
+        );
+    }
     of_switch(scene, graph, place)
 }
 

@@ -94,6 +94,7 @@ impl Place {
             *loss == Loss::All && vlan.is_some() && *scope == Scope::All
         };
         !self.is_silent(graph)
+            && self.server.is_none()
             && self.losses().iter().all(is_vlan)
             && self.blind_bond(graph).is_none()
     }
@@ -361,7 +362,7 @@ fn at_ports(
     })
 }
 
-/// Returns `None` if nothing needs the server now.
+/// Returns `None` if nothing needs the server now, or if its storages are down altogether.
 fn at_server(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Option<Place> {
     let mut ports: BTreeMap<PortId, Losses> = BTreeMap::new();
     let mut storages = BTreeSet::new();
@@ -373,6 +374,7 @@ fn at_server(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Option<Plac
             if let Purpose::Storage(id) = &need.purpose
                 && need.is_in_use()
                 && leads_to(need, address)
+                && (fault.loss != Loss::All || has_other_server(graph, end, need))
             {
                 storages.insert(id);
             }
@@ -392,6 +394,11 @@ fn at_server(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Option<Plac
         is_at_ports: false,
         server: Some(address),
     })
+}
+
+fn has_other_server(graph: &Graph, end: &End, need: &Need) -> bool {
+    let mut paths = need.paths.iter();
+    paths.any(|path| graph.tested.is_failed_server(&end.node, need, path))
 }
 
 fn leads_to(need: &Need, server: IpAddr) -> bool {

@@ -8,6 +8,7 @@ use health::cluster::tested_testing::{SERVER, bad_end, set_echoes};
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::State;
+use health::topology::{Failures, PathState};
 
 use crate::network_test;
 use crate::network_testing::*;
@@ -46,9 +47,17 @@ fn edit_echoes(fixture: &mut ClusterFixture, edit: impl Fn(u32, &mut Vec<Echo>))
 /// Builds a site whose guests are in a VXLAN zone, with tests through its tunnels.
 fn overlay(fails: impl Fn(u32, u32) -> bool) -> ClusterFixture {
     let mut fixture = layout(3, &format!("{STOCK}{VXLAN}"), &["10.10.0"], &[]);
-    fixture.edit_all(|_, report| card(report).bridge = Some("net".to_owned()));
-
     let address = |node: u32| ip(&format!("fe80::{node}"));
+    fixture.edit_all(|node, report| {
+        card(report).bridge = Some("net".to_owned());
+        link(report, "net").addresses = Some(vec![Address {
+            address: address(number_of(node)),
+            prefix_len: Some(64),
+            peer: None,
+            scope: Some("link".to_owned()),
+        }]);
+    });
+
     edit_echoes(&mut fixture, |own, echoes| {
         for peer in (1..=3).filter(|peer| *peer != own) {
             echoes.push(Echo {
@@ -129,8 +138,8 @@ fn two_nodes_name_the_alternatives_unless_a_server_decides() {
     set_echoes(&mut fixture, STORAGE, bad_end(2, Lossy));
     assert!(alarms(&fixture).starts_with("critical pve-02/nic2"));
 
-    edit_echoes(&mut fixture, |_, echoes| {
-        echoes.retain(|echo| echo.peer.is_some())
+    set_echoes(&mut fixture, STORAGE, |_, to| {
+        if to == SERVER { Passed } else { Lossy }
     });
     expect![""].assert_eq(&alarms(&fixture));
 }
@@ -218,6 +227,40 @@ fn tunnel_that_fails_above_a_working_underlay_points_to_the_firewall() {
     let fixture = overlay(|from, to| from == 2 || to == 2);
     expect![""].assert_eq(&alarms(&fixture));
     assert_eq!(storage_states(&fixture), [State::Working; 3]);
+}
+
+#[test]
+fn tunnels_that_all_fail_are_reported() {
+    expect![""].assert_eq(&alarms(&overlay(|_, _| true)));
+}
+
+#[test]
+fn tests_with_a_former_link_local_address_do_not_count() {
+    let mut fixture = overlay(|from, to| from == 2 || to == 2);
+    fixture.edit("pve-02", |report| {
+        link(report, "net").addresses = Some(Vec::new())
+    });
+    assert_eq!(alarms(&fixture), "");
+}
+
+#[test]
+fn dead_portal_is_reported_and_is_no_path() {
+    let mut fixture = separate();
+    let portal = "10.10.0.252";
+    fixture.edit_all(|_, report| {
+        storage_config(report, "nas").server = Some(format!("{NAS} {portal}"));
+    });
+    let survives_sw_s = |fixture: &ClusterFixture| {
+        let graph = fixture.cluster.graph(fixture.now);
+        let (node, port) = (node_name(1), iface("nic2"));
+        let need = graph.need(&node, &Purpose::Storage("nas".to_owned()));
+        graph.state_after(&node, need.unwrap(), &Failures::dark(&node, [&port])) == PathState::Up
+    };
+    assert!(survives_sw_s(&fixture));
+
+    set_echoes(&mut fixture, portal, |_, _| Lost);
+    expect![""].assert_eq(&alarms(&fixture));
+    assert!(!survives_sw_s(&fixture));
 }
 
 #[test]
