@@ -113,6 +113,9 @@ pub struct Interface {
     /// The other ends of a VXLAN tunnel (`vxlan-remoteip`).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tunnel_peers: Vec<IpAddr>,
+    /// This end of a VXLAN tunnel (`vxlan-local-tunnelip`). With EVPN, it is the only one in the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tunnel_source: Option<IpAddr>,
     /// Whether Open vSwitch creates the interface.
     pub is_ovs: bool,
     /// The remaining options. `None` in the reports of older agents, and without a stanza.

@@ -361,7 +361,7 @@ mod tests {
         test_echoes(&mut fixture, |_, _| Some(Delivery::Lost));
         let summary = summary(&fixture.scene());
         assert!(summary.faults.is_empty());
-        assert!(summary.not_tested.iter().any(|it| it.contains("firewall")));
+        assert!(!summary.unproven.is_empty());
     }
 
     #[test]

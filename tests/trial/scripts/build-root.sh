@@ -29,6 +29,11 @@ unshare --mount --propagation private mmdebstrap --quiet --variant=minbase --inc
   'deb [check-valid-until=no] http://deb.debian.org/debian forky main' >&2
 
 ln -sfT /usr/lib/uml/modules "$root/usr/lib/modules"
-# The rig moves guests without ssh, so the test logins of the agents always work.
-ln -sfT true "$root/usr/bin/ssh"
+# The rig moves guests without ssh, so the test logins of the agents always work. A node's address in
+# the migration network ends like its own.
+cat >"$root/usr/bin/ssh" <<'END'
+#!/bin/sh
+echo "$*" | sed -nE 's|.*root@[0-9.]*\.([0-9]+) .* show to ([0-9.]*)\.0/24 up$|    inet \2.\1/24|p'
+END
+chmod +x "$root/usr/bin/ssh"
 mv "$root" "$dir"

@@ -368,7 +368,7 @@ fn tunnel_proof(node: &FreshNode<'_>, stack: &Stack) -> Option<Proof> {
 
     let mut proof = None;
     for echo in echoes(node).filter(|echo| echo.overlay.is_some()) {
-        if echo.overlay.as_ref() == stack.top() || stack.is_untraced() {
+        if echo.overlay.as_ref() == stack.top() || stack.is_evpn {
             if echo.is_answered() {
                 return Some(Proof::Test);
             }

@@ -39,6 +39,7 @@ pub struct Stack {
     pub narrowest: Option<(IfaceName, u32)>,
     /// The VXLAN interface that the frames enter, if there is one.
     pub tunnel: Option<IfaceName>,
+    pub is_evpn: bool,
     pub defect: Option<Defect>,
     /// Whether the traffic stays inside the node on purpose.
     pub is_internal: bool,
@@ -333,6 +334,10 @@ pub fn is_uplink(link: &Link) -> bool {
     is_nic(link) || matches!(link.kind.as_deref(), Some("bond" | "vlan"))
 }
 
+pub(super) fn is_loopback(link: &Link) -> bool {
+    link.name.as_str() == "lo" || link.kind.as_deref() == Some("dummy")
+}
+
 pub(super) fn is_veth(link: &Link) -> bool {
     link.kind.as_deref() == Some("veth")
 }
@@ -614,6 +619,16 @@ impl<'v, 'a> Search<'v, 'a> {
         let mut lower: Vec<&Link> = hops
             .filter_map(|hop| self.view.link(hop.interface.as_str()))
             .collect();
+
+        // EVPN finds the other ends itself, in the network of this one. A fabric's address is on a loopback.
+        if let Some(tunnel) = configured.filter(|tunnel| tunnel.tunnel_peers.is_empty())
+            && let Some(source) = tunnel.tunnel_source
+        {
+            self.stack.is_evpn = true;
+            lower.extend(self.view.homes(source).map(|(home, _)| home));
+            lower.retain(|home| !is_loopback(home));
+        }
+
         lower.sort_by_key(|link| &link.name);
         lower.dedup_by_key(|link| &link.name);
         self.stack.vlans.clear();

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::directory::{Directory, HaGuest, PeerNetwork, cards, storages, trunk_vlans};
 use super::graph::Reporter;
+use super::stack::is_loopback;
 use super::view::{NodeView, RouteChoice, covers};
 use super::{Basis, Defect, Host, Need, Path, Stack};
 use crate::purpose::Purpose;
@@ -218,9 +219,7 @@ impl Tracer<'_, '_> {
             return Some(need);
         };
         let is_shared = self.view.homes(own).nth(1).is_some();
-        let is_routed = is_shared
-            || matches!(home.kind.as_deref(), Some("dummy"))
-            || home.name.as_str() == "lo";
+        let is_routed = is_shared || is_loopback(home);
         if is_routed && self.view.routes.is_none() {
             need.basis = Basis::Untraced;
             return Some(need);

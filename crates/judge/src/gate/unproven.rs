@@ -110,7 +110,7 @@ fn remedy(node: &FreshNode<'_>, path: &Unproven) -> String {
             path.purpose
         );
     }
-    if path.stack.is_untraced() {
+    if path.stack.is_evpn {
         return "Only a vnet without a gateway can be tested. Add one to the EVPN zone, then run `quorate \
                 network test`."
             .to_owned();

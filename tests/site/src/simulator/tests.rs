@@ -119,7 +119,8 @@ fn dropped_jumbo_frames_fail_echo_tests() {
 
     let report = simulator.report(Node(1)).unwrap();
     let echoes = &report.tests.known().unwrap().echoes;
-    assert_eq!(echoes.len(), 6);
+    // Two partners in three networks, and two servers.
+    assert_eq!(echoes.len(), 8);
     for echo in echoes {
         let expected = match echo.bytes {
             9_000 => Delivery::SmallOnly,

@@ -42,6 +42,7 @@ pub(super) fn read(
             addressing.read(line, key, value)
         }
         "vxlan-remoteip" => ip(line, value).map(|peer| interface.tunnel_peers.push(peer)),
+        "vxlan-local-tunnelip" => first(&mut interface.tunnel_source, ip(line, value)),
         "bond-master" => {
             // A port that names its bond may repeat the bond's options (ifenslave), but is not a
             // bond.

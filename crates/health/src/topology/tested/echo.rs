@@ -9,6 +9,7 @@ use facts::network_tests::{Delivery, Echo};
 use super::locate::{self, Located};
 use super::{Detour, End, Loss, Observation, Scope, ServerFault, Split, Tested, Testers};
 use crate::purpose::Purpose;
+use crate::topology::stack::is_loopback;
 use crate::topology::view::{NodeView, covers};
 use crate::topology::{Graph, PathState, Stack};
 
@@ -272,7 +273,7 @@ fn exit(
     let mut live = Vec::from_iter(&stack.ports);
     live.retain(|port| port.state == PathState::Up && !port.is_standby);
     let port = match live.as_slice() {
-        // The ports below an EVPN tunnel are unknown.
+        // The ports below a tunnel over a routed fabric are unknown.
         [] if scope == Scope::Overlay && stack.is_untraced() => stack.card()?,
         [] => return None,
         [port] => &port.name,
@@ -297,10 +298,9 @@ fn detour(view: &NodeView<'_>, destination: IpAddr, used: &IfaceName) -> Option<
     let near = Vec::from_iter(view.addresses().filter(|(_, own)| covers(own, destination)));
     let is_on_used = |address: IpAddr| view.homes(address).any(|(link, _)| link.name == *used);
 
-    let (home, own) = near.iter().find(|(link, own)| {
-        let is_loopback = link.name.as_str() == "lo" || link.kind.as_deref() == Some("dummy");
-        !is_loopback && !is_on_used(own.address)
-    })?;
+    let (home, own) = near
+        .iter()
+        .find(|(link, own)| !is_loopback(link) && !is_on_used(own.address))?;
     Some(Detour {
         address: own.address,
         home: home.name.clone(),

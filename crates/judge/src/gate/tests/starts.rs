@@ -206,6 +206,10 @@ fn trunk_keeps_the_vlans_that_it_has_now() {
         for port in &mut value(&mut report.bridges)[0].ports {
             port.vlans.as_mut().unwrap().last_mut().unwrap().last = vlan(33);
         }
+        let text = TRUNK
+            .replace("{mode}", ACTIVE_BACKUP)
+            .replace("30 31", "30-33");
+        value(&mut report.interfaces).current = Some(configuration(&text, 1));
     });
 
     let cases = [

@@ -244,7 +244,7 @@ mod tests {
         assert!(fixture.found(RULE).is_empty());
 
         fixture.advance_s(3_600);
-        assert_eq!(fixture.found(RULE), ["warning the cluster"]);
+        assert_eq!(fixture.found(RULE), ["warning switch sw-b"]);
     }
 
     #[test]

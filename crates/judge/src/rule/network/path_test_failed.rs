@@ -84,7 +84,7 @@ fn of_detour(
     scene: &Scene<'_>,
     graph: &Graph,
     place: &Place,
-    ((node, _), detour): (&PortId, &Detour),
+    ((node, port), detour): (&PortId, &Detour),
 ) -> Finding {
     let Detour {
         address,
@@ -116,6 +116,10 @@ fn of_detour(
     let mut found = place.total_loss(graph, text);
     found.subject = Element::Iface(node.clone(), used.clone());
     found.symptoms = [found.subject.clone()].into();
+    // The port can differ from those of the other nodes, but only because it is the wrong one.
+    found
+        .takes
+        .insert(Element::Iface(node.clone(), port.clone()));
     place.complete(found.takes(place.impact(scene, graph)), &remedy)
 }
 

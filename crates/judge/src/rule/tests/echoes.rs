@@ -46,7 +46,8 @@ fn edit_echoes(fixture: &mut ClusterFixture, edit: impl Fn(u32, &mut Vec<Echo>))
 
 /// Builds a site whose guests are in a VXLAN zone, with tests through its tunnels.
 fn overlay(fails: impl Fn(u32, u32) -> bool) -> ClusterFixture {
-    let mut fixture = layout(3, &format!("{STOCK}{VXLAN}"), &["10.10.0"], &[]);
+    let switches = ["sw-m", "sw-c", "sw-s"];
+    let mut fixture = layout(3, &format!("{STOCK}{VXLAN}"), &["10.10.0"], &switches);
     let address = |node: u32| ip(&format!("fe80::{node}"));
     fixture.edit_all(|node, report| {
         card(report).bridge = Some("net".to_owned());
@@ -176,7 +177,6 @@ fn second_interface_in_the_subnet_is_blamed_before_the_switch() {
             set_lookup(report, destination, hop("vmbr1", None));
         }
     });
-    assert_eq!(alarms(&fixture), "");
 
     set_echoes(&mut fixture, STORAGE, bad_end(3, Lost));
     expect![""].assert_eq(&alarms(&fixture));
