@@ -134,6 +134,14 @@ impl Finding {
         }
     }
 
+    /// Replaces the subject, which is also the symptom.
+    #[must_use]
+    pub fn about(mut self, subject: Element) -> Self {
+        self.symptoms = BTreeSet::from([subject.clone()]);
+        self.subject = subject;
+        self
+    }
+
     /// Replaces the default delay, [`Delay::CONFIRM`].
     #[must_use]
     pub fn delay(mut self, delay: Delay) -> Self {

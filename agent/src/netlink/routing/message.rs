@@ -125,7 +125,9 @@ pub(crate) enum NeighbourState {
     /// Reachable, stale, being confirmed or permanent.
     Valid(HardwareAddress),
     Failed,
-    /// Being resolved, or on an interface without hardware addresses.
+    /// Being resolved.
+    Asked,
+    /// On an interface without hardware addresses.
     Undecided,
 }
 
@@ -142,6 +144,7 @@ impl KernelNeighbour {
         let mac = find(attributes, libc::NDA_LLADDR).filter(|bytes| address(bytes).is_none());
         let state = match mac.and_then(HardwareAddress::from_bytes) {
             _ if state & libc::NUD_FAILED != 0 => NeighbourState::Failed,
+            _ if state & libc::NUD_INCOMPLETE != 0 => NeighbourState::Asked,
             Some(mac) if !mac.is_zero() => NeighbourState::Valid(mac),
             _ => NeighbourState::Undecided,
         };

@@ -100,7 +100,7 @@ impl Path {
             return false;
         }
 
-        // The further round lets the kernel's own questions to the neighbour time out.
+        // The last of these rounds also shows whether the target still answers ARP.
         match self.history.silent_rounds() {
             0 if self.is_gateway() => false,
             0 => {
@@ -125,29 +125,19 @@ impl Path {
         if let Err(error) = self.open() {
             tracing::debug!("no echo test with {}: {error}", self.address(0).ip());
         }
-        let Some(route) = &self.route else {
-            return;
-        };
-        let full_bytes = route.bytes;
-
-        // The next packet makes the kernel ask again, which hides a failure of its last attempt.
-        self.read_neighbour();
-        self.history.begin_round(full_bytes);
+        if let Some(route) = &self.route {
+            self.history.begin_round(route.bytes);
+        }
     }
 
     /// Looks up whether a silent target answers ARP or neighbour discovery.
-    fn read_neighbour(&mut self) {
+    fn resolution(&self) -> Resolution {
         let address = self.address(0);
         let is_link_local = matches!(address, SocketAddr::V6(address) if address.scope_id() != 0);
         if self.history.silent_rounds() == 0 || is_link_local {
-            self.neighbour = Resolution::Unknown;
-            return;
+            return Resolution::Unknown;
         }
-
-        match resolution(address.ip()) {
-            Ok(Resolution::UnderWay) => {}
-            state => self.neighbour = state.unwrap_or(Resolution::Unknown),
-        }
+        resolution(address.ip()).unwrap_or(Resolution::Unknown)
     }
 
     /// Follows changes of the route and the MTU.
@@ -314,7 +304,7 @@ impl Path {
     /// Ends a round. If its result could have a harmless reason, asks the target's own service.
     pub(super) fn finish(&mut self) {
         self.history.end_round();
-        self.read_neighbour();
+        self.neighbour = self.resolution();
         let answer = self.attempt.take().map(TcpAttempt::answer);
 
         let needs_attempt = if self.history.silent_rounds() > 0 {
@@ -365,7 +355,8 @@ impl Path {
             let is_lost = self.expects_answers && silent_rounds >= SILENT_ROUNDS;
             echo.delivery = is_lost.then_some(Delivery::Lost);
             echo.is_filtered = self.neighbour == Resolution::Answered;
-            echo.is_unresolved = self.neighbour == Resolution::Failed;
+            echo.is_unresolved =
+                self.neighbour == Resolution::Unanswered && silent_rounds >= SILENT_ROUNDS;
             return Some(echo);
         }
 

@@ -96,8 +96,8 @@ pub(crate) fn note_connection(address: IpAddr) {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Resolution {
     Answered,
-    Failed,
-    UnderWay,
+    /// The attempt has failed, or goes on. With steady traffic the kernel starts the next one at once.
+    Unanswered,
     /// The kernel has not asked, or a guest of this node has answered.
     Unknown,
 }
@@ -116,9 +116,8 @@ pub(crate) fn resolution(address: IpAddr) -> io::Result<Resolution> {
     let entry = links.kernel.neighbour(address, hop.interface)?;
     let mac = match entry.map(|entry| entry.state) {
         Some(NeighbourState::Valid(mac)) => mac,
-        Some(NeighbourState::Failed) => return Ok(Resolution::Failed),
-        Some(NeighbourState::Undecided) => return Ok(Resolution::UnderWay),
-        None => return Ok(Resolution::Unknown),
+        Some(NeighbourState::Failed | NeighbourState::Asked) => return Ok(Resolution::Unanswered),
+        Some(NeighbourState::Undecided) | None => return Ok(Resolution::Unknown),
     };
     let Some(port) = links.bridge_port(hop.interface, &mac)? else {
         return Ok(Resolution::Answered);

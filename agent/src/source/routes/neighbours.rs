@@ -37,7 +37,7 @@ impl Neighbour {
                 self.has_failed = false;
             }
             NeighbourState::Failed => self.has_failed = true,
-            NeighbourState::Undecided => {}
+            NeighbourState::Asked | NeighbourState::Undecided => {}
         }
     }
 

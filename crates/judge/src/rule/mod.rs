@@ -292,8 +292,9 @@ mod tests {
 
     #[test]
     fn examples_in_rule_pages_match_test_snapshots() {
-        // The examples of `late-history` and `corosync-node-left` come from these files.
+        // Some rules are tested outside their own files.
         let other_snapshots = concat!(
+            include_str!("tests/echoes.rs"),
             include_str!("../../../alerts/src/incident/late.rs"),
             include_str!("../../../../collector/testdata/scenarios/node-loses-power/expect.txt"),
         );

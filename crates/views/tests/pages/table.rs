@@ -87,9 +87,9 @@ fn dead_node_shows_the_fate_of_each_guest() {
 #[test]
 fn lost_storage_hits_all_its_guests() {
     expect![[r#"
-        pve-01 bad, nas lost bad, proxy bad, ldap bad, dns bad, jumphost bad
-        pve-02 bad, nas lost bad, shop bad, shop-db bad, vpn bad, staging bad
-        pve-03 bad, nas lost bad, wiki bad, redis bad, mail bad, ci-runner bad
+        pve-01 bad, nas off, proxy bad, ldap bad, dns bad, jumphost bad
+        pve-02 bad, nas off, shop bad, shop-db bad, vpn bad, staging bad
+        pve-03 bad, nas off, wiki bad, redis bad, mail bad, ci-runner bad
     "#]]
     .assert_eq(&marks(DEMO, &["storage:nas"]));
 }

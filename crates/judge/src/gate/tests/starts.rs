@@ -3,7 +3,7 @@
 use super::guests::{datacenter, ha_guest, migrating, plain_guest, told};
 use super::*;
 use crate::network_testing::{
-    ACTIVE_BACKUP, STOCK, card, configuration, stock, storage_config, trunk, vlan,
+    ACTIVE_BACKUP, STOCK, TRUNK, card, configuration, stock, storage_config, trunk, vlan,
 };
 use crate::rule::boot::boot_problems::testing::{install, set_unit};
 use Answer::{Go, NoGo, Warn};

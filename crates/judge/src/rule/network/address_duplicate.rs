@@ -142,6 +142,15 @@ fn of_mac(scene: &Scene<'_>, macs: &[HardwareAddress], conflict: &MacConflict) -
             format!("guest {}: {macs}", guest.id),
         );
     }
+
+    // The nodes that remain would have to carry the guests and the quorum over those interfaces.
+    let is_vital = |element: &Element| match element {
+        Element::Need(_, purpose) => purpose.is_storage(),
+        other => matches!(other, Element::Node(_)),
+    };
+    if found.takes.iter().any(is_vital) {
+        found = found.counts_elsewhere(GatePolicy::Block(When::Always));
+    }
     Some(found)
 }
 
@@ -371,6 +380,16 @@ mod tests {
             });
         }
         assert_eq!(fixture.found(super::RULE), ["critical pve-01/nic1"]);
+    }
+
+    #[test]
+    fn duplicate_mac_in_the_storage_network_blocks_work_on_other_nodes() {
+        let mut fixture = separate();
+        copy_mac(&mut fixture, &[("pve-01", "nic2"), ("pve-02", "nic2")]);
+
+        let found = super::evaluate(&fixture.scene());
+        let blocks = super::GatePolicy::Block(super::When::Always);
+        assert_eq!(found[0].policy_elsewhere, Some(blocks));
     }
 
     #[test]

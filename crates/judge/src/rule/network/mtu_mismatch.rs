@@ -244,7 +244,7 @@ mod tests {
         assert!(fixture.found(RULE).is_empty());
 
         fixture.advance_s(3_600);
-        assert_eq!(fixture.found(RULE), ["warning switch sw-b"]);
+        assert_eq!(fixture.found(RULE), ["warning the cluster"]);
     }
 
     #[test]
@@ -348,7 +348,7 @@ mod tests {
                 Passed
             })
         });
-        expect!["warning pve-02/nic0: sw-a port Ethernet2 (pve-02 nic0) drops jumbo frames: small frames pass in VLAN 40, but not 9000 bytes"].assert_eq(&alarms(&fixture));
+        expect![[r#"critical pve-02/nic0: VM 102 "web-2" lost storage: sw-a port Ethernet2 (pve-02 nic0) drops jumbo frames: small frames pass in VLAN 40, but not 9000 bytes"#]].assert_eq(&alarms(&fixture));
         assert_eq!(policies(&fixture), [None]);
     }
 
@@ -390,6 +390,6 @@ mod tests {
         );
 
         echo_on_eno3(&mut fixture, |_, _| true);
-        assert_eq!(fixture.found(RULE), ["warning the cluster"]);
+        assert_eq!(fixture.found(RULE), ["warning switch sw-b"]);
     }
 }

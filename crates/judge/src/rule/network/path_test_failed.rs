@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
+use crate::rule::network::stack::Damage;
 use crate::rule::network::test_places::{self, Place, Selection};
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -113,9 +114,9 @@ fn of_detour(
         headline,
         format!("its packets leave by {used}, and get lost"),
     );
-    let mut found = place.total_loss(graph, text);
-    found.subject = Element::Iface(node.clone(), used.clone());
-    found.symptoms = [found.subject.clone()].into();
+    let mut found = place
+        .total_loss(graph, text)
+        .about(Element::Iface(node.clone(), used.clone()));
     // The port can differ from those of the other nodes, but only because it is the wrong one.
     found
         .takes
@@ -129,7 +130,19 @@ fn of_overlay(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
         None => "VXLAN tunnels between nodes pass no packets".to_owned(),
     };
 
-    let found = place.total_loss(graph, Text::new(headline, &place.detail));
+    let mut found = place.total_loss(graph, Text::new(headline, &place.detail));
+
+    // The ports and switches below the tunnels work.
+    let needs = place.needs(graph);
+    if !place.is_at_ports {
+        found = found.about(Element::Cluster);
+        found.severity = Damage(needs.iter().map(|(_, need)| *need).collect()).severity();
+    } else if let Some(((node, _), need)) = needs.first()
+        && let Some(tunnel) = need.stacks().find_map(|stack| stack.tunnel.clone())
+    {
+        found = found.about(Element::Iface(node.clone(), tunnel));
+    }
+
     let remedy = "Check that no firewall drops VXLAN, usually UDP port 4789, and compare the zone's \
                   peers on all nodes.";
     place.complete(found.takes(place.impact(scene, graph)), remedy)

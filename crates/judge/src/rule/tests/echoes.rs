@@ -77,7 +77,7 @@ fn loss_at_a_port_degrades_only_its_node() {
     assert_eq!(alarms(&fixture), "");
 
     set_echoes(&mut fixture, STORAGE, bad_end(2, Lossy));
-    expect![""].assert_eq(&alarms(&fixture));
+    expect!["critical pve-02/nic2: sw-s port Ethernet2 (pve-02 nic2) loses packets: about 30 % of the test packets; it carries storage nas"].assert_eq(&alarms(&fixture));
     let states = [State::Working, State::Degraded, State::Working];
     assert_eq!(storage_states(&fixture), states);
     assert_eq!(network_test::summary(&fixture.scene()).faults.len(), 1);
@@ -101,15 +101,15 @@ fn port_is_blamed_before_its_partners_have_noticed() {
 fn server_is_blamed_if_the_nodes_reach_each_other() {
     let mut fixture = separate();
     set_echoes(&mut fixture, STORAGE, bad_end(SERVER, SmallOnly));
-    expect![""].assert_eq(&alarms(&fixture));
+    expect![[r#"critical storage nas: 3 guests lost storage: the way to storage nas drops jumbo frames: tests with 10.40.0.200 fail from pve-01 nic2, pve-02 nic2 and pve-03 nic2; up to 1500 bytes pass in untagged traffic, but not 9000 bytes; affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3""#]].assert_eq(&alarms(&fixture));
     assert_eq!(storage_states(&fixture), [State::Broken; 3]);
 
     set_echoes(&mut fixture, STORAGE, bad_end(SERVER, Lossy));
-    expect![""].assert_eq(&alarms(&fixture));
+    expect!["critical storage nas: the way to storage nas loses packets: about 30 % of the test packets; tests with 10.40.0.200 fail from pve-01 nic2, pve-02 nic2 and pve-03 nic2; it carries storage nas"].assert_eq(&alarms(&fixture));
     assert_eq!(storage_states(&fixture), [State::Degraded; 3]);
 
     set_echoes(&mut fixture, STORAGE, bad_end(SERVER, Lost));
-    expect![""].assert_eq(&alarms(&fixture));
+    expect![[r#"critical storage nas: 3 guests lost storage: storage nas is down on pve-01..03: affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3""#]].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn two_nodes_name_the_alternatives_unless_a_server_decides() {
     set_echoes(&mut fixture, STORAGE, |_, to| {
         if to == SERVER { Passed } else { Lossy }
     });
-    expect![""].assert_eq(&alarms(&fixture));
+    expect!["critical the cluster: the network between nodes loses packets: about 30 % of the test packets; the fault is at pve-01 nic2, at pve-02 nic2, or between them; it carries storage nas"].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -179,14 +179,14 @@ fn second_interface_in_the_subnet_is_blamed_before_the_switch() {
     });
 
     set_echoes(&mut fixture, STORAGE, bad_end(3, Lost));
-    expect![""].assert_eq(&alarms(&fixture));
+    expect![[r#"critical pve-03/vmbr1: VM 103 "web-3" lost storage: pve-03 has the subnet of 10.40.0.3 on both nic2 and vmbr1: its packets leave by vmbr1, and get lost; no path to storage nas"#]].assert_eq(&alarms(&fixture));
 }
 
 #[test]
 fn bond_without_lacp_is_blamed_before_a_vlan() {
     let mut fixture = trunk("bond-mode balance-rr");
     set_echoes(&mut fixture, STORAGE, bad_end(2, Lost));
-    expect![""].assert_eq(&alarms(&fixture));
+    expect![[r#"critical pve-02/bond0: VM 102 "web-2" lost storage: bond0 of pve-02 loses packets: the packets of some nodes; it carries storage nas"#]].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn mute_member_of_a_bond_loses_only_some_partners() {
         let is_hashed_there = [(3, 1), (1, 3), (3, SERVER)].contains(&(from, to));
         if is_hashed_there { Lost } else { Passed }
     });
-    expect![""].assert_eq(&alarms(&fixture));
+    expect![[r#"critical pve-03/bond0: VM 103 "web-3" lost storage: the switch at pve-03 bond0 loses packets: the packets of some nodes; it carries storage nas"#]].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -217,7 +217,7 @@ fn address_that_never_answered_counts_only_in_a_network_of_the_cluster() {
         let datacenter = value(&mut report.ha).config.datacenter.as_mut().unwrap();
         datacenter.migration_network = Some("10.40.0.0/24".to_owned());
     });
-    expect![""].assert_eq(&alarms(&fixture));
+    expect![[r#"critical pve-02/bond0: VM 102 "web-2" lost storage: the switch at pve-02 bond0 passes no test packets: only VLAN 40 is tested; no path to storage nas and the migration network"#]].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -225,13 +225,13 @@ fn tunnel_that_fails_above_a_working_underlay_points_to_the_firewall() {
     assert_eq!(alarms(&overlay(|_, _| false)), "");
 
     let fixture = overlay(|from, to| from == 2 || to == 2);
-    expect![""].assert_eq(&alarms(&fixture));
+    expect![[r#"critical pve-02/vxlan_net: VM 102 "web-2" has no network: the VXLAN tunnels of pve-02 pass no packets: no path to guest network net"#]].assert_eq(&alarms(&fixture));
     assert_eq!(storage_states(&fixture), [State::Working; 3]);
 }
 
 #[test]
 fn tunnels_that_all_fail_are_reported() {
-    expect![""].assert_eq(&alarms(&overlay(|_, _| true)));
+    expect!["critical the cluster: VXLAN tunnels between nodes pass no packets: tests fail between pve-01 nic2, pve-02 nic2 and pve-03 nic2"].assert_eq(&alarms(&overlay(|_, _| true)));
 }
 
 #[test]
@@ -259,7 +259,7 @@ fn dead_portal_is_reported_and_is_no_path() {
     assert!(survives_sw_s(&fixture));
 
     set_echoes(&mut fixture, portal, |_, _| Lost);
-    expect![""].assert_eq(&alarms(&fixture));
+    expect!["warning storage nas: storage nas has lost a server: tests with 10.10.0.252 fail from pve-01 nic0, pve-02 nic0 and pve-03 nic0"].assert_eq(&alarms(&fixture));
     assert!(!survives_sw_s(&fixture));
 }
 
@@ -298,5 +298,6 @@ fn jumbo_frames_without_any_answer_are_not_proven() {
         }
     });
     assert_eq!(alarms(&fixture), "");
-    expect![""].assert_eq(&unproven(&fixture).join("\n"));
+    expect!["pve-01..03: storage nas is only assumed: packets of 9000 bytes are untested"]
+        .assert_eq(&unproven(&fixture).join("\n"));
 }
