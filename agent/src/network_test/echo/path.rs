@@ -11,7 +11,7 @@ use facts::network_tests::{Delivery, Echo};
 use super::history::{History, Narrow, Packet};
 use super::target::{RESPONDER_PORT, SENDER_PORTS, Target};
 use crate::network_test::socket::{self, TcpAnswer, TcpAttempt};
-use crate::source::routes::{Resolution, resolution};
+use crate::source::routes::{Resolution, is_unanswered, resolution};
 
 /// A packet begins with its id. The rest is padding.
 pub(super) const ID_BYTES: usize = 8;
@@ -132,12 +132,20 @@ impl Path {
 
     /// Looks up whether a silent target answers ARP or neighbour discovery.
     fn resolution(&self) -> Resolution {
-        let address = self.address(0);
-        let is_link_local = matches!(address, SocketAddr::V6(address) if address.scope_id() != 0);
-        if self.history.silent_rounds() == 0 || is_link_local {
+        if self.history.silent_rounds() == 0 {
             return Resolution::Unknown;
         }
-        resolution(address.ip()).unwrap_or(Resolution::Unknown)
+
+        match self.address(0) {
+            // An answer says nothing about a tunnel. With EVPN, the local bridge can give it.
+            SocketAddr::V6(address) if address.scope_id() != 0 => {
+                match is_unanswered((*address.ip()).into(), address.scope_id()) {
+                    Ok(true) => Resolution::Unanswered,
+                    _ => Resolution::Unknown,
+                }
+            }
+            address => resolution(address.ip()).unwrap_or(Resolution::Unknown),
+        }
     }
 
     /// Follows changes of the route and the MTU.

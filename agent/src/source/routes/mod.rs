@@ -129,6 +129,16 @@ pub(crate) fn resolution(address: IpAddr) -> io::Result<Resolution> {
     }
 }
 
+/// Returns whether a link-local address has failed to answer neighbour discovery on an interface.
+pub(crate) fn is_unanswered(address: IpAddr, interface: u32) -> io::Result<bool> {
+    let entry = Kernel::open()?.neighbour(address, interface)?;
+    let state = entry.map(|entry| entry.state);
+    Ok(matches!(
+        state,
+        Some(NeighbourState::Failed | NeighbourState::Asked)
+    ))
+}
+
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

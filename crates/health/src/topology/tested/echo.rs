@@ -79,7 +79,7 @@ impl Tested {
         name: &NodeName,
         echo: &Echo,
     ) -> Option<Observation<Station>> {
-        let mut delivery = delivery(graph, name, echo)?;
+        let mut delivery = delivery(graph, testers, name, echo)?;
         let here = exit(testers, name, echo, (echo.source, echo.destination))?;
         let mut fits = here.fits;
 
@@ -222,7 +222,12 @@ fn ends_of(stations: &BTreeSet<Station>) -> BTreeSet<End> {
 }
 
 /// Returns the result of a test, or `None` if it says nothing about the path.
-fn delivery(graph: &Graph, name: &NodeName, echo: &Echo) -> Option<Delivery> {
+fn delivery(
+    graph: &Graph,
+    testers: &Testers<'_>,
+    name: &NodeName,
+    echo: &Echo,
+) -> Option<Delivery> {
     let (mut has_corosync, mut joins_nodes) = (false, false);
     for need in &graph.nodes.get(name)?.needs {
         if echo.peer.is_some() && need.address == Some(echo.source) {
@@ -232,13 +237,23 @@ fn delivery(graph: &Graph, name: &NodeName, echo: &Echo) -> Option<Delivery> {
     }
 
     // Two addresses in one subnet need not reach each other, unless the cluster relies on that.
-    let was_never_reached = joins_nodes && echo.is_unresolved;
+    let was_never_reached =
+        echo.is_unresolved && (joins_nodes || has_working_tunnel(testers, echo));
     let delivery = echo
         .delivery
         .or(was_never_reached.then_some(Delivery::Lost))?;
 
     // Corosync tests its links itself, and much more often.
     (delivery != Delivery::Lost || !has_corosync).then_some(delivery)
+}
+
+/// Whether the test's overlay passes tests between some nodes. If it passes none, the nodes may just
+/// filter IPv6.
+fn has_working_tunnel(testers: &Testers<'_>, echo: &Echo) -> bool {
+    let mut all = testers.values().flat_map(|tester| &tester.tests.echoes);
+    echo.overlay.is_some()
+        && all
+            .any(|other| other.overlay == echo.overlay && other.delivery == Some(Delivery::Passed))
 }
 
 /// Follows a test from the address `own` of a node down to its ports.

@@ -301,3 +301,19 @@ fn jumbo_frames_without_any_answer_are_not_proven() {
     expect!["pve-01..03: storage nas is only assumed: packets of 9000 bytes are untested"]
         .assert_eq(&unproven(&fixture).join("\n"));
 }
+
+#[test]
+fn tunnel_that_never_worked_is_a_fault_if_others_work() {
+    let never_answered = |mut fixture: ClusterFixture| {
+        edit_echoes(&mut fixture, |_, echoes| {
+            for echo in echoes.iter_mut().filter(|echo| echo.delivery == Some(Lost)) {
+                (echo.delivery, echo.is_unresolved) = (None, true);
+            }
+        });
+        alarms(&fixture)
+    };
+
+    let said = never_answered(overlay(|from, to| from == 2 || to == 2));
+    assert!(said.starts_with("critical pve-02/vxlan_net"), "{said}");
+    assert_eq!(never_answered(overlay(|_, _| true)), "");
+}
