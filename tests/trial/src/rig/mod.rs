@@ -104,6 +104,8 @@ impl Rig {
             })?;
         }
         rig.create_ceph()?;
+        // On a fast machine, the last update can be from before the cluster had formed.
+        rig.proxmox.invalidate();
         rig.update_proxmox()?;
         // Pauses so far do not matter, because no agent is running yet.
         rig.proxmox.longest_pause = Duration::ZERO;
