@@ -81,9 +81,9 @@ impl Page for ClusterPage<'_> {
         if self.mode != Mode::Wall {
             regions.extend([
                 Region::new("outcome", &self.as_outcome()),
+                Region::new("links", &self.as_links()),
                 Region::new("next", &self.as_next()),
                 Region::new("advice", &self.as_advice()),
-                Region::new("links", &self.as_links()),
             ]);
         }
         regions
@@ -219,16 +219,16 @@ impl ClusterPage<'_> {
         }
     }
 
-    /// Counts the guests that the failures hit: `8 guests hit, of which HA restarts 4`.
-    fn guests_hit(outcome: &WhatIfResponse) -> String {
+    /// Counts the guests that the failures affect: `8 guests affected, of which HA restarts 4`.
+    fn guests_affected(outcome: &WhatIfResponse) -> String {
         let guests = outcome.guests.iter();
         let restarted = guests.filter(|guest| guest.effect() == GuestEffect::Restarts);
 
         match (outcome.guests.len(), restarted.count()) {
             (0, _) => String::new(),
-            (all, 0) => format!("{} hit", count(all, "guest")),
+            (all, 0) => format!("{} affected", count(all, "guest")),
             (all, restarted) => format!(
-                "{} hit, of which HA restarts {restarted}",
+                "{} affected, of which HA restarts {restarted}",
                 count(all, "guest")
             ),
         }

@@ -162,8 +162,8 @@ impl RowBuilder<'_> {
             .filter(|(symbol, ..)| *symbol <= Symbol::Doubtful)
             .count();
         let text = match (worst, network.vlan) {
-            (Symbol::Bad, Some(vlan)) if usable + 1 == all => format!("no {vlan}"),
-            (Symbol::Bad, None) if usable + 1 == all => format!("no {}", network.bridge),
+            (Symbol::Bad, Some(vlan)) if usable + 1 == all => format!("lacks {vlan}"),
+            (Symbol::Bad, None) if usable + 1 == all => format!("lacks {}", network.bridge),
             (Symbol::Unknown | Symbol::Off, _) if usable == 0 => all.to_string(),
             (Symbol::Doubtful, _) => worst.word().to_owned(),
             _ => format!("{usable} of {all}"),
@@ -206,7 +206,7 @@ impl RowBuilder<'_> {
         cell.summary = match guests.first() {
             Some((_, Some(worst))) => Item {
                 symbol: worst.symbol,
-                ..Item::plain(format!("{} of {all} hit", hurt.count()))
+                ..Item::plain(format!("{} of {all} hurt", hurt.count()))
             },
             None if !self.node.is_current || self.node.state() == State::Unspecified => {
                 Item::default()
