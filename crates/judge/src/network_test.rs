@@ -97,7 +97,7 @@ pub fn can_prove_a_move(scene: &Scene<'_>) -> bool {
 
         for need in &traced.needs {
             if (need.arriving_guest.is_some() || need.purpose == Purpose::Migration)
-                && need.stacks().any(|stack| is_testable(stack))
+                && need.stacks().any(is_testable)
                 && health
                     .proof(&node, need)
                     .is_some_and(|proof| !proof.is_proven())
