@@ -480,18 +480,19 @@ fn identity_is_read_from_home_directory() {
     assert_eq!(output.status.code(), Some(0));
     let shown = text(&output.stdout);
     expect![[r#"
-        pve: quorum OK, 1 of 1 votes, 1 needed, no vote to spare (pve-01 says so)
-          1 open incident; details: `quorate status NUMBER`
+        pve: 1 problem
+          Quorum OK, 1 of 1 votes, 1 needed, no vote to spare; Alerts go nowhere: no
+          receiver
+          No agent on pve-02: run `quorate install` again
+
           #7 critical: what is wrong in 7
             What to do: Look at the cable.
+          Details: `quorate status incident:7`. To mute: `quorate mute 7 --for 2h`.
 
-                                     LINK 0
-          NODE    REPORTED  QUORATE  1 2     BONDS
-          pve-01  0 s ago   yes      . +     unknown
-          pve-02  no agent  unknown  ? .     unknown
-          (column 1 is pve-01; + connected, ? unknown, . itself)
-          corosync link 0: partly unknown
-          to add the missing agents, run `quorate install` again
+          NODE      COROSYNC  GUESTS  24 H    REBOOT
+          + pve-01            0       ______  UNKNOWN
+          ? pve-02  no data           ______  UNKNOWN
+          (+ working, ? unknown)
     "#]]
     .assert_eq(&shown);
     assert!(!shown.contains('\x1b'), "colours in a pipe: {shown:?}");

@@ -79,13 +79,7 @@ fn conduct(trial: Trial, version: String) -> Result<Record> {
     };
     for event in trial.events.iter().skip(phases.len()) {
         progress(&event.to_string());
-        let forecast = quorate.forecast_event(rig, event)?;
-        let start = Instant::now();
-        rig.inject(event)?;
-        phases.push(Phase {
-            forecast,
-            ..listen(rig, quorate, start, LISTEN)?
-        });
+        phases.push(play(rig, quorate, event)?);
     }
 
     let action = &trial.action;
@@ -120,6 +114,18 @@ fn conduct(trial: Trial, version: String) -> Result<Record> {
         during,
         after,
         saved_verdict,
+    })
+}
+
+/// Asks for a forecast of the event, injects it, and listens.
+fn play(rig: &mut Rig, quorate: &Quorate, event: &Event) -> Result<Phase> {
+    let forecast = quorate.forecast_event(rig, event)?;
+    let start = Instant::now();
+    rig.inject(event)?;
+
+    Ok(Phase {
+        forecast,
+        ..listen(rig, quorate, start, LISTEN)?
     })
 }
 

@@ -184,7 +184,7 @@ fn short_partial_or_wider_outage_shows_nothing() {
     use Delivery::{Lost, Passed};
 
     let both = [SW_A, SW_A.map(|(node, _)| (node, "nic1"))].concat();
-    let cases: [(&[(&str, &str)], &[Delivery]); 4] = [
+    let cases: [(&[_], &[_]); 4] = [
         (&SW_A, &[Lost]),
         (&SW_A, &[Lost, Passed, Passed]),
         (&SW_A[..2], &[Lost, Lost]),
