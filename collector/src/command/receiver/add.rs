@@ -143,7 +143,7 @@ fn test(file: &ConfigText, name: &str) -> anyhow::Result<bool> {
     Ok(status.success())
 }
 
-/// The child process of [`test`].
+/// The child process of [`test()`].
 pub(super) fn probe(name: &str) -> anyhow::Result<()> {
     let config: Config = config_file::parse(Path::new("-"), &io::read_to_string(io::stdin())?)?;
     become_owner(&config)?;
