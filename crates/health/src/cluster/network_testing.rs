@@ -49,6 +49,24 @@ iface vmbr1 inet manual
  bridge-ports nic3
 ";
 
+pub const VXLAN: &str = "
+auto nic2
+iface nic2 inet static
+ address 10.40.0.{n}/24
+ mtu 9000
+auto vxlan_net
+iface vxlan_net
+ vxlan-id 10
+ vxlan_remoteip 10.40.0.1
+ vxlan_remoteip 10.40.0.2
+ vxlan_remoteip 10.40.0.3
+ mtu 1500
+auto net
+iface net
+ bridge_ports vxlan_net
+ mtu 1500
+";
+
 pub const TRUNK: &str = "
 auto bond0
 iface bond0 inet manual

@@ -64,6 +64,8 @@ pub enum HarmKind {
     PossibleLoop(Vec<IfaceName>),
     /// The path of the need is unknown, and this candidate for it changes.
     PossiblePath(IfaceName),
+    /// The way below this tunnel was known, and the files do not give it one.
+    NoUnderlay(IfaceName),
     Mtu {
         from: u32,
         to: u32,
@@ -89,6 +91,7 @@ impl HarmKind {
             | Self::BondMode(_)
             | Self::PossibleLoop(_)
             | Self::PossiblePath(_)
+            | Self::NoUnderlay(_)
             | Self::AddressTaken(_)
             | Self::TagLost(_)
             | Self::FewerPorts(_) => false,
@@ -149,6 +152,7 @@ impl fmt::Display for HarmKind {
             Self::PossiblePath(interface) => {
                 write!(f, "{interface} changes, and the traffic might use it")
             }
+            Self::NoUnderlay(tunnel) => write!(f, "{tunnel} has no known way to the other nodes"),
             Self::Mtu { from, to, .. } => {
                 write!(
                     f,
@@ -377,7 +381,9 @@ impl Comparison<'_> {
 
     fn harm(&self, need: &Need, planned: &Need) -> Option<HarmKind> {
         if !planned.is_traced() {
-            return None;
+            let mut stacks = planned.stacks();
+            let lost = stacks.find(|stack| stack.is_untraced() && stack.tunnel.is_some())?;
+            return lost.tunnel.clone().map(HarmKind::NoUnderlay);
         }
         let working = need
             .paths
@@ -471,8 +477,8 @@ impl Comparison<'_> {
 
     fn mtu_harm(&self, need: &Need, old: &Stack, new: &Stack) -> Option<HarmKind> {
         let (from, to) = old
-            .mtu_bytes()
-            .zip(new.mtu_bytes())
+            .usable_bytes()
+            .zip(new.usable_bytes())
             .filter(|(from, to)| from != to)?;
         let is_certain = match need.purpose {
             Purpose::Guests { .. } => {
@@ -481,7 +487,8 @@ impl Comparison<'_> {
                 if to >= wanted || from < wanted {
                     return None;
                 }
-                need.guest_mtu.is_some()
+                // A bridge that keeps its MTU gives the guest no reason for that.
+                need.guest_mtu.is_some() || new.mtu_bytes() >= Some(wanted)
             }
             _ if self
                 .peers(&need.purpose)

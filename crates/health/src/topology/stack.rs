@@ -39,6 +39,8 @@ pub struct Stack {
     pub narrowest: Option<(IfaceName, u32)>,
     /// The VXLAN interface that the frames enter, if there is one.
     pub tunnel: Option<IfaceName>,
+    /// The smallest MTU below the tunnel.
+    pub underlay_mtu: Option<u32>,
     pub is_evpn: bool,
     pub defect: Option<Defect>,
     /// Whether the traffic stays inside the node on purpose.
@@ -276,6 +278,13 @@ impl Stack {
         self.narrowest.as_ref().map(|(_, mtu)| *mtu)
     }
 
+    /// The largest packet that passes. Below a tunnel, its headers need room too.
+    pub(super) fn usable_bytes(&self) -> Option<u32> {
+        let below = self.underlay_mtu.unwrap_or(u32::MAX);
+        let room = below.saturating_sub(TUNNEL_HEADER_BYTES);
+        Some(self.mtu_bytes()?.min(room))
+    }
+
     /// The largest payload on the cable, with the headers of a tunnel.
     pub fn wire_bytes(&self) -> Option<u32> {
         let headers = self.tunnel.as_ref().map_or(0, |_| TUNNEL_HEADER_BYTES);
@@ -394,6 +403,11 @@ impl<'v, 'a> Search<'v, 'a> {
         let is_smaller = |mtu: &u32| self.stack.mtu_bytes().is_none_or(|least| *mtu < least);
         if let Some(mtu) = link.mtu_bytes.filter(is_smaller) {
             self.stack.narrowest = Some((link.name.clone(), mtu));
+        }
+
+        if self.stack.tunnel.is_some() {
+            let known = self.stack.underlay_mtu;
+            self.stack.underlay_mtu = known.into_iter().chain(link.mtu_bytes).min();
         }
     }
 

@@ -16,24 +16,6 @@ use crate::testing::node_name;
 
 const STORAGE: &str = "10.40.0";
 
-const VXLAN: &str = "
-auto nic2
-iface nic2 inet static
- address 10.40.0.{n}/24
- mtu 9000
-auto vxlan_net
-iface vxlan_net
- vxlan-id 10
- vxlan_remoteip 10.40.0.1
- vxlan_remoteip 10.40.0.2
- vxlan_remoteip 10.40.0.3
- mtu 1500
-auto net
-iface net
- bridge_ports vxlan_net
- mtu 1500
-";
-
 fn storage_states(fixture: &ClusterFixture) -> Vec<State> {
     let scene = fixture.scene();
     let need = |node| Element::Need(node_name(node), Purpose::Storage("nas".to_owned()));

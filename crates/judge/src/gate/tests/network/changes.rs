@@ -63,6 +63,45 @@ fn harmless_changes_get_go() {
     }
 }
 
+/// Judges an edit on a site whose guests are in a VXLAN or EVPN zone, over a card of its own.
+#[track_caller]
+fn on_overlay(is_evpn: bool, edit: (&str, &str)) -> (Answer, String) {
+    let mut tunnel = VXLAN.replace("nic2", "nic1").replace("10.40.", "10.70.");
+    if is_evpn {
+        let lines = tunnel.lines().filter(|line| !line.contains("remoteip"));
+        tunnel = Vec::from_iter(lines).join("\n") + "\n";
+        tunnel = tunnel.replace("id 10", "id 10\n vxlan-local-tunnelip 10.70.0.{n}");
+    }
+    let storage = "auto nic2\niface nic2 inet static\n address 10.40.0.{n}/24\n";
+    let text = format!("{STOCK}{storage}{tunnel}");
+
+    let mut fixture = layout(3, &text, &["10.10.0"], &["sw-m", "sw-c", "sw-s"]);
+    fixture.edit_all(|_, report| card(report).bridge = Some("net".to_owned()));
+    judge(fixture, &text, &[edit])
+}
+
+#[test]
+fn underlay_needs_room_for_the_headers_of_a_tunnel() {
+    for is_evpn in [false, true] {
+        let (answer, why) = on_overlay(is_evpn, ("mtu 9000", "mtu 1500"));
+        assert_eq!(answer, Answer::NoGo, "{why}");
+        assert!(why.contains("the MTU is 1450 instead of 1500"), "{why}");
+
+        let (answer, why) = on_overlay(is_evpn, ("mtu 9000", "mtu 1550"));
+        assert_eq!(answer, Answer::Go, "{why}");
+    }
+}
+
+#[test]
+fn tunnel_that_loses_its_underlay_gets_no_go_ahead() {
+    for is_evpn in [false, true] {
+        for edit in [("address 10.70.", "address 10.71."), ("auto nic1", "")] {
+            let (answer, why) = on_overlay(is_evpn, edit);
+            assert_ne!(answer, Answer::Go, "{edit:?}: {why}");
+        }
+    }
+}
+
 #[test]
 fn changes_that_break_a_need_are_refused() {
     let edits = [
