@@ -100,7 +100,7 @@ pub fn can_prove_a_move(scene: &Scene<'_>) -> bool {
                 && need.stacks().any(is_testable)
                 && health
                     .proof(&node, need)
-                    .is_some_and(|proof| !proof.is_proven())
+                    .is_some_and(|proof| !proof.is_current())
             {
                 return true;
             }

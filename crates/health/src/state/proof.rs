@@ -48,6 +48,11 @@ impl Proof {
         )
     }
 
+    /// Whether it was seen lately. A remembered proof misses a change on a switch.
+    pub fn is_current(self) -> bool {
+        self.is_proven() && self != Self::Remembered
+    }
+
     pub fn family(self) -> Family {
         match self {
             Self::Traffic | Self::NeverSeen | Self::FellSilent => Family::Bridges,

@@ -8,6 +8,7 @@ use crate::kind::ReasonKind;
 use crate::placement::{GuestOutcome, Unproven};
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName, enumerated};
+use facts::name_list::listed;
 use facts::report::Facts as _;
 use facts::shell;
 use health::cluster::FreshNode;
@@ -23,8 +24,11 @@ const MAX_NAMED: usize = 8;
 /// Returns one reason for each card or bond, because its switch ports are the place to look at.
 pub(super) fn reasons(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
     let mut by_card: BTreeMap<(&NodeName, &IfaceName), Vec<&Unproven>> = BTreeMap::new();
+    let mut quiet = Vec::new();
     for path in outcomes.iter().flat_map(|outcome| &outcome.unproven) {
-        if let Some(card) = path.stack.card() {
+        if path.proof.is_proven() {
+            quiet.push(path);
+        } else if let Some(card) = path.stack.card() {
             by_card.entry((&path.node, card)).or_default().push(path);
         }
     }
@@ -32,7 +36,24 @@ pub(super) fn reasons(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason>
     by_card
         .into_iter()
         .filter_map(|((node, card), paths)| reason(case, case.node(node)?, card, &paths))
+        .chain(not_checked(&quiet))
         .collect()
+}
+
+/// Names the networks that have worked, and are too quiet to show a later change on a switch.
+fn not_checked(quiet: &[&Unproven]) -> Option<Reason> {
+    quiet.first()?;
+    let nodes = listed(BTreeSet::from_iter(quiet.iter().map(|path| &path.node)));
+    let networks = purpose::listed(BTreeSet::from_iter(quiet.iter().map(|path| &path.purpose)));
+
+    let detail = format!("switch changes since {networks} last had traffic on {nodes}");
+    let text = Text::new("not checked", detail);
+    let reason = Reason::note(ReasonKind::NotChecked, Element::Cluster, text);
+    Some(
+        reason.remedy(
+            "With `quorate-agent frame-tests enable` on each node, every check tests this.",
+        ),
+    )
 }
 
 fn reason(

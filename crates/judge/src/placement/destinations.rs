@@ -81,6 +81,7 @@ impl<'a> Placement<'a> {
             let other = self.obstacle(from, guest, to, Transfer::of(guest));
             other.or_else(|| {
                 let mut paths = self.unproven(from, guest, to, Transfer::of(guest));
+                paths.retain(|path| !path.proof.is_proven());
                 let unproven = paths
                     .pop()
                     .map(|path| (Cause::Unproven(path.purpose), path.node));

@@ -1,4 +1,4 @@
-//! Finds the paths that a move rests on, but that were never seen working.
+//! Finds the paths that a move rests on, but that were not seen working lately.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ use health::state::Guest;
 use health::state::proof::{Proof, is_testable};
 use health::topology::{Need, PathState, Stack, guest_need, network_of, storages};
 
-/// A need of one guest that is only assumed to work on one node.
+/// A need of one guest that is only assumed, or remembered, to work on one node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unproven {
     pub guest: Guest,
@@ -88,7 +88,7 @@ impl Placement<'_> {
         let need = need.as_ref();
 
         let proof = self.health.proof(node, need)?;
-        if proof.is_proven() {
+        if proof.is_current() {
             return None;
         }
 

@@ -248,6 +248,12 @@ fn proof_survives_the_reboot_of_a_node_but_not_a_pulled_cable() {
             is_proven,
             "{events:?}"
         );
+        let not_checked = reboot(&fixture, "pve-01").not_checked;
+        assert_eq!(
+            not_checked.contains("last had traffic on"),
+            is_proven,
+            "{not_checked}"
+        );
     }
 }
 
