@@ -26,7 +26,7 @@ const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
 const SSH_TIMEOUT: Duration = Duration::from_secs(135);
 /// The limit of a script's output, below that of ssh.
 const MAX_BYTES: usize = 30 << 20;
-/// The most lines that show outages.
+/// The most lines of one search for outages.
 const MAX_MARKERS: usize = 5_000;
 /// The most lines of any other query over weeks.
 const MAX_RARE: usize = 1_000;
@@ -140,10 +140,16 @@ fn skew_ms(shell: &Shell) -> Result<i64, SshError> {
 
 fn survey_script(since: Timestamp) -> String {
     let since = format!("--since @{}", since.as_second().max(0));
-    let phrases = OUTAGE_PHRASES.join("|");
-    let markers = newest(MAX_MARKERS, &format!("{since} {DAEMONS} -g '{phrases}'"));
 
-    let mut script = format!("{SURVEY}{markers}echo 'markers end'\n");
+    let mut script = SURVEY.to_owned();
+    for (programs, phrases) in OUTAGE_PHRASES {
+        let (programs, phrases) = (programs.join(" -t "), phrases.join("|"));
+        script += &newest(
+            MAX_MARKERS,
+            &format!("{since} -t {programs} -g '{phrases}'"),
+        );
+        script += "echo 'markers end'\n";
+    }
     for selection in [
         "_TRANSPORT=kernel -p 0..3",
         "_TRANSPORT=kernel -p 4..4",
@@ -156,14 +162,17 @@ fn survey_script(since: Timestamp) -> String {
     script
 }
 
-/// Returns the time of the oldest marker, if their limit was reached.
+/// Returns the time before which markers are missing, if a search for them reached its limit.
 fn cut_before(text: &str) -> Option<Timestamp> {
-    let (markers, _) = text.split_once("\nmarkers end\n")?;
-    let count = markers.lines().filter(|line| line.starts_with('{')).count();
-    past::entries(markers)
-        .next()?
-        .time
-        .filter(|_| count >= MAX_MARKERS)
+    let (searches, _) = text.rsplit_once("markers end\n")?;
+
+    let mut cut = None;
+    for markers in searches.split("markers end\n") {
+        if markers.lines().filter(|line| line.starts_with('{')).count() >= MAX_MARKERS {
+            cut = cut.max(past::entries(markers).next().and_then(|oldest| oldest.time));
+        }
+    }
+    cut
 }
 
 fn window_queries(window: &Window) -> String {

@@ -20,28 +20,20 @@ use crate::name::NodeName;
 use crate::past::{Boot, Detail, NodePast, PackageChange, PastTask};
 use crate::tasks::TaskOutcome;
 
-/// The lines of the cluster's daemons that show an outage contain one of these. They are searched
-/// for in weeks of journal, as parts of a regular expression.
-pub const OUTAGE_PHRASES: &[&str] = &[
-    "A new membership",
-    "primary component",
-    "by sysadmin",
-    "exiting normally",
-    "node lost quorum",
-    "node has quorum",
-    "transaction failed",
-    "serious internal error",
-    "cpg_send_message retry",
-    "atchdog",
-    "lost lock",
-    "_lock$",
-    "acquired lock",
-    "fenc",
-    "too long",
-    "System is ",
-    "The system will",
-    "Power key",
-    "PStore dmesg",
+/// Programs, and the phrases of their lines that show an outage. These are searched for in weeks of
+/// journal, as parts of a regular expression. The talkative programs have short lists of their own,
+/// because each phrase costs time in every line.
+#[rustfmt::skip]
+pub const OUTAGE_PHRASES: &[(&[&str], &[&str])] = &[
+    (&["corosync"], &["A new membership", "primary component", "by sysadmin", "exiting normally"]),
+    (&["pmxcfs"], &[
+        "node lost quorum", "node has quorum", "transaction failed", "serious internal error",
+        "cpg_send_message retry",
+    ]),
+    (&["watchdog-mux", "pve-ha-lrm", "pve-ha-crm", "systemd-logind", "systemd-pstore", "systemd-shutdown"], &[
+        "atchdog", "lost lock", "_lock$", "acquired lock", "fenc", "too long", "System is ",
+        "The system will", "Power key", "PStore dmesg",
+    ]),
 ];
 
 const TRACE_PHRASES: [&str; 7] = [

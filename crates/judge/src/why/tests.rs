@@ -160,7 +160,10 @@ fn first_round_of_reading_finds_the_real_events() {
     let boots = past.nodes.values_mut().flat_map(|node| &mut node.boots);
     for boot in boots {
         boot.lines.retain(|line| {
-            let mut phrases = OUTAGE_PHRASES.iter();
+            let program = line.identifier.as_deref().unwrap();
+            let mut rows = OUTAGE_PHRASES.iter();
+            let row = rows.find(|(programs, _)| programs.contains(&program));
+            let mut phrases = row.into_iter().flat_map(|(_, phrases)| *phrases);
             phrases.any(|phrase| format!("{}$", line.message).contains(phrase))
         });
     }
