@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use facts::journal::{JournalEvent, LastEntries};
-use facts::parse::journal::{MAX_LINE_BYTES, last_entries, one};
+use facts::parse::journal::{MAX_LINE_BYTES, last_entries};
 
-use super::JournalSettings;
+use super::{JournalSettings, parse_entry};
 use crate::host::HostCommand;
 use crate::host::stream::{CommandStream, StuckCommand, take_line};
 use crate::source::journal::{BOOTS, KERNEL_HISTORY, SERVICE_HISTORY};
@@ -22,7 +22,7 @@ pub(super) fn read(
     let mut events = Vec::new();
     let mut ends = LastEntries::new();
 
-    let mut keep = |line: &str| events.extend(one(line).ok().and_then(|entry| entry.event));
+    let mut keep = |line: &str| events.extend(parse_entry(line).ok().and_then(|entry| entry.event));
     let is_complete = run(&SERVICE_HISTORY, settings, left_behind, &mut keep).is_some();
     run(&KERNEL_HISTORY, settings, left_behind, &mut keep);
 

@@ -28,15 +28,19 @@ mod storm;
 
 use std::io::{self, PipeReader, PipeWriter};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
 use facts::journal::{Journal, JournalEvent};
+use facts::parse::journal::{OneOrMany, attribute_volume, one};
 use facts::reading::Reading;
+use facts::text::Unreadable;
 
 use crate::cost;
 use crate::host::dir_watcher::{DirWatcher, WaitOutcome, pause, write_times};
+use crate::source::journal::volume_name_file;
 use crate::spool::{RecordKind, Spool};
 
 use memory::{JournalMemory, MAX_SHOWN};
@@ -207,6 +211,17 @@ fn newest_events(spool: &mut Spool) -> Vec<JournalEvent> {
         Some(event)
     };
     records.filter_map(event).collect()
+}
+
+/// Parses one line of journalctl's output, and looks up the volume that it is about.
+fn parse_entry(line: &str) -> Result<OneOrMany, Unreadable> {
+    let mut entry = one(line)?;
+    if let Some(event) = &mut entry.event {
+        attribute_volume(event, |device| {
+            std::fs::read_to_string(Path::new("/").join(volume_name_file(device))).ok()
+        });
+    }
+    Ok(entry)
 }
 
 /// Locks a mutex, ignoring poisoning: a panic leaves no inconsistency that matters.

@@ -10,15 +10,15 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use facts::journal::JournalEvent;
-use facts::parse::journal::{FIELDS, MAX_LINE_BYTES, OneOrMany, one, programs};
+use facts::parse::journal::{FIELDS, MAX_LINE_BYTES, OneOrMany, programs};
 use facts::text::error_chain;
 use jiff::Timestamp;
 use nix::time::{ClockId, clock_gettime};
 
 use super::cursor::Cursor;
 use super::memory::JournalMemory;
-use super::storm::Storm;
-use super::{JournalSettings, SharedSpool, Start, history, locked, pace};
+use super::storm::{Skip, Storm};
+use super::{JournalSettings, SharedSpool, Start, history, locked, pace, parse_entry};
 use crate::host::dir_watcher::listing;
 use crate::host::stream::{CommandStream, StuckCommand, take_line};
 use crate::spool::{JournalGap, NewRecord, RecordKind};
@@ -26,6 +26,9 @@ use crate::spool::{JournalGap, NewRecord, RecordKind};
 const JOURNALCTL: &str = "/usr/bin/journalctl";
 /// Leaves out the lines of other accounts, so that these cannot use up [`FIRST_ENTRIES`].
 const ROOT_OR_KERNEL: [&str; 3] = ["_UID=0", "+", "_TRANSPORT=kernel"];
+/// Limits the last of these matches to warnings and errors.
+#[rustfmt::skip]
+const WARNINGS: [&str; 5] = ["PRIORITY=0", "PRIORITY=1", "PRIORITY=2", "PRIORITY=3", "PRIORITY=4"];
 /// Number of entries of this boot to read when there is no cursor to resume from.
 const FIRST_ENTRIES: &str = "5000";
 /// Maximum records and bytes in one write to the on-disk queue, so that a long backlog is never in
@@ -56,10 +59,19 @@ enum ReadFrom {
     /// The entry at this cursor was deleted. Read the current boot's newest entries instead, unless
     /// the cursor is from the current boot.
     OtherBoot(Cursor),
-    /// Go on after this cursor, without the kernel's lines.
-    WithoutKernel(Cursor),
+    /// Go on after this cursor, without some of the kernel's lines.
+    Skipping(Cursor, Skip),
     /// Go on at this time, after the kernel's lines were skipped up to it.
     Since(Timestamp),
+}
+
+impl ReadFrom {
+    fn skip(&self) -> Option<Skip> {
+        match self {
+            Self::Skipping(_, skip) => Some(*skip),
+            _ => None,
+        }
+    }
 }
 
 /// The result of one journalctl run.
@@ -76,7 +88,7 @@ enum RunOutcome {
         any: bool,
     },
     /// The kernel logs faster than the agent may read. The cursor is that of the last line read.
-    Storm(Cursor),
+    Storm(Cursor, Skip),
 }
 
 /// The reader's next action after one line of journalctl's output.
@@ -222,7 +234,7 @@ impl JournalReader {
                     done = Some(again);
                     break;
                 }
-                RunOutcome::Storm(place) => self.skip_kernel(&mut pass, place),
+                RunOutcome::Storm(place, skip) => self.skip_kernel(&mut pass, place, skip),
                 RunOutcome::FilesMoved => sleep(BETWEEN_ATTEMPTS),
                 RunOutcome::PlaceGone { any } => {
                     self.place_gone(&mut pass, any);
@@ -235,7 +247,7 @@ impl JournalReader {
             locked(&self.shown).remark(why.to_owned());
             return Ok(true);
         };
-        if matches!(pass.from, ReadFrom::WithoutKernel(_)) {
+        if pass.from.skip().is_some() {
             self.skipped_to = Some(started);
         }
         if pass.is_storing {
@@ -265,13 +277,13 @@ impl JournalReader {
         }
     }
 
-    /// Lets the rest of this read leave out the kernel, so that no line of a daemon is lost or late.
-    fn skip_kernel(&mut self, pass: &mut JournalRun<'_>, place: Cursor) {
+    /// Lets the rest of this read leave out the storm, so that no line of a daemon is lost or late.
+    fn skip_kernel(&mut self, pass: &mut JournalRun<'_>, place: Cursor, skip: Skip) {
         let why = "the kernel logged a storm of lines, of which only samples were read";
         locked(&self.shown).remark(why.to_owned());
 
         self.write(pass);
-        pass.from = ReadFrom::WithoutKernel(place);
+        pass.from = ReadFrom::Skipping(place, skip);
     }
 
     /// Handles a cursor that journalctl did not find. The entry counts as deleted only after the
@@ -290,7 +302,7 @@ impl JournalReader {
         let place = match from {
             // Not `--after-cursor`: that skips the first entry whatever it is, which would hide a
             // missing cursor.
-            ReadFrom::Place(place) | ReadFrom::WithoutKernel(place) => {
+            ReadFrom::Place(place) | ReadFrom::Skipping(place, _) => {
                 format!("--cursor={}", place.text())
             }
             ReadFrom::Since(time) => format!(
@@ -310,11 +322,14 @@ impl JournalReader {
         let mut args: Vec<String> = args.into_iter().map(str::to_owned).collect();
         args.extend(self.settings.args());
         args.push(place);
-        let skips_kernel = matches!(from, ReadFrom::WithoutKernel(_));
+        let skips_kernel = from.skip() == Some(Skip::All);
         for program in programs().filter(|name| !skips_kernel || *name != "kernel") {
             args.extend(["-t".to_owned(), program.to_owned()]);
         }
         args.extend(ROOT_OR_KERNEL.map(str::to_owned));
+        if from.skip() == Some(Skip::Information) {
+            args.extend(WARNINGS.map(str::to_owned));
+        }
         args
     }
 
@@ -388,7 +403,7 @@ impl JournalReader {
     }
 
     fn line(&mut self, line: &str, pass: &mut JournalRun<'_>) -> LineOutcome {
-        let entry = match one(line) {
+        let entry = match parse_entry(line) {
             Ok(entry) => entry,
             Err(error) => {
                 self.unreadable += 1;
@@ -417,6 +432,9 @@ impl JournalReader {
                 return LineOutcome::Line;
             }
             ReadFrom::Since(_) if self.has_seen(&cursor) => return LineOutcome::Line,
+            ReadFrom::Skipping(place, _) if place.names_the_same(&cursor) => {
+                return LineOutcome::Line;
+            }
             ReadFrom::Place(place) if place.names_the_same(&cursor) => return LineOutcome::Line,
             ReadFrom::Place(_) if is_first && !pass.is_gone => {
                 return LineOutcome::Stop(RunOutcome::PlaceGone { any: true });
@@ -435,9 +453,17 @@ impl JournalReader {
             _ => {}
         }
 
+        if entry.is_from_kernel && entry.event.is_none() {
+            self.storm.pass_over(cursor.monotonic_us());
+        }
         self.take(entry, &cursor, pass);
-        if self.storm.is_raging() && matches!(pass.from, ReadFrom::Place(_) | ReadFrom::Since(_)) {
-            return LineOutcome::Stop(RunOutcome::Storm(cursor));
+
+        let is_bounded = matches!(pass.from, ReadFrom::Boot | ReadFrom::OtherBoot(_));
+        if let Some(skip) = self.storm.skip()
+            && Some(skip) > pass.from.skip()
+            && !is_bounded
+        {
+            return LineOutcome::Stop(RunOutcome::Storm(cursor, skip));
         }
         LineOutcome::Line
     }

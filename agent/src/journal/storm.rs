@@ -1,15 +1,26 @@
 //! Bounds the cost of a kernel that repeats itself, as one with a failing disk does.
 //!
 //! The first lines of a shape in each minute become events, and the rest is only counted. If that
-//! rest is too much to read, the reader skips the kernel's lines up to the present.
+//! rest is too much to read, the reader skips the kernel's lines up to the present. In a storm of
+//! mere information it skips only that, and still reads every warning.
 
 use facts::journal::{JournalEvent, Meaning, Tally};
 
 /// The number of lines of one shape, and of all shapes, that become events in a minute.
 const MAX_OF_A_SHAPE: u32 = 10;
 const MAX_OF_ALL: u32 = 300;
-/// One read skips ahead after this many repeats within a minute.
+/// One read skips ahead after this many repeats, or lines of no interest, within a minute.
 const MAX_FOLDED: u32 = 1_000;
+/// A booting kernel logs thousands of lines, and that is no storm.
+const BOOT_MINUTES: u64 = 2;
+
+/// The lines of the kernel that a read leaves out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Skip {
+    /// Those below the level of warnings.
+    Information,
+    All,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Storm {
@@ -18,11 +29,23 @@ pub(super) struct Storm {
     admitted: u32,
     /// The lines that this read has folded in `minute`.
     folded: u32,
+    /// A minute of uptime, and the lines of no interest that this read has passed in it.
+    passed: (u64, u32),
 }
 
 impl Storm {
     pub(super) fn begin_read(&mut self) {
         self.folded = 0;
+        self.passed = (0, 0);
+    }
+
+    /// Counts a line of the kernel that is no event.
+    pub(super) fn pass_over(&mut self, uptime_us: u64) {
+        let minute = uptime_us / 60_000_000;
+        match &mut self.passed {
+            (counted, lines) if *counted == minute => *lines = lines.saturating_add(1),
+            passed => *passed = (minute, 1),
+        }
     }
 
     /// Whether the line is to be stored and sent.
@@ -51,8 +74,13 @@ impl Storm {
         false
     }
 
-    pub(super) fn is_raging(&self) -> bool {
-        self.folded >= MAX_FOLDED
+    pub(super) fn skip(&self) -> Option<Skip> {
+        if self.folded >= MAX_FOLDED {
+            return Some(Skip::All);
+        }
+
+        let (minute, lines) = self.passed;
+        (minute >= BOOT_MINUTES && lines >= MAX_FOLDED).then_some(Skip::Information)
     }
 }
 

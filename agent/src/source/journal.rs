@@ -85,6 +85,11 @@ pub(crate) const BOOTS: HostCommand = HostCommand {
 
 pub(crate) const COMMANDS: &[HostCommand] = &[JOURNALCTL, SERVICE_HISTORY, KERNEL_HISTORY, BOOTS];
 
+/// Returns the file with the name of a mapped device such as `dm-5`.
+pub(crate) fn volume_name_file(device: &str) -> String {
+    format!("sys/class/block/{device}/dm/name")
+}
+
 /// Reads the journal. Returns `Absent` if journalctl is not installed or its output was not captured.
 pub(crate) fn collect(host: &Host) -> Reading<Journal> {
     let mut builder = ReadingBuilder::default();
@@ -103,7 +108,13 @@ pub(crate) fn collect(host: &Host) -> Reading<Journal> {
     };
 
     let history = [services, kernel].into_iter().flatten();
-    let history = history.flat_map(|part| part.events).collect();
+    let mut history = Vec::from_iter(history.flat_map(|part| part.events));
+    for event in history.iter_mut().chain(&mut journal.events) {
+        journal::attribute_volume(event, |device| {
+            Some(host.read(&volume_name_file(device)).ok()??.text)
+        });
+    }
+
     journal.digest(history, &last_entries.unwrap_or_default());
     builder.finish(Some(journal))
 }

@@ -1,6 +1,9 @@
 //! A kernel that floods the journal, and a journal with a past.
 
+use std::time::Duration;
+
 use facts::journal::{Mishap, SymptomKind};
+use nix::time::{ClockId, clock_gettime};
 
 use super::*;
 use crate::testing::wait_until;
@@ -53,6 +56,41 @@ fn storm_is_sampled_and_hides_no_daemon() {
         others,
         ["line 1", "line 2", "line 3", "after the storm", "line 4"]
     );
+}
+
+#[test]
+#[ignore = "needs root"]
+fn storm_of_information_is_skipped_and_hides_no_error() {
+    // The first minutes of a boot never count as a storm.
+    let uptime = Duration::from(clock_gettime(ClockId::CLOCK_MONOTONIC).unwrap());
+    std::thread::sleep(Duration::from_secs(120).saturating_sub(uptime));
+
+    let (journald, mut kernel) = Journald::start_with_kernel();
+    let dir = tempfile::tempdir().unwrap();
+    let store = spool(dir.path());
+    journald.log_lines("corosync", &lines(1, 1));
+    let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
+    following.messages(1);
+    following.stop();
+
+    for number in 1..=STORM_LINES {
+        kernel.log(6, &format!("vmbr0: port {number} entered blocking state"));
+        if number % (STORM_LINES / 2) == 0 {
+            kernel.log_error(&format!("error {number}"));
+        }
+    }
+    wait_until(|| journald.holds("kernel", "error 30000"));
+    journald.log_lines("corosync", &lines(2, 2));
+
+    let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
+    assert_eq!(
+        following.messages(3),
+        ["error 15000", "error 30000", "line 2"]
+    );
+    following.until(is_known);
+    let entries_read = following.view.reading().known().unwrap().entries_read;
+    following.stop();
+    assert!(entries_read < STORM_LINES / 5, "{entries_read}");
 }
 
 #[test]

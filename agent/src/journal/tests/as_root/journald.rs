@@ -195,8 +195,12 @@ pub(super) struct Kernel {
 
 impl Kernel {
     pub(super) fn log_error(&mut self, text: &str) {
+        self.log(3, text);
+    }
+
+    pub(super) fn log(&mut self, priority: u8, text: &str) {
         self.lines += 1;
-        let record = format!("3,{},0,-;{text}\n", self.lines);
+        let record = format!("{priority},{},0,-;{text}\n", self.lines);
         self.pipe.write_all(record.as_bytes()).unwrap();
     }
 }

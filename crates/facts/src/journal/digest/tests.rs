@@ -4,6 +4,7 @@ use super::*;
 use crate::journal::testing::{BOOTED, kernel, lines};
 use crate::journal::{Certainty, Symptom, SymptomKind};
 use crate::name::IfaceName;
+use crate::parse::journal::attribute_volume;
 
 const HOUR: i64 = 3_600;
 const DAY: i64 = 24 * HOUR;
@@ -79,6 +80,33 @@ fn lines_about_guests_and_peripherals_are_no_symptom() {
     ] {
         assert_eq!(worst(repeated(DAY, 60, text)), None, "{text}");
     }
+}
+
+#[test]
+fn name_of_a_mapped_device_tells_whose_it_is() {
+    let counts = |text: &str, name: Option<&str>| {
+        let mut line = kernel(DAY, 2, text);
+        attribute_volume(&mut line, |device| {
+            assert_eq!(device, "dm-14");
+            name.map(str::to_owned)
+        });
+        worst(vec![line]).is_some()
+    };
+
+    let read_only = "EXT4-fs (dm-14): Remounting filesystem read-only";
+    for name in ["backup-dumps", "mpatha", "data-vm--images--2024"] {
+        assert!(counts(read_only, Some(name)), "{name}");
+    }
+    for name in [
+        "pve-vm--101--disk--0",
+        "my--vg-snap_vm--101--disk--0_vzdump",
+    ] {
+        assert!(!counts(read_only, Some(name)), "{name}");
+    }
+    assert!(!counts(read_only, None));
+
+    let scan = "Buffer I/O error on dev dm-14, logical block 0, async page read";
+    assert!(!counts(scan, Some("ubuntu--vg-ubuntu--lv")));
 }
 
 #[test]

@@ -134,7 +134,7 @@ impl JournalFields {
     }
 
     /// A write to `/dev/kmsg` has the kernel's transport too, but never its facility.
-    fn is_from_kernel(&self) -> bool {
+    pub(super) fn is_from_kernel(&self) -> bool {
         self.came_by("kernel") && self.facility.as_deref() == Some("0")
     }
 

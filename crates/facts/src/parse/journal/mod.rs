@@ -18,6 +18,7 @@ use crate::journal::{Journal, JournalEvent, LastEntries, MAX_EVENTS};
 use crate::text::{BadLine, BadLines, Parsed, Unreadable, lines};
 pub use entry::programs;
 pub use json::FIELDS;
+pub use storage::attribute_volume;
 
 /// The longest line that is read. `journalctl` itself leaves out fields of more than 4 kB unless
 /// told otherwise.
@@ -31,6 +32,7 @@ pub struct OneOrMany {
     /// The journal's unique id and position of the entry.
     pub cursor: Option<String>,
     pub time: Option<Timestamp>,
+    pub is_from_kernel: bool,
     /// The entry as an event. `None` if its sender or its message is irrelevant.
     pub event: Option<JournalEvent>,
 }
@@ -43,10 +45,12 @@ pub fn one(line: &str) -> Result<OneOrMany, Unreadable> {
     let entry = json::read(line).map_err(|error| Unreadable::from_json(line, &error))?;
     let cursor = entry.cursor.clone();
     let time = entry.time;
+    let is_from_kernel = entry.is_from_kernel();
     let event = entry.into_event();
     Ok(OneOrMany {
         cursor,
         time,
+        is_from_kernel,
         event,
     })
 }

@@ -1,7 +1,7 @@
 //! Recognises errors of disks, their controllers and file systems, and finds the disk.
 
 use super::kernel::says;
-use crate::journal::Meaning;
+use crate::journal::{JournalEvent, Meaning};
 
 /// The maximum length of a device's name.
 pub(super) const MAX_NAME_BYTES: usize = 40;
@@ -69,6 +69,7 @@ const MAPPED_AT_BOOT: [&str; 2] = ["dm-0", "dm-1"];
 
 /// Proxmox VE formats the volumes of containers with ext4, so these file systems are the node's own.
 const NEVER_OF_GUESTS: [&str; 2] = ["XFS ", "BTRFS"];
+const EXT4: [&str; 2] = ["EXT4-fs ", "Aborting journal "];
 
 /// Returns the meaning of a line about storage, and the disk that it names.
 pub(super) fn classify(text: &str) -> Option<(Meaning, Option<String>)> {
@@ -78,33 +79,70 @@ pub(super) fn classify(text: &str) -> Option<(Meaning, Option<String>)> {
         return Some((Meaning::RemovableDisk, disk_after(text, "[")));
     }
 
-    for (rows, meaning) in [
-        (FAILURES, Meaning::StorageFailure),
-        (ERRORS, Meaning::StorageError),
-    ] {
-        let row = rows
-            .iter()
-            .find(|(beginning, phrase, _)| says(text, beginning, phrase));
-        let Some((_, _, before_name)) = row else {
-            continue;
-        };
-
-        let disk = disk_after(text, before_name);
+    if let Some((meaning, disk)) = fault(text) {
         let is_foreign = disk.as_deref().is_some_and(|name| !is_of_host(name, text));
-        return Some((
-            if is_foreign {
-                Meaning::NotOfHost
-            } else {
-                meaning
-            },
-            disk,
-        ));
+        let meaning = if is_foreign {
+            Meaning::NotOfHost
+        } else {
+            meaning
+        };
+        return Some((meaning, disk));
     }
 
     let mut words = text.split([' ', '(', ')', '[', ']', ',', ':']);
     words
         .any(|word| !is_of_host(word, text))
         .then_some((Meaning::NotOfHost, None))
+}
+
+/// Lets an error of ext4 on a mapped device count against the node, unless the device is a guest's
+/// volume. The line does not tell: `name_of` must look up the name of a device such as `dm-5`.
+pub fn attribute_volume(event: &mut JournalEvent, name_of: impl FnOnce(&str) -> Option<String>) {
+    let Some(device) = event
+        .device
+        .as_deref()
+        .filter(|name| name.starts_with("dm-"))
+    else {
+        return;
+    };
+    // Only a mounted device has such lines. A guest's own volume group can be active on the node.
+    let is_mounted = EXT4.iter().any(|name| event.message.starts_with(name));
+    if !is_mounted || !event.means(&Meaning::NotOfHost) {
+        return;
+    }
+
+    if let Some((meaning, _)) = fault(&event.message)
+        && name_of(device).is_some_and(|name| !is_volume_of_guest(&name))
+    {
+        event.meaning = Some(meaning);
+    }
+}
+
+/// Matches `pve-vm--101--disk--0`, `pve-base--100--disk--0` and `pve-snap_vm--101--disk--0_vzdump`.
+fn is_volume_of_guest(name: &str) -> bool {
+    ["-vm--", "-base--", "_vm--", "_base--"]
+        .iter()
+        .any(|prefix| {
+            let id = name
+                .rsplit_once(prefix)
+                .and_then(|(_, rest)| rest.split_once("--"));
+            id.is_some_and(|(id, _)| id.parse::<u32>().is_ok())
+        })
+}
+
+/// Returns the fault that a line reports, and the disk that it names.
+fn fault(text: &str) -> Option<(Meaning, Option<String>)> {
+    for (rows, meaning) in [
+        (FAILURES, Meaning::StorageFailure),
+        (ERRORS, Meaning::StorageError),
+    ] {
+        for (beginning, phrase, before_name) in rows {
+            if says(text, beginning, phrase) {
+                return Some((meaning, disk_after(text, before_name)));
+            }
+        }
+    }
+    None
 }
 
 /// Returns the disk whose name, or whose partition's name, follows `before`.
