@@ -20,6 +20,7 @@ mod log;
 mod logins;
 mod netlink;
 mod network_test;
+mod notify;
 mod privilege;
 mod probe;
 mod run;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use facts::ceph::DaemonKind;
 use facts::network_tests::Step;
+use facts::notification::Notification;
 use facts::parse::ceph;
 use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::{Fact, Facts as _, Family};
@@ -20,6 +21,7 @@ use crate::host::{CephOutput, Host, Timeouts};
 use crate::latest_facts::LatestFacts;
 use crate::logins::LoginHandle;
 use crate::network_test::{Snapshot, TesterHandle};
+use crate::notify;
 use crate::source::pve_version::CounterChecks;
 use crate::source::{self, Wake};
 
@@ -29,6 +31,8 @@ const MAX_CEPH_PROBES: usize = 240;
 const MAX_ETC_PVE_PROBES: usize = 600;
 /// The limit for the steps of frame tests. A run has three.
 const MAX_FRAME_STEPS: usize = 60;
+/// The limit for notifications. Each costs about a second of processor time.
+const MAX_NOTIFICATIONS: usize = 30;
 const IN: Duration = Duration::from_secs(60);
 /// Time limit for an `/etc/pve` probe. A healthy file system answers in about a millisecond.
 const ETC_PVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -43,7 +47,7 @@ const MAX_ID_BYTES: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum ProbeRefusal {
     #[error(
-        "unknown probe; this agent supports only the /etc/pve check, network tests, the check of guests, and ceph ok-to-stop"
+        "unknown probe; this agent supports only the /etc/pve check, network tests, the check of guests, notifications, and ceph ok-to-stop"
     )]
     Unknown,
     #[error("asked {limit} times in {} s; ask again later", IN.as_secs())]
@@ -90,6 +94,7 @@ enum ProbeKind {
     CephOkToStop(DaemonKind),
     Echo,
     Frames,
+    Notify,
 }
 
 impl ProbeKind {
@@ -98,6 +103,7 @@ impl ProbeKind {
         match self {
             Self::EtcPve | Self::Echo | Self::Guests => MAX_ETC_PVE_PROBES,
             Self::Frames => MAX_FRAME_STEPS,
+            Self::Notify => MAX_NOTIFICATIONS,
             Self::CephOkToStop(_) => MAX_CEPH_PROBES,
         }
     }
@@ -161,6 +167,11 @@ impl Prober {
             }
             ProbeQuestion::Guests => return self.check_guests().await,
             ProbeQuestion::NetworkTest(step) => return self.network_test(step).await,
+            ProbeQuestion::Notify(notification) => {
+                let outcome = notify::send(&notification).await;
+                let outcome = outcome.map_err(|error| failed(&error))?;
+                return serde_json::to_string(&outcome).map_err(|error| failed(&error));
+            }
             ProbeQuestion::CephOkToStop { what, ids } => {
                 let turn = Arc::clone(&self.turn).lock_owned().await;
                 let is_listed = is_listed(&self.latest_facts, &what, &ids);
@@ -265,6 +276,7 @@ enum ProbeQuestion {
     EtcPve,
     CephOkToStop { what: DaemonKind, ids: Vec<String> },
     NetworkTest(Step),
+    Notify(Notification),
 }
 
 impl ProbeQuestion {
@@ -275,6 +287,10 @@ impl ProbeQuestion {
             v1::probe::Question::NetworkTest(test) => {
                 let step = serde_json::from_str(&test.step_json);
                 return step.map(Self::NetworkTest).map_err(|bad| failed(&bad));
+            }
+            v1::probe::Question::Notify(asked) => {
+                let notification = serde_json::from_str(&asked.notification_json);
+                return notification.map(Self::Notify).map_err(|bad| failed(&bad));
             }
             v1::probe::Question::CephOkToStop(ceph) => ceph,
             // This probe is answered in the `uplink` module, not here.
@@ -307,6 +323,7 @@ impl ProbeQuestion {
             Self::CephOkToStop { what, .. } => ProbeKind::CephOkToStop(what.clone()),
             Self::NetworkTest(Step::Echo) => ProbeKind::Echo,
             Self::NetworkTest(_) => ProbeKind::Frames,
+            Self::Notify(_) => ProbeKind::Notify,
         }
     }
 }

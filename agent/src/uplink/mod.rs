@@ -6,7 +6,7 @@ mod context;
 mod delta_encoder;
 mod event_queue;
 mod link;
-mod outage_mail;
+mod outage_alert;
 mod outage_votes;
 mod session;
 mod supervisor;
@@ -64,7 +64,7 @@ impl Uplink {
             shared: shared.clone(),
         };
         tokio::spawn(supervisor.mind());
-        tokio::spawn(outage_mail::watch(shared.clone()));
+        tokio::spawn(outage_alert::watch(shared.clone()));
         Self { shared }
     }
 

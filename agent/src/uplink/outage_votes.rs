@@ -1,10 +1,11 @@
 //! Lets the agents agree that the collector is gone.
 //!
 //! Each agent that has lost it maintains a file in `/etc/pve`. When more than half of the members
-//! have one, the lowest id among them sends the mail.
+//! have one, the lowest id among them sends the alert. If it fails, the next one does.
 
 use facts::corosync::Corosync;
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 
 use crate::host::Host;
 
@@ -12,9 +13,18 @@ use crate::host::Host;
 /// for small clock differences.
 const COUNTS_FOR_S: u64 = 90;
 
+/// What a node has done about the outage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum AlertState {
+    Pending,
+    Failed,
+    Sent,
+}
+
 /// Records that this node cannot reach the collector, and returns whether this node should send the
-/// outage mail. Performs blocking I/O.
-pub(super) fn vote(host: &Host, corosync: &Corosync, has_sent: bool, now: Timestamp) -> bool {
+/// outage alert. Performs blocking I/O.
+pub(super) fn vote(host: &Host, corosync: &Corosync, state: AlertState, now: Timestamp) -> bool {
     let Some(own) = own_id(corosync) else {
         return true;
     };
@@ -25,20 +35,24 @@ pub(super) fn vote(host: &Host, corosync: &Corosync, has_sent: bool, now: Timest
             .flatten()
             .map(|member| member.node_id),
     );
-    let text = format!("{} {has_sent}", now.as_second());
+    let text = serde_json::json!([now.as_second(), state]).to_string();
     if host.write(&path(own), text).is_err() {
         // The vote cannot be written (no quorum, or no Proxmox VE), so the member with the lowest
-        // id sends the mail.
+        // id sends the alert.
         return members.iter().min() == Some(&own);
     }
     let vote_of = |id: &u32| {
         let text = host.read(&path(*id)).ok()??.text;
-        let (at, has_sent) = text.split_once(' ')?;
-        (now.as_second().abs_diff(at.parse().ok()?) < COUNTS_FOR_S)
-            .then_some((*id, has_sent == "true"))
+        let (at, state): (i64, AlertState) = serde_json::from_str(&text).ok()?;
+        (now.as_second().abs_diff(at) < COUNTS_FOR_S).then_some((*id, state))
     };
     let votes = Vec::from_iter(members.iter().filter_map(vote_of));
-    votes.len() * 2 > members.len() && votes.iter().all(|(id, has_sent)| *id >= own && !has_sent)
+    let is_own_turn = votes.iter().all(|(id, state)| match state {
+        AlertState::Pending => *id >= own,
+        AlertState::Failed => true,
+        AlertState::Sent => false,
+    });
+    votes.len() * 2 > members.len() && is_own_turn
 }
 
 /// Removes this node's vote once it reaches the collector again. Performs blocking I/O.
@@ -66,13 +80,15 @@ mod tests {
     use crate::host::Timeouts;
 
     #[test]
-    fn lowest_voting_node_sends_one_mail_once_a_majority_agrees() {
+    fn lowest_voting_node_sends_one_alert_once_a_majority_agrees() {
+        use AlertState::{Failed, Pending, Sent};
+
         let root = tempfile::tempdir().unwrap();
         let host = Host::live_below(
             root.path(),
             &Timeouts::new(std::time::Duration::from_secs(60)),
         );
-        let speaks = |own, has_sent, second| {
+        let speaks = |own, state, second| {
             let member = |node_id| Member {
                 node_id,
                 local: Some(node_id == own),
@@ -85,20 +101,23 @@ mod tests {
             vote(
                 &host,
                 &corosync,
-                has_sent,
+                state,
                 Timestamp::from_second(second).unwrap(),
             )
         };
         assert!(
-            speaks(1, false, 0) && !speaks(2, false, 0),
+            speaks(1, Pending, 0) && !speaks(2, Pending, 0),
             "without /etc/pve"
         );
         std::fs::create_dir_all(root.path().join("etc/pve/priv")).unwrap();
-        assert!(!speaks(1, false, 0), "only its own way is broken");
+        assert!(!speaks(1, Pending, 0), "only its own way is broken");
         assert!(
-            !speaks(3, false, 100) && speaks(2, false, 100),
+            !speaks(3, Pending, 100) && speaks(2, Pending, 100),
             "the first agent is dead"
         );
-        assert!(!speaks(2, true, 110) && !speaks(1, false, 110) && !speaks(3, false, 110));
+        assert!(!speaks(2, Sent, 110) && !speaks(1, Pending, 110) && !speaks(3, Pending, 110));
+
+        assert!(!speaks(1, Pending, 300) && !speaks(2, Pending, 300));
+        assert!(speaks(1, Failed, 310) && speaks(2, Pending, 310) && !speaks(3, Pending, 310));
     }
 }

@@ -119,8 +119,12 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
     }
     say("");
     let is_delivered = test_alert(collector, &status);
+    say(
+        "Alerts through Proxmox VE's notifications need a node that works and reaches the collector.",
+    );
+    say("If all nodes are down or cut off, only a direct receiver can tell you.");
     say(&format!(
-        "To get alerts by chat, push message or mail, run this as root on {}:",
+        "To add a chat, push message or mail, run this as root on {}:",
         collector.name
     ));
     say("  quorate alerts add");

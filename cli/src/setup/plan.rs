@@ -158,7 +158,7 @@ impl<'a> Plan<'a> {
                 plan.add(collector, vec![Action::Stop]);
             }
         }
-        // Purging can take minutes. An agent without a collector would mail root after two, and
+        // Purging can take minutes. An agent without a collector would send an alert after two, and
         // would write to /etc/pve again.
         for node in site.nodes.iter().filter(|node| node.has(AGENT)) {
             plan.add(node, vec![Action::StopAgent]);

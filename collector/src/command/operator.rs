@@ -157,7 +157,7 @@ impl Credentials {
 
 /// Runs before every `quorate` command of root, so it does not wait for the other members.
 fn root(args: &RootOperator) -> anyhow::Result<Option<Credentials>> {
-    let config = Config::read_as_written(args.place.config.as_deref())?;
+    let config = Config::read(args.place.config.as_deref())?;
     become_owner(&config)?;
     let identities = match Identities::open(&config.state_dir) {
         Err(IdentityError::NotMade { .. }) => return Ok(None),

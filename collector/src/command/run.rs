@@ -112,7 +112,7 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     let member_name = identities.membership().map_or("", |(name, _)| name);
     let delivery = DeliveryService {
         keepers: Arc::clone(&keepers),
-        transport,
+        transport: transport.with_nodes(Arc::clone(&keepers)),
         health: Arc::default(),
         can_write: ledger.can_write(),
         has_reload_failed: reload_failed.subscribe(),

@@ -28,7 +28,7 @@ pub(crate) struct ConfigText {
 impl ConfigText {
     /// Reads the file, and checks that it can be replaced.
     pub(crate) fn open(named: Option<&Path>) -> anyhow::Result<Self> {
-        Config::read_as_written(named)?;
+        Config::read(named)?;
         let path = named.unwrap_or(Path::new(DEFAULT_FILE));
         // A symbolic link stays one.
         let file = Self::read(&fs::canonicalize(path).unwrap_or_else(|_| path.to_owned()))?;
@@ -249,7 +249,7 @@ mod tests {
         let file = parse(&format!("{A}[[receiver.proxmox]]\n{own}{narrow}")).unwrap();
 
         assert_eq!(file.own_routes("a").unwrap(), own);
-        assert!(file.filters_routes_to("root"));
+        assert!(file.filters_routes_to("proxmox"));
         assert!(!file.filters_routes_to("a"));
         assert!(!file.filters_all_routes());
         assert!(file.without_receiver("a").unwrap().filters_all_routes());
@@ -258,7 +258,7 @@ mod tests {
     #[test]
     fn shared_routes_and_inline_tables_are_left_to_a_person() {
         for text in [
-            &format!("{A}[[receiver.proxmox]]\n[[route]]\nto = ['a', 'root']\n"),
+            &format!("{A}[[receiver.proxmox]]\n[[route]]\nto = ['a', 'proxmox']\n"),
             "receiver.proxmox = [{ name = 'a' }, { name = 'b' }]\n",
         ] {
             assert!(

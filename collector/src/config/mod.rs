@@ -119,13 +119,6 @@ impl Config {
 
     /// Reads the file given by `--config`, which must exist, or else the optional default file.
     pub(crate) fn read(named: Option<&Path>) -> Result<Self, SettingsError> {
-        let mut config = Self::read_as_written(named)?;
-        config.receivers.or_root();
-        Ok(config)
-    }
-
-    /// Like [`Self::read`], without the default receiver, for which the mail server is contacted.
-    pub(crate) fn read_as_written(named: Option<&Path>) -> Result<Self, SettingsError> {
         config_file::read(DEFAULT_FILE, named)
     }
 }

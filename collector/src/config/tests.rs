@@ -52,10 +52,20 @@ fn example_config_lists_every_key_with_its_default() {
         keys.sort_unstable();
         keys
     };
-    assert_eq!(config_file::in_text(EXAMPLE), keys(|table| !table.is_list));
+    let defaults = EXAMPLE.replace("[[receiver.proxmox]]\nname = \"proxmox\"\n", "");
+    assert_eq!(
+        config_file::in_text(&defaults),
+        keys(|table| !table.is_list)
+    );
     assert_eq!(config_file::in_text(&uncommented()), keys(|_| true));
-    assert_eq!(parse(EXAMPLE).unwrap(), Config::default());
+    assert_eq!(parse(&defaults).unwrap(), Config::default());
     assert!(EXAMPLE.starts_with(&format!("# {DEFAULT_FILE}: ")));
+}
+
+#[test]
+fn packaged_config_sends_alerts_through_proxmox() {
+    let policy = parse(EXAMPLE).unwrap().policy();
+    assert_eq!(Vec::from_iter(&policy.routes[0].to), ["proxmox"]);
 }
 
 #[test]

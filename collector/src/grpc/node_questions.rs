@@ -148,4 +148,4 @@ fn with_pmxcfs(keeper: &Keeper) -> Vec<NodeName> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -120,6 +120,11 @@ impl DeliveryHealth {
         if let Some(record) = self.lock().get(name).and_then(|state| state.record.clone()) {
             record.delivered(wall_clock::unix_ms());
         }
+        self.recovered(name)
+    }
+
+    /// Records that the receiver does not fail. Returns whether it did before.
+    pub(super) fn recovered(&self, name: &str) -> bool {
         self.change(name, |failure| failure.take().is_some())
     }
 

@@ -31,6 +31,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use alerts::alert::Message;
+use facts::notification::Notification;
 
 pub(crate) use delivery::{DeliveryConfig, DeliveryService};
 pub(crate) use health::DeliveryHealth;
@@ -132,6 +133,7 @@ pub(crate) enum ChatRequest {
     Http(HttpRequest),
     Mail(Box<Mail>),
     Command(ProgramCall),
+    Node(NodeCall),
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -188,6 +190,14 @@ pub(crate) struct ProgramCall {
     pub(crate) input: String,
 }
 
+/// A notification that a node passes to Proxmox VE.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct NodeCall {
+    /// The cluster whose nodes can send it. `None` if it is about no cluster, so that any node can.
+    pub(crate) cluster_id: Option<String>,
+    pub(crate) notification: Notification,
+}
+
 /// A service's response. `status` is the HTTP status, the SMTP reply code or the exit code.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ChatAnswer {
@@ -209,6 +219,8 @@ pub(crate) enum DeliveryOutcome {
     },
     /// The service permanently rejects this message.
     Refused { why: String },
+    /// The service has nobody to give this message to. That is neither a delivery nor a failure.
+    Unwanted { why: String },
     /// The thread's first message is gone and cannot be edited or replied to. Send a new message.
     FirstIsGone,
 }

@@ -1,17 +1,32 @@
-//! Sends mail to root through the mail server on the collector's machine.
-//!
-//! A Proxmox VE node forwards it to the targets set in Datacenter → Notifications.
+//! Sends alerts to the targets in Proxmox VE's Datacenter → Notifications. A node of the alert's
+//! cluster does that for the collector.
 
-use super::mail::MailRow;
+use std::time::Duration;
+
+use facts::notification::{MAX_TEXT_BYTES, MAX_TITLE_BYTES, Notification, NotificationSeverity};
+use judge::finding::Severity;
+
+use super::collector_watch::is_own;
+use super::parts::{PLAIN_BYTES, fitted, is_news, lines, plain_lines, title};
 use super::row::name;
-use super::{Chat, MailSecurity, Receiver, SecretError};
+use super::{
+    Chat, ChatAnswer, ChatRequest, DeliveryOutcome, NodeCall, OutgoingMessage, Receiver,
+    SecretError, sample,
+};
 
-/// The address of the local mail server.
-pub(super) const LOCAL: (&str, u16) = ("127.0.0.1", 25);
+/// The statuses of the answer to a [`NodeCall`]. They are modelled on HTTP.
+pub(super) const DELIVERED: u16 = 200;
+pub(super) const UNWANTED: u16 = 204;
+pub(super) const FAILED: u16 = 502;
+
+const HEADLINE_BYTES: usize = 2_000;
+const LINES_BYTES: usize = MAX_TEXT_BYTES - HEADLINE_BYTES - "\n\n".len();
+/// The pause after a failure. Each attempt costs a node about a second of processor time.
+const AFTER_FAILURE: Duration = Duration::from_secs(15);
 
 config_file::keys! {
     struct ProxmoxRow;
-    "name" => name: String = "root".to_owned(), name;
+    "name" => name: String = "proxmox".to_owned(), name;
 }
 
 impl Receiver for ProxmoxRow {
@@ -20,17 +35,112 @@ impl Receiver for ProxmoxRow {
     }
 
     fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
-        let root = "root@localhost".parse().ok();
-        let (server, port) = LOCAL;
-        let mail = MailRow {
-            name: self.name.clone(),
-            server: server.to_owned(),
-            port,
-            security: MailSecurity::None,
-            to: root.iter().cloned().collect(),
-            from: root,
-            ..MailRow::default()
+        Ok(Box::new(Proxmox))
+    }
+}
+
+#[derive(Debug)]
+struct Proxmox;
+
+impl Chat for Proxmox {
+    fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
+        let message = sending.message;
+        if !is_news(message) {
+            return None;
+        }
+
+        let (title, lead) = title(message, MAX_TITLE_BYTES, PLAIN_BYTES);
+        let mut text = lead.map_or(String::new(), |lead| {
+            fitted(&lead, HEADLINE_BYTES, PLAIN_BYTES) + "\n\n"
+        });
+        text.push_str(&plain_lines(&lines(sending), LINES_BYTES, PLAIN_BYTES));
+
+        // RESOLVED keeps the incident's severity, so that it reaches the same targets.
+        let severity = match message.severity {
+            Severity::Critical => NotificationSeverity::Error,
+            Severity::Warning => NotificationSeverity::Warning,
+            Severity::Info => NotificationSeverity::Info,
         };
-        mail.open()
+        let has_cluster = !is_own(message) && message.cluster_id != sample::CLUSTER_ID;
+        Some(ChatRequest::Node(NodeCall {
+            cluster_id: has_cluster.then(|| message.cluster_id.clone()),
+            notification: Notification {
+                severity,
+                title,
+                text,
+            },
+        }))
+    }
+
+    fn read(&self, _sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
+        let why = answer.body.clone();
+        match answer.status {
+            DELIVERED => DeliveryOutcome::Delivered { receipt: None },
+            UNWANTED => DeliveryOutcome::Unwanted { why },
+            _ => DeliveryOutcome::Later {
+                after: Some(AFTER_FAILURE),
+                why,
+            },
+        }
+    }
+
+    /// Keeps below the agent's rate limit.
+    fn pause(&self) -> Duration {
+        Duration::from_secs(2)
+    }
+
+    fn secrets(&self) -> Vec<&str> {
+        Vec::new()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alerts::alert::{Message, MessageKind};
+
+    use super::*;
+    use crate::notify::testing::{Try, is_later, message, sending};
+
+    fn call(message: &Message) -> NodeCall {
+        let Some(ChatRequest::Node(call)) = Proxmox.request(&sending(message, None)) else {
+            panic!("{message:?}");
+        };
+        call
+    }
+
+    #[test]
+    fn alert_and_its_end_have_the_same_severity() {
+        for kind in [MessageKind::Opened, MessageKind::Over] {
+            for (severity, name) in [
+                (Severity::Critical, "error"),
+                (Severity::Warning, "warning"),
+                (Severity::Info, "info"),
+            ] {
+                let message = Message {
+                    severity,
+                    ..message(kind)
+                };
+                assert_eq!(call(&message).notification.severity.name(), name);
+            }
+        }
+    }
+
+    #[test]
+    fn alert_stays_in_its_cluster() {
+        let mut message = message(MessageKind::Opened);
+        assert_eq!(call(&message).cluster_id, None);
+
+        message.cluster_id = "c".to_owned();
+        assert_eq!(call(&message).cluster_id.as_deref(), Some("c"));
+    }
+
+    #[test]
+    fn only_a_failure_is_retried() {
+        let proxmox = Try::<ProxmoxRow>::new("");
+        assert!(is_later(&proxmox.read(MessageKind::Opened, FAILED, "")));
+        assert_eq!(
+            proxmox.read(MessageKind::Opened, UNWANTED, ""),
+            DeliveryOutcome::Unwanted { why: String::new() }
+        );
     }
 }

@@ -1,11 +1,9 @@
 //! Turns the receiver tables of the configuration into receivers that are ready to send.
 
 use std::collections::BTreeMap;
-use std::net::TcpStream;
 
 use config_file::KeyConflict;
 
-use super::proxmox::{LOCAL, ProxmoxRow};
 use super::{Chat, Receiver, ReceiverTables, SecretError};
 
 /// A receiver that is ready to send.
@@ -80,14 +78,6 @@ impl ReceiverTables {
             .into_iter()
             .find(|row| row.receiver.name() == name);
         row.ok_or_else(|| anyhow::anyhow!("there is no receiver {name:?}"))
-    }
-
-    /// Adds a default receiver that mails root, if none is configured and this machine has a mail
-    /// server.
-    pub(crate) fn or_root(&mut self) {
-        if self.named().is_empty() && TcpStream::connect(LOCAL).is_ok() {
-            self.proxmox.push(ProxmoxRow::default());
-        }
     }
 
     /// Opens all receivers, which loads their secrets.

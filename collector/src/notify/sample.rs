@@ -9,6 +9,9 @@ use judge::text::Text;
 #[cfg(test)]
 pub(super) const BEGAN_UNIX_MS: i64 = 1_795_356_202_000;
 
+/// The cluster of every sample incident. It does not exist.
+pub(super) const CLUSTER_ID: &str = "00000000-0000-4000-8000-000000000000";
+
 pub(crate) type Sample = (RuleId, fn() -> Message);
 
 /// The message kinds that a sample can have. Omits `Weekly` and `Progress`, which are not about one
@@ -107,7 +110,7 @@ fn sample(rule: RuleId, subject: &str, severity: Severity, text: Text, remedy: &
     Message {
         kind: MessageKind::Opened,
         cluster: "test".to_owned(),
-        cluster_id: "00000000-0000-4000-8000-000000000000".to_owned(),
+        cluster_id: CLUSTER_ID.to_owned(),
         incident: 7,
         severity,
         rule: rule.to_string(),

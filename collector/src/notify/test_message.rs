@@ -38,9 +38,9 @@ pub(crate) async fn send(receiver: &OpenReceiver, transport: &Transport) -> Resu
 
     match receiver.chat.read(&sending, &mask.answer(answer)) {
         DeliveryOutcome::Delivered { .. } => Ok(()),
-        DeliveryOutcome::Later { why, .. } | DeliveryOutcome::Refused { why } => {
-            Err(mask.hide(&why))
-        }
+        DeliveryOutcome::Later { why, .. }
+        | DeliveryOutcome::Refused { why }
+        | DeliveryOutcome::Unwanted { why } => Err(mask.hide(&why)),
         DeliveryOutcome::FirstIsGone => Err("it misses an earlier message".to_owned()),
     }
 }

@@ -149,6 +149,11 @@ fn shown(request: Option<&ChatRequest>) -> String {
         Some(ChatRequest::Command(command)) => {
             writeln!(shown, "{command:#?}").unwrap();
         }
+        Some(ChatRequest::Node(call)) => {
+            let sent = &call.notification;
+            let severity = sent.severity.name();
+            writeln!(shown, "{severity}\n{}\n{}", sent.title, sent.text).unwrap();
+        }
     }
     shown
 }
@@ -272,6 +277,10 @@ fn judged(name: &str, request: &ChatRequest) {
             assert_eq!(headers.matches("\r\nSubject: ").count(), 1, "{headers}");
             assert!(!headers.contains("\nBcc"), "{headers}");
         }
+        ChatRequest::Node(call) => {
+            assert!(call.notification.title.len() <= facts::notification::MAX_TITLE_BYTES);
+            assert!(call.notification.text.len() <= facts::notification::MAX_TEXT_BYTES);
+        }
         ChatRequest::Command(command) => {
             let fields: Json = serde_json::from_str(&command.input).unwrap();
             assert_eq!(fields["version"], 1);
@@ -329,11 +338,12 @@ fn headline_is_repeated_only_in_parts_never_shown_together() {
                 .replace("=\r\n", "")
                 .replace("\r\n ", " "),
             ChatRequest::Command(command) => command.environment["QUORATE_SUMMARY"].clone(),
+            ChatRequest::Node(_) => shown(Some(&request)),
         };
         // Some formats repeat it in parts that are never shown together: notification and title,
         // subject and body, plain text and HTML.
         let expected = match name.split('-').next().unwrap() {
-            "mail" | "proxmox" => 3,
+            "mail" => 3,
             "slack" | "mattermost" | "teams" | "matrix" => 2,
             // The summary has only the text. Severity and cluster are labels.
             "alertmanager" => 0,
@@ -356,6 +366,7 @@ fn message_missing_from_the_ledger_includes_a_note() {
             ChatRequest::Http(http) => http.body.clone(),
             ChatRequest::Mail(mail) => String::from_utf8_lossy(&mail.formatted).into_owned(),
             ChatRequest::Command(command) => command.input.clone(),
+            ChatRequest::Node(call) => call.notification.text.clone(),
         };
         let last = parts::lines(&sending).pop().unwrap();
         assert!(!message.lines().contains(&last));

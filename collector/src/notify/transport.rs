@@ -2,17 +2,20 @@
 //!
 //! HTTP uses the proxies from the environment and the system's root certificates (`SSL_CERT_FILE`
 //! selects others). Redirects are not followed, so a server cannot divert a message and its key to
-//! another address. Unlike on the collector's own listeners, TLS 1.2 is allowed. For mail and
-//! programs, see [`mail`] and [`program`].
+//! another address. Unlike on the collector's own listeners, TLS 1.2 is allowed. For mail,
+//! programs and nodes, see [`mail`], [`program`] and [`node`].
 
 mod mail;
+mod node;
 mod program;
 
 use std::collections::BTreeMap;
 use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::{ChatAnswer, ChatRequest, HttpRequest};
+use crate::clusters::keepers::Keepers;
 
 const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The most bytes of a response body that are read.
@@ -34,6 +37,8 @@ pub(crate) struct Transport {
     /// True if no CA certificates are installed. Monitoring continues, and servers without TLS
     /// still get alerts.
     has_no_ca_certificates: bool,
+    /// The way to the agents. Only the running collector has one.
+    keepers: Option<Arc<Keepers>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -59,7 +64,15 @@ impl Transport {
         Ok(Self {
             http,
             has_no_ca_certificates,
+            keepers: None,
         })
+    }
+
+    pub(crate) fn with_nodes(self, keepers: Arc<Keepers>) -> Self {
+        Self {
+            keepers: Some(keepers),
+            ..self
+        }
     }
 
     /// Sends a request. The error is a message for people and contains no secret and no URL.
@@ -68,6 +81,13 @@ impl Transport {
             ChatRequest::Http(request) => self.http(request).await,
             ChatRequest::Mail(mail) => mail::carry(mail).await,
             ChatRequest::Command(command) => program::carry(command, program::TIMEOUT).await,
+            ChatRequest::Node(call) => match &self.keepers {
+                Some(keepers) => node::carry(keepers, call).await,
+                None => Err(
+                    "only the running collector reaches the nodes; use `quorate alerts test`"
+                        .to_owned(),
+                ),
+            },
         }
     }
 

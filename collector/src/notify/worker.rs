@@ -220,6 +220,12 @@ impl<S: RequestSender> Worker<S> {
                 }
                 self.arrived(state, &next, receipt).await;
             }
+            Some(DeliveryOutcome::Unwanted { why }) => {
+                tracing::info!(receiver = self.receiver.name, "alert not passed on: {why}");
+                state.backoff.reset();
+                self.health.recovered(&self.receiver.name);
+                self.arrived(state, &next, None).await;
+            }
             Some(DeliveryOutcome::Later { after, why }) => {
                 self.failed(state, &next, started, after, &why);
             }
@@ -312,11 +318,11 @@ impl<S: RequestSender> Worker<S> {
             drop(stops.wait_for(|stops| *stops).await);
             sleep(STOP_GRACE).await;
         };
-        // HTTP times out early enough.
-        let is_http = matches!(request, ChatRequest::Http(_));
+        // HTTP times out early enough, and a node that fails is followed by the next one.
+        let can_hang = matches!(request, ChatRequest::Mail(_) | ChatRequest::Command(_));
         tokio::select! {
             result = self.transport.send(request) => result,
-            answer = self.parallel_attempts(request), if !is_http => Ok(answer),
+            answer = self.parallel_attempts(request), if can_hang => Ok(answer),
             () = abandoned => Err("no answer before a reload or shutdown".to_owned()),
         }
     }
@@ -457,7 +463,10 @@ impl<S: RequestSender> Worker<S> {
                         self.health.arrived(&self.receiver.name);
                         continue;
                     }
-                    None | Some(DeliveryOutcome::FirstIsGone) => continue,
+                    None
+                    | Some(DeliveryOutcome::FirstIsGone | DeliveryOutcome::Unwanted { .. }) => {
+                        continue;
+                    }
                     Some(DeliveryOutcome::Later { after, why }) => (after, why),
                     Some(DeliveryOutcome::Refused { why }) => (None, why),
                 };

@@ -138,7 +138,7 @@ async fn only_a_working_receiver_changes_the_file() {
     let (dir, url) = (tempfile::tempdir().unwrap(), webhook().await);
     let file = place_of(&dir.path().join("state"), dir.path());
     let before = fs::read_to_string(&file).unwrap()
-        + "[[receiver.proxmox]]\n[[route]]\nto = ['root'] # mine";
+        + "[[receiver.proxmox]]\n[[route]]\nto = ['proxmox'] # mine";
     fs::write(&file, &before).unwrap();
     fs::set_permissions(&file, Permissions::from_mode(0o660)).unwrap();
     let config = dir.path().join("link.toml");
@@ -151,7 +151,7 @@ async fn only_a_working_receiver_changes_the_file() {
         format!("webhook {SECRET}"),
         format!("webhook url={SECRET}"),
         format!("webhook url={url}/bad/{SECRET}"),
-        format!("webhook url={url} name=root"),
+        format!("webhook url={url} name=proxmox"),
         format!("webhook url={url} name=../a"),
     ] {
         let output = collector(

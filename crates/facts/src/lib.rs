@@ -38,6 +38,7 @@ pub mod lldp;
 pub mod logins;
 pub mod members;
 pub mod network_tests;
+pub mod notification;
 pub mod ovs;
 pub mod packages;
 pub mod past;

@@ -38,7 +38,7 @@ mod mutes;
 mod network_test;
 mod network_view;
 mod on_a_node;
-mod outage_mail;
+mod outage_alert;
 mod owner;
 mod page;
 mod python;

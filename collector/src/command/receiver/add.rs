@@ -65,7 +65,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
     }
 
     let changed = file.change(|file| file.with_receiver(&draft))?;
-    report(file, &name)?;
+    report(&file, &name)?;
     reload(&changed)
 }
 
@@ -149,6 +149,11 @@ pub(super) fn probe(name: &str) -> anyhow::Result<()> {
     become_owner(&config)?;
 
     let receiver = config.receivers.find(name)?.open()?;
+    if receiver.kind == "proxmox" {
+        return print(
+            "Only the running collector reaches the nodes. Test it with `quorate alerts test`.",
+        );
+    }
     if let Err(why) = runtime()?.block_on(test_message::send(&receiver, &Transport::new()?)) {
         bail!("the test was not delivered: {}", escape_unprintable(&why));
     }
@@ -169,7 +174,7 @@ pub(super) fn probe(name: &str) -> anyhow::Result<()> {
     print("The test was delivered. Check that it reached you.")
 }
 
-fn report(mut before: ConfigText, name: &str) -> anyhow::Result<()> {
+fn report(before: &ConfigText, name: &str) -> anyhow::Result<()> {
     print(format!("Added {name} to {}.", before.path.display()))?;
     if before.lacks_route(name) {
         print("No route led to it, so it got one for all warnings and critical alerts.")?;
@@ -183,16 +188,6 @@ fn report(mut before: ConfigText, name: &str) -> anyhow::Result<()> {
         note(
             "warning: all users can read that file. If it has secrets, give it mode 0640 and the collector's group.",
         );
-    }
-
-    let receivers = &mut before.config.receivers;
-    if receivers.names().is_empty() {
-        receivers.or_root();
-        if !receivers.names().is_empty() {
-            print(
-                "It replaces the default, which is mail to root (`quorate alerts add proxmox`).",
-            )?;
-        }
     }
     Ok(())
 }

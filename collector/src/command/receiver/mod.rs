@@ -73,8 +73,7 @@ fn remove(place: &ConfigArg, name: &str) -> anyhow::Result<()> {
 fn reload(file: &ConfigText) -> anyhow::Result<()> {
     // The collector's user controls the lock file, so root must not be the one who signals.
     become_owner(&file.config)?;
-    Config::read_as_written(Some(&file.path))
-        .context("the collector's user cannot load the file")?;
+    Config::read(Some(&file.path)).context("the collector's user cannot load the file")?;
 
     let state_dir = &file.config.state_dir;
     match running::find(state_dir).map(|collector| kill(collector, Signal::SIGHUP)) {

@@ -144,7 +144,7 @@ fn conclude(outcome: DeliveryOutcome, mask: &SecretMask) -> anyhow::Result<()> {
                 mask.hide(&why)
             )
         }
-        DeliveryOutcome::Refused { why } => bail!(
+        DeliveryOutcome::Refused { why } | DeliveryOutcome::Unwanted { why } => bail!(
             "not delivered, and would not be tried again: {}",
             mask.hide(&why)
         ),
@@ -172,6 +172,15 @@ fn shown(request: &ChatRequest) -> String {
             )
         }
         ChatRequest::Mail(mail) => by_mail(mail),
+        ChatRequest::Node(call) => {
+            let sent = &call.notification;
+            format!(
+                "{}: {}\n\n{}\n",
+                sent.severity.name(),
+                sent.title,
+                sent.text
+            )
+        }
         ChatRequest::Command(command) => {
             let environment: String = command
                 .environment

@@ -19,7 +19,11 @@ use crate::ledger::testing::Memory;
 
 /// Connects an agent that has read the member list and always gives `answer`. Returns a counter of
 /// the questions that it receives.
-async fn agent(keeper: &Keeper, node: &'static str, answer: Option<Answer>) -> Arc<AtomicU64> {
+pub(crate) async fn agent(
+    keeper: &Keeper,
+    node: &'static str,
+    answer: Option<Answer>,
+) -> Arc<AtomicU64> {
     let mut agent = Agent::connect(keeper, node).await;
     let known = v1::Known {
         json: r#"{"nodes":[]}"#.to_owned(),

@@ -76,7 +76,7 @@ impl<F: Fn(Number, Duration) -> Option<Fault> + Send + Sync> RequestSender
         let (body, time_limit) = match request {
             ChatRequest::Http(request) => (&request.body, HTTP_TIMEOUT),
             ChatRequest::Command(call) => (&call.input, Duration::from_secs(60)),
-            ChatRequest::Mail(_) => panic!("{request:?}"),
+            ChatRequest::Mail(_) | ChatRequest::Node(_) => panic!("{request:?}"),
         };
         let (incident, at) = (body.parse().unwrap(), self.start.elapsed());
         let fault = (self.fault)(incident, at);

@@ -8,6 +8,8 @@ use std::process::Command;
 const UNITS: &[&str] = &[
     "quorate-agent.service",
     "quorate-collector.service",
+    "quorate-notify.socket",
+    "quorate-notify@.service",
     "quorate-shutdown.service",
     "quorate-shutdown.target",
 ];
@@ -58,6 +60,7 @@ fn systemd_understands_every_unit() {
         // Quorate's programs need not be installed here.
         let text = fs::read_to_string(unit(name)).unwrap();
         let text = text
+            .replace("/usr/libexec/quorate/notify", "/bin/true")
             .replace("/usr/bin/quorate-agent", "/bin/true")
             .replace("/usr/bin/quorate-collector", "/bin/true");
         fs::write(dir.path().join(name), text).unwrap();
