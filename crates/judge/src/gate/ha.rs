@@ -13,7 +13,8 @@ use crate::rule::ha::{ha_lrm_lost_lock, ha_lrm_silent};
 use crate::text::Text;
 use facts::ha::{Armed, Ha, HaNodeState, HaService, LrmState, ServiceState};
 use facts::name::NodeName;
-use facts::report::Family;
+use facts::packages::Packages;
+use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
@@ -55,7 +56,38 @@ pub(super) fn evaluate(
     results.extend(unread.map(|node| unknown(case, node)));
     let is_clear = results.iter().all(|it| it.answer < Answer::Unknown);
     reasons.extend(results);
+    reasons.extend(disarming(case));
     is_clear.then_some(NothingStuck(()))
+}
+
+/// Mentions that HA can be disarmed for network work, if a watchdog is armed and every node has the
+/// command. It is not for a reboot: a disarmed HA would not move the guests.
+fn disarming(case: &Case<'_>) -> Option<Reason> {
+    let request = case.request;
+    let is_network_work = match request.nodes.is_empty() {
+        true => !request.things.is_empty(),
+        false => request.action == Action::Network,
+    };
+    if !is_network_work {
+        return None;
+    }
+
+    let nodes = &case.fresh_nodes;
+    let (_, ha) = health::state::ha::best(nodes)?;
+    let is_armed = nodes.iter().any(|node| ha.armed(node.name()) == Armed::Yes);
+    let can_disarm = nodes
+        .iter()
+        .all(|node| node.packages().and_then(Packages::ha_can_disarm) == Some(true));
+    if !is_armed || !can_disarm || ha.is_disarmed() || ha.is_disarming() {
+        return None;
+    }
+
+    let text = Text::new(
+        "you can disarm HA for this work",
+        "after `ha-manager crm-command disarm-ha freeze` it resets no node and recovers no guest, \
+         until `ha-manager crm-command arm-ha`",
+    );
+    Some(Reason::note(ReasonKind::WatchdogArmed, Element::Ha, text))
 }
 
 fn unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {

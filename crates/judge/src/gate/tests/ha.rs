@@ -270,3 +270,26 @@ fn imminent_reset_elsewhere_blocks_a_reboot() {
         ReasonKind::NodeGoing,
     );
 }
+
+#[test]
+fn network_work_mentions_disarming_if_the_version_can() {
+    let mentions = |verdict: &Verdict| {
+        let key = (ReasonKind::WatchdogArmed, Element::Ha);
+        let note = verdict.reasons.iter().find(|reason| reason.key() == key);
+        note.is_some_and(|note| note.visibility == crate::gate::Visibility::Shown)
+    };
+    let switch = [Element::Switch("sw-a".to_owned())];
+    let mut fixture = ClusterFixture::of_site("extends = 'simulated/demo'\nnodes = 3");
+    let before = without_these(&fixture, &switch);
+    assert!(!mentions(&before));
+
+    fixture.edit_all(|_, report| {
+        let versions = &mut value(&mut report.packages).versions;
+        versions.insert("pve-ha-manager".to_owned(), "5.1.3".to_owned());
+    });
+    let after = without_these(&fixture, &switch);
+    assert!(mentions(&after));
+    assert_eq!(after.answer, before.answer);
+    assert!(mentions(&judged(&fixture, &["pve-02"], Action::Network)));
+    assert!(!mentions(&reboot(&fixture, "pve-02")));
+}
