@@ -166,7 +166,7 @@ fn finding(link: LinkNumber, weak: BondTrait, bonds: &[Bonded<'_>], has_other: b
     let found = Finding::new(severity, Element::Network(link), text)
         .remedy(
             "Give corosync a link of its own on a port without a bond, or set `bond-lacp-rate fast` on the node and on \
-             the switch, or mode active-backup, in /etc/network/interfaces; `ifreload -a -s` checks the file.",
+             the switch. `ifreload -a -s` checks /etc/network/interfaces.",
         )
         .undo("Keep a copy of /etc/network/interfaces, put it back and apply it.");
     let words = |found: Finding, (node, bond): &Bonded<'_>| {
