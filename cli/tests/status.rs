@@ -285,6 +285,8 @@ fn status() -> v1::GetStatusResponse {
             undelivered_alerts: None,
             overview: Some(overview()),
             pending_reset: None,
+            advice: Vec::new(),
+            newer_version: None,
             subsystems: Vec::new(),
             votes: vec![v1::PartitionVotes {
                 sentence: "OK, 1 of 1 votes, 1 needed, no vote to spare".to_owned(),

@@ -50,6 +50,9 @@ pub(crate) struct Args {
     /// Also write a report that needs no other file
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
+    /// Also list the recommendations of Proxmox that the cluster follows
+    #[arg(short, long)]
+    verbose: bool,
     /// Print one JSON object
     #[arg(long)]
     json: bool,
@@ -68,7 +71,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         let text = if args.json {
             answer::to_line(&diagnosis)
         } else {
-            render(&diagnosis, terminal::width())
+            render(&diagnosis, args.verbose, terminal::width())
         };
         (code_and_style(diagnosis.status()).0, text)
     };
@@ -141,7 +144,7 @@ fn code_and_style(status: DiagnosisStatus) -> (u8, Style) {
     }
 }
 
-fn render(diagnosis: &Diagnosis, width: Option<usize>) -> String {
+fn render(diagnosis: &Diagnosis, is_verbose: bool, width: Option<usize>) -> String {
     let (_, style) = code_and_style(diagnosis.status());
     let mut text = line(&diagnosis.sentence(), 0, style, width);
     if let Some(overview) = &diagnosis.overview {
@@ -158,6 +161,12 @@ fn render(diagnosis: &Diagnosis, width: Option<usize>) -> String {
     if !differing.is_empty() {
         text += &heading("Network differences (* differs from the other nodes)");
         text.extend(differing.iter().map(|it| network_table::table(it, width)));
+    }
+    if is_verbose && !diagnosis.passed.is_empty() {
+        text += &heading("Passed");
+        for statement in &diagnosis.passed {
+            text += &line(statement, 2, PLAIN, width);
+        }
     }
     text + "\n" + &rank::not_checked(&diagnosis.not_checked, width)
 }
@@ -178,6 +187,10 @@ fn list(entries: &[DiagnosisEntry], width: Option<usize>) -> String {
         text += &limited("seen on", &first.evidence_lines(), width);
         text += &terminal::remedy(&first.remedy, width);
         text += &terminal::undo(&first.undo, width);
+        if let Some(source) = &first.source {
+            // A wrapped address cannot be opened.
+            text += &line(&format!("Source: {source}"), 4, PLAIN, None);
+        }
         text.extend(others.iter().map(|other| headline(other, width)));
     }
     text
@@ -223,6 +236,24 @@ mod tests {
     }
 
     #[test]
+    fn source_is_always_shown_and_passes_only_on_request() {
+        let advice = DiagnosisEntry {
+            source: Some("https://example.com/#links".to_owned()),
+            ..entry(DiagnosisSection::WeakPoint, "weak", "one link")
+        };
+        let diagnosis = Diagnosis {
+            entries: vec![advice],
+            passed: vec!["three votes".to_owned()],
+            ..Diagnosis::default()
+        };
+        for is_verbose in [false, true] {
+            let text = render(&diagnosis, is_verbose, None);
+            assert!(text.contains("Source: https://example.com/#links"));
+            assert_eq!(text.contains("three votes"), is_verbose);
+        }
+    }
+
+    #[test]
     fn effects_are_limited_and_a_remedy_is_given_once() {
         let effect = entry(DiagnosisSection::Broken, "effect", "a link is down");
         let cause = DiagnosisEntry {
@@ -237,7 +268,7 @@ mod tests {
             not_checked: vec!["the rest".to_owned()],
             ..Diagnosis::default()
         };
-        let text = anstream::adapter::strip_str(&render(&diagnosis, None)).to_string();
+        let text = anstream::adapter::strip_str(&render(&diagnosis, false, None)).to_string();
         expect![[r#"
             WARNING - 1 fault
 

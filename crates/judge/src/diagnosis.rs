@@ -13,6 +13,7 @@ use facts::report::{Facts as _, Family};
 use facts::text::counted;
 use jiff::Timestamp;
 
+use crate::advice::{self, Advice, Review};
 use crate::cause::Causes;
 use crate::finding::{Finding, Severity};
 use crate::forecast::Forecaster;
@@ -24,6 +25,7 @@ use crate::rule::corosync::{corosync_margin, corosync_single_link};
 use crate::rule::{self, GateEffect, Urgency};
 use crate::scene::Scene;
 use crate::text::Text;
+use crate::version::NewerVersion;
 use crate::why;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
@@ -49,6 +51,8 @@ pub struct Diagnosis {
     pub network: Overview,
     /// All findings, before they were grouped into entries.
     pub found: Vec<Finding>,
+    /// The recommendations of Proxmox that the cluster is known to follow.
+    pub passed: Vec<&'static str>,
     /// The limits of this diagnosis, each as a noun phrase.
     pub not_checked: Vec<String>,
 }
@@ -75,6 +79,8 @@ pub struct Entry {
     pub effects: Vec<Finding>,
     /// The time of a past event.
     pub at: Option<Timestamp>,
+    /// The address of the section in Proxmox's manual that recommends the remedy.
+    pub source: Option<String>,
 }
 
 /// The results of reading the nodes, other than their facts.
@@ -97,12 +103,15 @@ pub struct UnreadNode {
 impl Diagnosis {
     pub fn new(scene: &Scene<'_>, background: Background) -> Self {
         let mut found = rule::findings(scene);
+        let review = Review::new(scene, &found);
         found.retain(|finding| !finding.is_settling);
         let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
         let conf = witness::nodelist(&nodes).map(|(_, conf)| conf);
         let mut not_checked = NEVER_CHECKED.map(str::to_owned).to_vec();
         not_checked.extend(background.not_checked);
         not_checked.extend(partly_read(&nodes));
+        not_checked.extend(NewerVersion::find(scene).map(|newer| newer.not_checked()));
+        not_checked.extend(review.not_checked);
 
         let mut entries = by_cause(&found);
         entries.extend(background.unread.iter().map(unread_node));
@@ -122,6 +131,7 @@ impl Diagnosis {
                 Err(why) => not_checked.push(format!("single points of failure ({why})")),
             }
         }
+        entries.extend(review.advice.into_iter().map(Entry::of_advice));
         entries.extend(restarts(background.restarts));
 
         let read = Vec::from_iter(nodes.iter().map(|node| node.name().clone()));
@@ -147,6 +157,7 @@ impl Diagnosis {
             entries,
             network: Overview::new(scene, &found),
             found,
+            passed: review.passed,
             not_checked,
         }
     }
@@ -196,10 +207,19 @@ impl Entry {
     fn new(section: Section, finding: Finding) -> Self {
         Self {
             section,
+            source: advice::source_of(finding.rule),
             finding,
             other_subjects: Vec::new(),
             effects: Vec::new(),
             at: None,
+        }
+    }
+
+    fn of_advice(advice: Advice) -> Self {
+        let finding = Finding::new(Severity::Info, Element::Cluster, advice.text);
+        Self {
+            source: Some(advice.source),
+            ..Self::new(Section::WeakPoint, finding.remedy(advice.remedy))
         }
     }
 
@@ -257,6 +277,7 @@ fn merge_nodes(entries: Vec<Entry>) -> Vec<Entry> {
             other_subjects: subjects.collect(),
             effects,
             at: first.at,
+            source: first.source.clone(),
             ..Entry::new(first.section, finding)
         });
     }

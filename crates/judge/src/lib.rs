@@ -38,10 +38,12 @@ pub mod rollout;
 pub mod network_test;
 
 // Views for display.
+pub mod advice;
 pub mod delay;
 pub mod diagnosis;
 pub mod network;
 pub mod node_health;
+pub mod version;
 pub mod why;
 
 // Fixtures for tests.

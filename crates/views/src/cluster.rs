@@ -124,6 +124,11 @@ impl ClusterPage<'_> {
         })
     }
 
+    /// Returns the address of the section in Proxmox's manual that an incident's rule is based on.
+    fn source(incident: &Incident) -> Option<String> {
+        judge::advice::source_of(judge::rule::named(&incident.rule)?)
+    }
+
     fn is_simulator(&self) -> bool {
         matches!(self.mode, Mode::Choosing | Mode::Simulating(..))
     }

@@ -194,6 +194,7 @@ impl<'a> Summary<'a> {
             notices.push(format!("No agent on {names}: run `quorate install` again"));
         }
         notices.extend(self.unexplained_silence());
+        notices.extend(status.newer_version.clone());
         notices
     }
 

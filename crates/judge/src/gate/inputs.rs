@@ -7,6 +7,7 @@ use crate::answer::Answer;
 use crate::input::{Dependence, Gap, Input};
 use crate::kind::ReasonKind;
 use crate::text::Text;
+use crate::version::NewerVersion;
 use facts::name::enumerated;
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
@@ -33,6 +34,10 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     }
     for &family in Family::ALL {
         found.extend(not_checked(case, family));
+    }
+    if let Some(newer) = NewerVersion::find(case.scene) {
+        let text = Text::new("not checked", newer.not_checked());
+        found.push(Reason::note(ReasonKind::NotChecked, Element::Cluster, text));
     }
 
     let is_clear = found.iter().all(|reason| reason.answer < Answer::Unknown);

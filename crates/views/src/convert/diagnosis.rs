@@ -1,5 +1,6 @@
 //! A diagnosis as a message, and the words that terminal and HTML report share.
 
+use judge::advice::Review;
 use judge::diagnosis::{Diagnosis, Entry, Section};
 use judge::finding::{Finding, Severity};
 use judge::merge;
@@ -33,7 +34,22 @@ pub fn diagnosis(scene: &Scene<'_>, diagnosis: &Diagnosis) -> v1::Diagnosis {
         not_checked: diagnosis.not_checked.clone(),
         overview: Some(super::overview(scene, &diagnosis.found)),
         pending_reset: super::pending_reset(predictions),
+        passed: diagnosis.passed.iter().map(ToString::to_string).collect(),
     }
+}
+
+/// Returns the advice that no rule gives. `found` are the current findings.
+pub fn advice(scene: &Scene<'_>, found: &[Finding]) -> Vec<v1::Advice> {
+    let mut messages = Vec::new();
+    for advice in Review::new(scene, found).advice {
+        messages.push(v1::Advice {
+            headline: advice.text.headline,
+            detail: advice.text.detail,
+            remedy: advice.remedy.to_owned(),
+            source: advice.source,
+        });
+    }
+    messages
 }
 
 pub trait DiagnosisExt {
@@ -122,6 +138,7 @@ fn entry(entry: &Entry) -> v1::DiagnosisEntry {
             .filter_map(|same| effect(section, same))
             .collect(),
         at_unix_ms: entry.at.map(|at| at.as_millisecond()),
+        source: entry.source.clone(),
         ..finding(section, &entry.finding)
     }
 }
@@ -155,5 +172,6 @@ fn finding(section: DiagnosisSection, found: &Finding) -> v1::DiagnosisEntry {
         undo: found.undo.clone(),
         effects: Vec::new(),
         at_unix_ms: None,
+        source: None,
     }
 }

@@ -9,7 +9,7 @@ mod status;
 mod text;
 mod verdict;
 
-pub use diagnosis::{DiagnosisEntryExt, DiagnosisExt, diagnosis};
+pub use diagnosis::{DiagnosisEntryExt, DiagnosisExt, advice, diagnosis};
 pub use forecast::risks;
 pub use network::{add_missed_frames, broken_networks};
 pub use overview::{overview, pending_reset};

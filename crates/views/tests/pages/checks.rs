@@ -33,7 +33,10 @@ pub(crate) fn check(name: &str, html: &str, base: &str) {
             }
             if ["href", "src", "action"].contains(&key) {
                 let is_own = value.starts_with(base) || value.starts_with('#');
-                assert!(is_own, "{name}: <{tag}> leads away");
+                let is_manual = element == "a"
+                    && value.starts_with(judge::advice::MANUAL)
+                    && tag.contains(r#"rel="noreferrer""#);
+                assert!(is_own || is_manual, "{name}: <{tag}> leads away");
             }
         }
         assert!(element != "style", "{name}: styles in the page");

@@ -193,3 +193,19 @@ fn quorum_without_a_spare_vote_has_no_tick() {
     sample.status.votes[0].spare_votes = Some(0);
     assert!(!html(&sample, "").contains(tick));
 }
+
+#[test]
+fn advice_links_its_source_and_is_no_problem() {
+    let mut sample = sample("healthy");
+    let source = format!("{}chapter-pvecm.html#anchor", judge::advice::MANUAL);
+    sample.status.advice = vec![v1::Advice {
+        headline: "Ceph has only 1 monitor".to_owned(),
+        source: source.clone(),
+        ..v1::Advice::default()
+    }];
+
+    assert!(html(&sample, "").contains(&format!("href=\"{source}\"")));
+    let words = words(&sample, "");
+    assert!(words.contains("Ceph has only 1 monitor"), "{words}");
+    assert!(words.contains("Nothing is wrong"), "{words}");
+}

@@ -303,3 +303,10 @@ fn node_guest_and_switch_start_with_their_health() {
     }
     expect_file!["details.txt"].assert_eq(&plain(&text, 80));
 }
+
+#[test]
+fn newer_version_is_said_once() {
+    let mut cluster = status(&demo(2));
+    cluster.newer_version = Some("Proxmox VE is newer".to_owned());
+    assert_eq!(show(cluster).matches("Proxmox VE is newer").count(), 1);
+}

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::advice::preferred_link;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
@@ -12,6 +13,7 @@ use facts::report::{Facts as _, Family};
 use facts::storage::StorageKind;
 use facts::text::counted;
 use health::cluster::FreshNode;
+use health::cluster::witness::nodelist;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::topology::{GraphNode, Need};
@@ -48,6 +50,14 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if sharing.is_empty() {
         return Vec::new();
     }
+
+    // A shared link is fine as a fallback.
+    let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let preferred = nodelist(&reporting).and_then(|(_, conf)| preferred_link(conf));
+    if preferred.is_some_and(|link| links.contains(&link) && !sharing.contains_key(&link)) {
+        return Vec::new();
+    }
+
     let is_free = links.iter().any(|link| !sharing.contains_key(link));
     vec![finding(&sharing, &nodes, is_free)]
 }
@@ -123,7 +133,7 @@ fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Find
     };
     let mut clauses: Vec<String> = sharing.iter().map(of_link).collect();
     let (severity, end) = if is_free {
-        (Severity::Info, "another link has dedicated ports")
+        (Severity::Info, "another link does not")
     } else {
         (Severity::Warning, "no corosync link has dedicated ports")
     };
@@ -179,7 +189,7 @@ mod tests {
         let mut fixture = ClusterFixture::healthy();
         assert!(fixture.found(RULE).is_empty());
         give_storage(&mut fixture, "10.0.0.200");
-        expect!["info the cluster: corosync shares ports with other traffic: corosync link 0 shares its ports with storage nas1 on 8 nodes; another link has dedicated ports"].assert_eq(&fixture.sentences(RULE));
+        expect!["info the cluster: corosync shares ports with other traffic: corosync link 0 shares its ports with storage nas1 on 8 nodes; another link does not"].assert_eq(&fixture.sentences(RULE));
         give_storage(&mut fixture, "192.0.2.1");
         assert!(fixture.found(RULE).is_empty());
     }

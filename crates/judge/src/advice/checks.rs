@@ -1,0 +1,445 @@
+//! The check of each recommendation. `None` means that the facts do not tell.
+
+use core::net::IpAddr;
+use std::collections::BTreeMap;
+
+use facts::bond::is_passing;
+use facts::corosync_conf::CorosyncConf;
+use facts::logins::{FailureKind, Login};
+use facts::name::NodeName;
+use facts::name_list::listed;
+use facts::report::Facts as _;
+use facts::text::counted;
+use health::cluster::FreshNode;
+use health::purpose::Purpose;
+use health::topology::{Failover, Graph, GraphNode, Need, Stack};
+
+use super::{Outcome, preferred_link};
+use crate::text::Text;
+
+/// The bit of an LACP port state by which a side asks for a frame every second.
+const LACP_SHORT_TIMEOUT: u32 = 2;
+const MIN_CEPH_MBPS: u32 = 10_000;
+
+/// The input of the checks.
+pub(super) struct Setup<'a> {
+    /// The nodes that report.
+    pub(super) nodes: &'a [FreshNode<'a>],
+    /// The corosync.conf that they agree on.
+    pub(super) conf: &'a CorosyncConf,
+    pub(super) graph: &'a Graph,
+}
+
+impl Setup<'_> {
+    /// Returns the nodes that fail a test. `None` if none does, but some cannot be tested.
+    fn failing(&self, test: impl Fn(&FreshNode<'_>) -> Option<bool>) -> Option<Vec<NodeName>> {
+        let (mut failing, mut is_known) = (Vec::new(), true);
+        for node in self.nodes {
+            match test(node) {
+                Some(true) => {}
+                Some(false) => failing.push(node.name().clone()),
+                None => is_known = false,
+            }
+        }
+        (is_known || !failing.is_empty()).then_some(failing)
+    }
+
+    /// Returns the needs of a node, if all of them are known.
+    fn paths(&self, node: &FreshNode<'_>) -> Option<&GraphNode> {
+        let paths = self.graph.nodes.get(node.name())?;
+        (paths.is_current && paths.is_complete).then_some(paths)
+    }
+
+    /// Returns the corosync links of a node, if the ports of each are known.
+    fn links(&self, node: &FreshNode<'_>) -> Option<Vec<&Need>> {
+        let mut links = Vec::new();
+        for number in self.conf.nodes.first()?.addresses.keys() {
+            let link = self.paths(node)?.need(&Purpose::Corosync(*number))?;
+            if !link.is_traced() || link.stacks().all(|stack| stack.ports.is_empty()) {
+                return None;
+            }
+            links.push(link);
+        }
+        Some(links)
+    }
+
+    fn preferred(&self, node: &FreshNode<'_>) -> Option<&Need> {
+        let purpose = Purpose::Corosync(preferred_link(self.conf)?);
+        let links = self.links(node)?;
+        links.into_iter().find(|link| link.purpose == purpose)
+    }
+
+    /// Whether neither guests nor storages use the ports of a link.
+    fn is_quiet(&self, node: &FreshNode<'_>, link: &Need) -> Option<bool> {
+        let needs = self.paths(node)?.needs.iter();
+        let heavy = needs.filter(|need| {
+            let purpose = &need.purpose;
+            purpose.is_guest_network() || purpose.is_storage() || *purpose == Purpose::CephCluster
+        });
+        all(heavy.map(|need| avoids(need, link)))
+    }
+
+    fn has_ceph(&self) -> bool {
+        self.nodes.iter().any(|node| node.ceph().is_some())
+    }
+}
+
+/// Returns whether all answers are yes. One no is enough, even if others are unknown.
+fn all(answers: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+    let mut result = Some(true);
+    for answer in answers {
+        match answer {
+            Some(true) => {}
+            Some(false) => return Some(false),
+            None => result = None,
+        }
+    }
+    result
+}
+
+/// Returns whether some answer is yes. One yes is enough, even if others are unknown.
+fn any(answers: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+    let none = all(answers.map(|answer| answer.map(|yes| !yes)))?;
+    Some(!none)
+}
+
+/// Whether a need uses none of the ports of a link.
+fn avoids(need: &Need, link: &Need) -> Option<bool> {
+    for stack in need.stacks() {
+        if link.stacks().any(|own| own.shares_a_port_with(stack)) {
+            return Some(false);
+        }
+    }
+    need.is_traced().then_some(true)
+}
+
+/// Passes unless there are failing nodes.
+fn advise(failing: &[NodeName], headline: &str, why: &str, remedy: &'static str) -> Outcome {
+    if failing.is_empty() {
+        return Outcome::Passed;
+    }
+
+    let detail = format!("on {}; {why}", listed(failing));
+    Outcome::Failed(Text::new(headline, detail), remedy)
+}
+
+/// For a recommendation whose deviations a rule reports.
+fn pass_if(is_followed: bool) -> Option<Outcome> {
+    Some(match is_followed {
+        true => Outcome::Passed,
+        false => Outcome::Skipped,
+    })
+}
+
+pub(super) fn three_votes(setup: &Setup<'_>) -> Option<Outcome> {
+    let conf = setup.conf;
+    let voters = conf.nodes.iter().filter(|node| node.votes != Some(0));
+    pass_if(voters.count() + usize::from(conf.quorum.device.is_some()) >= 3)
+}
+
+pub(super) fn tie_breaker(setup: &Setup<'_>) -> Option<Outcome> {
+    let conf = setup.conf;
+    pass_if(conf.quorum.device.is_some() && conf.nodes.len().is_multiple_of(2))
+}
+
+pub(super) fn qdevice_fits(setup: &Setup<'_>) -> Option<Outcome> {
+    let nodes = setup.conf.nodes.len();
+    if setup.conf.quorum.device.is_none() {
+        return Some(Outcome::Skipped);
+    }
+    if nodes.is_multiple_of(2) {
+        return Some(Outcome::Passed);
+    }
+
+    let text = Text::new(
+        format!("the cluster has a QDevice and an odd number of nodes ({nodes})"),
+        "as Proxmox VE sets it up, no node can fail while the QDevice is down",
+    );
+    let remedy = "Remove it with `pvecm qdevice remove` while all nodes are up.";
+    Some(Outcome::Failed(text, remedy))
+}
+
+pub(super) fn knet(setup: &Setup<'_>) -> Option<Outcome> {
+    let transport = setup.conf.totem.transport.as_deref().unwrap_or("knet");
+    if transport == "knet" {
+        return Some(Outcome::Passed);
+    }
+
+    let text = Text::new(
+        "corosync does not use the knet transport",
+        "the older transports have no encryption and no second link",
+    );
+    let remedy = "Plan an outage of quorum, with HA off: all nodes must restart corosync together. \
+                  Then remove `transport` from /etc/pve/corosync.conf, and raise config_version.";
+    Some(Outcome::Failed(text, remedy))
+}
+
+pub(super) fn ring_addresses(setup: &Setup<'_>) -> Option<Outcome> {
+    let nodes = setup.conf.nodes.iter();
+    let mut addresses = nodes.flat_map(|node| node.addresses.values());
+    let Some(name) = addresses.find(|address| address.parse::<IpAddr>().is_err()) else {
+        return Some(Outcome::Passed);
+    };
+
+    let text = Text::new(
+        "corosync.conf has host names instead of addresses",
+        format!("if the address of {name} changes in DNS or /etc/hosts, its link breaks"),
+    );
+    let remedy = "In /etc/pve/corosync.conf, replace each name in a `ringX_addr` with the address \
+                  that it has now, and raise config_version.";
+    Some(Outcome::Failed(text, remedy))
+}
+
+pub(super) fn second_link(setup: &Setup<'_>) -> Option<Outcome> {
+    let mut nodes = setup.conf.nodes.iter();
+    pass_if(nodes.all(|node| node.addresses.len() > 1))
+}
+
+pub(super) fn separate_ports(setup: &Setup<'_>) -> Option<Outcome> {
+    let failing = setup.failing(|node| {
+        let links = setup.links(node)?;
+        let (first, others) = links.split_first()?;
+        any(others.iter().map(|other| avoids(other, first)))
+    })?;
+    pass_if(failing.is_empty())
+}
+
+pub(super) fn quiet_link(setup: &Setup<'_>) -> Option<Outcome> {
+    let failing = setup.failing(|node| {
+        let links = setup.links(node)?;
+        any(links.iter().map(|link| setup.is_quiet(node, link)))
+    })?;
+    Some(advise(
+        &failing,
+        "every corosync link shares its ports with guests or storage",
+        "a full port delays corosync, and the node can drop out",
+        "Give corosync a link on a card of its own, and the highest `knet_link_priority`. \
+         1 Gbit/s is enough.",
+    ))
+}
+
+/// Returns the nodes on which the preferred link shares its ports with guests or storage.
+fn with_busy_preferred_link(setup: &Setup<'_>) -> Option<Vec<NodeName>> {
+    setup.failing(|node| setup.is_quiet(node, setup.preferred(node)?))
+}
+
+pub(super) fn link_priority(setup: &Setup<'_>) -> Option<Outcome> {
+    if !matches!(quiet_link(setup)?, Outcome::Passed) {
+        return Some(Outcome::Skipped);
+    }
+
+    let link = preferred_link(setup.conf)?;
+    Some(advise(
+        &with_busy_preferred_link(setup)?,
+        &format!("corosync prefers link {link}, which guests or storage also use"),
+        "a link without that traffic is only a fallback",
+        "In /etc/pve/corosync.conf, give the `interface` section of the quiet link the highest \
+         `knet_link_priority`, and raise config_version.",
+    ))
+}
+
+pub(super) fn migration_network(setup: &Setup<'_>) -> Option<Outcome> {
+    if with_busy_preferred_link(setup).is_some_and(|nodes| !nodes.is_empty()) {
+        return Some(Outcome::Skipped);
+    }
+
+    let failing = setup.failing(|node| {
+        let paths = setup.paths(node)?;
+        let own_network = paths.need(&Purpose::Migration);
+        let migration = own_network.or_else(|| paths.need(&Purpose::Management))?;
+        avoids(migration, setup.preferred(node)?)
+    })?;
+    Some(advise(
+        &failing,
+        "migrations use the ports of the link that corosync prefers",
+        "a migration can fill them and delay corosync",
+        "Choose another network with `migration: secure,network=CIDR` in /etc/pve/datacenter.cfg, \
+         or give another link the highest `knet_link_priority`.",
+    ))
+}
+
+pub(super) fn fast_lacp(setup: &Setup<'_>) -> Option<Outcome> {
+    let failing = setup.failing(|node| {
+        let links = setup.links(node)?;
+        let stacks = links.iter().flat_map(|link| link.stacks());
+        all(stacks.map(|stack| has_fast_switch(node, stack)))
+    })?;
+    Some(advise(
+        &failing,
+        "a switch uses slow LACP on a bond that carries corosync",
+        "it needs 90 s to notice a dead port, and HA resets nodes after 60 s",
+        "Set the fast LACP rate (short timeout) on the switch's ports too.",
+    ))
+}
+
+/// Whether the switch asks for fast LACP, or there is no LACP. The node's own settings are left to
+/// the rule.
+fn has_fast_switch(node: &FreshNode<'_>, stack: &Stack) -> Option<bool> {
+    let Some(used) = stack.bond() else {
+        return Some(true);
+    };
+    match used.failover {
+        Failover::LacpFast => {}
+        Failover::ActiveBackup => return Some(true),
+        Failover::LacpSlow | Failover::Broadcast | Failover::Blind => return None,
+    }
+
+    let bond = node.bonds()?.iter().find(|bond| bond.name == used.bond)?;
+    all(bond.slaves.iter().map(|port| {
+        // A port without a partner shows default values.
+        let state = port.partner_port_state?;
+        is_passing(state).then_some(state & LACP_SHORT_TIMEOUT != 0)
+    }))
+}
+
+pub(super) fn active_backup(setup: &Setup<'_>) -> Option<Outcome> {
+    let failing = setup.failing(|node| {
+        let links = setup.links(node)?;
+        let mut stacks = links.iter().flat_map(|link| link.stacks());
+        Some(stacks.any(|stack| {
+            let bond = stack.bond();
+            bond.is_none_or(|bond| bond.failover != Failover::ActiveBackup)
+        }))
+    })?;
+    Some(advise(
+        &failing,
+        "corosync runs only over active-backup bonds",
+        "such a bond can stay on a port that has a link but passes nothing",
+        "Give corosync another link, on a port outside the bond.",
+    ))
+}
+
+pub(super) fn timeouts_known(setup: &Setup<'_>) -> Option<Outcome> {
+    for node in setup.nodes {
+        let cmap = node.cmap()?;
+        cmap.count("runtime.config.totem.token")?;
+        cmap.count("runtime.config.totem.consensus")?;
+    }
+    Some(Outcome::Passed)
+}
+
+pub(super) fn static_addresses(setup: &Setup<'_>) -> Option<Outcome> {
+    Some(advise(
+        &setup.failing(has_static_address)?,
+        "a node gets its own address dynamically",
+        "the other nodes lose it if the address changes",
+        "Enter the address in /etc/network/interfaces, with `static` instead of `dhcp` or `auto`.",
+    ))
+}
+
+fn has_static_address(node: &FreshNode<'_>) -> Option<bool> {
+    let mut members = node.members()?.nodes.iter();
+    let address = members.find(|member| member.name == *node.name())?.ip?;
+    let files = node.interfaces()?.current.as_ref()?;
+    let mut configured = files.interfaces.iter();
+    if configured.any(|interface| interface.addresses.contains(&address)) {
+        return Some(true);
+    }
+
+    let link = node.links()?.iter().find(|link| {
+        let mut addresses = link.addresses.iter().flatten();
+        addresses.any(|own| own.address == address)
+    })?;
+    let details = files.interface(link.name.as_str())?.details.as_ref()?;
+    let is_dynamic = match address {
+        IpAddr::V4(_) => details.is_dynamic_v4,
+        IpAddr::V6(_) => details.is_dynamic_v6,
+    };
+    is_dynamic.then_some(false)
+}
+
+pub(super) fn ssh(setup: &Setup<'_>) -> Option<Outcome> {
+    let failing = setup.failing(|node| {
+        let logins = node.logins()?;
+        let peers = setup.nodes.iter().filter(|peer| peer.name() != node.name());
+        all(peers.map(|peer| match logins.get(peer.name())? {
+            Login::Works => Some(true),
+            Login::Fails(failure) => (failure.kind != FailureKind::Inconclusive).then_some(false),
+        }))
+    })?;
+    Some(advise(
+        &failing,
+        "root's ssh login to another node fails",
+        "migration and replication need it",
+        "Log in from there with `ssh root@NODE` to see the error. `pvecm updatecerts` restores the keys.",
+    ))
+}
+
+pub(super) fn same_version(setup: &Setup<'_>) -> Option<Outcome> {
+    let mut versions: BTreeMap<&str, Vec<&NodeName>> = BTreeMap::new();
+    for node in setup.nodes {
+        let version = node.packages()?.manager_version.as_deref()?;
+        versions.entry(version).or_default().push(node.name());
+    }
+    if versions.len() < 2 {
+        return Some(Outcome::Passed);
+    }
+
+    let mut parts = Vec::new();
+    for (version, nodes) in versions {
+        parts.push(format!("{version} on {}", listed(nodes)));
+    }
+    let headline = "the nodes have different versions of Proxmox VE";
+    let remedy = "Update the older nodes, one after the other.";
+    Some(Outcome::Failed(
+        Text::new(headline, parts.join("; ")),
+        remedy,
+    ))
+}
+
+pub(super) fn three_monitors(setup: &Setup<'_>) -> Option<Outcome> {
+    if !setup.has_ceph() {
+        return Some(Outcome::Skipped);
+    }
+
+    let nodes = setup.nodes.iter();
+    let maps = nodes.filter_map(|node| node.ceph()?.monmap.as_ref()?.mons.as_ref());
+    let monitors = maps.map(Vec::len).min()?;
+    if monitors >= 3 {
+        return Some(Outcome::Passed);
+    }
+
+    let text = Text::new(
+        format!("Ceph has only {}", counted(monitors, "monitor")),
+        "all its storage stops if one fails",
+    );
+    let remedy = "Run `pveceph mon create` on further nodes, until there are three.";
+    Some(Outcome::Failed(text, remedy))
+}
+
+pub(super) fn ceph_speed(setup: &Setup<'_>) -> Option<Outcome> {
+    if !setup.has_ceph() {
+        return Some(Outcome::Skipped);
+    }
+
+    let failing = setup.failing(|node| {
+        let paths = setup.paths(node)?;
+        let public = paths.need(&Purpose::CephPublic)?;
+        let networks = paths
+            .need(&Purpose::CephCluster)
+            .into_iter()
+            .chain([public]);
+        all(networks.map(|need| has_fast_port(node, need)))
+    })?;
+    Some(advise(
+        &failing,
+        "Ceph's network is slower than 10 Gbit/s",
+        "a recovery can fill it, and the disks of guests then stall",
+        "Move Ceph to ports of at least 10 Gbit/s. Up to five nodes can be cabled to each other, without a switch.",
+    ))
+}
+
+fn has_fast_port(node: &FreshNode<'_>, need: &Need) -> Option<bool> {
+    let ports = Vec::from_iter(need.stacks().flat_map(|stack| &stack.ports));
+    if ports.is_empty() {
+        return None;
+    }
+
+    let speeds = ports.iter().map(|port| node.link(&port.name)?.speed_mbps);
+    any(speeds.map(|speed| speed.map(|mbps| mbps >= MIN_CEPH_MBPS)))
+}
+
+/// The agent does not read Ceph's pools.
+pub(super) fn min_size(setup: &Setup<'_>) -> Option<Outcome> {
+    (!setup.has_ceph()).then_some(Outcome::Skipped)
+}

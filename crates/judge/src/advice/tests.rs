@@ -1,0 +1,256 @@
+//! The recommendations, on simulated sites.
+
+use expect_test::expect;
+use facts::corosync_conf::DeviceSection;
+use facts::logins::{FailureKind, Login, LoginFailure};
+use facts::read_error::ReadError;
+use facts::reading::{Problem, Reading};
+
+use super::*;
+use crate::diagnosis::{Background, Diagnosis, Section};
+use crate::finding::Severity;
+use crate::network_testing::{ACTIVE_BACKUP, STOCK, layout, separate, trunk};
+use crate::rule;
+use crate::testing::{ClusterFixture, assert_short, name, value};
+
+fn well_built() -> ClusterFixture {
+    ClusterFixture::of_site("extends = 'simulated/demo'\nnodes = 5")
+}
+
+fn review(fixture: &ClusterFixture) -> Review {
+    let scene = fixture.scene();
+    Review::new(&scene, &rule::findings(&scene))
+}
+
+fn diagnose(fixture: &ClusterFixture) -> Diagnosis {
+    Diagnosis::new(&fixture.scene(), Background::default())
+}
+
+fn weak_points(fixture: &ClusterFixture) -> Vec<String> {
+    let mut entries = diagnose(fixture).entries;
+    entries.retain(|entry| entry.section == Section::WeakPoint);
+    Vec::from_iter(entries.into_iter().map(|entry| entry.finding.text.headline))
+}
+
+fn advises(fixture: &ClusterFixture, words: &str) -> bool {
+    let mut is_found = false;
+    for advice in review(fixture).advice {
+        assert_short(&advice.text);
+        is_found |= advice.text.headline.contains(words);
+    }
+    is_found
+}
+
+fn passes(fixture: &ClusterFixture, words: &str) -> bool {
+    let passed = review(fixture).passed;
+    passed.iter().any(|title| title.contains(words))
+}
+
+fn edit_conf(fixture: &mut ClusterFixture, change: impl Fn(&mut CorosyncConf)) {
+    fixture.edit_all(|_, report| {
+        let files = value(&mut report.corosync_conf);
+        change(files.local.as_mut().unwrap());
+        change(files.cluster.as_mut().unwrap());
+    });
+}
+
+#[test]
+fn well_built_cluster_gets_no_advice() {
+    let fixture = well_built();
+    let entries = diagnose(&fixture).entries;
+    assert!(
+        entries.iter().all(|entry| entry.source.is_none()),
+        "{entries:#?}"
+    );
+    expect![""].assert_eq(&weak_points(&fixture).join("\n"));
+
+    let review = review(&fixture);
+    expect![""].assert_eq(&review.not_checked.join("\n"));
+    expect![[r#"
+        the cluster has at least three votes
+        corosync uses the knet transport
+        corosync.conf names the nodes by address
+        corosync has a second link
+        corosync's links use different ports
+        corosync has a link without guest or storage traffic
+        corosync prefers a link without guest or storage traffic
+        migrations avoid the link that corosync prefers
+        corosync uses no bond in a balance mode or with slow LACP
+        corosync does not depend on active-backup bonds alone
+        corosync regroups fast enough after a crash
+        each node has a static address
+        each node can log in to the others with ssh
+        all nodes have the same version of Proxmox VE"#]]
+    .assert_eq(&review.passed.join("\n"));
+}
+
+#[test]
+fn stock_cluster_gets_at_most_five_lines() {
+    let fixture = ClusterFixture::of_site("extends = 'stock'");
+    let lines = weak_points(&fixture);
+    assert!((1..=5).contains(&lines.len()), "{lines:#?}");
+    assert!(!passes(&fixture, "second link"));
+
+    let entries = diagnose(&fixture).entries;
+    let mut sources = entries.iter().filter_map(|entry| entry.source.as_ref());
+    assert!(sources.any(|source| source.ends_with(REDUNDANCY)));
+}
+
+#[test]
+fn advice_is_no_finding_and_no_fault() {
+    let mut fixture = well_built();
+    let before = rule::findings(&fixture.scene());
+    fixture.edit("pve-02", |report| {
+        value(&mut report.packages).manager_version = Some("9.1.1".to_owned());
+    });
+
+    assert!(advises(&fixture, "different versions"));
+    assert_eq!(rule::findings(&fixture.scene()), before);
+    let diagnosis = diagnose(&fixture);
+    assert!(diagnosis.entries.iter().any(|entry| entry.source.is_some()));
+    assert_eq!(diagnosis.severity(), Severity::Info);
+    assert!(diagnosis.is_complete());
+}
+
+#[test]
+fn unread_input_never_passes() {
+    let mut fixture = well_built();
+    assert!(passes(&fixture, "same version") && passes(&fixture, "static address"));
+    fixture.edit("pve-02", |report| {
+        report.packages = Reading::Failed(ReadError::other("denied"));
+        report.logins = Reading::NeverHeard;
+        if let Reading::Known { problems, .. } = &mut report.interfaces {
+            problems.push(Problem::whole("etc/network/interfaces.d/more", "denied"));
+        }
+    });
+
+    let not_checked = review(&fixture).not_checked.join("; ");
+    for words in ["same version", "static address", "ssh"] {
+        assert!(!passes(&fixture, words), "{words}");
+        assert!(not_checked.contains(words), "{not_checked}");
+    }
+    assert!(passes(&fixture, "knet"));
+}
+
+#[test]
+fn nothing_passes_while_a_node_is_unread() {
+    let mut fixture = well_built();
+    fixture.cluster.forget(&name("pve-05"));
+    let review = review(&fixture);
+    assert!(review.passed.is_empty());
+    assert_eq!(review.not_checked.len(), 1);
+}
+
+#[test]
+fn qdevice_suits_only_an_even_number_of_nodes() {
+    for (nodes, is_advised) in [(3, true), (4, false)] {
+        let mut fixture = ClusterFixture::with_nodes(nodes);
+        edit_conf(&mut fixture, |conf| {
+            conf.quorum.device = Some(DeviceSection::default());
+        });
+        assert_eq!(advises(&fixture, "QDevice"), is_advised);
+    }
+}
+
+#[test]
+fn old_transport_is_advised_against() {
+    let mut fixture = well_built();
+    edit_conf(&mut fixture, |conf| {
+        conf.totem.transport = Some("udpu".to_owned());
+    });
+    assert!(advises(&fixture, "knet"));
+}
+
+#[test]
+fn host_names_are_advised_against() {
+    let fixture = ClusterFixture::of_site("extends = 'host-names'");
+    assert!(advises(&fixture, "host names"));
+}
+
+#[test]
+fn guests_on_the_only_link_are_advised_against() {
+    let mut fixture = layout(3, STOCK, &["10.10.0"], &[]);
+    fixture.edit_all(|_, report| value(&mut report.storage).configured = Some(Vec::new()));
+    assert!(advises(&fixture, "shares its ports"));
+}
+
+#[test]
+fn shared_link_is_fine_only_as_a_fallback() {
+    let mut fixture = separate();
+    assert!(passes(&fixture, "corosync prefers a link"));
+    assert!(fixture.found(corosync_shared_path::RULE).is_empty());
+
+    edit_conf(&mut fixture, |conf| {
+        conf.totem.interfaces[1].priority = Some(20);
+    });
+    assert!(advises(&fixture, "prefers link 1"));
+}
+
+#[test]
+fn default_migration_network_counts() {
+    let mut fixture = ClusterFixture::with_nodes(3);
+    assert!(advises(&fixture, "migrations"));
+
+    edit_conf(&mut fixture, |conf| {
+        conf.totem.interfaces[1].priority = Some(20);
+    });
+    assert!(passes(&fixture, "migrations"));
+}
+
+#[test]
+fn slow_lacp_of_the_switch_is_advised_against() {
+    let mut fixture = ClusterFixture::with_nodes(3);
+    assert!(passes(&fixture, "slow LACP"));
+    fixture.edit("pve-02", |report| {
+        value(&mut report.bonds)[0].slaves[0].partner_port_state = Some(61);
+    });
+    assert!(advises(&fixture, "slow LACP"));
+}
+
+#[test]
+fn active_backup_alone_is_advised_against() {
+    assert!(advises(&trunk(ACTIVE_BACKUP), "active-backup"));
+}
+
+#[test]
+fn dynamic_address_is_advised_against() {
+    let mut fixture = well_built();
+    fixture.edit("pve-02", |report| {
+        let files = value(&mut report.interfaces).current.as_mut().unwrap();
+        let mut interfaces = files.interfaces.iter_mut();
+        let bridge = interfaces.find(|own| own.name == "vmbr0").unwrap();
+        bridge.addresses.clear();
+        bridge.details.as_mut().unwrap().is_dynamic_v4 = true;
+    });
+    assert!(advises(&fixture, "dynamically"));
+}
+
+#[test]
+fn failed_login_is_advice_unless_it_is_inconclusive() {
+    for kind in [FailureKind::Denied, FailureKind::Inconclusive] {
+        let mut fixture = well_built();
+        fixture.edit("pve-02", |report| {
+            let login = Login::Fails(LoginFailure::new(kind, "no"));
+            value(&mut report.logins).insert(name("pve-03"), login);
+        });
+        assert_eq!(advises(&fixture, "ssh"), kind == FailureKind::Denied);
+        assert!(!passes(&fixture, "ssh"));
+    }
+}
+
+#[test]
+fn ceph_needs_three_monitors_and_fast_ports() {
+    let site = "extends = 'simulated/demo'\nnodes = 3\nceph = '10.30.0.1{n}'";
+    let mut fixture = ClusterFixture::of_site(site);
+    assert!(passes(&fixture, "three monitors") && passes(&fixture, "10 Gbit/s"));
+    assert!(!passes(&fixture, "min_size"));
+
+    fixture.edit_all(|_, report| {
+        let map = value(&mut report.ceph).monmap.as_mut().unwrap();
+        map.mons.as_mut().unwrap().truncate(2);
+        for link in value(&mut report.links) {
+            link.speed_mbps = Some(1_000);
+        }
+    });
+    assert!(advises(&fixture, "only 2 monitors") && advises(&fixture, "10 Gbit/s"));
+}
