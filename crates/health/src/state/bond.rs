@@ -55,6 +55,13 @@ impl BondSummary {
     }
 }
 
+/// Returns the names of a node's bonds.
+pub fn bond_names(node: &impl Facts) -> Vec<&str> {
+    let mut names = Vec::from_iter(linux_bonds(node).map(|bond| bond.name.as_str()));
+    names.extend(ovs_bonds(node).map(|bond| bond.name.as_str()));
+    names
+}
+
 fn linux_bonds(node: &impl Facts) -> impl Iterator<Item = &Bond> {
     node.bonds().into_iter().flatten()
 }

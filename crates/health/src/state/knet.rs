@@ -371,6 +371,12 @@ impl Health<'_> {
         elements
     }
 
+    /// Returns the id that a node reports for itself, or else its id in the nodelist.
+    pub(super) fn corosync_id(&self, name: &NodeName) -> Option<u32> {
+        let own_id = self.node(name).and_then(|node| node.corosync()?.node_id);
+        own_id.or_else(|| id_of(nodelist(&self.nodes)?.1, name))
+    }
+
     pub(super) fn knet_status(
         &self,
         node: &FreshNode<'_>,
@@ -378,8 +384,7 @@ impl Health<'_> {
         link: LinkNumber,
     ) -> Status {
         let from = node.name();
-        let own_id = self.node(to).and_then(|peer| peer.corosync()?.node_id);
-        let id = own_id.or_else(|| id_of(nodelist(&self.nodes)?.1, to));
+        let id = self.corosync_id(to);
 
         let Some(connected) = id.and_then(|id| is_connected(node, id, link)) else {
             return match nodelist(&self.nodes) {

@@ -14,6 +14,7 @@ mod interface;
 pub mod knet;
 pub mod lacp;
 pub mod mac;
+mod measures;
 pub mod membership;
 pub mod monitoring;
 pub mod need;
@@ -46,6 +47,7 @@ use crate::topology::{Graph, PortId, Site, Topology};
 
 pub use guest::Guest;
 pub use harm::{Harm, HurtGuest};
+pub use measures::Measures;
 pub use saved::CephCounts;
 pub use status::{Observation, State, Status};
 
@@ -139,6 +141,15 @@ impl<'a> Health<'a> {
 
     /// Returns all elements of the cluster, those of its nodes included.
     pub fn elements(&self) -> Vec<Element> {
+        let mut elements = self.shared_elements();
+        for node in self.enrolled() {
+            elements.extend(self.elements_of(&node.name));
+        }
+        elements
+    }
+
+    /// Returns the elements that belong to no single node.
+    pub fn shared_elements(&self) -> Vec<Element> {
         let mut elements = vec![
             Element::Cluster,
             Element::Margin,
@@ -150,10 +161,6 @@ impl<'a> Health<'a> {
 
         elements.extend(self.knet_networks().into_iter().map(Element::Network));
         elements.extend(self.switches().into_keys().flatten().map(Element::Switch));
-        for node in self.enrolled() {
-            elements.extend(self.elements_of(&node.name));
-        }
-
         elements
     }
 

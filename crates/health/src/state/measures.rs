@@ -1,0 +1,72 @@
+//! The latency, loss and error counters of interfaces and corosync links.
+
+use facts::cmap::{RECENT_LATENCY, RECENT_LOSS};
+use facts::name::{IfaceName, LinkNumber, NodeName};
+use facts::report::Facts as _;
+
+use super::Health;
+use super::knet::statistic;
+use crate::cluster::FreshNode;
+use crate::element::Element;
+
+/// The measurements of one element. A value is `None` if it is unknown, stale or does not apply.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Measures {
+    pub latency_us: Option<u64>,
+    /// The share of unanswered pings. A loss that does not last counts as 0.
+    pub loss_permille: Option<u64>,
+    pub receive_errors: Option<u64>,
+    pub transmit_errors: Option<u64>,
+    /// The frames that a card dropped because its buffers were full.
+    pub missed_frames: Option<u64>,
+    pub carrier_changes: Option<u64>,
+    /// How often a corosync link went down.
+    pub disconnects: Option<u64>,
+}
+
+impl Health<'_> {
+    /// Returns the measurements of an element. A silent node has none.
+    pub fn measures(&self, element: &Element) -> Measures {
+        let measures = match element {
+            Element::Iface(name, interface) => self
+                .node(name)
+                .and_then(|node| interface_measures(node, interface)),
+            Element::Knet { from, to, link } => self.knet_measures(from, to, *link),
+            _ => None,
+        };
+        measures.unwrap_or_default()
+    }
+
+    fn knet_measures(&self, from: &NodeName, to: &NodeName, link: LinkNumber) -> Option<Measures> {
+        let (node, id) = (self.node(from)?, self.corosync_id(to)?);
+        let mut measures = Measures {
+            transmit_errors: statistic(node, id, link, "tx_total_errors"),
+            disconnects: statistic(node, id, link, "down_count"),
+            ..Measures::default()
+        };
+
+        // A link that is down still has its values from before.
+        if self.knet_status(node, to, link).state.is_usable() {
+            measures.latency_us = statistic(node, id, link, RECENT_LATENCY);
+            // An agent that reports the latency leaves out a loss of zero.
+            measures.loss_permille =
+                statistic(node, id, link, RECENT_LOSS).or(measures.latency_us.and(Some(0)));
+        }
+        Some(measures)
+    }
+}
+
+fn interface_measures(node: &FreshNode<'_>, name: &IfaceName) -> Option<Measures> {
+    let counters = node.link(name)?.statistics.as_ref()?;
+    let traffic = node
+        .host()
+        .and_then(|host| host.traffic.iter().find(|port| port.name == *name));
+
+    Some(Measures {
+        receive_errors: counters.rx_errors,
+        transmit_errors: counters.tx_errors,
+        missed_frames: traffic.map(|port| port.rx_missed),
+        carrier_changes: counters.carrier_changes,
+        ..Measures::default()
+    })
+}
