@@ -3,6 +3,8 @@
 //! The [`table`] describes each metric. So does docs/metrics.md; a test compares the two.
 
 mod cluster;
+mod element_lines;
+mod elements;
 mod family;
 mod ledger_size;
 mod own;
@@ -13,12 +15,13 @@ mod tests;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Instant;
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use jiff::Timestamp;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Mutex, watch};
 
 use super::listener::line;
 use crate::authorization::refusal::Refusals;
@@ -26,6 +29,7 @@ use crate::clusters::keepers::Keepers;
 use crate::grpc::receivers::Receivers;
 use crate::grpc::tally::AnswerCounts;
 use crate::tls_listener::connections::Connections;
+use elements::ElementReader;
 use snapshot::{ClusterMetrics, MetricsSnapshot};
 
 /// The shared state that the metrics are read from.
@@ -46,8 +50,8 @@ pub(super) struct MetricsHandler {
     sources: MetricSources,
     started: Timestamp,
     ledger_bytes: watch::Receiver<Option<u64>>,
-    /// Allows one rendering at a time, so that concurrent scrapes cannot occupy all threads.
-    turns: Arc<Semaphore>,
+    /// Locked for a whole rendering, so that concurrent scrapes cannot occupy all threads.
+    reader: Arc<Mutex<ElementReader>>,
 }
 
 impl MetricsHandler {
@@ -59,7 +63,7 @@ impl MetricsHandler {
             sources,
             started: Timestamp::now(),
             ledger_bytes,
-            turns: Arc::new(Semaphore::new(1)),
+            reader: Arc::default(),
         };
         (Arc::new(handler), looking)
     }
@@ -71,11 +75,14 @@ impl MetricsHandler {
 
     /// Renders all metrics. Returns `None` during shutdown, or if rendering panics.
     async fn text(&self) -> Option<String> {
-        let turn = Arc::clone(&self.turns).acquire_owned().await.ok()?;
-        let picture = self.picture().await;
+        let mut reader = Arc::clone(&self.reader).lock_owned().await;
+        let mut picture = self.picture().await;
+        let declared = self.sources.keepers.declared().clone();
+
+        // Health is read from the published views, so the clusters' tasks do none of this work.
+        // The lock is held until rendering ends, even if the client has gone.
         let written = tokio::task::spawn_blocking(move || {
-            // Hold the permit until rendering ends, even if the client has gone.
-            let _turn = turn;
+            reader.read(&mut picture.clusters, &declared, Instant::now());
             text(&picture)
         });
         written.await.ok()

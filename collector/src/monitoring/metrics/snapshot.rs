@@ -1,8 +1,10 @@
 //! A snapshot of all data that the metrics are computed from.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use health::state::votes::PartitionVotes;
+use health::state::{Measures, State};
 
 use crate::authorization::refusal::RefusalReason;
 use crate::grpc::receivers::ReceiverHealth;
@@ -28,6 +30,8 @@ pub(super) struct MetricsSnapshot {
 pub(super) struct ClusterMetrics {
     pub(super) view: Arc<ClusterView>,
     pub(super) now: Now,
+    /// Empty until an `ElementReader` has read them.
+    pub(super) elements: ClusterElements,
     words: OnceLock<Vec<PartitionVotes>>,
 }
 
@@ -36,6 +40,7 @@ impl ClusterMetrics {
         Self {
             view,
             now,
+            elements: ClusterElements::default(),
             words: OnceLock::new(),
         }
     }
@@ -65,4 +70,31 @@ impl ClusterMetrics {
     fn words(&self) -> &[PartitionVotes] {
         self.words.get_or_init(|| votes_of(&self.view, self.now))
     }
+}
+
+/// The elements of one cluster at one scrape.
+#[derive(Default)]
+pub(super) struct ClusterElements {
+    pub(super) samples: Vec<ElementSample>,
+    /// The states of each node's running guests. Guests are too many to have a series each.
+    pub(super) guests: BTreeMap<String, Vec<State>>,
+    /// Whether no limit has left anything out.
+    pub(super) is_complete: bool,
+}
+
+pub(super) struct ElementSample {
+    /// Empty for an element of the whole cluster.
+    pub(super) node: String,
+    pub(super) labels: Labels,
+    pub(super) state: State,
+    pub(super) measures: Measures,
+}
+
+/// Identifies an element within its node.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Labels {
+    pub(super) kind: &'static str,
+    pub(super) name: String,
+    /// The far end of a corosync link. Empty for other kinds.
+    pub(super) peer: String,
 }

@@ -1,7 +1,7 @@
 //! All metrics, in output order. docs/metrics.md has the same table.
 
 use super::family::MetricFamily;
-use super::{cluster, own};
+use super::{cluster, element_lines, own};
 
 /// The labels of a cluster metric. Clusters can share a name, but not an id.
 macro_rules! of_cluster {
@@ -72,4 +72,26 @@ families! {
         "Alerts not delivered yet.";
     "quorate_cluster_alerts_given_up_total" "counter" of_cluster!(), cluster::alerts_given_up:
         "Alerts never delivered.";
+    "quorate_cluster_elements_complete" "gauge" of_cluster!(), element_lines::complete:
+        "1: no limit has left out an element.";
+    "quorate_element_state" "gauge" of_cluster!("node", "kind", "name", "peer"), element_lines::states:
+        "0 working, 1 assumed, 2 degraded, 3 unknown, 4 broken.";
+    "quorate_node_guests" "gauge" of_cluster!("node", "state"), element_lines::guests:
+        "Running guests by state.";
+    "quorate_interface_receive_errors_total" "counter" of_cluster!("node", "kind", "name"), element_lines::receive_errors:
+        "Frames that a port or bond received with an error.";
+    "quorate_interface_transmit_errors_total" "counter" of_cluster!("node", "kind", "name"), element_lines::transmit_errors:
+        "Frames that a port or bond could not send.";
+    "quorate_interface_receive_missed_total" "counter" of_cluster!("node", "kind", "name"), element_lines::missed_frames:
+        "Frames that a port lost because its buffers were full.";
+    "quorate_interface_carrier_changes_total" "counter" of_cluster!("node", "kind", "name"), element_lines::carrier_changes:
+        "Times that a port or bond lost or gained its link.";
+    "quorate_corosync_link_latency_seconds" "gauge" of_cluster!("node", "link", "peer"), element_lines::link_latency:
+        "Recent round-trip time; only while the link works.";
+    "quorate_corosync_link_loss_ratio" "gauge" of_cluster!("node", "link", "peer"), element_lines::link_loss:
+        "Share of unanswered pings if the loss lasts, else 0; only while the link works.";
+    "quorate_corosync_link_transmit_errors_total" "counter" of_cluster!("node", "link", "peer"), element_lines::link_errors:
+        "Packets that corosync could not send.";
+    "quorate_corosync_link_disconnects_total" "counter" of_cluster!("node", "link", "peer"), element_lines::link_disconnects:
+        "Times that the link went down.";
 }

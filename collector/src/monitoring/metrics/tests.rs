@@ -1,5 +1,4 @@
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use expect_test::expect;
 use facts::corosync::Corosync;
@@ -21,7 +20,7 @@ use crate::keeper::{CollectorRole, Now};
 use crate::ledger::decision::Revision;
 use table::ALL;
 
-const NOW: Now = Now {
+pub(super) const NOW: Now = Now {
     mono_ms: 10_000_000,
     unix_ms: 1_800_000_000_000,
 };
@@ -60,7 +59,7 @@ fn node((hearing, votes, ago_ms): NodeSample) -> Arc<NodeView> {
     })
 }
 
-fn view(name: &str, samples: &[NodeSample]) -> ClusterView {
+pub(super) fn view(name: &str, samples: &[NodeSample]) -> ClusterView {
     let nodes = (1..).zip(samples);
     let named = |(number, samples): (u32, &NodeSample)| {
         let name = NodeName::new(format!("pve-{number:02}")).unwrap();
@@ -96,7 +95,7 @@ fn view(name: &str, samples: &[NodeSample]) -> ClusterView {
 
 const CONNECTED: NodeSample = (ConnectionState::Connected, Some((true, 3)), 1_500);
 
-fn picture(views: Vec<ClusterView>) -> MetricsSnapshot {
+pub(super) fn picture(views: Vec<ClusterView>) -> MetricsSnapshot {
     let views = views.into_iter().map(Arc::new);
     MetricsSnapshot {
         version: "0.1.0",
@@ -213,7 +212,19 @@ fn rendered_metrics_match_the_expected_text() {
         # TYPE quorate_cluster_alerts_owed gauge
         quorate_cluster_alerts_owed{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 0
         # TYPE quorate_cluster_alerts_given_up_total counter
-        quorate_cluster_alerts_given_up_total{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 0"##]].assert_eq(&without_help.join("\n"));
+        quorate_cluster_alerts_given_up_total{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 0
+        # TYPE quorate_cluster_elements_complete gauge
+        quorate_cluster_elements_complete{cluster="pve",cluster_id="0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c"} 0
+        # TYPE quorate_element_state gauge
+        # TYPE quorate_node_guests gauge
+        # TYPE quorate_interface_receive_errors_total counter
+        # TYPE quorate_interface_transmit_errors_total counter
+        # TYPE quorate_interface_receive_missed_total counter
+        # TYPE quorate_interface_carrier_changes_total counter
+        # TYPE quorate_corosync_link_latency_seconds gauge
+        # TYPE quorate_corosync_link_loss_ratio gauge
+        # TYPE quorate_corosync_link_transmit_errors_total counter
+        # TYPE quorate_corosync_link_disconnects_total counter"##]].assert_eq(&without_help.join("\n"));
 }
 
 #[test]
@@ -334,6 +345,15 @@ fn docs_list_every_metric_and_refusal_reason() {
         .collect();
     let reasons = format!(": {}.", reasons.join(", "));
     assert!(page.replace('\n', " ").contains(&reasons), "{reasons}");
+}
+
+#[test]
+fn dashboard_uses_only_existing_metrics() {
+    let dashboard = include_str!("../../../../packaging/monitoring/grafana-dashboard.json");
+    for word in dashboard.split(|letter: char| !letter.is_ascii_lowercase() && letter != '_') {
+        let exists = ALL.iter().any(|family| family.name == word);
+        assert!(exists || !word.starts_with("quorate_"), "{word}");
+    }
 }
 
 #[test]

@@ -1,0 +1,136 @@
+//! Metrics of the elements of each cluster.
+
+use std::fmt::Display;
+
+use health::state::{Measures, State};
+
+use super::elements::{BOND, COROSYNC_LINK, PORT};
+use super::family::MetricLines;
+use super::snapshot::{Labels, MetricsSnapshot};
+
+const STATES: [State; 5] = [
+    State::Working,
+    State::Assumed,
+    State::Degraded,
+    State::Unknown,
+    State::Broken,
+];
+
+/// Returns the value of `quorate_element_state`. A higher one is worse.
+fn number(state: State) -> u8 {
+    match state {
+        State::Working => 0,
+        State::Assumed => 1,
+        State::Degraded => 2,
+        State::Unknown => 3,
+        State::Broken => 4,
+    }
+}
+
+pub(super) fn complete(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    for cluster in &picture.clusters {
+        let view = &cluster.view;
+        let value = u8::from(cluster.elements.is_complete);
+        lines.add(&[&view.name, view.cluster.as_str()], value);
+    }
+}
+
+pub(super) fn states(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    for cluster in &picture.clusters {
+        let (title, id) = (cluster.view.name.as_str(), cluster.view.cluster.as_str());
+        for sample in &cluster.elements.samples {
+            let Labels { kind, name, peer } = &sample.labels;
+            let labels: [&str; 6] = [title, id, &sample.node, kind, name, peer];
+            lines.add(&labels, number(sample.state));
+        }
+    }
+}
+
+pub(super) fn guests(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    for cluster in &picture.clusters {
+        let (title, id) = (cluster.view.name.as_str(), cluster.view.cluster.as_str());
+        for (node, guests) in &cluster.elements.guests {
+            for state in STATES {
+                let count = guests.iter().filter(|guest| **guest == state).count();
+                let word = state.to_string();
+                lines.add(&[title, id, node.as_str(), word.as_str()], count);
+            }
+        }
+    }
+}
+
+/// Adds one line for each port and bond whose value is known.
+fn each_interface(
+    picture: &MetricsSnapshot,
+    lines: &mut MetricLines<'_>,
+    value: impl Fn(&Measures) -> Option<u64>,
+) {
+    for cluster in &picture.clusters {
+        let (title, id) = (cluster.view.name.as_str(), cluster.view.cluster.as_str());
+        for sample in &cluster.elements.samples {
+            let Labels { kind, name, .. } = &sample.labels;
+            if [PORT, BOND].contains(kind)
+                && let Some(value) = value(&sample.measures)
+            {
+                let labels: [&str; 5] = [title, id, &sample.node, kind, name];
+                lines.add(&labels, value);
+            }
+        }
+    }
+}
+
+/// Adds one line for each corosync link whose value is known.
+fn each_link<T: Display>(
+    picture: &MetricsSnapshot,
+    lines: &mut MetricLines<'_>,
+    value: impl Fn(&Measures) -> Option<T>,
+) {
+    for cluster in &picture.clusters {
+        let (title, id) = (cluster.view.name.as_str(), cluster.view.cluster.as_str());
+        for sample in &cluster.elements.samples {
+            let Labels { kind, name, peer } = &sample.labels;
+            if *kind == COROSYNC_LINK
+                && let Some(value) = value(&sample.measures)
+            {
+                let labels: [&str; 5] = [title, id, &sample.node, name, peer];
+                lines.add(&labels, value);
+            }
+        }
+    }
+}
+
+pub(super) fn receive_errors(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_interface(picture, lines, |measures| measures.receive_errors);
+}
+
+pub(super) fn transmit_errors(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_interface(picture, lines, |measures| measures.transmit_errors);
+}
+
+pub(super) fn missed_frames(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_interface(picture, lines, |measures| measures.missed_frames);
+}
+
+pub(super) fn carrier_changes(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_interface(picture, lines, |measures| measures.carrier_changes);
+}
+
+pub(super) fn link_latency(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_link(picture, lines, |measures| {
+        measures.latency_us.map(|us| us as f64 / 1e6)
+    });
+}
+
+pub(super) fn link_loss(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_link(picture, lines, |measures| {
+        measures.loss_permille.map(|permille| permille as f64 / 1e3)
+    });
+}
+
+pub(super) fn link_errors(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_link(picture, lines, |measures| measures.transmit_errors);
+}
+
+pub(super) fn link_disconnects(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_link(picture, lines, |measures| measures.disconnects);
+}
