@@ -20,6 +20,8 @@ const PROMETHEUS: &str = "127.0.0.1:9090";
 const TOKEN_MS: u32 = 2_000;
 /// The exit code of curl when it cannot connect.
 const NOBODY_LISTENS: i32 = 7;
+/// The panels that need guests, or minutes of measurements. Their queries only have to be valid.
+const LATE_PANELS: [&str; 4] = ["Guests", "Latency", "Loss", "Missed frames per minute"];
 
 /// Returns the YAML block of docs/metrics.md that begins with this text.
 fn block(begins: &str) -> &'static str {
@@ -98,6 +100,11 @@ fn prometheus_scrapes_cluster_metrics() {
     wait_for(&cluster, "quorate_cluster_votes_margin", "0");
     wait_for(&cluster, "ALERTS{alertname=\"QuorateNoMargin\"}", "1");
     wait_for(&cluster, "quorate_cluster_nodes{standing=\"silent\"}", "1");
+
+    let ports = "min(quorate_element_state{node=\"pve-03\",kind=\"port\"})";
+    wait_for(&cluster, ports, "3");
+    let counters = "absent(quorate_interface_receive_errors_total{node=\"pve-03\"})";
+    wait_for(&cluster, counters, "1");
 }
 
 fn answers_by_itself(cluster: &TestCluster) {
@@ -243,6 +250,8 @@ fn check_dashboard(cluster: &TestCluster) {
         ("Critical incidents", "0"),
         ("Agents not reporting", "0"),
         ("Maintenance", "0"),
+        ("Elements shown", "1"),
+        ("Link states", "0"),
         ("Ledger", "1"),
         ("Failing receivers", "0"),
     ]);
@@ -253,7 +262,12 @@ fn check_dashboard(cluster: &TestCluster) {
         for target in panel["targets"].as_array().unwrap() {
             let expr = target["expr"].as_str().unwrap();
             let expr = expr.replace("$cluster", id);
+            let expr = expr.replace("$node", ".+");
             let expr = expr.replace("$__rate_interval", "1m");
+            if LATE_PANELS.contains(&title) {
+                assert!(query(cluster, &expr).is_array(), "{title}: {expr}");
+                continue;
+            }
             wait_until(&format!("{title}: {expr}"), TIMEOUT, || {
                 let found = query(cluster, &expr);
                 let value = found[0]["value"][1].as_str();
