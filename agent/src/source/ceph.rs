@@ -52,6 +52,20 @@ pub(crate) const COMMANDS: &[HostCommand] = &[
         args: &["--connect-timeout", "5", "osd", "info", "-f", "json"],
         words: &["info"],
     },
+    HostCommand {
+        path: CEPH,
+        args: &[
+            "--connect-timeout",
+            "5",
+            "osd",
+            "pool",
+            "ls",
+            "detail",
+            "-f",
+            "json",
+        ],
+        words: &["pool"],
+    },
 ];
 
 /// Returns [`COMMANDS`] in the form that the monitors take.
@@ -62,6 +76,7 @@ fn queries() -> [Value; COMMANDS.len()] {
         json!({"prefix": "status", "format": "json"}),
         json!({"prefix": "node ls", "format": "json"}),
         json!({"prefix": "osd info", "format": "json"}),
+        json!({"prefix": "osd pool ls", "detail": "detail", "format": "json"}),
     ]
 }
 
@@ -323,7 +338,7 @@ mod tests {
         };
         assert_eq!(value.monitors_down(), Some(Vec::new()));
         assert_eq!(problems.len(), 1, "{problems:?}");
-        assert_eq!(std::fs::read_to_string(calls).unwrap(), "8\n");
+        assert_eq!(std::fs::read_to_string(calls).unwrap(), "9\n");
     }
 
     #[test]

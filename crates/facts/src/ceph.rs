@@ -33,6 +33,16 @@ pub struct Ceph {
     /// The slowest of the heartbeats that Ceph warns of. Empty if the warning is muted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slow_heartbeats: Option<Vec<SlowHeartbeat>>,
+    /// `None` also if there are no pools.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pools: Option<Vec<Pool>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pool {
+    pub pool_name: String,
+    /// The number of copies below which the pool stops.
+    pub min_size: u32,
 }
 
 impl Ceph {
@@ -51,6 +61,7 @@ impl Ceph {
             networks: self.networks.or(other.networks),
             osds_down: self.osds_down.or(other.osds_down),
             slow_heartbeats: self.slow_heartbeats.or(other.slow_heartbeats),
+            pools: self.pools.or(other.pools),
         }
     }
 

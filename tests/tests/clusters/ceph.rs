@@ -23,6 +23,7 @@ for command; do case "$command" in
   *quorum_status*) echo '{"quorum":[0,1,2],"quorum_names":["pve-01","pve-02","pve-03"],"monmap":{"epoch":1,"mons":[{"rank":0,"name":"pve-01"},{"rank":1,"name":"pve-02"},{"rank":2,"name":"pve-03"}]}}' ;;
   *"node ls"*) echo '{"mon":{"pve-01":["pve-01"],"pve-02":["pve-02"],"pve-03":["pve-03"]},"osd":{"pve-01":[0],"pve-02":[1],"pve-03":[2]},"mgr":{"pve-01":["pve-01"]}}' ;;
   *health*) echo '{"status":"HEALTH_OK","checks":{},"mutes":[]}' ;;
+  *"osd pool ls"*) echo '[{"pool_id":1,"pool_name":"rbd","size":3,"min_size":2}]' ;;
   *"osd info"*) echo '[{"osd":0,"up":1,"in":1,"state":["exists","up"]}]' ;;
   *status*) echo '{"health":{"status":"HEALTH_OK","checks":{},"mutes":[]},"osdmap":{"epoch":18,"num_osds":3,"num_up_osds":3,"num_in_osds":3},"fsmap":{"epoch":1,"by_rank":[],"up:standby":0},"mgrmap":{"available":true}}' ;;
   *"mon ok-to-stop"*) echo 'quorum should be preserved (pve-01,pve-02) after stopping [pve-03]' ;;

@@ -439,7 +439,23 @@ fn has_fast_port(node: &FreshNode<'_>, need: &Need) -> Option<bool> {
     any(speeds.map(|speed| speed.map(|mbps| mbps >= MIN_CEPH_MBPS)))
 }
 
-/// The agent does not read Ceph's pools.
 pub(super) fn min_size(setup: &Setup<'_>) -> Option<Outcome> {
-    (!setup.has_ceph()).then_some(Outcome::Skipped)
+    if !setup.has_ceph() {
+        return Some(Outcome::Skipped);
+    }
+
+    let pools = setup
+        .nodes
+        .iter()
+        .find_map(|node| node.ceph()?.pools.as_ref())?;
+    let Some(pool) = pools.iter().find(|pool| pool.min_size < 2) else {
+        return Some(Outcome::Passed);
+    };
+
+    let text = Text::new(
+        format!("Ceph's pool {} has a min_size of 1", pool.pool_name),
+        "it accepts writes with a single copy, which one failed disk destroys",
+    );
+    let remedy = "Give the pool three copies and a min_size of 2: `pveceph pool set POOL --size 3 --min_size 2`.";
+    Some(Outcome::Failed(text, remedy))
 }

@@ -243,14 +243,16 @@ fn ceph_needs_three_monitors_and_fast_ports() {
     let site = "extends = 'simulated/demo'\nnodes = 3\nceph = '10.30.0.1{n}'";
     let mut fixture = ClusterFixture::of_site(site);
     assert!(passes(&fixture, "three monitors") && passes(&fixture, "10 Gbit/s"));
-    assert!(!passes(&fixture, "min_size"));
+    assert!(passes(&fixture, "min_size"));
 
     fixture.edit_all(|_, report| {
         let map = value(&mut report.ceph).monmap.as_mut().unwrap();
         map.mons.as_mut().unwrap().truncate(2);
+        value(&mut report.ceph).pools.as_mut().unwrap()[0].min_size = 1;
         for link in value(&mut report.links) {
             link.speed_mbps = Some(1_000);
         }
     });
     assert!(advises(&fixture, "only 2 monitors") && advises(&fixture, "10 Gbit/s"));
+    assert!(advises(&fixture, "pool rbd has a min_size of 1"));
 }

@@ -1,5 +1,5 @@
-//! Parses Ceph's JSON output: `quorum_status`, `health detail`, `status`, `node ls`, `osd info`
-//! and `ok-to-stop`.
+//! Parses Ceph's JSON output: `quorum_status`, `health detail`, `status`, `node ls`, `osd info`,
+//! `osd pool ls detail` and `ok-to-stop`.
 
 pub mod conf;
 pub mod ok_to_stop;
@@ -17,6 +17,12 @@ use crate::text::Unreadable;
 
 /// Parses one response, detecting the command from its keys. Missing parts are `None`.
 pub fn parse(text: &str) -> Result<Ceph, Unreadable> {
+    if text.trim_start().starts_with("[{") && text.contains(r#""pool_name""#) {
+        return Ok(Ceph {
+            pools: Some(Unreadable::unless_json(text)?),
+            ..Ceph::default()
+        });
+    }
     if text.trim_start().starts_with("[{") || text.trim() == "[]" {
         let osds: Vec<OsdInfo> = Unreadable::unless_json(text)?;
         return Ok(Ceph {

@@ -260,6 +260,10 @@ impl Sources<'_> {
             networks: self.ceph_networks()?,
             osds_down: Some(osds_down),
             slow_heartbeats: Some(Vec::new()),
+            pools: Some(vec![facts::ceph::Pool {
+                pool_name: "rbd".to_owned(),
+                min_size: 2,
+            }]),
         }))
     }
 
