@@ -4420,7 +4420,7 @@ pub struct Probe {
     /// Chosen by the collector, and repeated in the answer.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "probe::Question", tags = "2, 4, 6, 7, 8")]
+    #[prost(oneof = "probe::Question", tags = "2, 4, 6, 7, 8, 9")]
     pub question: ::core::option::Option<probe::Question>,
 }
 /// Nested message and enum types in `Probe`.
@@ -4437,7 +4437,16 @@ pub mod probe {
         NetworkTest(super::NetworkTestStep),
         #[prost(message, tag = "8")]
         CheckGuests(super::CheckGuests),
+        #[prost(message, tag = "9")]
+        Notify(super::Notify),
     }
+}
+/// Passes an alert to Proxmox VE's notification system.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Notify {
+    /// A `Notification` of crates/facts/src/notification.rs. The answer is a `NotificationOutcome`.
+    #[prost(string, tag = "1")]
+    pub notification_json: ::prost::alloc::string::String,
 }
 /// Runs one step of a network test. The results arrive as the family `tests`, before the answer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -5262,6 +5271,26 @@ pub struct ClusterStatus {
     /// Set while HA is about to reset a node.
     #[prost(message, optional, tag = "21")]
     pub pending_reset: ::core::option::Option<PendingReset>,
+    /// Only set if the overview was requested.
+    #[prost(message, repeated, tag = "24")]
+    pub advice: ::prost::alloc::vec::Vec<Advice>,
+    /// Set if nodes run a newer Proxmox VE than this Quorate knows. For people.
+    #[prost(string, optional, tag = "25")]
+    pub newer_version: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// A recommendation of Proxmox that the cluster does not follow, and that no incident is about.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Advice {
+    #[prost(string, tag = "1")]
+    pub headline: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub detail: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub remedy: ::prost::alloc::string::String,
+    /// The address of the section in Proxmox's manual.
+    #[prost(string, tag = "4")]
+    pub source: ::prost::alloc::string::String,
 }
 /// A one-line summary of HA, Ceph or the QDevice.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -8045,6 +8074,9 @@ pub struct Diagnosis {
     /// Set while HA is about to reset a node.
     #[prost(message, optional, tag = "10")]
     pub pending_reset: ::core::option::Option<PendingReset>,
+    /// The recommendations of Proxmox that the cluster is known to follow, for people.
+    #[prost(string, repeated, tag = "11")]
+    pub passed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -8096,6 +8128,9 @@ pub struct DiagnosisEntry {
     /// The subjects on other nodes that have the same fault. Headline, detail and remedy include them.
     #[prost(message, repeated, tag = "13")]
     pub other_subjects: ::prost::alloc::vec::Vec<Subject>,
+    /// The address of the section in Proxmox's manual that recommends the remedy.
+    #[prost(string, optional, tag = "14")]
+    pub source: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The exit status, as monitoring plugins have it. Weak points do not change it.
 #[derive(serde::Serialize, schemars::JsonSchema)]
