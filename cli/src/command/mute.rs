@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use facts::identity::short_name;
 use jiff::{Span, SpanRelativeTo, Timestamp};
+use judge::gate::ReasonKind;
 use judge::thing::Kind;
 use proto::v1::{self, ThingKind};
 
@@ -22,9 +23,10 @@ Examples:
   quorate mute 12 --end
   quorate mute
 
-Some warnings of `check` have no incident. Name their node or guest, and the `kind` from `quorate check --json`:
+Some warnings of `check` have no incident. Name their node, guest or Ceph check, and the `kind` from `quorate check --json`:
   quorate mute 104 --accept=no-backup-seen --for 90d
   quorate mute 104 --accept=no-backup-seen --end
+  quorate mute POOL_NO_REDUNDANCY --accept=ceph-health --for 30d
 
 Exit codes:
    0  DONE, or listed
@@ -32,7 +34,7 @@ Exit codes:
    3  UNKNOWN: no collector answers, it cannot save, or a name is unknown
   64  wrong usage")]
 pub(crate) struct Args {
-    /// The incident's number. With --accept=KIND, a node or guest
+    /// The incident's number. With --accept=KIND, a node, guest or Ceph health check
     #[arg(requires = "what")]
     incident: Option<String>,
     /// How long: 90m, 2h, 30d, 2w; at most 366d
@@ -128,6 +130,11 @@ fn change_acceptance(
 
 /// Returns the label of the subject that a name means.
 fn subject(client: &Client, cluster: &str, kind: &str, name: &str) -> Result<String, ClientError> {
+    // The collector compares this name with the checks that Ceph raises.
+    if kind == ReasonKind::CephHealth.name() {
+        return Ok(name.to_owned());
+    }
+
     // An acceptance can outlive its subject, so the label from the list always works.
     for acceptance in client.mutes(cluster)?.acceptances {
         if acceptance.kind == kind

@@ -17,13 +17,18 @@ use crate::element::Element;
 const MAX_NAMED_CHECKS: usize = 3;
 
 /// Health checks that often last for months and cost no redundancy
-/// (`doc/rados/operations/health-checks.rst`).
+/// (`doc/rados/operations/health-checks.rst`). They include all that Proxmox VE ignores in its own
+/// rolling restart of Ceph.
 const USUAL: &[&str] = &[
     "AUTH_INSECURE_GLOBAL_ID_RECLAIM",
     "AUTH_INSECURE_GLOBAL_ID_RECLAIM_ALLOWED",
     "BLUEFS_SPILLOVER",
+    "BLUESTORE_DISK_SIZE_MISMATCH",
     "BLUESTORE_NO_PER_PG_OMAP",
     "BLUESTORE_NO_PER_POOL_OMAP",
+    "BLUESTORE_SLOW_OP_ALERT",
+    "LARGE_OMAP_OBJECTS",
+    "MON_CLOCK_SKEW",
     "MON_MSGR2_NOT_ENABLED",
     "OSD_UPGRADE_FINISHED",
     "PG_NOT_DEEP_SCRUBBED",
@@ -37,8 +42,14 @@ const USUAL: &[&str] = &[
     "TOO_FEW_PGS",
 ];
 
-/// Flags that are set before a maintenance, or that only pause scrubbing.
-const USUAL_FLAGS: &[&str] = &["noout", "norebalance", "noscrub", "nodeep-scrub"];
+/// Flags that are set before a maintenance, or that only pause scrubbing or cache tiering.
+const USUAL_FLAGS: &[&str] = &[
+    "noout",
+    "norebalance",
+    "noscrub",
+    "nodeep-scrub",
+    "notieragent",
+];
 
 /// Returns the faults that `read` finds, each with the witnesses that report it. A fault that two
 /// witnesses deny is left out.

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::case::Case;
+use super::ceph::acceptable_checks;
 use super::outcome::RequestOutcome;
 use super::verdict::Reason;
 use crate::answer::Answer;
@@ -27,7 +28,14 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut [Reason]) {
         if reason.answer != Answer::Warn && reason.answer != Answer::NoGo {
             continue;
         }
-        if let Some(acceptance) = case.accepted(&reason.key()) {
+        let Some(acceptance) = case.accepted(&reason.key()) else {
+            continue;
+        };
+
+        // An accepted warning of Ceph can have become an error.
+        if reason.kind != ReasonKind::CephHealth
+            || acceptable_checks(case).contains(&reason.subject)
+        {
             apply(acceptance, reason);
         }
     }
@@ -219,6 +227,10 @@ fn standing(
             let guests = case.fresh_nodes.iter().filter_map(|node| node.guests());
             let numbers = guests.flat_map(|guests| guests.here.iter().map(|guest| guest.id));
             standing.extend(numbers.map(|number| (Element::Guest(number), Vec::new())));
+        }
+        ReasonKind::CephHealth => {
+            let checks = acceptable_checks(&case).into_iter();
+            standing.extend(checks.map(|check| (check, Vec::new())));
         }
         ReasonKind::CollectorHere => {
             let service = SharedService::Collector;

@@ -18,9 +18,10 @@ use facts::name::NodeName;
 use health::element::Element;
 
 /// The verdict reasons that an operator can accept, apart from the findings of rules.
-pub const CONDITIONS: [ReasonKind; 4] = [
+pub const CONDITIONS: [ReasonKind; 5] = [
     ReasonKind::NodeDown,
     ReasonKind::CanaryFailed,
+    ReasonKind::CephHealth,
     ReasonKind::CollectorHere,
     ReasonKind::NoBackupSeen,
 ];

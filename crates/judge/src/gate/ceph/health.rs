@@ -1,13 +1,16 @@
 //! Checks whether Ceph's health is worse than usual. Ceph's `ok-to-stop` only says that data stays
 //! available. The health shows the risk of another failure during the maintenance.
 
+use std::collections::BTreeSet;
+
 use crate::gate::case::Case;
 use crate::gate::verdict::Reason;
 use crate::gate::witnesses::worst;
 use crate::kind::ReasonKind;
 use crate::text::Text;
-use facts::ceph::HealthCheck;
+use facts::ceph::{HealthCheck, HealthStatus};
 use facts::report::{Facts as _, Family};
+use facts::shell;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
 use health::state::State;
@@ -25,6 +28,26 @@ pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
             .iter()
             .map(|node| (node.name(), complaints(case, node))),
     )
+}
+
+/// Returns the raised health checks that an operator can accept: those that no witness reports as
+/// worse than a warning.
+pub(in crate::gate) fn acceptable_checks(case: &Case<'_>) -> BTreeSet<Element> {
+    let (mut warnings, mut errors) = (BTreeSet::new(), BTreeSet::new());
+    for node in witness::of_ceph(&case.fresh_nodes, |ceph| Complaints::of(ceph).is_some()) {
+        let Some(complaints) = node.ceph().and_then(Complaints::of) else {
+            continue;
+        };
+        for (name, check, _) in complaints.checks {
+            let subject = Element::Ceph(name.to_owned());
+            if check.severity == HealthStatus::Warn {
+                warnings.insert(subject);
+            } else {
+                errors.insert(subject);
+            }
+        }
+    }
+    &warnings - &errors
 }
 
 fn complaints(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
@@ -64,5 +87,10 @@ fn complaint(name: &str, check: &HealthCheck, state: State) -> Reason {
         return Reason::note(ReasonKind::CephHealth, subject, text);
     }
     let remedy = "If your work can wait, fix that first (`ceph health detail`): it can get worse while a node is down.";
-    Reason::warning(ReasonKind::CephHealth, subject, text).remedy(remedy)
+    let mut steps = vec![remedy.to_owned()];
+    if check.severity == HealthStatus::Warn {
+        let accept = shell!("quorate mute {} --accept=ceph-health --for 30d", name);
+        steps.push(format!("If it does not matter for a reboot: `{accept}`."));
+    }
+    Reason::warning(ReasonKind::CephHealth, subject, text).remedy_in_steps(steps)
 }

@@ -12,6 +12,7 @@ mod stopped;
 
 use std::collections::BTreeSet;
 
+pub(super) use self::health::acceptable_checks;
 use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
 use crate::text::Text;
 use answers::{AnswerState, FAMILY, age_ms, askable, latest_answers, state};

@@ -36,7 +36,7 @@ fn tried(fixture: &ClusterFixture, asked: &AcceptRequest) -> Result<LeaseStep, R
 }
 
 #[track_caller]
-fn accepted(fixture: &mut ClusterFixture, kind: &str, subject: &str) {
+pub(super) fn accepted(fixture: &mut ClusterFixture, kind: &str, subject: &str) {
     let asked = wanted(fixture, kind, subject);
     let decided = tried(fixture, &asked).unwrap();
     step(fixture, decided);
@@ -151,7 +151,7 @@ fn only_current_problems_can_be_accepted() {
         &fixture,
         &asked,
         &expect![[r#"
-            "votes-short" cannot be accepted; choose from node-down, node-unwell, would-not-rejoin, boot-risk, canary-failed, collector-here, redundancy, fault, no-backup-seen
+            "votes-short" cannot be accepted; choose from node-down, node-unwell, would-not-rejoin, boot-risk, canary-failed, ceph-health, collector-here, redundancy, fault, no-backup-seen
         "#]],
     );
     for until_unix_ms in [0, fixture.now.unix_ms, i64::MAX] {

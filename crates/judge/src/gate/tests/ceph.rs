@@ -466,6 +466,43 @@ fn only_unusual_ceph_health_is_a_warning() {
 }
 
 #[test]
+fn warnings_that_proxmox_ignores_allow_a_reboot() {
+    for check in [
+        "BLUESTORE_DISK_SIZE_MISMATCH",
+        "BLUESTORE_SLOW_OP_ALERT",
+        "LARGE_OMAP_OBJECTS",
+        "MON_CLOCK_SKEW",
+    ] {
+        let mut fixture = with_ceph();
+        yes(&mut fixture, CephDaemons::Osd, &["8", "9"]);
+        complains(&mut fixture, check, &HealthStatus::Warn, "a warning");
+        assert_eq!(reboot(&fixture, "pve-05").answer, Answer::Go, "{check}");
+    }
+}
+
+#[test]
+fn acceptance_covers_one_check_while_it_is_a_warning() {
+    let mut fixture = with_ceph();
+    yes(&mut fixture, CephDaemons::Osd, &["8", "9"]);
+    complains(
+        &mut fixture,
+        "POOL_NO_REDUNDANCY",
+        &HealthStatus::Warn,
+        "1 pool",
+    );
+    super::accepting::accepted(&mut fixture, "ceph-health", "POOL_NO_REDUNDANCY");
+
+    for (check, severity, answer) in [
+        ("POOL_NO_REDUNDANCY", HealthStatus::Warn, Answer::Go),
+        ("POOL_NO_REDUNDANCY", HealthStatus::Err, Answer::Warn),
+        ("SOMETHING_NEW", HealthStatus::Warn, Answer::Warn),
+    ] {
+        complains(&mut fixture, check, &severity, "1 pool");
+        expect(&reboot(&fixture, "pve-05"), answer, ReasonKind::CephHealth);
+    }
+}
+
+#[test]
 fn stopping_a_manager_warns_only_if_it_is_the_last() {
     let mut fixture = with_ceph();
     for (what, of) in [
