@@ -205,6 +205,10 @@ fn node(
     let mut differences = lease.map(|it| known.differences(it)).unwrap_or_default();
     differences.retain(|it| it.node == node.name.as_str());
     let updates = node.work.updates;
+    let scene = known.scene();
+    let has_osds = scene
+        .node(&node.name)
+        .is_some_and(|node| rollout::has_osds(&node));
     v1::RolloutNode {
         name: node.name.to_string(),
         state: state.into(),
@@ -219,6 +223,7 @@ fn node(
             .collect(),
         guests: guests.iter().map(guest).collect(),
         differences,
+        has_osds,
     }
 }
 
@@ -238,5 +243,11 @@ fn guest(guest: &PlannedGuest) -> v1::RolloutGuest {
         fate: fate.into(),
         fits_on: nodes.map(ToString::to_string).collect(),
         sentence: guest.sentence(),
+        has_ha: guest.outcome.has_ha,
+        can_move: guest.can_move(),
+        move_obstacle: guest
+            .move_obstacle()
+            .map(|obstacle| obstacle.to_string())
+            .unwrap_or_default(),
     }
 }

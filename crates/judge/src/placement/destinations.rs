@@ -79,19 +79,27 @@ impl<'a> Placement<'a> {
             };
             // Memory can be overcommitted, so a lack of it is never a certain failure.
             let other = self.obstacle(from, guest, to, Transfer::of(guest));
-            other.or_else(|| {
-                let mut paths = self.unproven(from, guest, to, Transfer::of(guest));
-                paths.retain(|path| !path.proof.is_proven());
-                let unproven = paths
-                    .pop()
-                    .map(|path| (Cause::Unproven(path.purpose), path.node));
-                let (cause, node) = unproven.or(memory.map(|cause| (cause, to.clone())))?;
-                Some(cause.on(&node, Impact::Possible))
-            })
+            if other
+                .as_ref()
+                .is_some_and(|other| !other.is_earlier_failure())
+            {
+                return other;
+            }
+
+            let mut paths = self.unproven(from, guest, to, Transfer::of(guest));
+            paths.retain(|path| !path.proof.is_proven());
+            let unproven = paths
+                .pop()
+                .map(|path| Cause::Unproven(path.purpose).on(&path.node, Impact::Possible));
+            let memory = memory.map(|cause| cause.on(to, Impact::Possible));
+            unproven.or(memory).or(other)
         };
         let impact = |it: &Option<Obstacle>| it.as_ref().map(|it| it.impact);
         let mut all = Vec::from_iter(allowed.into_iter().map(|to| (to, obstacle(to))));
-        all.sort_by_key(|(_, it)| impact(it));
+        all.sort_by_key(|(_, obstacle)| {
+            let is_retry = obstacle.as_ref().is_some_and(Obstacle::is_earlier_failure);
+            (impact(obstacle), !is_retry)
+        });
         let obstacle = all.first().and_then(|(_, it)| it.clone());
         let limit = impact(&obstacle).min(Some(Impact::Possible));
         let fitting = all.iter().filter(|(_, it)| impact(it) <= limit);

@@ -122,6 +122,8 @@ pub(crate) fn migrates_first(
 #[derive(Clone, Copy)]
 enum Departure {
     Shutdown(Action),
+    /// HA's node maintenance, which moves the services whatever the shutdown policy is.
+    Maintenance,
     Crash,
 }
 
@@ -149,6 +151,7 @@ impl Treatment {
         let policy = match (departure, &service.state) {
             (Departure::Shutdown(_), Some(Migrate | Relocate | Fence | Recovery)) => return None,
             (Departure::Shutdown(action), _) => Policy::of(ha, node, action),
+            (Departure::Maintenance, _) => Policy::Migrate,
             (Departure::Crash, Some(Freeze)) => Policy::Freeze,
             (Departure::Crash, _) => Policy::Recover,
         };
@@ -202,6 +205,18 @@ impl<'a> Placement<'a> {
             {
                 outcome.destination = None;
             }
+            self.check_next_run(outcome);
+        }
+        outcomes
+    }
+
+    /// Returns the outcome for each HA guest if the node enters HA's maintenance mode.
+    pub fn drain(&self, node: &NodeName, is_out: impl Fn(&NodeName) -> bool) -> Vec<GuestOutcome> {
+        let nodes = BTreeSet::from([node.clone()]);
+        let mut outcomes = self.simulate(&nodes, Departure::Maintenance, &is_out);
+
+        outcomes.retain(|outcome| outcome.has_ha);
+        for outcome in &mut outcomes {
             self.check_next_run(outcome);
         }
         outcomes

@@ -16,6 +16,13 @@ pub struct Obstacle {
     pub impact: Impact,
 }
 
+impl Obstacle {
+    /// Whether only an earlier failure speaks against the move. Another attempt does no harm.
+    pub fn is_earlier_failure(&self) -> bool {
+        matches!(self.cause, Cause::MigrationFails(_))
+    }
+}
+
 /// The consequence of an obstacle, from the latest stage of a move to the earliest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Impact {

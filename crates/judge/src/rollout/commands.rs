@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use super::progress::{NodeProgress, Progress, Status};
 use crate::kind::ReasonKind;
-use crate::placement::{Destinations, Fate, GuestOutcome, Placement, Transfer};
+use crate::placement::{
+    Cause, Destinations, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer,
+};
 use crate::recovery::{is_member, kernels};
 use crate::request::{Action, Request};
 use crate::scene::Scene;
@@ -23,9 +25,44 @@ pub struct PlannedGuest {
     /// What a reboot does to it if nobody moves it.
     pub outcome: GuestOutcome,
     pub destinations: Destinations,
+    /// What HA's node maintenance does to it. `None` without HA.
+    pub drained: Option<GuestOutcome>,
 }
 
 impl PlannedGuest {
+    /// Whether a program can move it away unattended: by HA's node maintenance, or without HA to its
+    /// first destination.
+    pub fn can_move(&self) -> bool {
+        let has_destination = match &self.drained {
+            Some(drained) => matches!(drained.fate, Fate::Moves(_)),
+            None => !self.outcome.has_ha && !self.destinations.nodes.is_empty(),
+        };
+        has_destination && self.move_obstacle().is_none()
+    }
+
+    /// Returns what speaks against such a move.
+    pub fn move_obstacle(&self) -> Option<Obstacle> {
+        let Some(drained) = &self.drained else {
+            let obstacle = self.destinations.obstacle.clone();
+            return obstacle.filter(|obstacle| !obstacle.is_earlier_failure());
+        };
+        if let Some(obstacle) = &drained.obstacle
+            && !obstacle.is_earlier_failure()
+        {
+            return Some(obstacle.clone());
+        }
+
+        let path = drained
+            .unproven
+            .iter()
+            .find(|path| !path.proof.is_proven() && path.stack.card().is_some())?;
+        Some(Obstacle {
+            node: path.node.clone(),
+            cause: Cause::Unproven(path.purpose.clone()),
+            impact: Impact::Possible,
+        })
+    }
+
     /// `stops and starts again at boot; fits on pve-02..08`
     pub fn sentence(&self) -> String {
         let to = self.outcome.destination_name();
@@ -61,11 +98,22 @@ pub fn guests(scene: &Scene<'_>, progress: &Progress<'_>, name: &NodeName) -> Ve
     let request = Request::of_nodes([name.clone()], Action::Upgrade);
     let outcomes = placement.evacuate(&request, |it| is_member(scene, it) == Some(false));
     let mut destinations = placement.destinations(node, &progress.updated());
+    let drained = placement.drain(name, |node| is_member(scene, node) == Some(false));
     let planned = outcomes.into_iter().map(|outcome| PlannedGuest {
+        drained: drained.iter().find(|other| other.id == outcome.id).cloned(),
         destinations: destinations.remove(&outcome.id).unwrap_or_default(),
         outcome,
     });
     planned.collect()
+}
+
+/// Whether the node is known to have OSDs of Ceph.
+pub fn has_osds(node: &FreshNode<'_>) -> bool {
+    let mut daemons = node
+        .ceph()
+        .into_iter()
+        .flat_map(|ceph| ceph.daemons.iter().flatten());
+    daemons.any(|daemon| daemon.kind == DaemonKind::Osd && daemon.is_on(node.name()))
 }
 
 /// A command for a person to copy.
@@ -129,11 +177,7 @@ pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
         let command = Command::new("Move the HA guests away", ha("enable"), ha("disable"));
         settings.push((command.on(name), "Let the HA guests return"));
     }
-    let mut daemons = node
-        .ceph()
-        .into_iter()
-        .flat_map(|it| it.daemons.iter().flatten());
-    if daemons.any(|it| it.kind == DaemonKind::Osd && it.is_on(name)) {
+    if has_osds(&node) {
         let (set, unset) = (shell!("ceph osd set noout"), shell!("ceph osd unset noout"));
         let command = Command::new("Keep Ceph from moving data", set, unset);
         settings.push((

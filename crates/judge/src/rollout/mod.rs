@@ -11,7 +11,7 @@ mod tests;
 mod watch;
 mod work;
 
-pub use commands::{Command, PlannedGuest, commands, guests};
+pub use commands::{Command, PlannedGuest, commands, guests, has_osds};
 pub use progress::{NodeProgress, Progress, Status, ending};
 pub use request::{RolloutChange, RolloutRequest, decide};
 pub(crate) use watch::RolloutWatch;

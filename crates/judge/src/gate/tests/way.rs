@@ -3,6 +3,7 @@
 use super::guests::{datacenter, migrating, told};
 use super::*;
 use crate::network_testing::stock;
+use crate::rollout;
 use facts::logins::{FailureKind, Login, LoginFailure};
 use facts::tasks::{FailedMigration, MigrationError};
 
@@ -88,5 +89,43 @@ fn ports_of_insecure_migration_are_not_checked() {
         let verdict = reboot(&fixture, "pve-01");
         assert_eq!(verdict.answer, Answer::Go);
         assert_eq!(verdict.not_checked.contains("60000"), is_insecure);
+    }
+}
+
+/// Returns what a rollout plans for a guest of pve-01.
+fn planned(fixture: &ClusterFixture, id: &str) -> rollout::PlannedGuest {
+    let scene = fixture.scene();
+    let progress = rollout::Progress::new(&scene, &[], fixture.leases.as_ref().unwrap());
+    let guests = rollout::guests(&scene, &progress, &name("pve-01"));
+    guests
+        .into_iter()
+        .find(|guest| guest.outcome.id == id)
+        .unwrap()
+}
+
+#[test]
+fn evacuation_judges_ha_moves_under_any_policy() {
+    for (broken, can_move) in [(&[][..], true), (&["pve-02", "pve-03"][..], false)] {
+        let mut fixture = failing(FailureKind::Denied, broken);
+        datacenter(&mut fixture, "ha: shutdown_policy=freeze");
+        assert_eq!(planned(&fixture, "vm:101").can_move(), can_move);
+    }
+}
+
+#[test]
+fn evacuation_retries_a_migration_only_if_the_guest_fits() {
+    for (free_gib, can_move) in [(32, true), (0, false)] {
+        let mut fixture = migrating(stock(3));
+        let failed = FailedMigration {
+            attempts: 1,
+            ended: Timestamp::from_millisecond(fixture.now.unix_ms).unwrap(),
+            error: MigrationError::new("its error"),
+        };
+        fixture.edit_all(|_, report| set_free_memory(report, free_gib));
+        fixture.edit("pve-01", |report| {
+            value(&mut report.guests).here.push(guest(900));
+            value(&mut report.tasks).failed_migrations = [(900, failed)].into();
+        });
+        assert_eq!(planned(&fixture, "vm:900").can_move(), can_move);
     }
 }
