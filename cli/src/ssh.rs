@@ -170,6 +170,14 @@ pub(crate) enum Shell {
 }
 
 impl Shell {
+    /// Returns a shell on a node of another cluster, which the user's own ssh settings must know.
+    pub(crate) fn by_name(name: &NodeName) -> Self {
+        let mut args = vec!["-T".to_owned()];
+        args.extend(OPTIONS.map(|option| format!("-o{option}")));
+        args.extend(["--".to_owned(), format!("root@{name}")]);
+        Self::Remote(args)
+    }
+
     /// Returns the command that runs the POSIX shell `script` on the node, without a time limit.
     pub(crate) fn command(&self, script: &str) -> Command {
         let (program, args, script) = match self {

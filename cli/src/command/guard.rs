@@ -21,6 +21,7 @@ use super::maintenance::seconds;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg, own_node};
 use crate::{answer, exit, outcome, terminal, verdict_output};
 use interrupted::GuardProgress;
+pub(super) use interrupted::Leftovers;
 pub(super) use session::Session;
 
 /// The exit code if the safety check answered WARN, and `--stop-on-warn` was given.
@@ -137,6 +138,9 @@ pub(super) struct GuardOutcome {
     verify_code: Option<u8>,
     /// The answer to the request that began the maintenance.
     begin: Option<v1::LeaseResponse>,
+    /// What an evacuation has changed and not undone, as lines for display.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) leftovers: Vec<String>,
     /// Whether the node is back and verified, and the lease has ended.
     #[serde(skip)]
     pub(super) is_finished: bool,
@@ -184,6 +188,9 @@ pub(super) fn end(is_json: bool, outcome: &GuardOutcome) -> ExitCode {
         return answer::give_with(outcome.code, &answer::to_line(outcome));
     }
     print_status(&outcome.sentence);
+    for line in &outcome.leftovers {
+        print_rendered(&format!("{}\n", terminal::foreign(line)));
+    }
     ExitCode::from(outcome.code)
 }
 

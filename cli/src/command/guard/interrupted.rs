@@ -69,12 +69,30 @@ impl GuardProgress {
     }
 }
 
+/// The lines that say what the process has changed and not undone, shared with the signal handler.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Leftovers(Arc<Mutex<Vec<String>>>);
+
+impl Leftovers {
+    pub(crate) fn set(&self, lines: Vec<String>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = lines;
+    }
+
+    pub(crate) fn get(&self) -> Vec<String> {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+}
+
 /// Starts a thread that reports an interrupting signal. If that fails, `guard` runs without it.
 pub(super) fn watch(
     client: Client,
     cluster: String,
     is_json: bool,
     is_on_target: bool,
+    leftovers: Leftovers,
 ) -> GuardProgress {
     let progress = GuardProgress::default();
     let shared_progress = progress.clone();
@@ -89,7 +107,7 @@ pub(super) fn watch(
         if let Some(name) = name {
             // The lock is held until the exit, so that no other command starts.
             let stage = shared_progress.lock();
-            leave(&client, cluster, is_json, stage.clone(), name);
+            leave(&client, cluster, is_json, stage.clone(), name, &leftovers);
         }
     };
     thread::spawn(watch);
@@ -132,7 +150,14 @@ fn is_hangup_ignored() -> bool {
     mask.is_some_and(|mask| mask & 1 != 0)
 }
 
-fn leave(client: &Client, cluster: String, is_json: bool, stage: GuardStage, name: &str) -> ! {
+fn leave(
+    client: &Client,
+    cluster: String,
+    is_json: bool,
+    stage: GuardStage,
+    name: &str,
+    leftovers: &Leftovers,
+) -> ! {
     let GuardStage {
         lease,
         node,
@@ -150,9 +175,12 @@ fn leave(client: &Client, cluster: String, is_json: bool, stage: GuardStage, nam
 
     let mut outcome = GuardOutcome {
         code: NOT_BACK,
+        leftovers: leftovers.get(),
         ..GuardOutcome::default()
     };
-    if lease.is_none() {
+    if lease.is_none() && !doing.is_empty() {
+        outcome.sentence = format!("interrupted by {name} while {doing}");
+    } else if lease.is_none() {
         outcome.sentence = format!(
             "interrupted by {name} before the command was run; `quorate maintenance list` shows if the maintenance began"
         );

@@ -2,7 +2,7 @@
 
 use proto::v1;
 
-use super::interrupted::{self, GuardProgress};
+use super::interrupted::{self, GuardProgress, Leftovers};
 use super::{Args, Guard, GuardOutcome};
 use crate::client::{Client, ClientArgs, ClientError};
 
@@ -10,6 +10,7 @@ use crate::client::{Client, ClientArgs, ClientError};
 pub(in crate::command) struct Session {
     client: Client,
     progress: GuardProgress,
+    pub(in crate::command) leftovers: Leftovers,
 }
 
 impl Session {
@@ -21,8 +22,37 @@ impl Session {
         is_on_target: bool,
     ) -> Result<Self, ClientError> {
         let (client, second) = (Client::new(client_args)?, Client::new(client_args)?);
-        let progress = interrupted::watch(second, cluster.to_owned(), is_json, is_on_target);
-        Ok(Self { client, progress })
+        let leftovers = Leftovers::default();
+        let progress = interrupted::watch(
+            second,
+            cluster.to_owned(),
+            is_json,
+            is_on_target,
+            leftovers.clone(),
+        );
+        Ok(Self {
+            client,
+            progress,
+            leftovers,
+        })
+    }
+
+    /// Records what the process is doing, for the message after an interruption.
+    pub(in crate::command) fn is(&self, doing: &'static str) {
+        self.progress.is(doing);
+    }
+
+    /// Begins a maintenance for the caller's own work, or returns the refusal. [`Self::abandon`] ends it.
+    pub(in crate::command) fn reserve(
+        &self,
+        args: &Args,
+    ) -> Result<Option<GuardOutcome>, ClientError> {
+        let mut outcome = GuardOutcome::default();
+        if self.guard(args).begin(&mut outcome)?.is_some() {
+            return Ok(None);
+        }
+        self.progress.clear();
+        Ok(Some(outcome))
     }
 
     /// Begins a maintenance, runs the command, waits for the node, and ends the maintenance.
@@ -50,6 +80,7 @@ impl Session {
     pub(in crate::command) fn abandon(&self, args: &Args) -> bool {
         let mut outcome = GuardOutcome::default();
         self.guard(args).end_lease(true, &mut outcome);
+        self.progress.clear();
         outcome.is_lease_held == Some(false)
     }
 

@@ -1,5 +1,6 @@
 //! `quorate rollout`: shows, starts and changes the update of a whole cluster.
 
+mod evacuation;
 mod own_host;
 mod plan;
 mod run;

@@ -2,8 +2,12 @@
 //!
 //! It keeps no state of its own: the collector's rollout and lease say where to continue. Upgrade and
 //! reboot are two maintenances. So the node must be healthy after its upgrade, and the second one gets
-//! a full verdict on what the upgrade has installed.
+//! a full verdict on what the upgrade has installed. Only `--evacuate` stores something: what it has
+//! to undo.
 
+mod evacuate;
+
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::thread::sleep;
@@ -15,6 +19,7 @@ use facts::shell;
 use facts::text::error_chain;
 use proto::v1::{self, GuestFate, RolloutNodeState as State};
 
+use super::evacuation::Evacuation;
 use super::{Args, own_host, plan};
 use crate::client::{Client, ClientError};
 use crate::command::action::ActionArg;
@@ -51,7 +56,7 @@ Exit codes:
   64  wrong usage
   66  WARN, 67 NO-GO, 68 UNKNOWN, 69 another maintenance is open
   70  a node is not back, healthy and updated in time; or this was interrupted
-  71  --verify failed, 72 --upgrade failed")]
+  71  --verify failed, 72 --upgrade failed, 73 a step of --evacuate failed")]
 pub(super) struct RunArgs {
     /// The command that upgrades {node}; it can be repeated after a stop
     #[arg(long, value_name = "COMMAND", value_parser = node_command)]
@@ -62,13 +67,16 @@ pub(super) struct RunArgs {
     /// Your test after each reboot; the next node waits until it succeeds
     #[arg(long, value_name = "COMMAND")]
     verify: Option<String>,
+    /// Move each node's guests away and set Ceph's noout, as root over ssh; undo both afterwards
+    #[arg(long)]
+    evacuate: bool,
     /// Go on after WARN
     #[arg(long)]
     allow_warn: bool,
     /// How long to wait for a node after each command
     #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = seconds)]
     planned_s: u32,
-    /// Do not ask at the start; it still asks before guests that would not start again
+    /// Do not ask at the start; it still asks before guests that would not start again, or that --evacuate cannot move
     #[arg(long)]
     yes: bool,
 }
@@ -100,10 +108,18 @@ impl From<ClientError> for Stop {
 }
 
 pub(super) fn run(args: &Args, options: &RunArgs) -> ExitCode {
-    let outcome = match Runner::new(args, options).and_then(|runner| runner.run()) {
+    let mut leftovers = Vec::new();
+    let result = Runner::new(args, options).and_then(|runner| {
+        let result = runner.run();
+        leftovers = runner.session.leftovers.get();
+        result
+    });
+
+    let outcome = match result {
         Ok(sentence) => GuardOutcome::new(0, sentence),
         Err(Stop(mut outcome)) => {
             outcome.sentence.insert_str(0, "the rollout stops: ");
+            outcome.leftovers = leftovers;
             *outcome
         }
     };
@@ -115,6 +131,10 @@ struct Runner<'a> {
     options: &'a RunArgs,
     client: Client,
     session: Session,
+    /// Set with `--evacuate`.
+    evacuation: Option<Evacuation>,
+    /// The guests that a person has allowed to stay on an evacuated node.
+    agreed_stops: RefCell<BTreeSet<String>>,
 }
 
 impl<'a> Runner<'a> {
@@ -125,17 +145,28 @@ impl<'a> Runner<'a> {
                        operator's file with --identity";
             return Err(Stop::new(exit::USAGE, why));
         }
+
+        let session = Session::open(&args.client_args, &args.cluster.name, args.json, false)?;
+        let timeout = Duration::from_secs(options.planned_s.into());
+        let evacuation = options
+            .evacuate
+            .then(|| Evacuation::new(session.leftovers.clone(), timeout));
         Ok(Self {
             args,
             options,
             client,
-            session: Session::open(&args.client_args, &args.cluster.name, args.json, false)?,
+            session,
+            evacuation,
+            agreed_stops: RefCell::default(),
         })
     }
 
     /// Returns the last words of a rollout that has no node left.
     fn run(&self) -> Result<String, Stop> {
         let plan = self.rollout(false)?;
+        if let Some(last_words) = self.take_over(&plan)? {
+            return Ok(last_words);
+        }
         let confirmed = BTreeSet::from_iter(pending(&plan).map(|node| node.name.clone()));
         if confirmed.is_empty() {
             return Ok(plan.summary);
@@ -145,6 +176,7 @@ impl<'a> Runner<'a> {
         loop {
             let rollout = self.rollout(true)?;
             if rollout.number != number {
+                self.restore(&rollout)?;
                 return closed(&rollout, &left);
             }
             left.retain(|name| pending(&rollout).any(|it| it.name == *name));
@@ -152,6 +184,9 @@ impl<'a> Runner<'a> {
             if let Some(lease) = leases.iter().find(|lease| lease.is_held()) {
                 left.retain(|name| !lease.nodes.contains(name));
                 self.resume(number, lease)?;
+                continue;
+            }
+            if self.restore(&rollout)? {
                 continue;
             }
             let Some(node) = self.next(&rollout)? else {
@@ -193,6 +228,13 @@ impl<'a> Runner<'a> {
         print_lines(&all);
         if !self.options.yes && !terminal::confirm("Start?") {
             return Err(Stop::new(DECLINED, "it was not confirmed"));
+        }
+        if !self.options.yes {
+            let guests = own.iter().flat_map(|node| &node.guests);
+            let staying = guests.filter(|guest| !guest.can_move);
+            self.agreed_stops
+                .borrow_mut()
+                .extend(staying.map(|guest| guest.id.clone()));
         }
         let is_new = rollout.state() != v1::RolloutState::Open;
         if !is_new && self.rollout(true)?.number != rollout.number {
@@ -246,7 +288,12 @@ impl<'a> Runner<'a> {
         rollout: &'r v1::Rollout,
     ) -> Result<Option<&'r v1::RolloutNode>, ClientError> {
         let mut nodes = Vec::from_iter(pending(rollout));
-        nodes.sort_by_key(|node| node.state() == State::Waiting);
+        nodes.sort_by_key(|node| {
+            (
+                !self.is_evacuated(&node.name),
+                node.state() == State::Waiting,
+            )
+        });
         for node in nodes {
             if self.manual_steps(node)?.is_none() {
                 return Ok(Some(node));
@@ -275,7 +322,10 @@ impl<'a> Runner<'a> {
         let is_updated = node.state() == State::Waiting;
         match node.state() {
             State::Waiting => {
-                pause_for_guests(node)?;
+                match &self.evacuation {
+                    Some(evacuation) => self.evacuate(evacuation, number, &name)?,
+                    None => pause_for_guests(node)?,
+                }
                 self.update(number, &name)?;
             }
             State::Recovering => {}
@@ -303,6 +353,7 @@ impl<'a> Runner<'a> {
                 return Err(Stop::new(UPGRADE_FAILED, why));
             }
         }
+        self.confirm_remaining(node)?;
         self.ensure_pending(number, node)?;
         print_status(&format!("rebooting {node}"));
         let step = self.step(number, node, ActionArg::Reboot);
@@ -335,7 +386,9 @@ impl<'a> Runner<'a> {
         };
         let node = checked_name(lease.nodes.first().ok_or_else(held)?)?;
         let step = |action| self.step(number, &node, action);
-        match Resumption::of(lease, &reason(number)) {
+        let evacuation = self.evacuation.as_ref();
+        let is_orphaned = evacuation.is_some_and(|evacuation| evacuation.is_orphaned(&node));
+        match Resumption::of(lease, &reason(number), is_orphaned) {
             Resumption::Wait(action) => {
                 finished(self.session.resume(&step(action), lease)).map(drop)
             }
@@ -404,6 +457,11 @@ fn reason(number: u64) -> String {
     format!("rollout {number}")
 }
 
+/// The reason of the lease under which a run empties a node.
+fn evacuation_reason(own_reason: &str) -> String {
+    format!("{own_reason}: evacuation")
+}
+
 /// What a run does with a maintenance that is already open.
 #[derive(Debug)]
 enum Resumption {
@@ -416,14 +474,17 @@ enum Resumption {
 }
 
 impl Resumption {
-    fn of(lease: &v1::Lease, own_reason: &str) -> Self {
+    /// `is_orphaned` says that the run which worked on the node is known to have ended.
+    fn of(lease: &v1::Lease, own_reason: &str, is_orphaned: bool) -> Self {
         use v1::LeaseState::{Back, Departed, Granted, Settled, Withdrawn};
         // Two runs can use the same identity. One that was interrupted or whose test failed has left
         // a note, and one that gave up has waited for longer than it planned. The detail of a withdrawn
         // lease is the collector's.
         let has_note = !lease.detail.is_empty() && lease.state() != Withdrawn;
-        let is_left = lease.is_overdue || has_note;
+        let is_left = lease.is_overdue || has_note || is_orphaned;
+        let is_evacuation = lease.reason == evacuation_reason(own_reason);
         match (lease.action(), lease.state()) {
+            (_, Granted | Withdrawn) if is_evacuation && is_left => Self::Repeat,
             _ if lease.reason != own_reason || !is_left => Self::Refuse,
             (v1::Action::Reboot, Departed | Back | Settled) => Self::Wait(ActionArg::Reboot),
             (v1::Action::Upgrade, Granted | Departed | Back | Settled) => {
@@ -475,6 +536,10 @@ fn confirmation(options: &RunArgs, nodes: &[&v1::RolloutNode]) -> Vec<String> {
         false => "It stops on WARN, NO-GO and UNKNOWN.",
     };
     lines.push(format!("{stops} Run it again to continue."));
+    if options.evacuate {
+        lines.extend(evacuate::describe(nodes));
+        return lines;
+    }
     for node in nodes {
         let restarting = guests(node, |fate| fate == GuestFate::Restarts);
         let groups = [
@@ -539,6 +604,7 @@ mod tests {
             upgrade: Some("ssh {node} upgrade".to_owned()),
             reboot: "ssh {node} reboot".to_owned(),
             verify: None,
+            evacuate: false,
             allow_warn: false,
             planned_s: 60,
             yes: false,
@@ -578,7 +644,7 @@ mod tests {
                 reason: why.to_owned(),
                 ..v1::Lease::default()
             };
-            format!("{:?}", Resumption::of(&lease, &reason(1)))
+            format!("{:?}", Resumption::of(&lease, &reason(1), false))
         };
         let own = &reason(1);
         assert_eq!(of(Upgrade, Granted, "", own), "Refuse");
@@ -593,5 +659,26 @@ mod tests {
         assert_eq!(of(Reboot, Back, "", own), "Refuse");
         assert_eq!(of(Reboot, Settled, "", own), "Refuse");
         assert_eq!(of(Upgrade, Withdrawn, "pve-03 is down", own), "Refuse");
+
+        let evacuation = &evacuation_reason(own);
+        assert_eq!(of(Upgrade, Granted, "", evacuation), "Refuse");
+        assert_eq!(of(Upgrade, Granted, "Ctrl-C", evacuation), "Repeat");
+        assert_eq!(of(Upgrade, Back, "Ctrl-C", evacuation), "Refuse");
+    }
+
+    #[test]
+    fn only_own_lease_is_taken_over_after_a_kill() {
+        for (why, expected) in [
+            (evacuation_reason(&reason(1)), "Repeat"),
+            ("new disk".to_owned(), "Refuse"),
+        ] {
+            let lease = v1::Lease {
+                state: v1::LeaseState::Granted.into(),
+                reason: why,
+                ..v1::Lease::default()
+            };
+            let resumption = Resumption::of(&lease, &reason(1), true);
+            assert_eq!(format!("{resumption:?}"), expected);
+        }
     }
 }

@@ -1,0 +1,380 @@
+//! Empties a node before its update, and restores it afterwards.
+//!
+//! Each step is recorded before it begins, can be repeated, and is judged by the state of the cluster
+//! and not by an exit code.
+
+mod ha_status;
+mod proxmox;
+mod record;
+#[cfg(test)]
+mod tests;
+
+use std::cell::RefCell;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use facts::name::NodeName;
+use facts::shell;
+use facts::text::error_chain;
+
+use crate::command::guard::{Leftovers, POLL_INTERVAL, print_status};
+use crate::ssh::SshError;
+use ha_status::HaStatus;
+pub(super) use proxmox::GuestId;
+use proxmox::{GuestList, Proxmox, Ssh};
+use record::{Process, Record};
+
+/// The rounds of HA's master, 10 s each, after which a request that moves nothing has failed.
+const MAX_IDLE_ROUNDS: u32 = 12;
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum EvacuationError {
+    #[error("cannot {action} on {node}")]
+    Command {
+        node: NodeName,
+        action: &'static str,
+        source: SshError,
+    },
+    #[error("cannot understand {what} on {node}")]
+    Unreadable { node: NodeName, what: &'static str },
+    #[error("{node} is still evacuated, and must be restored first")]
+    OtherNode { node: NodeName },
+    #[error("{guest} was not moved: it needs {wanted_mib} MiB, and {to} has {free_mib} MiB free")]
+    NoMemory {
+        guest: GuestId,
+        to: NodeName,
+        wanted_mib: u64,
+        free_mib: u64,
+    },
+    #[error("{guest} did not move to {to}: {why}")]
+    NotMoved {
+        guest: GuestId,
+        to: NodeName,
+        why: String,
+    },
+    #[error("{guest} is {state} after its move to {to}; see the task log")]
+    ChangedState {
+        guest: GuestId,
+        to: NodeName,
+        state: String,
+    },
+    #[error(
+        "HA failed to move {id} away from {node}; see the task log. It keeps trying while that node is in maintenance mode"
+    )]
+    HaFailed { id: String, node: NodeName },
+    #[error("HA did not {goal}; see `ha-manager status`")]
+    HaStalled { goal: String },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Step {
+    /// Does nothing in a cluster without HA guests.
+    HaMaintenance,
+    Migrate {
+        guest: GuestId,
+        to: NodeName,
+    },
+    Noout,
+}
+
+pub(crate) struct Evacuation {
+    proxmox: Proxmox,
+    /// A copy of the record in the cluster.
+    record: RefCell<Option<Record>>,
+    leftovers: Leftovers,
+    /// The time limit for one migration, or for one request to HA.
+    timeout: Duration,
+    poll_interval: Duration,
+}
+
+impl Evacuation {
+    pub(crate) fn new(leftovers: Leftovers, timeout: Duration) -> Self {
+        Self {
+            proxmox: Proxmox(Box::new(Ssh::default())),
+            record: RefCell::new(None),
+            leftovers,
+            timeout,
+            poll_interval: POLL_INTERVAL,
+        }
+    }
+
+    /// Reads the record of an earlier run from the first node that answers.
+    pub(crate) fn load(&self, nodes: &[NodeName]) -> Result<(), EvacuationError> {
+        let mut first_error = None;
+        for node in nodes {
+            match self.proxmox.read(node, record::PATH) {
+                Ok(record) => {
+                    self.remember(record);
+                    return Ok(());
+                }
+                Err(error) => first_error = first_error.or(Some(error)),
+            }
+        }
+        first_error.map_or(Ok(()), Err)
+    }
+
+    /// Returns the node that has to be restored.
+    pub(crate) fn node(&self) -> Option<NodeName> {
+        let record = self.record.borrow();
+        record.as_ref().map(|record| record.node.clone())
+    }
+
+    /// Whether the run that evacuated this node has ended, perhaps without a chance to say so.
+    pub(crate) fn is_orphaned(&self, node: &NodeName) -> bool {
+        let record = self.record.borrow().clone();
+        record.is_some_and(|record| record.node == *node && record.process.has_ended())
+    }
+
+    pub(crate) fn guests(&self, node: &NodeName) -> Result<GuestList, EvacuationError> {
+        self.proxmox.guests(node)
+    }
+
+    /// Waits for the moves that an earlier run has begun. The node gets NO-GO while they last.
+    pub(crate) fn catch_up(&self, node: &NodeName) -> Result<(), EvacuationError> {
+        match self.node() {
+            None => Ok(()),
+            Some(other) if other != *node => Err(EvacuationError::OtherNode { node: other }),
+            Some(_) => {
+                self.proxmox.wait_for_migration(node, self.timeout)?;
+                self.wait_for_ha(node, "finish its moves", |_| true)
+            }
+        }
+    }
+
+    /// Records that this process works on the node.
+    pub(crate) fn begin(&self, node: &NodeName) -> Result<(), EvacuationError> {
+        self.update(node, |_| ())
+    }
+
+    pub(crate) fn perform(&self, node: &NodeName, step: &Step) -> Result<(), EvacuationError> {
+        match step {
+            Step::HaMaintenance => self.drain(node),
+            Step::Migrate { guest, to } => self.send_away(node, *guest, to),
+            Step::Noout => self.set_noout(node),
+        }
+    }
+
+    fn drain(&self, node: &NodeName) -> Result<(), EvacuationError> {
+        let status: HaStatus = self.proxmox.read(node, ha_status::PATH)?;
+        if !status.has_services() {
+            return Ok(());
+        }
+
+        let guests = status.active_guests(node);
+        if !status.wants_maintenance(node) {
+            self.update(node, |record| {
+                record.has_set_maintenance = true;
+                for guest in &guests {
+                    record.add_move(*guest, None);
+                }
+            })?;
+
+            print_status(&format!("putting {node} into HA's maintenance mode"));
+            let enable = shell!("ha-manager crm-command node-maintenance enable {}", node);
+            self.proxmox
+                .run(node, "enable HA's maintenance mode", &enable.to_string())?;
+        }
+
+        let goal = format!("get the guests of {node} to run elsewhere");
+        self.wait_for_ha(node, &goal, |status| {
+            status.is_drained(node)
+                && guests
+                    .iter()
+                    .all(|guest| status.settled_on(*guest).is_some())
+        })
+    }
+
+    fn send_away(
+        &self,
+        node: &NodeName,
+        guest: GuestId,
+        to: &NodeName,
+    ) -> Result<(), EvacuationError> {
+        if self.proxmox.guests(node)?.node_of(guest) != Some(node) {
+            return Ok(());
+        }
+
+        // HA chooses its own destinations, so it can have used the memory that the plan counted on.
+        let wanted_mib = self.proxmox.status(node, guest)?.memory_mib;
+        let free_mib = self.proxmox.free_mib(to)?;
+        if free_mib < wanted_mib {
+            return Err(EvacuationError::NoMemory {
+                guest,
+                to: to.clone(),
+                wanted_mib,
+                free_mib,
+            });
+        }
+
+        self.update(node, |record| record.add_move(guest, Some(to)))?;
+        self.move_guest(guest, node, to)
+    }
+
+    fn set_noout(&self, node: &NodeName) -> Result<(), EvacuationError> {
+        if self.proxmox.has_noout(node)? {
+            return Ok(());
+        }
+
+        self.update(node, |record| record.has_set_noout = true)?;
+        print_status("setting Ceph's noout");
+        self.proxmox.run(node, "set noout", "ceph osd set noout")?;
+        Ok(())
+    }
+
+    /// Undoes everything in the record, and deletes it.
+    pub(crate) fn restore(&self) -> Result<(), EvacuationError> {
+        let Some(left) = self.record.borrow().clone() else {
+            return Ok(());
+        };
+        let node = &left.node;
+
+        if left.has_set_noout {
+            print_status("unsetting Ceph's noout");
+            self.proxmox.run(node, "unset noout", record::UNSET_NOOUT)?;
+            self.update(node, |record| record.has_set_noout = false)?;
+        }
+
+        if left.has_set_maintenance {
+            print_status(&format!("ending HA's maintenance mode of {node}"));
+            let disable = record::disable_maintenance(node).to_string();
+            self.proxmox
+                .run(node, "disable HA's maintenance mode", &disable)?;
+            let goal = format!("end the maintenance mode of {node}");
+            self.wait_for_ha(node, &goal, |status| status.is_online(node))?;
+            self.update(node, |record| record.has_set_maintenance = false)?;
+        }
+
+        for moved in &left.moves {
+            self.fetch(node, moved.guest)?;
+            self.update(node, |record| {
+                record.moves.retain(|known| known.guest != moved.guest);
+            })?;
+        }
+
+        let delete = format!("rm -f {}", record::PATH);
+        self.proxmox.run(node, "delete the record", &delete)?;
+        self.remember(None);
+        Ok(())
+    }
+
+    /// Brings a guest back from wherever it is. HA leaves out those with `failback` off.
+    fn fetch(&self, node: &NodeName, guest: GuestId) -> Result<(), EvacuationError> {
+        let Some(mut from) = self.proxmox.guests(node)?.node_of(guest).cloned() else {
+            return Ok(());
+        };
+
+        // A migration of an earlier run can still be under way.
+        self.proxmox.wait_for_migration(&from, self.timeout)?;
+        self.wait_for_ha(node, &format!("get {guest} to run"), |status| {
+            !status.manages(guest) || status.settled_on(guest).is_some()
+        })?;
+        if let Some(now) = self.proxmox.guests(node)?.node_of(guest) {
+            from.clone_from(now);
+        }
+
+        if from == *node {
+            return Ok(());
+        }
+        self.move_guest(guest, &from, node)
+    }
+
+    fn move_guest(
+        &self,
+        guest: GuestId,
+        from: &NodeName,
+        to: &NodeName,
+    ) -> Result<(), EvacuationError> {
+        print_status(&match guest {
+            GuestId::Vm(_) => format!("migrating {guest} to {to}"),
+            GuestId::Container(_) => format!("restarting {guest} on {to}"),
+        });
+
+        let status: HaStatus = self.proxmox.read(to, ha_status::PATH)?;
+        if status.manages(guest) {
+            let request = shell!("ha-manager migrate {} {}", guest, to).to_string();
+            self.proxmox.run(to, "ask HA for a move", &request)?;
+            let goal = format!("move {guest} to {to}");
+            return self.wait_for_ha(to, &goal, |status| status.settled_on(guest) == Some(to));
+        }
+
+        let before = self.proxmox.status(from, guest)?.state;
+        let failure = self.proxmox.migrate(guest, from, to, self.timeout).err();
+        if failure.is_some() {
+            // Perhaps only the connection was lost.
+            self.proxmox.wait_for_migration(from, self.timeout)?;
+        }
+
+        let to = to.clone();
+        if self.proxmox.guests(&to)?.node_of(guest) != Some(&to) {
+            let why = match failure {
+                Some(error) => error_chain(&error),
+                None => "see the task log".to_owned(),
+            };
+            return Err(EvacuationError::NotMoved { guest, to, why });
+        }
+
+        let state = self.proxmox.status(&to, guest)?.state;
+        if state != before {
+            return Err(EvacuationError::ChangedState { guest, to, state });
+        }
+        Ok(())
+    }
+
+    /// Waits until HA moves nothing and `is_done` holds. `goal` completes "HA did not ...".
+    fn wait_for_ha(
+        &self,
+        node: &NodeName,
+        goal: &str,
+        is_done: impl Fn(&HaStatus) -> bool,
+    ) -> Result<(), EvacuationError> {
+        let begun = Instant::now();
+        let (mut earlier, mut idle_rounds) = (HaStatus::default(), 0);
+        loop {
+            let status: HaStatus = self.proxmox.read(node, ha_status::PATH)?;
+            if let Some((id, node)) = status.failed_since(&earlier) {
+                return Err(EvacuationError::HaFailed { id, node });
+            }
+
+            if status.is_moving() {
+                idle_rounds = 0;
+            } else if is_done(&status) {
+                return Ok(());
+            } else if status.timestamp != earlier.timestamp {
+                idle_rounds += 1;
+            }
+
+            if idle_rounds > MAX_IDLE_ROUNDS || begun.elapsed() > self.timeout {
+                let goal = goal.to_owned();
+                return Err(EvacuationError::HaStalled { goal });
+            }
+            earlier = status;
+            sleep(self.poll_interval);
+        }
+    }
+
+    /// Changes the node's record, and stores it in the cluster.
+    fn update(
+        &self,
+        node: &NodeName,
+        change: impl FnOnce(&mut Record),
+    ) -> Result<(), EvacuationError> {
+        let known = self.record.borrow().clone();
+        let mut record = known.unwrap_or_else(|| Record::new(node));
+        record.process = Process::own();
+        change(&mut record);
+
+        let path = record::PATH;
+        let print = shell!("printf %s").exact_arg(&serde_json::json!(record).to_string());
+        let script = format!("{print} >{path}.new && mv {path}.new {path}");
+        self.proxmox.run(node, "write to /etc/pve", &script)?;
+
+        self.remember(Some(record));
+        Ok(())
+    }
+
+    fn remember(&self, record: Option<Record>) {
+        let lines = record.as_ref().map(Record::leftovers);
+        self.leftovers.set(lines.unwrap_or_default());
+        *self.record.borrow_mut() = record;
+    }
+}

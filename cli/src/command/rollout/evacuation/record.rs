@@ -1,0 +1,104 @@
+//! The list of what an evacuation has changed and not yet undone.
+
+use std::path::Path;
+
+use facts::name::NodeName;
+use facts::shell;
+use facts::shell_command::ShellCommand;
+use serde::{Deserialize, Serialize};
+
+use super::GuestId;
+use crate::client::own_node;
+
+/// The record is in the cluster, so that a run on any machine can continue.
+pub(super) const PATH: &str = "/etc/pve/priv/quorate-evacuation.json";
+pub(super) const UNSET_NOOUT: &str = "ceph osd unset noout";
+
+/// Each change is recorded before it is made, so it might not have happened.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Record {
+    pub(super) node: NodeName,
+    pub(super) process: Process,
+    pub(super) has_set_noout: bool,
+    pub(super) has_set_maintenance: bool,
+    pub(super) moves: Vec<Move>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Move {
+    pub(super) guest: GuestId,
+    /// `None` if HA chooses the node.
+    pub(super) to: Option<NodeName>,
+}
+
+/// The process that last wrote a record.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Process {
+    host: Option<NodeName>,
+    pub(super) id: u32,
+}
+
+impl Process {
+    pub(super) fn own() -> Self {
+        Self {
+            host: own_node::name().ok(),
+            id: std::process::id(),
+        }
+    }
+
+    /// Whether it is known to have ended. That can only be seen on its own machine.
+    pub(super) fn has_ended(&self) -> bool {
+        self.host.is_some()
+            && self.host == own_node::name().ok()
+            && !Path::new("/proc").join(self.id.to_string()).exists()
+    }
+}
+
+pub(super) fn disable_maintenance(node: &NodeName) -> ShellCommand {
+    shell!("ha-manager crm-command node-maintenance disable {}", node)
+}
+
+impl Record {
+    pub(super) fn new(node: &NodeName) -> Self {
+        Self {
+            node: node.clone(),
+            process: Process::own(),
+            has_set_noout: false,
+            has_set_maintenance: false,
+            moves: Vec::new(),
+        }
+    }
+
+    pub(super) fn add_move(&mut self, guest: GuestId, to: Option<&NodeName>) {
+        self.moves.retain(|known| known.guest != guest);
+        let to = to.cloned();
+        self.moves.push(Move { guest, to });
+    }
+
+    /// Says what is left, with the commands that undo it.
+    pub(super) fn leftovers(&self) -> Vec<String> {
+        let node = &self.node;
+        let mut lines = vec![format!(
+            "{node} has not been restored. Run this again with --evacuate to continue, or undo it by hand:"
+        )];
+        if self.has_set_noout {
+            lines.push(format!("  on {node}: {UNSET_NOOUT}"));
+        }
+        if self.has_set_maintenance {
+            lines.push(format!("  on {node}: {}", disable_maintenance(node)));
+        }
+
+        for Move { guest, to } in &self.moves {
+            lines.push(match to {
+                Some(to) => format!("  on {to}, if {guest} is there: {}", guest.migration(node)),
+                None => {
+                    let command = shell!("ha-manager migrate {} {}", guest, node);
+                    format!("  on {node}, unless {guest} returns by itself: {command}")
+                }
+            });
+        }
+
+        lines.push(format!("  on {node}: rm {PATH}"));
+        lines
+    }
+}

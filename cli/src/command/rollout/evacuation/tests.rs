@@ -1,0 +1,330 @@
+//! Runs the real scripts against fake programs of Proxmox VE. Node `a` has the HA guest vm:101, and
+//! vm:201 and ct:202 without HA.
+
+use std::cell::Cell;
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::path::PathBuf;
+
+use expect_test::expect;
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::proxmox::Login;
+use super::*;
+use crate::ssh::Shell;
+
+const FAKE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/fake-proxmox.sh");
+const GUESTS: [&str; 3] = ["101", "201", "202"];
+
+/// The connection of one run to the fake cluster.
+struct FakeLogin {
+    root: PathBuf,
+    scripts: Cell<u32>,
+    /// The number of scripts after which no answer arrives. The next one still runs.
+    lost_after: u32,
+}
+
+impl FakeLogin {
+    /// Writes the files that pmxcfs and HA's master maintain. Each script sees a new round.
+    fn write_status(&self, round: u32) {
+        let at = |id: &str| node_of(&self.root, id);
+        let ids = GUESTS.map(|id| (id.to_owned(), json!({ "node": at(id) })));
+        let list = json!({ "ids": serde_json::Map::from_iter(ids) });
+        fs::write(self.root.join("etc/pve/.vmlist"), list.to_string()).unwrap();
+
+        let in_maintenance = self.root.join("maintenance").exists();
+        let node_state = if in_maintenance {
+            "maintenance"
+        } else {
+            "online"
+        };
+        let is_retrying = in_maintenance && at("101") == "a";
+        if is_retrying && !self.root.join("fails-101").exists() {
+            fs::write(self.root.join("at/101"), "c").unwrap();
+        }
+        let service = match is_retrying {
+            true => json!({ "node": "a", "state": "migrate", "uid": round.to_string() }),
+            false => json!({ "node": at("101"), "state": "started", "running": 1 }),
+        };
+        let status = json!({
+            "timestamp": round,
+            "node_status": { "a": node_state },
+            "service_status": { "vm:101": service },
+        });
+        let path = self.root.join("etc/pve/ha/manager_status");
+        fs::write(path, status.to_string()).unwrap();
+    }
+}
+
+impl Login for FakeLogin {
+    fn run(&self, node: &NodeName, script: &str, timeout: Duration) -> Result<String, SshError> {
+        let earlier = self.scripts.replace(self.scripts.get() + 1);
+        let lost = SshError::Failed("connection lost".to_owned());
+        if earlier > self.lost_after {
+            return Err(lost);
+        }
+
+        self.write_status(earlier);
+        let mut script = script.to_owned();
+        for path in ["/etc/pve/", "/run/quorate", "/proc/meminfo"] {
+            script = script.replace(path, &format!(".{path}"));
+        }
+        let enter = shell!("cd {}", self.root.display());
+        let script =
+            format!("{enter}; export CLUSTER=\"$PWD\" NODE={node} PATH=\"$PWD:$PATH\"\n{script}");
+        let output = Shell::Local.run(&script, &[], timeout);
+
+        if earlier == self.lost_after {
+            return Err(lost);
+        }
+        output
+    }
+}
+
+fn node_of(root: &std::path::Path, id: &str) -> String {
+    let text = fs::read_to_string(root.join("at").join(id)).unwrap();
+    text.trim().to_owned()
+}
+
+fn name(text: &str) -> NodeName {
+    NodeName::new(text).unwrap()
+}
+
+struct Cluster(TempDir);
+
+impl Cluster {
+    fn new() -> Self {
+        let cluster = Self(TempDir::new().unwrap());
+        for folder in ["at", "etc/pve/ha", "etc/pve/priv", "proc", "run"] {
+            fs::create_dir_all(cluster.path(folder)).unwrap();
+        }
+        for program in ["qm", "pct", "ha-manager", "ceph"] {
+            symlink(FAKE, cluster.path(program)).unwrap();
+        }
+        for id in GUESTS {
+            cluster.write(&format!("at/{id}"), "a");
+        }
+
+        cluster.write("log", "");
+        cluster.write("etc/pve/.members", r#"{"cluster": { "quorate": 1 }}"#);
+        cluster.write("proc/meminfo", "MemAvailable:    8000000 kB\n");
+        cluster
+    }
+
+    fn path(&self, file: &str) -> PathBuf {
+        self.0.path().join(file)
+    }
+
+    fn write(&self, file: &str, text: &str) {
+        fs::write(self.path(file), text).unwrap();
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(self.path("log")).unwrap()
+    }
+
+    /// Returns the nodes of the guests, and what is set or recorded.
+    fn state(&self) -> String {
+        let mut words = GUESTS.map(|id| node_of(self.0.path(), id)).to_vec();
+        for file in ["maintenance", "noout"] {
+            if self.path(file).exists() {
+                words.push(file.to_owned());
+            }
+        }
+        if self.path(&record::PATH[1..]).exists() {
+            words.push("record".to_owned());
+        }
+        words.join(" ")
+    }
+
+    fn run_until(&self, lost_after: u32) -> Evacuation {
+        let login = FakeLogin {
+            root: self.0.path().to_owned(),
+            scripts: Cell::new(0),
+            lost_after,
+        };
+        Evacuation {
+            proxmox: Proxmox(Box::new(login)),
+            poll_interval: Duration::ZERO,
+            ..Evacuation::new(Leftovers::default(), Duration::from_secs(600))
+        }
+    }
+
+    fn run(&self) -> Evacuation {
+        self.run_until(u32::MAX)
+    }
+}
+
+fn evacuate(run: &Evacuation) -> Result<(), EvacuationError> {
+    let node = name("a");
+    run.load(&[name("b")])?;
+    run.catch_up(&node)?;
+    run.begin(&node)?;
+
+    run.perform(&node, &Step::HaMaintenance)?;
+    for guest in [GuestId::Vm(201), GuestId::Container(202)] {
+        let to = name("b");
+        run.perform(&node, &Step::Migrate { guest, to })?;
+    }
+    run.perform(&node, &Step::Noout)
+}
+
+fn restore(run: &Evacuation) -> Result<(), EvacuationError> {
+    run.load(&[name("b")])?;
+    run.restore()
+}
+
+#[test]
+fn another_run_undoes_every_step() {
+    let cluster = Cluster::new();
+    evacuate(&cluster.run()).unwrap();
+    assert_eq!(cluster.state(), "c b b maintenance noout record");
+
+    let run = cluster.run();
+    restore(&run).unwrap();
+    assert_eq!(cluster.state(), "a a a");
+    assert!(run.leftovers.get().is_empty());
+    expect![[r#"
+        a: ha-manager crm-command node-maintenance enable a
+        a: qm migrate 201 b --online --with-local-disks
+        a: pct migrate 202 b --restart
+        a: ceph osd set noout
+        a: ceph osd unset noout
+        a: ha-manager crm-command node-maintenance disable a
+        b: qm migrate 201 a --online --with-local-disks
+        b: pct migrate 202 a --restart
+    "#]]
+    .assert_eq(&cluster.log());
+}
+
+#[test]
+fn earlier_settings_stay() {
+    let cluster = Cluster::new();
+    cluster.write("noout", "");
+    cluster.write("maintenance", "");
+
+    evacuate(&cluster.run()).unwrap();
+    restore(&cluster.run()).unwrap();
+    assert_eq!(cluster.state(), "c a a maintenance noout");
+}
+
+#[test]
+fn resumes_after_any_script() {
+    for lost_after in 0.. {
+        let cluster = Cluster::new();
+        let is_evacuated = evacuate(&cluster.run_until(lost_after)).is_ok();
+        evacuate(&cluster.run()).unwrap();
+        assert_eq!(cluster.state(), "c b b maintenance noout record");
+
+        let is_restored = restore(&cluster.run_until(lost_after)).is_ok();
+        restore(&cluster.run()).unwrap();
+        assert_eq!(cluster.state(), "a a a", "lost after {lost_after}");
+        assert_eq!(cluster.log().matches("pct migrate").count(), 2);
+
+        if is_evacuated && is_restored {
+            break;
+        }
+    }
+}
+
+#[test]
+fn failed_migration_stops_whatever_its_exit_code() {
+    for (code, why) in [("255", "ERROR: no route"), ("0", "see the task log")] {
+        let cluster = Cluster::new();
+        cluster.write("fails-201", code);
+
+        let run = cluster.run();
+        let error = evacuate(&run).unwrap_err().to_string();
+        assert_eq!(error, format!("vm:201 did not move to b: {why}"));
+        assert_eq!(cluster.state(), "c a a maintenance record");
+        expect![[r#"
+            a has not been restored. Run this again with --evacuate to continue, or undo it by hand:
+              on a: ha-manager crm-command node-maintenance disable a
+              on a, unless vm:101 returns by itself: ha-manager migrate vm:101 a
+              on b, if vm:201 is there: qm migrate 201 a --online --with-local-disks
+              on a: rm /etc/pve/priv/quorate-evacuation.json"#]]
+        .assert_eq(&run.leftovers.get().join("\n"));
+    }
+}
+
+#[test]
+fn guest_must_run_at_its_destination() {
+    let cluster = Cluster::new();
+    cluster.write("stops-on-b", "");
+
+    let error = evacuate(&cluster.run()).unwrap_err();
+    assert!(
+        matches!(error, EvacuationError::ChangedState { .. }),
+        "{error}"
+    );
+}
+
+#[test]
+fn failed_ha_migration_stops_although_ha_retries() {
+    let cluster = Cluster::new();
+    cluster.write("fails-101", "");
+
+    let error = evacuate(&cluster.run()).unwrap_err();
+    assert!(matches!(error, EvacuationError::HaFailed { .. }), "{error}");
+    assert_eq!(cluster.state(), "a a a maintenance record");
+}
+
+#[test]
+fn ha_guest_without_failback_is_fetched() {
+    let cluster = Cluster::new();
+    cluster.write("no-failback", "");
+    cluster.write("ignores-requests", "");
+    evacuate(&cluster.run()).unwrap();
+
+    let error = restore(&cluster.run()).unwrap_err();
+    assert!(
+        matches!(error, EvacuationError::HaStalled { .. }),
+        "{error}"
+    );
+
+    fs::remove_file(cluster.path("ignores-requests")).unwrap();
+    restore(&cluster.run()).unwrap();
+    assert_eq!(cluster.state(), "a a a");
+}
+
+#[test]
+fn full_node_gets_no_guest() {
+    let cluster = Cluster::new();
+    cluster.write("proc/meminfo", "MemAvailable:    1000000 kB\n");
+
+    let error = evacuate(&cluster.run()).unwrap_err();
+    assert!(matches!(error, EvacuationError::NoMemory { .. }), "{error}");
+    assert_eq!(cluster.state(), "c a a maintenance record");
+}
+
+#[test]
+fn nothing_changes_without_quorum() {
+    let cluster = Cluster::new();
+    cluster.write("etc/pve/.members", r#"{"cluster": { "quorate": 0 }}"#);
+
+    assert!(evacuate(&cluster.run()).is_err());
+    assert_eq!(cluster.state(), "a a a");
+}
+
+#[test]
+fn only_one_node_is_evacuated() {
+    let cluster = Cluster::new();
+    let run = cluster.run();
+    evacuate(&run).unwrap();
+
+    let error = run.catch_up(&name("b")).unwrap_err();
+    assert!(
+        matches!(error, EvacuationError::OtherNode { .. }),
+        "{error}"
+    );
+}
+
+#[test]
+fn living_process_is_not_replaced() {
+    let mut process = Process::own();
+    assert!(!process.has_ended());
+
+    process.id = u32::MAX;
+    assert!(process.has_ended());
+}

@@ -1,0 +1,360 @@
+//! The parts of `quorate rollout run` that only `--evacuate` uses.
+//!
+//! The evacuation is a maintenance of its own. So nothing moves without a verdict, and the upgrade and
+//! the reboot get new verdicts on the empty node.
+
+use facts::name::NodeName;
+use facts::text::error_chain;
+use proto::v1::{self, RolloutNodeState as State};
+
+use super::{
+    DECLINED, Runner, Stop, checked_name, evacuation_reason, pending, print_lines, reason,
+};
+use crate::command::action::ActionArg;
+use crate::command::guard::{HELD, NOT_BACK, NOT_KNOWN, print_status};
+use crate::command::rollout::evacuation::{Evacuation, EvacuationError, GuestId, Step};
+use crate::terminal;
+
+const EVACUATION_FAILED: u8 = 73;
+
+impl From<EvacuationError> for Stop {
+    fn from(error: EvacuationError) -> Self {
+        Self::new(EVACUATION_FAILED, error_chain(&error))
+    }
+}
+
+impl Runner<'_> {
+    /// Reads what an earlier run has left. If its rollout is over, restores the node and returns the
+    /// last words: somebody who was told to run this again does not expect a new rollout.
+    pub(super) fn take_over(&self, plan: &v1::Rollout) -> Result<Option<String>, Stop> {
+        let Some(evacuation) = &self.evacuation else {
+            return Ok(None);
+        };
+        let mut names = Vec::new();
+        for node in &plan.nodes {
+            names.push(checked_name(&node.name)?);
+        }
+        evacuation.load(&names)?;
+
+        let Some(node) = evacuation.node() else {
+            return Ok(None);
+        };
+        print_status(&format!("an earlier run has not restored {node}"));
+        let has_work = pending(plan).next().is_some();
+        if has_work && plan.state() == v1::RolloutState::Open {
+            return Ok(None);
+        }
+
+        let question = "Undo its settings, and move its guests back? Containers restart.";
+        if !self.options.yes && !terminal::confirm(question) {
+            return Err(Stop::new(DECLINED, "it was not confirmed"));
+        }
+        self.restore(plan)?;
+
+        if has_work {
+            let why =
+                format!("{node} is restored, and no rollout is open; run this again for a new one");
+            return Err(Stop::new(DECLINED, why));
+        }
+        Ok(Some(format!("{node} is restored; {}", plan.summary)))
+    }
+
+    pub(super) fn is_evacuated(&self, name: &str) -> bool {
+        let node = self.evacuation.as_ref().and_then(Evacuation::node);
+        node.is_some_and(|node| node.as_str() == name)
+    }
+
+    pub(super) fn evacuate(
+        &self,
+        evacuation: &Evacuation,
+        number: u64,
+        node: &NodeName,
+    ) -> Result<(), Stop> {
+        evacuation.catch_up(node)?;
+        self.ensure_pending(number, node)?;
+
+        print_status(&format!("evacuating {node}"));
+        let action = match self.options.upgrade {
+            Some(_) => ActionArg::Upgrade,
+            None => ActionArg::Reboot,
+        };
+        let mut maintenance = self.step(number, node, action);
+        maintenance.reason = evacuation_reason(&reason(number));
+        if let Some(refusal) = self.session.reserve(&maintenance)? {
+            return Err(Stop(Box::new(refusal)));
+        }
+
+        self.session.is("it moved the guests away");
+        let result = self.empty(evacuation, number, node);
+        let has_ended = self.session.abandon(&maintenance);
+        result?;
+
+        if !has_ended {
+            let why =
+                format!("the maintenance of {node} did not end; see `quorate maintenance list`");
+            return Err(Stop::new(HELD, why));
+        }
+        Ok(())
+    }
+
+    fn empty(&self, evacuation: &Evacuation, number: u64, node: &NodeName) -> Result<(), Stop> {
+        let planned = self.planned(node)?;
+        let steps = steps(&planned)?;
+        self.confirm_stops(node, planned.guests.iter().filter(|guest| !guest.can_move))?;
+
+        evacuation.begin(node)?;
+        for step in &steps {
+            self.ensure_pending(number, node)?;
+            self.ensure_reserved(number, node)?;
+            evacuation.perform(node, step)?;
+        }
+        Ok(())
+    }
+
+    fn planned(&self, name: &NodeName) -> Result<v1::RolloutNode, Stop> {
+        let mut nodes = self.rollout(true)?.nodes.into_iter();
+        let node = nodes.find(|node| node.name == name.as_str());
+        node.ok_or_else(|| Stop::new(NOT_KNOWN, format!("{name} has left the cluster")))
+    }
+
+    /// The collector withdraws the maintenance if another node goes down.
+    fn ensure_reserved(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
+        let own_reason = evacuation_reason(&reason(number));
+        for lease in self.client.leases(&self.args.cluster.name)?.leases {
+            if lease.reason == own_reason && lease.state() == v1::LeaseState::Granted {
+                return Ok(());
+            }
+        }
+
+        let why = format!("{node} is no longer reserved; see `quorate maintenance list`");
+        Err(Stop::new(HELD, why))
+    }
+
+    /// Asks before the reboot stops a guest that has started or arrived since the evacuation.
+    pub(super) fn confirm_remaining(&self, node: &NodeName) -> Result<(), Stop> {
+        let Some(evacuation) = &self.evacuation else {
+            return Ok(());
+        };
+
+        let list = evacuation.guests(node)?;
+        let mut guests = self.planned(node)?.guests;
+        guests.retain(|guest| {
+            GuestId::parse(&guest.id).is_none_or(|id| list.node_of(id) == Some(node))
+        });
+        self.confirm_stops(node, guests.iter())
+    }
+
+    /// Asks about the guests whose stop no person has agreed to yet.
+    fn confirm_stops<'g>(
+        &self,
+        node: &NodeName,
+        guests: impl Iterator<Item = &'g v1::RolloutGuest>,
+    ) -> Result<(), Stop> {
+        let mut agreed = self.agreed_stops.borrow_mut();
+        let guests = Vec::from_iter(guests.filter(|guest| !agreed.contains(&guest.id)));
+        if guests.is_empty() {
+            return Ok(());
+        }
+
+        print_lines(&Vec::from_iter(guests.iter().copied().map(stays)));
+        let ids = Vec::from_iter(guests.iter().map(|guest| guest.id.clone()));
+        let problem = format!("{} would go down with {node}", ids.join(", "));
+        if !terminal::confirm(&format!("{problem}. Go on?")) {
+            let why = format!("{problem}; move or stop such guests");
+            return Err(Stop::new(DECLINED, why));
+        }
+
+        agreed.extend(ids);
+        Ok(())
+    }
+
+    /// Restores the evacuated node, unless the rollout still has work on it. Returns whether it did.
+    pub(super) fn restore(&self, rollout: &v1::Rollout) -> Result<bool, Stop> {
+        let Some(evacuation) = &self.evacuation else {
+            return Ok(false);
+        };
+        let Some(name) = evacuation.node().map(|node| node.to_string()) else {
+            return Ok(false);
+        };
+        let is_open = rollout.state() == v1::RolloutState::Open;
+        if is_open && pending(rollout).any(|node| node.name == name) {
+            return Ok(false);
+        }
+
+        let leases = self.client.leases(&self.args.cluster.name)?.leases;
+        if let Some(lease) = leases.iter().find(|lease| lease.is_held()) {
+            let why = format!("a maintenance is still open: {}", lease.sentence);
+            return Err(Stop::new(HELD, why));
+        }
+
+        // A maintenance ends in the normal way only when its node is healthy.
+        let mut nodes = rollout.nodes.iter();
+        let is_done = nodes.any(|node| node.name == name && node.state() == State::Done);
+        let last = leases.iter().find(|lease| lease.nodes.contains(&name));
+        if !is_done && last.is_some_and(|lease| lease.state() == v1::LeaseState::Broken) {
+            let why = format!(
+                "{name} might not be healthy, because its maintenance was ended by force; restore it by hand"
+            );
+            return Err(Stop::new(NOT_BACK, why));
+        }
+
+        self.session.is("it moved the guests back");
+        evacuation.restore()?;
+        self.session.is("");
+        print_status(&format!("{name} is restored"));
+        Ok(true)
+    }
+}
+
+/// Returns the steps that empty a node. Nothing that the collector has worded goes into them.
+fn steps(node: &v1::RolloutNode) -> Result<Vec<Step>, Stop> {
+    let mut steps = vec![Step::HaMaintenance];
+    for guest in &node.guests {
+        // HA's maintenance mode would move it anyway, or try forever.
+        if guest.has_ha && !guest.can_move {
+            let why = format!("{}; repair that, or move or stop it", cannot_leave(guest));
+            return Err(Stop::new(EVACUATION_FAILED, why));
+        }
+        if guest.has_ha || !guest.can_move {
+            continue;
+        }
+
+        let (Some(id), Some(to)) = (GuestId::parse(&guest.id), guest.fits_on.first()) else {
+            let why = format!("this version of quorate cannot move {}", guest.id);
+            return Err(Stop::new(NOT_KNOWN, why));
+        };
+        let to = checked_name(to)?;
+        steps.push(Step::Migrate { guest: id, to });
+    }
+
+    if node.has_osds {
+        steps.push(Step::Noout);
+    }
+    Ok(steps)
+}
+
+/// Describes the evacuation of these nodes, with every guest that stops.
+pub(super) fn describe(nodes: &[&v1::RolloutNode]) -> Vec<String> {
+    let mut lines = vec![
+        "First it empties each node, as root over ssh and with HA's maintenance mode if HA is in use. \
+         It undoes that when the node is healthy again. It chooses the destinations again at each node."
+            .to_owned(),
+    ];
+    for node in nodes {
+        let name = &node.name;
+        for guest in &node.guests {
+            lines.push(format!("  {name}: {}", treatment(guest)));
+        }
+        if node.has_osds {
+            lines.push(format!("  {name}: Ceph's noout is set meanwhile"));
+        }
+    }
+    lines
+}
+
+fn treatment(guest: &v1::RolloutGuest) -> String {
+    let id = &guest.id;
+    let to = match (guest.has_ha, guest.fits_on.first()) {
+        (false, Some(node)) => node.as_str(),
+        _ => "a node that HA chooses",
+    };
+
+    match (guest.can_move, GuestId::parse(id)) {
+        (true, Some(GuestId::Vm(_))) => format!("{id} migrates to {to}, and back"),
+        (true, _) => format!("{id} RESTARTS on {to}, and again on its return"),
+        (false, _) if guest.has_ha => format!("{}; the run stops there", cannot_leave(guest)),
+        (false, _) => stays(guest),
+    }
+}
+
+fn stays(guest: &v1::RolloutGuest) -> String {
+    format!("{} STAYS: it {}", guest.id, guest.sentence)
+}
+
+fn cannot_leave(guest: &v1::RolloutGuest) -> String {
+    let why = match guest.move_obstacle.as_str() {
+        "" => "see `ha-manager status`",
+        obstacle => obstacle,
+    };
+    format!("HA cannot safely move {}: {why}", guest.id)
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use super::*;
+
+    fn guest(id: &str, has_ha: bool, can_move: bool) -> v1::RolloutGuest {
+        v1::RolloutGuest {
+            id: id.to_owned(),
+            fits_on: vec!["b".to_owned(), "c".to_owned()],
+            sentence: "stops and starts again at boot".to_owned(),
+            has_ha,
+            can_move,
+            ..v1::RolloutGuest::default()
+        }
+    }
+
+    fn node(guests: Vec<v1::RolloutGuest>) -> v1::RolloutNode {
+        v1::RolloutNode {
+            name: "a".to_owned(),
+            guests,
+            has_osds: true,
+            ..v1::RolloutNode::default()
+        }
+    }
+
+    #[test]
+    fn plan_names_every_guest_that_stops() {
+        let node = node(vec![
+            guest("vm:101", true, true),
+            guest("ct:102", true, true),
+            guest("vm:103", true, false),
+            guest("vm:201", false, true),
+            guest("ct:202", false, true),
+            guest("vm:203", false, false),
+        ]);
+        let lines = describe(&[&node]);
+        let lines = Vec::from_iter(lines.iter().skip(1).map(|line| line.trim()));
+        expect![[r#"
+            a: vm:101 migrates to a node that HA chooses, and back
+            a: ct:102 RESTARTS on a node that HA chooses, and again on its return
+            a: HA cannot safely move vm:103: see `ha-manager status`; the run stops there
+            a: vm:201 migrates to b, and back
+            a: ct:202 RESTARTS on b, and again on its return
+            a: vm:203 STAYS: it stops and starts again at boot
+            a: Ceph's noout is set meanwhile"#]]
+        .assert_eq(&lines.join("\n"));
+    }
+
+    #[test]
+    fn only_movable_guests_without_ha_get_a_step() {
+        let node = node(vec![
+            guest("vm:101", true, true),
+            guest("vm:201", false, true),
+            guest("vm:203", false, false),
+        ]);
+        let migration = Step::Migrate {
+            guest: GuestId::Vm(201),
+            to: NodeName::new("b").unwrap(),
+        };
+        let expected = vec![Step::HaMaintenance, migration, Step::Noout];
+        assert_eq!(steps(&node).ok(), Some(expected));
+    }
+
+    #[test]
+    fn unmovable_ha_guest_prevents_all_steps() {
+        assert!(steps(&node(vec![guest("vm:101", true, false)])).is_err());
+    }
+
+    #[test]
+    fn collector_cannot_put_text_into_a_step() {
+        let mut bad_node = guest("vm:201", false, true);
+        bad_node.fits_on = vec!["b; reboot".to_owned()];
+
+        for guest in [guest("vm:201 --force", false, true), bad_node] {
+            assert!(steps(&node(vec![guest])).is_err());
+        }
+    }
+}
