@@ -1801,6 +1801,9 @@ pub struct RolloutNode {
     /// What the node's maintenance in this rollout has changed.
     #[prost(message, repeated, tag = "9")]
     pub differences: ::prost::alloc::vec::Vec<Difference>,
+    /// Whether the node is known to have OSDs of Ceph.
+    #[prost(bool, tag = "10")]
+    pub has_osds: bool,
 }
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1822,6 +1825,14 @@ pub struct RolloutGuest {
     /// Fate and nodes in words: `stops and starts again at boot; fits on pve-02..08`.
     #[prost(string, tag = "4")]
     pub sentence: ::prost::alloc::string::String,
+    #[prost(bool, tag = "5")]
+    pub has_ha: bool,
+    /// Whether a program can move it away unattended: by HA's node maintenance, or without HA to the first of `fits_on`.
+    #[prost(bool, tag = "6")]
+    pub can_move: bool,
+    /// What speaks against that move, in words. It can be empty.
+    #[prost(string, tag = "7")]
+    pub move_obstacle: ::prost::alloc::string::String,
 }
 /// A command for a person to copy. Quorate never runs it.
 #[derive(serde::Serialize, schemars::JsonSchema)]
