@@ -1,6 +1,6 @@
 #!/bin/bash
 # Turns packages into a release: the archive, a signed apt repository, SBOMs and checksums.
-# `cargo xtask release` runs it. docs/releasing.md describes the result.
+# `cargo xtask release` runs it. docs/development/releasing.md describes the result.
 #
 #   publish.sh OUT URL KEY DEB...
 #

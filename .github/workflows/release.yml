@@ -1,4 +1,4 @@
-# Builds a release for a tag vX.Y.Z. docs/releasing.md lists the settings that it needs.
+# Builds a release for a tag vX.Y.Z. docs/development/releasing.md lists the settings that it needs.
 name: Release
 
 on:

@@ -19,7 +19,7 @@ use crate::{last_working, source};
 /// Shows everything that the agent can read on this node, or in a capture
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Examine the captured tree below DIR instead of this node (made by `quorate-agent capture`, see docs/agent.md)
+    /// Examine the captured tree below DIR instead of this node (made by `quorate-agent capture`, see docs/reference/agent.md)
     #[arg(long, value_name = "DIR")]
     root: Option<PathBuf>,
     /// Print one line of JSON
@@ -89,11 +89,11 @@ fn tree(root: &Path) -> Result<Host, String> {
     let dir = root.display();
     match std::fs::metadata(root) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Err(format!(
-            "there is no directory {dir}; --root needs one made by `quorate-agent capture --out DIR` (docs/agent.md)"
+            "there is no directory {dir}; --root needs one made by `quorate-agent capture --out DIR` (docs/reference/agent.md)"
         )),
         Ok(about) if !about.is_dir() => Err(format!(
             "{dir} is not a directory. To examine one file, put it at its usual path below a directory, such as \
-             DIR/proc/net/bonding/bond0 or DIR/commands/corosync-quorumtool_-s (docs/agent.md)"
+             DIR/proc/net/bonding/bond0 or DIR/commands/corosync-quorumtool_-s (docs/reference/agent.md)"
         )),
         _ => Host::captured(root).map_err(|error| {
             format!(
@@ -109,11 +109,11 @@ fn nothing(root: Option<&Path>) -> String {
         Some(root) => format!(
             "{} has no file that the agent reads. Put files at their usual paths, such as \
              {0}/proc/net/bonding/bond0, and command output into files such as \
-             {0}/commands/corosync-quorumtool_-s (docs/agent.md lists them all)",
+             {0}/commands/corosync-quorumtool_-s (docs/reference/agent.md lists them all)",
             root.display()
         ),
         None => "nothing to read on this machine: no bonds, no corosync, and no known tool. To examine a capture of \
-         another machine, use --root DIR (docs/agent.md)"
+         another machine, use --root DIR (docs/reference/agent.md)"
             .to_owned(),
     }
 }

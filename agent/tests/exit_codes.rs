@@ -1,5 +1,5 @@
 //! Tests the program as a user or script runs it: one test for each row of the exit code table in
-//! docs/agent.md.
+//! docs/reference/agent.md.
 #![expect(clippy::unwrap_used, reason = "test helpers may panic")]
 
 use std::fs;
@@ -91,25 +91,25 @@ fn invalid_root_directory_is_refused_with_advice() {
     check_refusal(
         &["snapshot", "--root", path(&missing)],
         &expect![
-            "error: there is no directory ROOT; --root needs one made by `quorate-agent capture --out DIR` (docs/agent.md)"
+            "error: there is no directory ROOT; --root needs one made by `quorate-agent capture --out DIR` (docs/reference/agent.md)"
         ],
     );
     check_refusal(
         &["snapshot", "--root", path(&file)],
         &expect![
-            "error: ROOT is not a directory. To examine one file, put it at its usual path below a directory, such as DIR/proc/net/bonding/bond0 or DIR/commands/corosync-quorumtool_-s (docs/agent.md)"
+            "error: ROOT is not a directory. To examine one file, put it at its usual path below a directory, such as DIR/proc/net/bonding/bond0 or DIR/commands/corosync-quorumtool_-s (docs/reference/agent.md)"
         ],
     );
     check_refusal(
         &["snapshot", "--root", path(empty.path())],
         &expect![
-            "error: ROOT has no file that the agent reads. Put files at their usual paths, such as ROOT/proc/net/bonding/bond0, and command output into files such as ROOT/commands/corosync-quorumtool_-s (docs/agent.md lists them all)"
+            "error: ROOT has no file that the agent reads. Put files at their usual paths, such as ROOT/proc/net/bonding/bond0, and command output into files such as ROOT/commands/corosync-quorumtool_-s (docs/reference/agent.md lists them all)"
         ],
     );
     let output = check(&["snapshot", "--json", "--root", path(&missing)], 3);
     let answer: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let error = answer["error"].as_str().unwrap();
-    expect!["there is no directory MISSING; --root needs one made by `quorate-agent capture --out DIR` (docs/agent.md)"].assert_eq(&error.replace(path(&missing), "MISSING"));
+    expect!["there is no directory MISSING; --root needs one made by `quorate-agent capture --out DIR` (docs/reference/agent.md)"].assert_eq(&error.replace(path(&missing), "MISSING"));
 }
 
 #[test]

@@ -9,7 +9,11 @@ use crate::shell;
 
 /// The pages in which each section names the tests of its promises: `<!-- tests: one two -->`. In a
 /// longer comment, each line can begin with a label and a colon.
-const PAGES_WITH_PROMISES: [&str; 2] = ["docs/security.md", "docs/collector.md"];
+const PAGES_WITH_PROMISES: [&str; 3] = [
+    "docs/reference/security.md",
+    "docs/reference/collector.md",
+    "docs/reference/configuration.md",
+];
 const TESTS_COMMENT: &str = "<!-- tests:";
 
 pub(crate) fn check() -> Result<()> {
@@ -98,7 +102,7 @@ fn links(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Returns the words in backticks that name a source file or a page: `crates/quorum/src/voter.rs`,
-/// `docs/agent.md`.
+/// `docs/reference/agent.md`.
 fn named_files(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2).filter(|word| {
         let is_in_project = |(top, _)| !["target", ".."].contains(&top) && Path::new(top).is_dir();

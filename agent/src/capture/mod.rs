@@ -1,5 +1,5 @@
 //! `quorate-agent capture`: copies the files and command outputs that the agent reads on this node
-//! into a directory, so that `snapshot --root` can examine them elsewhere (docs/agent.md). It
+//! into a directory, so that `snapshot --root` can examine them elsewhere (docs/reference/agent.md). It
 //! changes nothing on the node, and leaves secrets out.
 
 mod tree;

@@ -2,7 +2,7 @@
 //! root. It writes only the agent's own files.
 //!
 //! The root is `/` on a live node, or a captured tree with command outputs in `commands/`
-//! (docs/agent.md). So the same code examines a support bundle and a live node.
+//! (docs/reference/agent.md). So the same code examines a support bundle and a live node.
 
 mod command;
 pub(crate) mod dir_watcher;

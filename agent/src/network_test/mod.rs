@@ -1,4 +1,4 @@
-//! Active network tests. docs/network-tests.md describes them and their limits.
+//! Active network tests. docs/reference/network-tests.md describes them and their limits.
 //!
 //! One thread owns all state. It runs the echo tests by itself, and the steps of frame tests when the
 //! collector asks. Ports, VLANs and destinations come from the node's own facts and from the profiles

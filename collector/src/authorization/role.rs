@@ -1,6 +1,6 @@
 //! Roles and the permission table, which is checked before a request reaches a service.
 //!
-//! Methods that are not in the table are denied. docs/security.md repeats the table; a test checks
+//! Methods that are not in the table are denied. docs/reference/security.md repeats the table; a test checks
 //! that the two match.
 
 use facts::identity::{ClusterId, Role};

@@ -1,4 +1,4 @@
-//! `quorate-collector replace-ca`: see docs/operate.md, "Replace the CA".
+//! `quorate-collector replace-ca`: see docs/reference/security.md, "Replace the CA".
 
 use jiff::Timestamp;
 

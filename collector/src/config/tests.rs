@@ -175,7 +175,7 @@ fn all_declaration_errors_are_reported_with_line_numbers() {
 
 #[test]
 fn documented_receivers_are_valid() {
-    let page = include_str!("../../../docs/alerts.md");
+    let page = include_str!("../../../docs/reference/alerts.md");
     let shown: Vec<&str> = page
         .split("```toml\n")
         .skip(1)

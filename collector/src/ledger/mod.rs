@@ -74,7 +74,7 @@ pub enum LedgerError {
     #[error(
         "the ledger {} was written by a newer version of Quorate (format {found}; this version reads up to \
          {known}). Run the newer version, or restore {0}.form-{known}, the copy from before the upgrade (see \
-         quorate-collector(8) and docs/operate.md)",
+         quorate-collector(8) and docs/guide/collector.md)",
         path.display()
     )]
     Newer {

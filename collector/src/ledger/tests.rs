@@ -312,7 +312,7 @@ async fn file_with_newer_schema_is_refused_with_a_reason() {
     let error = SqlLedger::open(&path).unwrap_err();
     assert!(matches!(error, LedgerError::Newer { found: 99, .. }));
     let text = error.to_string();
-    expect!["the ledger FILE was written by a newer version of Quorate (format 99; this version reads up to 10). Run the newer version, or restore FILE.form-10, the copy from before the upgrade (see quorate-collector(8) and docs/operate.md)"].assert_eq(&text.replace(path.to_str().unwrap(), "FILE"));
+    expect!["the ledger FILE was written by a newer version of Quorate (format 99; this version reads up to 10). Run the newer version, or restore FILE.form-10, the copy from before the upgrade (see quorate-collector(8) and docs/guide/collector.md)"].assert_eq(&text.replace(path.to_str().unwrap(), "FILE"));
 }
 
 #[tokio::test]

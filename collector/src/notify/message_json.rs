@@ -1,6 +1,6 @@
 //! The JSON form of a message, which webhooks and commands receive.
 //!
-//! `docs/alerts.md` documents the format. Fields can be added freely; `version` changes when a
+//! `docs/reference/alerts.md` documents the format. Fields can be added freely; `version` changes when a
 //! field is removed or changes its meaning.
 
 use jiff::Timestamp;
@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn documentation_lists_every_field() {
-        let page = include_str!("../../../docs/alerts.md");
+        let page = include_str!("../../../docs/reference/alerts.md");
         let shown = page.split("```json\n").nth(1).unwrap();
         let shown: Json = serde_json::from_str(shown.split("```").next().unwrap()).unwrap();
         let (mut on_the_page, mut told_here) = (Vec::new(), Vec::new());

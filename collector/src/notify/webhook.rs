@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn documented_template_renders_custom_body() {
-        let page = include_str!("../../../docs/alerts.md");
+        let page = include_str!("../../../docs/reference/alerts.md");
         let template = page.split("```jinja\n").nth(1).unwrap();
         let template = template.split("```").next().unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();

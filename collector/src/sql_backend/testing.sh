@@ -25,7 +25,7 @@ END
     start 1
     clone 2
     clone 3
-    # The commands of docs/collector.md. Without a terminal, the prompt reads standard input.
+    # The commands of docs/reference/collector.md. Without a terminal, the prompt reads standard input.
     printf 'first\nfirst\n' | PGPORT=5441 setsid --wait createuser --pwprompt quorate
     PGPORT=5441 createdb --owner quorate quorate
 }

@@ -1,9 +1,9 @@
-//! Compares the numbers in docs/collector.md with their definitions, most of which are private.
+//! Compares the numbers in docs/reference/collector.md with their definitions, most of which are private.
 //! Other tests check what happens at each limit.
 
 use std::path::Path;
 
-const DOCS: &str = include_str!("../../../docs/collector.md");
+const DOCS: &str = include_str!("../../../docs/reference/collector.md");
 
 /// An excerpt of the docs, a file relative to `src`, and the ends of lines in that file.
 #[rustfmt::skip]

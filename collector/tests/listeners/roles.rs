@@ -11,7 +11,7 @@ use tonic::{Code, Request};
 
 use crate::fixture::Fixture;
 
-const SECURITY: &str = include_str!("../../../docs/security.md");
+const SECURITY: &str = include_str!("../../../docs/reference/security.md");
 
 #[test]
 fn role_table_matches_the_docs() {
@@ -31,7 +31,7 @@ fn role_table_matches_the_docs() {
             format!("| `{method}` | {cells} |")
         })
         .collect();
-    assert_eq!(rows, expect, "docs/security.md, below {head}");
+    assert_eq!(rows, expect, "docs/reference/security.md, below {head}");
 }
 
 /// A method that is missing from the permission table is denied to everybody, which could go

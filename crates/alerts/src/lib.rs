@@ -1,6 +1,6 @@
 //! Tracks findings over time as incidents, and decides who gets which message.
 //!
-//! This crate has no I/O, clock, async or randomness. `docs/architecture.md` lists the invariants.
+//! This crate has no I/O, clock, async or randomness. `docs/development/invariants.md` lists the invariants.
 
 pub mod alert;
 pub mod history;

@@ -1,6 +1,6 @@
 //! The state of a cluster: its nodes' facts, its topology, and what a failure would do to it.
 //!
-//! This crate has no I/O, clock, async or randomness. `docs/architecture.md` lists the invariants.
+//! This crate has no I/O, clock, async or randomness. `docs/development/invariants.md` lists the invariants.
 
 pub mod cluster;
 pub mod element;

@@ -1,7 +1,7 @@
 //! Quorate's decision logic: it interprets the facts of all nodes and judges requests.
 //!
 //! This crate has no I/O, clock, async, randomness or globals. Facts come in, judgements go out.
-//! Unknown is a value, and never counts as good news. `docs/architecture.md` lists the invariants,
+//! Unknown is a value, and never counts as good news. `docs/development/invariants.md` lists the invariants,
 //! and `cargo xtask test` rejects code that breaks them.
 
 // Monitoring: modules that turn the nodes' facts into findings.

@@ -48,7 +48,7 @@ fn healthy_cluster_has_every_fact() {
             let is_read = state.is_some_and(|state| state.known || state.is_absent());
             assert!(
                 is_read,
-                "{name} lacks {family:?}; docs/testing.md says how to renew the file"
+                "{name} lacks {family:?}; docs/development/testing.md says how to renew the file"
             );
         }
     }

@@ -1,4 +1,4 @@
-//! Runs the examples of docs/terminal.md on a real cluster: `rollout run`, the Ansible playbook,
+//! Runs the examples of docs/reference/automation.md on a real cluster: `rollout run`, the Ansible playbook,
 //! the cron line, and `check` as a monitoring plugin. A reboot is a fake `systemctl`, followed by a
 //! power cycle with a new boot id. `QUORATE_NODES` sets how many nodes the playbook restarts.
 //!
@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::{ask, text, wanted};
 
-const PAGE: &str = include_str!("../../../docs/terminal.md");
+const PAGE: &str = include_str!("../../../docs/reference/automation.md");
 const TOKEN_MS: u32 = 2_000;
 const RESTARTED: usize = 2;
 /// The file that stands for an upgrade of a node.
@@ -26,7 +26,7 @@ const UPGRADED: &str = "/run/upgraded";
 /// before its maintenance ends, and a slow machine.
 const LONGEST: Duration = Duration::from_secs(240);
 
-/// Returns the only code block in this language from docs/terminal.md.
+/// Returns the only code block in this language from docs/reference/automation.md.
 fn block(language: &str) -> &'static str {
     let fence = format!("\n```{language}\n");
     let mut blocks = PAGE.split(&fence).skip(1);

@@ -231,9 +231,9 @@ fn check_config_validates_receivers() {
         .assert_eq(complaint().trim_end());
 }
 
-/// Runs the signature check from docs/alerts.md and returns its result.
+/// Runs the signature check from docs/reference/alerts.md and returns its result.
 fn verify_with_python(body: &Path, headers: [&str; 2], key: &str) -> String {
-    let page = include_str!("../../../docs/alerts.md");
+    let page = include_str!("../../../docs/reference/alerts.md");
     let example = page
         .split("```python\n")
         .nth(1)

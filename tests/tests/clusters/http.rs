@@ -1,5 +1,5 @@
 //! Health and metrics of a real collector with real agents. They are fetched by curl, checked by
-//! promtool, and scraped by Prometheus with the settings from docs/metrics.md. The packaged rules
+//! promtool, and scraped by Prometheus with the settings from docs/reference/metrics.md. The packaged rules
 //! and the queries of the Grafana dashboard run there.
 //!
 //! Needs root, corosync, iproute2, util-linux, curl and prometheus.
@@ -12,7 +12,7 @@ use std::process::{Command, Output, Stdio};
 use quorate_tests::{Collector, Plan, Program, Rack, TIMEOUT, TestCluster, wait_until};
 use serde_json::Value;
 
-const PAGE: &str = include_str!("../../../docs/metrics.md");
+const PAGE: &str = include_str!("../../../docs/reference/metrics.md");
 const RULES: &str = include_str!("../../../packaging/monitoring/prometheus-rules.yml");
 const DASHBOARD: &str = include_str!("../../../packaging/monitoring/grafana-dashboard.json");
 const COLLECTOR: &str = "http://127.0.0.1:7463";
@@ -23,7 +23,7 @@ const NOBODY_LISTENS: i32 = 7;
 /// The panels that need guests, or minutes of measurements. Their queries only have to be valid.
 const LATE_PANELS: [&str; 4] = ["Guests", "Latency", "Loss", "Missed frames per minute"];
 
-/// Returns the YAML block of docs/metrics.md that begins with this text.
+/// Returns the YAML block of docs/reference/metrics.md that begins with this text.
 fn block(begins: &str) -> &'static str {
     let blocks = PAGE.split("```yaml\n").skip(1);
     let mut blocks = blocks.map(|rest| rest.split("```").next().unwrap());

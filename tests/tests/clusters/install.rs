@@ -179,7 +179,7 @@ fn install_brings_back_nodes_and_replaces_the_ca() {
         || text(&site.run(MONITOR, "quorate why --events --lines all", 0)).contains("192.0.2.1");
     wait_until("the event", TIMEOUT, || Ok(has_event().then_some(()))).unwrap();
 
-    // The procedure "Replace the CA" of docs/operate.md.
+    // The procedure "Replace the CA" of docs/reference/security.md.
     let stolen = site.enrolment_file("pve-01", "trust.pem");
     site.run(MONITOR, "quorate status --identity anna.json", 0);
     site.run(

@@ -1,6 +1,6 @@
 //! A rolling restart with `quorate maintenance run` in a loop, on a real cluster of eight. One node restarts
 //! at a time, quorum is never lost, and a node that does not return stops the loop. A reboot is a
-//! power cycle with a new boot id. `QUORATE_NODES` sets how many nodes restart; docs/testing.md
+//! power cycle with a new boot id. `QUORATE_NODES` sets how many nodes restart; docs/development/testing.md
 //! names the full volume.
 //!
 //! Needs root, corosync, iproute2 and util-linux.

@@ -167,7 +167,7 @@ fn frozen_corosync_blocks_only_one_agent_thread() {
     });
     assert!(failed.unwrap().contains("5 s"));
     // Long enough for several polls. Each must find the same blocked thread. The full volume
-    // (docs/testing.md) is a minute.
+    // (docs/development/testing.md) is a minute.
     let seconds = wanted("QUORATE_FROZEN_S").unwrap_or(10);
     for _ in 0..seconds * 2 {
         std::thread::sleep(Duration::from_millis(500));

@@ -3,7 +3,7 @@
 //!
 //! The [`driver`] starts one [`sandbox`] per [`plan::Trial`]. In it, this program runs again as the
 //! [`worker`], which builds a [`rig`] and writes a [`record::Record`]. [`score`] is a pure function
-//! of that record. See docs/trials.md.
+//! of that record. See docs/development/trials.md.
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,

@@ -30,7 +30,7 @@ pub(crate) struct Trial {
     pub(crate) action: Action,
 }
 
-/// A way in which Quorate can fail a trial. docs/trials.md defines them.
+/// A way in which Quorate can fail a trial. docs/development/trials.md defines them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum FailureKind {

@@ -14,7 +14,8 @@ use crate::sandbox::{self, Task};
 /// Runs a rollout for each named trouble, or for all. Fails if a figure misses its target.
 pub(crate) fn run(names: &[String], output: &Path) -> Result<()> {
     let parse = |name: &String| {
-        Trouble::from_str(name, false).map_err(|why| anyhow!("{why}; docs/trials.md lists all"))
+        Trouble::from_str(name, false)
+            .map_err(|why| anyhow!("{why}; docs/development/trials.md lists all"))
     };
     let troubles: Vec<Trouble> = match names.is_empty() {
         true => Trouble::value_variants().to_vec(),

@@ -1,4 +1,4 @@
-//! Scores a record. docs/trials.md defines each kind of failure.
+//! Scores a record. docs/development/trials.md defines each kind of failure.
 
 use std::collections::BTreeSet;
 
@@ -238,7 +238,7 @@ pub(crate) fn score_verdict(record: &Record, verdict: &Verdict) -> Option<Failur
     }
 }
 
-/// Whether a refusal follows one of the rules that docs/trials.md lists as exempt.
+/// Whether a refusal follows one of the rules that docs/development/trials.md lists as exempt.
 fn is_refusal_exempt(record: &Record, answer: Answer) -> bool {
     let (trial, before) = (&record.trial, before_action(record));
     let is_other = |node: &Node| trial.action.node() != Some(*node);

@@ -27,7 +27,7 @@ const COLUMNS: [(FailureKind, &str); 7] = [
 ];
 const INTRODUCTION: &str = "# Scoreboard
 
-`cargo xtask trial --record` writes this page. [Trials](trials.md) defines the scores. The fixed cases are chosen to be hard, so these are no
+`cargo xtask trial --record` writes this page. [Trials](development/trials.md) defines the scores. The fixed cases are chosen to be hard, so these are no
 field rates.
 
 **Real:** the kernel's bonds, VLANs, bridges and routes; ifupdown2, corosync, qnetd, lldpd, FRR, Open vSwitch and Ceph; agents and collector.
@@ -35,7 +35,7 @@ field rates.
 only answers pings and accepts connections. There is no journal and no watchdog.
 ";
 const NO_RUN: &str = "
-No run of one commit is recorded yet. The [earlier results](trials.md#earlier-results) mix many commits.
+No run of one commit is recorded yet. The [earlier results](development/trials.md#earlier-results) mix many commits.
 ";
 
 /// Returns the run of the current commit. Fails if the tree has uncommitted changes.

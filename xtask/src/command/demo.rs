@@ -12,7 +12,7 @@ pub struct Demo {
     /// Start real corosyncs and agents instead of simulated nodes; no bonds or guests (needs root)
     #[arg(long)]
     pub real: bool,
-    /// Only take the README's pictures with Chromium, and write them to this directory
+    /// Only take the pictures for the docs with Chromium, and write them to this directory
     #[arg(long, value_name = "DIR", conflicts_with = "real")]
     pub pictures: Option<PathBuf>,
 }

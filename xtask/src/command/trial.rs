@@ -2,7 +2,7 @@
 
 /// Build a site, inject faults, ask Quorate, perform the action and score the result. Needs root
 ///
-/// Without options, runs one random trial. docs/trials.md explains sites, faults and scores.
+/// Without options, runs one random trial. docs/development/trials.md explains sites, faults and scores.
 #[derive(Debug, Default, clap::Args)]
 pub struct Trial {
     /// Seed of the first trial [default: random]

@@ -1,4 +1,4 @@
-//! `cargo xtask test`: runs one of the three tiers of tests that docs/testing.md describes.
+//! `cargo xtask test`: runs one of the three tiers of tests that docs/development/testing.md describes.
 
 mod binaries;
 mod needs;

@@ -1,8 +1,8 @@
-//! Compares docs/agent.md with the lists of commands and files.
+//! Compares docs/reference/agent.md with the lists of commands and files.
 
 use crate::source::{COMMANDS, FILES};
 
-const PAGE: &str = include_str!("../../../../docs/agent.md");
+const PAGE: &str = include_str!("../../../../docs/reference/agent.md");
 
 /// Returns the first cell of each table row, if it is in backticks.
 fn rows() -> Vec<&'static str> {

@@ -1,4 +1,4 @@
-//! All metrics, in output order. docs/metrics.md has the same table.
+//! All metrics, in output order. docs/reference/metrics.md has the same table.
 
 use super::family::MetricFamily;
 use super::{cluster, element_lines, own};

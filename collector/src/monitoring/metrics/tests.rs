@@ -250,7 +250,7 @@ fn receiver_errors_are_not_exposed() {
 
 #[test]
 fn docs_list_every_metric_and_refusal_reason() {
-    let page = include_str!("../../../../docs/metrics.md");
+    let page = include_str!("../../../../docs/reference/metrics.md");
     let shown: Vec<&str> = page
         .lines()
         .filter(|line| line.starts_with("| `quorate_"))

@@ -3,7 +3,7 @@
 //! A story (`collector/testdata/scenarios/NAME/story.txt`) is a site, a line `---`, and a script of
 //! events. `expect.txt` holds every update of every incident and every message. The simulated site
 //! knows nothing about rules or predictions, so a story can also compare a `what-if` with what then
-//! happens. docs/testing.md describes the language.
+//! happens. docs/development/testing.md describes the language.
 
 mod screens;
 mod transcript;

@@ -85,7 +85,7 @@ impl Claims {
     }
 }
 
-/// Sums up the limits in `docs/guests.md`, if a guest is meant to move or start.
+/// Sums up the limits in `docs/reference/guests.md`, if a guest is meant to move or start.
 fn unread_of_guests(reasons: &[Reason]) -> &'static str {
     use ReasonKind::{
         FitsNowhere, GuestStranded, GuestsFrozen, GuestsMove, GuestsRelocate, GuestsRestart,

@@ -2,7 +2,7 @@
 //!
 //! [`Placement::obstacle`] says what keeps any one guest from a node. [`Placement::evacuate`]
 //! simulates a shutdown and [`Placement::crash`] a crash, with HA's own choice of nodes, which ignores
-//! the obstacles. `docs/guests.md` lists the behaviour of Proxmox VE that this module follows.
+//! the obstacles. `docs/reference/guests.md` lists the behaviour of Proxmox VE that this module follows.
 
 mod destinations;
 mod evacuation;

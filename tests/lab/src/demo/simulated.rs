@@ -114,7 +114,7 @@ fn tour(screen: &Screen, mut scene: Simulation) -> Result<()> {
     scene.cluster.set(Fault::BOOT_BROKEN, false)
 }
 
-/// Takes the README's pictures: a simulated failure, two mistakes on the first screen, and the history.
+/// Takes the pictures for the docs: a simulated failure, two mistakes on the first screen, and the history.
 pub(super) fn take_pictures(out: &Path) -> Result<()> {
     shell::need(&[
         ("chromium", "chromium"),

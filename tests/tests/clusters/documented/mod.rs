@@ -35,18 +35,25 @@ const ELSEWHERE: [(&str, &str); 9] = [
     ("quorate-collector run", "tests/src/collector.rs"),
 ];
 /// The documents that query a cluster, in the order in which their commands run.
-const ASKED: [&str; 6] = [
+const ASKED: [&str; 9] = [
     "README.md",
-    "docs/agent.md",
-    "docs/alerts.md",
-    "docs/collector.md",
-    "docs/terminal.md",
-    "docs/page.md",
+    "docs/guide/first-steps.md",
+    "docs/reference/agent.md",
+    "docs/guide/alerts.md",
+    "docs/reference/alerts.md",
+    "docs/reference/configuration.md",
+    "docs/guide/rebooting.md",
+    "docs/guide/network.md",
+    "docs/reference/page.md",
 ];
 /// The prefixes of commands that need an open incident, and so run after a cable was pulled.
 const PULLED: [&str; 1] = ["quorate mute"];
 /// The documents about long-term administration. Their commands run in a separate test.
-const OPERATED: [&str; 1] = ["docs/operate.md"];
+const OPERATED: [&str; 3] = [
+    "docs/reference/install.md",
+    "docs/guide/collector.md",
+    "docs/reference/security.md",
+];
 
 fn workspace() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()

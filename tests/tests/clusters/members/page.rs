@@ -16,7 +16,7 @@ const IS_LIVE: &str = "document.getElementById('live')?.textContent === 'live'";
 const SHOWS_GO: &str =
     "[...document.querySelectorAll('[data-verdict]')].some((it) => /GO|WARN/.test(it.textContent))";
 
-/// Starts nginx with the upstream and location of docs/page.md.
+/// Starts nginx with the upstream and location of docs/reference/page.md.
 fn start_nginx(site: &mut MemberSite) -> Program {
     site.cluster.rack.add_station(BALANCER).unwrap();
     let servers =

@@ -1,4 +1,4 @@
-//! The steps of "Setting up PostgreSQL" in docs/collector.md, and the usual mistakes in them.
+//! The steps of "Setting up PostgreSQL" in docs/reference/collector.md, and the usual mistakes in them.
 
 use super::site::{DATABASE, MemberSite, wait};
 
@@ -69,7 +69,7 @@ pub(super) fn check(site: &mut MemberSite) {
 
 #[test]
 fn test_databases_are_created_with_the_documented_commands() {
-    let guide = include_str!("../../../../docs/collector.md");
+    let guide = include_str!("../../../../docs/reference/collector.md");
     let script = include_str!("../../../../collector/src/sql_backend/testing.sh");
     let lines = guide.lines();
     let commands = Vec::from_iter(lines.filter_map(|it| it.strip_prefix("runuser -u postgres --")));

@@ -1,5 +1,5 @@
 //! A collector with a real cluster. It moves to PostgreSQL and gains members, following
-//! docs/collector.md.
+//! docs/reference/collector.md.
 
 use std::collections::BTreeSet;
 use std::process::{Command, Output, Stdio};

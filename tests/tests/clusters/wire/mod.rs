@@ -3,7 +3,7 @@
 //! matches the nodes. Cables stay pulled across several kills. Each has one incident, which is
 //! never lost or duplicated and closes only after the cable is plugged in.
 //!
-//! `QUORATE_RESTARTS` sets how often the collector and an agent are killed; docs/testing.md has the
+//! `QUORATE_RESTARTS` sets how often the collector and an agent are killed; docs/development/testing.md has the
 //! full volume.
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
 mod chaos;

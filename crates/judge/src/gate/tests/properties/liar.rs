@@ -411,7 +411,7 @@ fn one_liar_never_lifts_a_no_go() {
     }
 }
 
-/// The limit that docs/security.md states: no other node contradicts these facts.
+/// The limit that docs/reference/security.md states: no other node contradicts these facts.
 #[test]
 fn node_can_hide_what_only_it_knows() {
     let (target, other) = (1, 2);
