@@ -67,18 +67,11 @@ pub fn parse(text: &str, zone: &TimeZone) -> Option<NodePast> {
 }
 
 fn boots(json: &str) -> Option<Vec<Boot>> {
-    #[derive(Deserialize)]
-    struct Listed {
-        boot_id: String,
-        first_entry: i64,
-        last_entry: i64,
-    }
-
     let mut boots = Vec::new();
-    for listed in serde_json::from_str::<Vec<Listed>>(json).ok()? {
+    for listed in journal::listed_boots(json).ok()? {
         boots.push(Boot {
             id: listed.boot_id,
-            first: Timestamp::from_microsecond(listed.first_entry).ok()?,
+            first: Timestamp::from_microsecond(listed.first_entry?).ok()?,
             last: Timestamp::from_microsecond(listed.last_entry).ok()?,
             lines: Vec::new(),
         });

@@ -80,19 +80,25 @@ pub fn parse(text: &str) -> Result<Parsed<Journal>, Unreadable> {
     Ok(bad_lines.with(journal))
 }
 
-/// Parses `journalctl --list-boots --output=json`.
-pub fn last_entries(text: &str) -> Result<Parsed<LastEntries>, Unreadable> {
-    #[derive(serde::Deserialize)]
-    struct Boot {
-        boot_id: String,
-        last_entry: i64,
-    }
+/// An item of `journalctl --list-boots --output=json`. The times are in microseconds.
+#[derive(serde::Deserialize)]
+pub(super) struct ListedBoot {
+    pub(super) boot_id: String,
+    pub(super) first_entry: Option<i64>,
+    pub(super) last_entry: i64,
+}
 
-    let boots: Vec<Boot> =
-        serde_json::from_str(text).map_err(|error| Unreadable::from_json(text, &error))?;
-    let ends = boots.into_iter().filter_map(|boot| {
-        let time = Timestamp::from_microsecond(boot.last_entry).ok()?;
-        Some((boot.boot_id, time))
-    });
-    Ok(BadLines::default().with(ends.collect()))
+pub(super) fn listed_boots(text: &str) -> Result<Vec<ListedBoot>, Unreadable> {
+    serde_json::from_str(text).map_err(|error| Unreadable::from_json(text, &error))
+}
+
+/// Returns the end of each boot in `journalctl --list-boots --output=json`.
+pub fn last_entries(text: &str) -> Result<Parsed<LastEntries>, Unreadable> {
+    let mut ends = LastEntries::new();
+    for boot in listed_boots(text)? {
+        if let Ok(time) = Timestamp::from_microsecond(boot.last_entry) {
+            ends.insert(boot.boot_id, time);
+        }
+    }
+    Ok(Parsed::whole(ends))
 }
