@@ -12,7 +12,10 @@ use crate::interfaces::ConfAddress;
 use crate::link::{Address, Link};
 
 pub(super) fn global(link: &Link) -> impl Iterator<Item = &Address> {
-    link.addresses.iter().flatten().filter(|it| is_global(it))
+    link.addresses
+        .iter()
+        .flatten()
+        .filter(|address| is_global(address))
 }
 
 fn is_global(address: &Address) -> bool {
@@ -36,31 +39,25 @@ pub(super) fn assign(change: &Change<'_>, links: &mut Links<'_>) {
     // Older agents report no prefixes. An address that moves or changes probably keeps its own.
     let all = change.running.links.values().flat_map(|link| global(link));
     let networks: BTreeSet<IpNet> = all.filter_map(network).collect();
+
     for (name, link) in &mut links.by_name {
-        let addresses = planned(change, name, link, &networks);
+        let addresses = planned_addresses(change, name, link, &networks);
         if link.addresses.is_some() || !addresses.is_empty() {
             link.addresses = Some(addresses);
         }
     }
 }
 
-fn planned(
+/// Returns the addresses that the link has after the change.
+fn planned_addresses(
     change: &Change<'_>,
     name: &str,
     link: &Link,
     networks: &BTreeSet<IpNet>,
 ) -> Vec<Address> {
-    let declared = change.next.addresses.get(name).into_iter().flatten();
-    let mut pending: BTreeMap<IpAddr, &ConfAddress> =
-        declared.clone().map(|it| (it.address, it)).collect();
-    let before = change.current.addresses.get(name).into_iter().flatten();
-    let before: BTreeSet<IpAddr> = before.map(|it| it.address).collect();
-    let running = link.addresses.as_deref().unwrap_or_default();
-    let present = running
-        .iter()
-        .filter(|it| pending.contains_key(&it.address));
-    let is_applied = present.count() >= pending.len();
-    let declares_any = !pending.is_empty();
+    let declared = change.next.addresses_of(name);
+    let declares_any = !declared.is_empty();
+
     let master = link.master.as_ref().map(|master| master.as_str());
     let is_port = master.is_some_and(|master| {
         matches!(change.next.up.get(master), Some(Kind::Bond | Kind::Bridge))
@@ -69,13 +66,30 @@ fn planned(
     if is_port && master != change.running.master(name) {
         return Vec::new();
     }
+
     let was_up = change
         .running
         .link(name)
-        .is_some_and(|it| it.admin_up != Some(false));
+        .is_some_and(|before| before.admin_up != Some(false));
     if was_up && link.admin_up == Some(false) && !declares_any {
         return Vec::new();
     }
+
+    let mut pending: BTreeMap<IpAddr, &ConfAddress> =
+        declared.iter().map(|conf| (conf.address, conf)).collect();
+    let before: BTreeSet<IpAddr> = change
+        .current
+        .addresses_of(name)
+        .iter()
+        .map(|conf| conf.address)
+        .collect();
+    let running = link.addresses.as_deref().unwrap_or_default();
+    let present = running
+        .iter()
+        .filter(|own| pending.contains_key(&own.address))
+        .count();
+    let is_applied = present >= pending.len();
+
     let mut addresses = Vec::new();
     for address in running {
         if let Some(declared) = pending.remove(&address.address) {
@@ -87,13 +101,18 @@ fn planned(
             addresses.push(address.clone());
         }
     }
-    if !is_port {
-        let is_old = change
-            .next
-            .stanza(name)
-            .is_some_and(|it| it.details.is_none());
-        let new = declared.filter_map(|it| pending.remove(&it.address));
-        addresses.extend(new.map(|it| created(it, is_old.then_some(networks))));
+    if is_port {
+        return addresses;
+    }
+
+    let is_from_old_agent = change
+        .next
+        .stanza(name)
+        .is_some_and(|stanza| stanza.details.is_none());
+    for conf in declared {
+        if let Some(new) = pending.remove(&conf.address) {
+            addresses.push(created(new, is_from_old_agent.then_some(networks)));
+        }
     }
     addresses
 }
@@ -113,15 +132,11 @@ fn updated(running: &Address, declared: &ConfAddress) -> Address {
 fn created(declared: &ConfAddress, known: Option<&BTreeSet<IpNet>>) -> Address {
     let address = declared.address;
     let host = host_prefix(address);
-    let guessed = || {
-        let known = known?;
-        let is_known = |net: IpNet| known.contains(&net.trunc());
-        (0..=host)
-            .rev()
-            .find(|length| IpNet::new(address, *length).is_ok_and(is_known))
-    };
-    let prefix_len = declared.prefix_len.or_else(guessed);
+    let prefix_len = declared
+        .prefix_len
+        .or_else(|| guess_prefix(address, known?));
     let prefix_len = prefix_len.filter(|length| *length <= host && declared.peer.is_none());
+
     let is_link_local = matches!(address, IpAddr::V6(v6) if v6.is_unicast_link_local());
     let scope = match (address.is_loopback(), is_link_local) {
         (true, _) => "host",
@@ -136,6 +151,13 @@ fn created(declared: &ConfAddress, known: Option<&BTreeSet<IpNet>>) -> Address {
     }
 }
 
+/// Returns the prefix length of the smallest network in `known` that contains the address.
+fn guess_prefix(address: IpAddr, known: &BTreeSet<IpNet>) -> Option<u8> {
+    (0..=host_prefix(address)).rev().find(|length| {
+        IpNet::new(address, *length).is_ok_and(|network| known.contains(&network.trunc()))
+    })
+}
+
 /// Whether a running address that the files do not have comes from the kernel, DHCP, a routing
 /// daemon or other software.
 fn is_foreign(change: &Change<'_>, link: &Link, address: &Address, declares_any: bool) -> bool {
@@ -143,8 +165,10 @@ fn is_foreign(change: &Change<'_>, link: &Link, address: &Address, declares_any:
     let is_up = change.next.up.contains_key(name);
     let details = change.next.details(name).filter(|_| is_up);
     let is_dynamic = match address.address {
-        IpAddr::V4(_) => details.is_some_and(|it| it.is_dynamic_v4),
-        IpAddr::V6(v6) => details.is_some_and(|it| it.is_dynamic_v6) || is_generated(v6.segments()),
+        IpAddr::V4(_) => details.is_some_and(|details| details.is_dynamic_v4),
+        IpAddr::V6(v6) => {
+            details.is_some_and(|details| details.is_dynamic_v6) || looks_like_slaac(v6.segments())
+        }
     };
     let is_proxmox = match link.kind.as_deref() {
         None => name != "lo",
@@ -153,6 +177,7 @@ fn is_foreign(change: &Change<'_>, link: &Link, address: &Address, declares_any:
         Some("dummy") => false,
         Some(_) => change.next.creates(name),
     };
+
     !is_global(address)
         || is_dynamic
         || !is_proxmox
@@ -168,7 +193,8 @@ fn is_added_later(change: &Change<'_>, name: &str, address: &Address, declares_a
 
 /// Whether an IPv6 address looks like one from SLAAC, which the kernel runs without any stanza. Its
 /// second half is a hardware address or random, whereas people choose small numbers.
-fn is_generated([.., a, b, c, d]: [u16; 8]) -> bool {
+fn looks_like_slaac([.., a, b, c, d]: [u16; 8]) -> bool {
     let is_eui64 = b & 0xff == 0xff && c >> 8 == 0xfe;
-    is_eui64 || [a, b, c, d].iter().filter(|it| **it > 0xff).count() >= 3
+    let large = [a, b, c, d].into_iter().filter(|segment| *segment > 0xff);
+    is_eui64 || large.count() >= 3
 }

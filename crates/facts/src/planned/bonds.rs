@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::files::Kind;
+use super::files::{Files, Kind};
 use super::links::Links;
 use super::{Change, in_order};
 use crate::bond::{Bond, BondMode, BondPort, Lacp, LacpRate, MiiStatus};
@@ -17,18 +17,22 @@ pub(super) fn plan<'a>(change: &Change<'a>, links: &mut Links<'a>) -> BTreeMap<&
             bonds.insert(name, bond.clone());
         }
     }
-    let configured = change
-        .next
-        .up
-        .iter()
-        .filter(|(_, kind)| **kind == Kind::Bond);
-    for (&name, _) in configured {
+
+    for (&name, kind) in &change.next.up {
+        if *kind != Kind::Bond {
+            continue;
+        }
         let Some(link) = links.get(name) else {
             continue;
         };
-        let details = details(change, link);
+
+        let details = planned_details(change, link);
         let keeps_mode = running_mode(change, name) == details.mode;
-        bonds.insert(name, bond(change, links, link, &details, keeps_mode));
+        bonds.insert(
+            name,
+            planned_bond(change, links, link, &details, keeps_mode),
+        );
+
         for port in links.ports(name).to_vec() {
             if let Some(port) = links.by_name.get_mut(port)
                 && (!keeps_mode || change.running.master(port.name.as_str()) != Some(name))
@@ -51,7 +55,7 @@ fn running_mode(change: &Change<'_>, name: &str) -> Option<BondMode> {
     from_link.or_else(|| change.running.bonds.get(name)?.mode.clone())
 }
 
-fn details(change: &Change<'_>, link: &Link) -> BondDetails {
+fn planned_details(change: &Change<'_>, link: &Link) -> BondDetails {
     let name = link.name.as_str();
     let before = link.bond.clone().unwrap_or_default();
     let lacp = change
@@ -60,11 +64,21 @@ fn details(change: &Change<'_>, link: &Link) -> BondDetails {
         .get(name)
         .and_then(|bond| bond.lacp.clone());
     let lacp = lacp.unwrap_or_default();
-    let mode = change.strict_setting(name, |it| it.bond_mode.clone(), running_mode(change, name));
+
+    let mode = change.strict_setting(
+        name,
+        |details| details.bond_mode.clone(),
+        running_mode(change, name),
+    );
     let mode = mode.unwrap_or(BondMode::BalanceRr);
-    let min_links = change.setting(name, |it| it.min_links, before.min_links.or(lacp.min_links));
+    let min_links = change.setting(
+        name,
+        |details| details.min_links,
+        before.min_links.or(lacp.min_links),
+    );
     let rate = before.lacp_rate.clone().or(lacp.rate);
-    let rate = change.setting(name, |it| it.lacp_rate.clone(), rate);
+    let rate = change.setting(name, |details| details.lacp_rate.clone(), rate);
+
     BondDetails {
         min_links: min_links.or(Some(0)),
         // Other modes refuse the option.
@@ -76,7 +90,7 @@ fn details(change: &Change<'_>, link: &Link) -> BondDetails {
     }
 }
 
-fn bond(
+fn planned_bond(
     change: &Change<'_>,
     links: &Links<'_>,
     link: &Link,
@@ -86,40 +100,36 @@ fn bond(
     let name = link.name.as_str();
     let running = change.running.bonds.get(name).copied();
     let same = running.filter(|_| keeps_mode);
-    let before = same.into_iter().flat_map(|bond| &bond.slaves);
-    let known: BTreeMap<&str, &BondPort> =
-        before.clone().map(|it| (it.name.as_str(), it)).collect();
-    let ports = links.ports(name).iter().filter_map(|&port| {
-        let known = known.get(port).map(|it| (*it).clone());
-        Some((port, known.unwrap_or(new_port(links.get(port)?))))
-    });
-    let order = before
-        .map(|it| it.name.as_str())
-        .chain(change.next.ports(name).iter().copied());
-    let slaves = in_order(ports.collect(), order);
+    let before: &[BondPort] = same.map_or(&[], |bond| bond.slaves.as_slice());
+    let slaves = planned_ports(change, links, name, before);
     // The partner is known only through a port that stays.
-    let same = same.filter(|_| slaves.iter().any(|it| known.contains_key(it.name.as_str())));
+    let keeps_a_port = slaves
+        .iter()
+        .any(|port| before.iter().any(|old| old.name == port.name));
+    let same = same.filter(|_| keeps_a_port);
+
     let arp = change.setting(
         name,
-        |it| it.arp_polling_ms,
-        running.and_then(|it| it.arp_polling_ms),
+        |details| details.arp_polling_ms,
+        running.and_then(|bond| bond.arp_polling_ms),
     );
     let mii = change.setting(
         name,
-        |it| it.mii_polling_ms,
-        running.and_then(|it| it.mii_polling_ms),
+        |details| details.mii_polling_ms,
+        running.and_then(|bond| bond.mii_polling_ms),
     );
     // The kernel does not run these modes without monitoring.
     let needs_mii = matches!(
         details.mode,
         Some(BondMode::Ieee8023ad | BondMode::BalanceTlb | BondMode::BalanceAlb)
     );
+
     Bond {
         name: link.name.clone(),
         mode: details.mode.clone(),
-        hash_policy: same.and_then(|it| it.hash_policy.clone()),
-        active_slave: same.and_then(|it| it.active_slave.clone()),
-        mii_status: running.and_then(|it| it.mii_status.clone()),
+        hash_policy: same.and_then(|bond| bond.hash_policy.clone()),
+        active_slave: same.and_then(|bond| bond.active_slave.clone()),
+        mii_status: running.and_then(|bond| bond.mii_status.clone()),
         mii_polling_ms: match mii {
             None | Some(0) if needs_mii && !keeps_mode => Some(100),
             _ if arp.is_some_and(|interval| interval > 0) && !needs_mii => Some(0),
@@ -129,15 +139,40 @@ fn bond(
         lacp: (details.mode == Some(BondMode::Ieee8023ad)).then(|| Lacp {
             rate: details.lacp_rate.clone(),
             min_links: details.min_links,
-            active_aggregator: same.and_then(|it| it.lacp.as_ref()?.active_aggregator),
+            active_aggregator: same.and_then(|bond| bond.lacp.as_ref()?.active_aggregator),
         }),
-        partner_mac: same.and_then(|it| it.partner_mac.clone()),
+        partner_mac: same.and_then(|bond| bond.partner_mac.clone()),
         slaves,
     }
 }
 
-fn status(carrier: Option<bool>) -> Option<MiiStatus> {
-    carrier.map(|up| if up { MiiStatus::Up } else { MiiStatus::Down })
+/// Returns the ports of a bond. Those that are in `before` keep their state and their order.
+fn planned_ports(
+    change: &Change<'_>,
+    links: &Links<'_>,
+    bond: &str,
+    before: &[BondPort],
+) -> Vec<BondPort> {
+    let known: BTreeMap<&str, &BondPort> = before
+        .iter()
+        .map(|port| (port.name.as_str(), port))
+        .collect();
+
+    let mut ports = BTreeMap::new();
+    for &name in links.ports(bond) {
+        let Some(link) = links.get(name) else {
+            continue;
+        };
+        let port = match known.get(name) {
+            Some(&port) => port.clone(),
+            None => new_port(link),
+        };
+        ports.insert(name, port);
+    }
+
+    let mut order: Vec<&str> = before.iter().map(|port| port.name.as_str()).collect();
+    order.extend_from_slice(change.next.ports(bond));
+    in_order(ports, order.into_iter())
 }
 
 fn new_port(link: &Link) -> BondPort {
@@ -163,45 +198,58 @@ pub(super) fn with_carriers<'a>(
     mut bonds: BTreeMap<&'a str, Bond>,
     links: &Links<'_>,
 ) -> BTreeMap<&'a str, Bond> {
-    let update = |name: &IfaceName, mii_status: &mut Option<MiiStatus>| {
-        let name = name.as_str();
-        let state = |link: &Link| (link.admin_up, link.carrier);
-        if mii_status.is_none()
-            || change.running.link(name).map(state) != links.get(name).map(state)
-        {
-            *mii_status = status(links.carrier(name));
-        }
-    };
     for bond in bonds.values_mut() {
-        update(&bond.name, &mut bond.mii_status);
+        update_status(change, links, bond.name.as_str(), &mut bond.mii_status);
         for port in &mut bond.slaves {
-            update(&port.name, &mut port.mii_status);
+            update_status(change, links, port.name.as_str(), &mut port.mii_status);
         }
         bond.active_slave = active_port(change, bond);
     }
     bonds
 }
 
+/// Derives the MII status from the carrier, unless it is known and the link's state stays.
+fn update_status(
+    change: &Change<'_>,
+    links: &Links<'_>,
+    name: &str,
+    status: &mut Option<MiiStatus>,
+) {
+    let before = change
+        .running
+        .link(name)
+        .map(|link| (link.admin_up, link.carrier));
+    let after = links.get(name).map(|link| (link.admin_up, link.carrier));
+    if status.is_none() || before != after {
+        *status = links
+            .carrier(name)
+            .map(|up| if up { MiiStatus::Up } else { MiiStatus::Down });
+    }
+}
+
+fn primary_port<'a>(files: &Files<'a>, bond: &str) -> Option<&'a str> {
+    files.details(bond)?.bond_primary.as_deref()
+}
+
 fn active_port(change: &Change<'_>, bond: &Bond) -> Option<IfaceName> {
     let name = bond.name.as_str();
-    let primary = change
-        .next
-        .details(name)
-        .and_then(|it| it.bond_primary.as_deref());
-    let keeps_primary = primary
-        == change
-            .current
-            .details(name)
-            .and_then(|it| it.bond_primary.as_deref());
+    let primary = primary_port(&change.next, name);
+    let keeps_primary = primary == primary_port(&change.current, name);
     let running = change.running.bonds.get(name);
-    let is_unchanged = running.is_some_and(|it| it.slaves == bond.slaves && it.mode == bond.mode);
+    let is_unchanged =
+        running.is_some_and(|before| before.slaves == bond.slaves && before.mode == bond.mode);
     if is_unchanged && keeps_primary {
         return bond.active_slave.clone();
     }
+
     let has_active_port = matches!(
         bond.mode,
         Some(BondMode::ActiveBackup | BondMode::BalanceTlb | BondMode::BalanceAlb)
     );
+    if !has_active_port {
+        return None;
+    }
+
     let primary = primary.map(|primary| change.running.resolve(primary));
     let usable = bond
         .slaves
@@ -215,6 +263,5 @@ fn active_port(change: &Change<'_>, bond: &Bond) -> Option<IfaceName> {
             Some(&port.name) != bond.active_slave.as_ref(),
         )
     });
-    best.filter(|_| has_active_port)
-        .map(|port| port.name.clone())
+    best.map(|port| port.name.clone())
 }

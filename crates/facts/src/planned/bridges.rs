@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::files::Kind;
+use super::files::Files;
 use super::links::Links;
 use super::{Change, in_order};
 use crate::bridge::{Bridge, BridgePort, VlanRange};
@@ -22,23 +22,26 @@ pub(super) fn plan<'a>(
     for (name, link) in &mut links.by_name {
         update_link(change, name, link);
     }
+
     let before = vlans_by_parent(change.running.links.values().copied());
     let after = vlans_by_parent(links.by_name.values());
     let (mut bridges, mut budget) = (BTreeMap::new(), MAX_RANGES);
     for (&name, link) in &links.by_name {
         let running = change.running.bridges.get(name).copied();
-        let is_configured = change.next.up.get(name) == Some(&Kind::Bridge);
+        let is_configured = change.next.is_bridge(name);
         if !is_configured && (running.is_none() || change.next.creates(name)) {
             continue;
         }
+
         let mut bridge = Bridge {
             name: Some(link.name.clone()),
             operstate: link.operstate.clone(),
             vlan_filtering: link.vlan_filtering,
-            vlans: running.map_or_else(default_table, |it| it.vlans.clone()),
+            vlans: running.map_or_else(default_table, |before| before.vlans.clone()),
             ports: ports(change, links, link, &mut budget)?,
-            seen: running.and_then(|it| it.seen.clone()),
+            seen: running.and_then(|before| before.seen.clone()),
         };
+
         if let Some(seen) = &mut bridge.seen {
             seen.retain(|row| {
                 let port = links.get(row.port.as_str());
@@ -47,7 +50,8 @@ pub(super) fn plan<'a>(
         }
         if is_configured && link.vlan_filtering == Some(true) {
             let none = BTreeSet::new();
-            let [before, after] = [&before, &after].map(|it| it.get(name).unwrap_or(&none));
+            let before = before.get(name).unwrap_or(&none);
+            let after = after.get(name).unwrap_or(&none);
             bridge.vlans = bridge.vlans.map(|own| own_vlans(&own, before, after));
         }
         bridges.insert(name, bridge);
@@ -56,29 +60,34 @@ pub(super) fn plan<'a>(
 }
 
 pub(super) fn listed(bridges: BTreeMap<&str, Bridge>, running: &[Bridge]) -> Vec<Bridge> {
-    let names = running.iter().filter_map(|it| it.name.as_ref());
+    let names = running.iter().filter_map(|bridge| bridge.name.as_ref());
     let mut listed = in_order(bridges, names.map(IfaceName::as_str));
-    listed.extend(running.iter().filter(|it| it.name.is_none()).cloned());
+    listed.extend(
+        running
+            .iter()
+            .filter(|bridge| bridge.name.is_none())
+            .cloned(),
+    );
     listed
 }
 
 fn update_link(change: &Change<'_>, name: &str, link: &mut Link) {
-    let is_bridge = |name: &str| change.next.up.get(name) == Some(&Kind::Bridge);
-    if is_bridge(name) {
-        let is_aware = change.strict_setting(name, |it| it.vlan_aware, link.vlan_filtering);
+    if change.next.is_bridge(name) {
+        let is_aware =
+            change.strict_setting(name, |details| details.vlan_aware, link.vlan_filtering);
         link.vlan_filtering = Some(is_aware.unwrap_or(false));
         link.stp = change
-            .setting(name, |it| it.stp, Some(link.stp))
+            .setting(name, |details| details.stp, Some(link.stp))
             .unwrap_or(false);
     }
-    let Some(master) = link
-        .master
-        .as_ref()
-        .map(IfaceName::as_str)
-        .filter(|it| is_bridge(it))
-    else {
+
+    let Some(master) = link.master.as_ref().map(IfaceName::as_str) else {
         return;
     };
+    if !change.next.is_bridge(master) {
+        return;
+    }
+
     let is_unchanged = change
         .running
         .link(name)
@@ -86,7 +95,7 @@ fn update_link(change: &Change<'_>, name: &str, link: &mut Link) {
     let ends_stp = change
         .next
         .details(master)
-        .is_some_and(|it| it.stp == Some(false))
+        .is_some_and(|details| details.stp == Some(false))
         && link.bridge_port == Some(BridgePortState::Blocking);
     if !is_unchanged || ends_stp {
         link.bridge_port = match (link.admin_up, link.carrier) {
@@ -106,9 +115,9 @@ fn ports(
     let name = bridge.name.as_str();
     let is_aware = bridge.vlan_filtering == Some(true);
     let running = change.running.bridges.get(name);
-    let was_aware = running.is_some_and(|it| it.vlan_filtering == Some(true));
-    let inherited = change.next.stanza(name).map(|it| merged(&it.vids));
-    let inherited = inherited.unwrap_or_default();
+    let was_aware = running.is_some_and(|before| before.vlan_filtering == Some(true));
+    let inherited = merged(vids(&change.next, name));
+
     let mut ports = BTreeMap::new();
     for &port in links.ports(name) {
         let link = links.get(port)?;
@@ -118,9 +127,10 @@ fn ports(
         let is_kept = !is_aware || !is_listed || (was_aware && has_own_table(change, name, port));
         let vlans = match before {
             Some(before) if is_kept => before.vlans.clone(),
-            _ if is_aware && is_listed => table(change, name, port, &inherited),
+            _ if is_aware && is_listed => port_table(change, name, port, &inherited),
             _ => default_table(),
         };
+
         *budget = budget.checked_sub(vlans.as_ref().map_or(0, Vec::len))?;
         let planned = BridgePort {
             name: link.name.clone(),
@@ -129,22 +139,26 @@ fn ports(
         };
         ports.insert(port, planned);
     }
-    let order = running.into_iter().flat_map(|it| &it.ports);
+
+    let order = running.into_iter().flat_map(|before| &before.ports);
     Some(in_order(ports, order.map(|port| port.name.as_str())))
 }
 
 /// Whether something other than the known options may have set the port's VLANs.
 fn has_own_table(change: &Change<'_>, bridge: &str, port: &str) -> bool {
     let (next, current) = (&change.next, &change.current);
-    let names = [bridge, port];
-    let has_vids = |name: &&str| next.stanza(name).is_some_and(|it| !it.vids.is_empty());
-    let is_scripted = names.iter().any(|it| next.is_opaque(it)) && !names.iter().any(has_vids);
-    (next.hooked_tables.contains(port) || is_scripted)
-        && names.iter().all(|name| {
-            let [after, before] = [next, current]
-                .map(|files| files.stanza(name).map_or(&[][..], |it| it.vids.as_slice()));
-            after == before
-        })
+    let has_vids = !vids(next, bridge).is_empty() || !vids(next, port).is_empty();
+    let is_scripted = (next.is_opaque(bridge) || next.is_opaque(port)) && !has_vids;
+    let keeps_vids =
+        vids(next, bridge) == vids(current, bridge) && vids(next, port) == vids(current, port);
+    (next.hooked_tables.contains(port) || is_scripted) && keeps_vids
+}
+
+/// Returns the `bridge-vids` of a stanza.
+fn vids<'a>(files: &Files<'a>, name: &str) -> &'a [VlanSpan] {
+    files
+        .stanza(name)
+        .map_or(&[], |stanza| stanza.vids.as_slice())
 }
 
 /// The table that the kernel gives to a new bridge or port.
@@ -172,8 +186,12 @@ fn tagged(first: VlanId, last: VlanId) -> VlanRange {
 
 /// Returns the spans as sorted, disjoint ranges.
 fn merged(spans: &[VlanSpan]) -> Vec<VlanRange> {
-    let mut spans: Vec<&VlanSpan> = spans.iter().filter(|it| it.first <= it.last).collect();
+    let mut spans: Vec<&VlanSpan> = spans
+        .iter()
+        .filter(|span| span.first <= span.last)
+        .collect();
     spans.sort_unstable_by_key(|span| span.first);
+
     let mut ranges: Vec<VlanRange> = Vec::new();
     for span in spans {
         match ranges.last_mut() {
@@ -188,25 +206,30 @@ fn merged(spans: &[VlanSpan]) -> Vec<VlanRange> {
 
 /// Follows `_apply_bridge_vlan_aware_port_settings_all` in ifupdown2's bridge.py. Without
 /// `bridge-vids`, a port has only its untagged VLAN.
-fn table(
+fn port_table(
     change: &Change<'_>,
     bridge: &str,
     port: &str,
     inherited: &[VlanRange],
 ) -> Option<Vec<VlanRange>> {
     let details = change.next.details(port);
-    if let Some(access) = details.and_then(|it| it.access) {
+    if let Some(access) = details.and_then(|details| details.access) {
         return Some(vec![native(access)]);
     }
-    let own = change.next.stanza(port).map(|it| merged(&it.vids));
-    let own = own.filter(|own| !own.is_empty());
-    let ranges = own.as_deref().unwrap_or(inherited);
-    if details.is_some_and(|it| it.drops_untagged) {
+
+    let own = merged(vids(&change.next, port));
+    let ranges = if own.is_empty() {
+        inherited
+    } else {
+        own.as_slice()
+    };
+    if details.is_some_and(|details| details.drops_untagged) {
         return Some(ranges.to_vec());
     }
+
     let pvid = [port, bridge]
         .iter()
-        .find_map(|it| change.next.details(it)?.pvid);
+        .find_map(|name| change.next.details(name)?.pvid);
     let pvid = pvid.or(VlanId::new(1).ok())?;
     let mut table = without(ranges, &BTreeSet::from([pvid]));
     table.push(native(pvid));
@@ -214,9 +237,10 @@ fn table(
     Some(table)
 }
 
+/// Cuts the VLANs `ids` out of the ranges.
 fn without(ranges: &[VlanRange], ids: &BTreeSet<VlanId>) -> Vec<VlanRange> {
     let mut rest = Vec::new();
-    for range in ranges.iter().filter(|it| it.first <= it.last) {
+    for range in ranges.iter().filter(|range| range.first <= range.last) {
         let mut keep = |first: u64, last: u64| {
             if let (Ok(first), Ok(last)) = (VlanId::new(first), VlanId::new(last))
                 && first <= last
@@ -228,6 +252,7 @@ fn without(ranges: &[VlanRange], ids: &BTreeSet<VlanId>) -> Vec<VlanRange> {
                 });
             }
         };
+
         let mut first = u64::from(range.first);
         for &id in ids.range(range.first..=range.last) {
             keep(first, u64::from(id) - 1);
@@ -260,12 +285,16 @@ fn own_vlans(
     for range in own.iter().filter(|range| range.pvid) {
         gone.remove(&range.first);
     }
+
     let mut ranges = without(own, &gone);
-    let is_new = |id: &&VlanId| {
-        let at = own.partition_point(|range| range.last < **id);
-        own.get(at).is_none_or(|range| range.first > **id)
-    };
-    ranges.extend(after.iter().filter(is_new).map(|id| tagged(*id, *id)));
+    for &id in after {
+        let at = own.partition_point(|range| range.last < id);
+        let is_new = own.get(at).is_none_or(|range| range.first > id);
+        if is_new {
+            ranges.push(tagged(id, id));
+        }
+    }
+
     ranges.sort_by_key(|range| range.first);
     let mut joined = Vec::new();
     for range in ranges {

@@ -46,7 +46,7 @@ pub(super) struct Files<'a> {
     /// The stanzas that are applied, including those of aliases.
     pub(super) applied: Vec<(&'a str, &'a Interface)>,
     /// The addresses from stanzas and hooks.
-    pub(super) addresses: BTreeMap<&'a str, Vec<ConfAddress>>,
+    addresses: BTreeMap<&'a str, Vec<ConfAddress>>,
     /// The interfaces that hooks create or change.
     pub(super) hooked: BTreeSet<&'a str>,
     pub(super) hooked_tables: BTreeSet<&'a str>,
@@ -65,24 +65,31 @@ impl<'a> Files<'a> {
             is_predictable: !configuration.is_incomplete,
             ..Self::default()
         };
-        let all = configuration.interface("all").is_some_and(|all| all.auto);
+
+        let starts_all = configuration.interface("all").is_some_and(|all| all.auto);
         let named = configuration.interfaces.iter();
-        let named: Vec<_> = named.map(|it| (running.resolve(&it.name), it)).collect();
-        for &(name, interface) in named.iter().filter(|(_, it)| it.has_stanza) {
+        let named: Vec<_> = named
+            .map(|interface| (running.resolve(&interface.name), interface))
+            .collect();
+        for &(name, interface) in named.iter().filter(|(_, interface)| interface.has_stanza) {
             files.add_stanza(name, interface, running);
         }
+
         for &(name, interface) in &named {
             let is_declared = interface.has_stanza || files.stanzas.contains_key(name);
-            if is_declared && (all || starts(interface)) {
+            if is_declared && (starts_all || starts_at_boot(interface)) {
                 files.bring_up(name, running, 0);
             }
         }
+
         for (name, interface) in named {
-            let is_idle_alias = interface.name.contains(':') && !all && !starts(interface);
+            let is_idle_alias =
+                interface.name.contains(':') && !starts_all && !starts_at_boot(interface);
             if interface.has_stanza && files.up.contains_key(name) && !is_idle_alias {
                 files.apply(name, interface, running);
             }
         }
+
         // Hooks may create a port, so it is not known to be missing.
         let hooked = &files.hooked;
         files
@@ -101,7 +108,24 @@ impl<'a> Files<'a> {
 
     /// Whether the stanza has unknown effects: it runs a script, or an older agent has parsed it.
     pub(super) fn is_opaque(&self, name: &str) -> bool {
-        self.stanzas.contains_key(name) && self.details(name).is_none_or(|it| it.hooks.has_unknown)
+        self.stanzas.contains_key(name)
+            && self
+                .details(name)
+                .is_none_or(|details| details.hooks.has_unknown)
+    }
+
+    /// Whether the stanza has a command with unknown effects.
+    pub(super) fn runs_script(&self, name: &str) -> bool {
+        self.details(name)
+            .is_some_and(|details| details.hooks.has_unknown)
+    }
+
+    pub(super) fn is_bridge(&self, name: &str) -> bool {
+        self.up.get(name) == Some(&Kind::Bridge)
+    }
+
+    pub(super) fn addresses_of(&self, name: &str) -> &[ConfAddress] {
+        self.addresses.get(name).map_or(&[], Vec::as_slice)
     }
 
     pub(super) fn creates(&self, name: &str) -> bool {
@@ -119,14 +143,14 @@ impl<'a> Files<'a> {
             return;
         }
         // A card can have a stanza under each of its names. Prefer the one that is applied.
-        if starts(interface) || !self.stanzas.contains_key(name) {
+        if starts_at_boot(interface) || !self.stanzas.contains_key(name) {
             self.stanzas.insert(name, interface);
         }
         if let Some(bond) = &interface.bond_master {
             self.members.entry(bond).or_default().push(name);
         }
         let details = interface.details.as_deref();
-        if let Some(peer) = details.and_then(|it| it.veth_peer.as_deref()) {
+        if let Some(peer) = details.and_then(|details| details.veth_peer.as_deref()) {
             self.peers.insert(running.resolve(peer), name);
         }
     }
@@ -134,26 +158,29 @@ impl<'a> Files<'a> {
     fn kind(&self, name: &'a str, running: &Index<'a>) -> Kind<'a> {
         let (stanza, details) = (self.stanza(name), self.details(name));
         let link = running.link(name);
-        match details.and_then(|it| it.ovs.kind.as_ref()) {
+        match details.and_then(|details| details.ovs.kind.as_ref()) {
             Some(OvsType::Bridge | OvsType::Bond | OvsType::IntPort) => return Kind::Ovs,
             Some(OvsType::PatchPort | OvsType::Tunnel) => return Kind::OvsOnly,
             _ => {}
         }
-        let is_old_ovs = details.is_none() && stanza.is_some_and(|it| it.is_ovs);
+
+        let is_old_ovs = details.is_none() && stanza.is_some_and(|stanza| stanza.is_ovs);
         if is_old_ovs || link.is_some_and(|link| link.kind.is_none()) {
             return Kind::Existing;
         }
-        let peer = details.and_then(|it| it.veth_peer.as_deref());
+
+        let peer = details.and_then(|details| details.veth_peer.as_deref());
         let peer = peer.or(self.peers.get(name).copied());
-        let kind = details.and_then(|it| it.link_kind.as_deref());
+        let kind = details.and_then(|details| details.link_kind.as_deref());
         if let Some(kind) = kind.or(peer.map(|_| "veth")) {
             return Kind::Virtual { kind, peer };
         }
+
         // Older agents take every `bridge-` option for a bridge, also on a VXLAN.
         let is_vxlan = link.is_some_and(|link| link.kind.as_deref() == Some("vxlan"));
-        if stanza.is_some_and(|it| it.bridge.is_some()) && !is_vxlan {
+        if stanza.is_some_and(|stanza| stanza.bridge.is_some()) && !is_vxlan {
             Kind::Bridge
-        } else if stanza.is_some_and(|it| it.bond.is_some()) {
+        } else if stanza.is_some_and(|stanza| stanza.bond.is_some()) {
             Kind::Bond
         } else {
             self.vlan(name, running).unwrap_or(Kind::Existing)
@@ -161,10 +188,11 @@ impl<'a> Files<'a> {
     }
 
     fn vlan(&self, name: &'a str, running: &Index<'a>) -> Option<Kind<'a>> {
-        let declared = self.stanza(name).and_then(|it| it.vlan.as_ref());
+        let declared = self.stanza(name).and_then(|stanza| stanza.vlan.as_ref());
         let by_name = name.rsplit_once('.');
         let id = declared.and_then(|vlan| vlan.id);
         let id = id.or_else(|| VlanId::new(by_name?.1.parse().ok()?).ok())?;
+
         let raw_device = match self.details(name) {
             Some(details) => details.vlan_raw_device.as_deref(),
             None if declared.is_some() && by_name.is_none() => {
@@ -186,6 +214,7 @@ impl<'a> Files<'a> {
         if !self.visited.insert(name) {
             return self.up.contains_key(name);
         }
+
         let kind = self.kind(name, running);
         let exists = match kind {
             Kind::Existing => running.link(name).is_some(),
@@ -196,14 +225,16 @@ impl<'a> Files<'a> {
         };
         if !exists {
             // The stanza's own commands may create the device.
-            if self.details(name).is_some_and(|it| it.hooks.has_unknown) {
+            if self.runs_script(name) {
                 self.hooked.insert(name);
             }
             return false;
         }
+
         self.add_ports(name, kind, running, depth);
         self.up.insert(name, kind);
         self.order.push(name);
+
         if let Kind::Virtual {
             peer: Some(peer), ..
         } = kind
@@ -232,12 +263,13 @@ impl<'a> Files<'a> {
             (Kind::Bond, Some(bond), ..) => (&bond.slaves, bond.has_patterns),
             (Kind::Bridge, _, Some(bridge), _) => (
                 &bridge.ports,
-                details.is_some_and(|it| it.has_port_patterns),
+                details.is_some_and(|details| details.has_port_patterns),
             ),
             (Kind::Ovs, .., Some(details)) => (&details.ovs.members, false),
             _ => return,
         };
         self.is_predictable &= !has_patterns;
+
         let listed = listed.iter().map(|port| running.resolve(port));
         let members = self.members.remove(name).unwrap_or_default();
         let mut seen = BTreeSet::new();
@@ -267,12 +299,14 @@ impl<'a> Files<'a> {
             return;
         };
         addresses.extend(&details.addresses);
+
         let hooks = &details.hooks;
         for (name, address) in &hooks.addresses {
             let name = running.resolve(name);
             self.addresses.entry(name).or_default().push(*address);
             self.hooked.insert(name);
         }
+
         let resolve = |name: &'a String| running.resolve(name);
         self.hooked.extend(hooks.links.iter().map(resolve));
         self.hooked_tables
@@ -284,8 +318,11 @@ impl<'a> Files<'a> {
 
 /// Whether a boot brings up the interface for its own sake. Open vSwitch's service starts the class
 /// `ovs` and the classes that are named after its bridges.
-fn starts(interface: &Interface) -> bool {
-    let mut classes = interface.details.iter().flat_map(|it| &it.classes);
+fn starts_at_boot(interface: &Interface) -> bool {
+    let mut classes = interface
+        .details
+        .iter()
+        .flat_map(|details| &details.classes);
     interface.auto
         || classes.any(|class| interface.is_ovs || matches!(class.as_str(), "hotplug" | "mgmt"))
 }

@@ -55,28 +55,33 @@ struct OvsNames<'a> {
     interfaces: BTreeSet<&'a str>,
 }
 
+impl<'a> OvsNames<'a> {
+    fn new(ovs: &'a Ovs) -> Self {
+        let mut names = Self::default();
+        for port in ovs.bridges.iter().flat_map(|bridge| &bridge.ports) {
+            names.ports.extend(port.name.as_deref());
+            for interface in &port.interfaces {
+                if interface.kind.is_none() || !is_ovs_device(port) {
+                    names.interfaces.extend(interface.name.as_deref());
+                }
+            }
+        }
+        names
+    }
+}
+
 pub(super) fn plan<'a>(change: &Change<'a>, ovs: Option<&Ovs>) -> Links<'a> {
     let mut links = Links::default();
     for &name in &change.next.order {
-        if let Some(link) = configured(change, name) {
+        if let Some(link) = configured_link(change, name) {
             links.by_name.insert(name, link);
-            let mtu = mtu(change, &links, name);
+            let mtu = planned_mtu(change, &links, name);
             links.set_mtu(name, mtu);
             pass_mtu_to_ports(change, &mut links, name, mtu);
         }
     }
-    let mut in_ovs = OvsNames::default();
-    let ovs_bridges = ovs.into_iter().flat_map(|ovs| &ovs.bridges);
-    for port in ovs_bridges.flat_map(|bridge| &bridge.ports) {
-        in_ovs.ports.extend(port.name.as_deref());
-        let interfaces = port
-            .interfaces
-            .iter()
-            .filter(|it| it.kind.is_none() || !is_ovs_device(port));
-        in_ovs
-            .interfaces
-            .extend(interfaces.filter_map(|it| it.name.as_deref()));
-    }
+
+    let in_ovs = ovs.map(OvsNames::new).unwrap_or_default();
     let hooked = hooked_with_lower_links(change);
     carry_over(change, &mut links, &hooked, &in_ovs);
     assign_masters(change, &mut links, &hooked, &in_ovs);
@@ -85,7 +90,7 @@ pub(super) fn plan<'a>(change: &Change<'a>, ovs: Option<&Ovs>) -> Links<'a> {
 
 /// Returns the link of an interface that comes up. It keeps its running state, unless it has to be
 /// created again.
-fn configured(change: &Change<'_>, name: &str) -> Option<Link> {
+fn configured_link(change: &Change<'_>, name: &str) -> Option<Link> {
     let running = change.running.link(name);
     let (kind, parent, vlan) = match *change.next.up.get(name)? {
         Kind::Existing => (running?.kind.as_deref(), None, None),
@@ -94,12 +99,13 @@ fn configured(change: &Change<'_>, name: &str) -> Option<Link> {
         Kind::Vlan { parent, id } => (Some("vlan"), Some(parent), Some(id)),
         Kind::Virtual { kind, peer } => (Some(kind), peer, None),
         // With the userspace datapath, the devices are taps.
-        Kind::Ovs if running.is_some_and(|it| it.kind.as_deref() == Some("tun")) => {
+        Kind::Ovs if running.is_some_and(|link| link.kind.as_deref() == Some("tun")) => {
             (Some("tun"), None, None)
         }
         Kind::Ovs => (Some("openvswitch"), None, None),
         Kind::OvsOnly => return None,
     };
+
     let parent = parent.and_then(|parent| IfaceName::new(parent).ok());
     let same = running.filter(|link| {
         link.kind.as_deref() == kind
@@ -117,7 +123,12 @@ fn configured(change: &Change<'_>, name: &str) -> Option<Link> {
             ..Link::named(IfaceName::new(name).ok()?)
         },
     };
-    if change.next.details(name).is_some_and(|it| it.stays_down) {
+
+    if change
+        .next
+        .details(name)
+        .is_some_and(|details| details.stays_down)
+    {
         set_down(&mut link);
     } else if link.admin_up != Some(true) {
         link.admin_up = Some(true);
@@ -133,12 +144,13 @@ fn set_down(link: &mut Link) {
     }
 }
 
-fn mtu(change: &Change<'_>, links: &Links<'_>, name: &str) -> Option<u32> {
+fn planned_mtu(change: &Change<'_>, links: &Links<'_>, name: &str) -> Option<u32> {
     let running = links.mtu(name);
     let from_options = mtu_from_options(change, links, name, running);
     let Some(&from_hook) = change.next.hooked_mtus.get(name) else {
         return from_options;
     };
+
     // ifupdown2 overrides a `pre-up` command, but not a `post-up` command.
     let is_applied = change.current.hooked_mtus.get(name) == Some(&from_hook);
     if is_applied && running == from_options {
@@ -155,17 +167,20 @@ fn mtu_from_options(
     running: Option<u32>,
 ) -> Option<u32> {
     let (stanza, details) = (change.next.stanza(name), change.next.details(name));
-    if details.is_some() && stanza.is_some_and(|it| it.is_ovs) {
-        let mtu = change.setting(name, |it| it.ovs.mtu_bytes, running);
+    if details.is_some() && stanza.is_some_and(|stanza| stanza.is_ovs) {
+        let mtu = change.setting(name, |details| details.ovs.mtu_bytes, running);
         return mtu.or(Some(DEFAULT_MTU));
     }
-    let declared = stanza.and_then(|it| it.mtu_bytes);
+
+    let declared = stanza.and_then(|stanza| stanza.mtu_bytes);
     let was_declared = change
         .current
         .stanza(name)
-        .is_some_and(|it| it.mtu_bytes.is_some());
+        .is_some_and(|stanza| stanza.mtu_bytes.is_some());
     let unchanged = running.filter(|_| !was_declared);
-    let is_scripted = details.is_some_and(|it| it.hooks.has_unknown || it.is_dynamic_v4);
+    let is_scripted =
+        details.is_some_and(|details| details.hooks.has_unknown || details.is_dynamic_v4);
+
     let kept = match *change.next.up.get(name)? {
         Kind::Vlan { parent, .. } => {
             let Some(limit) = links.mtu(parent) else {
@@ -197,15 +212,17 @@ fn is_ethernet_card(link: &Link) -> bool {
 }
 
 fn pass_mtu_to_ports(change: &Change<'_>, links: &mut Links<'_>, name: &str, mtu: Option<u32>) {
-    let running = |name: &str| change.running.link(name).and_then(|link| link.mtu_bytes);
-    let ovs_mtu = change.next.details(name).and_then(|it| it.ovs.mtu_bytes);
+    let ovs_mtu = change
+        .next
+        .details(name)
+        .and_then(|details| details.ovs.mtu_bytes);
     for port in change.next.ports(name) {
         match change.next.up.get(name) {
             Some(Kind::Bond) => {
                 // A reload gives a port its own `mtu` if the bond's does not change.
-                let has_own = links.mtu(port) == running(port)
+                let has_own = links.mtu(port) == change.running.mtu(port)
                     && change.running.master(port) == Some(name)
-                    && running(name) == mtu;
+                    && change.running.mtu(name) == mtu;
                 if !has_own {
                     links.set_mtu(port, mtu);
                 }
@@ -246,20 +263,25 @@ fn carry_over<'a>(
         if change.next.up.contains_key(name) || change.current.creates(name) {
             continue;
         }
+
         let ovs_port = running.ovs_ports.get(name);
         let stays = match link.kind.as_deref() {
             _ if ovs_port.is_some_and(|port| is_ovs_device(port)) => in_ovs.ports.contains(name),
             _ if hooked.contains(name) => true,
             None => true,
             Some("bridge") => {
-                let mut ports = running.ports(name).iter().filter_map(|it| running.link(it));
+                let mut ports = running
+                    .ports(name)
+                    .iter()
+                    .filter_map(|port| running.link(port));
                 on_demand.contains(name) || !(name.starts_with("vmbr") || ports.any(is_uplink))
             }
             Some("vlan") => running
                 .master(name)
-                .is_some_and(|it| on_demand.contains(it)),
+                .is_some_and(|master| on_demand.contains(master)),
             Some(_) => !is_uplink(link),
         };
+
         if stays {
             let mut link = link.clone();
             if change.current.up.contains_key(name) && name != "lo" && !hooked.contains(name) {
@@ -268,13 +290,21 @@ fn carry_over<'a>(
             links.by_name.insert(name, link);
         }
     }
-    // The kernel deletes a device together with its parent or peer.
-    let is_orphan = |link: &Link| {
-        let parent = link.link.as_ref().map(IfaceName::as_str);
-        parent.is_some_and(|it| running.link(it).is_some() && links.get(it).is_none())
-    };
-    let orphans = links.by_name.iter().filter(|(_, link)| is_orphan(link));
-    let orphans: Vec<&str> = orphans.map(|(name, _)| *name).collect();
+
+    remove_orphans(change, links);
+}
+
+/// The kernel deletes a device together with its parent or peer.
+fn remove_orphans(change: &Change<'_>, links: &mut Links<'_>) {
+    let mut orphans = Vec::new();
+    for (&name, link) in &links.by_name {
+        if let Some(parent) = &link.link
+            && change.running.link(parent.as_str()).is_some()
+            && links.get(parent.as_str()).is_none()
+        {
+            orphans.push(name);
+        }
+    }
     for name in orphans {
         links.by_name.remove(name);
     }
@@ -283,38 +313,62 @@ fn carry_over<'a>(
 /// Returns the bridges such as `vmbr0v30`, which Proxmox VE creates for tagged guests, whose base
 /// bridge and ports do not change.
 fn on_demand_bridges<'a>(change: &Change<'a>, links: &Links<'a>) -> BTreeSet<&'a str> {
+    let mut bases: BTreeSet<&str> = change.next.order.iter().copied().collect();
+    bases.retain(|name| is_unchanged_base(change, links, name));
+
+    let mut bridges = BTreeSet::new();
+    for &name in change.running.links.keys() {
+        let Some((base, tag)) = name.rsplit_once('v') else {
+            continue;
+        };
+        if bases.contains(base)
+            && tag.parse::<u16>().is_ok()
+            && !change.current.creates(name)
+            && !change
+                .running
+                .ports(name)
+                .iter()
+                .any(|port| is_taken_or_removed(change, port))
+        {
+            bridges.insert(name);
+        }
+    }
+    bridges
+}
+
+/// Whether `name` is a bridge that is not VLAN-aware, and keeps its uplinks and all MTUs.
+fn is_unchanged_base(change: &Change<'_>, links: &Links<'_>, name: &str) -> bool {
     let (next, running) = (&change.next, change.running);
-    let keeps_mtu = |name: &str| {
-        running
-            .link(name)
-            .is_some_and(|it| it.mtu_bytes == links.mtu(name))
-    };
-    let is_unchanged = |base: &&str| {
-        let ports = running.ports(base).iter().copied();
-        let mut uplinks = ports.filter(|port| running.link(port).is_some_and(is_uplink));
-        let was_aware = running.link(base).and_then(|link| link.vlan_filtering);
-        next.up.get(base) == Some(&Kind::Bridge)
-            && keeps_mtu(base)
-            && change.strict_setting(base, |it| it.vlan_aware, was_aware) != Some(true)
-            && uplinks.all(|port| next.masters.get(port) == Some(base))
-            && (next.ports(base).iter())
-                .all(|port| running.master(port) == Some(*base) && keeps_mtu(port))
-    };
-    let bases: BTreeSet<&str> = next.order.iter().copied().filter(is_unchanged).collect();
-    let is_taken = |port: &&str| {
-        next.masters.contains_key(port) || (change.current.creates(port) && !next.creates(port))
-    };
-    let names = running.links.keys().copied();
-    names
-        .filter(|name| {
-            let is_named_so = name
-                .rsplit_once('v')
-                .is_some_and(|(base, tag)| bases.contains(base) && tag.parse::<u16>().is_ok());
-            is_named_so
-                && !change.current.creates(name)
-                && !running.ports(name).iter().any(is_taken)
-        })
-        .collect()
+    if !next.is_bridge(name) || !keeps_mtu(change, links, name) {
+        return false;
+    }
+
+    let was_aware = running.link(name).and_then(|link| link.vlan_filtering);
+    if change.strict_setting(name, |details| details.vlan_aware, was_aware) == Some(true) {
+        return false;
+    }
+
+    let loses_uplink = running.ports(name).iter().any(|&port| {
+        running.link(port).is_some_and(is_uplink) && next.masters.get(port).copied() != Some(name)
+    });
+    let has_only_unchanged_ports = next
+        .ports(name)
+        .iter()
+        .all(|&port| running.master(port) == Some(name) && keeps_mtu(change, links, port));
+    !loses_uplink && has_only_unchanged_ports
+}
+
+fn keeps_mtu(change: &Change<'_>, links: &Links<'_>, name: &str) -> bool {
+    change
+        .running
+        .link(name)
+        .is_some_and(|link| link.mtu_bytes == links.mtu(name))
+}
+
+/// Whether the change gives the port a master, or deletes it.
+fn is_taken_or_removed(change: &Change<'_>, port: &str) -> bool {
+    change.next.masters.contains_key(port)
+        || (change.current.creates(port) && !change.next.creates(port))
 }
 
 fn assign_masters<'a>(
@@ -338,6 +392,7 @@ fn assign_masters<'a>(
             None if before == Some(OVS_DATAPATH) && !change.running.ovs_ports.is_empty() => None,
             None => before.filter(|master| stays_port(change, links, hooked, name, master)),
         };
+
         let has_left = before.is_some() && master.is_none();
         if has_left && is_guest_interface(name) {
             links.by_name.remove(name);
@@ -369,27 +424,24 @@ fn stays_port(
     }
     !change.next.creates(master)
         || hooked.contains(port)
-        || change
-            .next
-            .details(master)
-            .is_some_and(|it| it.hooks.has_unknown)
+        || change.next.runs_script(master)
         || !links.get(port).is_some_and(is_uplink)
 }
 
 /// Derives the carriers of virtual links from those of the links below them.
 pub(super) fn derive_carriers<'a>(change: &Change<'a>, links: &mut Links<'a>) {
-    let carried = |kind: &'static str| {
-        let all = change.running.links.iter();
-        all.filter(move |(_, link)| link.kind.as_deref() == Some(kind))
-            .map(|(name, _)| name)
-            .filter(|name| !change.next.up.contains_key(*name))
-    };
-    let configured = change
-        .next
-        .order
-        .iter()
-        .filter(|it| change.next.creates(it));
-    for name in configured.chain(carried("vlan")).chain(carried("bridge")) {
+    // Lower links come first: the configured ones, then the other VLANs, then the other bridges.
+    let mut names = change.next.order.clone();
+    names.retain(|name| change.next.creates(name));
+    for kind in ["vlan", "bridge"] {
+        for (&name, link) in &change.running.links {
+            if link.kind.as_deref() == Some(kind) && !change.next.up.contains_key(name) {
+                names.push(name);
+            }
+        }
+    }
+
+    for name in names {
         let Some(link) = links.get(name).filter(|link| link.admin_up == Some(true)) else {
             continue;
         };
@@ -401,6 +453,7 @@ pub(super) fn derive_carriers<'a>(change: &Change<'a>, links: &mut Links<'a>) {
         if is_undisturbed(change, links, link, &lower) {
             continue;
         }
+
         let carrier = derived_carrier(links, link, &lower);
         if let Some(link) = links.by_name.get_mut(name) {
             link.carrier = carrier;
@@ -422,7 +475,8 @@ fn is_undisturbed(change: &Change<'_>, links: &Links<'_>, link: &Link, lower: &[
             .link(name)
             .is_some_and(|before| before.bond == link.bond)
         && (link.vlan.is_some() || has_same_ports())
-        && (lower.iter()).all(|it| running.link(it).map(carrier) == links.get(it).map(carrier))
+        && (lower.iter())
+            .all(|below| running.link(below).map(carrier) == links.get(below).map(carrier))
 }
 
 fn derived_carrier(links: &Links<'_>, link: &Link, lower: &[&str]) -> Option<bool> {
@@ -436,12 +490,21 @@ fn derived_carrier(links: &Links<'_>, link: &Link, lower: &[&str]) -> Option<boo
         _ => return Some(true),
     };
     let needed = usize::try_from(needed).ok()?;
-    let count = |carrier| {
-        lower
-            .iter()
-            .filter(|it| links.carrier(it) == carrier)
-            .count()
-    };
-    let up = count(Some(true));
-    (up >= needed || up + count(None) < needed).then_some(up >= needed)
+
+    let (mut up, mut unknown) = (0_usize, 0_usize);
+    for name in lower {
+        match links.carrier(name) {
+            Some(true) => up += 1,
+            Some(false) => {}
+            None => unknown += 1,
+        }
+    }
+
+    if up >= needed {
+        Some(true)
+    } else if up + unknown < needed {
+        Some(false)
+    } else {
+        None
+    }
 }

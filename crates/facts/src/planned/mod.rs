@@ -17,6 +17,7 @@ mod running;
 #[cfg(test)]
 mod tests;
 
+use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::doubts::{Doubt, DoubtKind};
@@ -64,9 +65,10 @@ pub fn plan(
     current: &Configuration,
     running: &Running<'_>,
 ) -> Option<Planned> {
-    if !describes(next, running) && !describes(current, running) {
+    if !describes_node(next, running) && !describes_node(current, running) {
         return None;
     }
+
     let index = Index::new(running);
     let change = Change {
         next: Files::new(next, &index),
@@ -76,6 +78,7 @@ pub fn plan(
     if !change.next.is_predictable {
         return None;
     }
+
     let ovs = ovs::plan(&change, running.ovs);
     let mut links = links::plan(&change, ovs.as_ref());
     addresses::assign(&change, &mut links);
@@ -85,6 +88,7 @@ pub fn plan(
     let bridges = bridges::plan(&change, &mut links)?;
     let routes = routes::plan(&change, &links, running.routes);
     let doubts = doubts::find(&change, &links, &bonds);
+
     let names = running.links.iter().map(|link| link.name.as_str());
     let missing_ports = change.next.missing_ports.iter();
     Some(Planned {
@@ -101,16 +105,19 @@ pub fn plan(
 }
 
 /// Whether the files have a running global address, bond or bridge.
-fn describes(configuration: &Configuration, running: &Running<'_>) -> bool {
-    let interfaces = configuration.interfaces.iter();
-    let declared: BTreeSet<_> = interfaces.clone().flat_map(|it| &it.addresses).collect();
-    let masters: BTreeSet<&str> = interfaces
-        .filter(|it| it.bond.is_some() || it.bridge.is_some() || it.is_ovs)
-        .map(|it| it.name.as_str())
-        .collect();
+fn describes_node(configuration: &Configuration, running: &Running<'_>) -> bool {
+    let mut declared: BTreeSet<IpAddr> = BTreeSet::new();
+    let mut masters = BTreeSet::new();
+    for interface in &configuration.interfaces {
+        declared.extend(interface.addresses.iter().copied());
+        if interface.bond.is_some() || interface.bridge.is_some() || interface.is_ovs {
+            masters.insert(interface.name.as_str());
+        }
+    }
+
     running.links.iter().any(|link| {
         (link.kind.is_some() && masters.contains(link.name.as_str()))
-            || addresses::global(link).any(|it| declared.contains(&it.address))
+            || addresses::global(link).any(|own| declared.contains(&own.address))
     })
 }
 

@@ -9,7 +9,7 @@ use super::Change;
 use super::addresses::{global, network};
 use super::files::{Files, Kind};
 use super::links::Links;
-use crate::interfaces::ConfRoute;
+use crate::interfaces::{ConfRoute, Interface};
 use crate::link::Link;
 use crate::name::IfaceName;
 use crate::routes::{Lookup, NextHop, Route, RouteOrigin, Routes};
@@ -38,7 +38,7 @@ impl<'a> Networks<'a> {
     fn has(&self, interface: &str, network: IpNet) -> bool {
         self.interfaces
             .get(&network)
-            .is_some_and(|it| it.contains(interface))
+            .is_some_and(|names| names.contains(interface))
     }
 
     fn reaches(&self, interface: &str, address: IpAddr) -> bool {
@@ -56,15 +56,15 @@ fn prefixes(address: IpAddr) -> impl Iterator<Item = IpNet> {
 }
 
 /// A route with one next hop.
-type Key = (IpNet, u32, NextHop);
+type RouteKey = (IpNet, u32, NextHop);
 
 struct Planner<'a> {
     change: &'a Change<'a>,
     links: &'a Links<'a>,
     before: Networks<'a>,
     after: Networks<'a>,
-    declared: BTreeSet<Key>,
-    was_declared: BTreeSet<Key>,
+    declared: BTreeSet<RouteKey>,
+    was_declared: BTreeSet<RouteKey>,
     /// The destinations and metrics of the declared routes.
     slots: BTreeSet<(IpNet, u32)>,
 }
@@ -72,10 +72,10 @@ struct Planner<'a> {
 pub(super) fn plan(change: &Change<'_>, links: &Links<'_>, running: Option<&Routes>) -> Routes {
     let before = Networks::new(change.running.links.values().copied());
     let after = Networks::new(links.by_name.values());
-    let new = declared(change, &change.next, &after);
+    let new = declared_routes(change, &change.next, &after);
     let planner = Planner {
         declared: new.iter().cloned().collect(),
-        was_declared: declared(change, &change.current, &before)
+        was_declared: declared_routes(change, &change.current, &before)
             .into_iter()
             .collect(),
         slots: new
@@ -87,24 +87,28 @@ pub(super) fn plan(change: &Change<'_>, links: &Links<'_>, running: Option<&Rout
         before,
         after,
     };
+
     let mut routes = running.cloned().unwrap_or_default();
-    routes.lookups = planner.lookups(&routes);
+    routes.lookups = planner.unexplained_lookups(&routes);
     routes.table.retain_mut(|route| {
         let discards = route.next_hops.is_empty();
         let hops = route
             .next_hops
             .iter()
-            .filter(|hop| planner.keeps(route, hop));
+            .filter(|hop| planner.keeps_hop(route, hop));
         route.next_hops = hops.cloned().collect();
         discards || !route.next_hops.is_empty()
     });
-    planner.add_connected(
+    planner.add_connected_routes(
         &mut routes.table,
-        running.is_some_and(|it| !it.table.is_empty()),
+        running.is_some_and(|routes| !routes.table.is_empty()),
     );
+
     // The kernel refuses a second route with the same destination and metric.
     let table = routes.table.iter();
-    let mut taken: BTreeSet<_> = table.map(|it| (it.destination, it.metric)).collect();
+    let mut taken: BTreeSet<_> = table
+        .map(|route| (route.destination, route.metric))
+        .collect();
     for (destination, metric, hop) in new {
         if planner.is_up(&hop.interface) && taken.insert((destination, metric)) {
             routes.table.push(Route {
@@ -115,6 +119,7 @@ pub(super) fn plan(change: &Change<'_>, links: &Links<'_>, running: Option<&Rout
             });
         }
     }
+
     routes
         .neighbours
         .retain(|entry| planner.is_up(&entry.interface));
@@ -122,62 +127,78 @@ pub(super) fn plan(change: &Change<'_>, links: &Links<'_>, running: Option<&Rout
 }
 
 /// Returns the routes of the `gateway` options and hooks that the kernel accepts.
-fn declared(change: &Change<'_>, files: &Files<'_>, networks: &Networks<'_>) -> Vec<Key> {
+fn declared_routes(
+    change: &Change<'_>,
+    files: &Files<'_>,
+    networks: &Networks<'_>,
+) -> Vec<RouteKey> {
     let mut routes = Vec::new();
     let mut direct = Networks::default();
     for &(own, interface) in &files.applied {
-        let details = interface.details.as_deref();
-        let metrics = details.into_iter().flat_map(|it| &it.gateway_metrics);
-        let metrics: BTreeMap<IpAddr, u32> = metrics.copied().collect();
         // The gateway of a VRF goes to another table, and a port gets none.
-        let gateways = interface
-            .gateways
-            .iter()
-            .filter(|_| !files.masters.contains_key(own));
-        let defaults = gateways.filter_map(|&gateway| {
-            Some(ConfRoute {
-                destination: prefixes(gateway).last()?,
-                gateway: Some(gateway),
-                interface: None,
-                metric: metrics.get(&gateway).copied(),
-                is_onlink: true,
-            })
-        });
-        routes.extend(defaults.filter_map(|route| key(&route, own)));
-        for route in details.into_iter().flat_map(|it| &it.hooks.routes) {
+        if !files.masters.contains_key(own) {
+            for &gateway in &interface.gateways {
+                routes.extend(
+                    default_route(interface, gateway).and_then(|route| route_key(&route, own)),
+                );
+            }
+        }
+
+        let Some(details) = &interface.details else {
+            continue;
+        };
+        for route in &details.hooks.routes {
             let named = route
                 .interface
                 .as_deref()
-                .map(|it| change.running.resolve(it));
-            let name = match (named, route.gateway) {
-                (Some(name), None) => {
+                .map(|name| change.running.resolve(name));
+            let Some(gateway) = route.gateway else {
+                if let Some(name) = named {
                     direct
                         .interfaces
                         .entry(route.destination)
                         .or_default()
                         .insert(name);
-                    Some(name)
+                    routes.extend(route_key(route, name));
                 }
-                (_, Some(gateway)) => {
-                    let name = named.unwrap_or(own);
-                    let is_link_local =
-                        matches!(gateway, IpAddr::V6(it) if it.is_unicast_link_local());
-                    let is_reached = route.is_onlink
-                        || is_link_local
-                        || networks.reaches(name, gateway)
-                        || direct.reaches(name, gateway);
-                    let other = || networks.interface_for(gateway).filter(|_| named.is_none());
-                    is_reached.then_some(name).or_else(other)
-                }
-                (None, None) => None,
+                continue;
             };
-            routes.extend(name.and_then(|name| key(route, name)));
+
+            let name = named.unwrap_or(own);
+            let is_link_local = matches!(gateway, IpAddr::V6(v6) if v6.is_unicast_link_local());
+            let is_reached = route.is_onlink
+                || is_link_local
+                || networks.reaches(name, gateway)
+                || direct.reaches(name, gateway);
+            if is_reached {
+                routes.extend(route_key(route, name));
+            } else if named.is_none()
+                && let Some(other) = networks.interface_for(gateway)
+            {
+                routes.extend(route_key(route, other));
+            }
         }
     }
     routes
 }
 
-fn key(route: &ConfRoute, interface: &str) -> Option<Key> {
+/// Returns the route that a `gateway` option of the interface creates.
+fn default_route(interface: &Interface, gateway: IpAddr) -> Option<ConfRoute> {
+    let mut metrics = interface
+        .details
+        .iter()
+        .flat_map(|details| &details.gateway_metrics);
+    let last_metric = metrics.rfind(|(address, _)| *address == gateway);
+    Some(ConfRoute {
+        destination: prefixes(gateway).last()?,
+        gateway: Some(gateway),
+        interface: None,
+        metric: last_metric.map(|(_, metric)| *metric),
+        is_onlink: true,
+    })
+}
+
+fn route_key(route: &ConfRoute, interface: &str) -> Option<RouteKey> {
     let default_metric = if route.destination.addr().is_ipv6() {
         1024
     } else {
@@ -202,7 +223,7 @@ impl Planner<'_> {
     }
 
     /// Whether a next hop of a running route stays.
-    fn keeps(&self, route: &Route, hop: &NextHop) -> bool {
+    fn keeps_hop(&self, route: &Route, hop: &NextHop) -> bool {
         let (name, destination) = (hop.interface.as_str(), route.destination);
         let is_v6 = destination.addr().is_ipv6();
         let key = (destination, route.metric, hop.clone());
@@ -218,12 +239,13 @@ impl Planner<'_> {
         if hop.gateway.is_none() && self.before.has(name, destination) {
             return self.after.has(name, destination);
         }
+
         let next = &self.change.next;
-        let is_dynamic = next.details(name).is_some_and(|it| {
+        let is_dynamic = next.details(name).is_some_and(|details| {
             if is_v6 {
-                it.is_dynamic_v6
+                details.is_dynamic_v6
             } else {
-                it.is_dynamic_v4
+                details.is_dynamic_v4
             }
         });
         match route.origin {
@@ -234,16 +256,9 @@ impl Planner<'_> {
             _ => {
                 destination.prefix_len() > 0
                     || !next.up.contains_key(name)
-                    || self.is_scripted(name)
+                    || next.runs_script(name)
             }
         }
-    }
-
-    fn is_scripted(&self, name: &str) -> bool {
-        self.change
-            .next
-            .details(name)
-            .is_some_and(|it| it.hooks.has_unknown)
     }
 
     /// Whether the interface keeps the master and the addresses that a next hop rests on.
@@ -260,16 +275,18 @@ impl Planner<'_> {
             && !loses_gateway
     }
 
+    fn is_vrf(&self, name: &str) -> bool {
+        matches!(
+            self.change.next.up.get(name),
+            Some(Kind::Virtual { kind: "vrf", .. })
+        )
+    }
+
     /// Adds the routes of the new addresses, or of all if the running table is not known.
-    fn add_connected(&self, table: &mut Vec<Route>, is_known: bool) {
-        let is_vrf = |name: &str| {
-            matches!(
-                self.change.next.up.get(name),
-                Some(Kind::Virtual { kind: "vrf", .. })
-            )
-        };
+    fn add_connected_routes(&self, table: &mut Vec<Route>, is_known: bool) {
         let addresses = self.links.by_name.values().flat_map(global);
-        let peers: BTreeSet<IpAddr> = addresses.filter_map(|it| it.peer).collect();
+        let peers: BTreeSet<IpAddr> = addresses.filter_map(|address| address.peer).collect();
+
         for (&destination, names) in &self.after.interfaces {
             let is_v6 = destination.addr().is_ipv6();
             for link in names.iter().filter_map(|name| self.links.get(name)) {
@@ -284,8 +301,8 @@ impl Planner<'_> {
                             && !peers.contains(&destination.addr())));
                 if (is_known && is_running)
                     || is_local
-                    || is_vrf(name)
-                    || master.is_some_and(is_vrf)
+                    || self.is_vrf(name)
+                    || master.is_some_and(|master| self.is_vrf(master))
                 {
                     continue;
                 }
@@ -304,7 +321,11 @@ impl Planner<'_> {
 
     /// Returns the running lookups that the running table does not explain, unless the change
     /// touches their interface.
-    fn lookups(&self, running: &Routes) -> Vec<Lookup> {
+    fn unexplained_lookups(&self, running: &Routes) -> Vec<Lookup> {
+        if running.table.is_empty() {
+            return Vec::new();
+        }
+
         let mut best: BTreeMap<IpNet, &Route> = BTreeMap::new();
         for route in &running.table {
             let known = best.entry(route.destination).or_insert(route);
@@ -312,34 +333,30 @@ impl Planner<'_> {
                 *known = route;
             }
         }
+
         let mut untouched = BTreeMap::new();
         let mut lookups = Vec::new();
-        for lookup in running.lookups.iter().filter(|_| !best.is_empty()) {
-            // The table does not have the node's own addresses, whose interface is `lo`.
-            let Some(hop) = lookup
-                .next_hop
-                .as_ref()
-                .filter(|it| it.interface.as_str() != "lo")
-            else {
+        for lookup in &running.lookups {
+            let Some(hop) = &lookup.next_hop else {
                 continue;
             };
             let name = hop.interface.as_str();
-            if !*untouched
-                .entry(name)
-                .or_insert_with(|| self.is_untouched(name))
-            {
+            // The table does not have the node's own addresses, whose interface is `lo`.
+            if name == "lo" {
                 continue;
             }
-            let differs = |address: &IpAddr| {
+            let is_untouched = *untouched
+                .entry(name)
+                .or_insert_with(|| self.is_untouched(name));
+            if !is_untouched {
+                continue;
+            }
+
+            let mut destinations = lookup.destinations.clone();
+            destinations.retain(|address| {
                 let route = prefixes(*address).find_map(|network| best.get(&network));
                 route.is_none_or(|route| !route.next_hops.contains(hop))
-            };
-            let destinations: Vec<_> = lookup
-                .destinations
-                .iter()
-                .copied()
-                .filter(differs)
-                .collect();
+            });
             if !destinations.is_empty() {
                 lookups.push(Lookup {
                     destinations,
@@ -357,8 +374,8 @@ impl Planner<'_> {
         };
         let [next, current] = [&self.change.next, &self.change.current].map(|files| {
             (
-                files.details(name).map(|it| &it.hooks),
-                files.stanza(name).map(|it| &it.gateways),
+                files.details(name).map(|details| &details.hooks),
+                files.stanza(name).map(|stanza| &stanza.gateways),
             )
         });
         (before.admin_up, &before.master) == (after.admin_up, &after.master)

@@ -35,8 +35,11 @@ impl<'a> Index<'a> {
                 index.ports.entry(master.as_str()).or_default().push(name);
             }
         }
-        let bonds = running.bonds.iter().map(|bond| (bond.name.as_str(), bond));
-        index.bonds.extend(bonds);
+
+        for bond in running.bonds {
+            index.bonds.insert(bond.name.as_str(), bond);
+        }
+
         for bridge in running.bridges {
             if let Some(name) = &bridge.name {
                 index.bridges.insert(name.as_str(), bridge);
@@ -44,14 +47,21 @@ impl<'a> Index<'a> {
                 index.bridge_ports.extend(ports);
             }
         }
-        let ovs_bridges = running.ovs.into_iter().flat_map(|ovs| &ovs.bridges);
-        let ovs_ports = ovs_bridges.flat_map(|bridge| &bridge.ports);
-        let ovs_ports = ovs_ports.filter_map(|port| Some((port.name.as_deref()?, port)));
-        index.ovs_ports.extend(ovs_ports);
-        let table = running.routes.into_iter().flat_map(|routes| &routes.table);
-        let learnt = table.filter(|route| route.origin == RouteOrigin::Daemon);
-        let hops = learnt.flat_map(|route| &route.next_hops);
-        index.routed.extend(hops.map(|hop| hop.interface.as_str()));
+
+        for bridge in running.ovs.into_iter().flat_map(|ovs| &ovs.bridges) {
+            for port in &bridge.ports {
+                if let Some(name) = port.name.as_deref() {
+                    index.ovs_ports.insert(name, port);
+                }
+            }
+        }
+
+        for route in running.routes.into_iter().flat_map(|routes| &routes.table) {
+            if route.origin == RouteOrigin::Daemon {
+                let interfaces = route.next_hops.iter().map(|hop| hop.interface.as_str());
+                index.routed.extend(interfaces);
+            }
+        }
         index
     }
 
@@ -61,6 +71,10 @@ impl<'a> Index<'a> {
 
     pub(super) fn master(&self, name: &str) -> Option<&'a str> {
         self.link(name)?.master.as_ref().map(IfaceName::as_str)
+    }
+
+    pub(super) fn mtu(&self, name: &str) -> Option<u32> {
+        self.link(name)?.mtu_bytes
     }
 
     pub(super) fn ports(&self, master: &str) -> &[&'a str] {
@@ -73,13 +87,16 @@ impl<'a> Index<'a> {
         if self.links.contains_key(name) {
             return name;
         }
-        let vlan = || {
-            let (parent, id) = name.split_once('.')?;
-            let link = self.link(&format!("{}.{id}", self.altnames.get(parent)?))?;
-            Some(link.name.as_str())
-        };
-        let altname = self.altnames.get(name).copied();
-        altname.or_else(vlan).unwrap_or(name)
+        if let Some(kernel_name) = self.altnames.get(name).copied() {
+            return kernel_name;
+        }
+        self.vlan_of_altname(name).unwrap_or(name)
+    }
+
+    fn vlan_of_altname(&self, name: &str) -> Option<&'a str> {
+        let (parent, id) = name.split_once('.')?;
+        let link = self.link(&format!("{}.{id}", self.altnames.get(parent)?))?;
+        Some(link.name.as_str())
     }
 }
 
