@@ -103,6 +103,13 @@ pub struct UnitFile {
     pub triggers: Option<String>,
 }
 
+impl UnitFile {
+    /// Returns the units that start together with this one.
+    fn pulled_in(&self) -> impl Iterator<Item = &str> {
+        self.wants.iter().chain(&self.requires).map(String::as_str)
+    }
+}
+
 /// Returns whether a node's network, cluster, storage or guests can depend on this unit.
 pub fn is_essential(unit: &str) -> bool {
     let families = [
@@ -145,28 +152,35 @@ impl Units {
         let failing = failing(files);
         let mut started: BTreeMap<&str, &UnitFile> = BTreeMap::new();
         let mut unread = BTreeSet::new();
-        let mut ahead = vec![target];
-        while let Some(name) = ahead.pop() {
+        let mut queue = vec![target];
+        while let Some(name) = queue.pop() {
             match files.get(name).filter(|_| !failing.contains_key(name)) {
                 Some(Unit::Loaded(file)) if !started.contains_key(name) => {
                     started.insert(name, &**file);
-                    ahead.extend(file.wants.iter().chain(&file.requires).map(String::as_str));
+                    queue.extend(file.pulled_in());
                 }
-                Some(Unit::Unread) => drop(unread.insert(name.to_owned())),
+                Some(Unit::Unread) => {
+                    unread.insert(name.to_owned());
+                }
                 _ => {}
             }
         }
         // The root file system is mounted before systemd starts.
         started.remove("-.mount");
-        let start = |name: &str| match failing.get(name) {
-            Some(why) => why.clone(),
-            None if started.contains_key(name) => UnitStart::Starts,
-            None => UnitStart::NotEnabled,
-        };
-        let at_boot = watched.iter().map(|(name, it)| (name.clone(), start(it)));
+
+        let mut at_boot = BTreeMap::new();
+        for (name, unit) in watched {
+            let start = match failing.get(unit.as_str()) {
+                Some(why) => why.clone(),
+                None if started.contains_key(unit.as_str()) => UnitStart::Starts,
+                None => UnitStart::NotEnabled,
+            };
+            at_boot.insert(name.clone(), start);
+        }
+
         Self {
-            at_boot: at_boot.collect(),
-            cycles: cycles(order(&started)),
+            at_boot,
+            cycles: cycles(start_order(&started)),
             unread: unread.into_iter().collect(),
         }
     }
@@ -176,9 +190,9 @@ fn kind_of(name: &str) -> &str {
     name.rsplit('.').next().unwrap_or_default()
 }
 
-/// Returns the units that cannot start, whoever asks for them.
-fn failing(files: &Files) -> BTreeMap<&str, UnitStart> {
-    let own_fault = |name: &str, unit: &Unit| match (unit, kind_of(name)) {
+/// Returns why a unit cannot start, leaving its requirements aside.
+fn own_fault(name: &str, unit: &Unit) -> Option<UnitStart> {
+    match (unit, kind_of(name)) {
         (Unit::Masked, _) => Some(UnitStart::Masked),
         // Units of these kinds exist without a file.
         (Unit::NotFound, "device" | "mount" | "scope" | "slice" | "swap") => None,
@@ -189,20 +203,29 @@ fn failing(files: &Files) -> BTreeMap<&str, UnitStart> {
             _ => None,
         },
         (Unit::Loaded(_) | Unit::Unread, _) => None,
-    };
-    let all = files.iter();
-    let mut failing: BTreeMap<&str, UnitStart> = all
-        .filter_map(|(name, unit)| Some((name.as_str(), own_fault(name, unit)?)))
-        .collect();
+    }
+}
+
+/// Returns the units that cannot start, whoever asks for them.
+fn failing(files: &Files) -> BTreeMap<&str, UnitStart> {
+    let mut failing: BTreeMap<&str, UnitStart> = BTreeMap::new();
+    for (name, unit) in files {
+        if let Some(fault) = own_fault(name, unit) {
+            failing.insert(name.as_str(), fault);
+        }
+    }
+
+    // A failure spreads to the units that require the failing one.
     loop {
         let known = failing.len();
         for (name, unit) in files {
             if let Unit::Loaded(file) = unit
                 && let Some(by) =
-                    (file.requires.iter()).find(|it| failing.contains_key(it.as_str()))
+                    (file.requires.iter()).find(|required| failing.contains_key(required.as_str()))
             {
-                let blocked = || UnitStart::Blocked(by.clone());
-                failing.entry(name).or_insert_with(blocked);
+                failing
+                    .entry(name)
+                    .or_insert_with(|| UnitStart::Blocked(by.clone()));
             }
         }
         if failing.len() == known {
@@ -213,7 +236,7 @@ fn failing(files: &Files) -> BTreeMap<&str, UnitStart> {
 
 /// Returns the units that systemd orders before and after this one by default.
 fn default_order(name: &str, file: &UnitFile) -> (&'static [&'static str], Option<&'static str>) {
-    let has = |option: &str| file.mount_options.iter().any(|it| it == option);
+    let has = |option: &str| file.mount_options.iter().any(|set| set == option);
     let is_remote = NETWORK_FILE_SYSTEMS.contains(&file.kind.trim_start_matches("fuse."));
     match kind_of(name) {
         _ if file.no_default_dependencies => (&[], None),
@@ -238,78 +261,121 @@ fn default_order(name: &str, file: &UnitFile) -> (&'static [&'static str], Optio
     }
 }
 
-fn order<'a>(started: &BTreeMap<&'a str, &'a UnitFile>) -> Order<'a> {
-    let mut order: Order<'a> = started.keys().map(|it| (*it, BTreeSet::new())).collect();
-    let add = |order: &mut Order<'a>, late: &str, early: &str| {
-        if let (Some(waits), Some((early, _))) = (order.get_mut(late), started.get_key_value(early))
-            && late != *early
-        {
-            waits.insert(*early);
-        }
+/// Returns the unit that a socket, timer, path or automount starts.
+fn triggered_unit(name: &str, file: &UnitFile) -> Option<String> {
+    let stem = name.rsplit_once('.').map_or(name, |(stem, _)| stem);
+    match kind_of(name) {
+        "socket" | "timer" | "path" => file
+            .triggers
+            .clone()
+            .or_else(|| Some(format!("{stem}.service"))),
+        "automount" => Some(format!("{stem}.mount")),
+        _ => None,
+    }
+}
+
+/// Whether the unit uses a path at or below `mount_point`.
+fn needs_mount(name: &str, file: &UnitFile, mount_point: &str) -> bool {
+    let own = file.mount_point.iter().filter(|_| kind_of(name) == "mount");
+    file.paths
+        .iter()
+        .chain(own)
+        .any(|path| Path::new(path).starts_with(mount_point))
+}
+
+/// Makes `late` wait for `early`, if they differ and both start.
+fn add_wait(order: &mut Order<'_>, late: &str, early: &str) {
+    let Some((&early, _)) = order.get_key_value(early) else {
+        return;
     };
-    let mounts = started.iter().filter(|(name, _)| kind_of(name) == "mount");
-    let mounts =
-        Vec::from_iter(mounts.filter_map(|(name, it)| Some((*name, it.mount_point.as_ref()?))));
-    for (name, file) in started {
-        let (after, before) = default_order(name, file);
-        let stem = name.rsplit_once('.').map_or(*name, |(stem, _)| stem);
-        let triggered = match kind_of(name) {
-            "socket" | "timer" | "path" => {
-                (file.triggers.clone()).or_else(|| Some(format!("{stem}.service")))
-            }
-            "automount" => Some(format!("{stem}.mount")),
-            _ => None,
-        };
-        let own = file.mount_point.iter().filter(|_| kind_of(name) == "mount");
-        let paths = file.paths.iter().chain(own);
-        let is_needed = |at: &String| paths.clone().any(|path| Path::new(path).starts_with(at));
-        let needed = mounts.iter().filter(|(_, at)| is_needed(at));
-        let listed = file.after.iter().map(String::as_str);
-        for early in listed
-            .chain(after.iter().copied())
-            .chain(needed.map(|it| it.0))
+    if late != early
+        && let Some(waits) = order.get_mut(late)
+    {
+        waits.insert(early);
+    }
+}
+
+fn start_order<'a>(started: &BTreeMap<&'a str, &'a UnitFile>) -> Order<'a> {
+    let mut order: Order<'a> = started
+        .keys()
+        .map(|name| (*name, BTreeSet::new()))
+        .collect();
+
+    let mut mounts = Vec::new();
+    for (&name, file) in started {
+        if kind_of(name) == "mount"
+            && let Some(mount_point) = &file.mount_point
         {
-            add(&mut order, name, early);
-        }
-        let listed = file.before.iter().chain(&triggered).map(String::as_str);
-        for late in listed.chain(before) {
-            add(&mut order, late, name);
+            mounts.push((name, mount_point.as_str()));
         }
     }
-    // A target waits for the units that it pulls in, unless they wait for it.
-    let is_default = |name: &str| {
-        started
-            .get(name)
-            .is_some_and(|it| !it.no_default_dependencies)
-    };
-    let is_target = |name: &str| kind_of(name) == "target" && is_default(name);
-    for (target, file) in started.iter().filter(|(name, _)| is_target(name)) {
-        for unit in file.wants.iter().chain(&file.requires).map(String::as_str) {
-            if is_default(unit) && order.get(unit).is_some_and(|it| !it.contains(target)) {
-                add(&mut order, target, unit);
+
+    for (&name, &file) in started {
+        let (default_after, default_before) = default_order(name, file);
+
+        for early in &file.after {
+            add_wait(&mut order, name, early);
+        }
+        for early in default_after {
+            add_wait(&mut order, name, early);
+        }
+        for &(mount, mount_point) in &mounts {
+            if needs_mount(name, file, mount_point) {
+                add_wait(&mut order, name, mount);
             }
         }
+
+        let triggered = triggered_unit(name, file);
+        for late in file.before.iter().chain(&triggered) {
+            add_wait(&mut order, late, name);
+        }
+        if let Some(late) = default_before {
+            add_wait(&mut order, late, name);
+        }
     }
+
+    add_waits_of_targets(&mut order, started);
     order
+}
+
+/// A target waits for the units that it pulls in, unless they wait for it.
+fn add_waits_of_targets(order: &mut Order<'_>, started: &BTreeMap<&str, &UnitFile>) {
+    for (&target, file) in started {
+        if kind_of(target) != "target" || file.no_default_dependencies {
+            continue;
+        }
+        for unit in file.pulled_in() {
+            let has_defaults = started
+                .get(unit)
+                .is_some_and(|file| !file.no_default_dependencies);
+            if has_defaults && order.get(unit).is_some_and(|waits| !waits.contains(target)) {
+                add_wait(order, target, unit);
+            }
+        }
+    }
 }
 
 /// Returns a shortest cycle through each unit that is in one, essential units first.
 fn cycles(mut order: Order<'_>) -> Vec<Vec<String>> {
     // Remove the units that can start in turn. On a healthy node that is all of them.
     loop {
-        let is_ready = |waits: &BTreeSet<&str>| waits.iter().all(|it| !order.contains_key(*it));
-        let ready = order.iter().filter(|(_, waits)| is_ready(waits));
-        let ready = Vec::from_iter(ready.map(|(name, _)| *name));
+        let mut ready = Vec::new();
+        for (&name, waits) in &order {
+            if waits.iter().all(|early| !order.contains_key(*early)) {
+                ready.push(name);
+            }
+        }
         if ready.is_empty() {
             break;
         }
         order.retain(|name, _| ready.binary_search(name).is_err());
     }
+
     let mut names = Vec::from_iter(order.keys().copied());
     names.sort_by_key(|name| (!WATCHED.contains(name), !is_essential(name)));
     let mut cycles: Vec<Vec<String>> = Vec::new();
     for name in names {
-        if cycles.len() < MAX_CYCLES && !cycles.iter().flatten().any(|it| it == name) {
+        if cycles.len() < MAX_CYCLES && !cycles.iter().flatten().any(|member| member == name) {
             cycles.extend(shortest_cycle(&order, name));
         }
     }
@@ -318,17 +384,18 @@ fn cycles(mut order: Order<'_>) -> Vec<Vec<String>> {
 
 fn shortest_cycle<'a>(order: &Order<'a>, first: &'a str) -> Option<Vec<String>> {
     let mut reached_from: BTreeMap<&str, &str> = BTreeMap::new();
-    let mut ahead = VecDeque::from([first]);
-    while let Some(name) = ahead.pop_front() {
+    let mut queue = VecDeque::from([first]);
+    while let Some(name) = queue.pop_front() {
         for next in order.get(name).into_iter().flatten().copied() {
             if next == first {
-                let back = std::iter::successors(Some(name), |it| reached_from.get(it).copied());
+                let back =
+                    std::iter::successors(Some(name), |unit| reached_from.get(unit).copied());
                 let mut cycle = Vec::from_iter(back.map(str::to_owned));
                 cycle.reverse();
                 return Some(cycle);
             }
             reached_from.entry(next).or_insert_with(|| {
-                ahead.push_back(next);
+                queue.push_back(next);
                 name
             });
         }

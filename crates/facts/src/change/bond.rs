@@ -12,8 +12,12 @@ pub(super) fn changes(before: &[Bond], after: &[Bond]) -> Vec<Change> {
     let mut changes = Vec::new();
     for pair in pairs(before, after, |bond| &bond.name) {
         match pair {
-            ItemChange::Came(bond) => changes.push(whole(bond, format!("{} is new", bond.name))),
-            ItemChange::Went(bond) => changes.push(whole(bond, format!("{} is gone", bond.name))),
+            ItemChange::Came(bond) => {
+                changes.push(bond_change(bond, format!("{} is new", bond.name)))
+            }
+            ItemChange::Went(bond) => {
+                changes.push(bond_change(bond, format!("{} is gone", bond.name)))
+            }
             ItemChange::Stayed(was, is) if was != is => changes.extend(changed(was, is)),
             ItemChange::Stayed(..) => {}
         }
@@ -21,7 +25,7 @@ pub(super) fn changes(before: &[Bond], after: &[Bond]) -> Vec<Change> {
     changes
 }
 
-fn whole(bond: &Bond, sentence: String) -> Change {
+fn bond_change(bond: &Bond, sentence: String) -> Change {
     Change::new(Family::Bonds, bond.name.as_str(), sentence)
 }
 
@@ -32,19 +36,22 @@ fn changed(was: &Bond, is: &Bond) -> Option<Change> {
         clauses.push(match is.mii_status {
             Some(MiiStatus::Up) => "is up".to_owned(),
             Some(MiiStatus::Down) => "is down: no port carries traffic".to_owned(),
-            ref other => status_change("status", other.as_ref()),
+            Some(ref status) => format!("status is {status}"),
+            None => "status is unknown".to_owned(),
         });
     }
+
     for pair in pairs(&was.slaves, &is.slaves, |port| &port.name) {
         match pair {
             ItemChange::Came(port) => clauses.push(format!("port {} joined", port.name)),
             ItemChange::Went(port) => clauses.push(format!("port {} left", port.name)),
-            ItemChange::Stayed(was, is) => clauses.extend(port(was, is)),
+            ItemChange::Stayed(was, is) => clauses.extend(port_clauses(was, is)),
         }
     }
     if !clauses.is_empty() {
         clauses.push(ports_up(is));
     }
+
     if was.active_slave != is.active_slave {
         clauses.push(match &is.active_slave {
             Some(port) => format!("{port} is the active port"),
@@ -52,17 +59,18 @@ fn changed(was: &Bond, is: &Bond) -> Option<Change> {
         });
     }
     if was.partner_mac != is.partner_mac {
-        clauses.push(partner(
+        clauses.push(partner_clause(
             "the bond",
             was.partner_mac.as_ref(),
             is.partner_mac.as_ref(),
         ));
     }
+
     let sentence = sentence(is.name.as_str(), &clauses)?;
     Some(Change::new(Family::Bonds, is.name.as_str(), sentence).with(found))
 }
 
-fn port(was: &BondPort, is: &BondPort) -> Vec<String> {
+fn port_clauses(was: &BondPort, is: &BondPort) -> Vec<String> {
     let name = format!("port {}", is.name);
     let mut clauses = Vec::new();
     if was.mii_status != is.mii_status {
@@ -76,39 +84,40 @@ fn port(was: &BondPort, is: &BondPort) -> Vec<String> {
         clauses.push(format!("{name} went down and came back"));
     }
     if was.partner_mac != is.partner_mac {
-        clauses.push(partner(
+        clauses.push(partner_clause(
             &name,
             was.partner_mac.as_ref(),
             is.partner_mac.as_ref(),
         ));
     }
-    let own = |what: &str| format!("{name}: {what}");
+
+    let of_port = |what: &str| format!("{name}: {what}");
     clauses.extend(became(
-        &own("speed"),
+        &of_port("speed"),
         " Mbit/s",
         was.speed_mbps.as_ref(),
         is.speed_mbps.as_ref(),
     ));
     clauses.extend(became(
-        &own("duplex"),
+        &of_port("duplex"),
         "",
         was.duplex.as_ref(),
         is.duplex.as_ref(),
     ));
     clauses.extend(became(
-        &own("aggregator"),
+        &of_port("aggregator"),
         "",
         was.aggregator_id.as_ref(),
         is.aggregator_id.as_ref(),
     ));
     clauses.extend(became(
-        &own("actor churn"),
+        &of_port("actor churn"),
         "",
         was.actor_churn.as_ref(),
         is.actor_churn.as_ref(),
     ));
     clauses.extend(became(
-        &own("partner churn"),
+        &of_port("partner churn"),
         "",
         was.partner_churn.as_ref(),
         is.partner_churn.as_ref(),
@@ -116,15 +125,12 @@ fn port(was: &BondPort, is: &BondPort) -> Vec<String> {
     clauses
 }
 
-fn status_change(what: &str, status: Option<&MiiStatus>) -> String {
-    match status {
-        Some(status) => format!("{what} is {status}"),
-        None => format!("{what} is unknown"),
-    }
-}
-
 /// Describes a change of LACP partner. The kernel prints an all-zero address if none answers.
-fn partner(who: &str, was: Option<&HardwareAddress>, is: Option<&HardwareAddress>) -> String {
+fn partner_clause(
+    who: &str,
+    was: Option<&HardwareAddress>,
+    is: Option<&HardwareAddress>,
+) -> String {
     match (was, is) {
         (_, None) => format!("the LACP partner of {who} is unknown"),
         (_, Some(is)) if is.is_zero() => match was.filter(|was| !was.is_zero()) {
@@ -136,8 +142,7 @@ fn partner(who: &str, was: Option<&HardwareAddress>, is: Option<&HardwareAddress
 }
 
 fn ports_up(bond: &Bond) -> String {
-    let up = |port: &&BondPort| port.mii_status == Some(MiiStatus::Up);
-    let count = bond.slaves.iter().filter(up).count();
+    let count = bond.slaves.iter().filter(|port| port.is_up()).count();
     let all = counted(bond.slaves.len(), "port");
     format!("{count} of {all} up")
 }

@@ -15,7 +15,7 @@ const LEFT_OUT: &[&str] = &["not_members"];
 pub(super) fn changes(before: &Corosync, after: &Corosync) -> Vec<Change> {
     let found = differences(before, after, LEFT_OUT);
     let mut changes = Vec::new();
-    let mut take = |subject: String, clauses: Vec<String>, paths: &[&str]| {
+    let mut add_change = |subject: String, clauses: Vec<String>, paths: &[&str]| {
         if !clauses.is_empty() {
             let own = found
                 .iter()
@@ -25,14 +25,15 @@ pub(super) fn changes(before: &Corosync, after: &Corosync) -> Vec<Change> {
             changes.push(Change::new(Family::Corosync, subject, sentence).with(own));
         }
     };
-    take(
+
+    add_change(
         "membership".to_owned(),
-        membership(before, after),
+        membership_clauses(before, after),
         &["members", "ring_id"],
     );
-    take("quorum".to_owned(), quorum(before, after), QUORUM);
-    for (link, clauses) in links(before, after) {
-        take(
+    add_change("quorum".to_owned(), quorum_clauses(before, after), QUORUM);
+    for (link, clauses) in clauses_by_link(before, after) {
+        add_change(
             format!("link {link}"),
             clauses,
             &[&format!("links[{link}]")],
@@ -51,7 +52,7 @@ const QUORUM: &[&str] = &[
     "qdevice",
 ];
 
-fn membership(before: &Corosync, after: &Corosync) -> Vec<String> {
+fn membership_clauses(before: &Corosync, after: &Corosync) -> Vec<String> {
     let (Some(was), Some(is)) = (&before.members, &after.members) else {
         return Vec::new();
     };
@@ -71,17 +72,12 @@ fn membership(before: &Corosync, after: &Corosync) -> Vec<String> {
         clauses.push(format!(
             "{} of {} nodes are members",
             is.len(),
-            known_nodes(after).max(is.len())
+            names(after).len().max(is.len())
         ));
     } else if before.ring_id != after.ring_id {
         clauses.push("regrouped with the same members".to_owned());
     }
     clauses
-}
-
-/// Counts the nodes that corosync has links to, including this one.
-fn known_nodes(corosync: &Corosync) -> usize {
-    names(corosync).len()
 }
 
 fn node(member: &Member) -> String {
@@ -91,7 +87,7 @@ fn node(member: &Member) -> String {
     }
 }
 
-fn quorum(before: &Corosync, after: &Corosync) -> Vec<String> {
+fn quorum_clauses(before: &Corosync, after: &Corosync) -> Vec<String> {
     let mut clauses = Vec::new();
     match (before.quorate, after.quorate) {
         (Some(true), Some(false)) => clauses.push("lost".to_owned()),
@@ -100,6 +96,7 @@ fn quorum(before: &Corosync, after: &Corosync) -> Vec<String> {
         (Some(_), None) => clauses.push("unknown whether this node is quorate".to_owned()),
         _ => {}
     }
+
     let counts = |corosync: &Corosync| {
         (
             corosync.total_votes,
@@ -117,6 +114,7 @@ fn quorum(before: &Corosync, after: &Corosync) -> Vec<String> {
             number(after.quorum)
         ));
     }
+
     if before.qdevice != after.qdevice {
         let flags = |corosync: &Corosync| {
             corosync
@@ -127,6 +125,7 @@ fn quorum(before: &Corosync, after: &Corosync) -> Vec<String> {
         let what = became("qdevice", "", flags(before).as_ref(), flags(after).as_ref());
         clauses.push(what.unwrap_or_else(|| "the qdevice's votes changed".to_owned()));
     }
+
     if clauses.is_empty() && before.flags != after.flags {
         let flags_text = |corosync: &Corosync| corosync.flags.as_ref().map(|flags| flags.join(" "));
         clauses.extend(became(
@@ -140,7 +139,7 @@ fn quorum(before: &Corosync, after: &Corosync) -> Vec<String> {
 }
 
 /// Describes, per link, which peers were lost or reconnected.
-fn links(before: &Corosync, after: &Corosync) -> BTreeMap<String, Vec<String>> {
+fn clauses_by_link(before: &Corosync, after: &Corosync) -> BTreeMap<String, Vec<String>> {
     let (Some(was), Some(is)) = (&before.links, &after.links) else {
         return BTreeMap::new();
     };
@@ -150,7 +149,7 @@ fn links(before: &Corosync, after: &Corosync) -> BTreeMap<String, Vec<String>> {
         let (number, clauses) = match pair {
             ItemChange::Came(link) => (&link.link, vec!["is new".to_owned()]),
             ItemChange::Went(link) => (&link.link, vec!["is gone".to_owned()]),
-            ItemChange::Stayed(was, is) => (&is.link, link(was, is, &names)),
+            ItemChange::Stayed(was, is) => (&is.link, link_clauses(was, is, &names)),
         };
         if !clauses.is_empty() {
             by_link.insert(number.to_string(), clauses);
@@ -159,7 +158,7 @@ fn links(before: &Corosync, after: &Corosync) -> BTreeMap<String, Vec<String>> {
     by_link
 }
 
-fn link(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>) -> Vec<String> {
+fn link_clauses(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>) -> Vec<String> {
     let (Some(peers_then), Some(peers_now)) = (&was.peers, &is.peers) else {
         return Vec::new();
     };
@@ -169,6 +168,7 @@ fn link(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>) -> Vec
             .cloned()
             .unwrap_or_else(|| format!("node {id}"))
     };
+
     let (mut lost, mut back, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
     let mut apart = Vec::new();
     let mut clauses = Vec::new();
@@ -200,6 +200,7 @@ fn link(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>) -> Vec
         );
         clauses.extend(mtu.map(|clause| format!("to {}: {clause}", named(now.node_id))));
     }
+
     // Without names, all nodes say the same of a dead network, and their events become one line.
     let others = peers_now.iter().filter(|peer| peer.local != Some(true));
     let others: Vec<String> = others.map(|peer| named(peer.node_id)).collect();
@@ -227,13 +228,10 @@ fn link(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>) -> Vec
 /// Returns the display name of each known node.
 fn names(corosync: &Corosync) -> BTreeMap<u32, String> {
     let mut names = BTreeMap::new();
-    for peer in corosync
-        .links
-        .iter()
-        .flatten()
-        .flat_map(|link| link.peers.iter().flatten())
-    {
-        names.insert(peer.node_id, format!("node {}", peer.node_id));
+    for link in corosync.links.iter().flatten() {
+        for peer in link.peers.iter().flatten() {
+            names.insert(peer.node_id, format!("node {}", peer.node_id));
+        }
     }
     for member in corosync
         .not_members

@@ -14,19 +14,21 @@ pub(super) fn changes(before: &[Link], after: &[Link]) -> Vec<Change> {
     let mut changes = Vec::new();
     for pair in pairs(before, after, |link| &link.name) {
         match pair {
-            ItemChange::Came(link) => changes.push(whole(link, came(link))),
-            ItemChange::Went(link) => changes.push(whole(link, format!("{} is gone", link.name))),
+            ItemChange::Came(link) => changes.push(link_change(link, describe_new(link))),
+            ItemChange::Went(link) => {
+                changes.push(link_change(link, format!("{} is gone", link.name)))
+            }
             ItemChange::Stayed(was, is) => changes.extend(changed(was, is)),
         }
     }
     changes
 }
 
-fn whole(link: &Link, sentence: String) -> Change {
+fn link_change(link: &Link, sentence: String) -> Change {
     Change::new(Family::Links, link.name.as_str(), sentence)
 }
 
-fn came(link: &Link) -> String {
+fn describe_new(link: &Link) -> String {
     let kind = link.kind.as_deref().unwrap_or("interface");
     let state = match (link.admin_up, link.carrier) {
         (Some(false), _) => ", set down",
@@ -42,10 +44,12 @@ fn changed(was: &Link, is: &Link) -> Option<Change> {
     if was == is {
         return None;
     }
+
     let found = differences(&was, &is, LEFT_OUT);
     if found.is_empty() {
         return None;
     }
+
     let name = is.name.as_str();
     let sentence = sentence(name, &clauses(&was, &is))?;
     Some(Change::new(Family::Links, name, sentence).with(found))
@@ -68,34 +72,42 @@ fn clauses(was: &Link, is: &Link) -> Vec<String> {
         (Some(false), Some(true)) => clauses.push("was set up".to_owned()),
         _ => {}
     }
+
     match (was.carrier, is.carrier) {
         (Some(true), Some(false)) => clauses.push("lost its carrier".to_owned()),
         (Some(false) | None, Some(true)) => clauses.push("has carrier".to_owned()),
         (Some(true), None) if is.admin_up != Some(false) => {
             clauses.push("its carrier is unknown".to_owned());
         }
-        (same, other) if same == other => clauses.extend(blinked(was, is)),
+        (same, other) if same == other => clauses.extend(flap_clause(was, is)),
         _ => {}
     }
-    clauses.extend(pace(
+
+    clauses.extend(speed_or_duplex_clause(
         "speed",
         " Mbit/s",
         was.speed_mbps.as_ref(),
         is.speed_mbps.as_ref(),
     ));
-    clauses.extend(pace("duplex", "", was.duplex.as_ref(), is.duplex.as_ref()));
+    clauses.extend(speed_or_duplex_clause(
+        "duplex",
+        "",
+        was.duplex.as_ref(),
+        is.duplex.as_ref(),
+    ));
     clauses.extend(became(
         "MTU",
         " bytes",
         was.mtu_bytes.as_ref(),
         is.mtu_bytes.as_ref(),
     ));
-    clauses.extend(joined(was, is));
-    clauses.extend(addresses(was, is));
+    clauses.extend(master_clause(was, is));
+    clauses.extend(address_clauses(was, is));
     clauses.extend(became("MAC address", "", was.mac.as_ref(), is.mac.as_ref()));
     if let (Some(was), Some(is)) = (&was.bridge_port, &is.bridge_port) {
         clauses.extend(became("bridge port", "", Some(was), Some(is)));
     }
+
     if clauses.is_empty() {
         clauses.extend(became(
             "state",
@@ -109,7 +121,7 @@ fn clauses(was: &Link, is: &Link) -> Vec<String> {
 
 /// Describes a change of speed or duplex. A value that disappears is not reported, because that
 /// only repeats the loss of carrier.
-fn pace<T: PartialEq + std::fmt::Display>(
+fn speed_or_duplex_clause<T: PartialEq + std::fmt::Display>(
     what: &str,
     unit: &str,
     was: Option<&T>,
@@ -123,7 +135,7 @@ fn pace<T: PartialEq + std::fmt::Display>(
 }
 
 /// Describes a carrier that changed and changed back between two readings.
-fn blinked(was: &Link, is: &Link) -> Option<String> {
+fn flap_clause(was: &Link, is: &Link) -> Option<String> {
     is.carrier?;
     let count = |link: &Link| link.statistics.as_ref()?.carrier_changes;
     let times = count(is)?
@@ -136,7 +148,7 @@ fn blinked(was: &Link, is: &Link) -> Option<String> {
     ))
 }
 
-fn joined(was: &Link, is: &Link) -> Option<String> {
+fn master_clause(was: &Link, is: &Link) -> Option<String> {
     match (&was.master, &is.master) {
         (None, Some(new)) => Some(format!("joined {new}")),
         (Some(old), None) => Some(format!("left {old}")),
@@ -145,7 +157,7 @@ fn joined(was: &Link, is: &Link) -> Option<String> {
     }
 }
 
-fn addresses(was: &Link, is: &Link) -> Vec<String> {
+fn address_clauses(was: &Link, is: &Link) -> Vec<String> {
     let describe = |address: &Address| match address.prefix_len {
         Some(length) => format!("{}/{length}", address.address),
         None => address.address.to_string(),
@@ -160,6 +172,7 @@ fn addresses(was: &Link, is: &Link) -> Vec<String> {
         }
         (None, None) => return Vec::new(),
     };
+
     let key = |address: &Address| (address.address, address.prefix_len);
     let mut clauses = Vec::new();
     for pair in pairs(was, is, key) {

@@ -101,8 +101,9 @@ pub fn changes(before: &Fact, after: &Fact) -> Vec<Change> {
         }
         (Fact::Tasks(before), Fact::Tasks(after)) => compare(family, before, after, task::changes),
         (Fact::Power(before), Fact::Power(after)) => compare(family, before, after, power::changes),
-        _ => plainly(before, after),
+        _ => generic_changes(before, after),
     };
+
     if changes.len() > MAX_CHANGES {
         let more = changes.len() - MAX_CHANGES;
         changes.truncate(MAX_CHANGES);
@@ -141,32 +142,36 @@ fn compare<T: PartialEq>(
 }
 
 /// Compares facts that have no dedicated module, and describes any change with the generic sentence
-/// from `news`.
-fn plainly(before: &Fact, after: &Fact) -> Vec<Change> {
+/// from [`generic_sentence`].
+fn generic_changes(before: &Fact, after: &Fact) -> Vec<Change> {
     let family = after.family();
-    let Some(news) = news(family).filter(|_| before.has_same_value(after) != Some(true)) else {
+    let Some(sentence) =
+        generic_sentence(family).filter(|_| before.has_same_value(after) != Some(true))
+    else {
         let (before, after) = (before.without_value(), after.without_value());
         return compare(family, &before, &after, |(), ()| Vec::new());
     };
+
     // Remove fluctuating values first, so that they cannot affect a list that is compared as one
     // value.
     let facts = |fact: &Fact| fact.to_json().map(|value| measure::without(family, &value));
     compare(family, &facts(before), &facts(after), |before, after| {
         let mut found = value::differences(before, after);
         // The result of the start check also changes with other files, and with DNS.
-        found.retain(|it| family != Family::CorosyncConf || !it.is_below("start"));
+        found.retain(|difference| family != Family::CorosyncConf || !difference.is_below("start"));
         // This part changes when the files are applied.
         found.retain(|difference| !difference.is_below("current.last_applied"));
-        let sentence = (!found.is_empty()).then_some(news);
-        let change = sentence.map(|news| Change::new(family, family.key(), news).with(found));
-        change.into_iter().collect()
+        if found.is_empty() {
+            return Vec::new();
+        }
+        vec![Change::new(family, family.key(), sentence).with(found)]
     })
 }
 
 /// Returns the generic sentence for a change in this kind of fact. Returns `None` for kinds whose
 /// changes are better described by corosync, the tasks or the journal, and for routes, which a
 /// routing daemon can change all day.
-fn news(family: Family) -> Option<&'static str> {
+fn generic_sentence(family: Family) -> Option<&'static str> {
     Some(match family {
         Family::Interfaces => "/etc/network/interfaces was changed",
         Family::CorosyncConf => "corosync.conf was changed",

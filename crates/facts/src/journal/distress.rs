@@ -12,26 +12,29 @@ pub const DISTRESS_MINUTES: usize = 3;
 /// `kept` holds the first line of each lasting failure, and [`DISTRESS_MINUTES`] lines of each
 /// recurring complaint. So it stays small and rarely changes, even in a flood.
 pub fn track_distress<T: Borrow<JournalEvent>>(kept: &mut Vec<T>, event: T) {
-    let is = |line: &T, meaning: &Meaning| line.borrow().meaning.as_ref() == Some(meaning);
-    let minute = |line: &T| line.borrow().time.map(|time| time.as_second() / 60);
     let Some(meaning) = event.borrow().meaning.clone() else {
         return;
     };
     match meaning {
         Meaning::Started => kept.clear(),
-        Meaning::MembershipComplete => kept.retain(|it| !is(it, &Meaning::MembershipForming)),
+        Meaning::MembershipComplete => {
+            kept.retain(|line| !has_meaning(line, &Meaning::MembershipForming))
+        }
         Meaning::PmxcfsRestarts => {
-            kept.retain(|it| !is(it, &Meaning::PmxcfsFailed) && !is(it, &Meaning::PmxcfsWriteLost));
+            kept.retain(|line| {
+                !has_meaning(line, &Meaning::PmxcfsFailed)
+                    && !has_meaning(line, &Meaning::PmxcfsWriteLost)
+            });
         }
         Meaning::PmxcfsFailed | Meaning::MembershipForming
-            if !kept.iter().any(|it| is(it, &meaning)) =>
+            if !kept.iter().any(|line| has_meaning(line, &meaning)) =>
         {
             kept.push(event);
         }
         Meaning::PmxcfsRetries
             if kept
                 .iter()
-                .any(|it| is_forming_at(it.borrow(), event.borrow())) => {}
+                .any(|line| is_forming_at(line.borrow(), event.borrow())) => {}
         Meaning::DaemonCrashed if !event.borrow().is_about_quorum_daemon() => {}
         Meaning::PmxcfsRetries
         | Meaning::PmxcfsWriteLost
@@ -39,19 +42,40 @@ pub fn track_distress<T: Borrow<JournalEvent>>(kept: &mut Vec<T>, event: T) {
         | Meaning::CorosyncPaused
         | Meaning::HaLoopSlow
         | Meaning::DaemonCrashed => {
-            let mut same = kept.iter().filter(|it| is(it, &meaning));
-            if same.clone().any(|it| minute(it) == minute(&event)) {
-                return;
-            }
-            if same.nth(DISTRESS_MINUTES - 1).is_some()
-                && let Some(oldest) = kept.iter().position(|it| is(it, &meaning))
-            {
-                kept.remove(oldest);
-            }
-            kept.push(event);
+            add_recurring(kept, event, &meaning);
         }
         _ => {}
     }
+}
+
+/// Adds the first line of a complaint in each minute, and drops the oldest if there are too many.
+fn add_recurring<T: Borrow<JournalEvent>>(kept: &mut Vec<T>, event: T, meaning: &Meaning) {
+    let minute = minute_of(event.borrow());
+    if kept
+        .iter()
+        .any(|line| has_meaning(line, meaning) && minute_of(line.borrow()) == minute)
+    {
+        return;
+    }
+
+    let count = kept
+        .iter()
+        .filter(|line| has_meaning(*line, meaning))
+        .count();
+    if count >= DISTRESS_MINUTES
+        && let Some(oldest) = kept.iter().position(|line| has_meaning(line, meaning))
+    {
+        kept.remove(oldest);
+    }
+    kept.push(event);
+}
+
+fn has_meaning<T: Borrow<JournalEvent>>(line: &T, meaning: &Meaning) -> bool {
+    line.borrow().meaning.as_ref() == Some(meaning)
+}
+
+fn minute_of(line: &JournalEvent) -> Option<i64> {
+    line.time.map(|time| time.as_second() / 60)
 }
 
 /// Whether `line` began a membership change so shortly before `event` that pmxcfs still has to wait.
