@@ -82,7 +82,7 @@ async fn watch(config: &Config, mut printer: Printer) -> io::Result<()> {
     let mut hub = Hub::new();
     let mut is_ready = false;
     while let Some(news) = eyes.next().await {
-        for timed in hub.take(news) {
+        for timed in hub.apply(news) {
             printer.print(&timed)?;
         }
         if !is_ready && hub.missing().next().is_none() {

@@ -16,9 +16,9 @@ use super::limits::Limits;
 use crate::journal::SharedSpool;
 use crate::spool::{NewRecord, RecordKind};
 
-/// Number of changes that can be stored per second on average. `AT_ONCE` is the burst size.
-const A_SECOND: u32 = 50;
-const AT_ONCE: u32 = 200;
+/// Number of changes that can be stored per second on average. `MAX_BURST` is the burst size.
+const MAX_PER_SECOND: u32 = 50;
+const MAX_BURST: u32 = 200;
 /// Maximum number of jobs waiting for the disk.
 const MAX_WAITING: usize = 256;
 pub(super) const TOO_FAST: &str = "changes that came too fast to be kept";
@@ -37,7 +37,7 @@ struct ChangeEvent<'a> {
 pub(super) struct ChangeWriter {
     sender: mpsc::Sender<NewRecord>,
     writer: JoinHandle<()>,
-    allowance: Allowance,
+    bucket: TokenBucket,
     limits: Limits,
 }
 
@@ -48,25 +48,27 @@ impl ChangeWriter {
         Self {
             sender,
             writer: tokio::spawn(write(waiting, spool, limits.clone())),
-            allowance: Allowance::new(Instant::now()),
+            bucket: TokenBucket::new(Instant::now()),
             limits,
         }
     }
 
-    pub(super) fn keep(&mut self, timed: &TimedChange) {
+    pub(super) fn store(&mut self, timed: &TimedChange) {
         let TimedChange { change, at, .. } = timed;
-        if !self.allowance.take(Instant::now()) {
+        if !self.bucket.take(Instant::now()) {
             self.limits.hit(TOO_FAST, 1);
             return;
         }
-        let transition = ChangeEvent { at: *at, change };
+
+        let event = ChangeEvent { at: *at, change };
         // A change is plain text and JSON, so serialising cannot fail.
-        let json = serde_json::to_string(&transition).unwrap_or_default();
+        let json = serde_json::to_string(&event).unwrap_or_default();
         let record = NewRecord {
             kind: RecordKind::Change,
             cursor: None,
             json,
         };
+
         if self.sender.try_send(record).is_err() {
             self.limits.hit(TOO_FAST, 1);
         }
@@ -85,6 +87,7 @@ async fn write(mut waiting: mpsc::Receiver<NewRecord>, spool: SharedSpool, limit
         if waiting.recv_many(&mut batch, MAX_WAITING).await == 0 {
             return;
         }
+
         let (spool, count) = (spool.clone(), batch.len());
         let written = spawn_blocking(move || {
             let mut spool = spool
@@ -95,6 +98,7 @@ async fn write(mut waiting: mpsc::Receiver<NewRecord>, spool: SharedSpool, limit
             let _ = spool.append(&batch);
             spool.next_number().saturating_sub(before)
         });
+
         let lost = (count as u64).saturating_sub(written.await.unwrap_or(0));
         limits.hit(NOT_WRITTEN, lost);
     }
@@ -102,26 +106,28 @@ async fn write(mut waiting: mpsc::Receiver<NewRecord>, spool: SharedSpool, limit
 
 /// A token bucket that limits the rate of changes.
 #[derive(Debug)]
-struct Allowance {
-    left: f64,
+struct TokenBucket {
+    tokens: f64,
     at: Instant,
 }
 
-impl Allowance {
+impl TokenBucket {
     fn new(now: Instant) -> Self {
         Self {
-            left: f64::from(AT_ONCE),
+            tokens: f64::from(MAX_BURST),
             at: now,
         }
     }
 
     fn take(&mut self, now: Instant) -> bool {
-        let since = now.saturating_duration_since(self.at).as_secs_f64();
+        let elapsed_s = now.saturating_duration_since(self.at).as_secs_f64();
         self.at = now;
-        self.left = (self.left + since * f64::from(A_SECOND)).min(f64::from(AT_ONCE));
-        let is_allowed = self.left >= 1.0;
+        self.tokens =
+            (self.tokens + elapsed_s * f64::from(MAX_PER_SECOND)).min(f64::from(MAX_BURST));
+
+        let is_allowed = self.tokens >= 1.0;
         if is_allowed {
-            self.left -= 1.0;
+            self.tokens -= 1.0;
         }
         is_allowed
     }
@@ -139,7 +145,7 @@ mod tests {
     #[test]
     fn accepted_changes_are_limited_to_burst_size_plus_rate() {
         let now = Instant::now();
-        let mut allowance = Allowance::new(now);
+        let mut allowance = TokenBucket::new(now);
         let ms = |ms| now + Duration::from_millis(ms);
         let kept = (0..10_000).filter(|at| allowance.take(ms(*at))).count();
         assert_eq!(kept, 200 + 500 - 1);
@@ -153,7 +159,7 @@ mod tests {
         let limits = Limits::default();
         let mut transitions = ChangeWriter::begin(Arc::clone(&spool), limits.clone());
         for _ in 0..1000 {
-            transitions.keep(&TimedChange {
+            transitions.store(&TimedChange {
                 change: Change::of_the_agent("eno1 lost its carrier"),
                 noticed: None,
                 at: Timestamp::UNIX_EPOCH,

@@ -51,9 +51,9 @@ const WATCHED: &[(&str, Wake)] = &[
     ("/run/quorate", Wake::Power),
 ];
 /// Interval in milliseconds between attempts to watch directories that did not exist.
-const AGAIN_MS: u16 = 60_000;
+const RETRY_MS: u16 = 60_000;
 /// Size of the buffer for inotify events. It can be small, because they are handled one by one.
-const ROOM_BYTES: usize = 2048;
+const BUFFER_BYTES: usize = 2048;
 const STACK_BYTES: usize = 64 << 10;
 
 /// Starts a thread that sleeps until a file changes and then wakes its sources. It runs for the
@@ -73,24 +73,26 @@ pub(super) fn listen(wakes: Wakes, limits: Limits) -> io::Result<()> {
 }
 
 fn forward_events(mut inotify: Inotify, wakes: &Wakes, limits: &Limits) -> io::Result<()> {
-    let mut room = [0; ROOM_BYTES];
+    let mut buffer = [0; BUFFER_BYTES];
     let mut watched = Vec::new();
     loop {
         watch_all(&inotify, &mut watched);
         match poll(
             &mut [PollFd::new(inotify.as_fd(), PollFlags::POLLIN)],
-            AGAIN_MS,
+            RETRY_MS,
         ) {
             Ok(0) | Err(Errno::EINTR) => continue,
             Ok(_) => {}
             Err(error) => return Err(error.into()),
         }
+
         let noticed = Instant::now();
-        for event in inotify.read_events(&mut room)? {
-            let of_this = watched.iter().filter(|(watch, _)| *watch == event.wd);
-            for (_, wake) in of_this {
+        for event in inotify.read_events(&mut buffer)? {
+            for (watch, wake) in &watched {
                 // The other files beside the list of updates change every minute.
-                if *wake != Wake::Updates || event.name.is_some_and(|name| name == "pkgupdates") {
+                let is_relevant =
+                    *wake != Wake::Updates || event.name.is_some_and(|name| name == "pkgupdates");
+                if *watch == event.wd && is_relevant {
                     wakes.wake(*wake, noticed);
                 }
             }
@@ -118,13 +120,12 @@ fn watch_all(inotify: &Inotify, watched: &mut Vec<(WatchDescriptor, Wake)>) {
         | WatchMask::MOVE
         | WatchMask::DELETE
         | WatchMask::ONLYDIR;
-    let dirs = [UNITS, MODULES].map(std::fs::read_dir);
-    let entries = dirs.into_iter().flatten().flatten().flatten();
-    let below = entries.filter(|entry| entry.file_type().is_ok_and(|it| it.is_dir()));
+
     let fixed = WATCHED
         .iter()
         .map(|(dir, wake)| (PathBuf::from(dir), *wake));
-    for (dir, wake) in fixed.chain(below.map(|entry| (entry.path(), Wake::Boot))) {
+    let for_boot = subdirectories(UNITS).chain(subdirectories(MODULES));
+    for (dir, wake) in fixed.chain(for_boot.map(|dir| (dir, Wake::Boot))) {
         // A missing directory is retried later.
         if let Ok(watch) = inotify.watches().add(dir, mask)
             && !watched.iter().any(|(known, _)| *known == watch)
@@ -132,4 +133,12 @@ fn watch_all(inotify: &Inotify, watched: &mut Vec<(WatchDescriptor, Wake)>) {
             watched.push((watch, wake));
         }
     }
+}
+
+/// Lists the directories in `parent`, and skips what cannot be read.
+fn subdirectories(parent: &'static str) -> impl Iterator<Item = PathBuf> {
+    let entries = std::fs::read_dir(parent).into_iter().flatten().flatten();
+    entries
+        .filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()))
+        .map(|entry| entry.path())
 }

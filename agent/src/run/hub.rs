@@ -76,8 +76,8 @@ impl Hub {
     }
 
     /// Applies an event and returns the resulting changes.
-    pub(crate) fn take(&mut self, news: HubEvent) -> Vec<TimedChange> {
-        match news {
+    pub(crate) fn apply(&mut self, event: HubEvent) -> Vec<TimedChange> {
+        match event {
             HubEvent::Fact {
                 fact, noticed, at, ..
             } => {
@@ -109,22 +109,26 @@ impl Hub {
         if !self.seen_families.contains(&family) {
             self.seen_families.push(family);
         }
+
         let before = self.report.replace(family.never_heard());
         let mut changes = change::changes(&before, &fact);
-        changes.extend(self.while_it_was_unknown(before, &fact));
+        changes.extend(self.changes_while_unreadable(before, &fact));
         self.report.replace(fact);
         changes
     }
 
     /// When a kind of data becomes readable again, returns how it differs from its last readable
     /// value.
-    fn while_it_was_unknown(&mut self, before: Fact, now: &Fact) -> Vec<Change> {
+    fn changes_while_unreadable(&mut self, before: Fact, now: &Fact) -> Vec<Change> {
         let family = now.family();
         match (before.standing().known, now.standing().known) {
-            (true, false) => drop(self.known_before.insert(family, before)),
+            (true, false) => {
+                self.known_before.insert(family, before);
+            }
             (false, true) => {
-                let known = self.known_before.remove(&family);
-                return known.map_or_else(Vec::new, |known| change::changes(&known, now));
+                if let Some(known) = self.known_before.remove(&family) {
+                    return change::changes(&known, now);
+                }
             }
             _ => {}
         }
@@ -155,7 +159,7 @@ mod tests {
             began_boottime_ms: 0,
             at: Timestamp::now(),
         };
-        let changes = hub.take(news).into_iter();
+        let changes = hub.apply(news).into_iter();
         changes.map(|timed| timed.change.sentence).collect()
     }
 

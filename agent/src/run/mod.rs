@@ -55,7 +55,7 @@ pub(crate) use source_set::{SourceSet, SourceSetOptions};
 use systemd::SystemdNotifier;
 
 /// Maximum number of socket requests waiting for the main loop.
-const MAX_QUESTIONS: usize = 8;
+const MAX_REQUESTS: usize = 8;
 /// The time for the last report. It is shorter than the unit's `TimeoutStopSec=`.
 const STOP_TIMEOUT: Duration = Duration::from_millis(800);
 /// The time for the gRPC transport to write the messages that it has taken. It confirms nothing.
@@ -75,7 +75,7 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     malloc_env::reexec();
-    match live(args) {
+    match run_daemon(args) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             print_error(&format!("{error:#}"));
@@ -85,20 +85,22 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 }
 
 /// Runs the agent. Startup errors are reported before any source starts.
-fn live(args: &Args) -> anyhow::Result<()> {
+fn run_daemon(args: &Args) -> anyhow::Result<()> {
     let began = Instant::now();
     log::begin();
     let config = Config::read(args.config.as_deref())?;
+
     // Leave the initial working directory: its file system may hang or need to be unmounted.
     std::env::set_current_dir("/").context("cannot change directory to /")?;
     socket::create_directory(&config.socket)?;
     let lanes = config.socket.with_extension("lanes");
     let timeouts = Timeouts::new(Timeouts::FOR_DAEMON).with_lanes_in(lanes);
+
     for blind_spot in privilege::blind_spots() {
         tracing::warn!("{blind_spot}");
     }
 
-    let own = AgentStatus {
+    let state = AgentState {
         spool: open_spool(&config)?,
         limits: Limits::default(),
         latest_facts: LatestFacts::default(),
@@ -107,26 +109,28 @@ fn live(args: &Args) -> anyhow::Result<()> {
     let (tester, tester_handle) = Tester::new(TesterOptions {
         state_dir: config.state_dir.clone(),
         timeouts: timeouts.clone(),
-        latest_facts: own.latest_facts.clone(),
+        latest_facts: state.latest_facts.clone(),
         has_echo_tests: config.tests_echo,
     });
     let pauses = config.socket.with_extension("logins");
-    let (logins, login_handle) = LoginTester::new(&timeouts, own.latest_facts.clone(), pauses);
+    let (logins, login_handle) = LoginTester::new(&timeouts, state.latest_facts.clone(), pauses);
+
     let runtime = runtime().context("the runtime cannot start")?;
     let ended = runtime.block_on(async {
         let socket = Socket::listen(&config.socket)?;
-        let (asked, questions) = mpsc::channel(MAX_QUESTIONS);
-        tokio::spawn(socket.serve(asked, config.state_dir.clone()));
+        let (request_sender, requests) = mpsc::channel(MAX_REQUESTS);
+        tokio::spawn(socket.serve(request_sender, config.state_dir.clone()));
+
         let counter_checks = CounterChecks::default();
         let sources = SourceSet::open(SourceSetOptions {
             timeouts: timeouts.clone(),
             disabled: config.sources_disabled.clone(),
             journal: config.journal(),
-            start: match &own.spool {
+            start: match &state.spool {
                 Ok(spool) => Start::Spool(Arc::clone(spool)),
                 Err(_) => Start::Boot,
             },
-            limits: own.limits.clone(),
+            limits: state.limits.clone(),
             counter_checks: counter_checks.clone(),
             tester: Some(tester),
             logins: Some(logins),
@@ -135,19 +139,21 @@ fn live(args: &Args) -> anyhow::Result<()> {
             state_dir: config.state_dir.clone(),
             root: PathBuf::from("/"),
             timeouts: timeouts.clone(),
-            latest_facts: own.latest_facts.clone(),
+            latest_facts: state.latest_facts.clone(),
             counter_checks,
             tester: tester_handle,
             logins: login_handle,
-            spool: own.spool.as_ref().ok().map(Arc::clone),
+            spool: state.spool.as_ref().ok().map(Arc::clone),
         });
-        let asked = SocketAnswerer {
-            waiting: questions,
+
+        let answerer = SocketAnswerer {
+            requests,
             timeouts,
             uplink,
         };
-        main_loop(sources, asked, own, began).await
+        main_loop(sources, answerer, state, began).await
     });
+
     // Do not wait for blocking threads: a hanging read must not keep the agent from stopping.
     runtime.shutdown_background();
     ended
@@ -156,26 +162,27 @@ fn live(args: &Args) -> anyhow::Result<()> {
 /// The main loop: handles events and socket requests until a signal stops the agent.
 async fn main_loop(
     mut sources: SourceSet,
-    mut questions: SocketAnswerer,
-    mut own: AgentStatus,
+    mut answerer: SocketAnswerer,
+    mut state: AgentState,
     began: Instant,
 ) -> anyhow::Result<()> {
     let mut hub = Hub::new();
-    let spool = own.spool.as_ref().ok().map(Arc::clone);
-    let mut transitions = spool.map(|spool| ChangeWriter::begin(spool, own.limits.clone()));
+    let spool = state.spool.as_ref().ok().map(Arc::clone);
+    let mut writer = spool.map(|spool| ChangeWriter::begin(spool, state.limits.clone()));
     let mut is_ready = false;
-    let mut end = signal(SignalKind::terminate())?;
+    let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut supervised = SystemdNotifier::begin();
+    let mut systemd = SystemdNotifier::begin();
+
     loop {
         tokio::select! {
-            news = sources.next() => {
-                let Some(mut news) = news else { break };
-                own.complete(&mut news);
-                let family = news.family();
-                own.publish(news, &mut hub, transitions.as_mut());
+            event = sources.next() => {
+                let Some(mut event) = event else { break };
+                state.add_agent_data(&mut event);
+                let family = event.family();
+                state.publish(event, &mut hub, writer.as_mut());
                 if let Some(family) = family {
-                    own.last_working.update(family, hub.report());
+                    state.last_working.update(family, hub.report());
                 }
                 if !is_ready && hub.missing().next().is_none() {
                     is_ready = true;
@@ -183,28 +190,29 @@ async fn main_loop(
                     tracing::info!("ready in {ms:.1} ms");
                 }
             }
-            Some(asked) = questions.waiting.recv() => questions.answer(asked, hub.report()),
-            () = supervised.is_due() => supervised.goes_on(&hub, &questions.uplink),
-            _ = end.recv() => break,
+            Some(request) = answerer.requests.recv() => answerer.answer(request, hub.report()),
+            () = systemd.ping_due() => systemd.ping(&hub, &answerer.uplink),
+            _ = terminate.recv() => break,
             _ = interrupt.recv() => break,
         }
     }
-    supervised.ends();
+
+    systemd.report_stopping();
     // A hung disk, systemd or collector must not keep the agent from stopping.
-    let reported = own.report_stop(&mut hub, transitions, &questions);
+    let reported = state.report_stop(&mut hub, writer, &answerer);
     let _ = timeout(STOP_TIMEOUT, reported).await;
     Ok(())
 }
 
 /// Answers the questions from the agent's socket.
 struct SocketAnswerer {
-    waiting: mpsc::Receiver<SocketRequest>,
+    requests: mpsc::Receiver<SocketRequest>,
     timeouts: Timeouts,
     uplink: Uplink,
 }
 
 /// The running agent's internal state: its event queue, limit counters and data to send.
-struct AgentStatus {
+struct AgentState {
     /// The on-disk event queue, or a message that explains why events are not stored.
     spool: Result<SharedSpool, String>,
     limits: Limits,
@@ -212,34 +220,34 @@ struct AgentStatus {
     last_working: LastWorking,
 }
 
-impl AgentStatus {
+impl AgentState {
     /// Sends the power state once more, and flushes the events. If the node is shutting down, this
     /// is the last chance to say so.
     async fn report_stop(
         &self,
         hub: &mut Hub,
-        mut transitions: Option<ChangeWriter>,
-        questions: &SocketAnswerer,
+        mut writer: Option<ChangeWriter>,
+        answerer: &SocketAnswerer,
     ) {
-        let host = Host::live(&questions.timeouts);
+        let host = Host::live(&answerer.timeouts);
         if let Ok(power) = spawn_blocking(move || source::power::collect(&host)).await
             && is_shutting_down(&power)
         {
-            let news = source_set::fact_now(Fact::Power(power), None);
-            self.publish(news, hub, transitions.as_mut());
+            let event = source_set::fact_now(Fact::Power(power), None);
+            self.publish(event, hub, writer.as_mut());
         }
 
-        if let Some(transitions) = transitions {
-            transitions.end().await;
+        if let Some(writer) = writer {
+            writer.end().await;
         }
-        questions.uplink.handed_over().await;
+        answerer.uplink.handed_over().await;
         sleep(TRANSPORT_FLUSH).await;
     }
 
-    /// Applies `news` to the node's report, stores the resulting changes on disk, and queues the
+    /// Applies `event` to the node's report, stores the resulting changes on disk, and queues the
     /// new reading for the collector.
-    fn publish(&self, news: HubEvent, hub: &mut Hub, mut transitions: Option<&mut ChangeWriter>) {
-        let read = match &news {
+    fn publish(&self, event: HubEvent, hub: &mut Hub, writer: Option<&mut ChangeWriter>) {
+        let read = match &event {
             HubEvent::Fact {
                 fact,
                 began_boottime_ms,
@@ -248,15 +256,17 @@ impl AgentStatus {
             // The journal thread stores its events on disk itself.
             HubEvent::Event { .. } => None,
         };
-        let changes = hub.take(news);
+        let changes = hub.apply(event);
         let Some((family, read_at_boottime_ms)) = read else {
             return;
         };
-        for change in &changes {
-            if let Some(transitions) = &mut transitions {
-                transitions.keep(change);
+
+        if let Some(writer) = writer {
+            for change in &changes {
+                writer.store(change);
             }
         }
+
         self.latest_facts.announcements_dropped(
             self.limits.count(source_set::LOST_ANNOUNCEMENTS)
                 + self.limits.count(change_writer::TOO_FAST),
@@ -269,13 +279,14 @@ impl AgentStatus {
 
     /// Adds data that only the running agent has to a reading: the limits hit, and the event
     /// queue's status. That status is omitted while the queue is locked.
-    fn complete(&self, news: &mut HubEvent) {
-        let HubEvent::Fact { fact, .. } = news else {
+    fn add_agent_data(&self, event: &mut HubEvent) {
+        let HubEvent::Fact { fact, .. } = event else {
             return;
         };
         let Fact::Agent(Reading::Known { value, .. }) = &mut **fact else {
             return;
         };
+
         value.limits_hit = self.limits.all();
         self.last_working.copy_into(value);
         match &self.spool {
@@ -304,8 +315,8 @@ fn open_spool(config: &Config) -> anyhow::Result<Result<SharedSpool, String>> {
 impl SocketAnswerer {
     /// Answers a socket request. If that needs an external command, it runs on a blocking thread,
     /// so that only this client waits.
-    fn answer(&self, asked: SocketRequest, report: &NodeReport) {
-        let SocketRequest { question, answer } = asked;
+    fn answer(&self, request: SocketRequest, report: &NodeReport) {
+        let SocketRequest { question, answer } = request;
         // Send errors are ignored: the client has stopped waiting.
         match question {
             SocketQuestion::Report => {

@@ -16,31 +16,37 @@ use tokio::task::spawn_blocking;
 use crate::identity::enrolled::NodeEnrolment;
 
 /// Connects root to the first address of the collector that answers.
-pub(super) async fn pass_on(mut root: UnixStream, state_dir: PathBuf) -> io::Result<()> {
-    let failed = match spawn_blocking(move || collector(&state_dir)).await? {
-        Ok((addresses, tls)) => {
-            let mut failed = Vec::new();
-            for address in &addresses {
-                match connect(address, tls.clone()).await {
-                    Ok(mut collector) => {
-                        let answer = serde_json::json!({ "connected_to": address });
-                        root.write_all(format!("{answer}\n").as_bytes()).await?;
-                        copy_bidirectional(&mut root, &mut collector).await?;
-                        return Ok(());
-                    }
-                    Err(error) => failed.push(format!("no connection to {address}: {error}")),
-                }
-            }
-            failed.join("; ")
-        }
-        Err(why) => why,
+pub(super) async fn forward_to_collector(
+    mut root: UnixStream,
+    state_dir: PathBuf,
+) -> io::Result<()> {
+    let (addresses, tls) = match spawn_blocking(move || load_enrolment(&state_dir)).await? {
+        Ok(enrolment) => enrolment,
+        Err(why) => return write_error(&mut root, &why).await,
     };
-    let answer = super::socket::error(&failed);
+
+    let mut failures = Vec::new();
+    for address in &addresses {
+        match connect(address, tls.clone()).await {
+            Ok(mut collector) => {
+                let answer = serde_json::json!({ "connected_to": address });
+                root.write_all(format!("{answer}\n").as_bytes()).await?;
+                copy_bidirectional(&mut root, &mut collector).await?;
+                return Ok(());
+            }
+            Err(error) => failures.push(format!("no connection to {address}: {error}")),
+        }
+    }
+    write_error(&mut root, &failures.join("; ")).await
+}
+
+async fn write_error(root: &mut UnixStream, why: &str) -> io::Result<()> {
+    let answer = super::socket::error(why);
     root.write_all(format!("{answer}\n").as_bytes()).await
 }
 
 /// Loads the collector's addresses and this node's TLS configuration from disk.
-fn collector(state_dir: &Path) -> Result<(Vec<String>, Arc<ClientConfig>), String> {
+fn load_enrolment(state_dir: &Path) -> Result<(Vec<String>, Arc<ClientConfig>), String> {
     let enrolled = NodeEnrolment::load(state_dir).map_err(|error| error_chain(&error))?;
     let enrolled = enrolled.ok_or("this node is not enrolled: run `quorate-agent join`")?;
     let tls = enrolled.tls().map_err(|error| error_chain(&error))?;

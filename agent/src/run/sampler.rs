@@ -34,27 +34,27 @@ const ABSENT_POLL_INTERVAL: Duration = Duration::from_secs(MISSING_EVERY_S);
 pub(crate) struct Sampler {
     timeouts: Timeouts,
     wakes: Wakes,
-    news: mpsc::Sender<HubEvent>,
+    events: mpsc::Sender<HubEvent>,
 }
 
 impl Sampler {
-    pub(crate) fn new(timeouts: Timeouts, wakes: Wakes, news: mpsc::Sender<HubEvent>) -> Self {
+    pub(crate) fn new(timeouts: Timeouts, wakes: Wakes, events: mpsc::Sender<HubEvent>) -> Self {
         Self {
             timeouts,
             wakes,
-            news,
+            events,
         }
     }
 
     /// Starts reading this source, until the runtime stops.
     pub(crate) fn begin(&self, source: &'static Source) {
-        let asking = SourceLoop {
+        let source_loop = SourceLoop {
             source,
             wakes: self.wakes.listen(source.woken_by),
             sampler: self.clone(),
             recheck: Recheck::default(),
         };
-        task::spawn(asking.keep_on());
+        task::spawn(source_loop.run());
     }
 }
 
@@ -78,10 +78,10 @@ fn rest_after(cost: Duration) -> Duration {
 }
 
 impl SourceLoop {
-    async fn keep_on(mut self) {
+    async fn run(mut self) {
         let mut noticed = None;
         loop {
-            let Some(SampleTiming { pause, cost }) = self.ask(noticed).await else {
+            let Some(SampleTiming { pause, cost }) = self.sample(noticed).await else {
                 return;
             };
             let rest = rest_after(cost).min(pause);
@@ -91,15 +91,16 @@ impl SourceLoop {
 
     /// Reads the source once and sends the result to the main loop. Returns `None` if that loop has
     /// ended.
-    async fn ask(&mut self, noticed: Option<Instant>) -> Option<SampleTiming> {
+    async fn sample(&mut self, noticed: Option<Instant>) -> Option<SampleTiming> {
         let (source, timeouts) = (self.source, self.sampler.timeouts.clone());
         let began = boottime_ms();
-        let mut asked = task::spawn_blocking(move || {
+        let mut read = task::spawn_blocking(move || {
             let before = cost::spent();
             let fact = source.ask(&Host::live(&timeouts));
             (fact, cost::spent().saturating_sub(before))
         });
-        let (fact, cost) = match timeout(source.deadline, &mut asked).await {
+
+        let (fact, cost) = match timeout(source.deadline, &mut read).await {
             Ok(Ok(answer)) => answer,
             // The blocking task itself panicked or was cancelled.
             Ok(Err(error)) => (
@@ -107,41 +108,42 @@ impl SourceLoop {
                 Duration::ZERO,
             ),
             Err(_) => {
-                let failed = self.late();
+                let failed = self.timed_out_fact();
                 let pause = self.pause_after(&failed, Duration::ZERO);
-                self.hand_on(failed, noticed, began).await?;
+                self.send_to_hub(failed, noticed, began).await?;
                 // Wait for the timed-out read to return, and discard its stale result.
-                let _ = asked.await;
+                let _ = read.await;
                 return Some(SampleTiming {
                     pause,
                     cost: Duration::ZERO,
                 });
             }
         };
+
         let pause = self.pause_after(&fact, cost);
-        self.hand_on(fact, noticed, began).await?;
+        self.send_to_hub(fact, noticed, began).await?;
         Some(SampleTiming { pause, cost })
     }
 
-    fn late(&self) -> Fact {
+    fn timed_out_fact(&self) -> Fact {
         let deadline = self.source.deadline.as_secs_f32();
         let why = format!("it did not answer within {deadline} s; still waiting");
         self.source.family.failed(ReadError::timeout(why))
     }
 
-    async fn hand_on(
+    async fn send_to_hub(
         &self,
         fact: Fact,
         noticed: Option<Instant>,
         began_boottime_ms: u64,
     ) -> Option<()> {
-        let news = HubEvent::Fact {
+        let event = HubEvent::Fact {
             fact: Box::new(fact),
             noticed,
             began_boottime_ms,
             at: Timestamp::now(),
         };
-        self.sampler.news.send(news).await.ok()
+        self.sampler.events.send(event).await.ok()
     }
 
     /// Returns the time until the next read. `cost` is the CPU time of this one.
@@ -162,15 +164,15 @@ impl SourceLoop {
     /// Waits until the next read is due: after `pause`, or earlier on a change notification. In
     /// that case it waits for further notifications to stop, and for at least `rest`.
     async fn wait(&mut self, pause: Duration, rest: Duration) -> Option<Instant> {
-        let asked = time::Instant::now();
+        let idle_since = time::Instant::now();
         tokio::select! {
             () = time::sleep(pause) => None,
             noticed = self.wakes.woken() => {
                 self.settle().await;
                 // Skip the sleep if it is not needed, because even an expired timer takes up to a
                 // millisecond.
-                if asked.elapsed() < rest {
-                    time::sleep_until(asked + rest).await;
+                if idle_since.elapsed() < rest {
+                    time::sleep_until(idle_since + rest).await;
                 }
                 Some(noticed)
             }

@@ -23,10 +23,10 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::proxy::pass_on;
+use super::proxy::forward_to_collector;
 
 /// Maximum number of concurrent clients. Others wait.
-const AT_ONCE: usize = 32;
+const MAX_CLIENTS: usize = 32;
 const REQUEST_USAGE: &str =
     "unknown request; known are `report`, `pvecm status`, `uplink` and `collector`";
 const COLLECTOR: &str = "collector";
@@ -34,7 +34,7 @@ const MAX_QUESTION_BYTES: u64 = 256;
 /// Timeout for reading the request and for writing the answer.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay before retrying after `accept` fails, for example because too many files are open.
-const AFTER_AN_ERROR: Duration = Duration::from_millis(200);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SocketError {
@@ -59,7 +59,7 @@ pub(crate) enum SocketQuestion {
 }
 
 impl SocketQuestion {
-    fn read(line: &str) -> Option<Self> {
+    fn parse(line: &str) -> Option<Self> {
         match line.trim() {
             "report" => Some(Self::Report),
             "pvecm status" => Some(Self::PvecmStatus),
@@ -100,12 +100,13 @@ pub(super) fn create_directory(path: &Path) -> Result<(), SocketError> {
 
 impl Socket {
     pub(crate) fn listen(path: &Path) -> Result<Self, SocketError> {
-        clear(path)?;
+        remove_stale_socket(path)?;
         let failed = |source| SocketError::Listen {
             path: path.to_owned(),
             source,
         };
         create_directory(path)?;
+
         // Create the socket with its final mode, so that others can never connect.
         let before = umask(Mode::from_bits_truncate(0o177));
         let bound = UnixListener::bind(path);
@@ -117,22 +118,22 @@ impl Socket {
     }
 
     /// Accepts connections forever and forwards root's requests. `state_dir` holds the enrolment.
-    pub(crate) async fn serve(self, asked: mpsc::Sender<SocketRequest>, state_dir: PathBuf) {
-        let places = Arc::new(Semaphore::new(AT_ONCE));
+    pub(crate) async fn serve(self, requests: mpsc::Sender<SocketRequest>, state_dir: PathBuf) {
+        let permits = Arc::new(Semaphore::new(MAX_CLIENTS));
         loop {
-            let Ok(place) = Arc::clone(&places).acquire_owned().await else {
+            let Ok(permit) = Arc::clone(&permits).acquire_owned().await else {
                 return;
             };
             match self.listener.accept().await {
                 Ok((stream, _)) => {
-                    let (asked, state_dir) = (asked.clone(), state_dir.clone());
+                    let (requests, state_dir) = (requests.clone(), state_dir.clone());
                     tokio::spawn(async move {
                         // A broken connection affects only that client.
-                        let _ = handle_connection(stream, &asked, state_dir).await;
-                        drop(place);
+                        let _ = handle_connection(stream, &requests, state_dir).await;
+                        drop(permit);
                     });
                 }
-                Err(_) => tokio::time::sleep(AFTER_AN_ERROR).await,
+                Err(_) => tokio::time::sleep(ACCEPT_RETRY_DELAY).await,
             }
         }
     }
@@ -146,12 +147,12 @@ impl Drop for Socket {
 }
 
 /// Removes a socket that a dead agent left behind.
-fn clear(path: &Path) -> Result<(), SocketError> {
-    let Ok(about) = fs::symlink_metadata(path) else {
+fn remove_stale_socket(path: &Path) -> Result<(), SocketError> {
+    let Ok(metadata) = fs::symlink_metadata(path) else {
         return Ok(());
     };
     let path = path.to_owned();
-    if !about.file_type().is_socket() {
+    if !metadata.file_type().is_socket() {
         return Err(SocketError::NoSocket { path });
     }
     if std::os::unix::net::UnixStream::connect(&path).is_ok() {
@@ -162,7 +163,7 @@ fn clear(path: &Path) -> Result<(), SocketError> {
 
 async fn handle_connection(
     mut stream: UnixStream,
-    asked: &mpsc::Sender<SocketRequest>,
+    requests: &mpsc::Sender<SocketRequest>,
     state_dir: PathBuf,
 ) -> io::Result<()> {
     let user = stream.peer_cred()?.uid();
@@ -170,28 +171,34 @@ async fn handle_connection(
     if user != 0 && user != own {
         return write_line(&mut stream, error("only root can query the agent")).await;
     }
+
     let mut line = String::new();
-    let reading = BufReader::new((&mut stream).take(MAX_QUESTION_BYTES));
-    timeout(TIMEOUT, { reading }.read_line(&mut line)).await??;
+    let mut reader = BufReader::new((&mut stream).take(MAX_QUESTION_BYTES));
+    timeout(TIMEOUT, reader.read_line(&mut line)).await??;
+    drop(reader);
+
     if line.trim() == COLLECTOR {
         // No timeout: a forwarded connection stays open as long as the client needs it.
-        return pass_on(stream, state_dir).await;
+        return forward_to_collector(stream, state_dir).await;
     }
-    let answer = match SocketQuestion::read(&line) {
+    let answer = match SocketQuestion::parse(&line) {
         None => error(REQUEST_USAGE),
-        Some(question) => timeout(TIMEOUT * 2, answer(question, asked)).await?,
+        Some(question) => timeout(TIMEOUT * 2, answer(question, requests)).await?,
     };
     write_line(&mut stream, answer).await
 }
 
-async fn answer(question: SocketQuestion, asked: &mpsc::Sender<SocketRequest>) -> String {
-    let (answer, waiting) = oneshot::channel();
-    let sent = asked.send(SocketRequest { question, answer }).await;
-    let gone = || error("the agent is stopping");
-    match sent {
-        Ok(()) => waiting.await.unwrap_or_else(|_| gone()),
-        Err(_) => gone(),
+async fn answer(question: SocketQuestion, requests: &mpsc::Sender<SocketRequest>) -> String {
+    let (answer, receiver) = oneshot::channel();
+    if requests
+        .send(SocketRequest { question, answer })
+        .await
+        .is_ok()
+        && let Ok(json) = receiver.await
+    {
+        return json;
     }
+    error("the agent is stopping")
 }
 
 async fn write_line(stream: &mut UnixStream, mut line: String) -> io::Result<()> {

@@ -30,7 +30,7 @@ use crate::source::pve_version::CounterChecks;
 use crate::source::{self, SOURCES, Wake};
 
 /// Delay before reopening a listener whose socket failed.
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The kinds of data that dedicated threads deliver, so that they need no polling.
 const PUSHED_FAMILIES: [Family; 3] = [Family::Corosync, Family::Cmap, Family::Journal];
 
@@ -57,13 +57,13 @@ pub(crate) struct SourceSetOptions {
 /// All sources of the running agent. Their events arrive in the order observed.
 #[derive(Debug)]
 pub(crate) struct SourceSet {
-    news: mpsc::Receiver<HubEvent>,
+    events: mpsc::Receiver<HubEvent>,
     pub(crate) opened: Instant,
 }
 
 impl SourceSet {
     /// Starts all data sources. Must be called within a tokio runtime.
-    pub(crate) fn open(opening: SourceSetOptions) -> io::Result<Self> {
+    pub(crate) fn open(options: SourceSetOptions) -> io::Result<Self> {
         let opened = Instant::now();
         let SourceSetOptions {
             timeouts,
@@ -74,10 +74,11 @@ impl SourceSet {
             counter_checks,
             tester,
             logins,
-        } = opening;
-        let (sender, news) = mpsc::channel(MAX_WAITING);
+        } = options;
+        let (sender, events) = mpsc::channel(MAX_WAITING);
         let wakes = Wakes::default();
         let is_wanted = |family: &Family| !disabled.contains(family);
+
         // Start the listeners first, so that no change during the first readings is missed.
         tokio::spawn(listen_to_the_kernel(wakes.clone(), limits.clone()));
         files::listen(wakes.clone(), limits)?;
@@ -91,18 +92,20 @@ impl SourceSet {
                 wakes.wake(kind, Instant::now())
             }));
         }
-        tokio::spawn(pmxcfs::pmxcfs(
+        tokio::spawn(pmxcfs::poll_counters(
             timeouts.clone(),
             wakes.clone(),
             counter_checks,
         ));
+
         // A single thread delivers both the corosync state and its raw key-value map.
         if is_wanted(&Family::Corosync) || is_wanted(&Family::Cmap) {
-            corosync::corosync(timeouts.clone(), &wakes, sender.clone(), disabled.clone())?;
+            corosync::start(timeouts.clone(), &wakes, sender.clone(), disabled.clone())?;
         }
         if is_wanted(&Family::Journal) {
-            journal::journal(journal, start, wakes.clone(), sender.clone())?;
+            journal::follow(journal, start, wakes.clone(), sender.clone())?;
         }
+
         let mut pushed = PUSHED_FAMILIES.to_vec();
         if let Some(tester) = tester.filter(|_| is_wanted(&Family::Tests)) {
             pushed.push(Family::Tests);
@@ -114,49 +117,50 @@ impl SourceSet {
             pushed.push(Family::Logins);
             tokio::spawn(report_logins(logins, sender.clone()));
         }
+
         let sampler = Sampler::new(timeouts, wakes, sender.clone());
-        let asked = SOURCES
-            .iter()
-            .filter(|source| !pushed.contains(&source.family));
-        for source in asked.filter(|source| is_wanted(&source.family)) {
-            sampler.begin(source);
+        for source in SOURCES {
+            if is_wanted(&source.family) && !pushed.contains(&source.family) {
+                sampler.begin(source);
+            }
         }
         tokio::spawn(report_disabled(disabled, sender));
-        Ok(Self { news, opened })
+        Ok(Self { events, opened })
     }
 
     /// Waits for the next event from any source. The sources keep running until the runtime stops.
     pub(crate) async fn next(&mut self) -> Option<HubEvent> {
-        self.news.recv().await
+        self.events.recv().await
     }
 }
 
 /// Sends a failed reading for each disabled source, so that its data counts as unknown rather than
 /// as nonexistent.
-async fn report_disabled(disabled: Vec<Family>, news: mpsc::Sender<HubEvent>) {
+async fn report_disabled(disabled: Vec<Family>, events: mpsc::Sender<HubEvent>) {
     for family in disabled {
         let error =
             ReadError::other("it is switched off in the agent's configuration (sources.disabled)");
-        if news
-            .send(fact_now(family.failed(error), None))
-            .await
-            .is_err()
-        {
+        let event = fact_now(family.failed(error), None);
+        if events.send(event).await.is_err() {
             return;
         }
     }
 }
 
-async fn report_logins(mut logins: LoginTester, news: mpsc::Sender<HubEvent>) {
-    while news.send(fact_now(logins.next().await, None)).await.is_ok() {}
+async fn report_logins(mut logins: LoginTester, events: mpsc::Sender<HubEvent>) {
+    while events
+        .send(fact_now(logins.next().await, None))
+        .await
+        .is_ok()
+    {}
 }
 
 async fn listen_to_the_kernel(wakes: Wakes, limits: Limits) {
     loop {
         let mut overruns = 0;
         netlink::listen(|notice| {
-            let more = notice.overruns.saturating_sub(overruns);
-            limits.hit(LOST_ANNOUNCEMENTS, more);
+            let newly_lost = notice.overruns.saturating_sub(overruns);
+            limits.hit(LOST_ANNOUNCEMENTS, newly_lost);
             overruns = notice.overruns;
             wakes.wake(Wake::Network, notice.at);
         })
@@ -166,17 +170,17 @@ async fn listen_to_the_kernel(wakes: Wakes, limits: Limits) {
             1,
         );
         // After the pause, wake the sources to pick up any missed changes.
-        sleep(AGAIN).await;
+        sleep(RETRY_DELAY).await;
         wakes.wake(Wake::Network, Instant::now());
     }
 }
 
 /// Wraps `fact` in an event. Its read counts as started at `noticed`, or now if that is `None`.
 pub(super) fn fact_now(fact: Fact, noticed: Option<Instant>) -> HubEvent {
-    fact_of(fact, noticed, noticed.unwrap_or_else(Instant::now))
+    fact_event(fact, noticed, noticed.unwrap_or_else(Instant::now))
 }
 
-fn fact_of(fact: Fact, noticed: Option<Instant>, began: Instant) -> HubEvent {
+fn fact_event(fact: Fact, noticed: Option<Instant>, began: Instant) -> HubEvent {
     HubEvent::Fact {
         fact: Box::new(fact),
         noticed,

@@ -45,15 +45,17 @@ impl SystemdNotifier {
     }
 
     /// Waits until the next watchdog ping is due.
-    pub(super) async fn is_due(&mut self) {
+    pub(super) async fn ping_due(&mut self) {
         match &mut self.pace {
             Some(pace) => drop(pace.tick().await),
             None => std::future::pending().await,
         }
     }
 
-    pub(super) fn goes_on(&mut self, hub: &Hub, uplink: &Uplink) {
+    /// Pings the watchdog, and updates the status text if it has changed.
+    pub(super) fn ping(&mut self, hub: &Hub, uplink: &Uplink) {
         self.systemd.alive();
+
         let now = sentence(&hub.missing().collect::<Vec<_>>(), uplink.state());
         if now != self.status_text {
             self.systemd.status(&now);
@@ -61,7 +63,7 @@ impl SystemdNotifier {
         }
     }
 
-    pub(super) fn ends(&self) {
+    pub(super) fn report_stopping(&self) {
         self.systemd.stopping("Stopping");
     }
 }

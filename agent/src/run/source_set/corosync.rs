@@ -7,30 +7,32 @@ use facts::report::{Fact, Family};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, sleep_until};
 
-use super::{AGAIN, fact_now};
+use super::{RETRY_DELAY, fact_now};
 use crate::corosync;
 use crate::host::Timeouts;
 use crate::run::hub::HubEvent;
 use crate::run::wakes::Wakes;
 use crate::source::Wake;
 
-pub(super) fn corosync(
+/// Starts the watcher, and a task that reports its facts as failed while it hangs.
+pub(super) fn start(
     timeouts: Timeouts,
     wakes: &Wakes,
-    news: mpsc::Sender<HubEvent>,
+    events: mpsc::Sender<HubEvent>,
     disabled: Vec<Family>,
 ) -> io::Result<()> {
-    let sender = news.clone();
-    let waking = wakes.clone();
-    let mut before = None;
+    let sender = events.clone();
+    let thread_wakes = wakes.clone();
+    let mut last_membership = None;
     let switched_off = disabled.clone();
-    let mut listening = wakes.listen(&[Wake::Corosync]);
+    let mut subscriber = wakes.listen(&[Wake::Corosync]);
+
     let supervisor = corosync::run(timeouts, move |fact, noticed| {
         if let Some(now) = membership(&fact)
-            && before.as_ref() != Some(&now)
+            && last_membership.as_ref() != Some(&now)
         {
-            waking.wake(Wake::Membership, noticed);
-            before = Some(now);
+            thread_wakes.wake(Wake::Membership, noticed);
+            last_membership = Some(now);
         }
         if disabled.contains(&fact.family()) {
             return;
@@ -38,26 +40,28 @@ pub(super) fn corosync(
         // This blocks while the main loop is behind, and fails only when the agent stops.
         let _ = sender.blocking_send(fact_now(fact, Some(noticed)));
     })?;
+
     tokio::spawn(async move {
         loop {
             tokio::select! {
                 () = sleep_until(supervisor.deadline().into()) => {}
-                _ = listening.woken() => {
+                _ = subscriber.woken() => {
                     // Ignore errors: waking fails only if memory runs out, and the thread polls
                     // soon anyway.
                     let _ = supervisor.wake();
                     continue;
                 }
             }
+
             let overdue = supervisor.overdue(Instant::now()).into_iter().flatten();
             for fact in overdue.filter(|fact| !switched_off.contains(&fact.family())) {
-                if news.send(fact_now(fact, None)).await.is_err() {
+                if events.send(fact_now(fact, None)).await.is_err() {
                     return;
                 }
             }
             // Sleep to avoid a busy loop: the deadline stays in the past until the thread resumes.
             if supervisor.deadline() <= Instant::now() {
-                sleep(AGAIN).await;
+                sleep(RETRY_DELAY).await;
             }
         }
     });

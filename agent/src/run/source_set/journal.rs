@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{sleep, timeout};
 
-use super::{fact_of, has_been_read};
+use super::{fact_event, has_been_read};
 use crate::journal::{Follower, JournalSettings, Start, View};
 use crate::run::hub::HubEvent;
 use crate::run::wakes::Wakes;
@@ -27,23 +27,24 @@ const BETWEEN_LISTS: Duration = Duration::from_secs(5);
 /// noticed.
 const EVERY: Duration = Duration::from_secs(30);
 
-pub(super) fn journal(
+pub(super) fn follow(
     settings: JournalSettings,
     start: Start,
     wakes: Wakes,
-    news: mpsc::Sender<HubEvent>,
+    events: mpsc::Sender<HubEvent>,
 ) -> io::Result<()> {
     let (follower, view, stopper) = Follower::new(settings, start)?;
-    let events = news.clone();
-    let waking = wakes.clone();
+    let thread_events = events.clone();
+    let thread_wakes = wakes.clone();
     let alarm = Arc::new(Notify::new());
-    let alarmed = Arc::clone(&alarm);
+    let thread_alarm = Arc::clone(&alarm);
+
     follower.spawn(move |event, noticed| {
         for kind in woken_by(event) {
-            waking.wake(kind, noticed);
+            thread_wakes.wake(kind, noticed);
         }
         if event.is_alarm() {
-            alarmed.notify_one();
+            thread_alarm.notify_one();
         }
         let event = HubEvent::Event {
             event: Box::new(event.clone()),
@@ -51,10 +52,11 @@ pub(super) fn journal(
             at: Timestamp::now(),
         };
         // This blocks while the main loop is behind. New entries wait in the journal meanwhile.
-        let _ = events.blocking_send(event);
+        let _ = thread_events.blocking_send(event);
     })?;
+
     tokio::spawn(async move {
-        list(view, wakes, &alarm, news).await;
+        publish_event_list(view, wakes, &alarm, events).await;
         // Stop the journal thread once the main loop has ended.
         drop(stopper);
     });
@@ -62,8 +64,13 @@ pub(super) fn journal(
 }
 
 /// Keeps the report's list of events up to date.
-async fn list(view: View, wakes: Wakes, alarm: &Notify, news: mpsc::Sender<HubEvent>) {
-    let mut listening = wakes.listen(&[Wake::Journal]);
+async fn publish_event_list(
+    view: View,
+    wakes: Wakes,
+    alarm: &Notify,
+    events: mpsc::Sender<HubEvent>,
+) {
+    let mut subscriber = wakes.listen(&[Wake::Journal]);
     let mut until_read = FIRST_READ_POLL_INTERVAL;
     loop {
         let reading = view.reading();
@@ -72,14 +79,20 @@ async fn list(view: View, wakes: Wakes, alarm: &Notify, news: mpsc::Sender<HubEv
             until_read = longer(until_read);
             continue;
         }
+
         let fact = Fact::Journal(reading);
         let last_read_at = view.last_read_at().unwrap_or_else(Instant::now);
-        if news.send(fact_of(fact, None, last_read_at)).await.is_err() {
+        if events
+            .send(fact_event(fact, None, last_read_at))
+            .await
+            .is_err()
+        {
             return;
         }
+
         let next = async {
             sleep(BETWEEN_LISTS).await;
-            let _ = timeout(EVERY, listening.woken()).await;
+            let _ = timeout(EVERY, subscriber.woken()).await;
         };
         tokio::select! {
             () = next => {}

@@ -16,7 +16,7 @@ use crate::source::pve_version::{CounterChecks, CounterValues, changed};
 /// Also on a node without pmxcfs: after a boot, it can start later than the agent.
 const EVERY: Duration = Duration::from_secs(5);
 
-pub(super) async fn pmxcfs(timeouts: Timeouts, wakes: Wakes, counter_checks: CounterChecks) {
+pub(super) async fn poll_counters(timeouts: Timeouts, wakes: Wakes, counter_checks: CounterChecks) {
     let mut seen = CounterValues::default();
     loop {
         let (timeouts, mut before) = (timeouts.clone(), std::mem::take(&mut seen));
@@ -25,6 +25,7 @@ pub(super) async fn pmxcfs(timeouts: Timeouts, wakes: Wakes, counter_checks: Cou
             let woken = changed(&Host::live(&timeouts), &mut before);
             (woken.map_err(|error| ReadError::from(&error)), before)
         });
+
         if let Ok((mut woken, now)) = checked.await {
             if now.counters.is_some()
                 && let Ok(woken) = &mut woken
@@ -38,6 +39,7 @@ pub(super) async fn pmxcfs(timeouts: Timeouts, wakes: Wakes, counter_checks: Cou
             counter_checks.publish(began_ms, &woken);
             seen = now;
         }
+
         tokio::select! {
             () = sleep(EVERY) => {}
             () = counter_checks.wait_for_request() => {}
