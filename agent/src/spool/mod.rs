@@ -93,7 +93,7 @@ pub struct Spool {
     /// Publishes the next record number after each append.
     grown: watch::Sender<u64>,
     /// Whether the newest file ends in a failed write, and must be truncated before the next one.
-    needs_cut: bool,
+    needs_truncation: bool,
     dropped: u64,
     overflows: u64,
     damaged: u64,
@@ -112,15 +112,17 @@ impl Spool {
         let mut builder = DirBuilder::new();
         builder.recursive(true).mode(0o700);
         builder.create(dir).map_err(failed)?;
+
         let mut options = OpenOptions::new();
         options.create(true).truncate(false).write(true).mode(0o600);
         let lock = options.open(dir.join("lock")).map_err(failed)?;
-        take(&lock).map_err(|error| match error {
+        lock_with_retries(&lock).map_err(|error| match error {
             TryLockError::WouldBlock => SpoolError::InUse {
                 dir: dir.to_owned(),
             },
             TryLockError::Error(source) => failed(source),
         })?;
+
         Self::open_existing(dir, lock, max_bytes.max(MIN_MAX_BYTES)).map_err(failed)
     }
 
@@ -142,6 +144,7 @@ impl Spool {
                     io::Error::other("a segment that was just written has no valid header")
                 })?,
         };
+
         let mut spool = Self {
             dir: dir.to_owned(),
             _lock: lock,
@@ -158,7 +161,7 @@ impl Spool {
             position: AckPosition::load(dir, &header.id),
             places: RecordPlaces::default(),
             grown: watch::Sender::new(next),
-            needs_cut: false,
+            needs_truncation: false,
             dropped: header.dropped,
             overflows: header.overflows,
             damaged: found.scan.as_ref().map_or(0, |scan| scan.damaged),
@@ -166,6 +169,7 @@ impl Spool {
             left_out: 0,
             not_written: None,
         };
+
         if found.header.is_none() {
             // If the damaged segment had no records, the new one has the same name and replaces it.
             spool.segments.pop_back_if(|newest| newest.first == next);
@@ -175,10 +179,10 @@ impl Spool {
             });
         } else if let Some(scan) = found.scan {
             spool.cut = scan.cut;
-            spool.needs_cut = scan.cut > 0;
+            spool.needs_truncation = scan.cut > 0;
             // Truncate an incomplete last record. If that fails, it is retried before the next
             // write.
-            let mut begun = spool.cut_off();
+            let mut begun = spool.truncate_failed_write();
             if scan.is_number_lost {
                 // Start a new segment: its file name ensures that the lost record number is never
                 // reused.
@@ -205,20 +209,18 @@ impl Spool {
         let written = self.try_append(records);
         self.not_written = written.as_ref().err().map(io::Error::to_string);
         self.grown.send_replace(self.next);
-        written.map_err(|source| SpoolError::Write {
-            dir: self.dir.clone(),
-            source,
-        })
+        written.map_err(|source| self.write_error(source))
     }
 
     fn try_append(&mut self, records: &[NewRecord]) -> io::Result<()> {
         let mut rest = records;
         while !rest.is_empty() {
-            self.cut_off()?;
+            self.truncate_failed_write()?;
+
             let room = self.segment_bytes.saturating_sub(self.newest_bytes());
             let (mut bytes, mut next, mut cursor) = (Vec::new(), self.next, None);
             while let Some((record, tail)) = rest.split_first() {
-                let (record, is_left_out) = bounded(record);
+                let (record, is_left_out) = within_limits(record);
                 if (bytes.len() + encoded_bytes(&record)) as u64 > room {
                     break;
                 }
@@ -228,6 +230,7 @@ impl Spool {
                 cursor = record.cursor.clone().or(cursor);
                 rest = tail;
             }
+
             if bytes.is_empty() {
                 self.begin_segment()?;
                 continue;
@@ -246,23 +249,24 @@ impl Spool {
             .write_all_at(bytes, at)
             .and_then(|()| self.newest.sync_data());
         if let Err(error) = written {
-            self.needs_cut = true;
+            self.needs_truncation = true;
             // If truncating fails, it is retried before the next write. A restart in between is
             // safe: the write left whole records and at most one torn record.
-            let _ = self.cut_off();
+            let _ = self.truncate_failed_write();
             return Err(error);
         }
+
         if let Some(newest) = self.segments.back_mut() {
             newest.bytes += bytes.len() as u64;
         }
         Ok(())
     }
 
-    fn cut_off(&mut self) -> io::Result<()> {
-        if self.needs_cut {
+    fn truncate_failed_write(&mut self) -> io::Result<()> {
+        if self.needs_truncation {
             self.newest.set_len(self.newest_bytes())?;
             self.newest.sync_data()?;
-            self.needs_cut = false;
+            self.needs_truncation = false;
         }
         Ok(())
     }
@@ -275,28 +279,30 @@ impl Spool {
         self.segments.iter().map(|segment| segment.bytes).sum()
     }
 
-    /// Returns the number of the first record after the oldest segment file.
-    fn second(&self) -> u64 {
+    /// Returns the number of the first record after the segment at `index`.
+    fn first_after(&self, index: usize) -> u64 {
         self.segments
-            .get(1)
+            .get(index + 1)
             .map_or(self.next, |segment| segment.first)
     }
 
     /// Starts a new segment, and drops the oldest ones if the size limit requires it.
     fn begin_segment(&mut self) -> io::Result<()> {
-        let (mut bytes, mut goes, mut oldest, mut lost) = (self.bytes(), 0, self.oldest(), 0);
+        let mut bytes = self.bytes();
+        let mut oldest = self.first_number();
+        let mut segments_to_drop = 0;
+        let mut lost = 0;
         for (index, segment) in self.segments.iter().enumerate() {
             if bytes + self.segment_bytes <= self.max_bytes {
                 break;
             }
-            let next_first = self
-                .segments
-                .get(index + 1)
-                .map_or(self.next, |next| next.first);
+            let next_first = self.first_after(index);
             lost += next_first.saturating_sub(segment.first.max(self.acknowledged() + 1));
             bytes = bytes.saturating_sub(segment.bytes);
-            (goes, oldest) = (index + 1, next_first);
+            segments_to_drop += 1;
+            oldest = next_first;
         }
+
         // The new header records which segments are dropped before they are deleted, so a crash in
         // between is safe.
         let header = SegmentHeader {
@@ -313,7 +319,8 @@ impl Spool {
             bytes: HEADER_BYTES as u64,
         });
         (self.dropped, self.overflows) = (header.dropped, header.overflows);
-        for _ in 0..goes {
+
+        for _ in 0..segments_to_drop {
             self.remove_oldest()?;
         }
         Ok(())
@@ -331,12 +338,6 @@ impl Spool {
         Ok(())
     }
 
-    fn oldest(&self) -> u64 {
-        self.segments
-            .front()
-            .map_or(self.next, |segment| segment.first)
-    }
-
     /// Returns the spool's id: 16 random bytes chosen at creation. Record numbers are unique per
     /// id.
     pub fn id(&self) -> [u8; 16] {
@@ -345,7 +346,9 @@ impl Spool {
 
     /// Returns the first stored record number, or the next number if the spool is empty.
     pub fn first_number(&self) -> u64 {
-        self.oldest()
+        self.segments
+            .front()
+            .map_or(self.next, |segment| segment.first)
     }
 
     /// Subscribes to the next record number, which is published after each append.
@@ -363,14 +366,14 @@ impl Spool {
     pub fn acknowledge(&mut self, up_to: u64, now: Instant) -> Result<(), SpoolError> {
         let last = self.next.saturating_sub(1);
         let saved = self.position.advance(up_to.min(last), now);
-        while self.segments.len() > 1 && self.second() <= self.acknowledged() + 1 {
+        while self.segments.len() > 1 && self.first_after(0) <= self.acknowledged() + 1 {
             self.remove_oldest()
-                .map_err(|source| self.not_writable(source))?;
+                .map_err(|source| self.write_error(source))?;
         }
-        saved.map_err(|source| self.not_writable(source))
+        saved.map_err(|source| self.write_error(source))
     }
 
-    fn not_writable(&self, source: io::Error) -> SpoolError {
+    fn write_error(&self, source: io::Error) -> SpoolError {
         SpoolError::Write {
             dir: self.dir.clone(),
             source,
@@ -380,40 +383,38 @@ impl Spool {
     /// Reads at most `limit` items, starting at `number`. Gaps before, between and after the
     /// records are returned as items.
     pub fn read_from(&mut self, number: u64, limit: usize) -> Result<Vec<SpoolItem>, SpoolError> {
-        let mut taking = RecordBatch::new(number, limit);
-        let known = self.places.find(taking.expected);
+        let mut batch = RecordBatch::new(number, limit);
+        let known = self.places.find(batch.expected);
         let mut reached = None;
         for (index, segment) in self.segments.iter().enumerate() {
-            let next_first = self
-                .segments
-                .get(index + 1)
-                .map_or(self.next, |next| next.first);
-            if taking.is_full() {
+            let next_first = self.first_after(index);
+            if batch.is_full() {
                 break;
             }
-            if next_first <= taking.expected || segment.bytes <= HEADER_BYTES as u64 {
+            if next_first <= batch.expected || segment.bytes <= HEADER_BYTES as u64 {
                 continue;
             }
-            let taken = taking.take_from(&self.dir, segment, known);
+            let taken = batch.take_from(&self.dir, segment, known);
             let at = taken.map_err(|source| SpoolError::Read {
                 dir: self.dir.clone(),
                 source,
             })?;
             reached = Some((segment.first, at));
         }
-        taking.skip_to(self.next);
+
+        batch.skip_to(self.next);
         if let Some((segment, at)) = reached {
             self.places.keep(RecordPlace {
-                number: taking.expected,
+                number: batch.expected,
                 segment,
                 at,
             });
         }
-        Ok(taking.items)
+        Ok(batch.items)
     }
 
     pub fn state(&self) -> SpoolState {
-        let (first, last) = (self.oldest(), self.next.saturating_sub(1));
+        let (first, last) = (self.first_number(), self.next.saturating_sub(1));
         let has_any = first <= last;
         SpoolState {
             id: to_hex(&self.id),
@@ -440,7 +441,7 @@ impl Drop for Spool {
 
 /// Takes the exclusive file lock, retrying briefly. After an agent is killed, a child process that
 /// it was spawning can hold the lock a moment longer.
-fn take(lock: &File) -> Result<(), TryLockError> {
+fn lock_with_retries(lock: &File) -> Result<(), TryLockError> {
     for _ in 1..LOCK_ATTEMPTS {
         match lock.try_lock() {
             Err(TryLockError::WouldBlock) => std::thread::sleep(BETWEEN_LOCK_ATTEMPTS),
@@ -451,7 +452,7 @@ fn take(lock: &File) -> Result<(), TryLockError> {
 }
 
 /// Applies the size limits to a record. Also returns whether its JSON was left out.
-fn bounded(record: &NewRecord) -> (NewRecord, bool) {
+fn within_limits(record: &NewRecord) -> (NewRecord, bool) {
     let mut record = record.clone();
     if record
         .cursor
@@ -460,6 +461,7 @@ fn bounded(record: &NewRecord) -> (NewRecord, bool) {
     {
         record.cursor = None;
     }
+
     let is_too_long = record.json.len() > MAX_JSON_BYTES;
     if is_too_long {
         record.json = format!(r#"{{"left_out_bytes":{}}}"#, record.json.len());

@@ -50,12 +50,13 @@ impl SegmentHeader {
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        let (body, stated) = bytes
+        let (body, stored_checksum) = bytes
             .get(..HEADER_BYTES)?
             .split_at_checked(HEADER_BYTES - 4)?;
-        if checksum(&[body]) != le_u32(stated)? || !body.starts_with(MAGIC) {
+        if checksum(&[body]) != le_u32(stored_checksum)? || !body.starts_with(MAGIC) {
             return None;
         }
+
         let number = |at: usize| le_u64(body.get(at..)?);
         let length = usize::from(u16::from_le_bytes(body.get(56..58)?.try_into().ok()?));
         let cursor = body.get(FIXED_BYTES..FIXED_BYTES + length.min(MAX_CURSOR_BYTES))?;
@@ -94,25 +95,26 @@ pub(super) fn list(dir: &Path) -> io::Result<Vec<u64>> {
 
 /// Creates a segment atomically: writes a temporary file, syncs it and renames it.
 pub(super) fn create(dir: &Path, header: &SegmentHeader) -> io::Result<File> {
-    let place = path(dir, header.first);
-    let beside = place.with_extension("new");
+    let final_path = path(dir, header.first);
+    let temporary = final_path.with_extension("new");
     let mut file = OpenOptions::new()
         .read(true)
         .write(true)
         .create(true)
         .truncate(true)
         .mode(0o600)
-        .open(&beside)?;
-    let made = file
+        .open(&temporary)?;
+
+    let created = file
         .write_all(&header.encode())
         .and_then(|()| file.sync_all())
-        .and_then(|()| std::fs::rename(&beside, &place))
+        .and_then(|()| std::fs::rename(&temporary, &final_path))
         .and_then(|()| File::open(dir)?.sync_all());
-    if made.is_err() {
+    if created.is_err() {
         // Ignore errors: a leftover temporary file is removed at the next start.
-        let _ = std::fs::remove_file(&beside);
+        let _ = std::fs::remove_file(&temporary);
     }
-    made.map(|()| file)
+    created.map(|()| file)
 }
 
 pub(super) fn read(dir: &Path, first: u64, max_bytes: u64) -> io::Result<Vec<u8>> {
@@ -163,6 +165,7 @@ pub(super) fn scan(bytes: &[u8], first: u64, cursor: Option<String>) -> Scan {
             }
         }
     }
+
     if matches!(step(bytes, scan.end), ScanItem::Damaged) {
         // The record could have been intact once and already sent, so its number is not reused.
         scan.damaged += 1;

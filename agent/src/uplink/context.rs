@@ -62,7 +62,7 @@ pub(super) struct UplinkContext {
 }
 
 impl UplinkContext {
-    pub(super) fn new(opening: UplinkOptions) -> Self {
+    pub(super) fn new(options: UplinkOptions) -> Self {
         let UplinkOptions {
             state_dir: _,
             root,
@@ -72,7 +72,7 @@ impl UplinkContext {
             tester,
             logins,
             spool,
-        } = opening;
+        } = options;
         let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
         Self {
             prober: Prober::new(
@@ -119,12 +119,13 @@ impl UplinkContext {
             authority: Some(enrolled.authority.clone().into()),
             instance: self.instance.to_vec(),
         };
+
         if let Some(spool) = self.spool.clone() {
-            let asked = spawn_blocking(move || {
+            let numbers = spawn_blocking(move || {
                 let spool = locked(&spool);
                 (spool.id(), spool.first_number(), spool.next_number())
             });
-            if let Ok((id, first, next)) = asked.await {
+            if let Ok((id, first, next)) = numbers.await {
                 hello.spool_id = id.to_vec();
                 (hello.spool_first, hello.spool_next) = (first, next);
             }
@@ -194,8 +195,9 @@ impl UplinkContext {
     /// is gone.
     pub(super) async fn handed_over(&self, count: u64) {
         let mut handed = self.handed.subscribe();
-        let lacks = |status: &UplinkStatus| status.connected_to.is_some() && status.handed < count;
-        while lacks(&locked(&self.status)) {
+        let is_behind =
+            |status: &UplinkStatus| status.connected_to.is_some() && status.handed < count;
+        while is_behind(&locked(&self.status)) {
             // This cannot fail, because the sender lives as long as `self`.
             let _ = handed.changed().await;
         }
@@ -215,12 +217,12 @@ impl UplinkContext {
 
     pub(super) fn note_failure<E: std::error::Error>(&self, why: Option<E>) {
         if let Some(why) = why {
-            self.note(&why);
+            self.note_error(&why);
         }
     }
 
     /// Records an error, and logs it unless it repeats the previous one.
-    pub(super) fn note(&self, why: &dyn std::error::Error) {
+    pub(super) fn note_error(&self, why: &dyn std::error::Error) {
         let why = error_chain(why);
         let mut status = locked(&self.status);
         if status.last_error.as_ref() != Some(&why) {

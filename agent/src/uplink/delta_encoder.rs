@@ -26,13 +26,14 @@ pub(super) const MAX_FACTS_BYTES: usize = 1 << 20;
 /// Tracks, for each kind of data, what was last sent to the collector and what is pending.
 #[derive(Debug, Default)]
 pub(super) struct DeltaEncoder {
-    families: BTreeMap<Family, LastSent>,
+    families: BTreeMap<Family, Slot>,
     minute_at: Duration,
     quarter_hour_at: Duration,
 }
 
+/// The sending state of one kind of data.
 #[derive(Debug)]
-struct LastSent {
+struct Slot {
     latest: Arc<ReadFact>,
     /// The fact as it was last sent.
     last_sent: Option<Arc<ReadFact>>,
@@ -53,7 +54,7 @@ impl DeltaEncoder {
         };
         self.families.insert(
             family,
-            LastSent {
+            Slot {
                 latest,
                 last_sent,
                 due,
@@ -76,11 +77,10 @@ impl DeltaEncoder {
     pub(super) fn changes(&mut self, now: Duration) -> Vec<v1::Fact> {
         let due = self.due(now);
         let (mut facts, mut bytes) = (Vec::new(), 0);
-        for slot in self
-            .families
-            .values_mut()
-            .filter(|slot| slot.is_wanted(due))
-        {
+        for slot in self.families.values_mut() {
+            if !slot.is_wanted(due) {
+                continue;
+            }
             if bytes >= MAX_FACTS_BYTES {
                 // The message is full. The remaining readings stay pending, and their deadlines do
                 // not move.
@@ -90,6 +90,7 @@ impl DeltaEncoder {
             bytes += fact.as_ref().map_or(0, v1::Fact::encoded_len);
             facts.extend(fact);
         }
+
         if due >= SendDelay::Minute {
             self.minute_at = now + MINUTE;
         }
@@ -105,7 +106,7 @@ impl DeltaEncoder {
     }
 
     /// Returns whether a change other than a fluctuating measurement is waiting to be sent.
-    pub(super) fn has_news(&self) -> bool {
+    pub(super) fn has_urgent_change(&self) -> bool {
         self.families
             .values()
             .any(|slot| slot.is_wanted(SendDelay::AtOnce))
@@ -122,15 +123,13 @@ impl DeltaEncoder {
     /// Returns each kind of data that has been read, and the age of its latest reading in seconds,
     /// rounded up.
     pub(super) fn ages(&self, boottime_ms: u64) -> (Vec<i32>, Vec<u32>) {
-        let age = |slot: &LastSent| {
-            let ms = boottime_ms.saturating_sub(slot.latest.read_at_boottime_ms);
-            u32::try_from(ms.div_ceil(1000)).unwrap_or(u32::MAX)
-        };
-        let aged = self
-            .families
-            .iter()
-            .map(|(family, slot)| (i32::from(family_to_wire(*family)), age(slot)));
-        aged.unzip()
+        let (mut families, mut ages_s) = (Vec::new(), Vec::new());
+        for (family, slot) in &self.families {
+            let age_ms = boottime_ms.saturating_sub(slot.latest.read_at_boottime_ms);
+            families.push(i32::from(family_to_wire(*family)));
+            ages_s.push(u32::try_from(age_ms.div_ceil(1000)).unwrap_or(u32::MAX));
+        }
+        (families, ages_s)
     }
 
     fn due(&self, now: Duration) -> SendDelay {
@@ -144,14 +143,15 @@ impl DeltaEncoder {
     }
 }
 
-impl LastSent {
+impl Slot {
     fn is_wanted(&self, due: SendDelay) -> bool {
-        self.due.is_some_and(|of| of <= due)
+        self.due.is_some_and(|delay| delay <= due)
     }
 
     fn next_delta(&mut self) -> Option<v1::Fact> {
         self.due = None;
         self.last_sent = Some(Arc::clone(&self.latest));
+
         let mut fact = self.latest.to_wire()?;
         let bytes = fact.encoded_len();
         if bytes > MAX_FACT_BYTES {

@@ -29,7 +29,7 @@ pub(super) struct EventQueue {
     sent: u64,
     waiting: VecDeque<v1::Event>,
     /// For each unacknowledged message: the number of its last event, and its size in bytes.
-    flying: VecDeque<(u64, usize)>,
+    in_flight: VecDeque<(u64, usize)>,
     is_being_read: bool,
     not_before: Duration,
     /// The number of records that are gone and will never reach this collector. Records dropped
@@ -46,7 +46,7 @@ impl EventQueue {
             read: 0,
             sent: 0,
             waiting: VecDeque::new(),
-            flying: VecDeque::new(),
+            in_flight: VecDeque::new(),
             is_being_read: false,
             not_before: Duration::ZERO,
             missing: 0,
@@ -55,7 +55,7 @@ impl EventQueue {
 
     /// Resumes sending after event number `kept`. Returns `false` if no such event was ever
     /// written.
-    pub(super) fn begin(&mut self, kept: u64) -> bool {
+    pub(super) fn resume_after(&mut self, kept: u64) -> bool {
         (self.kept, self.read, self.sent) = (kept, kept, kept);
         kept < self.next
     }
@@ -68,20 +68,22 @@ impl EventQueue {
     ///
     /// The number can exceed what this stream has sent, because events from the previous stream can
     /// be stored late.
-    pub(super) fn keeps(&mut self, up_to: u64) -> bool {
+    pub(super) fn acknowledge(&mut self, up_to: u64) -> bool {
         if up_to >= self.next {
             return false;
         }
+
         self.kept = self.kept.max(up_to);
         self.sent = self.sent.max(up_to);
         self.read = self.read.max(up_to);
+
         while self
             .waiting
-            .pop_front_if(|event| last(event) <= up_to)
+            .pop_front_if(|event| last_number(event) <= up_to)
             .is_some()
         {}
         while self
-            .flying
+            .in_flight
             .pop_front_if(|(last, _)| *last <= self.kept)
             .is_some()
         {}
@@ -90,35 +92,37 @@ impl EventQueue {
 
     /// Returns the event number at which to read the next batch from disk, if a read is needed now.
     /// The caller must read at most [`MAX_BATCH_EVENTS`] items and report the result.
-    pub(super) fn wants(&mut self, now: Duration) -> Option<u64> {
-        let is_wanted = !self.is_being_read
-            && self.waiting.is_empty()
-            && self.read + 1 < self.next
-            && self.has_room()
-            && now >= self.not_before;
-        self.is_being_read |= is_wanted;
-        is_wanted.then_some(self.read + 1)
+    pub(super) fn start_read(&mut self, now: Duration) -> Option<u64> {
+        if !self.needs_read() || now < self.not_before {
+            return None;
+        }
+        self.is_being_read = true;
+        Some(self.read + 1)
     }
 
     /// Returns when to retry a failed spool read.
     pub(super) fn wakes_at(&self) -> Option<Duration> {
-        let is_wanted = !self.is_being_read
+        (self.needs_read() && self.not_before > Duration::ZERO).then_some(self.not_before)
+    }
+
+    fn needs_read(&self) -> bool {
+        !self.is_being_read
             && self.waiting.is_empty()
             && self.read + 1 < self.next
-            && self.has_room();
-        (is_wanted && self.not_before > Duration::ZERO).then_some(self.not_before)
+            && self.has_room()
     }
 
     fn has_room(&self) -> bool {
-        let bytes: usize = self.flying.iter().map(|(_, bytes)| bytes).sum();
+        let bytes: usize = self.in_flight.iter().map(|(_, bytes)| bytes).sum();
         self.sent.saturating_sub(self.kept) < MAX_IN_FLIGHT_EVENTS && bytes < MAX_IN_FLIGHT_BYTES
     }
 
     pub(super) fn add_items(&mut self, items: Vec<SpoolItem>) {
         self.is_being_read = false;
         self.not_before = Duration::ZERO;
+
         for item in items {
-            let (event, last) = event(item);
+            let (event, last) = to_wire(item);
             // Accept only the item that directly follows the last one read. This also holds for a
             // range of missing records, which starts where the previous read ended.
             if event.number == self.read + 1 {
@@ -133,7 +137,7 @@ impl EventQueue {
         }
     }
 
-    pub(super) fn not_found(&mut self, now: Duration) {
+    pub(super) fn read_failed(&mut self, now: Duration) {
         self.is_being_read = false;
         self.not_before = now + RETRY;
     }
@@ -146,16 +150,18 @@ impl EventQueue {
         if !self.has_batch() {
             return None;
         }
+
         let (mut events, mut bytes) = (Vec::new(), 0);
         while events.len() < MAX_BATCH_EVENTS && bytes < MAX_BATCH_BYTES {
             let Some(event) = self.waiting.pop_front() else {
                 break;
             };
-            bytes += size(&event);
-            self.sent = last(&event);
+            bytes += wire_bytes(&event);
+            self.sent = last_number(&event);
             events.push(event);
         }
-        self.flying.push_back((self.sent, bytes));
+
+        self.in_flight.push_back((self.sent, bytes));
         Some(v1::Events {
             spool_id: self.spool_id.clone(),
             events,
@@ -163,7 +169,8 @@ impl EventQueue {
     }
 }
 
-fn event(item: SpoolItem) -> (v1::Event, u64) {
+/// Returns the event, and the number of the last record that it covers.
+fn to_wire(item: SpoolItem) -> (v1::Event, u64) {
     use v1::event::Event::{ChangeJson, JournalGapJson, JournalJson, Missing, Passed};
     match item {
         SpoolItem::Record(record) => {
@@ -189,14 +196,14 @@ fn event(item: SpoolItem) -> (v1::Event, u64) {
     }
 }
 
-fn last(event: &v1::Event) -> u64 {
+fn last_number(event: &v1::Event) -> u64 {
     match &event.event {
         Some(v1::event::Event::Missing(missing)) => missing.last,
         _ => event.number,
     }
 }
 
-fn size(event: &v1::Event) -> usize {
+fn wire_bytes(event: &v1::Event) -> usize {
     use v1::event::Event::{ChangeJson, JournalGapJson, JournalJson};
     /// The size of an event's number and framing.
     const FRAME_BYTES: usize = 16;

@@ -58,7 +58,7 @@ pub(super) enum StreamEnd {
     #[error("the collector sent nothing for {} s", .0.as_secs())]
     Silent(Duration),
     #[error(transparent)]
-    Nonsense(#[from] ProtocolError),
+    Protocol(#[from] ProtocolError),
     /// The certificate or an address changed. A new stream is opened at once.
     #[error("the enrolment changed")]
     Changed,
@@ -80,7 +80,7 @@ impl From<DialError> for StreamEnd {
 impl StreamEnd {
     /// Converts a gRPC status to the reason why the stream ended. Uses `wrap` if the collector sent
     /// the status, and `Connection` if the connection broke.
-    fn by(status: Status, wrap: fn(Status) -> Self) -> Self {
+    fn from_status(status: Status, wrap: fn(Status) -> Self) -> Self {
         BrokenOff::from_status(&status).map_or_else(|| wrap(status), Self::Connection)
     }
 }
@@ -94,41 +94,12 @@ pub(super) struct CollectorLink {
 }
 
 impl CollectorLink {
-    pub(super) async fn keep_up(mut self) {
+    pub(super) async fn run(mut self) {
         let mut backoff = Backoff::default();
         // An address whose connection broke is tried last.
         let mut broken = None;
         loop {
-            let mut ways = AddressQueue::new(
-                &self.enrolled.borrow_and_update().addresses,
-                broken.as_ref(),
-            );
-            let mut lived = None;
-            while let Some(address) = ways.next() {
-                let (ended, since) = self.once(&address).await;
-                if let StreamEnd::BrokenOff(status) = &ended
-                    && since.is_none()
-                    && ways.follow(status)
-                {
-                    continue;
-                }
-                let is_change = matches!(ended, StreamEnd::Changed);
-                self.shared.note_end();
-                if !is_change {
-                    self.shared.note(&ended);
-                }
-                if is_change {
-                    lived = Some(Duration::MAX);
-                    break;
-                }
-                if let Some(since) = since {
-                    lived = Some(since.elapsed());
-                    if matches!(ended, StreamEnd::Connection(_) | StreamEnd::Silent(_)) {
-                        broken = Some(address);
-                    }
-                    break;
-                }
-            }
+            let lived = self.try_addresses(&mut broken).await;
             let pause = backoff.pause(lived, self.shared.random());
             tokio::select! {
                 () = sleep(pause) => {}
@@ -138,27 +109,57 @@ impl CollectorLink {
         }
     }
 
-    /// Runs one stream from dialling to its end. Also returns when the collector accepted the
-    /// stream, if it did.
-    async fn once(&mut self, address: &str) -> (StreamEnd, Option<Instant>) {
-        let mut welcomed = None;
-        let ended = match self.opened(address).await {
-            Ok(mut stream) => {
-                let ended = self.drive(&mut stream, address).await;
-                self.missed = stream.session.dropped().events;
-                welcomed = stream.welcomed;
-                ended
+    /// Tries the addresses in turn until one accepts a stream, and returns how long that lasted.
+    /// Sets `broken` to the address if its connection broke.
+    async fn try_addresses(&mut self, broken: &mut Option<String>) -> Option<Duration> {
+        let mut addresses = AddressQueue::new(
+            &self.enrolled.borrow_and_update().addresses,
+            broken.as_ref(),
+        );
+        while let Some(address) = addresses.next() {
+            let (ended, welcomed_at) = self.run_stream(&address).await;
+            if let StreamEnd::BrokenOff(status) = &ended
+                && welcomed_at.is_none()
+                && addresses.follow(status)
+            {
+                continue;
             }
-            Err(ended) => ended,
-        };
-        (ended, welcomed)
+
+            self.shared.note_end();
+            if matches!(ended, StreamEnd::Changed) {
+                return Some(Duration::MAX);
+            }
+            self.shared.note_error(&ended);
+
+            if let Some(welcomed_at) = welcomed_at {
+                if matches!(ended, StreamEnd::Connection(_) | StreamEnd::Silent(_)) {
+                    *broken = Some(address);
+                }
+                return Some(welcomed_at.elapsed());
+            }
+        }
+        None
     }
 
-    async fn opened(&mut self, address: &str) -> Result<CollectorStream, StreamEnd> {
+    /// Runs one stream from dialling to its end. Also returns when the collector accepted the
+    /// stream, if it did.
+    async fn run_stream(&mut self, address: &str) -> (StreamEnd, Option<Instant>) {
+        let mut stream = match self.open_stream(address).await {
+            Ok(stream) => stream,
+            Err(ended) => return (ended, None),
+        };
+
+        let ended = self.drive(&mut stream, address).await;
+        self.missed = stream.session.dropped().events;
+        (ended, stream.welcomed)
+    }
+
+    async fn open_stream(&mut self, address: &str) -> Result<CollectorStream, StreamEnd> {
         let enrolled = Arc::clone(&self.enrolled.borrow_and_update());
         let for_tls = Arc::clone(&enrolled);
         let tls = spawn_blocking(move || for_tls.tls()).await;
         let tls = tls.map_err(|_| StreamEnd::NotTaken)??;
+
         if let Some(first) = enrolled.addresses.first() {
             routes::note_collector(first);
         }
@@ -166,6 +167,7 @@ impl CollectorLink {
         if let Some(peer) = peer {
             routes::note_connection(peer);
         }
+
         let since = Instant::now();
         let now = ClockReading::read(since);
         let mut session = Session::new(self.shared.hello(&enrolled).await, now);
@@ -175,16 +177,18 @@ impl CollectorLink {
             // This cannot fail: the channel is still empty, because `Hello` is the first message.
             let _ = outgoing.try_send(hello);
         }
+
         let mut client = FleetClient::new(channel);
         let answered = timeout(TIMEOUT, client.stream(Messages(messages))).await;
         let incoming = answered.map_err(|_| StreamEnd::NotTaken)?;
+        let incoming =
+            incoming.map_err(|status| StreamEnd::from_status(status, StreamEnd::Refused))?;
+
         Ok(CollectorStream {
             session,
             since,
             outgoing,
-            incoming: incoming
-                .map_err(|status| StreamEnd::by(status, StreamEnd::Refused))?
-                .into_inner(),
+            incoming: incoming.into_inner(),
             enrolled,
             welcomed: None,
             seen: 0,
@@ -193,70 +197,72 @@ impl CollectorLink {
     }
 
     /// Drives the stream until it ends.
-    async fn drive(&mut self, open: &mut CollectorStream, address: &str) -> StreamEnd {
+    async fn drive(&mut self, stream: &mut CollectorStream, address: &str) -> StreamEnd {
         let mut latest_facts = self.shared.latest_facts.listen();
         let mut spool = self.shared.spool_growth();
         let (answer, mut answers) = mpsc::channel(MAX_ANSWERS);
-        let mut background = BackgroundTasks::new(open.since, answer);
-        let outgoing = open.outgoing.clone();
+        let mut background = BackgroundTasks::new(stream.since, answer);
+        let outgoing = stream.outgoing.clone();
+
         loop {
-            open.catch_up(&self.shared);
-            let now = open.now();
-            if let Some(silent) = open.session.silent_for(now) {
+            stream.fetch_new_facts(&self.shared);
+            let now = stream.now();
+            if let Some(silent) = stream.session.silent_for(now) {
                 return StreamEnd::Silent(silent);
             }
-            self.begin_reading(open, &mut background, now);
-            let has_something = open.session.has_something(now) || open.has_unreported_hand_over();
+            self.start_spool_read(stream, &mut background, now);
+
+            let has_message = stream.session.has_message(now) || stream.has_unreported_hand_over();
             tokio::select! {
-                permit = outgoing.reserve(), if has_something => match permit {
+                permit = outgoing.reserve(), if has_message => match permit {
                     Ok(permit) => {
-                        let now = open.now();
-                        match open.session.next(now) {
+                        let now = stream.now();
+                        match stream.session.next(now) {
                             Some(message) => permit.send(message),
                             // The channel has room again, so the transport took all earlier
                             // messages.
-                            None => self.handed(open),
+                            None => self.note_handed(stream),
                         }
                     }
                     // The stream is closed. Read the collector's last message to learn why.
-                    Err(_) => return last_word(&mut open.incoming).await,
+                    Err(_) => return read_until_end(&mut stream.incoming).await,
                 },
-                received = open.incoming.message() => {
-                    if let Err(ended) = self.handle_message(received, open, &mut background, address) {
+                received = stream.incoming.message() => {
+                    if let Err(ended) = self.handle_message(received, stream, &mut background, address) {
                         return ended;
                     }
                 }
-                found = finished(&mut background.reading), if background.reading.is_some() => {
+                found = spool_read_result(&mut background.reading), if background.reading.is_some() => {
                     (background.reading, background.last_read) = (None, Instant::now());
                     match found {
-                        Some(items) => open.session.add_items(items),
-                        None => open.session.not_found(open.now()),
+                        Some(items) => stream.session.add_items(items),
+                        None => stream.session.spool_read_failed(stream.now()),
                     }
                 },
-                Some(answer) = answers.recv() => open.session.answer(answer),
+                Some(answer) = answers.recv() => stream.session.answer(answer),
                 _ = background.tasks.join_next(), if !background.tasks.is_empty() => {},
                 _ = latest_facts.changed() => {},
-                Ok(()) = spool.changed() => open.session.spool_grew(*spool.borrow_and_update()),
+                Ok(()) = spool.changed() => stream.session.spool_grew(*spool.borrow_and_update()),
                 _ = self.enrolled.changed() => return StreamEnd::Changed,
-                () = sleep_until(open.since + open.session.wakes_at()) => {},
+                () = sleep_until(stream.since + stream.session.wakes_at()) => {},
             }
         }
     }
 
-    fn handed(&self, open: &mut CollectorStream) {
-        open.handed = open.seen;
-        self.shared.note_handed(open.handed);
+    fn note_handed(&self, stream: &mut CollectorStream) {
+        stream.handed = stream.seen;
+        self.shared.note_handed(stream.handed);
     }
 
     /// Starts to read the spool if the session wants events.
-    fn begin_reading(
+    fn start_spool_read(
         &self,
-        open: &mut CollectorStream,
+        stream: &mut CollectorStream,
         background: &mut BackgroundTasks,
         now: ClockReading,
     ) {
         if background.reading.is_none()
-            && let Some(from) = open.session.wants_events(now)
+            && let Some(from) = stream.session.wants_events(now)
         {
             let not_before = background.last_read + BETWEEN_READS;
             background.reading = Some(self.shared.read(from, not_before));
@@ -266,17 +272,18 @@ impl CollectorLink {
     fn handle_message(
         &self,
         received: Result<Option<v1::CollectorMessage>, Status>,
-        open: &mut CollectorStream,
+        stream: &mut CollectorStream,
         background: &mut BackgroundTasks,
         address: &str,
     ) -> Result<(), StreamEnd> {
-        let received = received.map_err(|status| StreamEnd::by(status, StreamEnd::BrokenOff))?;
+        let received =
+            received.map_err(|status| StreamEnd::from_status(status, StreamEnd::BrokenOff))?;
         let received = received.ok_or(StreamEnd::ByCollector)?;
-        match open.session.take(received, open.now())? {
+        match stream.session.take(received, stream.now())? {
             None => {}
             Some(Effect::Probe(probe)) => {
                 let (prober, answer) = (self.shared.prober.clone(), background.answer.clone());
-                let enrolled = Arc::clone(&open.enrolled);
+                let enrolled = Arc::clone(&stream.enrolled);
                 background.tasks.spawn(async move {
                     let found = match &probe.question {
                         Some(v1::probe::Question::WhoDecides(at)) => {
@@ -288,22 +295,23 @@ impl CollectorLink {
                     let _ = answer.send(found).await;
                 });
             }
-            Some(effect) => self.effect(open, effect, address),
+            Some(effect) => self.perform(stream, effect, address),
         }
         Ok(())
     }
 
     /// Performs an action that the session requested. Disk writes run on blocking threads.
-    fn effect(&self, open: &mut CollectorStream, effect: Effect, address: &str) {
-        let enrolled = Arc::clone(&open.enrolled);
+    fn perform(&self, stream: &mut CollectorStream, effect: Effect, address: &str) {
+        let enrolled = Arc::clone(&stream.enrolled);
         let shared = self.shared.clone();
         match effect {
             Effect::Welcomed(welcome) => {
-                open.welcomed = Some(Instant::now());
-                self.shared.note_welcome(address, open.session.dropped());
+                stream.welcomed = Some(Instant::now());
+                self.shared.note_welcome(address, stream.session.dropped());
                 if welcome.events_kept_up_to > 0 {
                     self.shared.acknowledge(welcome.events_kept_up_to);
                 }
+
                 let address = address.to_owned();
                 let store = move || {
                     match enrolled.store_addresses(welcome.addresses, address) {
@@ -317,7 +325,7 @@ impl CollectorLink {
                 spawn_blocking(store);
             }
             Effect::Kept { up_to } => {
-                self.shared.note_dropped(open.session.dropped());
+                self.shared.note_dropped(stream.session.dropped());
                 self.shared.acknowledge(up_to);
             }
             Effect::Probe(_) => {}
@@ -325,11 +333,11 @@ impl CollectorLink {
     }
 }
 
-type Reading = JoinHandle<Result<Vec<SpoolItem>, SpoolError>>;
+type SpoolRead = JoinHandle<Result<Vec<SpoolItem>, SpoolError>>;
 
 /// The stream's background work, which ends with the stream.
 struct BackgroundTasks {
-    reading: Option<Reading>,
+    reading: Option<SpoolRead>,
     last_read: Instant,
     /// Tasks that answer probes.
     tasks: JoinSet<()>,
@@ -373,30 +381,31 @@ impl CollectorStream {
         self.welcomed.is_some() && self.handed < self.seen
     }
 
-    fn catch_up(&mut self, shared: &UplinkContext) {
+    fn fetch_new_facts(&mut self, shared: &UplinkContext) {
         let (facts, count) = shared.latest_facts.since(self.seen);
         for fact in facts {
             self.session.update_fact(fact);
         }
         self.seen = count;
+
         let dropped = shared.latest_facts.dropped_announcements();
         self.session.announcements_dropped(dropped);
     }
 }
 
 /// Waits for the running read of the on-disk queue. Never completes if no read is running.
-async fn finished(reading: &mut Option<Reading>) -> Option<Vec<SpoolItem>> {
+async fn spool_read_result(reading: &mut Option<SpoolRead>) -> Option<Vec<SpoolItem>> {
     match reading {
         Some(reading) => reading.await.ok()?.ok(),
         None => std::future::pending().await,
     }
 }
 
-async fn last_word(incoming: &mut Streaming<v1::CollectorMessage>) -> StreamEnd {
+async fn read_until_end(incoming: &mut Streaming<v1::CollectorMessage>) -> StreamEnd {
     loop {
         match timeout(TIMEOUT, incoming.message()).await {
             Ok(Ok(Some(_))) => {}
-            Ok(Err(status)) => return StreamEnd::by(status, StreamEnd::BrokenOff),
+            Ok(Err(status)) => return StreamEnd::from_status(status, StreamEnd::BrokenOff),
             Ok(Ok(None)) | Err(_) => return StreamEnd::ByCollector,
         }
     }

@@ -56,14 +56,14 @@ pub(crate) struct Uplink {
 
 impl Uplink {
     /// Connects to the collector as soon as the node is enrolled. Must be called within the runtime.
-    pub(crate) fn begin(opening: UplinkOptions) -> Self {
-        let state_dir = opening.state_dir.clone();
-        let shared = context::UplinkContext::new(opening);
+    pub(crate) fn begin(options: UplinkOptions) -> Self {
+        let state_dir = options.state_dir.clone();
+        let shared = context::UplinkContext::new(options);
         let supervisor = supervisor::UplinkSupervisor {
             state_dir,
             shared: shared.clone(),
         };
-        tokio::spawn(supervisor.mind());
+        tokio::spawn(supervisor.run());
         tokio::spawn(outage_alert::watch(shared.clone()));
         Self { shared }
     }

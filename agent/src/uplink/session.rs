@@ -159,13 +159,13 @@ impl Session {
     }
 
     /// Returns the event number at which the caller should read the on-disk queue, if a read is
-    /// needed. No further read is requested until [`Self::add_items`] or [`Self::not_found`] is
-    /// called.
+    /// needed. No further read is requested until [`Self::add_items`] or [`Self::spool_read_failed`]
+    /// is called.
     pub fn wants_events(&mut self, now: ClockReading) -> Option<u64> {
         if !self.is_welcome() {
             return None;
         }
-        self.outbox.wants(now.monotonic)
+        self.outbox.start_read(now.monotonic)
     }
 
     /// Accepts the items read from the spool.
@@ -174,8 +174,8 @@ impl Session {
     }
 
     /// Records that the spool could not be read.
-    pub fn not_found(&mut self, now: ClockReading) {
-        self.outbox.not_found(now.monotonic);
+    pub fn spool_read_failed(&mut self, now: ClockReading) {
+        self.outbox.read_failed(now.monotonic);
     }
 
     /// Queues the answer to a probe.
@@ -198,11 +198,12 @@ impl Session {
         if !matches!(received, FromCollector::Welcome(_)) && !self.is_welcome() {
             return Err(ProtocolError::BeforeWelcome);
         }
+
         match received {
-            FromCollector::Welcome(welcome) => self.welcome(welcome, now).map(Some),
-            FromCollector::HeartbeatAnswer(answer) => {
-                self.answered(answer.number, now).map(|()| None)
-            }
+            FromCollector::Welcome(welcome) => self.handle_welcome(welcome, now).map(Some),
+            FromCollector::HeartbeatAnswer(answer) => self
+                .handle_heartbeat_answer(answer.number, now)
+                .map(|()| None),
             FromCollector::EventsKept(kept) => self.handle_kept(&kept).map(Some),
             FromCollector::SendReport(_) => {
                 self.is_report_wanted = true;
@@ -216,7 +217,7 @@ impl Session {
         matches!(self.stage, SessionStage::Welcome)
     }
 
-    fn welcome(
+    fn handle_welcome(
         &mut self,
         welcome: v1::Welcome,
         now: ClockReading,
@@ -226,11 +227,13 @@ impl Session {
             SessionStage::Greeted => self.stage = SessionStage::Welcome,
             SessionStage::Welcome => return Err(ProtocolError::WelcomeTwice),
         }
+
         let up_to = welcome.events_kept_up_to;
-        if !self.outbox.begin(up_to) {
+        if !self.outbox.resume_after(up_to) {
             let next = self.outbox.next;
             return Err(ProtocolError::KeptBeyondSpool { up_to, next });
         }
+
         self.heartbeats.every = match u64::from(welcome.heartbeat_ms) {
             0 => HEARTBEAT,
             ms => Duration::from_millis(ms.clamp(MIN_HEARTBEAT_MS, MAX_HEARTBEAT_MS)),
@@ -242,14 +245,21 @@ impl Session {
         Ok(Effect::Welcomed(welcome))
     }
 
-    fn answered(&mut self, number: u64, now: ClockReading) -> Result<(), ProtocolError> {
+    fn handle_heartbeat_answer(
+        &mut self,
+        number: u64,
+        now: ClockReading,
+    ) -> Result<(), ProtocolError> {
         if number > self.heartbeats.number || number == 0 {
             return Err(ProtocolError::AnswerUnsent { number });
         }
+
         let sent = &mut self.heartbeats.sent;
-        while let Some((of, at)) = sent.pop_front_if(|(of, _)| *of <= number) {
-            if of == number {
-                self.heartbeats.round_trip = now.monotonic.saturating_sub(at);
+        while let Some((sent_number, sent_at)) =
+            sent.pop_front_if(|(sent_number, _)| *sent_number <= number)
+        {
+            if sent_number == number {
+                self.heartbeats.round_trip = now.monotonic.saturating_sub(sent_at);
             }
         }
         Ok(())
@@ -260,7 +270,7 @@ impl Session {
             return Err(ProtocolError::OtherSpool);
         }
         let up_to = kept.up_to;
-        if !self.outbox.keeps(up_to) {
+        if !self.outbox.acknowledge(up_to) {
             return Err(ProtocolError::KeptUnmade { up_to });
         }
         let up_to = self.outbox.kept_up_to();
@@ -289,16 +299,16 @@ impl Session {
     /// Returns how long the collector has been silent, if that exceeds the timeout.
     pub fn silent_for(&self, now: ClockReading) -> Option<Duration> {
         let silent = now.monotonic.saturating_sub(self.last_received);
-        (silent >= self.timeouts()).then_some(silent)
+        (silent >= self.silence_timeout()).then_some(silent)
     }
 
-    fn timeouts(&self) -> Duration {
+    fn silence_timeout(&self) -> Duration {
         self.silence
             .unwrap_or(TIMEOUT.max(self.heartbeats.every * TIMEOUT_HEARTBEATS))
     }
 
     /// Returns whether [`Self::next`] could have a message.
-    pub fn has_something(&self, now: ClockReading) -> bool {
+    pub fn has_message(&self, now: ClockReading) -> bool {
         match self.stage {
             SessionStage::New => true,
             SessionStage::Greeted => false,
@@ -314,15 +324,16 @@ impl Session {
 
     /// Returns when the session next needs attention, if nothing happens earlier.
     pub fn wakes_at(&self) -> Duration {
-        let silence = self.last_received + self.timeouts();
+        let silence = self.last_received + self.silence_timeout();
         if !self.is_welcome() {
             return silence;
         }
+
         let report = self.is_report_wanted.then_some(self.report_not_before);
-        let more = [report, self.encoder.wakes_at(), self.outbox.wakes_at()];
-        let soonest = more.into_iter().flatten().min();
-        let soonest = soonest.unwrap_or(silence).min(self.heartbeats.due);
-        soonest.min(silence)
+        [report, self.encoder.wakes_at(), self.outbox.wakes_at()]
+            .into_iter()
+            .flatten()
+            .fold(silence.min(self.heartbeats.due), Duration::min)
     }
 
     /// Returns the next message. Call this only when the transport has room.
@@ -350,8 +361,9 @@ impl Session {
         if now.monotonic >= self.heartbeats.due {
             return Some(Message::Heartbeat(self.heartbeat(now)));
         }
+
         if self.revision > 0 && self.encoder.is_wanted(now.monotonic) {
-            let only_measures = !self.encoder.has_news();
+            let only_measures = !self.encoder.has_urgent_change();
             let facts = self.encoder.changes(now.monotonic);
             if !facts.is_empty() {
                 let base = self.revision;
@@ -364,6 +376,7 @@ impl Session {
                 }));
             }
         }
+
         // Probe answers come after pending readings, so that the collector already has the data
         // read for the probe.
         if let Some(answer) = self.answers.pop_front() {
@@ -389,6 +402,7 @@ impl Session {
     fn heartbeat(&mut self, now: ClockReading) -> v1::Heartbeat {
         let dropped = self.dropped();
         let unanswered = now.monotonic.saturating_sub(self.last_received);
+
         let beats = &mut self.heartbeats;
         beats.number += 1;
         // Wait at least half an interval, so that a late heartbeat is not followed by a burst.
@@ -397,14 +411,17 @@ impl Session {
             beats.sent.pop_front();
         }
         beats.sent.push_back((beats.number, now.monotonic));
+
         let has_ages = beats.number.is_multiple_of(AGES_EVERY);
         let (aged, age_s) = if has_ages {
             self.encoder.ages(now.boottime_ms)
         } else {
             (Vec::new(), Vec::new())
         };
-        let is_news = dropped != beats.reported_dropped;
+
+        let has_dropped_more = dropped != beats.reported_dropped;
         beats.reported_dropped = dropped;
+
         v1::Heartbeat {
             number: beats.number,
             unix_ms: now.unix_ms,
@@ -413,7 +430,7 @@ impl Session {
             unanswered_ms: u32::try_from(unanswered.as_millis()).unwrap_or(u32::MAX),
             aged,
             age_s,
-            dropped: is_news.then_some(dropped),
+            dropped: has_dropped_more.then_some(dropped),
         }
     }
 

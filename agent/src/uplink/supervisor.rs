@@ -14,7 +14,7 @@ use super::link::CollectorLink;
 use crate::identity::enrolled::NodeEnrolment;
 
 /// Interval between rereads of the enrolment files.
-const EVERY: Duration = Duration::from_secs(10);
+const REREAD_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(super) struct UplinkSupervisor {
     pub(super) state_dir: PathBuf,
@@ -28,11 +28,12 @@ struct RunningUplink {
 }
 
 impl UplinkSupervisor {
-    pub(super) async fn mind(self) {
+    pub(super) async fn run(self) {
         if let Some(spool) = self.shared.spool.clone() {
             let acknowledged = spawn_blocking(move || locked(&spool).acknowledged()).await;
             locked(&self.shared.status).acknowledged = acknowledged.unwrap_or(0);
         }
+
         let mut running = None;
         loop {
             let state_dir = self.state_dir.clone();
@@ -47,11 +48,12 @@ impl UplinkSupervisor {
                     self.shared.note_end();
                 }
                 // An open stream stays open while the files cannot be read.
-                Ok(Err(error)) => self.shared.note(&error),
+                Ok(Err(error)) => self.shared.note_error(&error),
                 Err(_) => {}
             }
+
             tokio::select! {
-                () = sleep(EVERY) => {}
+                () = sleep(REREAD_INTERVAL) => {}
                 () = self.shared.recheck.notified() => {}
             }
         }
@@ -67,6 +69,7 @@ impl UplinkSupervisor {
             });
             return;
         }
+
         let (enrolled, receiver) = watch::channel(Arc::new(enrolled));
         let link = CollectorLink {
             shared: self.shared.clone(),
@@ -74,7 +77,7 @@ impl UplinkSupervisor {
             missed: 0,
         };
         let mut task = JoinSet::new();
-        task.spawn(link.keep_up());
+        task.spawn(link.run());
         *running = Some(RunningUplink {
             enrolled,
             _task: task,

@@ -113,7 +113,7 @@ fn open(next: u64, up_to: u64) -> Session {
 }
 
 fn message(session: &mut Session, seconds: f64) -> Option<Message> {
-    let had = session.has_something(at(seconds));
+    let had = session.has_message(at(seconds));
     let message = session
         .next(at(seconds))
         .and_then(|message| message.message);
@@ -270,7 +270,7 @@ fn events_resume_after_the_last_acknowledged_with_limited_number_in_flight() {
     let effect = session.take(kept(300), at(0.2)).unwrap();
     assert_eq!(effect, Some(Effect::Kept { up_to: 300 }));
     assert_eq!(session.wants_events(at(0.2)), Some(sent + 1));
-    session.not_found(at(0.3));
+    session.spool_read_failed(at(0.3));
     assert_eq!(session.wants_events(at(0.4)), None);
     assert_eq!(session.wants_events(at(5.3)), Some(sent + 1));
 }

@@ -168,7 +168,7 @@ impl SimulatedUplink {
     fn read_spool(&mut self) {
         if let Some(from) = self.session.wants_events(at(self.seconds)) {
             if self.random.one_in(5) {
-                self.session.not_found(at(self.seconds));
+                self.session.spool_read_failed(at(self.seconds));
             } else {
                 let items = (from..self.next.min(from + 256)).map(record);
                 self.session.add_items(items.collect());
