@@ -72,6 +72,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {
     let cluster = builder.found(CLUSTER, cluster);
     let local = builder.seen(LOCAL, host.read(LOCAL));
     let is_local_unreadable = local.is_err();
+
     let texts = [cluster, local.unwrap_or_default()];
     let [cluster, local] = texts.each_ref().map(|text| {
         let text = text.as_ref()?;
@@ -82,39 +83,44 @@ pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {
         local,
         start: None,
     };
-    let [cluster, local] = texts.each_ref().map(|it| Some(it.as_ref()?.text.as_str()));
+
+    let [cluster, local] = texts
+        .each_ref()
+        .map(|raw| Some(raw.as_ref()?.text.as_str()));
     // If pmxcfs is down, the local copy is the best guess for the one in its database.
     let copy = corosync_test::next_copy(cluster, local);
     let (text, conf) = match copy {
         ConfCopy::Cluster => (cluster, files.cluster.as_ref()),
         ConfCopy::Local => (local, files.local.as_ref()),
     };
+
     if !host.is_captured() {
         let mut start = NextStart {
             copy,
             ..NextStart::default()
         };
         match text.filter(|_| !is_local_unreadable) {
-            Some(text) => check(host, text, conf, is_proxmox, &mut start),
+            Some(text) => check_next_start(host, text, conf, is_proxmox, &mut start),
             None => start.errors.push(format!("/{LOCAL} cannot be read")),
         }
         files.start = Some(start);
     }
+
     let value = (files.cluster.is_some() || files.local.is_some()).then_some(files);
     builder.finish(value.map(Box::new))
 }
 
 /// Fills in `start`. A failed check is no problem of the reading, because the files were read.
-fn check(
+fn check_next_start(
     host: &Host,
     text: &str,
     conf: Option<&CorosyncConf>,
     is_proxmox: bool,
     start: &mut NextStart,
 ) {
-    let mut results = vec![test(host, text, start)];
+    let mut results = vec![run_corosync_test(host, text, start)];
     if let Some(conf) = conf {
-        results.push(key(host, conf).map(|key| start.key = key));
+        results.push(key_file(host, conf).map(|key| start.key = key));
         start.lacks_qdevice_database = lacks_qdevice_database(host, conf);
         results.push(resolve_rings(host, conf, start));
         results.push(find_ports(host, conf, start));
@@ -122,18 +128,21 @@ fn check(
     if is_proxmox {
         results.push(host_name(host).map(|name| start.host = name));
     }
+
     let errors = results.into_iter().filter_map(Result::err);
     start.errors.extend(errors.map(|error| error_chain(&error)));
 }
 
-fn test(host: &Host, text: &str, start: &mut NextStart) -> Result<(), HostError> {
+fn run_corosync_test(host: &Host, text: &str, start: &mut NextStart) -> Result<(), HostError> {
     // The agent's sandbox hides some other directories, such as /tmp.
     let is_missing = |dir: &str| {
         let dir = dir.trim_start_matches('/');
         dir.starts_with("var/log/") && matches!(host.stat(dir), Ok(None))
     };
     let rejection = match corosync_test::input(text, is_missing) {
-        Ok(input) => (host.test_corosync_conf(&input)?).map(|it| corosync_test::rejection(&it)),
+        Ok(input) => {
+            (host.test_corosync_conf(&input)?).map(|output| corosync_test::rejection(&output))
+        }
         Err(reason) => Some(reason),
     };
     match rejection {
@@ -145,18 +154,20 @@ fn test(host: &Host, text: &str, start: &mut NextStart) -> Result<(), HostError>
     Ok(())
 }
 
-fn key(host: &Host, conf: &CorosyncConf) -> Result<Option<KeyFile>, HostError> {
+fn key_file(host: &Host, conf: &CorosyncConf) -> Result<Option<KeyFile>, HostError> {
     let path = setting(conf, "totem.keyfile");
     let is_inline = path.is_none() && setting(conf, "totem.key").is_some();
     if is_inline || encryption(|key| setting(conf, key)) == ("none", "none") {
         return Ok(None);
     }
+
     let path = path.unwrap_or(DEFAULT_KEY).to_owned();
     // Corosync reads the key at its start, and at the reload that follows a new corosync.conf.
     let started = host.written_at(PID_FILE);
     let read_at = started.map(|started| host.written_at(LOCAL).unwrap_or(started).max(started));
     // The digest comes first, so that the file's time covers a change in between.
     let digest = (path == DEFAULT_KEY).then(|| key_digest(host)).flatten();
+
     let state = match host.stat(path.trim_start_matches('/'))? {
         None if path.starts_with("/etc/") => KeyState::Missing,
         None => {
@@ -199,11 +210,13 @@ fn key_digest(host: &Host) -> Option<Vec<u8>> {
 
 fn resolve_rings(host: &Host, conf: &CorosyncConf, start: &mut NextStart) -> Result<(), HostError> {
     let rings = conf.nodes.iter().flat_map(|node| node.addresses.values());
-    let names = BTreeSet::from_iter(rings.filter(|it| it.parse::<IpAddr>().is_err()));
+    let names = BTreeSet::from_iter(rings.filter(|ring| ring.parse::<IpAddr>().is_err()));
     let names = Vec::from_iter(names.into_iter().take(MAX_NAMES).cloned());
     if !names.is_empty() {
         let answers = host.resolve(names.clone())?;
-        let chosen = answers.iter().map(|it| choose(it, Some(ip_version(conf))));
+        let chosen = answers
+            .iter()
+            .map(|addresses| choose(addresses, Some(ip_version(conf))));
         start.ring_names = names.into_iter().zip(chosen).collect();
     }
     Ok(())
@@ -213,19 +226,25 @@ fn resolve_rings(host: &Host, conf: &CorosyncConf, start: &mut NextStart) -> Res
 fn find_ports(host: &Host, conf: &CorosyncConf, start: &mut NextStart) -> Result<(), HostError> {
     let mut sockets = Vec::new();
     for path in ["proc/net/udp", "proc/net/udp6"] {
-        let text = host.read(path)?.map(|it| it.text).unwrap_or_default();
+        let text = host.read(path)?.map(|raw| raw.text).unwrap_or_default();
         sockets.extend(proc::udp_listeners(&text));
     }
+
     for (link, text) in conf.nodes.iter().flat_map(|node| &node.addresses) {
         let named = start.ring_names.get(text).copied().flatten();
         let address = text.parse::<IpAddr>().ok().or(named);
         let (transport, wanted) = link_endpoint(conf, *link);
-        let own = sockets.iter().filter(|it| Some(it.ip()) == address);
-        let ports = own
-            .map(|it| it.port())
-            .filter(|it| *it == wanted || *it >= MIN_PORT);
-        let port = ports.min_by_key(|it| (*it != wanted, *it));
-        if let Some(port) = port.filter(|_| transport == "udp") {
+        if transport != "udp" {
+            continue;
+        }
+
+        let port = sockets
+            .iter()
+            .filter(|socket| Some(socket.ip()) == address)
+            .map(|socket| socket.port())
+            .filter(|port| *port == wanted || *port >= MIN_PORT)
+            .min_by_key(|port| (*port != wanted, *port));
+        if let Some(port) = port {
             start.running_ports.insert(*link, port);
         }
     }
@@ -235,7 +254,7 @@ fn find_ports(host: &Host, conf: &CorosyncConf, start: &mut NextStart) -> Result
 /// Looks up the host name of the next boot as pmxcfs does.
 fn host_name(host: &Host) -> Result<Option<HostName>, HostError> {
     for path in ["etc/hostname", "proc/sys/kernel/hostname"] {
-        let text = host.read(path)?.map(|it| it.text).unwrap_or_default();
+        let text = host.read(path)?.map(|raw| raw.text).unwrap_or_default();
         let mut lines = text.lines().map(str::trim);
         let line = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
         if let Some(name) = line.and_then(|line| line.split('.').next()) {
@@ -249,7 +268,11 @@ fn host_name(host: &Host) -> Result<Option<HostName>, HostError> {
 }
 
 pub(super) fn ip_version(conf: &CorosyncConf) -> &str {
-    let is_knet = conf.totem.transport.as_ref().is_none_or(|it| it == "knet");
+    let is_knet = conf
+        .totem
+        .transport
+        .as_ref()
+        .is_none_or(|transport| transport == "knet");
     let default = if is_knet { "ipv6-4" } else { "ipv4" };
     conf.totem.ip_version.as_deref().unwrap_or(default)
 }

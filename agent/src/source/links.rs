@@ -43,21 +43,23 @@ pub(crate) const COMMANDS: &[HostCommand] = &[IP];
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Link>> {
     let mut builder = ReadingBuilder::default();
     let mut links = listed(host, &mut builder);
-    let sysfs_is_ours = host.is_captured() || check(host, &mut links, &mut builder);
+
+    let sysfs_is_ours = host.is_captured() || check_against_sysfs(host, &mut links, &mut builder);
     if sysfs_is_ours {
         for link in links.iter_mut().flatten() {
             add_sysfs(host, link, &mut builder);
         }
     }
+
     builder.finish(links)
 }
 
 /// Returns the links without the data from sysfs.
 pub(crate) fn listed(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
     let mut links = if host.is_captured() {
-        captured(host, builder)
+        read_from_capture(host, builder)
     } else {
-        live(host, builder)
+        read_from_kernel(host, builder)
     };
     links.iter_mut().flatten().for_each(recognise_container_nic);
     links
@@ -73,8 +75,8 @@ fn recognise_container_nic(link: &mut Link) {
     }
 }
 
-fn live(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
-    if let Some(links) = without_listing_guests(host) {
+fn read_from_kernel(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
+    if let Some(links) = read_host_links_by_name(host) {
         return builder.value(Timestamp::now(), links);
     }
 
@@ -94,7 +96,7 @@ fn live(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
 
 /// Reads the node's own interfaces one by one, if it has guests. The kernel's list would describe
 /// each of their interfaces too.
-fn without_listing_guests(host: &Host) -> Option<Vec<Link>> {
+fn read_host_links_by_name(host: &Host) -> Option<Vec<Link>> {
     let mut names = host.list(SYSFS).ok()??;
     if !names.iter().any(|name| is_guest_interface(name)) {
         return None;
@@ -109,7 +111,7 @@ fn is_host_interface(name: &str) -> bool {
     name != "bonding_masters" && !is_guest_interface(name)
 }
 
-fn captured(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
+fn read_from_capture(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
     let mut links = builder.answer(host, &IP, ip::parse)?;
     links.retain(|link| !is_guest_interface(link.name.as_str()));
     Some(links)
@@ -117,63 +119,70 @@ fn captured(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
 
 /// Compares the netlink interface list with `/sys/class/net`, and reports interfaces that netlink
 /// omits twice in a row. Returns `false` if `/sys` shows a different network namespace.
-fn check(host: &Host, links: &mut Option<Vec<Link>>, builder: &mut ReadingBuilder) -> bool {
-    let Some(first) = links else {
+fn check_against_sysfs(
+    host: &Host,
+    links: &mut Option<Vec<Link>>,
+    builder: &mut ReadingBuilder,
+) -> bool {
+    let Some(links) = links else {
         return false;
     };
-    let in_sysfs = || -> Result<Vec<String>, HostError> {
-        let names = host.list(SYSFS)?.unwrap_or_default();
-        Ok(names
-            .into_iter()
-            .filter(|name| is_host_interface(name))
-            .collect())
-    };
-    let named = match in_sysfs() {
-        Ok(named) => named,
+    let names = match names_in_sysfs(host) {
+        Ok(names) => names,
         Err(error) => {
             builder.error(SYSFS, &error);
             return true;
         }
     };
-    let mut missing = missing_in(&named, first);
-    if missing.is_empty() {
+    if missing_in(&names, links).is_empty() {
         return true;
     }
+
     // Read both lists again: an interface may have been created or renamed between the first two
     // reads.
-    let (Ok(again), Ok(named)) = (netlink::links(), in_sysfs()) else {
+    let (Ok(again), Ok(names)) = (netlink::links(), names_in_sysfs(host)) else {
         return true;
     };
-    missing = missing_in(&named, &again.value);
-    let unknown_to_sysfs = again
-        .value
-        .iter()
-        .any(|link| !named.iter().any(|name| name == link.name.as_str()));
-    let links = links.insert(again.value);
+    *links = again.value;
     links.iter_mut().for_each(recognise_container_nic);
-    if !missing.is_empty() && unknown_to_sysfs {
+
+    let missing = missing_in(&names, links);
+    let sysfs_has_all = links
+        .iter()
+        .all(|link| names.iter().any(|name| name == link.name.as_str()));
+    if !missing.is_empty() && !sysfs_has_all {
         let why = "it shows another network namespace: speed, duplex and driver are unknown";
         builder.remark(SYSFS, why);
         return false;
     }
-    for name in missing.iter().take(MAX_MISSING) {
-        builder.remark(
-            SYSFS,
-            format!("{name} is there, but the kernel did not list it"),
-        );
-    }
-    if let Some(more @ 1..) = missing.len().checked_sub(MAX_MISSING) {
-        builder.remark(
-            SYSFS,
-            format!("and {more} more that the kernel did not list"),
-        );
-    }
+
+    report_missing(&missing, builder);
     true
 }
 
-fn missing_in(named: &[String], links: &[Link]) -> Vec<String> {
+fn names_in_sysfs(host: &Host) -> Result<Vec<String>, HostError> {
+    let mut names = host.list(SYSFS)?.unwrap_or_default();
+    names.retain(|name| is_host_interface(name));
+    Ok(names)
+}
+
+fn report_missing(missing: &[String], builder: &mut ReadingBuilder) {
+    for name in missing.iter().take(MAX_MISSING) {
+        let why = format!("{name} is there, but the kernel did not list it");
+        builder.remark(SYSFS, why);
+    }
+
+    let more = missing.len().saturating_sub(MAX_MISSING);
+    if more > 0 {
+        let why = format!("and {more} more that the kernel did not list");
+        builder.remark(SYSFS, why);
+    }
+}
+
+/// Returns the names that none of `links` has.
+fn missing_in(names: &[String], links: &[Link]) -> Vec<String> {
     let listed: HashSet<&str> = links.iter().map(|link| link.name.as_str()).collect();
-    let missing = named.iter().filter(|name| !listed.contains(name.as_str()));
+    let missing = names.iter().filter(|name| !listed.contains(name.as_str()));
     missing.cloned().collect()
 }
 
@@ -183,6 +192,7 @@ fn add_sysfs(host: &Host, link: &mut Link, builder: &mut ReadingBuilder) {
     if !is_nic && link.kind.as_deref() != Some("bond") {
         return;
     }
+
     let mut sysfs = Sysfs {
         host,
         name: &link.name,
@@ -193,6 +203,7 @@ fn add_sysfs(host: &Host, link: &mut Link, builder: &mut ReadingBuilder) {
     if is_nic {
         link.driver = sysfs.value("device/uevent", net_class::driver);
     }
+
     if link.can_hang_with_tso() && !host.is_captured() {
         // A problem would make the whole reading incomplete, and no verdict depends on this value.
         link.tso = link.ifindex.and_then(|index| netlink::has_tso(index).ok()?);
@@ -220,6 +231,7 @@ impl Sysfs<'_> {
                 return None;
             }
         };
+
         match parse(&text.text) {
             Ok(parsed) => parsed.value,
             Err(unreadable) => {
@@ -239,9 +251,7 @@ fn is_unknown_now(error: &HostError) -> bool {
     let HostError::Read { source, .. } = error else {
         return false;
     };
-    [EINVAL, ENODEV, EOPNOTSUPP]
-        .map(Some)
-        .contains(&source.raw_os_error())
+    matches!(source.raw_os_error(), Some(EINVAL | ENODEV | EOPNOTSUPP))
 }
 
 #[cfg(test)]

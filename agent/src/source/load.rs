@@ -28,8 +28,9 @@ pub(crate) fn collect(host: &Host) -> Reading<HostLoad> {
         return Reading::Absent;
     }
     let cpuinfo = host.read("proc/cpuinfo").ok().flatten();
-    let processor = cpuinfo.map(|it| facts::parse::proc::processor(&it.text));
+    let processor = cpuinfo.map(|raw| facts::parse::proc::processor(&raw.text));
     let (cpu_threads, cpu_generation) = processor.unwrap_or_default();
+
     match read_host_load() {
         Ok(load) => Reading::Known {
             value: HostLoad {
@@ -72,7 +73,7 @@ fn read_host_load() -> Result<HostLoad, sysinfo::Error> {
 /// Counts ZFS's cache as available. The kernel does not, although ZFS gives it back on demand.
 fn with_arc(host: &Host, memory: &Memory) -> Memory {
     let statistics = host.read("proc/spl/kstat/zfs/arcstats").ok().flatten();
-    let arc_bytes = statistics.and_then(|it| facts::parse::proc::reclaimable_arc_bytes(&it.text));
+    let arc_bytes = statistics.and_then(|raw| facts::parse::proc::reclaimable_arc_bytes(&raw.text));
     let available_bytes = memory
         .available_bytes
         .saturating_add(arc_bytes.unwrap_or(0));
@@ -84,15 +85,15 @@ fn with_arc(host: &Host, memory: &Memory) -> Memory {
 
 fn pressure(host: &Host) -> Option<Pressure> {
     Some(Pressure {
-        cpu_percent: waited(host, "proc/pressure/cpu")?,
-        io_percent: waited(host, "proc/pressure/io")?,
-        memory_percent: waited(host, "proc/pressure/memory")?,
+        cpu_percent: stalled_percent(host, "proc/pressure/cpu")?,
+        io_percent: stalled_percent(host, "proc/pressure/io")?,
+        memory_percent: stalled_percent(host, "proc/pressure/memory")?,
     })
 }
 
 /// Returns the lower of `avg60` and `avg300` in the first line:
 /// `some avg10=1.62 avg60=1.02 avg300=0.91 total=2075318828`.
-fn waited(host: &Host, path: &str) -> Option<f64> {
+fn stalled_percent(host: &Host, path: &str) -> Option<f64> {
     let text = host.read(path).ok()??.text;
     let average = |key: &str| {
         let (_, tail) = text.lines().next()?.split_once(key)?;
@@ -104,10 +105,12 @@ fn waited(host: &Host, path: &str) -> Option<f64> {
 
 fn traffic(host: &Host) -> Vec<PortTraffic> {
     let names = host.list(INTERFACES).ok().flatten().unwrap_or_default();
-    let names = names.iter();
-    let names = names.filter(|name| *name != "lo" && !is_guest_interface(name));
-    let ports = names.filter_map(|name| port_traffic(host, name));
-    ports.take(MAX_PORTS).collect()
+    names
+        .iter()
+        .filter(|name| *name != "lo" && !is_guest_interface(name))
+        .filter_map(|name| port_traffic(host, name))
+        .take(MAX_PORTS)
+        .collect()
 }
 
 fn port_traffic(host: &Host, name: &str) -> Option<PortTraffic> {
@@ -119,6 +122,7 @@ fn port_traffic(host: &Host, name: &str) -> Option<PortTraffic> {
     if read("uevent")?.contains("DEVTYPE=") {
         return None;
     }
+
     let count = |file: &str| read(file)?.trim().parse::<u64>().ok();
     let rx_bytes = count("statistics/rx_bytes")?;
     let tx_bytes = count("statistics/tx_bytes")?;
@@ -211,7 +215,7 @@ mod tests {
             let text = format!("some avg10=1.62 avg60={minute} avg300={five} total=20\n");
             std::fs::write(dir.path().join("io"), text).unwrap();
             assert_eq!(
-                waited(&Host::captured(dir.path()).unwrap(), "io"),
+                stalled_percent(&Host::captured(dir.path()).unwrap(), "io"),
                 Some(2.5)
             );
         }

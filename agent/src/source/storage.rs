@@ -56,6 +56,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
         .found(CONFIG, host.read(CONFIG))
         .and_then(|text| builder.take(&text, storage::parse(&text.text)));
     add_mounted_servers(host, configured.as_deref_mut().unwrap_or_default());
+
     let statistics = builder.found(STATISTICS, host.read(STATISTICS));
     let read_at = statistics.as_ref().map(|text| text.at);
     let seen = statistics.and_then(|text| builder.take(&text, storage::parse_rrd(&text.text)));
@@ -83,6 +84,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
                 .unwrap_or_default();
         }
     }
+
     // A missing job list means "no jobs" only if pmxcfs answers at all.
     let has_pmxcfs = configured.is_some() || seen.is_some();
     let anything = has_pmxcfs || matches!(jobs, Ok(Some(_)));
@@ -126,7 +128,7 @@ pub(super) fn add_mounted_servers(host: &Host, storages: &mut [StorageConfig]) {
     };
     for storage in storages {
         if let (StorageKind::Directory, Some(path)) = (&storage.kind, &storage.path) {
-            storage.server = mounts::server_of(&table.text, path).map(|it| it.to_string());
+            storage.server = mounts::server_of(&table.text, path).map(|server| server.to_string());
         }
     }
 }
@@ -134,43 +136,55 @@ pub(super) fn add_mounted_servers(host: &Host, storages: &mut [StorageConfig]) {
 /// Returns the portals of each target. A session that cannot be read, because it is just starting
 /// or ending, is left out and so does not count as a path.
 fn iscsi_portals(host: &Host, storages: &[StorageConfig]) -> Vec<Vec<IpAddr>> {
-    let is_iscsi = |it: &StorageConfig| matches!(it.kind, StorageKind::Iscsi) && !it.disabled;
-    if !storages.iter().any(is_iscsi) {
+    let uses_iscsi = storages
+        .iter()
+        .any(|storage| matches!(storage.kind, StorageKind::Iscsi) && !storage.disabled);
+    if !uses_iscsi {
         return Vec::new();
     }
-    let read = |path: &str| Some(host.read(path).ok()??.text.trim().to_owned());
-    let session = |path: &String| {
-        // The only connection of `session3` is `connection3:0`.
-        let (_, name) = path.split_once("/session")?;
-        let (number, _) = name.split_once('/')?;
-        let portal = ISCSI_PORTALS.replace('*', &format!("connection{number}:0"));
-        Some((read(path)?, read(&portal)?.parse::<IpAddr>().ok()?))
-    };
+
     let paths = host.expand(ISCSI_TARGETS).unwrap_or_default();
     let mut targets: BTreeMap<String, BTreeSet<IpAddr>> = BTreeMap::new();
-    for (target, portal) in paths.iter().take(MAX_ISCSI_SESSIONS).filter_map(session) {
-        targets.entry(target).or_default().insert(portal);
+    for path in paths.iter().take(MAX_ISCSI_SESSIONS) {
+        if let Some((target, portal)) = iscsi_session(host, path) {
+            targets.entry(target).or_default().insert(portal);
+        }
     }
     targets.into_values().map(Vec::from_iter).collect()
 }
 
+/// Returns the target and the portal of the session whose `targetname` is at `path`.
+fn iscsi_session(host: &Host, path: &str) -> Option<(String, IpAddr)> {
+    // The only connection of `session3` is `connection3:0`.
+    let (_, name) = path.split_once("/session")?;
+    let (number, _) = name.split_once('/')?;
+    let portal_path = ISCSI_PORTALS.replace('*', &format!("connection{number}:0"));
+
+    let target = host.read(path).ok()??.text;
+    let portal = host.read(&portal_path).ok()??.text;
+    Some((target.trim().to_owned(), portal.trim().parse().ok()?))
+}
+
 /// Returns the interval for a cluster with remote storage, whose loss must be noticed soon.
 pub(super) fn due_in(storage: &Storage) -> Option<Duration> {
-    let is_remote = |it: &StorageConfig| it.server.is_some() || it.is_shared() != Some(false);
-    let mut enabled = storage
-        .configured
-        .iter()
-        .flatten()
-        .filter(|it| !it.disabled);
-    enabled.any(is_remote).then_some(REMOTE_INTERVAL)
+    let has_remote = storage.configured.iter().flatten().any(|config| {
+        !config.disabled && (config.server.is_some() || config.is_shared() != Some(false))
+    });
+    has_remote.then_some(REMOTE_INTERVAL)
 }
 
 /// Returns whether pvestatd has had time to report since pmxcfs started. A capture does not have
 /// that start time.
 fn has_pmxcfs_settled(host: &Host, now: Timestamp) -> bool {
-    let started = || pve_version::read(host).ok()??.start_time;
-    let is_old = |started: i64| now.as_second().saturating_sub(started) >= MIN_PMXCFS_UPTIME_S;
-    host.is_captured() || started().is_some_and(is_old)
+    if host.is_captured() {
+        return true;
+    }
+    let Ok(Some(version)) = pve_version::read(host) else {
+        return false;
+    };
+    version
+        .start_time
+        .is_some_and(|started| now.as_second().saturating_sub(started) >= MIN_PMXCFS_UPTIME_S)
 }
 
 /// Returns the enabled storages that pvestatd on `node` has left out of its last rounds, sorted.
@@ -180,18 +194,23 @@ fn inactive(
     seen: &[StorageSeen],
     now: Timestamp,
 ) -> Option<Vec<String>> {
-    let own = || seen.iter().filter(|row| row.node == *node);
-    let newest = own().filter_map(|row| row.at).max()?.as_second();
-    let is_current = |row: &StorageSeen| {
-        row.at
-            .is_some_and(|at| newest - at.as_second() <= MAX_LAG_S)
-    };
-    let mut inactive: Vec<String> = configured
-        .iter()
-        .filter(|it| it.is_for(node) && !own().any(|row| row.storage == it.id && is_current(row)))
-        .map(|it| it.id.clone())
-        .collect();
+    let rows = Vec::from_iter(seen.iter().filter(|row| row.node == *node));
+    let newest = rows.iter().filter_map(|row| row.at).max()?.as_second();
+
+    let mut inactive = Vec::new();
+    for storage in configured.iter().filter(|storage| storage.is_for(node)) {
+        let is_active = rows.iter().any(|row| {
+            row.storage == storage.id
+                && row
+                    .at
+                    .is_some_and(|at| newest - at.as_second() <= MAX_LAG_S)
+        });
+        if !is_active {
+            inactive.push(storage.id.clone());
+        }
+    }
     inactive.sort();
+
     let max_age_s = if inactive.is_empty() {
         MAX_AGE_OF_GOOD_NEWS_S
     } else {

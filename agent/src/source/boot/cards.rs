@@ -38,36 +38,44 @@ pub(super) fn read(
     let links = Vec::from_iter(links.iter().map(|text| unit_file::link(text)));
     let rules = files.texts(&["etc/udev/rules.d"], ".rules")?.join("\n");
     let policy = policy(files, arguments)?;
+
     let mut names = files.names(SYSFS)?;
     names.retain(|name| !is_guest_interface(name));
     let mut cards = Vec::new();
-    for name in names.into_iter().filter_map(|it| IfaceName::new(it).ok()) {
+    for name in names
+        .into_iter()
+        .filter_map(|name| IfaceName::new(name).ok())
+    {
         let dir = format!("{SYSFS}/{name}");
         let uevent = files.text(&format!("{dir}/device/uevent"))?;
         let uevent = uevent.unwrap_or_default();
-        let Some(driver) = net_class::driver(&uevent).ok().and_then(|it| it.value) else {
+        let Some(driver) = net_class::driver(&uevent)
+            .ok()
+            .and_then(|parsed| parsed.value)
+        else {
             continue;
         };
-        // SR-IOV can create hundreds of virtual functions. Those for guests stay down.
-        let is_virtual = files
-            .link_target(&format!("{dir}/device/physfn"))?
-            .is_some();
-        if is_virtual && files.line(&format!("{dir}/operstate"))?.as_deref() == Some("down") {
+        if is_unused_virtual_function(files, &dir)? {
             continue;
         }
         if cards.len() == MAX_CARDS {
-            (files.builder).remark(SYSFS, format!("there are more than {MAX_CARDS} cards"));
+            files
+                .builder
+                .remark(SYSFS, format!("there are more than {MAX_CARDS} cards"));
             return Err(NotRead);
         }
+
         let link = files.link_target(&format!("{dir}/device/driver/module"))?;
         let module = modules::normal_name(link.as_deref().map_or(driver.as_str(), file_name));
         let taint = files.line(&format!("sys/module/{module}/taint"))?;
+
         let own = files.line(&format!("{dir}/bonding_slave/perm_hwaddr"))?;
         // Type 3 is an address that a program has set, as `hwaddress` does.
         let is_set = own.is_none()
             && files.line(&format!("{dir}/addr_assign_type"))?.as_deref() == Some("3");
         let mac = own.or(files.line(&format!("{dir}/address"))?);
-        let mac: Option<HardwareAddress> = mac.and_then(|it| it.parse().ok());
+        let mac: Option<HardwareAddress> = mac.and_then(|text| text.parse().ok());
+
         let mut card = Card {
             naming: naming(&name, mac.as_ref(), is_set, &links, &rules),
             name,
@@ -76,27 +84,53 @@ pub(super) fn read(
             is_out_of_tree: taint.is_some_and(|flags| flags.contains('O')),
             next_driver: None,
         };
-        let device = uevent.lines().find_map(|it| it.strip_prefix("MODALIAS="));
+        let device = uevent
+            .lines()
+            .find_map(|line| line.strip_prefix("MODALIAS="));
         if let Some((next, dir)) = next {
-            let mut driver = next.driver(&card, device, &policy);
-            if driver == NextDriver::Same
-                && let Some(path) = next.path(&card.module)
-                && !path.starts_with("kernel/")
-                && lacks_signature(files, &format!("{dir}/{path}"))?
-            {
-                driver = NextDriver::Unsigned;
-            }
-            card.next_driver = Some(driver);
+            card.next_driver = Some(next_driver(files, next, dir, &card, device, &policy)?);
         }
         cards.push(card);
     }
     Ok(cards)
 }
 
+/// SR-IOV can create hundreds of virtual functions. Those for guests stay down.
+fn is_unused_virtual_function(files: &mut Files<'_>, dir: &str) -> Result<bool, NotRead> {
+    if files
+        .link_target(&format!("{dir}/device/physfn"))?
+        .is_none()
+    {
+        return Ok(false);
+    }
+    Ok(files.line(&format!("{dir}/operstate"))?.as_deref() == Some("down"))
+}
+
+/// Returns the driver that the kernel with the modules in `dir` has for a card.
+fn next_driver(
+    files: &mut Files<'_>,
+    modules: Modules<'_>,
+    dir: &str,
+    card: &Card,
+    modalias: Option<&str>,
+    policy: &Policy,
+) -> Result<NextDriver, NotRead> {
+    let driver = modules.driver(card, modalias, policy);
+    if driver == NextDriver::Same
+        && let Some(path) = modules.path(&card.module)
+        && !path.starts_with("kernel/")
+        && lacks_signature(files, &format!("{dir}/{path}"))?
+    {
+        return Ok(NextDriver::Unsigned);
+    }
+    Ok(driver)
+}
+
 fn policy(files: &mut Files<'_>, arguments: &str) -> Result<Policy, NotRead> {
     let stat = files.text("proc/stat")?.unwrap_or_default();
-    let second = stat.lines().find_map(|it| it.strip_prefix("btime "));
-    let booted_at = second.and_then(|it| Timestamp::from_second(it.parse().ok()?).ok());
+    let second = stat.lines().find_map(|line| line.strip_prefix("btime "));
+    let booted_at = second.and_then(|second| Timestamp::from_second(second.parse().ok()?).ok());
+
     let mut policy = Policy::default();
     for path in files.merged(MODPROBE_DIRS)?.values() {
         if path.ends_with(".conf") {
@@ -130,20 +164,34 @@ fn naming(
     rules: &str,
 ) -> Naming {
     let name = name.as_str();
-    let by_address =
-        |link: &&LinkFile| !link.has_other_match && mac.is_some_and(|it| link.macs.contains(it));
+
     // A file that matches in another way is taken to mean the card that has its name.
-    let by_name = |link: &&LinkFile| {
-        let own = mac.filter(|_| !is_mac_set && !link.macs.is_empty());
-        link.name.as_deref() == Some(name) && own.is_none_or(|it| link.macs.contains(it))
-    };
-    let link = links.iter().find(by_address).or(links.iter().find(by_name));
-    let assignment = format!("NAME=\"{name}\"");
-    let is_rule =
-        |line: &str| !line.starts_with('#') && line.replace([' ', ':'], "").contains(&assignment);
+    let own_mac = mac.filter(|_| !is_mac_set);
+    let by_address = links
+        .iter()
+        .find(|link| !link.has_other_match && mac.is_some_and(|mac| link.macs.contains(mac)));
+    let link = by_address.or_else(|| links.iter().find(|link| keeps_name(link, name, own_mac)));
+
+    let is_kept_by_link = link.is_some_and(|link| keeps_name(link, name, own_mac));
+    if !is_kept_by_link && has_naming_rule(rules, name) {
+        return Naming::UdevRule;
+    }
     match link.and_then(|link| link.name.clone()) {
-        _ if link.is_none_or(|it| !by_name(&it)) && rules.lines().any(is_rule) => Naming::UdevRule,
         Some(name) => Naming::LinkFile(name),
         None => Naming::Automatic,
     }
+}
+
+/// Whether the link file assigns `name`, and is not meant for a card with another address.
+fn keeps_name(link: &LinkFile, name: &str, own_mac: Option<&HardwareAddress>) -> bool {
+    link.name.as_deref() == Some(name)
+        && (link.macs.is_empty() || own_mac.is_none_or(|mac| link.macs.contains(mac)))
+}
+
+/// Whether one of the udev rules assigns `name`.
+fn has_naming_rule(rules: &str, name: &str) -> bool {
+    let assignment = format!("NAME=\"{name}\"");
+    rules
+        .lines()
+        .any(|line| !line.starts_with('#') && line.replace([' ', ':'], "").contains(&assignment))
 }

@@ -45,12 +45,13 @@ impl Files<'_> {
     pub(super) fn has_device(&mut self, path: &str) -> Result<Option<bool>, NotRead> {
         let escaped = |path: &str| path.replace('\\', r"\x5c").replace('/', r"\x2f");
         let (links, by_uuid) = (self.names(DEVICE_LINKS)?, escaped("disk/by-uuid/"));
-        if !links.iter().any(|it| it.starts_with(&by_uuid)) {
+        if !links.iter().any(|link| link.starts_with(&by_uuid)) {
             return Ok(None);
         }
+
         // The directory can outlive its last device, and hold a lock file.
         let claims = self.names(&format!("{DEVICE_LINKS}/{}", escaped(path)))?;
-        let is_link = claims.iter().any(|it| !it.starts_with('.'));
+        let is_link = claims.iter().any(|claim| !claim.starts_with('.'));
         let own_name = path.replace('/', "!");
         Ok(Some(
             is_link || self.names("sys/class/block")?.contains(&own_name),

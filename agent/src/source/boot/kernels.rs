@@ -9,7 +9,7 @@ use facts::parse::modules::Modules;
 
 use super::cards;
 use super::files::Files;
-use crate::host::HostError;
+use crate::host::{Host, HostError};
 use crate::source::reading_builder::NotRead;
 
 const MODULES: &str = "usr/lib/modules";
@@ -35,6 +35,7 @@ pub(super) fn read(files: &mut Files<'_>, has_esp: bool) -> Result<Option<Kernel
     if installed.is_empty() && loader.kind == LoaderKind::Other {
         return Ok(None);
     }
+
     let once = files.line(NEXT_BOOT_PIN)?;
     let mut kernels = Kernels {
         running_initrd_bytes: files.size(&format!("boot/initrd.img-{running}"))?,
@@ -51,6 +52,7 @@ pub(super) fn read(files: &mut Files<'_>, has_esp: bool) -> Result<Option<Kernel
             configured_arguments(files, &kernels.loader)?,
         ),
     };
+
     let mut index = None;
     if let Some(next) = &next {
         index = module_index(files, &next.version)?;
@@ -64,23 +66,33 @@ pub(super) fn read(files: &mut Files<'_>, has_esp: bool) -> Result<Option<Kernel
         next.has_modules = true;
         next.has_zfs = modules.path("zfs").is_some() || modules.is_builtin("zfs");
     }
-    let dir = next.as_ref().map(|it| format!("{MODULES}/{}", it.version));
+
+    let dir = next
+        .as_ref()
+        .map(|kernel| format!("{MODULES}/{}", kernel.version));
     kernels.cards = cards::read(files, modules.zip(dir.as_deref()), &arguments)?;
     kernels.next = next;
     Ok(Some(kernels))
 }
 
 fn installed(files: &mut Files<'_>) -> Result<Vec<String>, NotRead> {
-    let is_copy = |name: &str| {
-        let endings = [".bak", ".old", ".sig"];
-        name.contains(".dpkg-") || endings.iter().any(|ending| name.ends_with(ending))
-    };
-    let names = files.names("boot")?;
-    let versions = names.iter().filter_map(|it| it.strip_prefix("vmlinuz-"));
-    let mut versions = Vec::from_iter(versions.filter(|it| !is_copy(it)).map(str::to_owned));
-    versions.sort_by(|one, other| version_numbers(other).cmp(version_numbers(one)));
+    let mut versions: Vec<String> = Vec::new();
+    for name in files.names("boot")? {
+        if let Some(version) = name.strip_prefix("vmlinuz-")
+            && !is_backup_or_signature(version)
+        {
+            versions.push(version.to_owned());
+        }
+    }
+
+    versions.sort_by(|left, right| version_numbers(right).cmp(version_numbers(left)));
     versions.truncate(MAX_KERNELS);
     Ok(versions)
+}
+
+fn is_backup_or_signature(name: &str) -> bool {
+    let endings = [".bak", ".old", ".sig"];
+    name.contains(".dpkg-") || endings.iter().any(|ending| name.ends_with(ending))
 }
 
 fn next_kernel(
@@ -104,7 +116,8 @@ fn in_grub_menu(
     loader: &mut Loader,
 ) -> Result<(Option<NextKernel>, String), NotRead> {
     let menu = files.text(GRUB_MENU)?;
-    loader.is_menu_empty = menu.as_ref().is_some_and(|it| it.trim().is_empty());
+    loader.is_menu_empty = menu.as_ref().is_some_and(|menu| menu.trim().is_empty());
+
     let environment = files.text("boot/grub/grubenv")?.unwrap_or_default();
     let entry = grub::default_entry(&menu.unwrap_or_default(), &environment).unwrap_or_default();
     let next = match (entry.linux.as_ref()).and_then(|name| name.strip_prefix("vmlinuz-")) {
@@ -136,8 +149,12 @@ fn pinned_or_newest(
             || version.contains("-pve")
             || added.lines().any(|line| line == version.as_str())
     };
+
     let all = &kernels.installed;
-    let pinned = kernels.pinned.as_ref().filter(|it| all.contains(it));
+    let pinned = kernels
+        .pinned
+        .as_ref()
+        .filter(|version| all.contains(version));
     match pinned.or(all.iter().find(is_offered)).or(all.first()) {
         Some(version) => next_kernel(files, version, Some(&format!("initrd.img-{version}"))),
         None => Ok(None),
@@ -170,12 +187,10 @@ fn loader(files: &mut Files<'_>, has_esp: bool) -> Result<Loader, NotRead> {
         grub_installed_at: files.host.written_at("var/lib/dpkg/info/grub-common.list"),
         ..Loader::default()
     };
+
     if let Some(uuids) = files.text(ESP_LIST)? {
         loader.kind = LoaderKind::BootTool;
-        let written_at = |path: &str| files.host.written_at(path);
-        let pinned_at = written_at(NEXT_BOOT_PIN).or(written_at(PIN));
-        let times = pinned_at.zip(written_at(REFRESHED));
-        loader.has_unapplied_pin = times.is_some_and(|(pinned, refreshed)| pinned > refreshed);
+        loader.has_unapplied_pin = has_unapplied_pin(files.host);
         for uuid in uuids.split_whitespace().map(str::to_owned) {
             let exists = files.has_device(&format!("disk/by-uuid/{uuid}"))?;
             loader.esps.push(Esp { uuid, exists });
@@ -190,11 +205,20 @@ fn loader(files: &mut Files<'_>, has_esp: bool) -> Result<Loader, NotRead> {
     Ok(loader)
 }
 
+/// Whether a kernel was pinned after the last `proxmox-boot-tool refresh`.
+fn has_unapplied_pin(host: &Host) -> bool {
+    let pinned_at = host.written_at(NEXT_BOOT_PIN).or(host.written_at(PIN));
+    match (pinned_at, host.written_at(REFRESHED)) {
+        (Some(pinned_at), Some(refreshed_at)) => pinned_at > refreshed_at,
+        _ => false,
+    }
+}
+
 fn has_stale_fallback(files: &mut Files<'_>) -> Result<bool, NotRead> {
     let names = files.names("boot/efi/EFI/BOOT")?;
     if !names
         .iter()
-        .any(|it| it.eq_ignore_ascii_case("BOOTX64.EFI"))
+        .any(|name| name.eq_ignore_ascii_case("BOOTX64.EFI"))
     {
         return Ok(false);
     }
@@ -210,19 +234,25 @@ fn starts_empty_systemd_boot(files: &mut Files<'_>) -> Result<bool, NotRead> {
     {
         return Ok(false);
     }
-    let order = [variable(files, "BootNext")?, variable(files, "BootOrder")?].concat();
+
+    let order = [
+        efi_variable(files, "BootNext")?,
+        efi_variable(files, "BootOrder")?,
+    ]
+    .concat();
     let Some(first) = order.first_chunk::<2>().copied().map(u16::from_le_bytes) else {
         return Ok(false);
     };
+
     // The entry has the loader's path in UTF-16.
-    let mut entry = variable(files, &format!("Boot{first:04X}"))?;
+    let mut entry = efi_variable(files, &format!("Boot{first:04X}"))?;
     entry.retain(u8::is_ascii_graphic);
     let entry = String::from_utf8_lossy(&entry).to_ascii_lowercase();
     Ok(entry.contains("systemd-boot"))
 }
 
 /// Returns the value of a firmware variable, which is empty if there is none.
-fn variable(files: &mut Files<'_>, name: &str) -> Result<Vec<u8>, NotRead> {
+fn efi_variable(files: &mut Files<'_>, name: &str) -> Result<Vec<u8>, NotRead> {
     let path = format!("sys/firmware/efi/efivars/{name}-{EFI_GLOBAL}");
     let mut bytes = Vec::new();
     if let Some(file) = files.builder.seen(&path, files.host.open(&path))? {

@@ -43,15 +43,17 @@ pub(crate) fn collect(host: &Host) -> Reading<Boot> {
     };
     let mut boot = Boot {
         network_pending,
-        file_systems: (table.as_ref()).and_then(|it| file_systems(host, it, &mut builder)),
+        file_systems: (table.as_ref()).and_then(|table| file_systems(host, table, &mut builder)),
         stopped_firewall: firewall::stopped_unit(host).map(str::to_owned),
         ..Boot::default()
     };
+
     if host.is_captured() || host.is_there(SYSTEMD) {
         // Looking into an automounted directory would mount it.
-        let table = table.map(|it| it.text).unwrap_or_default();
+        let table = table.map(|table| table.text).unwrap_or_default();
         let is_automatic = |place: &str| table.contains(&format!(" {place} autofs "));
         let has_esp = table.contains(" /boot/efi vfat ") && !is_automatic("/boot/efi");
+
         let files = &mut Files {
             host,
             builder: &mut builder,
@@ -65,6 +67,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Boot> {
         }
         boot.units = units::read(files).ok().flatten();
     }
+
     if boot.kernels.is_some() || boot.units.is_some() {
         builder.value(Timestamp::now(), ());
     }
@@ -84,12 +87,12 @@ fn deviceless_mounts(files: &mut Files<'_>) -> Result<Vec<RequiredMount>, NotRea
 }
 
 fn network_pending(host: &Host, builder: &mut ReadingBuilder) -> Option<bool> {
-    let names = seen(builder, host, ETC_NETWORK)?;
+    let names = list_dir(builder, host, ETC_NETWORK)?;
     Some(names.iter().any(|name| name == PENDING))
 }
 
 /// Lists a directory. On a live node, a successful listing counts as data even if no file is read.
-fn seen(builder: &mut ReadingBuilder, host: &Host, dir: &str) -> Option<Vec<String>> {
+fn list_dir(builder: &mut ReadingBuilder, host: &Host, dir: &str) -> Option<Vec<String>> {
     let names = builder.found(dir, host.list(dir))?;
     if host.is_captured() {
         return Some(names);

@@ -31,21 +31,14 @@ pub(super) fn read(files: &mut Files<'_>) -> Result<Option<Units>, NotRead> {
     if !index.entries.contains_key(DEFAULT_TARGET) {
         return Ok(None);
     }
-    let host_name = files.line("proc/sys/kernel/hostname")?;
-    let node = host_name.as_ref().and_then(|name| name.split('.').next());
-    let mut names = Vec::from_iter(WATCHED.iter().map(|name| (*name).to_owned()));
-    names.extend(node.map(|node| format!("ceph-mon@{node}.service")));
-    // OSDs are enabled at run time, so only a mask leaves a trace here.
-    let is_for_osds = |name: &&String| {
-        matches!(name.as_str(), "ceph.target" | "ceph-osd.target")
-            || (name.starts_with("ceph-osd@") && name.ends_with(".service"))
-    };
-    names.extend(index.entries.keys().filter(is_for_osds).cloned());
+
+    let names = watched_names(files, &index)?;
     let watched = Vec::from_iter(names.iter().map(|name| index.resolve(name)));
     let target = index.resolve(DEFAULT_TARGET);
-    let mut ahead = [watched.as_slice(), std::slice::from_ref(&target)].concat();
+
+    let mut queue = [watched.as_slice(), std::slice::from_ref(&target)].concat();
     let mut units = BTreeMap::new();
-    while let Some(name) = ahead.pop() {
+    while let Some(name) = queue.pop() {
         if units.contains_key(&name) {
             continue;
         }
@@ -54,6 +47,7 @@ pub(super) fn read(files: &mut Files<'_>) -> Result<Option<Units>, NotRead> {
             files.builder.remark(DEFAULT_TARGET, why);
             return Err(NotRead);
         }
+
         let unit = if watched.contains(&name) || name == target {
             index.load(files, &name)?
         } else {
@@ -63,12 +57,32 @@ pub(super) fn read(files: &mut Files<'_>) -> Result<Option<Units>, NotRead> {
             unit.unwrap_or(Unit::Unread)
         };
         if let Unit::Loaded(file) = &unit {
-            ahead.extend(file.wants.iter().chain(&file.requires).cloned());
+            queue.extend(file.wants.iter().chain(&file.requires).cloned());
         }
         units.insert(name, unit);
     }
+
     let watched = Vec::from_iter(names.into_iter().zip(watched));
     Ok(Some(Units::predict(&units, &target, &watched)))
+}
+
+/// Returns [`WATCHED`], and this node's units of Ceph.
+fn watched_names(files: &mut Files<'_>, index: &Index) -> Result<Vec<String>, NotRead> {
+    let mut names = Vec::from_iter(WATCHED.iter().map(|name| (*name).to_owned()));
+
+    let host_name = files.line("proc/sys/kernel/hostname")?;
+    if let Some(node) = host_name.as_ref().and_then(|name| name.split('.').next()) {
+        names.push(format!("ceph-mon@{node}.service"));
+    }
+
+    // OSDs are enabled at run time, so only a mask leaves a trace here.
+    for name in index.entries.keys() {
+        let is_osd = name.starts_with("ceph-osd@") && name.ends_with(".service");
+        if is_osd || matches!(name.as_str(), "ceph.target" | "ceph-osd.target") {
+            names.push(name.clone());
+        }
+    }
+    Ok(names)
 }
 
 /// The content of the search path.
@@ -95,11 +109,12 @@ impl Index {
                 entries.entry(name).or_default().push(path);
             }
         }
+
         let mut aliases = BTreeMap::new();
-        for (name, path) in entries
-            .iter()
-            .filter_map(|(it, at)| Some((it, at.first()?)))
-        {
+        for (name, paths) in &entries {
+            let Some(path) = paths.first() else {
+                continue;
+            };
             let target = files.link_target(path)?.unwrap_or_default();
             let other = file_name(&target);
             if other != name && !other.contains("@.") && entries.contains_key(other) {
@@ -110,7 +125,8 @@ impl Index {
     }
 
     fn resolve(&self, name: &str) -> String {
-        let steps = std::iter::successors(Some(name), |it| Some(self.aliases.get(*it)?.as_str()));
+        let steps =
+            std::iter::successors(Some(name), |alias| Some(self.aliases.get(*alias)?.as_str()));
         let last = steps.take(MAX_ALIAS_STEPS).last();
         last.unwrap_or(name).to_owned()
     }
@@ -118,7 +134,10 @@ impl Index {
     fn load(&self, files: &mut Files<'_>, name: &str) -> Result<Unit, NotRead> {
         let (template, instance) = template_of(name).unwrap_or_default();
         let mut names = vec![name, template.as_str()];
-        let Some(path) = names.iter().find_map(|it| self.entries.get(*it)?.first()) else {
+        let Some(path) = names
+            .iter()
+            .find_map(|name| self.entries.get(*name)?.first())
+        else {
             return Ok(Unit::NotFound);
         };
         let text = match files.text(path)? {
@@ -127,18 +146,21 @@ impl Index {
             Some(text) if text.is_empty() => return Ok(Unit::Masked),
             Some(text) => text,
         };
+
         let aliases = self.aliases.iter().filter(|(_, of)| *of == name);
         names.extend(aliases.map(|(alias, _)| alias.as_str()));
         // `service.d` applies to all services.
         names.extend(name.rsplit('.').next());
-        let mut beside = |ending: &str| {
+
+        let mut files_in = |ending: &str| {
             let dirs = names.iter().map(|name| format!("{name}.{ending}"));
             let dirs = dirs.filter_map(|dir| self.entries.get(&dir)).flatten();
             files.merged(&Vec::from_iter(dirs))
         };
-        let drop_ins = beside("d")?;
-        let wants = [beside("wants")?, beside("upholds")?];
-        let requires = beside("requires")?;
+        let drop_ins = files_in("d")?;
+        let wants = [files_in("wants")?, files_in("upholds")?];
+        let requires = files_in("requires")?;
+
         let mut file = UnitFile::default();
         unit_file::apply(&mut file, &text.replace("%i", instance));
         for path in drop_ins.values().filter(|path| path.ends_with(".conf")) {
@@ -149,6 +171,7 @@ impl Index {
             file.wants.extend(enabled(files, links)?);
         }
         file.requires.extend(enabled(files, requires)?);
+
         let lists = [
             &mut file.wants,
             &mut file.requires,
@@ -166,7 +189,10 @@ impl Index {
 fn enabled(files: &mut Files<'_>, links: BTreeMap<String, String>) -> Result<Vec<String>, NotRead> {
     let mut names = Vec::new();
     for (name, path) in links {
-        if files.link_target(&path)?.is_some_and(|it| it != MASK) {
+        if files
+            .link_target(&path)?
+            .is_some_and(|target| target != MASK)
+        {
             names.push(name);
         }
     }

@@ -108,6 +108,7 @@ impl Files {
             .refresh(host, builder, &[storage::CONFIG], parse::storage::parse);
         let storages = self.storages.value.as_deref_mut();
         storage::add_mounted_servers(host, storages.unwrap_or_default());
+
         let paths = [ha::DATACENTER];
         self.datacenter
             .refresh(host, builder, &paths, parse::ha_config::parse_datacenter);
@@ -119,9 +120,13 @@ impl Files {
             }))
         });
         self.zones.refresh(host, builder, &[SDN], parse::sdn::parse);
+
         let reading = interfaces::collect(host);
-        if let Some(current) = reading.known().and_then(|it| it.current.as_ref()) {
-            let peers = current.interfaces.iter().flat_map(|it| &it.tunnel_peers);
+        if let Some(current) = reading.known().and_then(|files| files.current.as_ref()) {
+            let peers = current
+                .interfaces
+                .iter()
+                .flat_map(|interface| &interface.tunnel_peers);
             self.tunnel_peers = peers.copied().collect();
         }
     }
@@ -133,7 +138,8 @@ impl Files {
     /// Returns Ceph's networks and the migration network.
     pub(super) fn networks(&self) -> impl Iterator<Item = IpNet> {
         let datacenter = self.datacenter.value.as_ref();
-        let migration = datacenter.and_then(|it| it.migration_network.as_ref()?.parse().ok());
+        let migration =
+            datacenter.and_then(|config| config.migration_network.as_ref()?.parse().ok());
         let ceph = self.ceph.value.iter().flat_map(|ceph| &ceph.networks);
         ceph.copied().chain(migration)
     }
@@ -155,10 +161,13 @@ impl Files {
     fn servers(&self) -> impl Iterator<Item = &str> {
         let conf = self.corosync.value.as_ref();
         let qnetd = conf.and_then(|conf| conf.quorum.device.as_ref()?.host.as_deref());
+
         let members = self.members.value.as_ref();
         let node = members.and_then(|members| members.node_name.as_ref());
         let storages = self.storages.value.iter().flatten();
-        let storages = storages.filter(move |it| node.map_or(!it.disabled, |node| it.is_for(node)));
+        let storages = storages
+            .filter(move |storage| node.map_or(!storage.disabled, |node| storage.is_for(node)));
+
         let monitors = self.ceph.value.iter().flat_map(|ceph| &ceph.monitors);
         qnetd
             .into_iter()
@@ -176,16 +185,29 @@ impl Files {
         if let Some(conf) = &self.corosync.value {
             found.add_corosync(conf, answers, kernel)?;
         }
+
         found.collector = collector.and_then(|host| found.resolve(host, answers, None));
-        let servers = self.servers();
-        let servers = Vec::from_iter(servers.filter_map(|host| found.resolve(host, answers, None)));
-        let nodes = self.members.value.iter().flat_map(|members| {
-            let nodes = members.nodes.iter();
-            nodes.filter(move |node| Some(&node.name) != members.node_name.as_ref())
-        });
-        let others = found.collector.into_iter().chain(servers);
-        let others = others.chain(nodes.filter_map(|node| node.ip));
-        for address in others.chain(self.tunnel_peers.iter().copied()) {
+        if let Some(address) = found.collector {
+            found.add(address, None);
+        }
+
+        for host in self.servers() {
+            if let Some(address) = found.resolve(host, answers, None) {
+                found.add(address, None);
+            }
+        }
+
+        if let Some(members) = &self.members.value {
+            for node in &members.nodes {
+                if Some(&node.name) != members.node_name.as_ref()
+                    && let Some(address) = node.ip
+                {
+                    found.add(address, None);
+                }
+            }
+        }
+
+        for &address in &self.tunnel_peers {
             found.add(address, None);
         }
         Ok(found)
@@ -216,12 +238,16 @@ impl Destinations {
             let Some(address) = self.resolve(host, answers, Some(ip_version)) else {
                 continue;
             };
-            if kernel.lookup(address, None)?.is_some_and(|it| it.is_local) {
+            if kernel
+                .lookup(address, None)?
+                .is_some_and(|route| route.is_local)
+            {
                 own.insert(link, address);
             } else {
                 peers.push((link, address));
             }
         }
+
         for (link, peer) in peers {
             let source = own.get(link).copied();
             self.add(peer, source.filter(|own| own.is_ipv4() == peer.is_ipv4()));

@@ -60,12 +60,12 @@ impl Resolver {
     }
 
     /// Returns the cached answers, and starts the lookups that are due at `now`. It waits only if a
-    /// name is new, and for at most `patience`. Other names are forgotten.
+    /// name is new, and for at most `timeout`. Other names are forgotten.
     pub(super) fn resolve(
         self: &Arc<Self>,
         names: &BTreeSet<&str>,
         now: Instant,
-        patience: Duration,
+        timeout: Duration,
     ) -> Answers {
         let mut cache = locked(&self.cache);
         cache.names.retain(|name, _| names.contains(name.as_str()));
@@ -76,6 +76,7 @@ impl Resolver {
                 due: Some(now),
             });
         }
+
         let due = cache.names.values().filter(|name| name.is_due(now)).count();
         for _ in 0..due.min(MAX_THREADS - cache.threads) {
             let resolver = Arc::clone(self);
@@ -83,11 +84,11 @@ impl Resolver {
             // If no thread can be started, the names stay due.
             cache.threads += usize::from(thread.spawn(move || resolver.work(now)).is_ok());
         }
-        let is_waiting =
-            |cache: &mut Cache| has_new && cache.names.values().any(|it| it.addresses.is_none());
-        let waited = self
-            .answered
-            .wait_timeout_while(cache, patience, is_waiting);
+
+        let is_waiting = |cache: &mut Cache| {
+            has_new && cache.names.values().any(|name| name.addresses.is_none())
+        };
+        let waited = self.answered.wait_timeout_while(cache, timeout, is_waiting);
         let (cache, _) = waited.unwrap_or_else(std::sync::PoisonError::into_inner);
         let answer = |(name, entry): (&String, &Name)| (name.clone(), entry.addresses.clone());
         cache.names.iter().map(answer).collect()
@@ -96,14 +97,18 @@ impl Resolver {
     fn work(&self, now: Instant) {
         let mut cache = locked(&self.cache);
         loop {
-            let due = cache.names.iter_mut().filter(|(_, it)| it.is_due(now));
-            let Some((name, entry)) = due.min_by_key(|(_, it)| it.due) else {
+            let due = cache
+                .names
+                .iter_mut()
+                .filter(|(_, entry)| entry.is_due(now));
+            let Some((name, entry)) = due.min_by_key(|(_, entry)| entry.due) else {
                 cache.threads -= 1;
                 return;
             };
             entry.due = None;
             let name = name.clone();
             drop(cache);
+
             let found = (self.lookup)(&name);
             cache = locked(&self.cache);
             if let Some(entry) = cache.names.get_mut(&name) {
@@ -125,8 +130,9 @@ impl Name {
             self.due = Some(now + RETRY_AFTER);
             return;
         }
+
         // Keep the order, so that round-robin DNS does not change the fact.
-        let place = |address: &IpAddr| known.iter().position(|it| it == address);
+        let place = |address: &IpAddr| known.iter().position(|other| other == address);
         found.sort_by_key(|address| place(address).unwrap_or(usize::MAX));
         *known = found;
         self.due = Some(now + REFRESH_AFTER);
