@@ -73,8 +73,10 @@ pub(crate) fn run(args: &Args) -> ExitCode {
             .and_then(|place| enable(&place, *every, ports)),
         FrameAction::Disable { place } => place
             .open("frame-tests disable")
-            .and_then(|it| disable(&it)),
-        FrameAction::Status { place } => place.open("frame-tests status").map(|it| status(&it)),
+            .and_then(|paths| disable(&paths)),
+        FrameAction::Status { place } => {
+            place.open("frame-tests status").map(|paths| status(&paths))
+        }
     })
 }
 
@@ -91,14 +93,17 @@ fn enable(
     };
     let filled = SystemRandom::new().fill(&mut setting.key);
     filled.map_err(|_| anyhow!("cannot get random numbers"))?;
+
     let dir = place.root.join(DROP_IN_DIR);
     let path = dir.join(DROP_IN_FILE);
     fs::create_dir_all(&dir)
         .and_then(|()| fs::write(&path, DROP_IN))
         .with_context(|| format!("cannot write {}", path.display()))?;
+
     fs::create_dir_all(&place.state_dir)
         .with_context(|| format!("cannot create {}", place.state_dir.display()))?;
     setting.save(&place.host(), &place.state_dir)?;
+
     let mut lines = status(place);
     lines.push(WARNING.to_owned());
     lines.extend(restart(place));
@@ -129,8 +134,9 @@ fn status(place: &NodePaths) -> Vec<String> {
     let Some(setting) = Setting::load(&host, &place.state_dir) else {
         return vec!["Frame tests are off on this node.".to_owned()];
     };
-    let record = Record::load(&host, &place.state_dir).filter(|it| it.key == setting.key);
-    let state = match (record.and_then(|it| it.stopped), setting.every_s) {
+
+    let record = Record::load(&host, &place.state_dir).filter(|record| record.key == setting.key);
+    let state = match (record.and_then(|record| record.stopped), setting.every_s) {
         (Some(stop), _) => format!(
             "Frame tests have stopped, because {stop}. To go on: quorate-agent frame-tests enable"
         ),
@@ -139,11 +145,15 @@ fn status(place: &NodePaths) -> Vec<String> {
         }
         (None, None) => "Frame tests are on for this node.".to_owned(),
     };
-    let named = (!setting.named_ports.is_empty()).then(|| {
+
+    let mut lines = vec![state];
+    if !setting.named_ports.is_empty() {
         let ports = enumerated(&setting.named_ports);
-        format!("Tested even if the cluster cannot spare them: {ports}.")
-    });
-    [state].into_iter().chain(named).collect()
+        lines.push(format!(
+            "Tested even if the cluster cannot spare them: {ports}."
+        ));
+    }
+    lines
 }
 
 #[cfg(test)]

@@ -87,11 +87,13 @@ impl<'a> FrameMaker<'a> {
         start.extend(mac(self.cluster, from.0, from.1));
         start.extend(ETHER_TYPE.to_be_bytes());
         start.extend(vlan.map_or(0, VlanId::get).to_be_bytes());
+
         let mut token = hmac::Context::with_key(&self.key);
         token.update(&start);
         token.update(&self.run.to_be_bytes());
         token.update(&bytes.to_be_bytes());
         start.extend_from_slice(token.sign().as_ref());
+
         let mut header = [0; HEADER_BYTES];
         for (place, byte) in header.iter_mut().zip(start) {
             *place = byte;
@@ -127,6 +129,7 @@ impl<'a> FrameMaker<'a> {
                 };
                 sorted.entry(delivery).or_default().push(*vlan);
             }
+
             room = room.saturating_sub(flow.vlans.len());
             arrivals.extend(sorted.into_iter().map(|(delivery, vlans)| Arrival {
                 flow: Flow {
@@ -158,16 +161,25 @@ pub(super) fn with_earlier(
             *delivery = arrival.delivery.max(*delivery);
         }
     }
-    let repeated = BTreeSet::from_iter(arrivals.iter().map(|it| (&it.flow.from, &it.flow.to)));
+
+    let repeated = BTreeSet::from_iter(
+        arrivals
+            .iter()
+            .map(|arrival| (&arrival.flow.from, &arrival.flow.to)),
+    );
     let (mut kept, mut room) = (Vec::new(), MAX_PATHS);
     for old in earlier {
         let Flow { from, to, .. } = &old.flow;
         if !was_missed(&old.flow) || repeated.contains(&(from, to)) {
             continue;
         }
+
         let mut arrival = old.clone();
         let vlans = &mut arrival.flow.vlans;
-        vlans.retain(|vlan| best.get(&(to, *vlan)).is_none_or(|it| *it >= old.delivery));
+        vlans.retain(|vlan| {
+            best.get(&(to, *vlan))
+                .is_none_or(|now| *now >= old.delivery)
+        });
         vlans.truncate(room);
         room -= vlans.len();
         if !vlans.is_empty() {
@@ -188,14 +200,7 @@ pub(super) fn flows(
 ) -> Vec<Flow> {
     let mut flows: BTreeMap<(PortId, PortId, u32), Vec<Option<VlanId>>> = BTreeMap::new();
     for endpoint in endpoints {
-        let partners = peers.iter().map(|(peer, theirs)| {
-            let theirs = theirs.iter().filter(|it| endpoint.should_reach(it));
-            let ports = theirs.map(|it| (((*peer).clone(), it.port.clone()), it.mtu_bytes));
-            let ports = ports.filter(|(port, _)| listening.contains(port));
-            Vec::from_iter(ports.take(MAX_PORTS))
-        });
-        let partners = partners.filter(|ports| !ports.is_empty());
-        for (to, mtu_bytes) in partners.take(PARTNERS).flatten() {
+        for (to, mtu_bytes) in partner_ports(endpoint, peers, listening) {
             let from = (own.clone(), endpoint.port.clone());
             let bytes = endpoint.mtu_bytes.min(mtu_bytes).max(SMALL_BYTES);
             flows
@@ -204,6 +209,7 @@ pub(super) fn flows(
                 .push(endpoint.vlan);
         }
     }
+
     let flow = |((from, to, bytes), vlans)| Flow {
         from,
         to,
@@ -211,6 +217,36 @@ pub(super) fn flows(
         vlans,
     };
     flows.into_iter().map(flow).collect()
+}
+
+/// Returns the listening ports that `endpoint` should reach, with their MTUs, on the first
+/// [`PARTNERS`] peers that have any.
+fn partner_ports(
+    endpoint: &Endpoint,
+    peers: &[(&NodeName, &[Endpoint])],
+    listening: &BTreeSet<PortId>,
+) -> Vec<(PortId, u32)> {
+    let mut found = Vec::new();
+    let mut partners = 0;
+    for &(peer, theirs) in peers {
+        let ports: Vec<(PortId, u32)> = theirs
+            .iter()
+            .filter(|other| endpoint.should_reach(other))
+            .map(|other| ((peer.clone(), other.port.clone()), other.mtu_bytes))
+            .filter(|(port, _)| listening.contains(port))
+            .take(MAX_PORTS)
+            .collect();
+        if ports.is_empty() {
+            continue;
+        }
+
+        found.extend(ports);
+        partners += 1;
+        if partners == PARTNERS {
+            break;
+        }
+    }
+    found
 }
 
 #[cfg(test)]

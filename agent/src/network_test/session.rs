@@ -47,31 +47,33 @@ struct Links {
 
 impl Links {
     fn read<'a>(ports: impl Iterator<Item = &'a IfaceName>, latest_facts: &LatestFacts) -> Self {
-        let changes = |port: &IfaceName| (port.clone(), carrier_changes(port));
         let facts = Snapshot::of(latest_facts, &[Family::Corosync]);
         let mut connections = BTreeSet::new();
-        for link in facts
+        let links = facts
             .corosync()
-            .and_then(|it| it.links.as_ref())
-            .into_iter()
-            .flatten()
-        {
+            .and_then(|corosync| corosync.links.as_ref());
+        for link in links.into_iter().flatten() {
             let peers = link.peers.iter().flatten();
             let connected = peers.filter(|peer| peer.connected == Some(true));
             connections.extend(connected.map(|peer| (link.link, peer.node_id)));
         }
         Self {
-            carriers: ports.map(changes).collect(),
+            carriers: ports
+                .map(|port| (port.clone(), carrier_changes(port)))
+                .collect(),
             connections,
         }
     }
 
     fn lost_since(&self, before: &Self) -> Option<Stop> {
-        let mut ports = before.carriers.iter();
-        let port = ports.find(|(port, count)| self.carriers.get(*port) != Some(*count));
-        let connection = before.connections.difference(&self.connections).next();
-        port.map(|(port, _)| Stop::Carrier(port.clone()))
-            .or(connection.map(|(link, _)| Stop::Corosync(*link)))
+        for (port, count) in &before.carriers {
+            if self.carriers.get(port) != Some(count) {
+                return Some(Stop::Carrier(port.clone()));
+            }
+        }
+
+        let (link, _) = before.connections.difference(&self.connections).next()?;
+        Some(Stop::Corosync(*link))
     }
 }
 
@@ -86,7 +88,7 @@ pub(super) struct Session {
     latest_facts: LatestFacts,
     links: Links,
     began: Instant,
-    watched: Instant,
+    links_checked_at: Instant,
 }
 
 impl Session {
@@ -97,16 +99,23 @@ impl Session {
         endpoints: &[Endpoint],
         latest_facts: &LatestFacts,
     ) -> Result<Self, TestError> {
-        let all = BTreeMap::from_iter(endpoints.iter().map(|it| (&it.port, &it.aggregate)));
+        let all = BTreeMap::from_iter(
+            endpoints
+                .iter()
+                .map(|endpoint| (&endpoint.port, &endpoint.aggregate)),
+        );
         let links = Links::read(all.keys().copied(), latest_facts);
         if links.carriers.values().any(Option::is_none) {
             return Err(TestError::Unknown("the state of a port"));
         }
+
         let aggregates = senders.iter().filter_map(|port| all.get(port)?.as_ref());
         let aggregates = BTreeSet::from_iter(aggregates.cloned());
         let mut ports = BTreeMap::new();
         for (name, aggregate) in all {
-            let is_member = aggregate.as_ref().is_some_and(|it| aggregates.contains(it));
+            let is_member = aggregate
+                .as_ref()
+                .is_some_and(|bond| aggregates.contains(bond));
             if is_member || senders.contains(name) {
                 let port = Port {
                     socket: PortSocket::open(name.as_str()).map_err(TestError::of_opening)?,
@@ -116,6 +125,7 @@ impl Session {
                 ports.insert(name.clone(), port);
             }
         }
+
         Ok(Self {
             run,
             senders,
@@ -124,12 +134,12 @@ impl Session {
             latest_facts: latest_facts.clone(),
             links,
             began: Instant::now(),
-            watched: Instant::now(),
+            links_checked_at: Instant::now(),
         })
     }
 
-    fn watch(&mut self) -> Result<(), TestError> {
-        self.watched = Instant::now();
+    fn check_links(&mut self) -> Result<(), TestError> {
+        self.links_checked_at = Instant::now();
         let now = Links::read(self.links.carriers.keys(), &self.latest_facts);
         match now.lost_since(&self.links) {
             Some(stop) => Err(TestError::Stopped(stop)),
@@ -139,12 +149,13 @@ impl Session {
 
     /// Stores the frames that have arrived, and checks the links if that is due.
     pub(super) fn poll(&mut self) -> Result<(), TestError> {
-        if self.watched.elapsed() >= WATCH_INTERVAL {
-            self.watch()?;
+        if self.links_checked_at.elapsed() >= WATCH_INTERVAL {
+            self.check_links()?;
         }
         if self.began.elapsed() > MAX_DURATION {
             return Err(TestError::NoRun);
         }
+
         for port in self.ports.values_mut() {
             let mut count = 0;
             while let Some(frame) = port.socket.receive()? {
@@ -189,13 +200,13 @@ impl Session {
         match error {
             // Nothing was sent for a long time.
             TestError::NoRun => error,
-            error => self.watch().err().unwrap_or(error),
+            error => self.check_links().err().unwrap_or(error),
         }
     }
 
     /// Reads the last frames. Fails if any may have been lost inside this node.
     pub(super) fn finish(&mut self) -> Result<(), TestError> {
-        self.watch()?;
+        self.check_links()?;
         self.poll()?;
         for port in self.ports.values() {
             if port.socket.has_dropped()? {
@@ -207,7 +218,10 @@ impl Session {
 
     /// Whether the frame has arrived on this port, or on one that the switch may use instead.
     pub(super) fn has_received(&self, name: &IfaceName, frame: &Frame) -> bool {
-        let aggregate = self.ports.get(name).and_then(|it| it.aggregate.as_ref());
+        let aggregate = self
+            .ports
+            .get(name)
+            .and_then(|port| port.aggregate.as_ref());
         self.ports.iter().any(|(other, port)| {
             let is_equal =
                 other == name || (aggregate.is_some() && port.aggregate.as_ref() == aggregate);

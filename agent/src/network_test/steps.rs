@@ -31,16 +31,23 @@ impl Tester {
         }
         self.check_peers(&cluster.own)?;
         let own = self.profiles.get(&cluster.own);
-        let own = own.and_then(|it| it.frames.clone()).ok_or(TestError::Off)?;
+        let own = own
+            .and_then(|profile| profile.frames.clone())
+            .ok_or(TestError::Off)?;
         Ok((cluster, own))
     }
 
     fn check_peers(&self, own: &NodeName) -> Result<(), TestError> {
-        let mut peers = profile::peers(&self.profiles, own).into_iter();
-        match peers.find(|(_, it)| it.frames.as_ref().is_some_and(|it| it.is_blocking)) {
-            Some((name, _)) => Err(TestError::Blocked(name.clone())),
-            None => Ok(()),
+        for (name, peer) in profile::peers(&self.profiles, own) {
+            if peer
+                .frames
+                .as_ref()
+                .is_some_and(|frames| frames.is_blocking)
+            {
+                return Err(TestError::Blocked(name.clone()));
+            }
         }
+        Ok(())
     }
 
     /// Records on disk and in `/etc/pve` whether tests are stopped.
@@ -61,6 +68,7 @@ impl Tester {
             Ok(value) => return Ok(value),
             Err(error) => session.explain(error),
         };
+
         self.session = None;
         if let TestError::Stopped(stop) = &error {
             tracing::warn!("{error}");
@@ -81,11 +89,17 @@ impl Tester {
         let maker = FrameMaker::new(&cluster.name, &own.key, 0);
         // No port has an empty name, so nobody receives these frames.
         let ports = [(&cluster.own, port.as_str()), (&cluster.own, "")];
-        let endpoints = own.endpoints.iter().filter(|it| it.port == *port);
-        let queue = Vec::from_iter(endpoints.map(|it| maker.frame(ports, it.vlan, SMALL_BYTES)));
+        let endpoints = own
+            .endpoints
+            .iter()
+            .filter(|endpoint| endpoint.port == *port);
+        let queue = Vec::from_iter(
+            endpoints.map(|endpoint| maker.frame(ports, endpoint.vlan, SMALL_BYTES)),
+        );
         if queue.is_empty() {
             return Err(TestError::NotInUse(port.clone()));
         }
+
         let unfinished = Some(Stop::Unfinished(port.clone()));
         let queues = BTreeMap::from([(port, queue)]);
         let tried = self.set_stop(unfinished.clone()).and_then(|()| {
@@ -98,6 +112,7 @@ impl Tester {
                 session.wait(AFTER_FIRST_TEST)
             })
         });
+
         self.session = None;
         if tried.is_ok() {
             self.record.tried.insert(port.clone());
@@ -116,7 +131,8 @@ impl Tester {
     ) -> Result<BTreeSet<IfaceName>, TestError> {
         self.session = None;
         let (_, own) = self.prepare()?;
-        let is_in_use = |port: &IfaceName| own.endpoints.iter().any(|it| it.port == *port);
+        let is_in_use =
+            |port: &IfaceName| own.endpoints.iter().any(|endpoint| endpoint.port == *port);
         ports.retain(|port| self.record.tried.contains(port) && is_in_use(port));
         let facts = &self.options.latest_facts;
         self.session = Some(Session::open(run, ports.clone(), &own.endpoints, facts)?);
@@ -137,16 +153,23 @@ impl Tester {
         let senders = self.senders(run)?;
         // The other nodes have updated their profiles when they began to listen.
         let (cluster, own) = self.prepare()?;
-        let peers = profile::peers(&self.profiles, &cluster.own).into_iter();
-        let peers =
-            Vec::from_iter(peers.filter_map(|(name, it)| Some((name, it.frames.as_ref()?))));
-        let theirs = peers.iter().map(|(name, it)| {
-            let limited = it.endpoints.get(..MAX_ENDPOINTS);
-            (*name, limited.unwrap_or(it.endpoints.as_slice()))
-        });
-        let ours = own.endpoints.iter().filter(|it| senders.contains(&it.port));
-        let (ours, theirs) = (Vec::from_iter(ours), Vec::from_iter(theirs));
+
+        let mut peers = Vec::new();
+        let mut theirs = Vec::new();
+        for (name, peer) in profile::peers(&self.profiles, &cluster.own) {
+            if let Some(frames) = &peer.frames {
+                let limited = frames.endpoints.get(..MAX_ENDPOINTS);
+                theirs.push((name, limited.unwrap_or(frames.endpoints.as_slice())));
+                peers.push((name, frames));
+            }
+        }
+        let ours = Vec::from_iter(
+            own.endpoints
+                .iter()
+                .filter(|endpoint| senders.contains(&endpoint.port)),
+        );
         let flows = frames::flows(&cluster.own, &ours, &theirs, listening);
+
         let mut queues: BTreeMap<&IfaceName, Vec<Frame>> = BTreeMap::new();
         for (name, peer) in &peers {
             let maker = FrameMaker::new(&cluster.name, &peer.key, run);
@@ -155,11 +178,13 @@ impl Tester {
                 queues.entry(&flow.from.1).or_default().extend(pairs);
             }
         }
+
         // The small frames go first. They teach the switches all addresses, so that no large one is
         // flooded.
         for queue in queues.values_mut() {
             queue.sort_by_key(|frame| frame.bytes);
         }
+
         self.in_session(|session| {
             session.listening.clone_from(listening);
             for _ in 0..REPEATS {
@@ -181,6 +206,7 @@ impl Tester {
         self.in_session(Session::finish)?;
         let session = self.session.take().ok_or(TestError::NoRun)?;
         let cluster = self.cluster.clone().ok_or(TestError::NoRun)?;
+
         let is_member = |node: &NodeName| cluster.members.contains_key(node);
         let flows = Vec::from_iter(flows.iter().filter(|Flow { from, to, .. }| {
             let is_ours = to.0 == cluster.own && ports.contains(&to.1);
@@ -188,8 +214,9 @@ impl Tester {
         }));
         let maker = FrameMaker::new(&cluster.name, &self.record.key, run);
         let fresh = maker.arrivals(&flows, |port, frame| session.has_received(port, frame));
+
         self.tested.clear();
-        for Flow { from, to, .. } in fresh.iter().map(|it| &it.flow) {
+        for Flow { from, to, .. } in fresh.iter().map(|arrival| &arrival.flow) {
             let tested = self
                 .tested
                 .entry(to.1.clone())
@@ -200,16 +227,20 @@ impl Tester {
                 });
             tested.senders.insert(from.clone());
         }
+
         let took_part = |id: &PortId| session.listening.contains(id);
         let arrivals = frames::with_earlier(fresh, &self.record.arrivals, |flow| {
             let Flow { from, to, .. } = flow;
             is_member(&from.0) && !(senders.contains(&from.0) && took_part(from) && took_part(to))
         });
+
         if arrivals != self.record.arrivals {
-            let passed = arrivals.iter().filter(|it| it.delivery != Delivery::Lost);
+            let passed = arrivals
+                .iter()
+                .filter(|arrival| arrival.delivery != Delivery::Lost);
             self.record
                 .received
-                .extend(passed.map(|it| it.flow.to.1.clone()));
+                .extend(passed.map(|arrival| arrival.flow.to.1.clone()));
             self.record.arrivals = arrivals;
             self.record.save(&self.host(), &self.options.state_dir)?;
         }
