@@ -22,23 +22,26 @@ struct Block {
 
 /// Returns the default entry. `environment` is the text of `grubenv`.
 pub fn default_entry(config: &str, environment: &str) -> Option<Entry> {
-    let variable = |name: &str| {
-        let mut all = assignments(environment);
-        let found = all.find(|it| it.key == name && !it.value.is_empty());
-        found.map(|it| it.value)
-    };
     let choices = config.lines().filter_map(|line| {
         let value = line.trim().strip_prefix("set default=")?;
         let value = value.trim_matches(['"', '\'']);
         match value.strip_prefix("${") {
-            Some(name) => variable(name.trim_end_matches('}')),
+            Some(name) => variable(environment, name.trim_end_matches('}')),
             None => Some(value),
         }
     });
+
     // The choice of grub-reboot comes first in the file. GRUB starts its first entry if the chosen
     // one does not exist.
     let mut choices = choices.take(1).chain(["0", "0>0"]);
     choices.find_map(|choice| entry(config, choice))
+}
+
+/// Returns the first value that `grubenv` gives the variable, unless it is empty.
+fn variable<'a>(environment: &'a str, name: &str) -> Option<&'a str> {
+    assignments(environment)
+        .find(|assignment| assignment.key == name && !assignment.value.is_empty())
+        .map(|assignment| assignment.value)
 }
 
 /// Looks up `submenu>entry`, where each part is a number, a title or an id.
@@ -49,6 +52,7 @@ fn entry(config: &str, choice: &str) -> Option<Entry> {
         is_chosen: true,
     }];
     let mut found: Option<Entry> = None;
+
     for line in config.lines().map(str::trim) {
         let mut words = line.split_whitespace();
         let command = words.next().unwrap_or_default();
@@ -68,7 +72,7 @@ fn entry(config: &str, choice: &str) -> Option<Entry> {
                 let is_item = matches!(command, "menuentry" | "submenu");
                 let is_named = |part: &&str| {
                     let mut quoted = line.split(['\'', '"']).skip(1).step_by(2);
-                    part.parse() == Ok(parent.items) || quoted.any(|it| it == *part)
+                    part.parse() == Ok(parent.items) || quoted.any(|text| text == *part)
                 };
                 let is_chosen =
                     is_item && parent.is_chosen && parts.get(depth - 1).is_some_and(is_named);
@@ -89,21 +93,24 @@ fn entry(config: &str, choice: &str) -> Option<Entry> {
 
 /// Returns the kernel's command line that `/etc/default/grub` and its drop-ins set.
 pub fn default_arguments(settings: &str) -> String {
-    let value_of = |key: &str| {
-        let mut value = String::new();
-        for line in settings.lines() {
-            let assignment = line.trim().split_once('=');
-            if let Some((_, new)) = assignment.filter(|(name, _)| *name == key) {
-                let new = new.split(" #").next().unwrap_or_default();
-                let new = new.replace(['"', '\'', '{', '}'], "");
-                value = new.replacen(&format!("${key}"), &value, 1);
-            }
-        }
-        value
-    };
     ["GRUB_CMDLINE_LINUX", "GRUB_CMDLINE_LINUX_DEFAULT"]
-        .map(value_of)
+        .map(|key| shell_value(settings, key))
         .join(" ")
+}
+
+/// Returns the last value of a shell variable. An assignment can include the value before it.
+fn shell_value(settings: &str, key: &str) -> String {
+    let mut value = String::new();
+    for line in settings.lines() {
+        if let Some((name, new)) = line.trim().split_once('=')
+            && name == key
+        {
+            let new = new.split(" #").next().unwrap_or_default();
+            let new = new.replace(['"', '\'', '{', '}'], "");
+            value = new.replacen(&format!("${key}"), &value, 1);
+        }
+    }
+    value
 }
 
 /// Returns whether debconf's `config.dat` tells GRUB to update the loader at the fallback path.

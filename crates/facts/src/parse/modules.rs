@@ -56,24 +56,25 @@ impl<'a> Modules<'a> {
         if self.is_builtin(module) {
             return NextDriver::Same;
         }
-        if device.is_some_and(|device| policy.claims.iter().any(|it| it.matches(device))) {
+        if device.is_some_and(|device| policy.claims.iter().any(|claim| claim.matches(device))) {
             return NextDriver::Claimed;
         }
-        let is_refused = |module: &str| policy.refused.iter().any(|it| it == module);
-        let is_blacklisted =
-            |module: &str| is_refused(module) || policy.blacklist.iter().any(|it| it == module);
+
         let listed = device.map_or_else(|| vec![module], |device| self.for_device(device));
-        let other = (listed.iter()).find(|it| **it != module && !is_blacklisted(it));
+        let other = listed
+            .iter()
+            .copied()
+            .find(|other| *other != module && !policy.is_blacklisted(other));
         match (self.path(module), other) {
-            (Some(_), None) if is_refused(module) => NextDriver::Refused,
-            (Some(_), _) if is_blacklisted(module) => NextDriver::Blacklisted,
+            (Some(_), None) if policy.is_refused(module) => NextDriver::Refused,
+            (Some(_), _) if policy.is_blacklisted(module) => NextDriver::Blacklisted,
             (Some(path), _) if listed.contains(&module) => {
                 match card.is_out_of_tree && path.starts_with("kernel/") {
                     true => NextDriver::InTree,
                     false => NextDriver::Same,
                 }
             }
-            (_, Some(other)) => NextDriver::Other((*other).to_owned()),
+            (_, Some(other)) => NextDriver::Other(other.to_owned()),
             (Some(_), None) => NextDriver::Unlisted,
             (None, None) => NextDriver::Missing,
         }
@@ -117,8 +118,16 @@ impl Policy {
     /// Adds the kernel's `next` command line. Its claims count unless the `running` one has them.
     pub fn add_command_line(&mut self, next: &str, running: &str) {
         for word in next.split_whitespace() {
-            self.add_argument(word, running.split_whitespace().all(|it| it != word));
+            self.add_argument(word, running.split_whitespace().all(|old| old != word));
         }
+    }
+
+    fn is_refused(&self, module: &str) -> bool {
+        self.refused.iter().any(|name| name == module)
+    }
+
+    fn is_blacklisted(&self, module: &str) -> bool {
+        self.is_refused(module) || self.blacklist.iter().any(|name| name == module)
     }
 
     fn add_argument(&mut self, word: &str, is_new: bool) {
@@ -141,7 +150,7 @@ impl Policy {
 fn pci_alias(id: &str) -> Option<glob::Pattern> {
     let mut parts = id
         .split(':')
-        .map(|it| u32::from_str_radix(it.trim_start_matches("0x"), 16).ok());
+        .map(|part| u32::from_str_radix(part.trim_start_matches("0x"), 16).ok());
     let (vendor, device) = (parts.next()??, parts.next()??);
     let mut rest = || parts.next().flatten().unwrap_or(u32::MAX);
     let [v, d, sv, sd] = [vendor, device, rest(), rest()].map(|number| match number {

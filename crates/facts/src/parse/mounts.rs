@@ -8,33 +8,35 @@ use crate::text::{Parsed, Unreadable, lines};
 
 /// Returns the entries of `/etc/fstab` whose block device `local-fs.target` requires.
 pub fn required(fstab: &str) -> Vec<RequiredMount> {
-    let optional = [
-        "nofail",
-        "noauto",
-        "_netdev",
-        "x-systemd.automount",
-        "bind",
-        "rbind",
-    ];
-    let entry = |line: &str| {
-        let mut words = line.split_ascii_whitespace();
-        let (source, place) = (words.next()?, words.next()?);
-        // The boot goes on without swap, after a delay.
-        let is_swap = words.next() == Some("swap");
-        let mut options = words.next().unwrap_or_default().split(',');
-        let is_optional = options.any(|it| {
-            // These two replace the dependency of local-fs.target.
-            let is_of_unit =
-                it.starts_with("x-systemd.wanted-by=") || it.starts_with("x-systemd.required-by=");
-            is_of_unit || optional.contains(&it)
-        });
-        let mount = RequiredMount {
-            device: device_path(&source.replace(r"\040", " "))?,
-            mount_point: place.replace(r"\040", " "),
-        };
-        (place.starts_with('/') && !is_swap && !is_optional).then_some(mount)
-    };
-    fstab.lines().filter_map(entry).collect()
+    fstab.lines().filter_map(required_mount).collect()
+}
+
+fn required_mount(line: &str) -> Option<RequiredMount> {
+    let mut words = line.split_ascii_whitespace();
+    let (source, place) = (words.next()?, words.next()?);
+    // The boot goes on without swap, after a delay.
+    let is_swap = words.next() == Some("swap");
+    let options = words.next().unwrap_or_default();
+    if !place.starts_with('/') || is_swap || options.split(',').any(makes_optional) {
+        return None;
+    }
+
+    Some(RequiredMount {
+        device: device_path(&source.replace(r"\040", " "))?,
+        mount_point: place.replace(r"\040", " "),
+    })
+}
+
+/// Whether the boot does not wait for a mount with this option.
+fn makes_optional(option: &str) -> bool {
+    // These two replace the dependency of local-fs.target.
+    let is_of_unit =
+        option.starts_with("x-systemd.wanted-by=") || option.starts_with("x-systemd.required-by=");
+    is_of_unit
+        || matches!(
+            option,
+            "nofail" | "noauto" | "_netdev" | "x-systemd.automount" | "bind" | "rbind"
+        )
 }
 
 /// Returns the path below `/dev` that systemd waits for. A comment has none.
@@ -43,6 +45,7 @@ fn device_path(source: &str) -> Option<String> {
         let parts = path.split('/').filter(|part| !part.is_empty());
         return Some(Vec::from_iter(parts).join("/"));
     }
+
     let (tag, value) = source.split_once('=')?;
     let mut path = format!("disk/by-{}/", tag.to_ascii_lowercase());
     for sign in value.trim_matches(['"', '\'']).chars() {
@@ -82,6 +85,7 @@ pub fn parse(text: &str, mount_points: &[&str]) -> Result<Parsed<Vec<FileSystem>
             });
         }
     }
+
     if has_root {
         Ok(Parsed::whole(found.into_iter().flatten().collect()))
     } else {
@@ -106,8 +110,11 @@ pub fn server_of(text: &str, path: &str) -> Option<IpAddr> {
             holder = Some((place.len(), kind, options));
         }
     }
+
     let (_, kind, options) = holder?;
-    let address = options.split(',').find_map(|it| it.strip_prefix("addr="));
+    let address = options
+        .split(',')
+        .find_map(|option| option.strip_prefix("addr="));
     let is_remote = matches!(kind, "nfs" | "nfs4" | "cifs" | "smb3");
     address.filter(|_| is_remote)?.parse().ok()
 }

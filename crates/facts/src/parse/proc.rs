@@ -8,7 +8,7 @@ use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 pub fn uptime(text: &str) -> Result<Parsed<f64>, Unreadable> {
     let line = first_line(text)?;
     let word = line.text.split_ascii_whitespace().next();
-    let seconds = share(line, word.unwrap_or_default(), "the uptime")?;
+    let seconds = non_negative(line, word.unwrap_or_default(), "the uptime")?;
     Ok(BadLines::default().with(seconds))
 }
 
@@ -21,32 +21,34 @@ pub fn started_s(text: &str) -> Result<Parsed<f64>, Unreadable> {
     // The process name can contain parentheses, so split at the last one.
     let after_name = line.text.rsplit_once(')').map(|(_, rest)| rest);
     let ticks = after_name.and_then(|rest| rest.split_ascii_whitespace().nth(19));
-    let ticks = share(line, ticks.unwrap_or_default(), "the time of its start")?;
+    let ticks = non_negative(line, ticks.unwrap_or_default(), "the time of its start")?;
     Ok(BadLines::default().with(ticks / TICKS))
 }
 
 /// Returns the local addresses of the unconnected sockets in `/proc/net/udp` or `udp6`.
 pub fn udp_listeners(text: &str) -> Vec<SocketAddr> {
-    let socket = |line: &str| {
-        let mut words = line.split_ascii_whitespace().skip(1);
-        let (address, port) = words.next()?.split_once(':')?;
-        words.next().filter(|remote| remote.ends_with(":0000"))?;
-        // The kernel prints each four bytes as a number in the machine's byte order.
-        let mut bytes = Vec::new();
-        for at in (0..address.len()).step_by(8) {
-            let number = u32::from_str_radix(address.get(at..at + 8)?, 16).ok()?;
-            bytes.extend(number.to_ne_bytes());
-        }
-        let address = match <[u8; 4]>::try_from(bytes.as_slice()) {
-            Ok(v4) => IpAddr::from(v4),
-            Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes.as_slice()).ok()?),
-        };
-        Some(SocketAddr::new(
-            address,
-            u16::from_str_radix(port, 16).ok()?,
-        ))
+    text.lines().filter_map(udp_listener).collect()
+}
+
+fn udp_listener(line: &str) -> Option<SocketAddr> {
+    let mut words = line.split_ascii_whitespace().skip(1);
+    let (address, port) = words.next()?.split_once(':')?;
+    words.next().filter(|remote| remote.ends_with(":0000"))?;
+
+    // The kernel prints each four bytes as a number in the machine's byte order.
+    let mut bytes = Vec::new();
+    for at in (0..address.len()).step_by(8) {
+        let number = u32::from_str_radix(address.get(at..at + 8)?, 16).ok()?;
+        bytes.extend(number.to_ne_bytes());
+    }
+    let address = match <[u8; 4]>::try_from(bytes.as_slice()) {
+        Ok(v4) => IpAddr::from(v4),
+        Err(_) => IpAddr::from(<[u8; 16]>::try_from(bytes.as_slice()).ok()?),
     };
-    text.lines().filter_map(socket).collect()
+    Some(SocketAddr::new(
+        address,
+        u16::from_str_radix(port, 16).ok()?,
+    ))
 }
 
 /// Parses `/proc/cpuinfo`, and returns the number of threads and the processor's generation.
@@ -58,7 +60,10 @@ pub fn processor(text: &str) -> (Option<u32>, Option<String>) {
     let threads = u32::try_from(values("processor").count()).ok();
     let parts = ["vendor_id", "cpu family", "model"].map(|key| values(key).next());
     let parts: Option<Vec<&str>> = parts.into_iter().collect();
-    (threads.filter(|it| *it > 0), parts.map(|it| it.join(" ")))
+    (
+        threads.filter(|count| *count > 0),
+        parts.map(|parts| parts.join(" ")),
+    )
 }
 
 /// Parses `/proc/spl/kstat/zfs/arcstats`, and returns the bytes that ZFS's cache can give back.
@@ -77,7 +82,7 @@ fn first_line(text: &str) -> Result<Line<'_>, Unreadable> {
 }
 
 /// Parses a finite, non-negative number. JSON cannot represent infinity.
-fn share(line: Line<'_>, word: &str, what: &str) -> Result<f64, BadLine> {
+fn non_negative(line: Line<'_>, word: &str, what: &str) -> Result<f64, BadLine> {
     let number: f64 = line.number(word, what)?;
     if number.is_finite() && number >= 0.0 {
         Ok(number)

@@ -9,7 +9,10 @@ fn settings(text: &str, mut visit: impl FnMut(&str, &str, &str)) {
     let (mut section, mut whole) = (String::new(), String::new());
     let lines = text.lines().map(str::trim);
     // The empty line ends a continuation in the last line.
-    for line in lines.filter(|it| !it.starts_with(['#', ';'])).chain([""]) {
+    for line in lines
+        .filter(|line| !line.starts_with(['#', ';']))
+        .chain([""])
+    {
         if let Some(begun) = line.strip_suffix('\\') {
             whole.extend([begun, " "]);
             continue;
@@ -28,8 +31,8 @@ fn settings(text: &str, mut visit: impl FnMut(&str, &str, &str)) {
 pub fn apply(unit: &mut UnitFile, text: &str) {
     settings(text, |section, key, value| {
         // A name with a specifier or without a type cannot be looked up.
-        let words = value.split_whitespace().filter(|it| !it.contains('%'));
-        let names = words.clone().filter(|it| it.contains('.'));
+        let words = value.split_whitespace().filter(|word| !word.contains('%'));
+        let names = words.clone().filter(|word| word.contains('.'));
         let names = names.map(str::to_owned);
         match (section, key) {
             ("Unit", "Wants" | "Upholds") => unit.wants.extend(names),
@@ -41,7 +44,8 @@ pub fn apply(unit: &mut UnitFile, text: &str) {
             }
             ("Unit", "DefaultDependencies") => {
                 let no = ["0", "no", "n", "false", "f", "off"];
-                unit.no_default_dependencies = no.iter().any(|it| it.eq_ignore_ascii_case(value));
+                unit.no_default_dependencies =
+                    no.iter().any(|word| word.eq_ignore_ascii_case(value));
             }
             ("Unit", "SuccessAction") | ("Service", "ExecStop") => {
                 unit.has_other_work |= !value.is_empty();
