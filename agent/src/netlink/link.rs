@@ -82,6 +82,7 @@ impl LinkDump {
             self.beyond_bound += 1;
             return;
         }
+
         let name = match name_in(attributes) {
             Some(Ok(name)) => name,
             Some(Err(BadAttribute(why))) => {
@@ -97,6 +98,7 @@ impl LinkDump {
             self.of_guests.insert(index, name);
             return;
         }
+
         let mut reader = LinkReader {
             link: Link::named(name),
             others: RelatedLinks::default(),
@@ -107,6 +109,7 @@ impl LinkDump {
         let is_set = |flag: i32| header.flags & flag.cast_unsigned() != 0;
         let (up, lower_up) = (is_set(libc::IFF_UP), is_set(libc::IFF_LOWER_UP));
         reader.link.set_flags(up, lower_up);
+
         let mut bad = Vec::new();
         reader.attributes(attributes, &mut bad);
         for why in bad {
@@ -117,9 +120,12 @@ impl LinkDump {
     }
 
     pub(super) fn names(&self) -> Names {
-        let named = |(link, _): &(Link, RelatedLinks)| Some((link.ifindex?, link.name.clone()));
         let mut names = self.of_guests.clone();
-        names.extend(self.links.iter().filter_map(named));
+        for (link, _) in &self.links {
+            if let Some(index) = link.ifindex {
+                names.insert(index, link.name.clone());
+            }
+        }
         names
     }
 
@@ -133,6 +139,7 @@ impl LinkDump {
             let own = link.ifindex.and_then(|index| addresses.remove(&index));
             link.addresses = Some(own.unwrap_or_default());
         }
+
         addresses.retain(|index, _| !self.of_guests.contains_key(index));
         for index in addresses.into_keys() {
             unread.add(format!(
@@ -149,6 +156,7 @@ impl LinkDump {
                 self.beyond_bound
             ));
         }
+
         let names = self.names();
         for (link, others) in &mut self.links {
             if let Some(index) = others.master {
@@ -160,6 +168,7 @@ impl LinkDump {
             let here = others.link.filter(|_| !others.is_elsewhere);
             link.link = here.and_then(|index| names.get(&index).cloned());
         }
+
         let mut links: Vec<Link> = self.links.into_iter().map(|(link, _)| link).collect();
         links.sort_by_key(|link| link.ifindex);
         links
@@ -186,6 +195,7 @@ impl LinkReader {
             },
             |why| bad.push(why),
         );
+
         for attribute in nested {
             match attribute.kind {
                 libc::IFLA_LINKINFO => self.info(attribute.bytes, bad),

@@ -45,7 +45,7 @@ const WINDOW: Duration = Duration::from_millis(100);
 /// The pause between two reads while an interface flaps. Waking up costs more than reading.
 const BATCH: Duration = Duration::from_millis(50);
 /// Receive buffer size. Longer notifications are truncated, as only their start is needed.
-const ROOM_BYTES: usize = 4 << 10;
+const BUFFER_BYTES: usize = 4 << 10;
 /// The interface index for lost and unreadable notifications. No interface has it.
 const UNKNOWN: u32 = 0;
 
@@ -62,14 +62,14 @@ pub(crate) struct KernelNotice {
     pub(crate) overruns: u64,
 }
 
-/// Calls `woke` whenever something changed, at most once per batch of pending notifications.
+/// Calls `on_change` whenever something changed, at most once per batch of pending notifications.
 /// Returns when the socket fails.
 ///
 /// The caller must read the state once after first polling this future, because earlier changes are
 /// not reported.
-pub(crate) async fn listen(woke: impl FnMut(KernelNotice)) -> io::Error {
+pub(crate) async fn listen(on_change: impl FnMut(KernelNotice)) -> io::Error {
     match open() {
-        Ok(socket) => receive_notices(&socket, woke).await,
+        Ok(socket) => receive_notices(&socket, on_change).await,
         Err(error) => error,
     }
 }
@@ -87,8 +87,8 @@ fn open() -> io::Result<Socket> {
     Ok(socket)
 }
 
-async fn receive_notices(socket: &Socket, mut woke: impl FnMut(KernelNotice)) -> io::Error {
-    let mut room = Vec::with_capacity(ROOM_BYTES);
+async fn receive_notices(socket: &Socket, mut on_change: impl FnMut(KernelNotice)) -> io::Error {
+    let mut buffer = Vec::with_capacity(BUFFER_BYTES);
     let mut notice = KernelNotice {
         at: Instant::now(),
         messages: 0,
@@ -106,11 +106,11 @@ async fn receive_notices(socket: &Socket, mut woke: impl FnMut(KernelNotice)) ->
         // Combine all pending notifications into one notice.
         let mut changed = BTreeSet::new();
         loop {
-            room.clear();
-            match socket.recv_from(&mut room, libc::MSG_DONTWAIT) {
+            buffer.clear();
+            match socket.recv_from(&mut buffer, libc::MSG_DONTWAIT) {
                 Ok(_) => {
                     notice.messages += 1;
-                    let index = filter.changed_interface(&room);
+                    let index = filter.changed_interface(&buffer);
                     notice.passed_over += u64::from(index.is_none());
                     changed.extend(index);
                 }
@@ -130,9 +130,10 @@ async fn receive_notices(socket: &Socket, mut woke: impl FnMut(KernelNotice)) ->
                 break;
             }
         }
+
         if let Some(at) = damper.take(&changed, began) {
             notice.at = at;
-            woke(notice);
+            on_change(notice);
         }
         if let Some(end) = window.is_spent() {
             sleep_until(end.into()).await;
@@ -202,6 +203,7 @@ impl Filter {
         let Some(Ok(index)) = bytes.get(HEADER_BYTES + 4..HEADER_BYTES + 8).map(parse_u32) else {
             return Some(UNKNOWN);
         };
+
         // A long message may be truncated, so the length in its header can exceed the buffer.
         let message = NetlinkBuffer::new(bytes);
         let end = usize::try_from(message.length()).unwrap_or(usize::MAX);
@@ -211,6 +213,7 @@ impl Filter {
         else {
             return (!self.of_guests.contains(&index)).then_some(index);
         };
+
         let name = name_in(attributes).and_then(Result::ok);
         if !name.is_some_and(|name| is_guest_interface(name.as_str())) {
             self.of_guests.remove(&index);
