@@ -129,14 +129,17 @@ fn flooded_ports<'a>(node: &'a FreshNode<'_>) -> BTreeMap<&'a IfaceName, u64> {
 /// a network is flooded only if all its nodes are, and two at least.
 pub fn floods(nodes: &[FreshNode<'_>]) -> BTreeMap<PortId, u64> {
     let mut floods = BTreeMap::new();
-    let Some(first) = nodes.iter().find(|node| !flooded_ports(node).is_empty()) else {
+    let Some(first) = nodes.first() else {
         return floods;
     };
-    let graph = first.cluster.graph(first.now);
+    let flooded_by_node = Vec::from_iter(nodes.iter().map(flooded_ports));
+    if flooded_by_node.iter().all(BTreeMap::is_empty) {
+        return floods;
+    }
 
+    let graph = first.cluster.graph(first.now);
     let mut networks: BTreeMap<&Purpose, Vec<Option<(PortId, u64)>>> = BTreeMap::new();
-    for node in nodes {
-        let flooded = flooded_ports(node);
+    for (node, flooded) in nodes.iter().zip(&flooded_by_node) {
         let traced = graph.nodes.get(node.name());
         for need in traced.into_iter().flat_map(|traced| &traced.needs) {
             let mut ports = need.stacks().flat_map(|stack| &stack.ports);
