@@ -4,11 +4,15 @@
 //! learnt the other nodes. Three nodes that each bridge or broadcast over two ports are assumed to
 //! form a ring.
 
+use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::graph::{Network, Reporter};
 use super::view::NodeView;
-use super::{Failover, FarEnd, Graph, GraphNode, Need, PathState, PortGrouping, PortId, Stack};
+use super::{Basis, Failover, FarEnd, Graph, GraphNode, Need, PathState, PortGrouping, PortId};
+use super::{Stack, StackPort};
+use crate::purpose::Purpose;
+use facts::hardware_address::HardwareAddress;
 use facts::lldp::chassis_on;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
@@ -19,106 +23,143 @@ type Ends = Vec<(PortId, FarEnd)>;
 pub(super) fn find(graph: &mut Graph, views: &Views<'_>) {
     let ends = by_lldp(graph, views);
     connect(graph, ends);
+
     let mut ends = Ends::new();
     for network in &graph.networks {
         ends.extend(by_routes(graph, network));
         ends.extend(by_bridges(graph, network, views));
     }
     connect(graph, ends);
-    let rings = graph
-        .networks
-        .iter()
-        .filter_map(|it| assumed_ring(graph, it));
-    let ends = rings.flatten().collect();
+
+    let mut ends = Ends::new();
+    for network in &graph.networks {
+        ends.extend(assumed_ring(graph, network).unwrap_or_default());
+    }
     connect(graph, ends);
 
     for node in graph.nodes.values_mut() {
-        for path in node.needs.iter_mut().flat_map(|need| &mut need.paths) {
+        set_peers(node);
+    }
+
+    let cabled = Vec::from_iter(
+        graph
+            .networks
+            .iter()
+            .map(|network| has_cables(graph, network)),
+    );
+    for (network, is_cabled) in graph.networks.iter_mut().zip(cabled) {
+        network.is_mesh |= is_cabled;
+    }
+}
+
+/// Copies the node behind each port into the paths, and notes whether any path needs another node.
+fn set_peers(node: &mut GraphNode) {
+    for need in &mut node.needs {
+        node.depends_on_nodes |= need.basis == Basis::Untraced;
+        for path in &mut need.paths {
+            node.depends_on_nodes |= !path.hosts.is_empty();
             for port in &mut path.stack.ports {
-                let far_end = node.ports.get(&port.name).map(|it| &it.far_end);
+                let far_end = node.ports.get(&port.name).map(|card| &card.far_end);
                 port.peer = far_end.and_then(FarEnd::node).cloned();
                 node.depends_on_nodes |= port.peer.is_some();
             }
-            node.depends_on_nodes |= !path.hosts.is_empty();
         }
-        node.depends_on_nodes |= node
-            .needs
-            .iter()
-            .any(|it| it.basis == super::Basis::Untraced);
     }
-    let has_cables = |network: &Network| {
-        let stacks = graph
-            .members(network)
-            .flat_map(|(_, _, need)| need.stacks());
-        stacks
-            .flat_map(|it| &it.ports)
-            .any(|port| port.peer.is_some())
-    };
-    let meshes: Vec<bool> = graph.networks.iter().map(has_cables).collect();
-    for (network, has_cables) in graph.networks.iter_mut().zip(meshes) {
-        network.is_mesh |= has_cables;
-    }
+}
+
+fn has_cables(graph: &Graph, network: &Network) -> bool {
+    graph
+        .members(network)
+        .flat_map(|(_, _, need)| need.stacks())
+        .flat_map(|stack| &stack.ports)
+        .any(|port| port.peer.is_some())
 }
 
 /// Sets the far ends that are still unknown.
 fn connect(graph: &mut Graph, ends: Ends) {
-    for ((node, name), far_end) in ends {
-        let port = graph
-            .nodes
-            .get_mut(&node)
-            .and_then(|it| it.ports.get_mut(&name));
-        if let Some(port) = port.filter(|port| port.far_end == FarEnd::Unknown) {
+    for ((name, port), far_end) in ends {
+        if let Some(node) = graph.nodes.get_mut(&name)
+            && let Some(port) = node.ports.get_mut(&port)
+            && port.far_end == FarEnd::Unknown
+        {
             port.far_end = far_end;
         }
     }
 }
 
 fn by_lldp(graph: &Graph, views: &Views<'_>) -> Ends {
-    let node_called = |id: Option<&str>, name: Option<&str>| {
-        let host = name.and_then(|name| name.split('.').next());
-        let by_name = views
-            .iter()
-            .find(|(it, _)| Some(it.name().as_str()) == host);
-        // Without a name, only the chassis id can tell.
-        let mac = id.filter(|_| name.is_none()).and_then(|id| id.parse().ok());
-        let has_mac = |(_, view): &&(Reporter<'_>, Option<NodeView<'_>>)| {
-            let mut links = view.iter().flat_map(|view| view.links);
-            mac.is_some() && links.any(|link| link.mac == mac)
-        };
-        let by_mac = || views.iter().find(has_mac);
-        by_name.or_else(by_mac).map(|(node, _)| node.name())
-    };
     let mut ends = Ends::new();
     for (reporter, _) in views {
         let Some(node) = graph.nodes.get(reporter.name()) else {
             continue;
         };
-        let all = reporter.lldp().map_or(&[][..], Vec::as_slice);
         for port in node.ports.keys() {
-            let here = all.iter().filter(|it| it.interface.as_ref() == Some(port));
-            let mut seen: BTreeSet<_> = here
-                .map(|it| (it.chassis.id.as_deref(), it.chassis.name.as_deref()))
-                .collect();
-            let past = reporter.node.past.ports.get(port);
-            let past = past.filter(|it| it.lost_carrier_ms.is_some() && seen.is_empty());
-            let past = past.and_then(|past| past.chassis.as_ref());
-            seen.extend(past.map(|it| (Some(it.id.as_str()), it.name.as_deref())));
-            let peers: Vec<_> = seen
-                .iter()
-                .filter_map(|(id, name)| node_called(*id, *name))
-                .collect();
-            let switch = chassis_on(all, port).map(|(id, _)| id);
-            let far_end = match peers.as_slice() {
-                [] => switch.or(past.map(|it| it.id.clone())).map(FarEnd::Switch),
-                [peer] if seen.len() == 1 && can_be_cable(graph, reporter.name(), port, peer) => {
-                    Some(FarEnd::Node((*peer).clone()))
-                }
-                _ => None,
-            };
-            ends.extend(far_end.map(|it| ((reporter.name().clone(), port.clone()), it)));
+            if let Some(far_end) = lldp_far_end(graph, views, reporter, port) {
+                ends.push(((reporter.name().clone(), port.clone()), far_end));
+            }
         }
     }
     ends
+}
+
+/// Returns the switch or node that LLDP shows behind a port, or showed before it lost its carrier.
+fn lldp_far_end(
+    graph: &Graph,
+    views: &Views<'_>,
+    reporter: &Reporter<'_>,
+    port: &IfaceName,
+) -> Option<FarEnd> {
+    let neighbours = reporter.lldp().map_or(&[][..], Vec::as_slice);
+    let mut seen = BTreeSet::new();
+    for neighbour in neighbours {
+        if neighbour.interface.as_ref() == Some(port) {
+            let chassis = &neighbour.chassis;
+            seen.insert((chassis.id.as_deref(), chassis.name.as_deref()));
+        }
+    }
+
+    let past = reporter.node.past.ports.get(port);
+    let remembered = past
+        .filter(|past| past.lost_carrier_ms.is_some() && seen.is_empty())
+        .and_then(|past| past.chassis.as_ref());
+    if let Some(chassis) = remembered {
+        seen.insert((Some(chassis.id.as_str()), chassis.name.as_deref()));
+    }
+
+    let peer = seen
+        .iter()
+        .find_map(|(id, name)| node_with_chassis(views, *id, *name));
+    if let Some(peer) = peer {
+        let is_cable = seen.len() == 1 && can_be_cable(graph, reporter.name(), port, peer);
+        return is_cable.then(|| FarEnd::Node(peer.clone()));
+    }
+
+    match chassis_on(neighbours, port) {
+        Some((id, _)) => Some(FarEnd::Switch(id)),
+        None => Some(FarEnd::Switch(remembered?.id.clone())),
+    }
+}
+
+/// Finds a node by its LLDP system name. Without a name, only the chassis id can tell.
+fn node_with_chassis<'a>(
+    views: &Views<'a>,
+    id: Option<&str>,
+    name: Option<&str>,
+) -> Option<&'a NodeName> {
+    if let Some(name) = name {
+        let host = name.split('.').next()?;
+        let mut names = views.iter().map(|(node, _)| node.name());
+        return names.find(|node| node.as_str() == host);
+    }
+
+    let mac: HardwareAddress = id?.parse().ok()?;
+    for (node, view) in views {
+        let mut links = view.iter().flat_map(|view| view.links);
+        if links.any(|link| link.mac.as_ref() == Some(&mac)) {
+            return Some(node.name());
+        }
+    }
+    None
 }
 
 /// An unmanaged switch passes LLDP on, so that a node behind it looks like a direct neighbour. It
@@ -127,28 +168,30 @@ fn can_be_cable(graph: &Graph, name: &NodeName, port: &IfaceName, peer: &NodeNam
     let (Some(node), Some(other)) = (graph.nodes.get(name), graph.nodes.get(peer)) else {
         return false;
     };
-    let ends_at_peer = |need: &Need| {
-        let mut paths = need.paths.iter().filter(|path| path.stack.has_port(port));
-        paths.all(|path| {
-            let is_only_peer = path.next_nodes.len() == 1 && path.next_nodes.contains(peer);
-            let is_hosted = path.hosts.iter().any(|host| host.node == *peer);
-            let is_guests = matches!(need.purpose, crate::purpose::Purpose::Guests { .. });
-            is_only_peer
-                || is_hosted
-                || is_guests
-                || path.stack.is_bridged()
-                || is_broadcast(&path.stack)
-        })
-    };
-    let forwards = |need: &Need| {
-        other
-            .need(&need.purpose)
-            .is_some_and(|it| it.stacks().any(Stack::is_bridged))
-    };
+
     name != peer
         && node
             .needs_on(port)
-            .all(|need| ends_at_peer(need) || forwards(need))
+            .all(|need| can_end_at(need, port, peer) || is_bridging(other, &need.purpose))
+}
+
+/// Whether the need can work if this port reaches nothing but `peer`.
+fn can_end_at(need: &Need, port: &IfaceName, peer: &NodeName) -> bool {
+    if matches!(need.purpose, Purpose::Guests { .. }) {
+        return true;
+    }
+
+    let mut paths = need.paths.iter().filter(|path| path.stack.has_port(port));
+    paths.all(|path| {
+        let is_only_peer = path.next_nodes.len() == 1 && path.next_nodes.contains(peer);
+        let is_hosted = path.hosts.iter().any(|host| host.node == *peer);
+        is_only_peer || is_hosted || path.stack.is_bridged() || is_broadcast(&path.stack)
+    })
+}
+
+fn is_bridging(node: &GraphNode, purpose: &Purpose) -> bool {
+    node.need(purpose)
+        .is_some_and(|need| need.stacks().any(Stack::is_bridged))
 }
 
 fn is_broadcast(stack: &Stack) -> bool {
@@ -165,36 +208,35 @@ pub fn is_between_nodes(node: &GraphNode, port: &IfaceName) -> bool {
 
 /// Returns the ports by which two nodes of a routed mesh reach only each other.
 fn by_routes(graph: &Graph, network: &Network) -> Ends {
+    let mut ends = Ends::new();
+    if !network.is_mesh {
+        return ends;
+    }
+
     let mut exits: BTreeMap<(&NodeName, &NodeName), &Stack> = BTreeMap::new();
-    for (name, node, need) in graph.members(network).filter(|_| network.is_mesh) {
+    for (name, node, need) in graph.members(network) {
         for path in &need.paths {
-            let is_own = path
-                .stack
-                .ports
-                .iter()
-                .all(|it| is_between_nodes(node, &it.name));
+            let mut ports = path.stack.ports.iter();
             if let Some(peer) = path.next_nodes.first()
                 && path.next_nodes.len() == 1
                 && path.gateway.is_none()
-                && is_own
+                && ports.all(|port| is_between_nodes(node, &port.name))
             {
                 exits.insert((name, peer), &path.stack);
             }
         }
     }
-    let mutual = exits
-        .iter()
-        .filter(|((one, other), _)| exits.contains_key(&(*other, *one)));
-    let ends = mutual.flat_map(|((name, peer), stack)| {
-        let end = |port: &super::StackPort| {
-            (
-                ((*name).clone(), port.name.clone()),
-                FarEnd::Node((*peer).clone()),
-            )
-        };
-        stack.ports.iter().map(end)
-    });
-    ends.collect()
+
+    for (&(name, peer), stack) in &exits {
+        if !exits.contains_key(&(peer, name)) {
+            continue;
+        }
+        for port in &stack.ports {
+            let id = (name.clone(), port.name.clone());
+            ends.push((id, FarEnd::Node(peer.clone())));
+        }
+    }
+    ends
 }
 
 /// Returns the cables of a node that hangs off another node's bridge: it has one port, and it is
@@ -205,31 +247,74 @@ fn by_bridges(graph: &Graph, network: &Network, views: &Views<'_>) -> Ends {
         let Some(stack) = need.only_stack().filter(|stack| stack.is_bridged()) else {
             continue;
         };
-        let reporter = views.iter().find(|(it, _)| it.name() == name);
-        let routes = reporter.and_then(|(it, _)| it.routes());
-        let entries = routes.into_iter().flat_map(|routes| &routes.neighbours);
-        let mut learnt: BTreeMap<&IfaceName, Vec<_>> = BTreeMap::new();
-        for entry in entries.filter(|entry| Some(&entry.interface) == stack.top()) {
-            if let Some(port) = entry.bridge_port.as_ref().filter(|it| stack.has_port(it)) {
-                learnt.entry(port).or_default().push(entry.address);
-            }
+        let Some((reporter, _)) = views.iter().find(|(node, _)| node.name() == name) else {
+            continue;
+        };
+        let learnt = learnt_addresses(reporter, stack);
+        if learnt.len() < 2 {
+            continue;
         }
-        for (port, addresses) in learnt.iter().filter(|_| learnt.len() > 1) {
-            let mut members = graph.members(network);
-            let is_it = |need: &Need| addresses.iter().all(|it| Some(*it) == need.address);
-            let Some((peer, _, theirs)) = members.find(|(_, _, need)| is_it(need)) else {
-                continue;
-            };
-            if let Some([far_port]) = theirs.only_stack().map(|it| it.ports.as_slice()) {
-                ends.push(((name.clone(), (*port).clone()), FarEnd::Node(peer.clone())));
-                ends.push((
-                    (peer.clone(), far_port.name.clone()),
-                    FarEnd::Node(name.clone()),
-                ));
+
+        for (port, addresses) in learnt {
+            let owner = graph.members(network).find(|(_, _, need)| {
+                addresses
+                    .iter()
+                    .all(|address| Some(*address) == need.address)
+            });
+            if let Some((peer, _, far_need)) = owner
+                && let Some(far_stack) = far_need.only_stack()
+                && let [far_port] = far_stack.ports.as_slice()
+            {
+                let far_id = (peer.clone(), far_port.name.clone());
+                ends.push(((name.clone(), port.clone()), FarEnd::Node(peer.clone())));
+                ends.push((far_id, FarEnd::Node(name.clone())));
             }
         }
     }
     ends
+}
+
+/// Returns the addresses of the neighbours behind each port of a bridged stack.
+fn learnt_addresses<'r>(
+    reporter: &'r Reporter<'_>,
+    stack: &Stack,
+) -> BTreeMap<&'r IfaceName, Vec<IpAddr>> {
+    let mut learnt: BTreeMap<&IfaceName, Vec<IpAddr>> = BTreeMap::new();
+    let Some(routes) = reporter.routes() else {
+        return learnt;
+    };
+
+    for entry in &routes.neighbours {
+        if Some(&entry.interface) == stack.top()
+            && let Some(port) = &entry.bridge_port
+            && stack.has_port(port)
+        {
+            learnt.entry(port).or_default().push(entry.address);
+        }
+    }
+    learnt
+}
+
+/// A node of a ring, with its ports towards the previous node and the next one.
+#[derive(Clone, Copy)]
+struct RingNode<'a> {
+    name: &'a NodeName,
+    node: &'a GraphNode,
+    ports: [&'a StackPort; 2],
+}
+
+impl RingNode<'_> {
+    fn can_lead_to(&self, port: &StackPort, peer: &NodeName) -> bool {
+        let card = self.node.ports.get(&port.name);
+        card.is_some_and(|card| {
+            card.far_end == FarEnd::Unknown || card.far_end.node() == Some(peer)
+        })
+    }
+
+    fn assumed_end(&self, port: &StackPort, peer: &NodeName) -> (PortId, FarEnd) {
+        let id = (self.name.clone(), port.name.clone());
+        (id, FarEnd::AssumedNode(peer.clone()))
+    }
 }
 
 /// Returns a ring of three nodes that agrees with the known cables, and in which both ends of each
@@ -238,52 +323,58 @@ fn assumed_ring(graph: &Graph, network: &Network) -> Option<Ends> {
     let mut nodes = Vec::new();
     for (name, node, need) in graph.members(network) {
         let stack = need.only_stack()?;
-        let [one, other] = stack.ports.as_slice() else {
+        let [first, second] = stack.ports.as_slice() else {
             return None;
         };
         let is_ring = stack.grouping == PortGrouping::SpanningTree || is_broadcast(stack);
-        let leads_outside = |port: &IfaceName| {
-            let mut paths = node.needs_on(port).flat_map(|need| &need.paths);
-            paths.any(|path| path.destination.is_some() && path.hosts.is_empty())
-        };
-        if !is_ring || leads_outside(&one.name) {
+        if !is_ring || leads_outside(node, &first.name) {
             return None;
         }
-        nodes.push((name, node, [one, other]));
+        let ports = [first, second];
+        nodes.push(RingNode { name, node, ports });
     }
-    let nodes: [_; 3] = nodes.try_into().ok()?;
-    let rings = (0..8_u8).filter_map(|swaps| {
-        let mut turned = nodes;
-        for (index, (_, _, ports)) in turned.iter_mut().enumerate() {
-            ports.rotate_left(usize::from(swaps >> index & 1));
+    let nodes: [RingNode<'_>; 3] = nodes.try_into().ok()?;
+
+    // A dead node explains two ports without carrier better than a cut cable does.
+    let rings = (0..8).filter_map(|swaps| close_ring(nodes, swaps));
+    let (_, ends) = rings.min_by_key(|(cut_cables, _)| *cut_cables)?;
+    Some(ends)
+}
+
+/// Whether a need on this port has a server or a router outside the cluster.
+fn leads_outside(node: &GraphNode, port: &IfaceName) -> bool {
+    let mut paths = node.needs_on(port).flat_map(|need| &need.paths);
+    paths.any(|path| path.destination.is_some() && path.hosts.is_empty())
+}
+
+/// Cables the nodes in order. Each bit of `swaps` exchanges the ports of one node. Returns the number
+/// of cut cables and all ends, or `None` if the facts contradict this ring.
+fn close_ring(mut nodes: [RingNode<'_>; 3], swaps: u8) -> Option<(usize, Ends)> {
+    for (index, node) in nodes.iter_mut().enumerate() {
+        if (swaps >> index) & 1 == 1 {
+            node.ports.reverse();
         }
-        let [a, b, c] = turned;
-        let (mut ends, mut unexplained) = (Ends::new(), 0);
-        for ((name, node, [_, out]), (peer, other, [into, _])) in [(a, b), (b, c), (c, a)] {
-            let fits = |node: &GraphNode, port: &IfaceName, peer: &NodeName| {
-                let far_end = node.ports.get(port).map(|port| &port.far_end);
-                far_end.is_some_and(|it| *it == FarEnd::Unknown || it.node() == Some(peer))
-            };
-            // The ports of a silent node are no longer known to be up.
-            let agree = out.state == into.state || !node.is_current || !other.is_current;
-            if !agree || !fits(node, &out.name, peer) || !fits(other, &into.name, name) {
+    }
+
+    let [a, b, c] = nodes;
+    let mut ends = Ends::new();
+    let mut cut_cables = 0;
+    for (from, to) in [(a, b), (b, c), (c, a)] {
+        let ([_, out], [into, _]) = (from.ports, to.ports);
+        if !from.can_lead_to(out, to.name) || !to.can_lead_to(into, from.name) {
+            return None;
+        }
+
+        // The ports of a silent node are no longer known to be up.
+        if from.node.is_current && to.node.is_current {
+            if out.state != into.state {
                 return None;
             }
-            let is_dark = [(node, out), (other, into)]
-                .iter()
-                .all(|(node, port)| node.is_current && port.state == PathState::Down);
-            unexplained += usize::from(is_dark);
-            ends.push((
-                (name.clone(), out.name.clone()),
-                FarEnd::AssumedNode(peer.clone()),
-            ));
-            ends.push((
-                (peer.clone(), into.name.clone()),
-                FarEnd::AssumedNode(name.clone()),
-            ));
+            cut_cables += usize::from(out.state == PathState::Down);
         }
-        Some((unexplained, ends))
-    });
-    // A dead node explains two dark ports better than a cut cable does.
-    Some(rings.min_by_key(|(unexplained, _)| *unexplained)?.1)
+
+        ends.push(from.assumed_end(out, to.name));
+        ends.push(to.assumed_end(into, from.name));
+    }
+    Some((cut_cables, ends))
 }

@@ -183,13 +183,17 @@ impl Change {
                 None => causes.push((&harm.kind, vec![&harm.purpose])),
             }
         }
-        let harms = causes
-            .into_iter()
-            .map(|(kind, purposes)| format!("for {}, {kind}", crate::purpose::listed(purposes)));
-        let conflicts = self.conflicts.iter().filter(|_| is_fatal);
-        let conflicts =
-            conflicts.map(|(address, node)| format!("{address} is the address of {node}"));
-        conflicts.chain(harms).collect()
+
+        let mut clauses = Vec::new();
+        if is_fatal {
+            for (address, node) in &self.conflicts {
+                clauses.push(format!("{address} is the address of {node}"));
+            }
+        }
+        for (kind, purposes) in causes {
+            clauses.push(format!("for {}, {kind}", crate::purpose::listed(purposes)));
+        }
+        clauses
     }
 
     /// Whether a reload cuts off running guests, although they would work after a boot.
@@ -246,21 +250,21 @@ impl Change {
         view: &NodeView<'_>,
         directory: &Directory,
     ) {
-        // Nodes can share an address in a network that stays inside each of them.
-        let shared = view
-            .addresses()
-            .filter(|(link, _)| !Stack::below(view, &link.name).is_internal);
-        let conflicts = shared.filter_map(|(link, it)| {
-            let owner = directory
-                .node_with(it.address)
-                .filter(|owner| *owner != name)?;
+        for (link, own) in view.addresses() {
+            let Some(owner) = directory.node_with(own.address) else {
+                continue;
+            };
+            // Nodes can share an address in a network that stays inside each of them.
+            if owner == name || Stack::below(view, &link.name).is_internal {
+                continue;
+            }
+
             // The gateway of an SDN vnet has the same address on all nodes.
-            let is_vnet = view
-                .members(&link.name)
-                .any(|it| it.kind.as_deref() == Some("vxlan"));
-            (!is_vnet).then(|| (it.address, owner.clone()))
-        });
-        self.conflicts = conflicts.collect();
+            let mut members = view.members(&link.name);
+            if !members.any(|member| member.kind.as_deref() == Some("vxlan")) {
+                self.conflicts.push((own.address, owner.clone()));
+            }
+        }
         self.conflicts.dedup();
     }
 }
@@ -287,15 +291,17 @@ fn leads_to(need: &Need, address: IpAddr) -> bool {
 pub(super) fn compare(graph: &Graph, name: &NodeName, after: &[Need]) -> Option<Vec<Harm>> {
     let node = graph.nodes.get(name)?;
     let comparison = Comparison { graph, name, node };
-    let is_working = |need: &&Need| {
-        let is_judged = need.is_traced() || (need.basis == Basis::AnyAddress && need.is_vital());
-        is_judged && graph.state(name, need) == PathState::Up
-    };
+
     let mut harms = Vec::new();
-    for need in node.needs.iter().filter(is_working) {
+    for need in &node.needs {
+        let is_judged = need.is_traced() || (need.basis == Basis::AnyAddress && need.is_vital());
+        if !is_judged || graph.state(name, need) != PathState::Up {
+            continue;
+        }
+
         let planned = after
             .iter()
-            .find(|it| it.purpose == need.purpose && it.address == need.address);
+            .find(|planned| planned.purpose == need.purpose && planned.address == need.address);
         let kind = match planned {
             _ if need.basis == Basis::AnyAddress => changed_candidate(need, planned),
             Some(planned) => comparison.harm(need, planned),
@@ -307,56 +313,95 @@ pub(super) fn compare(graph: &Graph, name: &NodeName, after: &[Need]) -> Option<
             kind,
         }));
     }
-    let is_link = |purpose: &Purpose| matches!(purpose, Purpose::Corosync(_));
-    let links = node.needs.iter().filter(|it| is_link(&it.purpose));
-    let links = links
+
+    // The loss of a corosync link is fatal only if the node has none left.
+    let usable_links = node
+        .needs
+        .iter()
+        .filter(|need| matches!(need.purpose, Purpose::Corosync(_)))
         .filter(|need| graph.state(name, need) != PathState::Down)
         .count();
-    let broken = |harm: &Harm| is_link(&harm.purpose) && harm.kind.is_certain();
-    if harms.iter().filter(|harm| broken(harm)).count() >= links {
-        harms
-            .iter_mut()
-            .for_each(|harm| harm.is_fatal |= broken(harm));
+    if harms
+        .iter()
+        .filter(|harm| breaks_corosync_link(harm))
+        .count()
+        >= usable_links
+    {
+        for harm in &mut harms {
+            harm.is_fatal |= breaks_corosync_link(harm);
+        }
     }
     Some(harms)
 }
 
+fn breaks_corosync_link(harm: &Harm) -> bool {
+    matches!(harm.purpose, Purpose::Corosync(_)) && harm.kind.is_certain()
+}
+
 /// Returns a harm if any of the paths that an untraced need might use does not stay as it is.
 fn changed_candidate(need: &Need, planned: Option<&Need>) -> Option<HarmKind> {
-    let planned = planned.filter(|it| it.basis == Basis::AnyAddress)?;
-    let stays = |old: &Stack| {
-        planned.paths.iter().map(|path| &path.stack).any(|new| {
-            fault(new).is_none()
-                && new.shares_a_port_with(old)
-                && (&new.vlans, new.mtu_bytes()) == (&old.vlans, old.mtu_bytes())
-        })
-    };
-    let mut candidates = need.paths.iter().map(|path| &path.stack);
-    let changed = candidates.find(|old| fault(old).is_none() && !stays(old))?;
-    changed.top().cloned().map(HarmKind::PossiblePath)
+    let planned = planned.filter(|planned| planned.basis == Basis::AnyAddress)?;
+
+    for path in &need.paths {
+        let old = &path.stack;
+        if fault(old).is_none() && !planned.paths.iter().any(|new| can_replace(&new.stack, old)) {
+            return old.top().cloned().map(HarmKind::PossiblePath);
+        }
+    }
+    None
+}
+
+/// Whether the new stack works, and sends the same frames on a port of the old one.
+fn can_replace(new: &Stack, old: &Stack) -> bool {
+    fault(new).is_none()
+        && new.shares_a_port_with(old)
+        && new.vlans == old.vlans
+        && new.mtu_bytes() == old.mtu_bytes()
 }
 
 /// Returns the harm of using the same ports in another way, or together with new ones.
 fn regrouping(old: &Stack, new: &Stack) -> Option<HarmKind> {
-    let live = new.ports.iter().filter(|it| it.state != PathState::Down);
-    let live = Vec::from_iter(live.map(|port| port.name.clone()));
-    let added = Vec::from_iter(live.iter().filter(|it| !old.has_port(it)).cloned());
-    let is_unmanaged = |stack: &Stack| stack.grouping == PortGrouping::Several;
-    match (old.bond(), new.bond()) {
-        (Some(bond), _) if bond.has_partner && !new.speaks_lacp() => Some(HarmKind::LacpEnds),
-        _ if new.speaks_lacp() && !old.speaks_lacp() => Some(HarmKind::LacpBegins),
-        _ if live.len() > 1 && is_unmanaged(new) && (!is_unmanaged(old) || !added.is_empty()) => {
-            Some(HarmKind::PossibleLoop(live))
-        }
-        _ if !added.is_empty() => Some(HarmKind::OtherPorts {
+    if old.bond().is_some_and(|bond| bond.has_partner) && !new.speaks_lacp() {
+        return Some(HarmKind::LacpEnds);
+    }
+    if new.speaks_lacp() && !old.speaks_lacp() {
+        return Some(HarmKind::LacpBegins);
+    }
+
+    let usable = Vec::from_iter(new.usable_ports().map(|port| port.name.clone()));
+    let added = Vec::from_iter(usable.iter().filter(|port| !old.has_port(port)).cloned());
+    if usable.len() > 1
+        && new.grouping == PortGrouping::Several
+        && (old.grouping != PortGrouping::Several || !added.is_empty())
+    {
+        return Some(HarmKind::PossibleLoop(usable));
+    }
+    if !added.is_empty() {
+        return Some(HarmKind::OtherPorts {
             ports: added,
             is_certain: false,
-        }),
-        (Some(before), Some(after)) if before.failover != after.failover && !new.speaks_lacp() => {
-            Some(HarmKind::BondMode(after.bond.clone()))
-        }
-        _ => None,
+        });
     }
+
+    let (before, after) = (old.bond()?, new.bond()?);
+    if before.failover == after.failover || new.speaks_lacp() {
+        return None;
+    }
+    Some(HarmKind::BondMode(after.bond.clone()))
+}
+
+/// Returns the planned path that takes the place of `old`. It prefers the same destination, and
+/// then the same interface.
+fn successor<'a>(old: &Path, planned: &'a Need) -> Option<&'a Path> {
+    let mut same_destination = planned.paths.iter().filter(|new| {
+        new.destination == old.destination && new.next_nodes.is_superset(&old.next_nodes)
+    });
+
+    same_destination
+        .clone()
+        .find(|new| new.stack.top() == old.stack.top())
+        .or_else(|| same_destination.next())
+        .or_else(|| planned.paths.first())
 }
 
 struct Comparison<'a> {
@@ -379,48 +424,40 @@ impl Comparison<'_> {
         paths.filter(|(_, path)| !path.stack.ports.is_empty())
     }
 
+    fn any_peer_path(&self, need: &Need, predicate: impl Fn(&Path) -> bool) -> bool {
+        self.peers(&need.purpose).any(|(_, path)| predicate(path))
+    }
+
     fn harm(&self, need: &Need, planned: &Need) -> Option<HarmKind> {
         if !planned.is_traced() {
             let mut stacks = planned.stacks();
             let lost = stacks.find(|stack| stack.is_untraced() && stack.tunnel.is_some())?;
             return lost.tunnel.clone().map(HarmKind::NoUnderlay);
         }
-        let working = need
-            .paths
-            .iter()
-            .filter(|path| !path.is_backup && !path.is_diverted && fault(&path.stack).is_none());
-        let harms: Vec<Option<HarmKind>> = working
-            .map(|old| {
-                let is_same = |new: &&Path| {
-                    new.destination == old.destination
-                        && new.next_nodes.is_superset(&old.next_nodes)
-                };
-                let mut paths = planned.paths.iter();
-                let kept = paths
-                    .clone()
-                    .find(|new| is_same(new) && new.stack.top() == old.stack.top());
-                let new = kept
-                    .or_else(|| paths.clone().find(is_same))
-                    .or_else(|| paths.next())?;
-                self.harm_to_path(need, old, new)
-            })
-            .collect();
+
+        let mut harms = Vec::new();
+        let mut survivors = 0;
+        for old in &need.paths {
+            if old.is_backup || old.is_diverted || fault(&old.stack).is_some() {
+                continue;
+            }
+            match successor(old, planned).and_then(|new| self.harm_to_path(need, old, new)) {
+                Some(harm) => harms.push(harm),
+                None => survivors += 1,
+            }
+        }
+        let worst = harms.into_iter().max_by_key(HarmKind::is_certain)?;
+
         // A server needs one path. Between nodes, each path leads to other nodes.
-        let survivors = harms.iter().filter(|harm| harm.is_none()).count();
-        let worst = harms
-            .into_iter()
-            .flatten()
-            .max_by_key(HarmKind::is_certain)?;
         let has_alternative = !need.purpose.is_between_nodes() || need.forwards;
-        Some(match survivors {
-            1.. if has_alternative && worst.is_certain() => HarmKind::FewerPorts(survivors),
-            _ => worst,
-        })
+        if survivors > 0 && has_alternative && worst.is_certain() {
+            return Some(HarmKind::FewerPorts(survivors));
+        }
+        Some(worst)
     }
 
     fn harm_to_path(&self, need: &Need, old_path: &Path, new_path: &Path) -> Option<HarmKind> {
         let (old, new) = (&old_path.stack, &new_path.stack);
-        let peers = || self.peers(&need.purpose).map(|(_, path)| path);
         if let Some(fault) = fault(new) {
             return Some(fault);
         }
@@ -436,9 +473,11 @@ impl Comparison<'_> {
         {
             return Some(HarmKind::Defect(Defect::NoRoute));
         }
+
         let mut harms = Vec::new();
-        if let Some(gateway) = new_path.gateway.filter(|it| Some(*it) != old_path.gateway)
-            && !peers().any(|path| path.gateway == Some(gateway))
+        if let Some(gateway) = new_path.gateway
+            && old_path.gateway != Some(gateway)
+            && !self.any_peer_path(need, |path| path.gateway == Some(gateway))
         {
             let is_certain = old_path.gateway.is_none();
             harms.push(HarmKind::OtherGateway {
@@ -446,8 +485,10 @@ impl Comparison<'_> {
                 is_certain,
             });
         }
+
         let keeps_a_port = old.shares_a_port_with(new);
-        if new.vlans != old.vlans && !peers().any(|path| path.stack.vlans == new.vlans) {
+        if new.vlans != old.vlans && !self.any_peer_path(need, |path| path.stack.vlans == new.vlans)
+        {
             harms.push(HarmKind::OtherVlan {
                 vlans: new.vlans.clone(),
                 // On another port, the VLAN can be the native one.
@@ -463,23 +504,22 @@ impl Comparison<'_> {
             harms.extend(regrouping(old, new));
         }
         harms.extend(self.mtu_harm(need, old, new));
-        let usable = |it: &Stack| {
-            it.ports
-                .iter()
-                .filter(|it| it.state != PathState::Down)
-                .count()
-        };
-        if usable(new) < usable(old) && old.grouping != PortGrouping::Several {
-            harms.push(HarmKind::FewerPorts(usable(new)));
+
+        let ports_left = new.usable_ports().count();
+        if ports_left < old.usable_ports().count() && old.grouping != PortGrouping::Several {
+            harms.push(HarmKind::FewerPorts(ports_left));
         }
+
+        // The first certain harm, or else the first of all.
         harms.into_iter().rev().max_by_key(HarmKind::is_certain)
     }
 
     fn mtu_harm(&self, need: &Need, old: &Stack, new: &Stack) -> Option<HarmKind> {
-        let (from, to) = old
-            .usable_bytes()
-            .zip(new.usable_bytes())
-            .filter(|(from, to)| from != to)?;
+        let (from, to) = (old.usable_bytes()?, new.usable_bytes()?);
+        if from == to {
+            return None;
+        }
+
         let is_certain = match need.purpose {
             Purpose::Guests { .. } => {
                 // A card without a setting probably has the default, but its guest can choose less.
@@ -490,10 +530,7 @@ impl Comparison<'_> {
                 // A bridge that keeps its MTU gives the guest no reason for that.
                 need.guest_mtu.is_some() || new.mtu_bytes() >= Some(wanted)
             }
-            _ if self
-                .peers(&need.purpose)
-                .any(|(_, it)| it.stack.mtu_bytes() == Some(to)) =>
-            {
+            _ if self.any_peer_path(need, |path| path.stack.mtu_bytes() == Some(to)) => {
                 return None;
             }
             // Their connections are open, and keep sending packets of the old size.
@@ -509,26 +546,33 @@ impl Comparison<'_> {
 
     /// Whether the new ports carry other traffic now, on a switch that no node uses for this need.
     fn is_in_another_network(&self, need: &Need, old: &Stack, new: &Stack) -> bool {
-        fn switch<'a>(node: &'a GraphNode, port: &IfaceName) -> Option<&'a String> {
-            match &node.ports.get(port)?.far_end {
-                FarEnd::Switch(id) => Some(id),
-                _ => None,
-            }
-        }
-        let stacks = self
+        let used: Option<Vec<&String>> = self
             .peers(&need.purpose)
-            .map(|(node, path)| (node, &path.stack));
-        let stacks = stacks.chain([(self.node, old)]);
-        let used: Option<Vec<&String>> = stacks
-            .flat_map(|(node, stack)| stack.ports.iter().map(move |it| switch(node, &it.name)))
+            .map(|(node, path)| (node, &path.stack))
+            .chain([(self.node, old)])
+            .flat_map(|(node, stack)| {
+                stack
+                    .ports
+                    .iter()
+                    .map(move |port| switch_behind(node, &port.name))
+            })
             .collect();
+
         new.ports.iter().all(|port| {
+            let (Some(switch), Some(used)) = (switch_behind(self.node, &port.name), &used) else {
+                return false;
+            };
             let is_taken = self.node.needs_on(&port.name).next().is_some();
-            let switches = switch(self.node, &port.name).zip(used.as_ref());
-            is_taken
-                && new.vlans.is_empty()
-                && switches.is_some_and(|(own, used)| !used.contains(&own))
+            is_taken && new.vlans.is_empty() && !used.contains(&switch)
         })
+    }
+}
+
+/// Returns the LLDP chassis id of the switch that a port is plugged into.
+fn switch_behind<'a>(node: &'a GraphNode, port: &IfaceName) -> Option<&'a String> {
+    match &node.ports.get(port)?.far_end {
+        FarEnd::Switch(id) => Some(id),
+        _ => None,
     }
 }
 
@@ -537,11 +581,11 @@ fn fault(stack: &Stack) -> Option<HarmKind> {
     if let Some(defect) = &stack.defect {
         return Some(HarmKind::Defect(defect.clone()));
     }
-    let live = stack
-        .ports
-        .iter()
-        .filter(|port| port.state != PathState::Down);
+
     let at_least = stack.bond().map_or(1, |bond| bond.at_least as usize);
+    if stack.ports.is_empty() || stack.usable_ports().count() >= at_least {
+        return None;
+    }
     let ports = stack.ports.iter().map(|port| port.name.clone());
-    (!stack.ports.is_empty() && live.count() < at_least).then(|| HarmKind::NoLink(ports.collect()))
+    Some(HarmKind::NoLink(ports.collect()))
 }

@@ -27,6 +27,7 @@ pub fn contradictions(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradic
     if site.switches.is_empty() {
         return Vec::new();
     }
+
     let neighbours = chassis_of_ports(cluster, now);
     let mut found = Vec::new();
     let mut of_chassis: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
@@ -43,13 +44,14 @@ pub fn contradictions(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradic
             }
         }
         if ports.len() > 1 {
-            found.push(several(&declared.name, &ports));
+            found.push(several_chassis(&declared.name, &ports));
         }
     }
+
     for (chassis, names) in of_chassis.iter().filter(|(_, names)| names.len() > 1) {
-        found.extend(shared(chassis, names, &neighbours, site));
+        found.extend(shared_chassis(chassis, names, &neighbours, site));
     }
-    found.extend(twice(cluster, now, site));
+    found.extend(declared_twice(cluster, now, site));
     found.extend(unknown_names(cluster, now, site));
     found
 }
@@ -133,23 +135,22 @@ fn chassis_of_ports(cluster: &Cluster, now: Now) -> BTreeMap<PortId, String> {
 
 /// Reports a declared switch whose ports lead to several chassis according to LLDP. The smallest
 /// group of ports is most likely the miscabled one.
-fn several(name: &str, ports: &Ports<'_>) -> Contradiction {
+fn several_chassis(name: &str, ports: &Ports<'_>) -> Contradiction {
     let mut groups: Vec<(&String, &BTreeSet<&PortId>)> = ports.iter().collect();
     groups.sort_by_key(|(chassis, ports)| (std::cmp::Reverse(ports.len()), *chassis));
-    let words = groups.iter().map(|(chassis, ports)| {
-        let first = ports.first().map(|(node, iface)| format!("{node}/{iface}"));
+
+    let mut words = Vec::new();
+    for (chassis, group) in groups {
+        let first = group.first().map(|(node, iface)| format!("{node}/{iface}"));
         let first = first.unwrap_or_default();
-        match ports.len() {
-            0 | 1 => format!("{chassis} at {first}"),
-            many => format!("{chassis} at {first} and {} more", many - 1),
-        }
-    });
-    let words: Vec<String> = words.collect();
-    let seen = ports.iter().flat_map(|(chassis, ports)| {
-        ports
-            .iter()
-            .map(move |port| ((*port).clone(), chassis.clone()))
-    });
+        words.push(format!("{chassis} at {first}{}", and_more(group.len())));
+    }
+
+    let mut seen = Vec::new();
+    for (chassis, group) in ports {
+        seen.extend(group.iter().map(|port| ((*port).clone(), chassis.clone())));
+    }
+
     Contradiction {
         switch: name.to_owned(),
         sentence: format!(
@@ -157,46 +158,60 @@ fn several(name: &str, ports: &Ports<'_>) -> Contradiction {
             ports.len(),
             words.join(", ")
         ),
-        seen: seen.collect(),
+        seen,
+    }
+}
+
+/// Returns the words that follow the first of `count` ports.
+fn and_more(count: usize) -> String {
+    match count {
+        0 | 1 => String::new(),
+        _ => format!(" and {} more", count - 1),
     }
 }
 
 /// Reports several declared switches that share one chassis, under the name of the first. A switch
-/// that also has another chassis is left to [`several`].
-fn shared(
+/// that also has another chassis is left to [`several_chassis`].
+fn shared_chassis(
     chassis: &str,
     names: &BTreeSet<&str>,
     neighbours: &BTreeMap<PortId, String>,
     site: &Site,
 ) -> Option<Contradiction> {
-    let declared = |port: &PortId| site.switch_of(&port.0, &port.1).map(|it| it.name.as_str());
-    let whole = |name: &&str| {
-        let mut ports = neighbours
-            .iter()
-            .filter(|(port, _)| declared(port) == Some(*name));
-        ports.all(|(_, other)| other == chassis)
-    };
-    let whole: Vec<&str> = names.iter().filter(|name| whole(name)).copied().collect();
-    let [first, .., _] = whole.as_slice() else {
+    let mut sharing: Vec<&str> = names.iter().copied().collect();
+    for (port, other) in neighbours {
+        if other != chassis
+            && let Some(switch) = site.switch_of(&port.0, &port.1)
+        {
+            sharing.retain(|name| *name != switch.name.as_str());
+        }
+    }
+    let [first, .., _] = sharing.as_slice() else {
         return None;
     };
-    let is_theirs = |(port, other): &(&PortId, &String)| {
-        *other == chassis && declared(port).is_some_and(|name| whole.contains(&name))
-    };
-    let seen = neighbours.iter().filter(is_theirs);
-    let seen = seen.map(|(port, chassis)| (port.clone(), chassis.clone()));
+
+    let mut seen = Vec::new();
+    for (port, other) in neighbours {
+        if other == chassis
+            && let Some(switch) = site.switch_of(&port.0, &port.1)
+            && sharing.contains(&switch.name.as_str())
+        {
+            seen.push((port.clone(), other.clone()));
+        }
+    }
+
     Some(Contradiction {
         switch: (*first).to_owned(),
         sentence: format!(
             "the switches {} are declared as different ones, but LLDP shows the same chassis {chassis} behind them",
-            whole.join(", ")
+            sharing.join(", ")
         ),
-        seen: seen.collect(),
+        seen,
     })
 }
 
 /// Reports ports that match the patterns of two switches.
-fn twice(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
+fn declared_twice(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
     let mut found: BTreeMap<(&str, &str), Vec<PortId>> = BTreeMap::new();
     for fresh in cluster.fresh(now) {
         for link in fresh.links().into_iter().flatten() {
@@ -210,12 +225,10 @@ fn twice(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
             }
         }
     }
+
     let contradictions = found.into_iter().filter_map(|((first, other), ports)| {
         let (node, iface) = ports.first()?.clone();
-        let more = match ports.len() {
-            1 => String::new(),
-            many => format!(" and {} more", many - 1),
-        };
+        let more = and_more(ports.len());
         Some(Contradiction {
             switch: first.to_owned(),
             sentence: format!(

@@ -2,7 +2,7 @@
 //! join the nodes, and which guests HA can move.
 
 use core::net::IpAddr;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ipnet::IpNet;
@@ -71,10 +71,14 @@ impl GuestIndex {
         let mut index = Self::default();
         // A silent node's guests may run elsewhere by now, so the reporting nodes come last.
         for is_reporting in [false, true] {
-            for node in nodes.iter().filter(|it| it.fresh.is_some() == is_reporting) {
+            for node in nodes
+                .iter()
+                .filter(|node| node.fresh.is_some() == is_reporting)
+            {
                 index.add(node, nodes);
             }
         }
+
         let cards = index.by_mac.iter();
         let ids = cards.filter_map(|(mac, host)| Some((mac.clone(), host.guest.as_ref()?.0)));
         index.ids_by_mac = Arc::new(BTreeMap::from_iter(ids));
@@ -83,24 +87,13 @@ impl GuestIndex {
 
     fn add(&mut self, node: &Reporter<'_>, all: &[Reporter<'_>]) {
         let rules = node.ha().map(HaRules::new).unwrap_or_default();
-        let ha = node.ha().map(|ha| &ha.config);
-        let resources = ha.into_iter().flat_map(|it| it.resources.iter().flatten());
-        let started =
-            resources.filter(|it| matches!(it.state, None | Some(RequestedState::Started)));
-        let started: BTreeMap<u32, &str> = started
-            .filter_map(|it| Some((it.id.split_once(':')?.1.parse().ok()?, it.id.as_str())))
-            .collect();
+        let started = started_services(node);
+
         for guest in node.guests().into_iter().flat_map(|guests| &guests.here) {
-            for (card, purpose) in cards(guest).filter(|_| guest.running != Some(false)) {
-                let host = Host {
-                    node: node.name().clone(),
-                    guest: Some((guest.id, purpose)),
-                };
-                let addresses = card.addresses.iter().map(|it| (*it, host.clone()));
-                self.by_address.extend(addresses);
-                self.by_mac
-                    .extend(card.hardware_address.clone().map(|mac| (mac, host)));
+            if guest.running != Some(false) {
+                self.add_cards(node.name(), guest);
             }
+
             let Some(service) = started.get(&guest.id) else {
                 continue;
             };
@@ -116,6 +109,44 @@ impl GuestIndex {
             }
         }
     }
+
+    fn add_cards(&mut self, node: &NodeName, guest: &Guest) {
+        for (card, purpose) in cards(guest) {
+            let host = Host {
+                node: node.clone(),
+                guest: Some((guest.id, purpose)),
+            };
+            for address in &card.addresses {
+                self.by_address.insert(*address, host.clone());
+            }
+            if let Some(mac) = &card.hardware_address {
+                self.by_mac.insert(mac.clone(), host);
+            }
+        }
+    }
+
+    /// Returns the guest of `node` on whose bridge port a neighbour was learnt.
+    fn behind_bridge_port(&self, node: &NodeName, entry: &NeighbourEntry) -> Option<&Host> {
+        let id = guest_of_interface(entry.bridge_port.as_ref()?.as_str())?;
+        self.by_mac.values().find(|host| {
+            host.node == *node && host.guest.as_ref().is_some_and(|(guest, _)| *guest == id)
+        })
+    }
+}
+
+/// Returns the HA services that are meant to run, by the ids of their guests.
+fn started_services<'r>(node: &'r Reporter<'_>) -> BTreeMap<u32, &'r str> {
+    let mut started = BTreeMap::new();
+    let resources = node.ha().and_then(|ha| ha.config.resources.as_ref());
+    for resource in resources.into_iter().flatten() {
+        if matches!(resource.state, None | Some(RequestedState::Started))
+            && let Some((_, id)) = resource.id.split_once(':')
+            && let Ok(id) = id.parse::<u32>()
+        {
+            started.insert(id, resource.id.as_str());
+        }
+    }
+    started
 }
 
 impl Directory {
@@ -131,14 +162,19 @@ impl Directory {
                 }
             }
         }
+
         let fresh: Vec<FreshNode<'_>> = nodes.iter().filter_map(|(node, _)| node.fresh).collect();
         let conf = witness::nodelist(&fresh).map(|(_, conf)| conf);
         let running = witness::running_conf(&fresh);
-        let device = running.as_ref().and_then(|it| it.quorum.device.as_ref());
+        let device = running
+            .as_ref()
+            .and_then(|conf| conf.quorum.device.as_ref());
+
         let mut networks = corosync_networks(nodes, conf);
         networks.extend(management_network(nodes));
         networks.extend(networks_by_prefix(nodes));
         networks.truncate(MAX_NETWORKS);
+
         Self {
             nodes_by_address,
             guests,
@@ -158,27 +194,28 @@ impl Directory {
         asking: &NodeName,
         entry: Option<&NeighbourEntry>,
     ) -> Option<Host> {
-        let node = |node: &NodeName| Host {
-            node: node.clone(),
-            guest: None,
-        };
-        let by_mac = || self.guests.by_mac.get(entry?.mac.as_ref()?);
+        if let Some(node) = self.node_with(address) {
+            return Some(Host {
+                node: node.clone(),
+                guest: None,
+            });
+        }
+
+        let mac = entry.and_then(|entry| entry.mac.as_ref());
+        if let Some(host) = mac.and_then(|mac| self.guests.by_mac.get(mac)) {
+            return Some(host.clone());
+        }
+
         // A guest can answer with another address than its card's, as with VRRP.
-        let by_port = || {
-            let id = guest_of_interface(entry?.bridge_port.as_ref()?.as_str())?;
-            let mut guests = self.guests.by_mac.values();
-            guests.find(|it| it.node == *asking && it.guest.as_ref().is_some_and(|it| it.0 == id))
-        };
+        if let Some(host) = entry.and_then(|entry| self.guests.behind_bridge_port(asking, entry)) {
+            return Some(host.clone());
+        }
+
         // Isolated guest networks can reuse any address, so an answer from elsewhere counts more.
-        let by_address = || {
-            let is_unanswered = entry.is_none_or(|entry| entry.mac.is_none());
-            self.guests
-                .by_address
-                .get(&address)
-                .filter(|_| is_unanswered)
-        };
-        let guest = || by_mac().or_else(by_port).or_else(by_address).cloned();
-        self.node_with(address).map(node).or_else(guest)
+        if mac.is_some() {
+            return None;
+        }
+        self.guests.by_address.get(&address).cloned()
     }
 }
 
@@ -230,30 +267,27 @@ fn corosync_networks(
     nodes: Nodes<'_, '_>,
     conf: Option<&facts::corosync_conf::CorosyncConf>,
 ) -> Vec<PeerNetwork> {
-    let resolve = |host: &str| {
-        let mut views = nodes.iter().filter_map(|(_, view)| view.as_ref());
-        host.parse()
-            .ok()
-            .or_else(|| views.find_map(|view| view.resolve(host)))
-    };
     let mut links: BTreeMap<LinkNumber, BTreeMap<NodeName, Option<IpAddr>>> = BTreeMap::new();
     for entry in conf.into_iter().flat_map(|conf| &conf.nodes) {
-        let Some(name) = entry.name.clone().and_then(|it| NodeName::new(it).ok()) else {
+        let Some(name) = entry.name.clone().and_then(|name| NodeName::new(name).ok()) else {
             continue;
         };
         for (link, host) in &entry.addresses {
-            links
-                .entry(*link)
-                .or_default()
-                .insert(name.clone(), resolve(host));
+            let members = links.entry(*link).or_default();
+            members.insert(name.clone(), resolve(nodes, host));
         }
     }
+
     for (node, _) in nodes {
         let running = node
             .corosync()
-            .and_then(|it| it.links.as_deref())
+            .and_then(|corosync| corosync.links.as_deref())
             .unwrap_or_default();
-        for (link, members) in links.iter_mut().filter(|_| !running.is_empty()) {
+        if running.is_empty() {
+            continue;
+        }
+
+        for (link, members) in &mut links {
             if running.iter().all(|status| status.link != *link) {
                 members.remove(node.name());
             }
@@ -261,28 +295,45 @@ fn corosync_networks(
         for status in running {
             let members = links.entry(status.link).or_default();
             let address = members.entry(node.name().clone()).or_default();
-            *address = status.address.as_deref().and_then(resolve).or(*address);
+            let reported = status
+                .address
+                .as_deref()
+                .and_then(|host| resolve(nodes, host));
+            *address = reported.or(*address);
         }
     }
-    let network = |(link, members)| PeerNetwork {
-        purpose: Purpose::Corosync(link),
-        members,
-        is_confirmed: true,
-    };
-    links.into_iter().map(network).collect()
+
+    links
+        .into_iter()
+        .map(|(link, members)| PeerNetwork {
+            purpose: Purpose::Corosync(link),
+            members,
+            is_confirmed: true,
+        })
+        .collect()
+}
+
+/// Parses an address, or looks up the address that any node found for a host name.
+fn resolve(nodes: Nodes<'_, '_>, host: &str) -> Option<IpAddr> {
+    host.parse().ok().or_else(|| {
+        nodes
+            .iter()
+            .find_map(|(_, view)| view.as_ref()?.resolve(host))
+    })
 }
 
 fn management_network(nodes: Nodes<'_, '_>) -> Option<PeerNetwork> {
-    let own_address = |(node, view): &(Reporter<'_>, Option<NodeView<'_>>)| {
-        let mut members = node.members()?.nodes.iter();
-        let address = members.find(|it| it.name == *node.name())?.ip?;
+    let mut members = BTreeMap::new();
+    for (node, view) in nodes {
         // Behind NAT, the name can resolve to an address that is not on the node.
-        view.as_ref()?
-            .intended_addresses()
-            .find(|it| *it == address)?;
-        Some((node.name().clone(), Some(address)))
-    };
-    let members: BTreeMap<_, _> = nodes.iter().filter_map(own_address).collect();
+        if let Some(view) = view
+            && let Some(address) = management_address(node)
+            && view.intended_addresses().any(|own| own == address)
+        {
+            members.insert(node.name().clone(), Some(address));
+        }
+    }
+
     (members.len() > 1).then_some(PeerNetwork {
         purpose: Purpose::Management,
         members,
@@ -290,65 +341,93 @@ fn management_network(nodes: Nodes<'_, '_>) -> Option<PeerNetwork> {
     })
 }
 
+fn management_address(node: &Reporter<'_>) -> Option<IpAddr> {
+    let mut members = node.members()?.nodes.iter();
+    members.find(|member| member.name == *node.name())?.ip
+}
+
 /// Returns the networks of Ceph and of migrations. Every node's report counts, so that one node
 /// cannot hide a network.
 fn networks_by_prefix(nodes: Nodes<'_, '_>) -> Vec<PeerNetwork> {
-    let mut named: BTreeMap<(Purpose, IpNet), usize> = BTreeMap::new();
-    let mut name = |purpose: Purpose, prefixes: &[IpNet]| {
-        let unique: std::collections::BTreeSet<IpNet> = prefixes.iter().map(IpNet::trunc).collect();
-        for prefix in unique.into_iter().take(MAX_NETWORKS) {
-            *named.entry((purpose.clone(), prefix)).or_default() += 1;
-        }
-    };
+    let mut witnesses: BTreeMap<(Purpose, IpNet), usize> = BTreeMap::new();
     for (node, _) in nodes {
-        if let Some(CephNetworks { public, cluster }) =
-            node.ceph().and_then(|it| it.networks.as_ref())
-        {
-            name(Purpose::CephPublic, public);
-            name(Purpose::CephCluster, cluster);
+        for prefix in configured_prefixes(node) {
+            *witnesses.entry(prefix).or_default() += 1;
         }
-        let datacenter = node.ha().and_then(|ha| ha.config.datacenter.as_ref());
-        let migration = datacenter.and_then(|it| it.migration_network.as_ref()?.parse().ok());
-        name(Purpose::Migration, migration.as_slice());
     }
-    let with_ceph = nodes
-        .iter()
-        .filter(|(node, _)| node.ceph().is_some())
-        .count();
-    let mut named = Vec::from_iter(named);
-    named.sort_by_key(|(_, witnesses)| std::cmp::Reverse(*witnesses));
-    let network = |((purpose, prefix), witnesses): ((Purpose, IpNet), usize)| {
-        let member = |(node, view): &(Reporter<'_>, Option<NodeView<'_>>)| {
-            let mut addresses = view.as_ref()?.intended_addresses();
-            let address = addresses.find(|address| prefix.contains(address))?;
-            uses(nodes, node, &purpose).then(|| (node.name().clone(), Some(address)))
-        };
-        PeerNetwork {
-            members: nodes.iter().filter_map(member).collect(),
-            is_confirmed: witnesses >= with_ceph.clamp(1, witness::NEEDED),
-            purpose,
+    let mut prefixes = Vec::from_iter(witnesses);
+    prefixes.sort_by_key(|(_, witnesses)| std::cmp::Reverse(*witnesses));
+
+    let with_ceph = nodes.iter().filter(|(node, _)| node.ceph().is_some());
+    let needed = with_ceph.count().clamp(1, witness::NEEDED);
+
+    let mut networks = Vec::new();
+    for ((purpose, prefix), witnesses) in prefixes.into_iter().take(MAX_NETWORKS) {
+        let mut members = BTreeMap::new();
+        for (node, view) in nodes {
+            if let Some(view) = view
+                && let Some(address) = view.intended_addresses().find(|own| prefix.contains(own))
+                && uses(nodes, node, &purpose)
+            {
+                members.insert(node.name().clone(), Some(address));
+            }
         }
-    };
-    named.into_iter().take(MAX_NETWORKS).map(network).collect()
+        networks.push(PeerNetwork {
+            purpose,
+            members,
+            is_confirmed: witnesses >= needed,
+        });
+    }
+    networks
+}
+
+/// Returns the prefixes that a node's files give to Ceph and to migrations, each once.
+fn configured_prefixes(node: &Reporter<'_>) -> Vec<(Purpose, IpNet)> {
+    let mut prefixes = Vec::new();
+    let ceph = node.ceph().and_then(|ceph| ceph.networks.as_ref());
+    if let Some(CephNetworks { public, cluster }) = ceph {
+        for (purpose, listed) in [
+            (Purpose::CephPublic, public),
+            (Purpose::CephCluster, cluster),
+        ] {
+            let unique: BTreeSet<IpNet> = listed.iter().map(IpNet::trunc).collect();
+            for prefix in unique.into_iter().take(MAX_NETWORKS) {
+                prefixes.push((purpose.clone(), prefix));
+            }
+        }
+    }
+
+    if let Some(datacenter) = node.ha().and_then(|ha| ha.config.datacenter.as_ref())
+        && let Some(network) = &datacenter.migration_network
+        && let Ok(prefix) = network.parse::<IpNet>()
+    {
+        prefixes.push((Purpose::Migration, prefix.trunc()));
+    }
+    prefixes
 }
 
 /// Whether the node takes part in one of Ceph's networks, or in migrations.
 pub(super) fn uses(nodes: Nodes<'_, '_>, node: &Reporter<'_>, purpose: &Purpose) -> bool {
-    let lists = nodes
+    let mut daemons = nodes
         .iter()
-        .filter_map(|(it, _)| it.ceph()?.daemons.as_ref());
-    let mut daemons = lists.flatten().filter(|it| it.is_on(node.name()));
+        .filter_map(|(witness, _)| witness.ceph()?.daemons.as_ref())
+        .flatten()
+        .filter(|daemon| daemon.is_on(node.name()));
+
     match purpose {
         Purpose::CephPublic => node.ceph().is_some() || daemons.next().is_some(),
         Purpose::CephCluster => {
-            // Without a cluster network in ceph.conf, the OSDs use the public one.
-            let is_unset = |(node, _): &(Reporter<'_>, _)| {
-                let networks = node.ceph().and_then(|it| it.networks.as_ref());
-                networks.is_some_and(|it| it.cluster.is_empty() && !it.public.is_empty())
-            };
-            let mut with_ceph = nodes.iter().filter(|(it, _)| it.ceph().is_some());
-            daemons.any(|daemon| daemon.kind == DaemonKind::Osd) && !with_ceph.all(is_unset)
+            daemons.any(|daemon| daemon.kind == DaemonKind::Osd) && !has_only_public_network(nodes)
         }
         _ => true,
     }
+}
+
+/// Whether all nodes agree that ceph.conf has no cluster network. The OSDs then use the public one.
+fn has_only_public_network(nodes: Nodes<'_, '_>) -> bool {
+    let mut reports = nodes.iter().filter_map(|(node, _)| node.ceph());
+    reports.all(|ceph| {
+        let networks = ceph.networks.as_ref();
+        networks.is_some_and(|networks| networks.cluster.is_empty() && !networks.public.is_empty())
+    })
 }

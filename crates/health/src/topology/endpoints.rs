@@ -78,13 +78,13 @@ fn view(facts: &impl Facts) -> Option<NodeView<'_>> {
         ovs: facts.ovs(),
         routes: facts.routes(),
     };
-    let configuration = facts.interfaces().and_then(|it| it.current.as_ref());
+    let configuration = facts.interfaces().and_then(|files| files.current.as_ref());
     Some(NodeView::new(&running, configuration))
 }
 
 fn prefixed<'a>(view: &NodeView<'a>) -> Vec<(&'a Link, IpNet)> {
     let all = view.addresses();
-    all.filter_map(|(link, it)| Some((link, IpNet::new(it.address, it.prefix_len?).ok()?)))
+    all.filter_map(|(link, own)| Some((link, IpNet::new(own.address, own.prefix_len?).ok()?)))
         .collect()
 }
 
@@ -183,7 +183,7 @@ pub fn servers(facts: &impl Facts, node: &NodeName) -> Option<Vec<Server>> {
 
 /// Returns the networks of the node's running guests.
 pub fn guest_networks(facts: &impl Facts) -> GuestNetworks {
-    let guests = facts.guests().into_iter().flat_map(|it| &it.here);
+    let guests = facts.guests().into_iter().flat_map(|guests| &guests.here);
     let running = guests.filter(|guest| guest.running != Some(false));
 
     let mut networks = GuestNetworks::new();
@@ -203,32 +203,26 @@ pub fn endpoints(facts: &impl Facts, guest_networks: &GuestNetworks) -> Vec<Endp
     let Some(view) = view(facts) else {
         return Vec::new();
     };
-    let mut subnets: BTreeMap<IpNet, BTreeSet<&IfaceName>> = BTreeMap::new();
-    for (link, address) in prefixed(&view) {
-        let homes = subnets.entry(address.trunc()).or_default();
-        homes.insert(&link.name);
-    }
-    let own = subnets.iter().filter(|(_, homes)| homes.len() == 1);
-    let own = own.filter_map(|(subnet, homes)| {
-        let stack = Stack::below(&view, homes.first()?);
-        Some((NetworkName::Subnet(*subnet), stack))
-    });
-    let of_guests = guest_networks.iter().map(|(bridge, tag)| {
+
+    let mut stacks = subnet_stacks(&view);
+    for (bridge, tag) in guest_networks {
         let stack = Stack::of_guest(&view, bridge, *tag);
-        (NetworkName::Bridge(bridge.clone()), stack)
-    });
+        stacks.push((NetworkName::Bridge(bridge.clone()), stack));
+    }
+    stacks.retain(|(_, stack)| is_testable(stack));
+
     let mut found: BTreeMap<(Option<VlanId>, IfaceName), Endpoint> = BTreeMap::new();
-    for (network, stack) in own.chain(of_guests).filter(|(_, it)| is_testable(it)) {
+    for (network, stack) in stacks {
         let vlan = stack.vlans.first().copied();
         let bond = stack.bond();
-        let aggregate = bond.filter(|it| it.failover != Failover::ActiveBackup);
+        let aggregate = bond.filter(|bond| bond.failover != Failover::ActiveBackup);
         for port in stack.ports.iter().filter(|port| can_send(&view, port)) {
             let endpoint = found.entry((vlan, port.name.clone()));
             let endpoint = endpoint.or_insert_with(|| Endpoint {
                 port: port.name.clone(),
                 vlan,
                 mtu_bytes: 0,
-                aggregate: aggregate.map(|it| it.bond.clone()),
+                aggregate: aggregate.map(|bond| bond.bond.clone()),
                 networks: BTreeSet::new(),
             });
             let mtu_bytes = stack.mtu_bytes().unwrap_or_default();
@@ -237,6 +231,25 @@ pub fn endpoints(facts: &impl Facts, guest_networks: &GuestNetworks) -> Vec<Endp
         }
     }
     found.into_values().take(MAX_ENDPOINTS).collect()
+}
+
+/// Traces each subnet of the node that is on exactly one interface.
+fn subnet_stacks(view: &NodeView<'_>) -> Vec<(NetworkName, Stack)> {
+    let mut subnets: BTreeMap<IpNet, BTreeSet<&IfaceName>> = BTreeMap::new();
+    for (link, address) in prefixed(view) {
+        let homes = subnets.entry(address.trunc()).or_default();
+        homes.insert(&link.name);
+    }
+
+    let mut stacks = Vec::new();
+    for (subnet, homes) in subnets {
+        if homes.len() == 1
+            && let Some(home) = homes.first()
+        {
+            stacks.push((NetworkName::Subnet(subnet), Stack::below(view, home)));
+        }
+    }
+    stacks
 }
 
 pub(crate) fn is_testable(stack: &Stack) -> bool {
@@ -248,7 +261,10 @@ pub(crate) fn is_testable(stack: &Stack) -> bool {
 /// A switch drops the frames of a port that LACP has not accepted. The bond rules report that.
 fn can_send(view: &NodeView<'_>, port: &StackPort) -> bool {
     view.link(port.name.as_str()).is_some_and(|link| {
-        let lacp = link.bond_port.as_ref().and_then(|it| it.actor_port_state);
+        let lacp = link
+            .bond_port
+            .as_ref()
+            .and_then(|details| details.actor_port_state);
         port.state == PathState::Up
             && link.link_type.as_deref() != Some("infiniband")
             && lacp.is_none_or(is_passing)

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use super::change::{self, Change};
-use super::directory::{Directory, GuestIndex, uses};
+use super::directory::{Directory, GuestIndex, PeerNetwork, uses};
 use super::stack::{is_port, is_veth, port_state};
 use super::tested::Tested;
 use super::trace::{Tracer, guest_network, storage_users};
@@ -122,7 +122,7 @@ impl GraphNode {
     /// Returns the need for a storage. It has no paths unless the storage has a server of its own.
     pub fn storage(&self, id: &str) -> Option<&Need> {
         let mut needs = self.needs.iter().chain(&self.storages);
-        needs.find(|need| matches!(&need.purpose, Purpose::Storage(it) if it == id))
+        needs.find(|need| matches!(&need.purpose, Purpose::Storage(own) if own == id))
     }
 
     /// Returns the needs, and the storages in use that have no path of their own.
@@ -171,18 +171,33 @@ impl<'a> Reporter<'a> {
         let Some(view) = self.view() else {
             return Vec::new();
         };
-        purposes.iter().map(|it| guest_network(&view, it)).collect()
+        purposes
+            .iter()
+            .map(|purpose| guest_network(&view, purpose))
+            .collect()
     }
 
     fn is_complete(&self) -> bool {
-        let is_absent = |family: Family| self.fact(family).is_some_and(|it| *it == family.absent());
-        let guests = self.guests().is_some_and(|guests| {
-            let mut running = guests.here.iter().filter(|it| it.running != Some(false));
-            guests.left_out == 0 && running.all(|guest| guest.config.is_some())
-        });
-        (guests || is_absent(Family::Guests))
-            && (self.storage().is_some() || is_absent(Family::Storage))
-            && (self.routes().is_some() || is_absent(Family::Routes))
+        (self.knows_all_running_guests() || self.is_absent(Family::Guests))
+            && (self.storage().is_some() || self.is_absent(Family::Storage))
+            && (self.routes().is_some() || self.is_absent(Family::Routes))
+    }
+
+    fn is_absent(&self, family: Family) -> bool {
+        self.fact(family)
+            .is_some_and(|fact| *fact == family.absent())
+    }
+
+    fn knows_all_running_guests(&self) -> bool {
+        let Some(guests) = self.guests() else {
+            return false;
+        };
+
+        let mut running = guests
+            .here
+            .iter()
+            .filter(|guest| guest.running != Some(false));
+        guests.left_out == 0 && running.all(|guest| guest.config.is_some())
     }
 
     fn running(&self) -> Option<Running<'_>> {
@@ -199,8 +214,10 @@ impl<'a> Reporter<'a> {
     fn without_unresolved_altnames<'l>(&self, links: &'l [Link]) -> Cow<'l, [Link]> {
         let mut links = Cow::Borrowed(links);
         let is_old = self.packages().and_then(Packages::resolves_altnames) == Some(false);
-        if is_old && links.iter().any(|it| !it.altnames.is_empty()) {
-            links.to_mut().iter_mut().for_each(|it| it.altnames.clear());
+        if is_old && links.iter().any(|link| !link.altnames.is_empty()) {
+            for link in links.to_mut() {
+                link.altnames.clear();
+            }
         }
         links
     }
@@ -209,7 +226,10 @@ impl<'a> Reporter<'a> {
     /// that the files can use it while the prediction keeps today's names.
     fn renamed_links(&self, links: &[Link]) -> Option<Vec<Link>> {
         let renames = Vec::from_iter(renames(self.boot()?));
-        renames.first()?;
+        if renames.is_empty() {
+            return None;
+        }
+
         let mut links = links.to_vec();
         for (old, new) in renames {
             let link = links.iter_mut().find(|link| link.name == *old);
@@ -228,6 +248,7 @@ impl<'a> Reporter<'a> {
         let files = self.interfaces().filter(|_| standing.problems.is_empty())?;
         let current = files.current.as_ref()?;
         let next = files.pending.as_ref().unwrap_or(current);
+
         let running = Running {
             links,
             ..self.running()?
@@ -236,14 +257,14 @@ impl<'a> Reporter<'a> {
     }
 
     fn view(&self) -> Option<NodeView<'_>> {
-        let configuration = self.interfaces().and_then(|it| it.current.as_ref());
+        let configuration = self.interfaces().and_then(|files| files.current.as_ref());
         Some(NodeView::new(&self.running()?, configuration))
     }
 }
 
 /// Returns the cards that a link file renames at the next boot, each with its new name.
 fn renames(boot: &Boot) -> impl Iterator<Item = (&IfaceName, &String)> {
-    let cards = boot.kernels.iter().flat_map(|it| &it.cards);
+    let cards = boot.kernels.iter().flat_map(|kernel| &kernel.cards);
     cards.take(MAX_CARDS).filter_map(|card| match &card.naming {
         Naming::LinkFile(new) if new != card.name.as_str() => Some((&card.name, new)),
         _ => None,
@@ -276,8 +297,10 @@ struct NodeTrace {
     storages: Vec<Need>,
     needs: Arc<Vec<Need>>,
     ports: BTreeMap<IfaceName, GraphPort>,
-    /// The predictions behind [`GraphNode::change`] and [`GraphNode::change_by_reload`].
-    predictions: [Option<Prediction>; 2],
+    /// The prediction behind [`GraphNode::change`].
+    prediction: Option<Prediction>,
+    /// The prediction behind [`GraphNode::change_by_reload`].
+    reload_prediction: Option<Prediction>,
 }
 
 /// A node as its network files would make it.
@@ -314,15 +337,19 @@ impl NodeTrace {
         let Some(view) = view else {
             return trace;
         };
+
         trace.needs = Arc::new(trace.needs_in(node, view, directory));
         trace.ports = ports(view, &trace.needs);
+
         if node.fresh.is_some() {
             let links = node.without_unresolved_altnames(view.links);
             let as_named_now = trace.predict(node, &links, directory);
-            trace.predictions = match node.renamed_links(&links) {
-                Some(links) => [trace.predict(node, &links, directory), as_named_now],
-                None => [as_named_now, None],
-            };
+            if let Some(renamed) = node.renamed_links(&links) {
+                trace.prediction = trace.predict(node, &renamed, directory);
+                trace.reload_prediction = as_named_now;
+            } else {
+                trace.prediction = as_named_now;
+            }
         }
         trace
     }
@@ -358,11 +385,13 @@ impl NodeTrace {
             routes: Some(&planned.routes),
         };
         let view = NodeView::new(&state, Some(next));
+
         let mut change = Change::default();
         change.add_conflicts(node.name(), &view, directory);
         change.add_lost_tags(&self.needs, links, &view);
         change.missing_ports.clone_from(&planned.missing_ports);
         change.doubts.clone_from(&planned.doubts);
+
         let needs = self.needs_in(node, &view, directory);
         // The files of most nodes change nothing, so one copy is enough.
         let needs = match needs == *self.needs {
@@ -403,11 +432,15 @@ impl Graph {
             };
             graph.nodes.insert(node.name().clone(), part);
         }
-        graph.join(directory, reporters);
+
+        for network in &directory.networks {
+            graph.join(network, reporters);
+        }
         cables::find(&mut graph, views);
         graph.tested = Tested::new(&graph, views);
+
         for (name, trace) in traces {
-            let predictions = trace.predictions.each_ref();
+            let predictions = [&trace.prediction, &trace.reload_prediction];
             let changes = predictions.map(|prediction| prediction.as_ref()?.complete(&graph, name));
             if let Some(part) = graph.nodes.get_mut(name) {
                 [part.change, part.change_by_reload] = changes;
@@ -416,41 +449,54 @@ impl Graph {
         graph
     }
 
-    /// Links the needs that belong to the same network, and marks the routers among its members.
-    fn join(&mut self, directory: &Directory, reporters: &[Reporter<'_>]) {
-        for network in &directory.networks {
-            let member = |(name, address): (&NodeName, &Option<_>)| {
-                let mut needs = self.nodes.get(name)?.needs.iter();
-                let is_it = |it: &Need| it.purpose == network.purpose && it.address == *address;
-                Some((name.clone(), needs.position(is_it)?))
-            };
-            let mut joined = Network {
-                members: network.members.iter().filter_map(member).collect(),
-                is_mesh: false,
-            };
-            let needs = || self.members(&joined).map(|(_, _, need)| need);
-            let paths = needs().flat_map(|need| &need.paths);
-            let relays: Vec<NodeName> = paths.flat_map(|it| it.relays.iter().cloned()).collect();
-            let others = network.members.len().saturating_sub(1);
-            let is_partial = |need: &Need| {
-                let mut paths = need.paths.iter();
-                need.is_traced() && paths.any(|it| (1..others).contains(&it.next_nodes.len()))
-            };
-            let is_mesh = needs().any(is_partial);
-            joined.is_mesh = is_mesh;
-            for (name, index) in joined.members.iter().filter(|(it, _)| relays.contains(it)) {
-                let reporter = reporters.iter().find(|it| it.name() == name);
-                let forwards = reporter.and_then(|it| it.routes()?.forwards);
-                if let Some(need) = self
-                    .nodes
-                    .get_mut(name)
-                    .and_then(|it| it.needs.get_mut(*index))
-                {
-                    need.forwards |= forwards != Some(false);
-                }
+    /// Links the needs that belong to one network, and marks the routers among its members.
+    fn join(&mut self, network: &PeerNetwork, reporters: &[Reporter<'_>]) {
+        let mut joined = Network {
+            members: self.need_indices(network),
+            is_mesh: false,
+        };
+
+        let others = network.members.len().saturating_sub(1);
+        let mut is_mesh = false;
+        let mut relays: Vec<NodeName> = Vec::new();
+        for (_, _, need) in self.members(&joined) {
+            for path in &need.paths {
+                let reaches_only_some = (1..others).contains(&path.next_nodes.len());
+                is_mesh |= reaches_only_some && need.is_traced();
+                relays.extend(path.relays.iter().cloned());
             }
-            self.networks.push(joined);
         }
+        joined.is_mesh = is_mesh;
+
+        for (name, index) in &joined.members {
+            if relays.contains(name)
+                && let Some(node) = self.nodes.get_mut(name)
+                && let Some(need) = node.needs.get_mut(*index)
+            {
+                let reporter = reporters.iter().find(|reporter| reporter.name() == name);
+                let forwards = reporter.and_then(|reporter| reporter.routes()?.forwards);
+                need.forwards |= forwards != Some(false);
+            }
+        }
+        self.networks.push(joined);
+    }
+
+    /// Returns the members of a network, each with the index of its need for that network.
+    fn need_indices(&self, network: &PeerNetwork) -> Vec<(NodeName, usize)> {
+        let mut indices = Vec::new();
+        for (name, address) in &network.members {
+            let Some(node) = self.nodes.get(name) else {
+                continue;
+            };
+            let index = node
+                .needs
+                .iter()
+                .position(|need| need.purpose == network.purpose && need.address == *address);
+            if let Some(index) = index {
+                indices.push((name.clone(), index));
+            }
+        }
+        indices
     }
 
     pub(super) fn members<'a>(
@@ -530,30 +576,33 @@ fn trace_interfaces(node: &FreshNode<'_>) -> Vec<(IfaceName, Stack)> {
 
 /// Returns the node's cards. A veth counts only if a path uses it.
 fn ports(view: &NodeView<'_>, needs: &[Need]) -> BTreeMap<IfaceName, GraphPort> {
-    let is_used = |name: &IfaceName| {
+    let mut used = Vec::new();
+    let mut spare = Vec::new();
+    for link in view.links {
+        if used.len() + spare.len() == MAX_CARDS {
+            break;
+        }
+        if !is_port(link) || is_guest_interface(link.name.as_str()) {
+            continue;
+        }
+
         let mut paths = needs.iter().flat_map(|need| &need.paths);
-        paths.any(|path| path.stack.has_port(name))
-    };
-    let links = view
-        .links
-        .iter()
-        .filter(|it| !is_guest_interface(it.name.as_str()));
-    let cards = links.filter(|link| {
-        is_port(link)
-            && (!is_veth(link)
-                || is_used(&link.name)
-                || view.addresses().any(|(home, _)| home.name == link.name))
-    });
-    let port = |link: &facts::link::Link| {
-        let (state, far_end) = (port_state(view, link), FarEnd::Unknown);
-        (link.name.clone(), GraphPort { state, far_end })
-    };
-    let (used, spare): (Vec<_>, Vec<_>) = cards.take(MAX_CARDS).partition(|it| is_used(&it.name));
-    used.into_iter()
-        .chain(spare)
-        .take(MAX_PORTS)
-        .map(port)
-        .collect()
+        if paths.any(|path| path.stack.has_port(&link.name)) {
+            used.push(link);
+        } else if !is_veth(link) || view.addresses().any(|(home, _)| home.name == link.name) {
+            spare.push(link);
+        }
+    }
+
+    let mut ports = BTreeMap::new();
+    for link in used.into_iter().chain(spare).take(MAX_PORTS) {
+        let port = GraphPort {
+            state: port_state(view, link),
+            far_end: FarEnd::Unknown,
+        };
+        ports.insert(link.name.clone(), port);
+    }
+    ports
 }
 
 /// The facts of one node that a graph was built from.
@@ -583,16 +632,23 @@ impl NodeInputs {
         families: &[Family],
         is_alike: impl Fn(&Fact, &Fact) -> bool,
     ) -> bool {
-        let all = INPUTS.into_iter().zip(&self.facts);
-        let mut compared = all.filter(|(family, _)| families.contains(family));
-        self.name == node.name
-            && self.state == (node.seen.hearing, node.is_speaking(now))
-            && compared.all(
-                |(family, then)| match (then.as_ref(), input(node, family, now)) {
-                    (Some(one), Some(other)) => Arc::ptr_eq(one, other) || is_alike(one, other),
-                    (one, other) => one.is_none() && other.is_none(),
-                },
-            )
+        if self.name != node.name || self.state != (node.seen.hearing, node.is_speaking(now)) {
+            return false;
+        }
+
+        for (family, old) in INPUTS.into_iter().zip(&self.facts) {
+            if !families.contains(&family) {
+                continue;
+            }
+            let is_same = match (old.as_ref(), input(node, family, now)) {
+                (Some(old), Some(new)) => Arc::ptr_eq(old, new) || is_alike(old, new),
+                (old, new) => old.is_none() && new.is_none(),
+            };
+            if !is_same {
+                return false;
+            }
+        }
+        true
     }
 }
 
@@ -613,6 +669,7 @@ fn have_same_structure(one: &Fact, other: &Fact) -> bool {
         let pair = one.known().zip(other.known());
         pair.is_some_and(|(one, other)| is_same(one, other))
     }
+
     match (one, other) {
         (Fact::Ha(one), Fact::Ha(other)) => both(one, other, |a, b| {
             a.config == b.config && a.nodes().eq(b.nodes())
@@ -655,27 +712,32 @@ impl CachedGraph {
         let nodes = nodes.filter(|node| node.seen.hearing != ConnectionState::Revoked);
         let reporters = Vec::from_iter(nodes.map(|node| Reporter::new(cluster, node, now)));
         let views = Vec::from_iter(reporters.iter().map(|node| (*node, node.view())));
-        let guests = match earlier.filter(|it| it.has_same_guests(cluster, now)) {
+
+        let guests = match earlier.filter(|earlier| earlier.has_same_guests(cluster, now)) {
             Some(earlier) => Arc::clone(&earlier.directory.guests),
             None => Arc::new(GuestIndex::new(&reporters)),
         };
         let directory = Directory::new(&views, guests);
-        let earlier = earlier.filter(|it| *it.directory == directory);
+        let earlier = earlier.filter(|earlier| *earlier.directory == directory);
+
         let mut traces = BTreeMap::new();
         for (node, view) in &views {
             let mut ceph = vec![Purpose::CephPublic, Purpose::CephCluster];
             ceph.retain(|purpose| uses(&views, node, purpose));
-            let kept = earlier.and_then(|it| it.trace_of(node.node, now));
-            let trace = match kept.filter(|it| it.ceph == ceph) {
+            let kept = earlier.and_then(|earlier| earlier.trace_of(node.node, now));
+            let trace = match kept.filter(|trace| trace.ceph == ceph) {
                 Some(trace) => Arc::clone(trace),
                 None => Arc::new(NodeTrace::new(node, view.as_ref(), &directory, ceph)),
             };
             traces.insert(node.name().clone(), trace);
         }
+
         let graph = Graph::assemble(&views, &reporters, &directory, &traces);
         let nodes = cluster.nodes.values();
         Self {
-            inputs: nodes.map(|it| Arc::new(NodeInputs::of(it, now))).collect(),
+            inputs: nodes
+                .map(|node| Arc::new(NodeInputs::of(node, now)))
+                .collect(),
             directory: Arc::new(directory),
             traces: Arc::new(traces),
             graph: Arc::new(graph),
@@ -709,7 +771,7 @@ impl CachedGraph {
 
     /// Returns the node's inputs, unless its facts have changed since in a way that matters.
     fn inputs_of(&self, node: &Node, now: Now) -> Option<&Arc<NodeInputs>> {
-        let then = self.inputs.iter().find(|it| it.name == node.name)?;
+        let then = self.inputs.iter().find(|inputs| inputs.name == node.name)?;
         let is_same = then.matches(node, now, &INPUTS, have_same_structure);
         is_same.then_some(then)
     }
@@ -745,10 +807,13 @@ impl Derived for CachedGraph {
         if Arc::ptr_eq(&before.all_facts, &node.seen.facts) {
             return Some(self);
         }
-        let new = Arc::new(NodeInputs::of(node, now));
-        let replace = |it| Arc::clone(if Arc::ptr_eq(it, before) { &new } else { it });
+
+        let mut inputs = self.inputs.clone();
+        if let Some(own) = inputs.iter_mut().find(|own| Arc::ptr_eq(own, before)) {
+            *own = Arc::new(NodeInputs::of(node, now));
+        }
         Some(Arc::new(Self {
-            inputs: self.inputs.iter().map(replace).collect(),
+            inputs,
             directory: Arc::clone(&self.directory),
             traces: Arc::clone(&self.traces),
             graph: Arc::clone(&self.graph),

@@ -126,7 +126,7 @@ impl Path {
     pub fn neighbour<'a>(&self, routes: &'a Routes) -> Option<&'a NeighbourEntry> {
         let address = self.gateway.or(self.destination)?;
         let mut entries = routes.neighbours.iter();
-        entries.find(|it| it.address == address && Some(&it.interface) == self.stack.top())
+        entries.find(|entry| entry.address == address && Some(&entry.interface) == self.stack.top())
     }
 }
 

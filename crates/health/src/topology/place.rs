@@ -10,7 +10,7 @@
 use core::net::IpAddr;
 
 use super::directory::cards;
-use super::{CollectorMachine, GraphNode, Need, Path, ServicePlace, SharedService, Site, Stack};
+use super::{CollectorMachine, Graph, GraphNode, Need, Path, ServicePlace, SharedService, Site};
 use crate::cluster::witness::{nodelist, running_conf};
 use crate::cluster::{Cluster, FreshNode, Now};
 use crate::purpose::Purpose;
@@ -29,10 +29,11 @@ pub fn place(
     if let Some(place @ (ServicePlace::External | ServicePlace::Node(_))) = site.place_of(service) {
         return Some(place.clone());
     }
+
     // If several nodes appear to host it, the place is unknown: the guest is migrating, or was
     // cloned.
     match claims(cluster, now, site, service).as_slice() {
-        [one] => Some(ServicePlace::Node(one.clone())),
+        [node] => Some(ServicePlace::Node(node.clone())),
         [] if service == SharedService::Qdevice && site.place_of(service).is_none() => {
             is_qnetd_outside(cluster, now).then_some(ServicePlace::External)
         }
@@ -45,21 +46,31 @@ pub fn claims(cluster: &Cluster, now: Now, site: &Site, service: SharedService) 
     match (site.place_of(service), service) {
         (Some(ServicePlace::External), _) => Vec::new(),
         (Some(ServicePlace::Node(node)), _) => vec![node.clone()],
-        (Some(ServicePlace::Guest(id)), _) => {
-            let runs_it = |fresh: &FreshNode<'_>| {
-                let mut guests = fresh.guests().into_iter().flat_map(|guests| &guests.here);
-                guests.any(|guest| guest.id == *id)
-            };
-            those(cluster, now, runs_it)
-        }
+        (Some(ServicePlace::Guest(id)), _) => nodes_where(cluster, now, |node| {
+            guests_on(node).iter().any(|guest| guest.id == *id)
+        }),
         (None, SharedService::Qdevice) => hosts_of_qnetd(cluster, now),
         (None, SharedService::Collector) => hosts_of(cluster, now, &site.machine),
     }
 }
 
-fn those(cluster: &Cluster, now: Now, is_one: impl Fn(&FreshNode<'_>) -> bool) -> Vec<NodeName> {
-    let those = cluster.fresh(now).filter(is_one);
-    those.map(|fresh| fresh.name().clone()).collect()
+fn nodes_where(
+    cluster: &Cluster,
+    now: Now,
+    predicate: impl Fn(&FreshNode<'_>) -> bool,
+) -> Vec<NodeName> {
+    let nodes = cluster.fresh(now).filter(predicate);
+    nodes.map(|node| node.name().clone()).collect()
+}
+
+fn guests_on<'a>(node: &'a FreshNode<'_>) -> &'a [Guest] {
+    node.guests().map_or(&[], |guests| guests.here.as_slice())
+}
+
+fn running_guests_on<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a Guest> {
+    guests_on(node)
+        .iter()
+        .filter(|guest| guest.running != Some(false))
 }
 
 /// Returns the nodes that are the collector's `machine` or run it as a guest.
@@ -67,14 +78,13 @@ fn hosts_of(cluster: &Cluster, now: Now, machine: &CollectorMachine) -> Vec<Node
     if *machine == CollectorMachine::default() {
         return Vec::new();
     }
-    let is_it = |fresh: &FreshNode<'_>| {
-        let boot_id = fresh.power().and_then(|power| power.boot_id.as_ref());
+
+    nodes_where(cluster, now, |node| {
+        let boot_id = node.power().and_then(|power| power.boot_id.as_ref());
         let is_itself = boot_id.is_some() && boot_id == machine.boot_id.as_ref();
-        let guests = fresh.guests().into_iter().flat_map(|guests| &guests.here);
-        let mut cards = guests.flat_map(Guest::hardware_addresses);
+        let mut cards = guests_on(node).iter().flat_map(Guest::hardware_addresses);
         is_itself || cards.any(|card| machine.hardware_addresses.contains(card))
-    };
-    those(cluster, now, is_it)
+    })
 }
 
 /// Returns the nodes whose address, name or guest matches the qnetd host in corosync.conf.
@@ -86,38 +96,39 @@ fn hosts_of_qnetd(cluster: &Cluster, now: Now) -> Vec<NodeName> {
         return Vec::new();
     };
     let address: Option<IpAddr> = host.parse().ok();
+
     let graph = cluster.graph(now);
-    let needs = graph
+    let (routed, direct): (Vec<&Path>, Vec<&Path>) = graph
         .current()
-        .filter_map(|(_, it)| it.need(&Purpose::Qdevice));
-    let paths = needs.flat_map(|need| &need.paths);
-    let (routed, direct): (Vec<_>, Vec<_>) = paths.partition(|it| it.gateway.is_some());
-    let hosts = Vec::from_iter(
-        direct
-            .iter()
-            .flat_map(|path| &path.hosts)
-            .map(|host| &host.node),
-    );
-    let has_it = |fresh: &FreshNode<'_>| {
-        let links = fresh.links().into_iter().flatten();
-        let mut own = links.flat_map(|link| link.addresses.iter().flatten());
-        let is_own = own.any(|one| Some(one.address) == address);
-        let is_in_guest = fresh.guests().is_some_and(|it| it.with_qnetd.is_some());
-        // No node sees the hardware address behind a router, but a guest's file can have its address.
-        let guests = fresh.guests().into_iter().flat_map(|it| &it.here);
-        let running = guests.filter(|it| it.running != Some(false));
-        let mut addresses = running
-            .flat_map(cards)
-            .flat_map(|(card, _)| &card.addresses);
-        let is_behind_router = direct.is_empty()
-            && addresses.any(|it| routed.iter().any(|path| path.destination == Some(*it)));
-        is_own
-            || is_in_guest
-            || is_behind_router
-            || hosts.contains(&fresh.name())
-            || fresh.name().as_str() == host.as_str()
-    };
-    those(cluster, now, has_it)
+        .filter_map(|(_, node)| node.need(&Purpose::Qdevice))
+        .flat_map(|need| &need.paths)
+        .partition(|path| path.gateway.is_some());
+
+    nodes_where(cluster, now, |node| {
+        let mut traced_hosts = direct.iter().flat_map(|path| &path.hosts);
+        node.name().as_str() == host.as_str()
+            || address.is_some_and(|address| has_address(node, address))
+            || node
+                .guests()
+                .is_some_and(|guests| guests.with_qnetd.is_some())
+            || traced_hosts.any(|traced| traced.node == *node.name())
+            || (direct.is_empty() && has_guest_at_destination(node, &routed))
+    })
+}
+
+fn has_address(node: &FreshNode<'_>, address: IpAddr) -> bool {
+    let links = node.links().into_iter().flatten();
+    links
+        .flat_map(|link| link.addresses.iter().flatten())
+        .any(|own| own.address == address)
+}
+
+/// No node sees the hardware address behind a router, but a guest's file can have its address.
+fn has_guest_at_destination(node: &FreshNode<'_>, paths: &[&Path]) -> bool {
+    running_guests_on(node)
+        .flat_map(cards)
+        .flat_map(|(card, _)| &card.addresses)
+        .any(|address| paths.iter().any(|path| path.destination == Some(*address)))
 }
 
 /// Returns whether every node sends to qnetd through a neighbour whose hardware address belongs to
@@ -125,70 +136,101 @@ fn hosts_of_qnetd(cluster: &Cluster, now: Now) -> Vec<NodeName> {
 fn is_qnetd_outside(cluster: &Cluster, now: Now) -> bool {
     let graph = cluster.graph(now);
     let nodes: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
-    let is_of_node = |mac: &HardwareAddress| {
-        let mut links = nodes
-            .iter()
-            .flat_map(|node| node.links().into_iter().flatten());
-        links.any(|link| link.mac.as_ref() == Some(mac))
-    };
-    let can_lead_to_guest = |path: &Path| {
-        let reports = nodes.iter().filter_map(|node| node.guests());
-        let guests = reports.flat_map(|it| &it.here);
-        let mut running = guests.filter(|it| it.running != Some(false));
-        graph.nodes.values().any(has_guests_behind_router)
-            || running.any(|guest| hints_at_qnetd(guest, path.destination))
-    };
-    let sees_it_outside = |name: NodeName| {
-        let node = graph
-            .nodes
-            .get(&name)
-            .filter(|it| it.is_current && it.is_complete)?;
-        let routes = nodes.iter().find(|node| *node.name() == name)?.routes()?;
-        let leads_outside = |path: &&Path| {
-            let mac = path.neighbour(routes).and_then(|it| it.mac.as_ref());
-            mac.is_some_and(|mac| !is_of_node(mac))
-                && path.hosts.is_empty()
-                && (path.gateway.is_none() || !can_lead_to_guest(path))
-        };
-        let paths = node.need(&Purpose::Qdevice)?.paths.iter();
-        let active = Vec::from_iter(paths.filter(|it| !it.is_backup));
-        Some(!active.is_empty() && active.iter().all(leads_outside))
-    };
     let names = nodelist(&nodes).and_then(|(_, conf)| facts::corosync_conf::node_names(conf));
-    names.is_some_and(|names| {
-        names
-            .into_iter()
-            .all(|name| sees_it_outside(name) == Some(true))
-    })
+    let Some(names) = names else {
+        return false;
+    };
+
+    names
+        .into_iter()
+        .all(|name| sees_qnetd_outside(&graph, &nodes, &name) == Some(true))
+}
+
+/// Returns whether all of one node's active paths to qnetd leave the cluster. `None` if unknown.
+fn sees_qnetd_outside(graph: &Graph, nodes: &[FreshNode<'_>], name: &NodeName) -> Option<bool> {
+    let node = graph.nodes.get(name)?;
+    if !node.is_current || !node.is_complete {
+        return None;
+    }
+    let routes = nodes.iter().find(|node| node.name() == name)?.routes()?;
+    let paths = &node.need(&Purpose::Qdevice)?.paths;
+
+    for path in paths.iter().filter(|path| !path.is_backup) {
+        let mac = path.neighbour(routes)?.mac.as_ref()?;
+        if is_mac_of_node(nodes, mac) || !path.hosts.is_empty() {
+            return Some(false);
+        }
+        if path.gateway.is_some() && can_route_to_guest(graph, nodes, path.destination) {
+            return Some(false);
+        }
+    }
+    Some(paths.iter().any(|path| !path.is_backup))
+}
+
+fn is_mac_of_node(nodes: &[FreshNode<'_>], mac: &HardwareAddress) -> bool {
+    nodes
+        .iter()
+        .flat_map(|node| node.links().into_iter().flatten())
+        .any(|link| link.mac.as_ref() == Some(mac))
+}
+
+/// Returns whether a router can lead the packets for qnetd back to a guest of the cluster.
+fn can_route_to_guest(graph: &Graph, nodes: &[FreshNode<'_>], qnetd: Option<IpAddr>) -> bool {
+    graph.nodes.values().any(has_guests_behind_router)
+        || nodes
+            .iter()
+            .any(|node| running_guests_on(node).any(|guest| hints_at_qnetd(guest, qnetd)))
 }
 
 /// Returns whether a running guest is in a network that the node itself is not in, such as another
 /// VLAN. A VM's address is unknown, so any routed address can be that guest's.
 fn has_guests_behind_router(node: &GraphNode) -> bool {
-    let is_of_guests = |need: &&Need| matches!(need.purpose, Purpose::Guests { .. });
-    let is_own = |stack: &Stack| {
-        let own = node.needs.iter().filter(|it| !is_of_guests(it));
-        let mut own = own.flat_map(Need::stacks);
-        own.any(|it| it.vlans == stack.vlans && it.shares_a_port_with(stack))
-    };
-    let mut networks = node.needs.iter().filter(is_of_guests);
-    networks.any(|need| !need.guests.is_empty() && !need.stacks().all(is_own))
+    let (of_guests, of_node): (Vec<&Need>, Vec<&Need>) = node
+        .needs
+        .iter()
+        .partition(|need| matches!(need.purpose, Purpose::Guests { .. }));
+
+    for need in of_guests.iter().filter(|need| !need.guests.is_empty()) {
+        for stack in need.stacks() {
+            let mut own_stacks = of_node.iter().flat_map(|need| need.stacks());
+            if !own_stacks.any(|own| own.vlans == stack.vlans && own.shares_a_port_with(stack)) {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 /// Returns whether a guest is named after qnetd, or has an address next to qnetd's. The latter shows
 /// that qnetd's subnet reaches the guests' bridges, even without a VLAN of its own.
 fn hints_at_qnetd(guest: &Guest, qnetd: Option<IpAddr>) -> bool {
-    let name = guest.config.as_ref().and_then(|it| it.name.as_deref());
+    let name = guest
+        .config
+        .as_ref()
+        .and_then(|config| config.name.as_deref());
     let name = name.unwrap_or_default().to_ascii_lowercase();
-    let is_near = |address: &IpAddr| match (*address, qnetd) {
-        (IpAddr::V4(one), Some(IpAddr::V4(other))) => one.to_bits() >> 8 == other.to_bits() >> 8,
-        (IpAddr::V6(one), Some(IpAddr::V6(other))) => one.to_bits() >> 64 == other.to_bits() >> 64,
-        _ => false,
-    };
-    ["qnet", "qdev", "quorum"]
+    if ["qnet", "qdev", "quorum"]
         .iter()
-        .any(|it| name.contains(*it))
-        || cards(guest).any(|(card, _)| card.addresses.iter().any(is_near))
+        .any(|word| name.contains(*word))
+    {
+        return true;
+    }
+
+    let Some(qnetd) = qnetd else {
+        return false;
+    };
+    cards(guest)
+        .flat_map(|(card, _)| &card.addresses)
+        .any(|address| are_in_one_subnet(*address, qnetd))
+}
+
+/// Assumes the usual prefix lengths, /24 and /64.
+fn are_in_one_subnet(a: IpAddr, b: IpAddr) -> bool {
+    match (a, b) {
+        (IpAddr::V4(a), IpAddr::V4(b)) => a.to_bits() >> 8 == b.to_bits() >> 8,
+        (IpAddr::V6(a), IpAddr::V6(b)) => a.to_bits() >> 64 == b.to_bits() >> 64,
+        _ => false,
+    }
 }
 
 #[cfg(test)]

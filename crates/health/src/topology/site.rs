@@ -111,8 +111,9 @@ impl Site {
         node: &NodeName,
         iface: &IfaceName,
     ) -> impl Iterator<Item = &DeclaredSwitch> {
-        let fits = |switch: &&DeclaredSwitch| switch.ports.iter().any(|it| it.fits(node, iface));
-        self.switches.iter().filter(fits)
+        self.switches
+            .iter()
+            .filter(|switch| switch.ports.iter().any(|pattern| pattern.fits(node, iface)))
     }
 
     /// Returns the declared place of a service, if any.

@@ -197,28 +197,10 @@ impl Stack {
         let Some(link) = view.link(bridge.as_str()) else {
             return Self::defective(Defect::Missing(bridge.clone()));
         };
+
         let mut search = Search::new(view);
-        let is_unaware =
-            link.kind.as_deref() == Some("bridge") && link.vlan_filtering != Some(true);
-        // Proxmox VE creates this bridge when the first guest with the tag starts.
-        let on_demand = tag.filter(|_| is_unaware);
-        let on_demand = on_demand.and_then(|tag| view.link(&format!("{bridge}v{tag}")));
-        match (on_demand, tag) {
-            (Some(on_demand), _) if view.members(&on_demand.name).next().is_some() => {
-                search.descend(on_demand, None);
-            }
-            (_, Some(tag)) if is_unaware => {
-                search.stack.vlans.push(tag);
-                search.descend(link, None);
-                // Proxmox VE needs an uplink, and adds a VLAN interface such as `nic0.30` to each.
-                let uplinks = search.uplinks(link);
-                let is_too_long =
-                    |it: &&Link| IfaceName::new(format!("{}.{tag}", it.name)).is_err();
-                if uplinks.is_empty() || uplinks.iter().any(is_too_long) {
-                    let (interface, vlan) = (bridge.clone(), tag);
-                    search.fail(Defect::VlanNotCarried { interface, vlan });
-                }
-            }
+        match tag {
+            Some(tag) if is_vlan_unaware_bridge(link) => search.descend_unaware_bridge(link, tag),
             _ => {
                 search.stack.vlans.extend(tag);
                 search.descend(link, tag);
@@ -229,8 +211,9 @@ impl Stack {
 
     /// The interface at which the stack begins.
     pub fn top(&self) -> Option<&IfaceName> {
-        let port = || self.ports.first().map(|port| &port.name);
-        self.through.first().or_else(port)
+        self.through
+            .first()
+            .or_else(|| self.ports.first().map(|port| &port.name))
     }
 
     /// The only port, or else the bond or bridge that combines the ports.
@@ -268,6 +251,13 @@ impl Stack {
                 .ports
                 .iter()
                 .all(|port| port.state == PathState::Down || lost.contains(&port.name))
+    }
+
+    /// The ports that are not known to be down.
+    pub(super) fn usable_ports(&self) -> impl Iterator<Item = &StackPort> {
+        self.ports
+            .iter()
+            .filter(|port| port.state != PathState::Down)
     }
 
     pub fn shares_a_port_with(&self, other: &Self) -> bool {
@@ -326,7 +316,7 @@ impl Stack {
 /// a node that is itself a container.
 pub fn is_port(link: &Link) -> bool {
     let link_type = link.link_type.as_deref();
-    let is_ether = link_type.is_none_or(|is| is == "ether" || is == "infiniband");
+    let is_ether = link_type.is_none_or(|name| name == "ether" || name == "infiniband");
     let is_card = match link.kind.as_deref() {
         None | Some("ipoib" | "dsa") => true,
         Some("veth") => link.link.is_none(),
@@ -347,6 +337,10 @@ pub fn is_uplink(link: &Link) -> bool {
 
 pub(super) fn is_loopback(link: &Link) -> bool {
     link.name.as_str() == "lo" || link.kind.as_deref() == Some("dummy")
+}
+
+pub(super) fn is_vlan_unaware_bridge(link: &Link) -> bool {
+    link.kind.as_deref() == Some("bridge") && link.vlan_filtering != Some(true)
 }
 
 pub(super) fn is_veth(link: &Link) -> bool {
@@ -388,6 +382,7 @@ impl<'v, 'a> Search<'v, 'a> {
             (None, _) if self.stack.ports.len() > 1 => PortGrouping::Several,
             (None, _) => PortGrouping::Single,
         };
+
         if self.stack.ports.len() > MAX_PORTS {
             self.stack.ports.clear();
         }
@@ -399,9 +394,10 @@ impl<'v, 'a> Search<'v, 'a> {
         self.stack.defect.get_or_insert(defect);
     }
 
-    fn measure(&mut self, link: &Link) {
-        let is_smaller = |mtu: &u32| self.stack.mtu_bytes().is_none_or(|least| *mtu < least);
-        if let Some(mtu) = link.mtu_bytes.filter(is_smaller) {
+    fn record_mtu(&mut self, link: &Link) {
+        if let Some(mtu) = link.mtu_bytes
+            && self.stack.mtu_bytes().is_none_or(|least| mtu < least)
+        {
             self.stack.narrowest = Some((link.name.clone(), mtu));
         }
 
@@ -415,7 +411,8 @@ impl<'v, 'a> Search<'v, 'a> {
         if self.stack.ports.len() > MAX_PORTS {
             return;
         }
-        self.measure(link);
+
+        self.record_mtu(link);
         self.stack.ports.push(StackPort {
             name: link.name.clone(),
             state: port_state(self.view, link),
@@ -433,14 +430,17 @@ impl<'v, 'a> Search<'v, 'a> {
         if is_port(link) {
             return self.add_port(link, false);
         }
+
         self.stack.through.push(link.name.clone());
         if let Some((bridge, port)) = self.ovs_port(&link.name) {
             return self.descend_ovs(link, bridge, port, tag);
         }
-        self.measure(link);
+
+        self.record_mtu(link);
         if link.admin_up == Some(false) && self.fork.is_none() {
             self.fail(Defect::Disabled(link.name.clone()));
         }
+
         let lower = link.link.as_ref();
         let lower = lower.and_then(|name| self.view.link(name.as_str()));
         match (link.kind.as_deref(), lower) {
@@ -467,25 +467,26 @@ impl<'v, 'a> Search<'v, 'a> {
 
     /// Returns the VLAN table of a port of a VLAN-aware bridge, or of the bridge itself.
     fn vlans_of(&self, bridge: &Link, port: &IfaceName) -> Option<&'a [VlanRange]> {
-        let mut bridges = self.view.bridges.iter();
-        let table = bridges.find(|it| it.name.as_ref() == Some(&bridge.name))?;
-        let vlans = if *port == bridge.name {
-            &table.vlans
-        } else {
-            &table
-                .ports
-                .iter()
-                .take(MAX_MEMBERS)
-                .find(|it| it.name == *port)?
-                .vlans
-        };
-        let is_aware = bridge.vlan_filtering.or(table.vlan_filtering) == Some(true);
-        vlans.as_deref().filter(|_| is_aware)
+        let mut tables = self.view.bridges.iter();
+        let table = tables.find(|table| table.name.as_ref() == Some(&bridge.name))?;
+        if bridge.vlan_filtering.or(table.vlan_filtering) != Some(true) {
+            return None;
+        }
+
+        if *port == bridge.name {
+            return table.vlans.as_deref();
+        }
+        let mut members = table.ports.iter().take(MAX_MEMBERS);
+        members
+            .find(|member| member.name == *port)?
+            .vlans
+            .as_deref()
     }
 
     /// A VLAN interface on a bridge works only if the bridge itself is a member of the VLAN.
     fn require_own_vlan(&mut self, lower: &Link, vlan: Option<VlanId>) {
-        if let Some((own, vlan)) = self.vlans_of(lower, &lower.name).zip(vlan)
+        if let Some(vlan) = vlan
+            && let Some(own) = self.vlans_of(lower, &lower.name)
             && range_with(own, vlan).is_none()
         {
             let interface = lower.name.clone();
@@ -496,6 +497,7 @@ impl<'v, 'a> Search<'v, 'a> {
     fn uplinks(&self, bridge: &Link) -> Vec<&'a Link> {
         let mut uplinks: Vec<&Link> = self.view.members(&bridge.name).take(MAX_MEMBERS).collect();
         uplinks.retain(|port| !matches!(port.kind.as_deref(), Some("tun" | "dummy")));
+
         // Beside a real uplink, a veth leads to a container or to a bridge further up.
         if uplinks.iter().any(|port| !is_veth(port)) {
             uplinks.retain(|port| !is_veth(port));
@@ -503,45 +505,59 @@ impl<'v, 'a> Search<'v, 'a> {
         uplinks
     }
 
-    fn descend_bridge(&mut self, bridge: &'a Link, tag: Option<VlanId>) {
+    /// Follows a guest's tagged frames into a bridge that is not VLAN-aware.
+    fn descend_unaware_bridge(&mut self, bridge: &'a Link, vlan: VlanId) {
+        // Proxmox VE creates this bridge when the first guest with the tag starts.
+        let on_demand = self.view.link(&format!("{}v{vlan}", bridge.name));
+        if let Some(on_demand) = on_demand
+            && self.view.members(&on_demand.name).next().is_some()
+        {
+            return self.descend(on_demand, None);
+        }
+
+        self.stack.vlans.push(vlan);
+        self.descend(bridge, None);
+
+        // Proxmox VE needs an uplink, and adds a VLAN interface such as `nic0.30` to each.
+        let uplinks = self.uplinks(bridge);
+        let has_too_long_name = uplinks
+            .iter()
+            .any(|uplink| IfaceName::new(format!("{}.{vlan}", uplink.name)).is_err());
+        if uplinks.is_empty() || has_too_long_name {
+            let interface = bridge.name.clone();
+            self.fail(Defect::VlanNotCarried { interface, vlan });
+        }
+    }
+
+    fn descend_bridge(&mut self, bridge: &'a Link, mut tag: Option<VlanId>) {
         let mut uplinks = self.uplinks(bridge);
-        let Some(first) = uplinks.first().copied() else {
-            let configured = self.view.configured(&bridge.name);
-            let configured = configured.and_then(|it| it.bridge.as_ref());
-            let is_absent = |port: &String| {
-                let mut members = self.view.members(&bridge.name);
-                members.all(|it| it.name.as_str() != port)
-            };
-            match configured.is_some_and(|it| it.ports.iter().any(is_absent)) {
-                true => self.fail(Defect::NoUplink(bridge.name.clone())),
-                false => self.stack.is_internal = true,
+        if uplinks.is_empty() {
+            if self.lacks_configured_port(&bridge.name) {
+                self.fail(Defect::NoUplink(bridge.name.clone()));
+            } else {
+                self.stack.is_internal = true;
             }
             return;
-        };
+        }
         if uplinks.len() > MAX_PORTS {
             return;
         }
-        let mut tag = tag;
+
         if tag.is_none() {
             tag = self.own_native_vlan(bridge, &uplinks);
             self.stack.vlans.extend(tag);
         }
         if let Some(vlan) = tag {
-            let defect_of = |port: &'a Link| self.vlan_defect(bridge, port, vlan);
-            if uplinks.iter().all(|port| defect_of(port).is_some()) {
-                self.stack.defect = self.stack.defect.clone().or(defect_of(first));
-            } else {
-                uplinks.retain(|port| defect_of(port).is_none());
-            }
-            let is_untagged = |port: &&Link| {
-                let vlans = self.vlans_of(bridge, &port.name);
-                vlans.is_some_and(|all| range_with(all, vlan).is_some_and(|it| it.untagged))
-            };
-            if uplinks.iter().all(is_untagged) {
-                self.stack.vlans.retain(|it| *it != vlan);
+            self.keep_uplinks_with_vlan(bridge, &mut uplinks, vlan);
+            if uplinks
+                .iter()
+                .all(|port| self.is_untagged(bridge, port, vlan))
+            {
+                self.stack.vlans.retain(|other| *other != vlan);
                 tag = None;
             }
         }
+
         if uplinks.len() > 1 {
             self.fork = Some(fork(bridge.stp));
         }
@@ -550,45 +566,77 @@ impl<'v, 'a> Search<'v, 'a> {
         }
     }
 
+    /// Whether the files give the bridge a port that it does not have.
+    fn lacks_configured_port(&self, bridge: &IfaceName) -> bool {
+        let configured = self.view.configured(bridge);
+        let Some(settings) = configured.and_then(|interface| interface.bridge.as_ref()) else {
+            return false;
+        };
+
+        settings.ports.iter().any(|port: &String| {
+            let mut members = self.view.members(bridge);
+            members.all(|member| member.name.as_str() != port)
+        })
+    }
+
+    /// Drops the uplinks that do not pass the VLAN. If none passes it, all stay and the stack fails.
+    fn keep_uplinks_with_vlan(&mut self, bridge: &Link, uplinks: &mut Vec<&'a Link>, vlan: VlanId) {
+        if uplinks
+            .iter()
+            .any(|port| self.vlan_defect(bridge, port, vlan).is_none())
+        {
+            uplinks.retain(|port| self.vlan_defect(bridge, port, vlan).is_none());
+        } else if let Some(first) = uplinks.first().copied()
+            && let Some(defect) = self.vlan_defect(bridge, first, vlan)
+        {
+            self.fail(defect);
+        }
+    }
+
+    fn is_untagged(&self, bridge: &Link, port: &Link, vlan: VlanId) -> bool {
+        self.vlans_of(bridge, &port.name)
+            .and_then(|ranges| range_with(ranges, vlan))
+            .is_some_and(|range| range.untagged)
+    }
+
     /// Returns the VLAN that the node's untagged frames enter on a VLAN-aware bridge. Those of a guest
     /// are not checked, because a card without a tag is often a trunk.
     fn own_native_vlan(&self, bridge: &Link, uplinks: &[&Link]) -> Option<VlanId> {
-        let is_known = |port: &&Link| self.vlans_of(bridge, &port.name).is_some();
         let own = self.vlans_of(bridge, &bridge.name)?;
         let native = own.iter().find(|range| range.pvid)?;
-        (self.is_from_node && uplinks.iter().all(is_known)).then_some(native.first)
+
+        let are_all_known = uplinks
+            .iter()
+            .all(|port| self.vlans_of(bridge, &port.name).is_some());
+        (self.is_from_node && are_all_known).then_some(native.first)
     }
 
     fn vlan_defect(&self, bridge: &Link, uplink: &'a Link, vlan: VlanId) -> Option<Defect> {
-        let interface = uplink.name.clone();
-        let range = self
-            .vlans_of(bridge, &uplink.name)
-            .map(|all| range_with(all, vlan));
-        let is_tagged = range.flatten().is_none_or(|range| !range.untagged);
-        if let Some(other) = self
-            .view
-            .vlan_on(&uplink.name, vlan.get())
-            .filter(|_| is_tagged)
+        if let Some(other) = self.view.vlan_on(&uplink.name, vlan.get())
+            && !self.is_untagged(bridge, uplink, vlan)
         {
-            let by = other.name.clone();
             return Some(Defect::VlanTaken {
-                interface,
+                interface: uplink.name.clone(),
                 vlan,
-                by,
+                by: other.name.clone(),
             });
         }
-        range?
-            .is_none()
-            .then_some(Defect::VlanNotCarried { interface, vlan })
+
+        let carried = self.vlans_of(bridge, &uplink.name)?;
+        if range_with(carried, vlan).is_some() {
+            return None;
+        }
+        let interface = uplink.name.clone();
+        Some(Defect::VlanNotCarried { interface, vlan })
     }
 
     fn descend_bond(&mut self, link: &'a Link) {
         let bond = self.view.bonds.iter().find(|bond| bond.name == link.name);
         let details = link.bond.as_ref();
         let lacp = bond.and_then(|bond| bond.lacp.as_ref());
-        let mode = bond.and_then(|it| it.mode.as_ref());
+        let mode = bond.and_then(|bond| bond.mode.as_ref());
         let mode = mode.or_else(|| details?.mode.as_ref());
-        let rate = lacp.and_then(|it| it.rate.as_ref());
+        let rate = lacp.and_then(|lacp| lacp.rate.as_ref());
         let failover = match (mode, rate.or_else(|| details?.lacp_rate.as_ref())) {
             (Some(BondMode::Ieee8023ad), Some(LacpRate::Fast)) => Failover::LacpFast,
             (Some(BondMode::Ieee8023ad), _) => Failover::LacpSlow,
@@ -596,6 +644,7 @@ impl<'v, 'a> Search<'v, 'a> {
             (Some(BondMode::Broadcast), _) => Failover::Broadcast,
             _ => Failover::Blind,
         };
+
         let active = bond.and_then(|bond| bond.active_slave.as_ref());
         let active = active.filter(|_| failover == Failover::ActiveBackup);
         let ports: Vec<&Link> = self.view.members(&link.name).take(MAX_PORTS + 1).collect();
@@ -605,13 +654,15 @@ impl<'v, 'a> Search<'v, 'a> {
         for port in ports {
             self.add_port(port, active.is_some_and(|active| *active != port.name));
         }
+
         // Without details of the bond, its minimum number of ports is unknown.
         if bond.is_none() && details.is_none() {
             self.fork = Some(PortGrouping::Several);
             return;
         }
+
         let at_least = lacp
-            .and_then(|it| it.min_links)
+            .and_then(|lacp| lacp.min_links)
             .or_else(|| details?.min_links);
         let at_least = at_least.filter(|_| mode == Some(&BondMode::Ieee8023ad));
         let partner = bond.and_then(|bond| bond.partner_mac.as_ref());
@@ -627,31 +678,33 @@ impl<'v, 'a> Search<'v, 'a> {
 
     /// Continues in the underlay. The tunnel's frames have none of the tags from above it.
     fn descend_tunnel(&mut self, link: &Link) {
-        let configured = self.view.configured(&link.name);
-        let peers = configured
-            .into_iter()
-            .flat_map(|it| &it.tunnel_peers)
-            .take(MAX_TUNNEL_PEERS);
-        let peers = peers.filter(|peer| self.view.homes(**peer).next().is_none());
-        let hops = peers.flat_map(|peer| self.view.route_to(*peer, None).active);
-        let mut lower: Vec<&Link> = hops
-            .filter_map(|hop| self.view.link(hop.interface.as_str()))
-            .collect();
+        let mut lower: Vec<&'a Link> = Vec::new();
+        if let Some(tunnel) = self.view.configured(&link.name) {
+            for peer in tunnel.tunnel_peers.iter().take(MAX_TUNNEL_PEERS) {
+                if self.view.homes(*peer).next().is_some() {
+                    continue;
+                }
+                for hop in self.view.route_to(*peer, None).active {
+                    lower.extend(self.view.link(hop.interface.as_str()));
+                }
+            }
 
-        // EVPN finds the other ends itself, in the network of this one. A fabric's address is on a loopback.
-        if let Some(tunnel) = configured.filter(|tunnel| tunnel.tunnel_peers.is_empty())
-            && let Some(source) = tunnel.tunnel_source
-        {
-            self.stack.is_evpn = true;
-            lower.extend(self.view.homes(source).map(|(home, _)| home));
-            lower.retain(|home| !is_loopback(home));
+            // EVPN finds the other ends itself, in the network of this one. A fabric's address is on a loopback.
+            if tunnel.tunnel_peers.is_empty()
+                && let Some(source) = tunnel.tunnel_source
+            {
+                self.stack.is_evpn = true;
+                lower.extend(self.view.homes(source).map(|(home, _)| home));
+                lower.retain(|home| !is_loopback(home));
+            }
         }
-
         lower.sort_by_key(|link| &link.name);
         lower.dedup_by_key(|link| &link.name);
+
         self.stack.vlans.clear();
         self.stack.tunnel.get_or_insert_with(|| link.name.clone());
         self.is_from_node = true;
+
         if lower.len() > 1 {
             self.fork = Some(PortGrouping::Several);
         }
@@ -662,13 +715,34 @@ impl<'v, 'a> Search<'v, 'a> {
 
     /// Returns the Open vSwitch bridge and internal port with this name.
     fn ovs_port(&self, name: &IfaceName) -> Option<(&'a OvsBridge, &'a OvsPort)> {
-        let bridges = self.view.ovs?.bridges.iter();
-        let mut ports = bridges.flat_map(|it| it.ports.iter().map(move |port| (it, port)));
-        ports.find(|(_, port)| {
-            let mut kinds = port.interfaces.iter().map(|interface| &interface.kind);
-            port.name.as_deref() == Some(name.as_str())
-                && kinds.any(|kind| *kind == Some(OvsInterfaceKind::Internal))
-        })
+        for bridge in &self.view.ovs?.bridges {
+            for port in &bridge.ports {
+                let mut kinds = port.interfaces.iter().map(|interface| &interface.kind);
+                if port.name.as_deref() == Some(name.as_str())
+                    && kinds.any(|kind| *kind == Some(OvsInterfaceKind::Internal))
+                {
+                    return Some((bridge, port));
+                }
+            }
+        }
+        None
+    }
+
+    /// Returns the ports of an Open vSwitch bridge that lead out of the node, each with its cards.
+    fn ovs_uplinks(&self, bridge: &'a OvsBridge) -> Vec<(&'a OvsPort, Vec<&'a Link>)> {
+        let mut uplinks = Vec::new();
+        for port in &bridge.ports {
+            let cards: Vec<&'a Link> = port
+                .interfaces
+                .iter()
+                .filter_map(|interface| self.view.link(interface.name.as_deref()?))
+                .filter(|link| is_port(link) || link.kind.as_deref() == Some("bond"))
+                .collect();
+            if !cards.is_empty() {
+                uplinks.push((port, cards));
+            }
+        }
+        uplinks
     }
 
     fn descend_ovs(
@@ -680,45 +754,33 @@ impl<'v, 'a> Search<'v, 'a> {
     ) {
         // Guests do not pass through the bridge's own interface, which is often left down.
         if bridge.name.as_deref() != Some(top.name.as_str()) {
-            self.measure(top);
+            self.record_mtu(top);
             if top.admin_up == Some(false) {
                 self.fail(Defect::Disabled(top.name.clone()));
             }
         }
+
         let own_tag = own.tag.and_then(|tag| VlanId::new(tag.into()).ok());
         let own_tag = own_tag.filter(|_| tag.is_none());
         self.stack.vlans.extend(own_tag);
-        let cards = |port: &'a OvsPort| -> Vec<&'a Link> {
-            let links = port.interfaces.iter();
-            let links = links.filter_map(|it| self.view.link(it.name.as_deref()?));
-            let leads_out = |it: &&Link| is_port(it) || it.kind.as_deref() == Some("bond");
-            links.filter(leads_out).collect()
-        };
-        let uplinks = bridge.ports.iter().map(|port| (port, cards(port)));
-        let mut uplinks: Vec<_> = uplinks.filter(|(_, cards)| !cards.is_empty()).collect();
-        let Some((first, _)) = uplinks.first() else {
-            let mut interfaces = bridge.ports.iter().flat_map(|port| &port.interfaces);
-            self.stack.is_internal = interfaces.all(|it| {
-                use OvsInterfaceKind::{Internal, System, Tap};
-                matches!(it.kind, None | Some(Internal | System | Tap))
-            });
+
+        let mut uplinks = self.ovs_uplinks(bridge);
+        let Some(&(first, _)) = uplinks.first() else {
+            self.stack.is_internal = has_only_local_interfaces(bridge);
             return;
         };
+
         if let Some(vlan) = tag.or(own_tag) {
-            let is_native = |port: &OvsPort| port.tag == Some(vlan.get());
-            let carries = |port: &OvsPort| {
-                let is_listed = port.trunks.is_empty() || port.trunks.contains(&vlan.get());
-                is_native(port) || (!port.is_access && is_listed)
-            };
-            if uplinks.iter().any(|(port, _)| carries(port)) {
-                uplinks.retain(|(port, _)| carries(port));
+            if uplinks.iter().any(|(port, _)| ovs_carries(port, vlan)) {
+                uplinks.retain(|(port, _)| ovs_carries(port, vlan));
             } else if let Some(interface) = ovs_name(first) {
                 self.fail(Defect::VlanNotCarried { interface, vlan });
             }
-            if uplinks.iter().all(|(port, _)| is_native(port)) {
-                self.stack.vlans.retain(|it| *it != vlan);
+            if uplinks.iter().all(|(port, _)| port.tag == Some(vlan.get())) {
+                self.stack.vlans.retain(|other| *other != vlan);
             }
         }
+
         if uplinks.len() > 1 {
             self.fork = Some(fork(bridge.stp));
         }
@@ -735,7 +797,7 @@ impl<'v, 'a> Search<'v, 'a> {
         let bond = bonds
             .into_iter()
             .flatten()
-            .find(|it| it.name == name.as_str());
+            .find(|bond| bond.name == name.as_str());
         let status = bond.and_then(|bond| bond.lacp_status.as_ref());
         let has_partner = status == Some(&OvsLacpStatus::Negotiated);
         let mode = bond.and_then(|bond| bond.mode.as_ref());
@@ -745,11 +807,16 @@ impl<'v, 'a> Search<'v, 'a> {
             Some(OvsBondMode::ActiveBackup) => Failover::ActiveBackup,
             _ => Failover::Blind,
         };
+
         let active = bond.and_then(|bond| bond.active_member.as_deref());
         let active = active.filter(|_| failover == Failover::ActiveBackup);
         for card in cards {
-            self.add_port(card, active.is_some_and(|it| it != card.name.as_str()));
+            self.add_port(
+                card,
+                active.is_some_and(|active| active != card.name.as_str()),
+            );
         }
+
         self.stack.through.push(name.clone());
         self.bonds.push(BondRequirement {
             bond: name,
@@ -770,6 +837,19 @@ fn fork(runs_stp: bool) -> PortGrouping {
 
 fn range_with(ranges: &[VlanRange], vlan: VlanId) -> Option<&VlanRange> {
     ranges.iter().find(|range| range.contains(vlan))
+}
+
+/// Whether the bridge has no patch port or tunnel, which could lead out of the node.
+fn has_only_local_interfaces(bridge: &OvsBridge) -> bool {
+    use OvsInterfaceKind::{Internal, System, Tap};
+
+    let mut interfaces = bridge.ports.iter().flat_map(|port| &port.interfaces);
+    interfaces.all(|interface| matches!(interface.kind, None | Some(Internal | System | Tap)))
+}
+
+fn ovs_carries(port: &OvsPort, vlan: VlanId) -> bool {
+    let is_listed = port.trunks.is_empty() || port.trunks.contains(&vlan.get());
+    port.tag == Some(vlan.get()) || (!port.is_access && is_listed)
 }
 
 fn ovs_name(port: &OvsPort) -> Option<IfaceName> {

@@ -60,90 +60,113 @@ struct SwitchNames {
     system: Option<String>,
 }
 
+impl SwitchNames {
+    /// Returns the switch, unless only its LACP system is known.
+    fn certain_id(&self) -> Option<SwitchId> {
+        let chassis = self.chassis.as_ref().map(|(id, _)| id);
+        self.declared.as_ref().or(chassis).cloned().map(SwitchId)
+    }
+
+    fn basis(&self) -> SwitchBasis {
+        match (&self.declared, &self.chassis) {
+            (Some(_), _) => SwitchBasis::Declared,
+            (None, Some(_)) => SwitchBasis::Lldp,
+            (None, None) => SwitchBasis::Lacp,
+        }
+    }
+}
+
 pub(super) fn find(topology: &mut Topology, cluster: &Cluster, now: Now, site: &Site) {
     let mut neighbours: BTreeMap<PortId, SwitchNames> = BTreeMap::new();
     for fresh in cluster.fresh(now) {
         let name = fresh.name();
-        let node = topology.graph.nodes.get(name);
-        for (iface, port) in node.into_iter().flat_map(|node| &node.ports) {
+        let Some(node) = topology.graph.nodes.get(name) else {
+            continue;
+        };
+        for (iface, port) in &node.ports {
             let id = (name.clone(), iface.clone());
-            let declared = site.switch_of(name, iface).map(|it| it.name.clone());
+            let declared = site
+                .switch_of(name, iface)
+                .map(|switch| switch.name.clone());
             if declared.is_none() && matches!(port.far_end, FarEnd::Node(_)) {
                 topology.ports.insert(id, SwitchOf::None);
                 continue;
             }
-            let is_switch = matches!(port.far_end, FarEnd::Switch(_));
-            // A port that drops frames loses LLDP too, but it is still plugged into the same switch.
-            let is_silenced =
-                port.far_end == FarEnd::Unknown && topology.graph.tested.is_dropping(&id);
-            let past = fresh.node.past.ports.get(iface).filter(|_| is_silenced);
-            let last = past.and_then(|it| it.chassis.clone());
-            let last = last.map(|it| (it.id, it.name));
+
+            let chassis = match port.far_end {
+                FarEnd::Switch(_) => chassis(&fresh, iface),
+                // A port that drops frames loses LLDP too, but it is still plugged into the same switch.
+                FarEnd::Unknown if topology.graph.tested.is_dropping(&id) => {
+                    last_chassis(&fresh, iface)
+                }
+                _ => None,
+            };
             let names = SwitchNames {
                 declared,
-                chassis: chassis(&fresh, iface).filter(|_| is_switch).or(last),
+                chassis,
                 system: system(&fresh, iface),
             };
             neighbours.insert(id, names);
         }
     }
-    let labels = labels(&neighbours);
+
+    add_switches(topology, &neighbours);
+}
+
+fn add_switches(topology: &mut Topology, neighbours: &BTreeMap<PortId, SwitchNames>) {
+    let labels = labels(neighbours);
     let mut of_system: BTreeMap<&str, BTreeSet<SwitchId>> = BTreeMap::new();
-    for port in neighbours.values() {
-        if let (Some(system), Some(id)) = (&port.system, certain(port)) {
+    for names in neighbours.values() {
+        if let (Some(system), Some(id)) = (&names.system, names.certain_id()) {
             of_system.entry(system).or_default().insert(id);
         }
     }
-    for (id, port) in &neighbours {
-        let switch = match (certain(port), &port.system) {
-            (Some(switch), _) => SwitchOf::Known(switch),
+
+    for (port, names) in neighbours {
+        let switch = match (names.certain_id(), &names.system) {
+            (Some(id), _) => SwitchOf::Known(id),
             (None, Some(system)) => match of_system.get(system.as_str()) {
                 Some(switches) => SwitchOf::OneOf(switches.iter().cloned().collect()),
                 None => SwitchOf::System(SwitchId(system.clone())),
             },
             (None, None) => SwitchOf::Unknown,
         };
-        if let SwitchOf::Known(switch) | SwitchOf::System(switch) = &switch {
-            let basis = match (&port.declared, &port.chassis) {
-                (Some(_), _) => SwitchBasis::Declared,
-                (None, Some(_)) => SwitchBasis::Lldp,
-                (None, None) => SwitchBasis::Lacp,
-            };
-            let label = labels.get(&switch.0).unwrap_or(&switch.0);
+
+        if let SwitchOf::Known(id) | SwitchOf::System(id) = &switch {
             let entry = topology
                 .switches
-                .entry(switch.clone())
+                .entry(id.clone())
                 .or_insert_with(|| Switch {
-                    label: label.clone(),
-                    basis,
+                    label: labels.get(&id.0).unwrap_or(&id.0).clone(),
+                    basis: names.basis(),
                     ports: BTreeSet::new(),
                 });
-            entry.ports.insert(id.clone());
+            entry.ports.insert(port.clone());
         }
-        topology.ports.insert(id.clone(), switch);
+        topology.ports.insert(port.clone(), switch);
     }
-}
-
-fn certain(port: &SwitchNames) -> Option<SwitchId> {
-    let chassis = port.chassis.as_ref().map(|(id, _)| id);
-    port.declared.as_ref().or(chassis).cloned().map(SwitchId)
 }
 
 /// Maps each chassis to its LLDP name, unless another chassis has the same name.
 fn labels(neighbours: &BTreeMap<PortId, SwitchNames>) -> BTreeMap<String, String> {
-    let chassis = || neighbours.values().filter_map(|port| port.chassis.as_ref());
-    let mut named: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for (id, name) in chassis() {
-        if let Some(name) = name {
-            named.entry(name).or_default().insert(id);
+    let mut ids_by_name: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    for names in neighbours.values() {
+        if let Some((id, Some(name))) = &names.chassis {
+            ids_by_name.entry(name).or_default().insert(id);
         }
     }
-    let alone = |(id, name): &(String, Option<String>)| {
-        let name = name.clone()?;
-        let is_alone = named.get(name.as_str()).is_some_and(|ids| ids.len() == 1);
-        is_alone.then(|| (id.clone(), name))
-    };
-    chassis().filter_map(alone).collect()
+
+    let mut labels = BTreeMap::new();
+    for names in neighbours.values() {
+        if let Some((id, Some(name))) = &names.chassis
+            && ids_by_name
+                .get(name.as_str())
+                .is_some_and(|ids| ids.len() == 1)
+        {
+            labels.insert(id.clone(), name.clone());
+        }
+    }
+    labels
 }
 
 /// Returns the port's LLDP chassis, or the last one seen if the port has lost its carrier.
@@ -151,14 +174,18 @@ pub(super) fn chassis(
     fresh: &FreshNode<'_>,
     iface: &IfaceName,
 ) -> Option<(String, Option<String>)> {
-    let here = fresh.lldp().map_or(&[][..], Vec::as_slice);
-    let past = || {
-        let port = fresh.node.past.ports.get(iface)?;
-        let is_dark = port.lost_carrier_ms.is_some();
-        let chassis = port.chassis.clone().filter(|_| is_dark)?;
-        Some((chassis.id, chassis.name))
-    };
-    chassis_on(here, iface).or_else(past)
+    let neighbours = fresh.lldp().map_or(&[][..], Vec::as_slice);
+    if let Some(chassis) = chassis_on(neighbours, iface) {
+        return Some(chassis);
+    }
+
+    let has_lost_carrier = fresh.node.past.ports.get(iface)?.lost_carrier_ms.is_some();
+    last_chassis(fresh, iface).filter(|_| has_lost_carrier)
+}
+
+fn last_chassis(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<(String, Option<String>)> {
+    let chassis = fresh.node.past.ports.get(iface)?.chassis.clone()?;
+    Some((chassis.id, chassis.name))
 }
 
 /// Returns the port's LACP partner, or the last one seen.
@@ -169,6 +196,7 @@ fn system(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<String> {
         .flatten()
         .flat_map(|bond| &bond.slaves);
     let port = slaves.find(|port| port.name == *iface)?;
+
     let now = port.partner_mac.clone().filter(|mac| !mac.is_zero());
     let past = fresh.node.past.ports.get(iface);
     let mac = now.or_else(|| past.and_then(|port| port.lacp_partner.clone()));

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::directory::{Directory, HaGuest, PeerNetwork, cards, storages, trunk_vlans};
 use super::graph::Reporter;
-use super::stack::is_loopback;
+use super::stack::{is_loopback, is_vlan_unaware_bridge};
 use super::view::{NodeView, RouteChoice, covers};
 use super::{Basis, Defect, Host, Need, Path, Stack};
 use crate::purpose::Purpose;
@@ -33,74 +33,88 @@ pub(super) struct Tracer<'t, 'a> {
 
 impl Tracer<'_, '_> {
     pub(super) fn needs(&self) -> Vec<Need> {
-        let networks = self.directory.networks.iter();
-        let mut needs: Vec<Need> = networks.filter_map(|it| self.between_nodes(it)).collect();
+        let mut needs: Vec<Need> = Vec::new();
+        for network in &self.directory.networks {
+            needs.extend(self.between_nodes(network));
+        }
         for purpose in self.ceph {
-            let mut networks = self.directory.networks.iter();
-            let has_node = |it: &PeerNetwork| it.members.contains_key(self.node.name());
-            if !networks.any(|it| it.purpose == *purpose && it.is_confirmed && has_node(it)) {
+            if !self.is_in_confirmed_network(purpose) {
                 needs.push(self.any_address(purpose.clone()));
             }
         }
+
         if let Some(host) = &self.directory.qdevice {
             needs.push(self.to_server(Purpose::Qdevice, host.as_deref()));
         }
         if let Some(collector) = self.view.routes.and_then(|routes| routes.collector) {
             needs.push(Need::new(Purpose::Collector, self.paths_to(collector)));
         }
-        let gateways = self.gateways();
-        if !gateways.is_empty() {
-            needs.push(Need::new(Purpose::Gateway, gateways));
+        if let Some(paths) = self
+            .gateway_paths(true)
+            .or_else(|| self.gateway_paths(false))
+        {
+            needs.push(Need::new(Purpose::Gateway, paths));
         }
         self.add_storages(&mut needs);
-        let guests = self.guest_networks();
-        let zones = self.view.routes.into_iter().flat_map(|it| &it.zones);
-        needs.extend(
-            zones
-                .take(MAX_NEEDS)
-                .filter_map(|it| self.zone_exit(it, &guests)),
-        );
-        needs.extend(guests);
-        needs.sort_by(|one, other| one.purpose.cmp(&other.purpose));
+
+        let guest_networks = self.guest_networks();
+        let zones = self
+            .view
+            .routes
+            .into_iter()
+            .flat_map(|routes| &routes.zones);
+        for zone in zones.take(MAX_NEEDS) {
+            needs.extend(self.zone_exit(zone, &guest_networks));
+        }
+        needs.extend(guest_networks);
+
+        needs.sort_by(|a, b| a.purpose.cmp(&b.purpose));
         needs
     }
 
-    /// Returns the paths to the default gateway of IPv4, or else of IPv6. A gateway that the files
-    /// declare is needed even if its route is gone.
-    fn gateways(&self) -> Vec<Path> {
-        let of_family = |is_ipv4: bool| {
-            let paths = self.paths(self.view.default_route(is_ipv4), None);
-            if !paths.is_empty() {
-                return Some(paths);
-            }
-            let interface = self.view.gateway_interface(is_ipv4)?;
-            let below = self
-                .view
-                .link(interface)
-                .map(|it| Stack::below(self.view, &it.name));
-            let defect = below.and_then(|stack| stack.defect);
-            Some(vec![
-                Stack::defective(defect.unwrap_or(Defect::NoRoute)).into(),
-            ])
-        };
-        of_family(true)
-            .or_else(|| of_family(false))
-            .unwrap_or_default()
+    fn is_in_confirmed_network(&self, purpose: &Purpose) -> bool {
+        self.directory.networks.iter().any(|network| {
+            network.purpose == *purpose
+                && network.is_confirmed
+                && network.members.contains_key(self.node.name())
+        })
+    }
+
+    /// Returns the paths to the default gateway of IPv4 or of IPv6. A gateway that the files declare
+    /// is needed even if its route is gone.
+    fn gateway_paths(&self, is_ipv4: bool) -> Option<Vec<Path>> {
+        let paths = self.paths(self.view.default_route(is_ipv4), None);
+        if !paths.is_empty() {
+            return Some(paths);
+        }
+
+        let link = self.view.link(self.view.gateway_interface(is_ipv4)?);
+        let defect = link.and_then(|link| Stack::below(self.view, &link.name).defect);
+        let stack = Stack::defective(defect.unwrap_or(Defect::NoRoute));
+        Some(vec![stack.into()])
     }
 
     /// Returns the stopped guests that the next boot starts. HA guests ignore `onboot`.
     fn starting_guests(&self) -> impl Iterator<Item = &Guest> {
-        let is_managed = |guest: &Guest| {
-            let resources = self.node.ha().and_then(|ha| ha.config.resources.as_ref());
-            let id = guest.service_id();
-            resources.into_iter().flatten().any(|it| it.id == id)
-        };
-        let guests = self.node.guests().into_iter().flat_map(|it| &it.here);
+        let guests = self
+            .node
+            .guests()
+            .into_iter()
+            .flat_map(|guests| &guests.here);
         guests.filter(move |guest| {
             let config = guest.config.as_ref();
-            let starts = config.is_some_and(|it| it.onboot && !it.template);
-            starts && guest.running == Some(false) && !is_managed(guest)
+            let starts = config.is_some_and(|config| config.onboot && !config.template);
+            starts && guest.running == Some(false) && !self.is_ha_managed(guest)
         })
+    }
+
+    fn is_ha_managed(&self, guest: &Guest) -> bool {
+        let resources = self.node.ha().and_then(|ha| ha.config.resources.as_ref());
+        let id = guest.service_id();
+        resources
+            .into_iter()
+            .flatten()
+            .any(|resource| resource.id == id)
     }
 
     /// Returns the HA guests of other nodes that use `purpose` and are allowed here.
@@ -113,14 +127,20 @@ impl Tracer<'_, '_> {
             .get(purpose)
             .into_iter()
             .flatten();
-        guests.filter(move |it| {
-            it.node != *name && it.allowed.as_ref().is_none_or(|nodes| nodes.contains(name))
+        guests.filter(move |guest| {
+            guest.node != *name
+                && guest
+                    .allowed
+                    .as_ref()
+                    .is_none_or(|nodes| nodes.contains(name))
         })
     }
 
     fn any_address(&self, purpose: Purpose) -> Need {
         let homes = self.view.addresses().map(|(link, _)| &link.name);
-        let stacks = homes.take(MAX_PATHS).map(|it| Stack::below(self.view, it));
+        let stacks = homes
+            .take(MAX_PATHS)
+            .map(|name| Stack::below(self.view, name));
         let stacks = stacks.filter(|stack| !stack.ports.is_empty());
         Need {
             basis: Basis::AnyAddress,
@@ -129,22 +149,24 @@ impl Tracer<'_, '_> {
     }
 
     fn to_server<'h>(&self, purpose: Purpose, hosts: impl IntoIterator<Item = &'h str>) -> Need {
-        let addresses = hosts.into_iter().filter_map(|it| self.view.resolve(it));
+        let addresses = hosts.into_iter().filter_map(|host| self.view.resolve(host));
         self.to_addresses(purpose, addresses)
     }
 
     fn to_storage(&self, purpose: Purpose, storage: &StorageConfig) -> Need {
-        let is_iscsi = matches!(storage.kind, StorageKind::Iscsi);
-        let portal = storage.hosts().find_map(|it| self.view.resolve(it));
-        let mut targets = self
-            .node
-            .storage()
-            .into_iter()
-            .flat_map(|it| &it.iscsi_portals);
-        match portal.and_then(|portal| targets.find(|all| is_iscsi && all.contains(&portal))) {
-            Some(portals) => self.to_addresses(purpose, portals.iter().copied()),
-            None => self.to_server(purpose, storage.hosts()),
+        // An iSCSI target can have more portals than the one that is configured.
+        if matches!(storage.kind, StorageKind::Iscsi)
+            && let Some(portal) = storage.hosts().find_map(|host| self.view.resolve(host))
+            && let Some(report) = self.node.storage()
+            && let Some(portals) = report
+                .iscsi_portals
+                .iter()
+                .find(|all| all.contains(&portal))
+        {
+            return self.to_addresses(purpose, portals.iter().copied());
         }
+
+        self.to_server(purpose, storage.hosts())
     }
 
     fn to_addresses(&self, purpose: Purpose, addresses: impl Iterator<Item = IpAddr>) -> Need {
@@ -163,6 +185,7 @@ impl Tracer<'_, '_> {
         if server.is_loopback() || self.view.homes(server).next().is_some() {
             return vec![Stack::internal().into()];
         }
+
         let mut paths = self.paths(self.view.route_to(server, None), Some(server));
         if paths.is_empty() && self.view.routes.is_some() {
             paths.push(Stack::defective(Defect::NoRoute).into());
@@ -172,34 +195,44 @@ impl Tracer<'_, '_> {
 
     /// Returns a path for each next hop. Without a `server`, the paths end at their gateways.
     fn paths(&self, choice: RouteChoice, server: Option<IpAddr>) -> Vec<Path> {
-        let name = self.node.name();
-        let path = |(hop, is_backup): (NextHop, bool)| {
-            let host = |address: IpAddr| {
-                let entry = self.view.neighbour(address, &hop.interface);
-                self.directory.host_of(address, name, entry)
-            };
-            let (mut hosts, mut servers) = (Vec::new(), Vec::new());
-            for address in hop.gateway.into_iter().chain(server) {
-                match host(address) {
-                    Some(host) => hosts.push(host),
-                    None => servers.push(address),
-                }
+        hops(choice)
+            .take(MAX_PATHS)
+            .map(|(hop, is_backup)| self.path_via(&hop, server, is_backup))
+            .collect()
+    }
+
+    fn path_via(&self, hop: &NextHop, server: Option<IpAddr>, is_backup: bool) -> Path {
+        let (mut hosts, mut servers) = (Vec::new(), Vec::new());
+        for address in hop.gateway.into_iter().chain(server) {
+            match self.host_of(address, hop) {
+                Some(host) => hosts.push(host),
+                None => servers.push(address),
             }
-            let mut stack = Stack::below(self.view, &hop.interface);
-            let first = hop.gateway.or(server).and_then(host);
-            if first.is_some_and(|first| first.node == *name) && stack.defect.is_none() {
-                stack = Stack::internal();
-            }
-            Path {
-                gateway: hop.gateway,
-                destination: server.or(hop.gateway),
-                hosts,
-                servers,
-                is_backup,
-                ..stack.into()
-            }
-        };
-        hops(choice).take(MAX_PATHS).map(path).collect()
+        }
+
+        let mut stack = Stack::below(self.view, &hop.interface);
+        if let Some(first_hop) = hop.gateway.or(server)
+            && let Some(host) = self.host_of(first_hop, hop)
+            && host.node == *self.node.name()
+            && stack.defect.is_none()
+        {
+            stack = Stack::internal();
+        }
+
+        Path {
+            gateway: hop.gateway,
+            destination: server.or(hop.gateway),
+            hosts,
+            servers,
+            is_backup,
+            ..stack.into()
+        }
+    }
+
+    /// Returns the node or guest that has an address behind this next hop.
+    fn host_of(&self, address: IpAddr, hop: &NextHop) -> Option<Host> {
+        let entry = self.view.neighbour(address, &hop.interface);
+        self.directory.host_of(address, self.node.name(), entry)
     }
 
     fn between_nodes(&self, network: &PeerNetwork) -> Option<Need> {
@@ -211,49 +244,42 @@ impl Tracer<'_, '_> {
             address: Some(own),
             ..Need::new(purpose, Vec::new())
         };
+
         let Some((home, _)) = self.view.homes(own).next() else {
-            let are_all_read = self.view.links.iter().all(|it| it.addresses.is_some());
+            let are_all_read = self.view.links.iter().all(|link| link.addresses.is_some());
             let defect = are_all_read.then_some(Defect::NoAddress(own));
             need.paths
                 .push(defect.map(Stack::defective).unwrap_or_default().into());
             return Some(need);
         };
+
         let is_shared = self.view.homes(own).nth(1).is_some();
         let is_routed = is_shared || is_loopback(home);
         if is_routed && self.view.routes.is_none() {
             need.basis = Basis::Untraced;
             return Some(need);
         }
-        let peers = network.members.iter();
-        for (peer, address) in peers.filter(|(peer, _)| *peer != self.node.name()) {
-            let choice = address.map(|address| self.view.route_to(address, Some(own)));
-            // A mesh that has no route to a node falls back to the default route, which leads nowhere.
-            let leaves_by_home = |hop: &NextHop| {
-                self.view
-                    .homes(own)
-                    .any(|(link, _)| link.name == hop.interface)
-            };
-            let choice = choice.filter(|it| {
-                !(is_routed && it.is_default && !it.is_dynamic)
-                    || it.active.iter().any(leaves_by_home)
-            });
-            match choice.zip(*address).filter(|(it, _)| !it.active.is_empty()) {
-                Some((choice, address)) => {
-                    self.add_peer(&mut need, network, (peer, address), choice)
-                }
-                None if is_routed => {}
-                None => {
-                    let interface = home.name.clone();
-                    let hop = NextHop {
-                        interface,
-                        gateway: None,
-                    };
-                    if let Some(path) = self.path_for(&mut need, &hop, false) {
-                        path.next_nodes.insert(peer.clone());
-                    }
+
+        for (peer, address) in &network.members {
+            if peer == self.node.name() {
+                continue;
+            }
+
+            if let Some(address) = *address
+                && let Some(choice) = self.route_to_peer(own, address, is_routed)
+            {
+                self.add_peer(&mut need, network, (peer, address), choice);
+            } else if !is_routed {
+                let hop = NextHop {
+                    interface: home.name.clone(),
+                    gateway: None,
+                };
+                if let Some(path) = self.path_for(&mut need, &hop, false) {
+                    path.next_nodes.insert(peer.clone());
                 }
             }
         }
+
         if need.paths.is_empty() {
             need.paths.push(match is_routed {
                 true => Stack::defective(Defect::NoRoute).into(),
@@ -265,6 +291,19 @@ impl Tracer<'_, '_> {
         Some(need)
     }
 
+    /// Returns the next hops from the node's `own` address to that of a peer, if there are any.
+    fn route_to_peer(&self, own: IpAddr, peer: IpAddr, is_routed: bool) -> Option<RouteChoice> {
+        let choice = self.view.route_to(peer, Some(own));
+
+        // A mesh that has no route to a node falls back to the default route, which leads nowhere.
+        let is_fallback = is_routed && choice.is_default && !choice.is_dynamic;
+        let is_usable = choice
+            .active
+            .iter()
+            .any(|hop| !is_fallback || self.view.has_address(&hop.interface, own));
+        is_usable.then_some(choice)
+    }
+
     fn add_peer(
         &self,
         need: &mut Need,
@@ -272,25 +311,35 @@ impl Tracer<'_, '_> {
         (peer, address): (&NodeName, IpAddr),
         choice: RouteChoice,
     ) {
-        let can_forward = self.view.routes.and_then(|it| it.forwards) == Some(true);
+        let can_forward = self.view.routes.and_then(|routes| routes.forwards) == Some(true);
         need.forwards |= choice.is_dynamic && can_forward;
-        let own = need.address;
-        let homes = || own.into_iter().flat_map(|own| self.view.homes(own));
-        let is_on_link =
-            homes().any(|(link, it)| link.name.as_str() != "lo" && covers(it, address));
+
+        let Some(own) = need.address else {
+            return;
+        };
+        let is_on_link = self
+            .view
+            .homes(own)
+            .any(|(link, subnet)| link.name.as_str() != "lo" && covers(subnet, address));
+
         for (hop, is_backup) in hops(choice) {
-            let router = hop.gateway.and_then(|it| self.directory.node_with(it));
-            let router = router.filter(|it| network.members.contains_key(*it));
-            let is_elsewhere =
-                router.is_none() && homes().all(|(link, _)| link.name != hop.interface);
-            if let Some(path) = self.path_for(need, &hop, is_backup) {
-                path.next_nodes.insert(router.unwrap_or(peer).clone());
-                path.is_diverted |= is_on_link && is_elsewhere && !is_backup;
-                if router.is_some_and(|router| router != peer) {
-                    path.relays.extend(router.cloned());
-                } else if router.is_none() {
-                    path.gateway = path.gateway.or(hop.gateway);
+            let Some(path) = self.path_for(need, &hop, is_backup) else {
+                continue;
+            };
+
+            let router = hop
+                .gateway
+                .and_then(|gateway| self.directory.node_with(gateway));
+            if let Some(router) = router.filter(|name| network.members.contains_key(*name)) {
+                path.next_nodes.insert(router.clone());
+                if router != peer {
+                    path.relays.insert(router.clone());
                 }
+            } else {
+                path.next_nodes.insert(peer.clone());
+                path.gateway = path.gateway.or(hop.gateway);
+                path.is_diverted |=
+                    is_on_link && !is_backup && !self.view.has_address(&hop.interface, own);
             }
         }
     }
@@ -311,6 +360,7 @@ impl Tracer<'_, '_> {
                 ..stack.into()
             });
         }
+
         let index = known.unwrap_or(need.paths.len().saturating_sub(1));
         let path = need.paths.get_mut(index)?;
         path.is_backup &= is_backup;
@@ -321,25 +371,23 @@ impl Tracer<'_, '_> {
         let own = Vec::from_iter(own_storages(self.node));
         for (storage, users) in own.iter().zip(self.storages) {
             let purpose = users.purpose.clone();
-            let base = own.iter().find(|it| Some(&it.id) == storage.base.as_ref());
-            let remote = Some(storage).filter(|it| it.server.is_some()).or(base);
+            let base = own
+                .iter()
+                .find(|other| Some(&other.id) == storage.base.as_ref());
+            let remote = Some(storage)
+                .filter(|storage| storage.server.is_some())
+                .or(base);
             let need = match (remote, &storage.kind) {
                 (Some(remote), _) => self.to_storage(purpose, remote),
                 (None, StorageKind::Rbd | StorageKind::Cephfs) => {
-                    for ceph in needs
-                        .iter_mut()
-                        .filter(|it| it.purpose == Purpose::CephPublic)
-                    {
-                        ceph.guests.extend(&users.guests);
-                        ceph.guests.sort_unstable();
-                        ceph.guests.dedup();
-                    }
+                    add_ceph_clients(needs, &users.guests);
                     continue;
                 }
                 // A mount or a SAN that was set up by hand. It may not use this network at all.
                 _ if storage.is_shared() != Some(false) => self.any_address(purpose),
                 _ => continue,
             };
+
             let arriving_guest = self.arriving(&need.purpose).next().map(|guest| guest.id);
             needs.push(Need {
                 paths: need.paths,
@@ -353,25 +401,35 @@ impl Tracer<'_, '_> {
     /// Returns the need for an exit node, if running guests use the zone. Their own networks stand
     /// for the way there.
     fn zone_exit(&self, zone: &RoutedZone, networks: &[Need]) -> Option<Need> {
-        let used = networks.iter().filter(|need| {
-            matches!(&need.purpose, Purpose::Guests { bridge, .. } if zone.vnets.contains(bridge))
-        });
-        let guests = BTreeSet::from_iter(used.flat_map(|need| need.guests.iter().copied()));
-        guests.first()?;
+        let mut guests: BTreeSet<u32> = BTreeSet::new();
+        for need in networks {
+            if let Purpose::Guests { bridge, .. } = &need.purpose
+                && zone.vnets.contains(bridge)
+            {
+                guests.extend(&need.guests);
+            }
+        }
+
         // A zone can still list a node that has left the cluster.
         let exits = zone.exit_nodes.iter().filter(|name| {
             let mut networks = self.directory.networks.iter();
-            networks.any(|it| it.members.contains_key(*name))
+            networks.any(|network| network.members.contains_key(*name))
         });
-        let path = |node: &NodeName| Path {
-            hosts: vec![Host {
+        let mut paths = Vec::new();
+        for node in exits.take(MAX_PATHS) {
+            let host = Host {
                 node: node.clone(),
                 guest: None,
-            }],
-            ..Stack::internal().into()
-        };
-        let paths = Vec::from_iter(exits.take(MAX_PATHS).map(path));
-        paths.first()?;
+            };
+            paths.push(Path {
+                hosts: vec![host],
+                ..Stack::internal().into()
+            });
+        }
+
+        if guests.is_empty() || paths.is_empty() {
+            return None;
+        }
         Some(Need {
             guests: Vec::from_iter(guests),
             ..Need::new(Purpose::ZoneExit(zone.id.clone()), paths)
@@ -381,6 +439,7 @@ impl Tracer<'_, '_> {
     fn guest_networks(&self) -> Vec<Need> {
         let mut needs: BTreeMap<Purpose, Need> = BTreeMap::new();
         let trace = |purpose: &Purpose| guest_network(self.view, purpose);
+
         for guest in running_guests(self.node) {
             for (card, purpose) in self.networks_of(guest) {
                 if needs.len() < MAX_NEEDS || needs.contains_key(&purpose) {
@@ -390,18 +449,19 @@ impl Tracer<'_, '_> {
                 }
             }
         }
+
         let wanted = self.directory.guests.managed.keys();
         let wanted = wanted.filter(|purpose| matches!(purpose, Purpose::Guests { .. }));
         for purpose in wanted.take(MAX_NEEDS) {
             if let Some(first) = self.arriving(purpose).next() {
                 let need = needs.entry(purpose.clone()).or_insert_with_key(trace);
                 need.arriving_guest = Some(first.id);
-                let mtus = self
-                    .arriving(purpose)
-                    .map(|it| it.mtu_bytes.zip(Some(it.id)));
-                need.guest_mtu = mtus.fold(need.guest_mtu, Ord::max);
+                for guest in self.arriving(purpose) {
+                    need.guest_mtu = need.guest_mtu.max(guest.mtu_bytes.zip(Some(guest.id)));
+                }
             }
         }
+
         // These needs list no guest, so they are not vital.
         for (_, purpose) in self.starting_guests().flat_map(cards) {
             if needs.len() < MAX_NEEDS {
@@ -419,9 +479,7 @@ impl Tracer<'_, '_> {
 
             // A Linux bridge that is not VLAN-aware ignores `trunks`, and passes all tags.
             let bridge = card.bridge.as_deref().and_then(|name| self.view.link(name));
-            let Some(bridge) = bridge.filter(|link| {
-                link.kind.as_deref() != Some("bridge") || link.vlan_filtering == Some(true)
-            }) else {
+            let Some(bridge) = bridge.filter(|link| !is_vlan_unaware_bridge(link)) else {
                 continue;
             };
             for vlan in trunk_vlans(card) {
@@ -433,16 +491,26 @@ impl Tracer<'_, '_> {
     }
 }
 
+fn add_ceph_clients(needs: &mut [Need], guests: &[u32]) {
+    for need in needs {
+        if need.purpose == Purpose::CephPublic {
+            need.guests.extend(guests);
+            need.guests.sort_unstable();
+            need.guests.dedup();
+        }
+    }
+}
+
 fn running_guests<'r>(node: &'r Reporter<'_>) -> impl Iterator<Item = &'r Guest> {
-    let guests = node.guests().into_iter().flat_map(|it| &it.here);
+    let guests = node.guests().into_iter().flat_map(|guests| &guests.here);
     guests.filter(|guest| guest.running != Some(false))
 }
 
 fn own_storages<'r>(node: &'r Reporter<'_>) -> impl Iterator<Item = &'r StorageConfig> {
     let name: &'r NodeName = node.name();
-    let configured = node.storage().and_then(|it| it.configured.as_ref());
+    let configured = node.storage().and_then(|report| report.configured.as_ref());
     let all = configured.into_iter().flatten().take(MAX_NEEDS);
-    all.filter(move |it| it.is_for(name))
+    all.filter(move |storage| storage.is_for(name))
 }
 
 /// Returns a need without paths for each storage of the node, with its users on that node.
@@ -453,13 +521,14 @@ pub(super) fn storage_users(node: &Reporter<'_>, directory: &Directory) -> Vec<N
             add_once(users.entry(storage).or_default(), guest.id);
         }
     }
+
     let mut needs = Vec::new();
     for storage in own_storages(node) {
         let purpose = Purpose::Storage(storage.id.clone());
         let guests = users.remove(storage.id.as_str()).unwrap_or_default();
         let mut managed = directory.guests.managed.get(&purpose).into_iter().flatten();
         let has_waiting_guest =
-            managed.any(|it| it.node == *node.name() && !guests.contains(&it.id));
+            managed.any(|guest| guest.node == *node.name() && !guests.contains(&guest.id));
         let mut written = node.tasks().into_iter().flat_map(Tasks::written_storages);
         needs.push(Need {
             has_job: written.any(|id| id == storage.id),

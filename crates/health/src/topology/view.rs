@@ -56,10 +56,11 @@ impl<'a> NodeView<'a> {
             vlans: BTreeMap::new(),
             addresses: Vec::new(),
         };
+
         for link in state
             .links
             .iter()
-            .filter(|it| !is_guest_interface(it.name.as_str()))
+            .filter(|link| !is_guest_interface(link.name.as_str()))
         {
             view.by_name.insert(link.name.as_str(), link);
             if let Some(master) = &link.master {
@@ -68,9 +69,10 @@ impl<'a> NodeView<'a> {
             if let Some((parent, id)) = link.link.as_ref().zip(link.vlan) {
                 view.vlans.insert((parent, id.get()), link);
             }
+
             let addresses = link.addresses.iter().flatten();
-            let global =
-                addresses.filter(|it| !matches!(it.scope.as_deref(), Some("link" | "host")));
+            let global = addresses
+                .filter(|address| !matches!(address.scope.as_deref(), Some("link" | "host")));
             view.addresses.extend(global.map(|address| (link, address)));
         }
         view
@@ -99,13 +101,18 @@ impl<'a> NodeView<'a> {
     /// Returns the interfaces that have this address. In a routed mesh there are several.
     pub(super) fn homes(&self, address: IpAddr) -> impl Iterator<Item = (&'a Link, &'a Address)> {
         self.addresses()
-            .filter(move |(_, it)| it.address == address)
+            .filter(move |(_, own)| own.address == address)
+    }
+
+    pub(super) fn has_address(&self, interface: &IfaceName, address: IpAddr) -> bool {
+        self.homes(address).any(|(link, _)| link.name == *interface)
     }
 
     /// Parses an address, or looks up the address that the node found for a host name.
     pub(super) fn resolve(&self, host: &str) -> Option<IpAddr> {
-        let by_name = || self.routes?.names.get(host).copied();
-        host.parse().ok().or_else(by_name)
+        host.parse()
+            .ok()
+            .or_else(|| self.routes?.names.get(host).copied())
     }
 
     pub(super) fn neighbour(&self, address: IpAddr, on: &IfaceName) -> Option<&'a NeighbourEntry> {
@@ -117,6 +124,7 @@ impl<'a> NodeView<'a> {
     /// table, then the networks of the node's addresses.
     pub(super) fn route_to(&self, destination: IpAddr, source: Option<IpAddr>) -> RouteChoice {
         let mut choice = self.choose(|route| route.destination.contains(&destination));
+
         let mut lookups = self.routes.into_iter().flat_map(|routes| &routes.lookups);
         let lookup = lookups.find(|lookup| lookup.destinations.contains(&destination));
         if let Some(lookup) = lookup {
@@ -129,13 +137,15 @@ impl<'a> NodeView<'a> {
                 }
             }
         }
+
         if choice.active.is_empty() || choice.is_default {
             // The kernel drops the route of a disabled interface, and uses the default route instead.
             let is_reported = lookup.is_some() || choice.is_default;
             let covering = self.addresses().filter(|(link, address)| {
                 covers(address, destination) && (!is_reported || link.admin_up == Some(false))
             });
-            let best = covering.max_by_key(|(_, it)| (it.prefix_len, Some(it.address) == source));
+            let best =
+                covering.max_by_key(|(_, own)| (own.prefix_len, Some(own.address) == source));
             if let Some((link, _)) = best {
                 choice = RouteChoice::default();
                 choice.active.push(NextHop {
@@ -148,32 +158,46 @@ impl<'a> NodeView<'a> {
     }
 
     pub(super) fn default_route(&self, is_ipv4: bool) -> RouteChoice {
-        self.choose(|route| {
-            route.destination.prefix_len() == 0 && route.destination.addr().is_ipv4() == is_ipv4
-        })
+        self.choose(|route| is_default(route) && route.destination.addr().is_ipv4() == is_ipv4)
     }
 
     /// Returns the interface on which the files set a gateway in the main table, if routes are known.
     pub(super) fn gateway_interface(&self, is_ipv4: bool) -> Option<&'a str> {
         self.routes?;
-        let has_gateway = |it: &&Interface| {
-            let is_in_vrf = it.details.as_ref().is_some_and(|it| it.vrf.is_some());
-            !is_in_vrf && it.gateways.iter().any(|it| it.is_ipv4() == is_ipv4)
-        };
-        Some(&self.automatic_interfaces().find(has_gateway)?.name)
+
+        for interface in self.automatic_interfaces() {
+            let details = interface.details.as_ref();
+            let is_in_vrf = details.is_some_and(|details| details.vrf.is_some());
+            let mut gateways = interface.gateways.iter();
+            if !is_in_vrf && gateways.any(|gateway| gateway.is_ipv4() == is_ipv4) {
+                return Some(&interface.name);
+            }
+        }
+        None
     }
 
     /// Returns the addresses that the node has, and then those that its files give it.
     pub(super) fn intended_addresses(&self) -> impl Iterator<Item = IpAddr> {
-        let configured = self.automatic_interfaces().flat_map(|it| &it.addresses);
-        let running = self.addresses().map(|(_, it)| it.address);
+        let configured = self
+            .automatic_interfaces()
+            .flat_map(|interface| &interface.addresses);
+        let running = self.addresses().map(|(_, own)| own.address);
         running.chain(configured.copied())
     }
 
     /// Returns the configured interfaces that come up at boot.
     fn automatic_interfaces(&self) -> impl Iterator<Item = &'a Interface> {
-        let all = self.configuration.into_iter().flat_map(|it| &it.interfaces);
-        all.filter(|it| it.auto && !it.details.as_ref().is_some_and(|it| it.stays_down))
+        let all = self
+            .configuration
+            .into_iter()
+            .flat_map(|files| &files.interfaces);
+        all.filter(|interface| {
+            interface.auto
+                && !interface
+                    .details
+                    .as_ref()
+                    .is_some_and(|details| details.stays_down)
+        })
     }
 
     fn choose(&self, applies: impl Fn(&Route) -> bool) -> RouteChoice {
@@ -182,13 +206,18 @@ impl<'a> NodeView<'a> {
             .take(MAX_ROUTES)
             .filter(|route| applies(route))
             .collect();
-        routes.sort_by_key(|it| (std::cmp::Reverse(it.destination.prefix_len()), it.metric));
+        routes.sort_by_key(|route| {
+            (
+                std::cmp::Reverse(route.destination.prefix_len()),
+                route.metric,
+            )
+        });
         let Some((best, others)) = routes.split_first() else {
             return RouteChoice::default();
         };
-        let is_default = |route: &Route| route.destination.prefix_len() == 0;
+
         let is_dynamic = best.origin == RouteOrigin::Daemon;
-        let fails_over = is_dynamic || self.routes.is_some_and(|it| it.ignores_dead_links);
+        let fails_over = is_dynamic || self.routes.is_some_and(|routes| routes.ignores_dead_links);
         // Nothing says that the default gateway leads into a private network.
         let backups = others
             .iter()
@@ -196,11 +225,18 @@ impl<'a> NodeView<'a> {
         let backups = backups.flat_map(|route| &route.next_hops);
         RouteChoice {
             active: best.next_hops.clone(),
-            backups: backups.filter(|it| it.gateway.is_some()).cloned().collect(),
+            backups: backups
+                .filter(|hop| hop.gateway.is_some())
+                .cloned()
+                .collect(),
             is_dynamic,
             is_default: is_default(best),
         }
     }
+}
+
+fn is_default(route: &Route) -> bool {
+    route.destination.prefix_len() == 0
 }
 
 /// Whether `other` is in the network of `address`.

@@ -318,22 +318,30 @@ impl Tested {
         let Some(frames) = &tester.tests.frames else {
             return;
         };
+
         let limit = self.frames.len() + MAX_ARRIVALS;
-        for arrival in frames.arrivals.iter().filter(|it| it.flow.to.0 == *name) {
+        for arrival in frames
+            .arrivals
+            .iter()
+            .filter(|arrival| arrival.flow.to.0 == *name)
+        {
             let flow = &arrival.flow;
             let from = live_port(graph, testers, &flow.from).filter(|_| flow.from.0 != *name);
             let Some((from, to)) = from.zip(live_port(graph, testers, &flow.to)) else {
                 continue;
             };
+
             for (id, port) in [(&flow.from, from), (&flow.to, to)] {
                 let aggregate = port.aggregate.clone();
                 if port.has_received {
                     let names = aggregate.iter().chain([&port.name]);
                     self.once_working
-                        .extend(names.map(|it| (id.0.clone(), it.clone())));
+                        .extend(names.map(|port| (id.0.clone(), port.clone())));
                 }
-                self.aggregates.extend(aggregate.map(|it| (id.clone(), it)));
+                self.aggregates
+                    .extend(aggregate.map(|bond| (id.clone(), bond)));
             }
+
             let room = limit.saturating_sub(self.frames.len());
             let vlans = flow.vlans.iter().take(room);
             self.frames.extend(vlans.map(|vlan| Observation {
@@ -357,13 +365,16 @@ impl Tested {
         let senders = self
             .frames
             .iter()
-            .filter(|it| it.delivery != Delivery::Lost);
-        let senders = BTreeSet::from_iter(senders.map(|it| self.receiver(&it.from).port_id()));
+            .filter(|frame| frame.delivery != Delivery::Lost);
+        let senders =
+            BTreeSet::from_iter(senders.map(|frame| self.receiver(&frame.from).port_id()));
+
         let mut filtered = self.working.clone();
         filtered.retain(|port| !passing.contains(port) && !senders.contains(port));
+
         let mut frames = std::mem::take(&mut self.frames);
         let is_filtered = |end: &End| filtered.contains(&self.receiver(end).port_id());
-        frames.retain(|it| !is_filtered(&it.from) && !is_filtered(&it.to));
+        frames.retain(|frame| !is_filtered(&frame.from) && !is_filtered(&frame.to));
         self.frames = frames;
     }
 
@@ -401,7 +412,7 @@ impl Tested {
     /// Returns the tested ports of a bond that receives as one.
     pub fn members(&self, (node, bond): &PortId) -> Vec<PortId> {
         let all = self.aggregates.iter();
-        let members = all.filter(|(port, it)| port.0 == *node && *it == bond);
+        let members = all.filter(|(port, aggregate)| port.0 == *node && *aggregate == bond);
         members.map(|(port, _)| port.clone()).collect()
     }
 
@@ -563,12 +574,16 @@ impl Tested {
         if is_hit {
             return Some(false);
         }
+
         let size = Loss::Large(stack.mtu_bytes().filter(|_| stack.vlans.len() <= 1)?);
-        let recent = self.frames.iter().filter(|it| it.is_recent);
-        let mut passed = recent.filter(|it| it.passes(size) == Some(true));
+        let recent = self.frames.iter().filter(|frame| frame.is_recent);
+        let mut passed = recent.filter(|frame| frame.passes(size) == Some(true));
+
         let receiver = self.receiver(&end);
-        let sends = passed.clone().any(|it| it.from == end && stays(&it.to));
-        let receives = passed.any(|it| it.to == receiver && stays(&it.from));
+        let sends = passed
+            .clone()
+            .any(|frame| frame.from == end && stays(&frame.to));
+        let receives = passed.any(|frame| frame.to == receiver && stays(&frame.from));
         (sends && receives).then_some(true)
     }
 }
@@ -576,19 +591,27 @@ impl Tested {
 impl Graph {
     /// Returns the needs that suffer if `end` drops these frames.
     pub fn needs_at<'a>(&'a self, end: &End, loss: Loss) -> Vec<&'a Need> {
-        let needs = self.nodes.get(&end.node).into_iter();
-        let needs = needs.flat_map(|node| &node.needs);
-        let suffers = |need: &&Need| {
-            need.stacks()
-                .any(|stack| self.tested.hits(end, loss, need, stack))
+        let Some(node) = self.nodes.get(&end.node) else {
+            return Vec::new();
         };
-        needs.filter(suffers).collect()
+
+        node.needs
+            .iter()
+            .filter(|need| {
+                need.stacks()
+                    .any(|stack| self.tested.hits(end, loss, need, stack))
+            })
+            .collect()
     }
 
     pub fn is_standby_port(&self, (node, port): &PortId) -> bool {
-        let needs = self.nodes.get(node).into_iter().flat_map(|it| &it.needs);
-        let mut ports = needs.flat_map(Need::stacks).flat_map(|it| &it.ports);
-        ports.any(|it| it.name == *port && it.is_standby)
+        let needs = self
+            .nodes
+            .get(node)
+            .into_iter()
+            .flat_map(|node| &node.needs);
+        let mut ports = needs.flat_map(Need::stacks).flat_map(|stack| &stack.ports);
+        ports.any(|own| own.name == *port && own.is_standby)
     }
 }
 
