@@ -1,13 +1,12 @@
 //! Asks the model of corosync's votequorum whether a subset of a membership has quorum, and caches
 //! the answers.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::Certainty;
 use super::mask::NodeMask;
 use super::present::{Membership, Present};
-use facts::name::NodeId;
 use quorum::event::{Event, QdeviceState};
 use quorum::forecast::Forecast;
 use quorum::partition::QuorumReason;
@@ -45,6 +44,7 @@ impl Ballot {
         let Some(together) = present.memberships.get(membership) else {
             return unknown("there is no such membership");
         };
+
         let asked = if together.is_uniform {
             together.members.lowest(members.len())
         } else {
@@ -54,6 +54,7 @@ impl Ballot {
         if let Some(kept) = self.kept.get(&key) {
             return kept.clone();
         }
+
         let is_as_now =
             *members == together.members && with_qdevice != together.with_qdevice.is_empty();
         let vote = if is_as_now {
@@ -91,6 +92,7 @@ fn as_it_is(together: &Membership) -> Vote {
         let partition = voters.partitions().into_iter().next()?;
         Some(partition.reason)
     });
+
     Vote {
         votes,
         expected,
@@ -119,20 +121,18 @@ fn simulate(
         Ok(voters) => voters.clone(),
         Err(why) => return unknown(why),
     };
-    let ids = |mask: &NodeMask| -> BTreeSet<NodeId> {
-        let ids = mask.iter().filter_map(|place| present.ids.get(place));
-        ids.copied().collect()
-    };
+
     let device = if with_qdevice {
-        QdeviceState::VotesFor(ids(members))
+        QdeviceState::VotesFor(present.ids_of(members))
     } else {
         QdeviceState::Away
     };
     let event = if *members == together.members {
         Event::Qdevice(device.clone())
     } else {
-        Event::Down(ids(&together.members.minus(members)))
+        Event::Down(present.ids_of(&together.members.minus(members)))
     };
+
     let after = Forecast::new(voters.with_qdevice(device)).step(&event);
     let outlook = after
         .ok()
@@ -140,6 +140,7 @@ fn simulate(
     let Some(outlook) = outlook else {
         return unknown("this case cannot be simulated");
     };
+
     let partition = &outlook.partition;
     Vote {
         votes: partition.votes,

@@ -51,7 +51,7 @@ impl Catalog {
                 catalog.add(Element::LacpSystem(id.0.clone()), &switch.label);
             }
         }
-        for name in present.names.iter().filter(|it| !absent.contains(*it)) {
+        for name in present.names.iter().filter(|name| !absent.contains(*name)) {
             catalog.add(Element::Node(name.clone()), "");
         }
         for (node, iface) in topology.ports.keys() {
@@ -66,13 +66,20 @@ impl Catalog {
         catalog.add_paths(topology, |purpose| {
             !matches!(purpose, Purpose::Guests { vlan: Some(_), .. })
         });
+
         for (one, other) in switch_links(topology).into_iter().take(MAX_SWITCH_LINKS) {
-            let label = |id| topology.switches.get(id).map_or("", |it| it.label.as_str());
+            let label = |id| {
+                topology
+                    .switches
+                    .get(id)
+                    .map_or("", |switch| switch.label.as_str())
+            };
             let label = format!("{} and {}", label(one), label(other));
             catalog.add(Element::SwitchLink(one.0.clone(), other.0.clone()), &label);
         }
         catalog.add_storages(cluster, now, StorageConfig::is_one_server);
         catalog.ranked = catalog.items.len();
+
         catalog.add_storages(cluster, now, |_| true);
         for (place, name) in present.names.iter().enumerate() {
             catalog.add(Element::Node(name.clone()), "").place = Some(place);
@@ -131,7 +138,7 @@ impl Catalog {
                     self.add(Element::SiteVlan(*vlan), "");
                 }
                 let mut ports = stack.ports.iter();
-                if ports.any(|it| *topology.switch_of(name, &it.name) == SwitchOf::Unknown) {
+                if ports.any(|port| *topology.switch_of(name, &port.name) == SwitchOf::Unknown) {
                     self.add(Element::UnknownSwitches, "");
                 }
             }
@@ -143,27 +150,35 @@ impl Catalog {
         if let Some(id) = self.index.get(part) {
             return Some(*id);
         }
-        let switch = |asked: &str| {
-            self.items
-                .iter()
-                .enumerate()
-                .find_map(|(index, item)| match &item.part {
-                    Element::Switch(id) if id == asked || item.label == asked => {
-                        Some((index, id.clone(), item.label.clone()))
-                    }
-                    _ => None,
-                })
-        };
+
         match part {
-            Element::Switch(asked) => Some(switch(asked)?.0),
-            Element::SwitchLink(one, other) => {
-                let ((_, one, first), (_, other, second)) = (switch(one)?, switch(other)?);
-                let link = (one != other).then_some(Element::SwitchLink(one, other))?;
-                self.add(link.clone(), &format!("{first} and {second}"));
+            Element::Switch(asked) => Some(self.find_switch(asked)?.0),
+            Element::SwitchLink(first, second) => {
+                let (_, first, first_label) = self.find_switch(first)?;
+                let (_, second, second_label) = self.find_switch(second)?;
+                if first == second {
+                    return None;
+                }
+
+                let link = Element::SwitchLink(first.to_owned(), second.to_owned());
+                let label = format!("{first_label} and {second_label}");
+                self.add(link.clone(), &label);
                 self.index.get(&link).copied()
             }
             _ => None,
         }
+    }
+
+    /// Finds a switch by its id or its label. Returns its item, its id and its label.
+    fn find_switch(&self, asked: &str) -> Option<(ItemId, &str, &str)> {
+        for (index, item) in self.items.iter().enumerate() {
+            if let Element::Switch(id) = &item.part
+                && (id == asked || item.label == asked)
+            {
+                return Some((index, id.as_str(), item.label.as_str()));
+            }
+        }
+        None
     }
 
     pub(crate) fn failures(
@@ -198,6 +213,7 @@ impl Catalog {
                 _ => {}
             }
         }
+
         failures.is_outside =
             !(switches.is_empty() && failures.vlans.is_empty() && failures.splits.is_empty());
         for ((node, port), switch) in topology.ports.iter().filter(|_| !switches.is_empty()) {
@@ -226,71 +242,95 @@ fn ports_of(topology: &Topology, id: &str) -> BTreeSet<PortId> {
 
 /// Returns how a port fails with these switches.
 fn failure_behind(switch: &SwitchOf, failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
-    let worst = |is_it: &dyn Fn(&Element) -> bool| {
-        let hits = failed.iter().filter(|(part, _)| is_it(part));
-        hits.map(|(_, mode)| *mode).max()
-    };
-    let of = |id: &SwitchId| worst(&|part| matches!(part, Element::Switch(it) if *it == id.0));
-    let unknown = || worst(&|part| *part == Element::UnknownSwitches);
-    let possible = |is_it: &dyn Fn(&Element) -> bool| worst(is_it).map(|_| PortFailure::Possible);
-    let any_switch = || possible(&|part| matches!(part, Element::Switch(_)));
     match switch {
         SwitchOf::None => None,
-        SwitchOf::Known(id) => of(id),
-        SwitchOf::System(id) => {
-            let system = worst(&|part| matches!(part, Element::LacpSystem(it) if *it == id.0));
-            system.or_else(unknown).or_else(any_switch)
-        }
+        SwitchOf::Known(id) => failure_of_switch(id, failed),
+        SwitchOf::System(id) => worst_failure(
+            failed,
+            |part| matches!(part, Element::LacpSystem(system) if *system == id.0),
+        )
+        .or_else(|| failure_behind_unknown(failed)),
         SwitchOf::OneOf(ids) => {
-            let all = ids.iter().map(of).min().flatten().filter(|_| ids.len() > 1);
-            all.or_else(|| ids.iter().find_map(of).map(|_| PortFailure::Possible))
+            // The port fails for certain only if all of these switches do.
+            let mut failures = ids.iter().map(|id| failure_of_switch(id, failed));
+            match failures.clone().min().flatten() {
+                Some(mildest) if ids.len() > 1 => Some(mildest),
+                _ => failures
+                    .any(|failure| failure.is_some())
+                    .then_some(PortFailure::Possible),
+            }
         }
-        SwitchOf::Unknown => unknown().or_else(any_switch),
+        SwitchOf::Unknown => failure_behind_unknown(failed),
     }
+}
+
+fn failure_of_switch(id: &SwitchId, failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
+    worst_failure(
+        failed,
+        |part| matches!(part, Element::Switch(name) if *name == id.0),
+    )
+}
+
+/// A port whose switch is unknown can be plugged into any switch that fails.
+fn failure_behind_unknown(failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
+    let has_switch = failed
+        .iter()
+        .any(|(part, _)| matches!(part, Element::Switch(_)));
+    let possible = has_switch.then_some(PortFailure::Possible);
+    worst_failure(failed, |part| *part == Element::UnknownSwitches).or(possible)
+}
+
+fn worst_failure(
+    failed: &[(&Element, PortFailure)],
+    applies: impl Fn(&Element) -> bool,
+) -> Option<PortFailure> {
+    let hits = failed.iter().filter(|(part, _)| applies(part));
+    hits.map(|(_, mode)| *mode).max()
 }
 
 /// Returns the pairs of switches that carry the same network, and so must be linked. The halves of
 /// an MLAG pair are left out: what they do without their link depends on the vendor.
 fn switch_links(topology: &Topology) -> BTreeSet<(&SwitchId, &SwitchId)> {
-    let mut shared: BTreeMap<&Purpose, BTreeSet<&SwitchId>> = BTreeMap::new();
-    let mut pairs: BTreeSet<BTreeSet<&SwitchId>> = BTreeSet::new();
+    let mut by_purpose: BTreeMap<&Purpose, BTreeSet<&SwitchId>> = BTreeMap::new();
+    let mut mlag_pairs: BTreeSet<BTreeSet<&SwitchId>> = BTreeSet::new();
     for (name, node) in topology.graph.current() {
-        for (need, stack) in node
-            .needs
-            .iter()
-            .filter_map(|it| Some((it, it.only_stack()?)))
-        {
-            let switches =
-                stack
-                    .ports
-                    .iter()
-                    .filter_map(|port| match topology.switch_of(name, &port.name) {
-                        SwitchOf::Known(id) => Some(id),
-                        _ => None,
-                    });
-            shared
+        for need in &node.needs {
+            let Some(stack) = need.only_stack() else {
+                continue;
+            };
+
+            let mut switches = BTreeSet::new();
+            for port in &stack.ports {
+                if let SwitchOf::Known(id) = topology.switch_of(name, &port.name) {
+                    switches.insert(id);
+                }
+            }
+            by_purpose
                 .entry(&need.purpose)
                 .or_default()
-                .extend(switches.clone());
+                .extend(switches.iter().copied());
             if stack.speaks_lacp() {
-                pairs.insert(switches.collect());
+                mlag_pairs.insert(switches);
             }
         }
     }
+
+    // Many networks have the same switches.
+    let mut groups = BTreeSet::from_iter(by_purpose.into_values());
+    groups.retain(|switches| switches.len() <= MAX_SWITCH_LINKS);
+
     let mut links = BTreeSet::new();
-    for switches in shared
-        .values()
-        .filter(|it| it.len() <= MAX_SWITCH_LINKS)
-        .collect::<BTreeSet<_>>()
-    {
-        for (index, one) in switches.iter().enumerate() {
-            links.extend(switches.iter().skip(index + 1).map(|other| (*one, *other)));
+    for switches in &groups {
+        for (index, first) in switches.iter().enumerate() {
+            for second in switches.iter().skip(index + 1) {
+                links.insert((*first, *second));
+            }
         }
     }
-    links.retain(|(one, other)| {
-        !pairs
+    links.retain(|(first, second)| {
+        !mlag_pairs
             .iter()
-            .any(|it| it.contains(one) && it.contains(other))
+            .any(|pair| pair.contains(first) && pair.contains(second))
     });
     links
 }

@@ -97,13 +97,19 @@ impl Impact {
 
     /// Returns the nodes that `from` loses on a link, as (for certain, possibly).
     pub(crate) fn cut_from(&self, link: usize, from: usize) -> (NodeMask, NodeMask) {
-        let of = |is_certain: bool| {
-            let cuts = self.cuts.iter();
-            let cuts =
-                cuts.filter(|it| (it.link, it.from, it.is_certain) == (link, from, is_certain));
-            NodeMask::from_places(cuts.map(|cut| cut.to))
-        };
-        (of(true), of(false))
+        let (mut certain, mut possible) = (NodeMask::default(), NodeMask::default());
+        for cut in self
+            .cuts
+            .iter()
+            .filter(|cut| cut.link == link && cut.from == from)
+        {
+            if cut.is_certain {
+                certain.set(cut.to);
+            } else {
+                possible.set(cut.to);
+            }
+        }
+        (certain, possible)
     }
 
     fn mark(&mut self, link: Option<usize>, place: usize, state: PathState) {
@@ -150,12 +156,17 @@ impl WhatIf {
             };
             match effect.need.purpose {
                 Purpose::Corosync(link) => {
-                    if let Some(index) = self.present.links.iter().position(|it| it.link == link) {
+                    if let Some(index) = self
+                        .present
+                        .links
+                        .iter()
+                        .position(|known| known.link == link)
+                    {
                         self.add_corosync(&mut impact, index, place, &effect);
                     }
                 }
                 Purpose::Qdevice => impact.mark(None, place, doubting_defects(&effect)),
-                _ => match lost(&effect) {
+                _ => match state_after(&effect) {
                     Some(PathState::Up) => impact.thinner.set(place),
                     Some(state) => add_loss(&mut losses, &effect, state, &failures),
                     None => {}
@@ -215,17 +226,21 @@ impl WhatIf {
     /// Marks the corosync links and qdevice connections of which the graph knows nothing.
     fn impact_on_untraced(&self, failures: &Failures) -> Impact {
         let mut impact = Impact::default();
-        let is_outside = failures.is_outside || !failures.networks.is_empty();
-        for (place, name) in self.present.names.iter().enumerate().filter(|_| is_outside) {
-            let is_listed = |purpose| self.topology.graph.need(name, &purpose).is_some();
+        if !failures.is_outside && failures.networks.is_empty() {
+            return impact;
+        }
+
+        let graph = &self.topology.graph;
+        for (place, name) in self.present.names.iter().enumerate() {
             for (index, link) in self.present.links.iter().enumerate() {
+                let purpose = Purpose::Corosync(link.link);
                 if failures.networks.contains(&link.link) {
                     impact.mark(Some(index), place, PathState::Down);
-                } else if failures.is_outside && !is_listed(Purpose::Corosync(link.link)) {
+                } else if failures.is_outside && graph.need(name, &purpose).is_none() {
                     impact.mark(Some(index), place, PathState::Unknown);
                 }
             }
-            if !is_listed(Purpose::Qdevice) {
+            if graph.need(name, &Purpose::Qdevice).is_none() {
                 impact.mark(None, place, PathState::Unknown);
             }
         }
@@ -236,19 +251,17 @@ impl WhatIf {
         if !impact.down.get(link).is_some_and(|down| down.has(from)) {
             impact.mark(Some(link), from, doubting_defects(effect));
         }
-        let cuts = effect.lost_peers.iter().filter_map(|peer| {
-            let (to, is_certain) = (
-                self.present.place(peer.node)?,
-                peer.after == PathState::Down,
-            );
-            Some(Cut {
-                link,
-                from,
-                to,
-                is_certain,
-            })
-        });
-        impact.cuts.extend(cuts);
+
+        for peer in &effect.lost_peers {
+            if let Some(to) = self.present.place(peer.node) {
+                impact.cuts.push(Cut {
+                    link,
+                    from,
+                    to,
+                    is_certain: peer.after == PathState::Down,
+                });
+            }
+        }
     }
 }
 
@@ -267,12 +280,16 @@ fn doubting_defects(effect: &Effect<'_>) -> PathState {
 }
 
 /// Returns the new state of a need, or `None` if it is broken already.
-fn lost(effect: &Effect<'_>) -> Option<PathState> {
+fn state_after(effect: &Effect<'_>) -> Option<PathState> {
+    if effect.before == PathState::Down {
+        return None;
+    }
+
     let peers = effect
         .lost_peers
         .iter()
-        .filter(|it| it.before > PathState::Down);
-    (effect.before > PathState::Down).then(|| peers.map(|it| it.after).fold(effect.after, Ord::min))
+        .filter(|peer| peer.before != PathState::Down);
+    Some(peers.map(|peer| peer.after).fold(effect.after, Ord::min))
 }
 
 type LossKey<'a> = (&'a Purpose, PathState, bool, bool);
@@ -320,6 +337,7 @@ impl<'a> LossGroup<'a> {
                     == (loss.is_certain, &loss.host, key(loss))
                     && (same_nodes || (is_of_guests(first) && is_of_guests(loss)))
             };
+
             let index = groups.iter().position(fits).unwrap_or(groups.len());
             if index == groups.len() {
                 let (purposes, nodes, guests) = Default::default();

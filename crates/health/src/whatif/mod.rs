@@ -42,7 +42,7 @@ pub use outcome::{Fencing, NetworkLoss, Outcome, Partition, Rank, Reforming};
 pub use present::NotKnown;
 pub use unplaced::UnplacedServers;
 
-use catalog::{Catalog, Item, ItemId};
+use catalog::{Catalog, ItemId};
 use present::Present;
 
 /// The minimum time from corosync reporting a loss of quorum until a node with an active HA
@@ -88,25 +88,26 @@ impl WhatIf {
     ) -> Result<Self, NotKnown> {
         let mut present = Present::from_cluster(cluster, now)?;
         let topology = Topology::from_cluster(cluster, now, site);
+
         let graph = &topology.graph;
         for (place, name) in present.names.clone().iter().enumerate() {
             for index in 0..present.links.len() {
-                let link = present
-                    .links
-                    .get(index)
-                    .map(|it| Purpose::Corosync(it.link));
-                let need = link.and_then(|link| graph.need(name, &link));
+                let link = present.links.get(index);
+                let need = link.and_then(|link| graph.need(name, &Purpose::Corosync(link.link)));
                 if need.is_some_and(|need| graph.state(name, need) == PathState::Down) {
                     present.doubt(place, index);
                 }
             }
         }
-        let is_absent = |(place, name): &(usize, &NodeName)| {
-            let is_member = present.memberships.iter().any(|it| it.members.has(*place));
-            !is_member && !graph.nodes.get(*name).is_some_and(|node| node.is_current)
-        };
-        let absent = present.names.iter().enumerate().filter(is_absent);
-        let absent = absent.map(|(_, name)| name.clone()).collect();
+
+        let mut absent = BTreeSet::new();
+        for (place, name) in present.names.iter().enumerate() {
+            let is_reporting = graph.nodes.get(name).is_some_and(|node| node.is_current);
+            if !is_reporting && !present.is_member(place) {
+                absent.insert(name.clone());
+            }
+        }
+
         Ok(Self {
             catalog: Catalog::new(&present, &absent, &topology, cluster, now),
             nodes: cluster.nodes.clone(),
@@ -164,26 +165,32 @@ impl WhatIf {
     }
 
     fn no_such(&self, asked: &Element) -> UnknownName {
-        if let Element::SwitchLink(one, other) = asked {
-            let is_switch = |name: &&String| {
-                let mut switches = self.topology.switches.iter();
-                switches.any(|(id, it)| id.0 == **name || it.label == **name)
-            };
-            if let Some(name) = [one, other].into_iter().find(|name| !is_switch(name)) {
-                return self.no_such(&Element::Switch(name.clone()));
-            }
-            let (kind, name) = kind_and_name(asked);
-            return UnknownName::unfit(kind, &name, "name two different switches");
-        }
-        let kind = std::mem::discriminant(asked);
-        let of_kind = |item: &&Item| std::mem::discriminant(&item.part) == kind;
-        let named = |item: &Item| match &item.part {
-            Element::Switch(_) => item.label.clone(),
-            part => kind_and_name(part).1,
-        };
-        let known = self.catalog.items.iter().filter(of_kind).map(named);
         let (kind, name) = kind_and_name(asked);
+        if let Element::SwitchLink(first, second) = asked {
+            return match [first, second]
+                .into_iter()
+                .find(|name| !self.has_switch(name))
+            {
+                Some(unknown) => self.no_such(&Element::Switch(unknown.clone())),
+                None => UnknownName::unfit(kind, &name, "name two different switches"),
+            };
+        }
+
+        let known = self
+            .catalog
+            .items
+            .iter()
+            .filter(|item| std::mem::discriminant(&item.part) == std::mem::discriminant(asked))
+            .map(|item| match &item.part {
+                Element::Switch(_) => item.label.clone(),
+                part => kind_and_name(part).1,
+            });
         UnknownName::new(kind, &name, known)
+    }
+
+    fn has_switch(&self, id_or_label: &str) -> bool {
+        let mut switches = self.topology.switches.iter();
+        switches.any(|(id, switch)| id.0 == id_or_label || switch.label == id_or_label)
     }
 
     fn name(&self, place: usize) -> Option<&NodeName> {

@@ -165,32 +165,34 @@ impl WhatIf {
     }
 
     fn camps(&self, result: &PlayResult) -> Vec<Partition> {
-        let camp = |raw: &super::play::RawPartition| Partition {
-            nodes: self.names(&raw.nodes),
-            votes: raw.vote.votes,
-            expected: raw.vote.expected,
-            needed: raw.vote.needed,
-            quorate: raw.vote.quorate,
-            reason: self.reason(raw),
-        };
-        result.camps.iter().map(camp).collect()
+        result
+            .camps
+            .iter()
+            .map(|raw| Partition {
+                nodes: self.names(&raw.nodes),
+                votes: raw.vote.votes,
+                expected: raw.vote.expected,
+                needed: raw.vote.needed,
+                quorate: raw.vote.quorate,
+                reason: self.reason(raw),
+            })
+            .collect()
     }
 
     pub(super) fn networks(&self, result: &PlayResult) -> Vec<NetworkLoss> {
-        let lost = |(index, link): (usize, LinkNumber)| {
+        let mut losses = Vec::new();
+        for (index, reachability) in self.present.links.iter().enumerate() {
             let nodes = self.names(&self.losing(result, index, false));
             let perhaps = self.names(&self.losing(result, index, true));
-            let is_any = !nodes.is_empty() || !perhaps.is_empty();
-            is_any.then_some(NetworkLoss {
-                link,
-                nodes,
-                perhaps,
-            })
-        };
-        let links = self.present.links.iter().enumerate();
-        links
-            .filter_map(|(index, link_state)| lost((index, link_state.link)))
-            .collect()
+            if !nodes.is_empty() || !perhaps.is_empty() {
+                losses.push(NetworkLoss {
+                    link: reachability.link,
+                    nodes,
+                    perhaps,
+                });
+            }
+        }
+        losses
     }
 
     /// Returns the surviving nodes that lose the link at `index`, or with `perhaps`, might lose it.
@@ -201,24 +203,28 @@ impl WhatIf {
         } else {
             &affected.down
         };
-        let had = |node: &usize| {
-            let link_state = self.present.links.get(index);
-            link_state
-                .and_then(|link_state| link_state.up.get(*node))
-                .is_some_and(|up| !up.is_empty())
+        let (Some(nodes), Some(link)) = (masks.get(index), self.present.links.get(index)) else {
+            return NodeMask::default();
         };
-        let nodes = masks.get(index).copied().unwrap_or_default();
-        NodeMask::from_places(nodes.minus(&result.removed).iter().filter(had))
+
+        // A node that reaches nobody on the link has nothing to lose.
+        let survivors = nodes.minus(&result.removed).iter();
+        NodeMask::from_places(
+            survivors.filter(|node| link.up.get(*node).is_some_and(|up| !up.is_empty())),
+        )
     }
 
     pub(super) fn fencing(&self, result: &PlayResult) -> Vec<Fencing> {
-        let slow = self.reforming(result).is_some_and(|it| it.is_dangerous);
+        let slow = self
+            .reforming(result)
+            .is_some_and(|reforming| reforming.is_dangerous);
         let mut fencing = Vec::new();
         for camp in &result.camps {
             let loses = camp.had_quorum != Some(false) && camp.vote.quorate != Certainty::Yes;
             if !camp.is_changed || !(loses || slow) {
                 continue;
             }
+
             for place in camp.nodes.iter() {
                 let armed = self
                     .present
@@ -256,6 +262,7 @@ impl WhatIf {
             before.is_some_and(|before| before.members != camp.nodes)
         });
         let ms = self.present.reforming_ms.filter(|_| loses_members)?;
+
         Some(Reforming {
             ms,
             is_dangerous: ms > self.reforming_warning_ms,

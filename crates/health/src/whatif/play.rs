@@ -1,20 +1,18 @@
 //! Simulates one set of failures, using node indices and bit masks. Names and sentences are added
 //! later.
 
-use std::collections::BTreeSet;
-
 use super::ballot::Vote;
 use super::catalog::ItemId;
 use super::failure::FailureMode;
 use super::impact::Impact;
 use super::mask::NodeMask;
 use super::outcome::Rank;
+use super::present::Membership;
 use super::reach::{self, ReachableGroup};
 use super::{Certainty, WhatIf};
 use crate::element::Element;
 use crate::topology::ServicePlace;
 use facts::ha::Armed;
-use facts::name::NodeId;
 use quorum::qnetd;
 
 /// Nodes that end up in one partition, with their vote count and quorum state.
@@ -64,27 +62,29 @@ impl WhatIf {
         let mut removed = NodeMask::default();
         for (id, _) in failed {
             // A node outside all memberships cannot be lost again.
-            let is_in = |place: &usize| {
-                let mut memberships = self.present.memberships.iter();
-                memberships.any(|it| it.members.has(*place))
-            };
-            let place = self.catalog.items.get(*id).and_then(|item| item.place);
-            if let Some(place) = place.filter(is_in) {
+            if let Some(place) = self.catalog.items.get(*id).and_then(|item| item.place)
+                && self.present.is_member(place)
+            {
                 removed.set(place);
             }
         }
+
         let affected = self.impact(failed);
         let mut groups: Vec<(usize, ReachableGroup)> = Vec::new();
-        for (index, together) in self.present.memberships.iter().enumerate() {
-            let of_it = reach::groups(together, &removed, &self.present.links, &affected);
-            groups.extend(of_it.into_iter().map(|group| (index, group)));
+        for (index, membership) in self.present.memberships.iter().enumerate() {
+            for group in reach::groups(membership, &removed, &self.present.links, &affected) {
+                groups.push((index, group));
+            }
         }
+
         let mut camps = Vec::new();
         for (membership, group) in &groups {
             let mask = group.nodes();
-            let device = self.device(*membership, &mask, &groups, failed, &removed, &affected);
-            self.camps_of(*membership, group, device, &mut camps);
+            let device =
+                self.qdevice_vote(*membership, &mask, &groups, failed, &removed, &affected);
+            self.add_partitions(*membership, group, device, &mut camps);
         }
+
         let mut result = PlayResult {
             failed: failed.to_vec(),
             removed,
@@ -97,79 +97,68 @@ impl WhatIf {
         result
     }
 
-    fn camps_of(
+    /// Counts the votes of a group, and adds the one or two partitions that it becomes.
+    fn add_partitions(
         &mut self,
         membership: usize,
         group: &ReachableGroup,
         device: DeviceVote,
-        camps: &mut Vec<RawPartition>,
+        partitions: &mut Vec<RawPartition>,
     ) {
-        let Some(together) = self.present.memberships.get(membership) else {
+        let Some(before) = self.present.memberships.get(membership) else {
             return;
         };
-        let (members, had_quorum) = (together.members, together.quorate);
-        let device_now = !together.with_qdevice.is_empty();
-        // Without `auto_tie_breaker`, a subset of nodes cannot have quorum if the whole set has
-        // none.
-        let counts_votes_alone = self.present.config.auto_tie_breaker.is_none();
-        let mut camp = |nodes: NodeMask, vote: Vote, doubt: Option<UnknownReason>| {
-            let device_changes = device
-                != if device_now {
-                    DeviceVote::Votes
-                } else {
-                    DeviceVote::DoesNot
-                };
-            camps.push(RawPartition {
+        let (members, had_quorum) = (before.members, before.quorate);
+        let device_before = match before.with_qdevice.is_empty() {
+            true => DeviceVote::DoesNot,
+            false => DeviceVote::Votes,
+        };
+        let mut add = |nodes: NodeMask, (vote, doubt): (Vote, Option<UnknownReason>)| {
+            partitions.push(RawPartition {
                 membership,
                 nodes,
                 vote,
-                is_changed: nodes != members || device_changes || doubt.is_some(),
+                is_changed: nodes != members || device != device_before || doubt.is_some(),
                 had_quorum,
                 doubt,
             });
         };
+
         match group {
-            ReachableGroup::Whole(nodes) => {
-                let (vote, doubt) = self.vote(membership, nodes, device);
-                camp(*nodes, vote, doubt);
-            }
+            ReachableGroup::Whole(nodes) => add(*nodes, self.vote(membership, nodes, device)),
             ReachableGroup::Around { core, perhaps } => {
+                let reason = UnknownReason::WhoReachesWhom;
                 let (vote, doubt) = self.vote(membership, core, device);
                 let (with_all, _) = self.vote(membership, &core.or(perhaps), device);
                 if vote.quorate == with_all.quorate {
-                    camp(*core, vote, doubt);
+                    add(*core, (vote, doubt));
                 } else {
-                    camp(*core, unknown(vote), Some(UnknownReason::WhoReachesWhom));
+                    add(*core, (unknown(vote), Some(reason)));
                 }
-                if with_all.quorate == Certainty::No && counts_votes_alone {
-                    camp(*perhaps, with_all, None);
-                } else {
-                    camp(
-                        *perhaps,
-                        unknown(with_all),
-                        Some(UnknownReason::WhoReachesWhom),
-                    );
-                }
+                add(*perhaps, self.vote_of_subset(with_all, reason));
             }
             ReachableGroup::Broken(nodes) | ReachableGroup::Unknown(nodes) => {
-                let doubt = match group {
+                let reason = match group {
                     ReachableGroup::Broken(_) => UnknownReason::NoClique,
                     _ => UnknownReason::WhoReachesWhom,
                 };
-                // No subset can have more votes than the whole group.
-                let at_best = if device == DeviceVote::DoesNot {
-                    device
-                } else {
-                    DeviceVote::Votes
+                let at_best = match device {
+                    DeviceVote::DoesNot => DeviceVote::DoesNot,
+                    DeviceVote::Votes | DeviceVote::Perhaps => DeviceVote::Votes,
                 };
                 let (vote, _) = self.vote(membership, nodes, at_best);
-                if vote.quorate == Certainty::No && counts_votes_alone {
-                    camp(*nodes, vote, None);
-                } else {
-                    camp(*nodes, unknown(vote), Some(doubt));
-                }
+                add(*nodes, self.vote_of_subset(vote, reason));
             }
         }
+    }
+
+    /// Returns the vote of an unknown subset of a group, given that of the `whole` group.
+    fn vote_of_subset(&self, whole: Vote, reason: UnknownReason) -> (Vote, Option<UnknownReason>) {
+        // Without `auto_tie_breaker`, a subset cannot have quorum if the whole group has none.
+        if whole.quorate == Certainty::No && self.present.config.auto_tie_breaker.is_none() {
+            return (whole, None);
+        }
+        (unknown(whole), Some(reason))
     }
 
     fn vote(
@@ -193,7 +182,7 @@ impl WhatIf {
         }
     }
 
-    fn device(
+    fn qdevice_vote(
         &self,
         membership: usize,
         nodes: &NodeMask,
@@ -202,33 +191,26 @@ impl WhatIf {
         removed: &NodeMask,
         affected: &Impact,
     ) -> DeviceVote {
-        let Some(together) = self.present.memberships.get(membership) else {
-            return DeviceVote::DoesNot;
-        };
-        let Some(config) = self.present.config.qdevice.as_ref() else {
+        let Some(before) = self.present.memberships.get(membership) else {
             return DeviceVote::DoesNot;
         };
         // A qdevice that does not vote now is assumed not to start.
-        if together.with_qdevice.is_empty() {
+        if self.present.config.qdevice.is_none() || before.with_qdevice.is_empty() {
             return DeviceVote::DoesNot;
         }
         if failed.is_empty() {
             return DeviceVote::Votes;
         }
-        let is_it = |(id, _): &(ItemId, FailureMode)| {
-            self.catalog.items.get(*id).map(|item| &item.part) == Some(&Element::Qdevice)
-        };
-        let host = match &self.qdevice {
-            Some(ServicePlace::Node(node)) => Some(self.present.place(node)),
-            _ => None,
-        };
-        if together.with_qdevice.and(nodes).is_empty()
-            || failed.iter().any(is_it)
-            || host.flatten().is_some_and(|host| removed.has(host))
+
+        let host = self.qdevice_host();
+        let mut items = failed
+            .iter()
+            .filter_map(|(id, _)| self.catalog.items.get(*id));
+        if before.with_qdevice.and(nodes).is_empty()
+            || items.any(|item| item.part == Element::Qdevice)
+            || host.is_some_and(|host| removed.has(host))
+            || affected.qdevice_down.holds(nodes)
         {
-            return DeviceVote::DoesNot;
-        }
-        if affected.qdevice_down.holds(nodes) {
             return DeviceVote::DoesNot;
         }
         if !groups
@@ -237,58 +219,69 @@ impl WhatIf {
         {
             return DeviceVote::Perhaps;
         }
+
         let doubtful = affected.qdevice_down.or(&affected.qdevice_unknown);
-        let ids = |mask: &NodeMask| -> BTreeSet<NodeId> {
-            let ids = mask.iter().filter_map(|place| self.present.ids.get(place));
-            ids.copied().collect()
-        };
-        // qnetd chooses only among the partitions that reach it.
-        let wins_against = |competes: &dyn Fn(&NodeMask) -> bool| {
-            let rivals = groups.iter().map(|(_, group)| group.nodes());
-            let rivals = rivals.filter(|it| it == nodes || competes(it));
-            qnetd::votes_for(
-                config.algorithm,
-                config.tie_breaker,
-                &ids(nodes),
-                &Vec::from_iter(rivals.map(|it| ids(&it))),
-                &self.present.ids.iter().copied().collect(),
-                &ids(&together.with_qdevice),
-            )
-        };
-        if !wins_against(&|it| !affected.qdevice_down.holds(it)) {
-            return match wins_against(&|it| !doubtful.holds(it)) {
+        if !self.qnetd_chooses(before, nodes, groups, &affected.qdevice_down) {
+            return match self.qnetd_chooses(before, nodes, groups, &doubtful) {
                 true => DeviceVote::Perhaps,
                 false => DeviceVote::DoesNot,
             };
         }
-        let host_is_there = match (&self.qdevice, host) {
-            (Some(ServicePlace::External), _) => true,
-            (_, Some(Some(host))) => nodes.has(host) && !doubtful.has(host),
-            _ => false,
-        };
-        let is_whole = together.with_qdevice.holds(nodes);
-        if host_is_there && is_whole && nodes.and(&doubtful).is_empty() {
+
+        let reaches_host = self.qdevice == Some(ServicePlace::External)
+            || host.is_some_and(|host| nodes.has(host) && !doubtful.has(host));
+        if reaches_host && before.with_qdevice.holds(nodes) && nodes.and(&doubtful).is_empty() {
             DeviceVote::Votes
         } else {
             DeviceVote::Perhaps
         }
     }
 
+    /// Returns the index of the node that runs qnetd, if one does.
+    fn qdevice_host(&self) -> Option<usize> {
+        match &self.qdevice {
+            Some(ServicePlace::Node(node)) => self.present.place(node),
+            _ => None,
+        }
+    }
+
+    /// Whether qnetd gives its vote to `nodes`. Groups that are `cut_off` from it do not compete.
+    fn qnetd_chooses(
+        &self,
+        before: &Membership,
+        nodes: &NodeMask,
+        groups: &[(usize, ReachableGroup)],
+        cut_off: &NodeMask,
+    ) -> bool {
+        let Some(config) = &self.present.config.qdevice else {
+            return false;
+        };
+
+        let mut candidates = Vec::new();
+        for (_, group) in groups {
+            let group = group.nodes();
+            if group == *nodes || !cut_off.holds(&group) {
+                candidates.push(self.present.ids_of(&group));
+            }
+        }
+
+        qnetd::votes_for(
+            config.algorithm,
+            config.tie_breaker,
+            &self.present.ids_of(nodes),
+            &candidates,
+            &self.present.ids.iter().copied().collect(),
+            &self.present.ids_of(&before.with_qdevice),
+        )
+    }
+
     /// Returns the result's severity as (certain, worst possible).
     fn rank(&self, result: &PlayResult) -> (Rank, Rank) {
         let mut rank = Rank::Nothing;
-        let had = self
-            .present
-            .memberships
-            .iter()
-            .any(|it| it.quorate == Some(true));
-        let keeps = |answer: fn(Certainty) -> bool| {
-            let mut camps = result.camps.iter();
-            camps.any(|camp| answer(camp.vote.quorate))
-        };
         if !result.removed.is_empty() || self.loses_redundancy(result) {
             rank = Rank::RedundancyLost;
         }
+
         let mut worst = rank;
         for loss in result.affected.needs.iter().filter(|loss| loss.is_vital) {
             worst = Rank::NetworkLost;
@@ -296,34 +289,41 @@ impl WhatIf {
                 rank = Rank::NetworkLost;
             }
         }
+
+        let is_slow = self
+            .reforming(result)
+            .is_some_and(|reforming| reforming.is_dangerous);
         for camp in &result.camps {
-            let armed = || self.may_fence(&camp.nodes);
-            if camp.is_changed && camp.had_quorum != Some(false) {
-                let lost = if armed() {
-                    Rank::Fencing
-                } else {
-                    Rank::QuorumLostForSome
-                };
-                match camp.vote.quorate {
-                    Certainty::No if camp.had_quorum == Some(true) => rank = rank.max(lost),
-                    Certainty::No | Certainty::Unknown => worst = worst.max(lost),
-                    Certainty::Yes => {
-                        if camp.vote.votes <= camp.vote.needed {
-                            rank = rank.max(Rank::NoMargin);
-                        }
+            if !camp.is_changed || camp.had_quorum == Some(false) {
+                continue;
+            }
+
+            let may_fence = self.may_fence(&camp.nodes);
+            let lost = if may_fence {
+                Rank::Fencing
+            } else {
+                Rank::QuorumLostForSome
+            };
+            match camp.vote.quorate {
+                Certainty::No if camp.had_quorum == Some(true) => rank = rank.max(lost),
+                Certainty::No | Certainty::Unknown => worst = worst.max(lost),
+                Certainty::Yes => {
+                    if camp.vote.votes <= camp.vote.needed {
+                        rank = rank.max(Rank::NoMargin);
                     }
-                }
-                let is_slow = self.reforming(result).is_some_and(|it| it.is_dangerous);
-                if is_slow && camp.vote.quorate == Certainty::Yes && armed() {
-                    worst = worst.max(Rank::Fencing);
+                    if is_slow && may_fence {
+                        worst = worst.max(Rank::Fencing);
+                    }
                 }
             }
         }
-        if had && !keeps(|it| it == Certainty::Yes) {
-            if keeps(|it| it == Certainty::Unknown) {
-                worst = Rank::QuorumLostEverywhere;
-            } else {
-                rank = Rank::QuorumLostEverywhere;
+
+        let mut memberships = self.present.memberships.iter();
+        if memberships.any(|membership| membership.quorate == Some(true)) {
+            match result.camps.iter().map(|camp| camp.vote.quorate).max() {
+                Some(Certainty::Yes) => {}
+                Some(Certainty::Unknown) => worst = Rank::QuorumLostEverywhere,
+                Some(Certainty::No) | None => rank = Rank::QuorumLostEverywhere,
             }
         }
         (rank, worst.max(rank))
@@ -331,15 +331,24 @@ impl WhatIf {
 
     fn loses_redundancy(&self, result: &PlayResult) -> bool {
         let affected = &result.affected;
-        let masks = affected.down.iter().chain(&affected.unknown);
-        let alive = |mask: &NodeMask| !mask.minus(&result.removed).is_empty();
-        let qdevice_goes = result.camps.iter().any(|camp| {
-            let now = self.present.memberships.get(camp.membership);
-            let had = now.is_some_and(|now| !now.with_qdevice.is_empty());
-            had && camp.is_changed
-        });
-        let loses_paths = !affected.cuts.is_empty() || !affected.needs.is_empty();
-        masks.into_iter().any(alive) || alive(&affected.thinner) || loses_paths || qdevice_goes
+        if !affected.cuts.is_empty() || !affected.needs.is_empty() {
+            return true;
+        }
+
+        let mut masks = affected
+            .down
+            .iter()
+            .chain(&affected.unknown)
+            .chain([&affected.thinner]);
+        if masks.any(|nodes| !result.removed.holds(nodes)) {
+            return true;
+        }
+
+        // A partition that changes can lose the qdevice's vote.
+        result.camps.iter().any(|camp| {
+            let before = self.present.memberships.get(camp.membership);
+            camp.is_changed && before.is_some_and(|before| !before.with_qdevice.is_empty())
+        })
     }
 
     pub(super) fn may_fence(&self, nodes: &NodeMask) -> bool {

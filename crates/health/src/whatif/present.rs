@@ -61,6 +61,38 @@ pub(crate) struct Reachability {
     pub(crate) unknown: Vec<NodeMask>,
 }
 
+/// One node's report on its connection to another node.
+struct Connection {
+    from: usize,
+    to: usize,
+    is_up: bool,
+}
+
+impl Reachability {
+    /// A connection is up if one end reports that and the other does not deny it.
+    fn new(link: LinkNumber, node_count: usize, connections: &[Connection]) -> Self {
+        let mut confirmed = vec![NodeMask::default(); node_count];
+        let mut denied = vec![NodeMask::default(); node_count];
+        for &Connection { from, to, is_up } in connections {
+            let masks = if is_up { &mut confirmed } else { &mut denied };
+            for (node, peer) in [(from, to), (to, from)] {
+                if let Some(mask) = masks.get_mut(node) {
+                    mask.set(peer);
+                }
+            }
+        }
+
+        let all = NodeMask::from_places(0..node_count);
+        let (mut up, mut unknown) = (Vec::new(), Vec::new());
+        for (place, (confirmed, denied)) in confirmed.iter().zip(&denied).enumerate() {
+            let peers = all.minus(&NodeMask::from_places([place]));
+            up.push(confirmed.minus(denied));
+            unknown.push(peers.minus(confirmed).minus(denied));
+        }
+        Self { link, up, unknown }
+    }
+}
+
 #[derive(Debug, Clone)]
 pub(crate) struct Present {
     pub(crate) config: QuorumConfig,
@@ -82,13 +114,13 @@ impl Present {
         witness::nodelist(&fresh_nodes).ok_or(NotKnown::NoConfiguration)?;
         let conf = witness::running_conf(&fresh_nodes).ok_or(NotKnown::Rejected)?;
         let config = QuorumConfig::new(&conf).map_err(NotKnown::Refused)?;
+
         let ids: Vec<NodeId> = config.votes.keys().copied().collect();
-        let named = |id: &NodeId| {
-            let name = config.names.get(id);
-            let name = name.and_then(|name| NodeName::new(name.as_str()).ok());
-            name.or_else(|| NodeName::new(format!("node-{id}")).ok())
-        };
-        let names: Vec<NodeName> = ids.iter().filter_map(named).collect();
+        let names: Vec<NodeName> = ids
+            .iter()
+            .filter_map(|id| node_name(&config, *id))
+            .collect();
+
         let quorate = witness::quorate(&fresh_nodes);
         let mut present = Self {
             memberships: Vec::new(),
@@ -103,13 +135,15 @@ impl Present {
             ids,
             names,
         };
-        present.join(cluster, now);
+
+        present.read_memberships(&fresh_nodes);
         if present.memberships.is_empty() {
             return Err(NotKnown::NoMembership);
         }
+
         // Include configured links that no node reports.
         let configured = conf.nodes.iter().flat_map(|node| node.addresses.keys());
-        present.read_links(cluster, now, configured.copied().collect());
+        present.read_links(&fresh_nodes, configured.copied().collect());
         Ok(present)
     }
 
@@ -121,96 +155,102 @@ impl Present {
         self.ids.iter().position(|known| known.get() == id)
     }
 
-    fn join(&mut self, cluster: &Cluster, now: Now) {
+    pub(crate) fn ids_of(&self, nodes: &NodeMask) -> BTreeSet<NodeId> {
+        nodes
+            .iter()
+            .filter_map(|place| self.ids.get(place).copied())
+            .collect()
+    }
+
+    /// Whether the node is in any membership.
+    pub(crate) fn is_member(&self, place: usize) -> bool {
+        self.memberships
+            .iter()
+            .any(|membership| membership.members.has(place))
+    }
+
+    fn read_memberships(&mut self, nodes: &[FreshNode<'_>]) {
         let mut groups: Vec<(NodeMask, Vec<&Corosync>, bool)> = Vec::new();
-        let reports: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
-        for fresh in &reports {
-            let Some(corosync) = fresh.corosync() else {
+        for node in nodes {
+            let Some(corosync) = node.corosync() else {
                 continue;
             };
-            let members = corosync.members.iter().flatten();
+            let rows = corosync.members.iter().flatten();
             let mut members =
-                NodeMask::from_places(members.filter_map(|member| self.place_of(member.node_id)));
+                NodeMask::from_places(rows.filter_map(|row| self.place_of(row.node_id)));
             let is_in = self
-                .place(fresh.name())
+                .place(node.name())
                 .is_some_and(|place| members.has(place));
             if !is_in {
                 continue;
             }
-            let mut reported = vec![corosync];
-            let mut agree = true;
+
             // A node in two memberships at once is moving from one to the other.
+            let mut reports = vec![corosync];
+            let mut agree = true;
             groups.retain(|(others, theirs, agreed)| {
-                let apart = others.and(&members).is_empty();
-                if !apart {
+                let is_apart = others.and(&members).is_empty();
+                if !is_apart {
                     agree &= *agreed && *others == members;
                     members = members.or(others);
-                    reported.extend(theirs.iter().copied());
+                    reports.extend(theirs.iter().copied());
                 }
-                apart
+                is_apart
             });
-            groups.push((members, reported, agree));
+            groups.push((members, reports, agree));
         }
+
         groups.sort_by_key(|(members, _, _)| members.iter().next());
-        let together = |(members, reported, agree): (NodeMask, Vec<&Corosync>, bool)| {
-            self.together(members, &reported, agree)
-        };
-        self.memberships = groups.into_iter().map(together).collect();
+        for (members, reports, agree) in groups {
+            let membership = self.membership(members, &reports, agree);
+            self.memberships.push(membership);
+        }
     }
 
-    fn together(&self, members: NodeMask, reports: &[&Corosync], agree: bool) -> Membership {
-        let unanimous = |of: fn(&Corosync) -> Option<u32>| {
-            let mut values = reports.iter().map(|corosync| of(corosync));
-            let first = values.next().flatten()?;
-            values.all(|value| value == Some(first)).then_some(first)
-        };
-        let quorate = unanimous(|corosync| corosync.quorate.map(u32::from)).map(|is| is == 1);
-        let numbers = unanimous(|corosync| corosync.expected_votes).zip(unanimous(|it| it.quorum));
+    /// Combines the reports of one membership. `agree` says whether they all list the same members.
+    fn membership(&self, members: NodeMask, reports: &[&Corosync], agree: bool) -> Membership {
         let mut votes = BTreeMap::new();
         let mut with_qdevice = NodeMask::default();
         for place in members.iter() {
-            let Some(id) = self.ids.get(place) else {
+            let Some(&id) = self.ids.get(place) else {
                 continue;
             };
-            let rows = reports
-                .iter()
-                .flat_map(|corosync| corosync.members.iter().flatten());
-            let rows = rows.filter(|row| row.node_id == id.get());
-            let row = rows.filter_map(|row| row.votes).min();
-            let filed = self.config.votes.get(id).copied();
-            votes.insert(*id, row.or(filed).unwrap_or(1));
-            if has_qdevice(*id, reports) {
+            votes.insert(id, self.votes_of(id, reports));
+            if has_qdevice(id, reports) {
                 with_qdevice.set(place);
             }
         }
-        let (expected, needed) = numbers.unwrap_or_default();
-        let device = self
-            .config
-            .qdevice
-            .as_ref()
-            .map_or(0, |device| device.votes);
-        let device = if with_qdevice.is_empty() { 0 } else { device };
+
+        let qdevice_votes = match &self.config.qdevice {
+            Some(qdevice) if !with_qdevice.is_empty() => qdevice.votes,
+            _ => 0,
+        };
         let total = votes
             .values()
-            .fold(device, |sum, votes| sum.saturating_add(*votes));
-        let ids = with_qdevice
-            .iter()
-            .filter_map(|place| self.ids.get(place).copied());
-        let with_ids: BTreeSet<NodeId> = ids.collect();
+            .copied()
+            .fold(qdevice_votes, u32::saturating_add);
         let is_uniform = votes.values().collect::<BTreeSet<_>>().len() <= 1
             && (with_qdevice.is_empty() || with_qdevice == members)
             && self.config.auto_tie_breaker.is_none();
+
+        let numbers = unanimous(reports, |report| report.expected_votes)
+            .zip(unanimous(reports, |report| report.quorum));
+        let (expected, needed) = numbers.unwrap_or_default();
+
         // One node must not add a vote, such as the qdevice's, that is not in the total.
-        let is_inflated = unanimous(|it| it.total_votes).is_some_and(|counted| total > counted);
-        let is_seen = agree && numbers.is_some() && !is_inflated;
-        let voters = match quorate.filter(|_| is_seen) {
+        let counted = unanimous(reports, |report| report.total_votes);
+        let is_inflated = counted.is_some_and(|counted| total > counted);
+        let is_consistent = agree && numbers.is_some() && !is_inflated;
+        let quorate = unanimous(reports, |report| report.quorate).filter(|_| is_consistent);
+
+        let voters = match quorate {
             None => Err("its nodes disagree about members and votes".to_owned()),
             Some(quorate) => self.resume(&ObservedMembership {
                 votes,
                 expected,
                 needed,
                 quorate,
-                with_qdevice: with_ids,
+                with_qdevice: self.ids_of(&with_qdevice),
             }),
         };
         Membership {
@@ -218,11 +258,23 @@ impl Present {
             votes: total,
             expected,
             needed,
-            quorate: quorate.filter(|_| is_seen),
+            quorate,
             with_qdevice,
             voters,
             is_uniform,
         }
+    }
+
+    /// Returns the fewest votes that any report gives the node, or else those in corosync.conf.
+    fn votes_of(&self, id: NodeId, reports: &[&Corosync]) -> u32 {
+        let reported = reports
+            .iter()
+            .flat_map(|report| report.members.iter().flatten())
+            .filter(|row| row.node_id == id.get())
+            .filter_map(|row| row.votes)
+            .min();
+        let configured = self.config.votes.get(&id).copied();
+        reported.or(configured).unwrap_or(1)
     }
 
     fn resume(&self, seen: &ObservedMembership) -> Result<Voters, String> {
@@ -242,83 +294,81 @@ impl Present {
     /// The kernel reports a lost carrier at once, corosync only seconds later. In between the link
     /// cannot be relied on, but corosync has not yet confirmed that it is down.
     pub(crate) fn doubt(&mut self, node: usize, link: usize) {
-        let Some(link_state) = self.links.get_mut(link) else {
+        let all = NodeMask::from_places(0..self.names.len());
+        let own = NodeMask::from_places([node]);
+        let Some(link) = self.links.get_mut(link) else {
             return;
         };
-        let mut doubt = |of: usize, whom: NodeMask| {
+
+        for sender in all.iter() {
+            let doubted = if sender == node { all } else { own };
             if let (Some(up), Some(unknown)) =
-                (link_state.up.get_mut(of), link_state.unknown.get_mut(of))
+                (link.up.get_mut(sender), link.unknown.get_mut(sender))
             {
-                *unknown = unknown.or(&up.and(&whom));
-                *up = up.minus(&whom);
+                *unknown = unknown.or(&up.and(&doubted));
+                *up = up.minus(&doubted);
             }
-        };
-        let all = NodeMask::from_places(0..self.names.len());
-        for other in all.iter() {
-            doubt(
-                other,
-                if other == node {
-                    all
-                } else {
-                    NodeMask::from_places([node])
-                },
-            );
         }
     }
 
-    /// Computes which nodes reach each other on each link. A connection is up if one end reports
-    /// that and the other does not deny it.
-    fn read_links(&mut self, cluster: &Cluster, now: Now, configured: BTreeSet<LinkNumber>) {
-        let many = self.names.len();
-        let none = |link| (link, Vec::<(usize, usize, bool)>::new());
-        let mut reports: BTreeMap<LinkNumber, _> = configured.into_iter().map(none).collect();
-        for fresh in cluster.fresh(now) {
-            let Some(from) = self.place(fresh.name()) else {
+    /// Computes which nodes reach each other on each link.
+    fn read_links(&mut self, nodes: &[FreshNode<'_>], configured: BTreeSet<LinkNumber>) {
+        let mut reports: BTreeMap<LinkNumber, Vec<Connection>> = configured
+            .into_iter()
+            .map(|link| (link, Vec::new()))
+            .collect();
+        for node in nodes {
+            let Some(from) = self.place(node.name()) else {
                 continue;
             };
-            let links = fresh.corosync().and_then(|it| it.links.as_ref());
+            let links = node.corosync().and_then(|corosync| corosync.links.as_ref());
             for status in links.into_iter().flatten() {
-                let rows = reports.entry(status.link).or_default();
+                let connections = reports.entry(status.link).or_default();
                 for peer in status.peers.iter().flatten() {
-                    let to = self.place_of(peer.node_id);
-                    if let (Some(to), Some(connected)) = (to, peer.connected) {
-                        rows.push((from, to, connected));
+                    if let (Some(to), Some(is_up)) = (self.place_of(peer.node_id), peer.connected) {
+                        connections.push(Connection { from, to, is_up });
                     }
                 }
             }
         }
-        for (link, rows) in reports.into_iter().take(MAX_LINKS) {
-            let mut yes = vec![NodeMask::default(); many];
-            let mut no = vec![NodeMask::default(); many];
-            for (from, to, connected) in rows {
-                let masks = if connected { &mut yes } else { &mut no };
-                for (one, other) in [(from, to), (to, from)] {
-                    if let Some(mask) = masks.get_mut(one) {
-                        mask.set(other);
-                    }
-                }
-            }
-            let all = NodeMask::from_places(0..many);
-            let places = || yes.iter().zip(&no).enumerate();
-            let unknown = |(place, (yes, no)): (usize, (&NodeMask, &NodeMask))| {
-                all.minus(yes)
-                    .minus(no)
-                    .minus(&NodeMask::from_places([place]))
-            };
-            self.links.push(Reachability {
-                link,
-                up: places().map(|(_, (yes, no))| yes.minus(no)).collect(),
-                unknown: places().map(unknown).collect(),
-            });
+
+        let node_count = self.names.len();
+        for (link, connections) in reports.into_iter().take(MAX_LINKS) {
+            self.links
+                .push(Reachability::new(link, node_count, &connections));
         }
     }
+}
+
+/// Returns the node's name in corosync.conf, or one made of its id.
+fn node_name(config: &QuorumConfig, id: NodeId) -> Option<NodeName> {
+    config
+        .names
+        .get(&id)
+        .and_then(|name| NodeName::new(name.as_str()).ok())
+        .or_else(|| NodeName::new(format!("node-{id}")).ok())
+}
+
+/// Returns a value if all reports have it.
+fn unanimous<T: Copy + PartialEq>(
+    reports: &[&Corosync],
+    read: impl Fn(&Corosync) -> Option<T>,
+) -> Option<T> {
+    let first = read(reports.first()?)?;
+    reports
+        .iter()
+        .all(|report| read(report) == Some(first))
+        .then_some(first)
 }
 
 /// Returns whether the node has the qdevice's vote: its own report or a peer's says so, and none
 /// denies it.
 fn has_qdevice(id: NodeId, reports: &[&Corosync]) -> bool {
-    let own = reports.iter().find(|it| it.node_id == Some(id.get()));
-    let own = own.and_then(|it| Some(it.qdevice.as_ref()?.votes? > 0));
+    let own = reports
+        .iter()
+        .find(|report| report.node_id == Some(id.get()));
+    let own = own.and_then(|report| Some(report.qdevice.as_ref()?.votes? > 0));
+
     let rows = reports
         .iter()
         .flat_map(|corosync| corosync.members.iter().flatten());
@@ -345,6 +395,7 @@ fn armed(quorate: &[&FreshNode<'_>], node: &NodeName) -> Armed {
     if quorate.len() >= witness::NEEDED && quorate.iter().all(has_no_ha) {
         return Armed::No;
     }
+
     let reports = quorate
         .iter()
         .filter_map(|fresh| match fresh.fact(Family::Ha)? {

@@ -4,6 +4,7 @@ use super::failure::FailureMode;
 use super::{Outcome, Rank, WhatIf};
 use crate::element::Element;
 use crate::purpose::Purpose;
+use crate::topology::ServicePlace;
 
 /// A failure, identified by the index of its part in [`WhatIf::parts`].
 pub(crate) type Known = (usize, FailureMode);
@@ -58,20 +59,31 @@ impl WhatIf {
     /// Returns the members of the largest quorate membership, those with the most votes first.
     /// Among equals, the qdevice's host comes first.
     pub(crate) fn nodes_by_votes(&self) -> Vec<Element> {
-        let quorate = self.present.memberships.iter();
-        let quorate = quorate.filter(|it| it.quorate == Some(true));
-        let members = quorate.max_by_key(|it| it.votes).map(|it| it.members);
-        let votes = |place: &usize| {
-            let id = self.present.ids.get(*place);
-            id.and_then(|id| self.present.config.votes.get(id)).copied()
+        let largest = self
+            .present
+            .memberships
+            .iter()
+            .filter(|membership| membership.quorate == Some(true))
+            .max_by_key(|membership| membership.votes);
+        let Some(largest) = largest else {
+            return Vec::new();
         };
-        let is_host = |place: &usize| match &self.qdevice {
-            Some(crate::topology::ServicePlace::Node(node)) => self.name(*place) == Some(node),
-            _ => false,
-        };
-        let mut places: Vec<usize> = members.into_iter().flat_map(|it| it.iter()).collect();
-        places.sort_by_key(|place| std::cmp::Reverse((votes(place), is_host(place))));
-        let part = |place: usize| Some(Element::Node(self.name(place)?.clone()));
-        places.into_iter().filter_map(part).collect()
+
+        let mut nodes = Vec::new();
+        for place in largest.members.iter() {
+            let Some(name) = self.name(place) else {
+                continue;
+            };
+            let id = self.present.ids.get(place);
+            let votes = id.and_then(|id| self.present.config.votes.get(id)).copied();
+            let is_host = matches!(&self.qdevice, Some(ServicePlace::Node(host)) if host == name);
+            nodes.push((name, votes, is_host));
+        }
+
+        nodes.sort_by_key(|&(_, votes, is_host)| std::cmp::Reverse((votes, is_host)));
+        nodes
+            .into_iter()
+            .map(|(name, ..)| Element::Node(name.clone()))
+            .collect()
     }
 }

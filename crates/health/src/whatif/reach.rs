@@ -33,6 +33,7 @@ pub(crate) fn groups(
         let left = (!alive.is_empty()).then_some(ReachableGroup::Whole(alive));
         return left.into_iter().collect();
     }
+
     let rows = Rows::new(&alive, links, affected);
     let mut left = alive;
     let mut groups = Vec::new();
@@ -82,6 +83,7 @@ impl Rows {
                     perhaps = perhaps.or(&linked.minus(&down));
                 }
             }
+
             // Peers whose connections the failures do not touch stay reachable: they are in the
             // same membership now.
             let left_alone = alive.minus(&touched).and(&has_link);
@@ -119,12 +121,14 @@ impl Rows {
         if is_clique(&component) {
             return ReachableGroup::Whole(component);
         }
+
         let is_certain = component
             .iter()
             .all(|node| row(&self.certain, node) == row(&self.possible, node));
         if is_certain {
             return ReachableGroup::Broken(component);
         }
+
         let doubtful = affected
             .unknown
             .iter()
@@ -132,6 +136,7 @@ impl Rows {
         let perhaps = component.and(&doubtful);
         let core = component.minus(&perhaps);
         let core_is_whole = !core.is_empty() && is_clique(&core);
+
         let mut over = Vec::new();
         for (index, link_state) in links.iter().enumerate() {
             let unknown = affected.unknown.get(index).copied().unwrap_or_default();
@@ -143,16 +148,18 @@ impl Rows {
                 }
             }
         }
+
         // An uncertain node can join the core only over a link that reaches all of the core.
         // Several uncertain nodes must use the same link, so that they also reach each other.
         let reaches_all = over.iter().all(|(_, _, up)| up.holds(&core));
         let one_link = over
             .iter()
-            .all(|(_, index, _)| Some(*index) == over.first().map(|it| it.1));
+            .all(|(_, index, _)| Some(*index) == over.first().map(|(_, first, _)| *first));
         let alone = perhaps.len() == 1;
         let nothing_certain = perhaps.iter().all(|node| {
             row(&self.certain, node).and(&core).is_empty() || row(&self.certain, node).holds(&core)
         });
+
         if affected.cuts.is_empty()
             && core_is_whole
             && reaches_all

@@ -10,7 +10,7 @@ use super::{Certainty, LossGroup, WhatIf};
 use crate::element::Element;
 use crate::purpose::{self, Purpose};
 use crate::state::Guest;
-use crate::topology::{Need, ServicePlace, SwitchOf};
+use crate::topology::{Need, ServicePlace, SwitchId, SwitchOf};
 use facts::ha::Armed;
 use facts::name::{IfaceName, LinkNumber, NodeName, enumerated};
 use facts::report::Facts as _;
@@ -28,6 +28,16 @@ struct Loss {
     /// The names of the storages and networks.
     needs: Vec<String>,
     links: Vec<LinkNumber>,
+}
+
+/// The nodes that HA resets after the failures, might reset, or leaves running without quorum.
+#[derive(Default)]
+struct WatchdogEffects {
+    sure: NodeMask,
+    doubtful: NodeMask,
+    unarmed: NodeMask,
+    /// These keep quorum, and are reset only if regrouping takes too long.
+    if_slow: NodeMask,
 }
 
 impl WhatIf {
@@ -57,12 +67,14 @@ impl WhatIf {
         if result.failed.is_empty() {
             return "nothing fails".to_owned();
         }
-        let words = |(id, mode): &(usize, FailureMode)| {
-            let item = self.catalog.items.get(*id)?;
-            Some(what_fails(&item.part, &item.label, *mode))
-        };
-        let words: Vec<String> = result.failed.iter().filter_map(words).collect();
-        words.join(" and ")
+
+        let mut clauses = Vec::new();
+        for &(id, mode) in &result.failed {
+            if let Some(item) = self.catalog.items.get(id) {
+                clauses.push(what_fails(&item.part, &item.label, mode));
+            }
+        }
+        clauses.join(" and ")
     }
 
     /// Describes what nodes lose, with one clause for each set of nodes:
@@ -164,6 +176,7 @@ impl WhatIf {
             if nodes.is_empty() {
                 continue;
             }
+
             let (who, link) = (self.who(&nodes), state.link);
             match nodes.len() {
                 2 => clauses.push(format!("{who} {verb} each other on corosync link {link}")),
@@ -176,62 +189,21 @@ impl WhatIf {
     }
 
     fn quorum(&self, result: &PlayResult) -> Vec<String> {
-        let kept = result
-            .camps
-            .iter()
-            .find(|camp| camp.vote.quorate == Certainty::Yes);
-        let mut clauses = Vec::new();
-        let largest = result.camps.iter().max_by_key(|camp| camp.vote.votes);
-        let verb = if result.failed.is_empty() {
-            "is OK"
-        } else {
-            "is kept"
-        };
-        match (kept, largest) {
-            (Some(camp), _) => {
-                clauses.push(format!("quorum {verb}: {}", numbers(camp)));
-            }
-            (None, Some(camp))
-                if result
-                    .camps
-                    .iter()
-                    .all(|it| it.vote.quorate == Certainty::No) =>
-            {
-                let had = result
-                    .camps
-                    .iter()
-                    .any(|camp| camp.had_quorum == Some(true));
-                let lost = if had && !result.failed.is_empty() {
-                    "quorum is lost everywhere"
-                } else {
-                    "there is no quorum"
-                };
-                clauses.push(if result.camps.len() == 1 {
-                    format!("{lost}: {}", numbers(camp))
-                } else if result.camps.iter().all(|camp| camp.nodes.len() == 1) {
-                    format!("{lost}: every node is isolated")
-                } else {
-                    format!(
-                        "{lost}: the largest of {} parts has {}",
-                        result.camps.len(),
-                        numbers(camp)
-                    )
-                });
-            }
-            (None, Some(camp)) => {
-                let doubtful = result
-                    .camps
-                    .iter()
-                    .find(|it| it.vote.quorate == Certainty::Unknown);
-                let reason = self.reason(doubtful.unwrap_or(camp));
-                clauses.push(format!("quorum is uncertain: {reason}"));
-            }
-            (None, None) => clauses.push("no node is left".to_owned()),
-        }
-        if kept.is_some() {
+        if let Some(kept) = partition_with_quorum(result, Certainty::Yes) {
+            let verb = if result.failed.is_empty() {
+                "is OK"
+            } else {
+                "is kept"
+            };
+            let mut clauses = vec![format!("quorum {verb}: {}", numbers(kept))];
             clauses.extend(self.minorities(result));
+            return clauses;
         }
-        clauses
+
+        match partition_with_quorum(result, Certainty::Unknown) {
+            Some(doubtful) => vec![format!("quorum is uncertain: {}", self.reason(doubtful))],
+            None => vec![no_quorum(result)],
+        }
     }
 
     /// Describes the partitions beside the quorate one. Those with the same fate share a clause.
@@ -270,27 +242,43 @@ impl WhatIf {
         clauses
     }
 
+    /// Sorts the nodes of the partitions that change by what their watchdogs do.
+    fn watchdog_effects(&self, result: &PlayResult) -> WatchdogEffects {
+        let mut effects = WatchdogEffects::default();
+        for camp in &result.camps {
+            if !camp.is_changed || camp.had_quorum == Some(false) {
+                continue;
+            }
+
+            for place in camp.nodes.iter() {
+                let Some(armed) = self.present.armed.get(place).copied() else {
+                    continue;
+                };
+                match (camp.vote.quorate, armed) {
+                    (Certainty::No, Armed::Yes) => effects.sure.set(place),
+                    (Certainty::No, Armed::No) => effects.unarmed.set(place),
+                    (_, Armed::No) => {}
+                    (Certainty::Yes, _) => effects.if_slow.set(place),
+                    _ => effects.doubtful.set(place),
+                }
+            }
+        }
+        effects
+    }
+
     fn resets(&self, result: &PlayResult) -> Vec<String> {
-        let mut clauses = Vec::new();
-        let lose = |wanted: Certainty| {
-            let camps = result.camps.iter().filter(move |camp| {
-                camp.is_changed && camp.had_quorum != Some(false) && camp.vote.quorate == wanted
-            });
-            camps.fold(NodeMask::default(), |all, camp| all.or(&camp.nodes))
-        };
-        let with = |of: NodeMask, wanted: fn(Armed) -> bool| {
-            let armed = |node: &usize| self.present.armed.get(*node).is_some_and(|it| wanted(*it));
-            NodeMask::from_places(of.iter().filter(armed))
-        };
+        let WatchdogEffects {
+            sure,
+            doubtful,
+            unarmed,
+            if_slow,
+        } = self.watchdog_effects(result);
         let soon = format!(
             "(HA fencing) {} s or more after corosync reports the loss",
             self.fences_after_s()
         );
-        let (sure, doubtful) = (
-            with(lose(Certainty::No), |armed| armed == Armed::Yes),
-            with(lose(Certainty::No), |armed| armed == Armed::Unknown)
-                .or(&with(lose(Certainty::Unknown), |armed| armed != Armed::No)),
-        );
+
+        let mut clauses = Vec::new();
         if !sure.is_empty() {
             let (verb, whom) = if sure.len() == 1 {
                 ("resets", "itself")
@@ -307,7 +295,7 @@ impl WhatIf {
             };
             clauses.push(format!("{} might reset {whom} {soon}", self.who(&doubtful)));
         }
-        let unarmed = with(lose(Certainty::No), |armed| armed == Armed::No);
+
         if !unarmed.is_empty() {
             // Fencing is worth a word only if it hits other nodes.
             let why = match clauses.is_empty() {
@@ -319,23 +307,27 @@ impl WhatIf {
                 self.who(&unarmed)
             ));
         }
-        if let Some(slow) = self.reforming(result).filter(|it| it.is_dangerous) {
-            let armed = with(lose(Certainty::Yes), |armed| armed != Armed::No);
-            if !armed.is_empty() {
-                clauses.push(format!(
-                    "regrouping takes {}, so HA might reset {} although quorum is kept",
-                    seconds(slow.ms),
-                    self.who(&armed)
-                ));
-            }
+
+        if let Some(reforming) = self.reforming(result)
+            && reforming.is_dangerous
+            && !if_slow.is_empty()
+        {
+            clauses.push(format!(
+                "regrouping takes {}, so HA might reset {} although quorum is kept",
+                seconds(reforming.ms),
+                self.who(&if_slow)
+            ));
         }
         clauses
     }
 
     /// Names a set of nodes: `all eight nodes`, `pve-01 and pve-02`, `pve-01, pve-04..08`.
     pub(super) fn who(&self, nodes: &NodeMask) -> String {
-        let all = self.present.memberships.iter();
-        let all = all.fold(NodeMask::default(), |all, it| all.or(&it.members));
+        let mut all = NodeMask::default();
+        for membership in &self.present.memberships {
+            all = all.or(&membership.members);
+        }
+
         let names: Vec<&NodeName> = nodes.iter().filter_map(|place| self.name(place)).collect();
         let many = names.len();
         match names.as_slice() {
@@ -371,6 +363,7 @@ impl WhatIf {
         for (id, mode) in &result.failed {
             trace.extend(self.what_it_carries(*id, *mode));
         }
+
         let needs = self.lost_needs(result);
         let needs = needs.iter().map(|loss| self.loss_clause(loss));
         let paths = needs.chain(self.cuts(result));
@@ -391,16 +384,18 @@ impl WhatIf {
             ));
         }
         trace.extend(self.resets(result).into_iter().map(|clause| clause + "."));
-        if let Some(it) = outcome.reforming {
+
+        if let Some(reforming) = outcome.reforming {
             let mut words = format!(
                 "Writes to /etc/pve pause for {}, until corosync has formed a new membership.",
-                seconds(it.ms)
+                seconds(reforming.ms)
             );
-            if it.twice_outlasts_the_watchdog {
+            if reforming.twice_outlasts_the_watchdog {
                 words.push_str(" Two losses in a row outlast the watchdog's 60 s.");
             }
             trace.push(words);
         }
+
         if let Some(ServicePlace::Node(node)) = &self.collector
             && outcome.gone.contains(node)
         {
@@ -461,12 +456,8 @@ impl WhatIf {
                 )
             });
         };
-        let ports = self
-            .topology
-            .switches
-            .iter()
-            .find(|(id, _)| id.0 == *switch)?;
-        let ports = &ports.1.ports;
+
+        let ports = &self.topology.switches.get(&SwitchId(switch.clone()))?.ports;
         let first = ports.iter().next()?;
         Some(match ports.len() {
             1 => format!("Switch {} carries {}/{}.", item.label, first.0, first.1),
@@ -481,11 +472,7 @@ impl WhatIf {
     }
 
     pub(super) fn unknowns(&self, result: &PlayResult) -> Vec<String> {
-        let mut unknown = Vec::new();
-        let is_open = result
-            .camps
-            .iter()
-            .any(|camp| camp.vote.quorate == Certainty::Unknown);
+        let is_open = partition_with_quorum(result, Certainty::Unknown).is_some();
         let is_struck = result.affected.unknown.iter().any(|mask| !mask.is_empty());
         let is_in_doubt = |purpose: &Purpose| match purpose {
             Purpose::Corosync(_) => is_struck,
@@ -494,21 +481,22 @@ impl WhatIf {
                 .affected
                 .needs
                 .iter()
-                .any(|it| !it.is_certain && it.purpose == *purpose),
+                .any(|loss| !loss.is_certain && loss.purpose == *purpose),
         };
-        let is_split = |(id, _): &(usize, FailureMode)| {
-            self.catalog
-                .items
-                .get(*id)
-                .is_some_and(|it| matches!(it.part, Element::SwitchLink(..)))
-        };
-        if result.failed.iter().any(is_split) && !result.affected.needs.is_empty() {
+
+        let mut unknown = Vec::new();
+        let parts = self.failed_parts(result);
+        let is_split = parts
+            .iter()
+            .any(|part| matches!(part, Element::SwitchLink(..)));
+        if is_split && !result.affected.needs.is_empty() {
             unknown.push(
                 "Servers and routers count as being on either of the two switches.".to_owned(),
             );
         }
         unknown.extend(self.unknown_paths(is_in_doubt, is_struck));
         unknown.extend(self.unknown_switches(is_in_doubt));
+
         if is_open
             && result
                 .camps
@@ -534,6 +522,14 @@ impl WhatIf {
             );
         }
         unknown
+    }
+
+    fn failed_parts(&self, result: &PlayResult) -> Vec<&Element> {
+        let items = result
+            .failed
+            .iter()
+            .filter_map(|(id, _)| self.catalog.items.get(*id));
+        items.map(|item| &item.part).collect()
     }
 
     /// Explains why paths cannot be followed to their ports.
@@ -595,32 +591,35 @@ impl WhatIf {
 
     /// Lists what the simulation cannot tell about `result`, or about any failure if that is `None`.
     pub(crate) fn not_checked(&self, result: Option<&PlayResult>) -> Vec<String> {
-        let parts = result.into_iter().flat_map(|result| &result.failed);
-        let parts =
-            Vec::from_iter(parts.filter_map(|(id, _)| Some(&self.catalog.items.get(*id)?.part)));
-        let any =
-            |is_it: fn(&Element) -> bool| result.is_none() || parts.iter().copied().any(is_it);
+        let parts = result
+            .map(|result| self.failed_parts(result))
+            .unwrap_or_default();
+        let is_general = result.is_none();
+
+        let (mut has_switch, mut has_network, mut has_node) = (is_general, is_general, is_general);
+        for part in &parts {
+            match part {
+                Element::Node(_) => has_node = true,
+                Element::Qdevice | Element::Storage(_) => {}
+                Element::Switch(_) | Element::LacpSystem(_) | Element::UnknownSwitches => {
+                    has_switch = true;
+                    has_network = true;
+                }
+                _ => has_network = true,
+            }
+        }
+
         let mut lines = Vec::new();
-        if any(|it| {
-            matches!(
-                it,
-                Element::Switch(_) | Element::LacpSystem(_) | Element::UnknownSwitches
-            )
-        }) {
+        if has_switch {
             lines.push(
                 "other devices on a failed switch, such as switches and the guests' routers"
                     .to_owned(),
             );
         }
-        if any(|it| {
-            !matches!(
-                it,
-                Element::Node(_) | Element::Qdevice | Element::Storage(_)
-            )
-        }) {
+        if has_network {
             lines.push("manual mounts and other traffic outside Proxmox VE".to_owned());
         }
-        if any(|it| matches!(it, Element::Node(_))) {
+        if has_node {
             lines.push("services that guests provide to other guests".to_owned());
 
             let mut nodes = self.topology.graph.current();
@@ -629,20 +628,15 @@ impl WhatIf {
             }
         }
         lines.extend(self.untraced_services(&parts));
-        let nodes = self
-            .present
-            .names
-            .iter()
-            .filter(|name| !self.absent.contains(*name));
-        let unread = nodes.filter(|name| {
-            !self
-                .topology
-                .graph
-                .nodes
-                .get(*name)
-                .is_some_and(|node| node.is_current && node.is_complete)
-        });
-        let unread = Vec::from_iter(unread);
+
+        let mut unread = Vec::new();
+        for name in &self.present.names {
+            let node = self.topology.graph.nodes.get(name);
+            let is_known = node.is_some_and(|node| node.is_current && node.is_complete);
+            if !is_known && !self.absent.contains(name) {
+                unread.push(name);
+            }
+        }
         if !unread.is_empty() {
             let nodes = facts::name_list::listed(unread);
             lines.push(format!(
@@ -658,13 +652,25 @@ impl WhatIf {
             Element::Node(name) => Some(name),
             _ => None,
         }));
-        failed.first()?;
-        let nodes = self.topology.graph.current();
-        let staying = nodes.filter(|(name, _)| !failed.contains(name));
-        let needs = staying.flat_map(|(_, node)| &node.needs);
-        let needs = needs.filter(|need| !need.guests.is_empty() && !need.is_traced());
-        let purposes = BTreeSet::from_iter(needs.map(|need| &need.purpose));
-        purposes.first()?;
+        if failed.is_empty() {
+            return None;
+        }
+
+        let mut purposes = BTreeSet::new();
+        for (name, node) in self.topology.graph.current() {
+            if failed.contains(&name) {
+                continue;
+            }
+            for need in &node.needs {
+                if !need.guests.is_empty() && !need.is_traced() {
+                    purposes.insert(&need.purpose);
+                }
+            }
+        }
+        if purposes.is_empty() {
+            return None;
+        }
+
         let (nodes, purposes) = (enumerated(&failed), purpose::listed(purposes));
         Some(format!("whether {nodes} provides {purposes}"))
     }
@@ -687,6 +693,41 @@ impl WhatIf {
             counted(many, "port"),
             if many > 1 { ", …" } else { "" }
         ))
+    }
+}
+
+/// Returns the first partition for which this is the answer to whether it has quorum.
+fn partition_with_quorum(result: &PlayResult, quorate: Certainty) -> Option<&RawPartition> {
+    result
+        .camps
+        .iter()
+        .find(|camp| camp.vote.quorate == quorate)
+}
+
+/// Describes a result in which no partition has quorum.
+fn no_quorum(result: &PlayResult) -> String {
+    let camps = &result.camps;
+    let Some(largest) = camps.iter().max_by_key(|camp| camp.vote.votes) else {
+        return "no node is left".to_owned();
+    };
+
+    let had_quorum = camps.iter().any(|camp| camp.had_quorum == Some(true));
+    let lost = if had_quorum && !result.failed.is_empty() {
+        "quorum is lost everywhere"
+    } else {
+        "there is no quorum"
+    };
+
+    if camps.len() == 1 {
+        format!("{lost}: {}", numbers(largest))
+    } else if camps.iter().all(|camp| camp.nodes.len() == 1) {
+        format!("{lost}: every node is isolated")
+    } else {
+        format!(
+            "{lost}: the largest of {} parts has {}",
+            camps.len(),
+            numbers(largest)
+        )
     }
 }
 
@@ -747,5 +788,5 @@ fn has_ports(need: &Need) -> bool {
     need.is_traced()
         && need
             .stacks()
-            .all(|it| it.is_internal || !it.ports.is_empty())
+            .all(|stack| stack.is_internal || !stack.ports.is_empty())
 }
