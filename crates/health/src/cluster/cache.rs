@@ -86,7 +86,7 @@ impl Cache {
         let alike = checked.alike.entry(family).or_default();
         let (mut known, mut new): (Option<&Fact>, Vec<&Fact>) = (None, Vec::new());
         for &fact in facts {
-            if alike.iter().any(|it| it.as_ptr() == Arc::as_ptr(fact)) {
+            if alike.iter().any(|weak| weak.as_ptr() == Arc::as_ptr(fact)) {
                 known = Some(&**fact);
             } else {
                 new.push(&**fact);
@@ -95,8 +95,10 @@ impl Cache {
         if new.is_empty() {
             return true;
         }
+
         let reference = known.or_else(|| new.pop());
-        let are_alike = reference.is_some_and(|one| new.iter().all(|&other| is_same(one, other)));
+        let are_alike =
+            reference.is_some_and(|reference| new.iter().all(|&fact| is_same(reference, fact)));
         if are_alike {
             *alike = facts.iter().copied().map(Arc::downgrade).collect();
         }
@@ -120,7 +122,9 @@ impl Cache {
         };
         for node in nodes {
             let facts = families.iter().map(|family| node.shared_fact(*family));
-            input.facts.extend(facts.map(|it| it.map(Arc::downgrade)));
+            input
+                .facts
+                .extend(facts.map(|fact| fact.map(Arc::downgrade)));
         }
         let address = |fact: &Option<Weak<Fact>>| fact.as_ref().map(Weak::as_ptr);
         let is_known = self.checked().in_vain.get(name).is_some_and(|last| {

@@ -86,7 +86,7 @@ impl Cluster {
     /// if its timestamp is in the future.
     pub fn of_one(name: &NodeName, report: &NodeReport, now: Now) -> Self {
         let held = |family: &Family| {
-            let fact = Some(report.fact(*family)).filter(|it| *it != family.never_heard())?;
+            let fact = Some(report.fact(*family)).filter(|fact| *fact != family.never_heard())?;
             let age_ms = match fact.standing().at {
                 Some(at) => now.unix_ms.checked_sub(at.as_millisecond())?,
                 None => 0,
@@ -110,10 +110,12 @@ impl Cluster {
     /// Restores the speeds that a node's agent has remembered, for a cluster without history.
     pub fn recall_last_working(&mut self, name: &NodeName, report: &NodeReport) {
         let cards = report.agent.known().into_iter();
-        let speeds = cards.flat_map(|it| &it.last_working).filter_map(|card| {
-            let (port, best_mbps) = (card.name.clone(), card.speed_mbps?);
-            Some((name.clone(), RememberedValue::Speed { port, best_mbps }))
-        });
+        let speeds = cards
+            .flat_map(|agent| &agent.last_working)
+            .filter_map(|card| {
+                let (port, best_mbps) = (card.name.clone(), card.speed_mbps?);
+                Some((name.clone(), RememberedValue::Speed { port, best_mbps }))
+            });
         self.recall(&Vec::from_iter(speeds));
     }
 

@@ -369,7 +369,7 @@ impl Remaining {
     /// doubled, because the first one was then read before the work was queued.
     fn update(known: &mut Option<Self>, count: usize) -> bool {
         let before = known.filter(|before| count <= before.first.saturating_mul(2));
-        let (first, lowest) = before.map_or((count, count), |it| (it.first, it.lowest));
+        let (first, lowest) = before.map_or((count, count), |before| (before.first, before.lowest));
         *known = Some(Self {
             first,
             lowest: lowest.min(count),
@@ -412,7 +412,9 @@ impl NodePast {
             }
             RememberedValue::Stalled { since_unix_ms } => {
                 self.shutdown_progress = Some(ShutdownProgress {
-                    left: self.shutdown_progress.map_or([None; 3], |it| it.left),
+                    left: self
+                        .shutdown_progress
+                        .map_or([None; 3], |progress| progress.left),
                     at_unix_ms: *since_unix_ms,
                 });
             }
@@ -462,6 +464,7 @@ impl NodePast {
         }
         self.power(seen, now);
         self.ceph(before, seen);
+
         let news = |family| {
             let is = seen.facts.get(&family)?;
             let was = before.facts.get(&family);
@@ -531,6 +534,7 @@ impl NodePast {
         if failure == Some(Stopped) && old_failure != failure {
             self.stopped_corosync_ms = Some(now.mono_ms);
         }
+
         if is_quorate == Some(true) {
             if self.lost_quorum_ms.take().is_some() || was_quorate == Some(false) {
                 self.regained_quorum_ms = Some(now.mono_ms);
@@ -555,6 +559,7 @@ impl NodePast {
             self.shutdown_progress = None;
             return;
         }
+
         let count = |fact: &Fact| match fact {
             Fact::Guests(guests) => {
                 let here = guests.known()?.here.iter();
@@ -566,6 +571,7 @@ impl NodePast {
         };
         let counts = [Family::Guests, Family::Ha, Family::Power]
             .map(|family| count(&seen.facts.get(&family)?.fact));
+
         let progress = self.shutdown_progress.get_or_insert(ShutdownProgress {
             left: [None; 3],
             at_unix_ms: now.unix_ms,
@@ -581,12 +587,14 @@ impl NodePast {
     pub(super) fn learn_countdowns(&mut self, name: &NodeName, seen: &NodeFacts, now: Now) {
         let fact = |family| seen.facts.get(&family).map(|held| &*held.fact);
         let since = |before: Option<i64>, is_so: bool| is_so.then(|| before.unwrap_or(now.unix_ms));
+
         let has_failed =
             fact(Family::Members).is_some_and(|members| members.standing().failed.is_some());
         if self.lost_pmxcfs_unix_ms.is_some() && !has_failed {
             self.regained_pmxcfs_ms = Some(now.mono_ms);
         }
         self.lost_pmxcfs_unix_ms = since(self.lost_pmxcfs_unix_ms, has_failed);
+
         let state = match fact(Family::Ha) {
             Some(Fact::Ha(ha)) => ha.known().and_then(|ha| ha.lrm.get(name)?.state.as_ref()),
             _ => None,
@@ -598,10 +606,8 @@ impl NodePast {
     }
 
     fn power(&mut self, seen: &NodeFacts, now: Now) {
-        let is_other = |going: &GoingDown| !going.is_of(&seen.boot_id);
-        if self.going_down.as_ref().is_some_and(is_other) {
-            self.going_down = None;
-        }
+        self.going_down.take_if(|going| !going.is_of(&seen.boot_id));
+
         let Some(power) = power_of(seen) else {
             return;
         };
@@ -609,6 +615,7 @@ impl NodePast {
             self.going_down = None;
             return;
         }
+
         let kind = power.shutdown_kind();
         let going = self.going_down.get_or_insert_with(|| GoingDown {
             kind,
@@ -629,6 +636,7 @@ impl NodePast {
             (node.clone(), since.copied().unwrap_or(now.mono_ms))
         });
         self.maintenance_since_ms = since.collect();
+
         let disarm = manager.and_then(|manager| manager.disarm.as_ref());
         let is_disarmed = disarm.is_some_and(|disarm| disarm.state != Some(FencingState::Armed));
         self.disarmed_since_ms = is_disarmed.then(|| self.disarmed_since_ms.unwrap_or(now.mono_ms));
@@ -641,14 +649,18 @@ impl NodePast {
             }
             let port = self.ports.entry(link.name.clone()).or_default();
             port.best_speed_mbps = port.best_speed_mbps.max(link.speed_mbps);
+
             let before = was.iter().find(|before| before.name == link.name);
-            let is_same = |it: &Link| (it.ifindex, it.carrier) == (link.ifindex, link.carrier);
-            if !was.is_empty() && !before.is_some_and(is_same) {
+            let is_same = before.is_some_and(|before| {
+                before.ifindex == link.ifindex && before.carrier == link.carrier
+            });
+            if !was.is_empty() && !is_same {
                 port.learns_since_ms = Some(now.mono_ms);
             }
             if let Some(before) = before {
                 port.learn_outage(before, link, now);
             }
+
             if let Some((was, is)) = before.and_then(|before| before.carrier.zip(link.carrier))
                 && was != is
             {
@@ -661,6 +673,7 @@ impl NodePast {
             if link.carrier == Some(true) {
                 port.lost_carrier_ms = None;
             }
+
             let Some(statistics) = &link.statistics else {
                 continue;
             };
@@ -710,6 +723,7 @@ impl NodePast {
             if self.bonds.len() >= MAX_REMEMBERED && !self.bonds.contains_key(&bond.name) {
                 continue;
             }
+
             let past = self.bonds.entry(bond.name.clone()).or_default();
             past.most_ports = past.most_ports.max(bond.slaves.len());
             if let Some(active) = &bond.active_slave {
@@ -718,6 +732,7 @@ impl NodePast {
                     past.active_changes.happened(now);
                 }
             }
+
             for port in &bond.slaves {
                 let partner = port.partner_mac.as_ref().filter(|mac| !mac.is_zero());
                 if let Some(partner) = partner
@@ -759,6 +774,7 @@ impl NodePast {
         if let Some(count) = cmap.count("stats.srp.mcast_retx") {
             self.retransmits.count(count, now);
         }
+
         for (key, _) in cmap.entries() {
             let Some(link) = key
                 .strip_suffix(".connected")
@@ -766,6 +782,7 @@ impl NodePast {
             else {
                 continue;
             };
+
             let before = was.and_then(|was| was.count(key));
             if before.is_some_and(|before| Some(before) != cmap.count(key)) {
                 if self.knet.len() >= MAX_REMEMBERED && !self.knet.contains_key(link) {

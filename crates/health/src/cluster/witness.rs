@@ -35,19 +35,27 @@ pub fn is_fault(reporting: usize, denying: usize) -> bool {
 /// A claim of quorum that no second node shares does not count if one of the claimed members
 /// reports that it has no quorum.
 pub fn quorate<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<&'a FreshNode<'a>> {
-    let reports = |node: &FreshNode<'_>, is_quorate: bool| {
-        node.corosync().and_then(|corosync| corosync.quorate) == Some(is_quorate)
-    };
-    let claiming: Vec<&FreshNode<'a>> = nodes.iter().filter(|node| reports(node, true)).collect();
+    let claiming: Vec<&FreshNode<'a>> = nodes
+        .iter()
+        .filter(|node| reported_quorum(node) == Some(true))
+        .collect();
+
     if let [alone] = claiming.as_slice() {
         let members = member_ids(alone).unwrap_or_default();
-        let denying = nodes.iter().filter(|node| reports(node, false));
-        let mut ids = denying.filter_map(|node| node.corosync()?.node_id);
-        if ids.any(|id| members.contains(&id)) {
+        let is_denied = nodes
+            .iter()
+            .filter(|node| reported_quorum(node) == Some(false))
+            .filter_map(|node| node.corosync()?.node_id)
+            .any(|id| members.contains(&id));
+        if is_denied {
             return Vec::new();
         }
     }
     claiming
+}
+
+fn reported_quorum(node: &FreshNode<'_>) -> Option<bool> {
+    node.corosync()?.quorate
 }
 
 /// Returns the witnesses for a part of Ceph's state. A node that cannot reach Ceph is none.
@@ -63,6 +71,7 @@ pub fn of_ceph<'a>(
         .iter()
         .filter(|node| node.ceph().is_some_and(&has_part));
     let mut witnesses: Vec<&FreshNode<'a>> = reporting.collect();
+
     witnesses.sort_by_key(|node| age_ms(node));
     if let Some(oldest_ms) = witnesses.get(NEEDED - 1).map(|node| age_ms(node)) {
         witnesses.retain(|node| age_ms(node) <= oldest_ms);
@@ -77,17 +86,18 @@ pub fn are_unanimous(nodes: &[FreshNode<'_>], family: Family) -> bool {
         return true;
     };
     let facts = Vec::from_iter(nodes.iter().filter_map(|node| node.shared_fact(family)));
-    first.cluster.cache.are_alike(family, &facts, say_the_same)
+    first
+        .cluster
+        .cache
+        .are_alike(family, &facts, have_same_content)
 }
 
-fn say_the_same(one: &Fact, other: &Fact) -> bool {
-    match (one, other) {
-        (Fact::CorosyncConf(one), Fact::CorosyncConf(other)) => {
-            one.known().map(|it| &it.local) == other.known().map(|it| &it.local)
+fn have_same_content(a: &Fact, b: &Fact) -> bool {
+    match (a, b) {
+        (Fact::CorosyncConf(a), Fact::CorosyncConf(b)) => {
+            a.known().map(|files| &files.local) == b.known().map(|files| &files.local)
         }
-        (Fact::Ha(one), Fact::Ha(other)) => {
-            one.known().map(ha_content) == other.known().map(ha_content)
-        }
+        (Fact::Ha(a), Fact::Ha(b)) => a.known().map(ha_content) == b.known().map(ha_content),
         _ => false,
     }
 }
@@ -128,14 +138,18 @@ pub fn nodelist<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a Cor
         let node = nodes.iter().find(|node| local_conf(node).is_some())?;
         return Some((node.name(), local_conf(node)?));
     }
+
     let cluster = nodes.first()?.cluster;
     let mut copies = accounts(nodes, local_conf);
     if copies.len() > 1 {
         let quorate = quorate(nodes);
         let enrolled = || cluster.nodes.values().map(|node| &**node);
         copies.sort_by_cached_key(|copy| {
-            let is_quorate = |node: &&&FreshNode<'_>| is_among(node, &quorate);
-            let in_quorum = copy.witnesses.iter().filter(is_quorate).count();
+            let in_quorum = copy
+                .witnesses
+                .iter()
+                .filter(|node| is_among(node, &quorate))
+                .count();
             let remembered = enrolled().filter(|node| last_conf(node) == Some(copy.value));
             Reverse((
                 (in_quorum >= NEEDED).then_some(in_quorum),
@@ -147,6 +161,7 @@ pub fn nodelist<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a Cor
             ))
         });
     }
+
     let agreed = copies.first()?;
     Some((agreed.witnesses.first()?.name(), agreed.value))
 }
@@ -158,26 +173,42 @@ pub fn nodelist<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a Cor
 pub fn running_conf<'a>(nodes: &'a [FreshNode<'_>]) -> Option<Cow<'a, CorosyncConf>> {
     let (_, file) = nodelist(nodes)?;
     let is_unanimous = are_unanimous(nodes, Family::CorosyncConf);
-    let is_it = |conf: &CorosyncConf| is_unanimous || conf == file;
-    let holders = || {
-        nodes
-            .iter()
-            .filter(|node| local_conf(node).is_some_and(is_it))
-    };
-    let mut starts = holders().filter_map(|node| node.corosync_conf()?.start.as_ref());
-    let is_rejected = starts.any(|start| start.rejection.is_some());
-    let mut versions = holders().filter_map(|node| node.corosync()?.config_version);
-    if !is_rejected && versions.all(|it| Some(it) == file.totem.config_version) {
+
+    let mut is_rejected = false;
+    let mut is_loaded = true;
+    for node in nodes {
+        if !local_conf(node).is_some_and(|conf| is_unanimous || conf == file) {
+            continue;
+        }
+        if let Some(start) = node.corosync_conf().and_then(|files| files.start.as_ref()) {
+            is_rejected |= start.rejection.is_some();
+        }
+        if let Some(version) = node.corosync().and_then(|corosync| corosync.config_version) {
+            is_loaded &= Some(version) == file.totem.config_version;
+        }
+    }
+    if is_loaded && !is_rejected {
         return Some(Cow::Borrowed(file));
     }
-    let maps = nodes.iter().filter_map(|node| node.cmap());
-    let mut all = maps.filter_map(facts::parse::corosync_conf::running);
-    let agreed = all.next().filter(|first| {
-        let rules = quorum::config::QuorumConfig::new(first);
-        all.all(|other| quorum::config::QuorumConfig::new(&other) == rules)
-    });
-    let fallback = (!is_rejected).then_some(Cow::Borrowed(file));
-    agreed.map(Cow::Owned).or(fallback)
+
+    match conf_from_maps(nodes) {
+        Some(conf) => Some(Cow::Owned(conf)),
+        None if is_rejected => None,
+        None => Some(Cow::Borrowed(file)),
+    }
+}
+
+/// Returns the configuration in corosync's map, if it has the same quorum rules on all nodes.
+fn conf_from_maps(nodes: &[FreshNode<'_>]) -> Option<CorosyncConf> {
+    let mut confs = nodes
+        .iter()
+        .filter_map(|node| node.cmap())
+        .filter_map(facts::parse::corosync_conf::running);
+    let first = confs.next()?;
+
+    let rules = quorum::config::QuorumConfig::new(&first);
+    let do_agree = confs.all(|other| quorum::config::QuorumConfig::new(&other) == rules);
+    do_agree.then_some(first)
 }
 
 pub fn is_among(node: &FreshNode<'_>, witnesses: &[&FreshNode<'_>]) -> bool {
@@ -223,9 +254,14 @@ pub fn member_ids(node: &FreshNode<'_>) -> Option<Vec<u32>> {
 
 /// Returns the HA state without its timestamps, which differ between any two readings.
 pub fn ha_content(ha: &Ha) -> impl PartialEq + '_ {
-    let manager = ha.manager.as_ref().map(|it| {
-        let states = (&it.node_status, &it.service_status);
-        (&it.master_node, it.is_old, states, &it.disarm)
+    let manager = ha.manager.as_ref().map(|manager| {
+        let states = (&manager.node_status, &manager.service_status);
+        (
+            &manager.master_node,
+            manager.is_old,
+            states,
+            &manager.disarm,
+        )
     });
     let lrms = ha.lrm.iter();
     let lrms = lrms.map(|(node, lrm)| (node, &lrm.mode, &lrm.state, lrm.is_old));
@@ -276,6 +312,7 @@ impl Topic {
         if matches!(self, Self::Nodelist | Self::Ha) && are_unanimous(nodes, self.family()) {
             return None;
         }
+
         let mut witnesses = match self {
             Self::Nodelist | Self::Ha | Self::Storage => quorate(nodes),
             Self::Membership | Self::CephDaemons | Self::CephHealth => nodes.iter().collect(),
@@ -289,17 +326,23 @@ impl Topic {
             Self::Membership => Dispute::among(overlapping(accounts(witnesses, member_ids))),
             Self::Nodelist => Dispute::among(accounts(witnesses, |node| {
                 let conf = local_conf(node)?;
-                let entries = conf.nodes.iter().map(|it| (&it.name, it.node_id, it.votes));
+                let entries = conf
+                    .nodes
+                    .iter()
+                    .map(|entry| (&entry.name, entry.node_id, entry.votes));
                 Some((entries.collect::<Vec<_>>(), &conf.quorum))
             })),
             Self::Ha => Dispute::among(accounts(witnesses, |node| node.ha().map(ha_content))),
             Self::Storage => Dispute::among(accounts(witnesses, |node| {
-                node.storage().map(|it| (&it.configured, &it.replication))
+                node.storage()
+                    .map(|report| (&report.configured, &report.replication))
             })),
             Self::CephDaemons => Dispute::among(accounts(witnesses, |node| {
                 let ceph = node.ceph()?;
                 let daemons = ceph.daemons.as_ref()?.iter();
-                let daemons: Vec<_> = daemons.filter(|it| it.kind != DaemonKind::Mgr).collect();
+                let daemons: Vec<_> = daemons
+                    .filter(|daemon| daemon.kind != DaemonKind::Mgr)
+                    .collect();
                 let osds = ceph.osdmap.as_ref().map(|map| map.num_osds);
                 let mds = ceph.fsmap.as_ref().map(facts::ceph::FsMap::num_daemons);
                 Some((daemons, osds, mds, &ceph.monmap, &ceph.networks))
@@ -331,10 +374,10 @@ pub struct Dispute<'a> {
 
 impl<'a> Dispute<'a> {
     pub fn among<T>(accounts: Vec<Account<'a, T>>) -> Option<Self> {
-        let names = |account: Account<'a, T>| -> Vec<&'a NodeName> {
-            account.witnesses.iter().map(|node| node.name()).collect()
-        };
-        let sides: Vec<_> = accounts.into_iter().map(names).collect();
+        let mut sides: Vec<Vec<&'a NodeName>> = Vec::new();
+        for account in accounts {
+            sides.push(account.witnesses.iter().map(|node| node.name()).collect());
+        }
         (sides.len() > 1).then_some(Self { sides })
     }
 
