@@ -43,6 +43,26 @@ pub enum PortFailure {
     Dark,
 }
 
+/// A port that would take over a need's traffic, although echo tests may never pass it.
+#[derive(Debug, Clone, Copy)]
+pub struct Takeover<'a> {
+    pub node: &'a NodeName,
+    pub need: &'a Need,
+    pub stack: &'a Stack,
+    pub port: &'a IfaceName,
+    pub kind: TakeoverKind<'a>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TakeoverKind<'a> {
+    /// The port belongs to this bond, which chooses its ports by address.
+    Hashed(&'a IfaceName),
+    /// The port carries nothing until another one fails.
+    Standby,
+    /// The port is active, but the need uses it only on a backup route.
+    BackupRoute,
+}
+
 /// A need that depends on a failed element.
 #[derive(Debug, Clone)]
 pub struct Effect<'a> {
@@ -189,10 +209,7 @@ impl Graph {
 
     /// Returns the ports that would take over traffic although echo tests may never pass them, with the
     /// need that they would carry: standby ports, and the rest of a bond that hashes only addresses.
-    pub fn takeovers<'a>(
-        &'a self,
-        failures: &Failures,
-    ) -> Vec<(Effect<'a>, &'a Stack, &'a IfaceName)> {
+    pub fn takeovers<'a>(&'a self, failures: &Failures) -> Vec<Takeover<'a>> {
         let mut takeovers = Vec::new();
         for effect in self
             .evaluate(failures)
@@ -215,11 +232,22 @@ impl Graph {
                 .filter(|it| is_rerouted || !it.is_backup)
             {
                 let mut ports = Vec::from_iter(local.carrying(&path.stack));
-                let is_rehashed = ports.len() < path.stack.ports.len()
-                    && path.stack.bond().is_some_and(|bond| bond.hashes_addresses);
+                let hashing = path.stack.bond().filter(|bond| bond.hashes_addresses);
+                let is_rehashed = hashing.is_some() && ports.len() < path.stack.ports.len();
                 ports.retain(|port| port.is_standby || is_rerouted || is_rehashed);
                 for port in ports {
-                    takeovers.push((effect.clone(), &path.stack, &port.name));
+                    let kind = match hashing {
+                        Some(bond) => TakeoverKind::Hashed(&bond.bond),
+                        None if port.is_standby => TakeoverKind::Standby,
+                        None => TakeoverKind::BackupRoute,
+                    };
+                    takeovers.push(Takeover {
+                        node: effect.node,
+                        need: effect.need,
+                        stack: &path.stack,
+                        port: &port.name,
+                        kind,
+                    });
                 }
             }
         }

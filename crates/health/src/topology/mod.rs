@@ -42,7 +42,7 @@ pub use change::{Change, Harm, HarmKind};
 pub use contradiction::{Contradiction, contradictions};
 pub(crate) use directory::trunk_vlans;
 pub use directory::{network_of, storages};
-pub use evaluate::{Effect, Failures, LostPeer, PortFailure};
+pub use evaluate::{Effect, Failures, LostPeer, PortFailure, Takeover, TakeoverKind};
 pub use graph::{FarEnd, Graph, GraphNode, GraphPort};
 pub use graph::{Reporter, guest_need};
 pub use need::{Basis, Host, Need, Path};

@@ -20,7 +20,7 @@ use health::purpose::{self, Purpose};
 use health::state::State;
 use health::state::proof::has_carried;
 use health::topology::tested::End;
-use health::topology::{Failures, Graph, Host, PathState, Stack};
+use health::topology::{Failures, Graph, Host, PathState, Takeover, TakeoverKind};
 use health::whatif::{
     Certainty, Failure, Hypothesis, LossGroup, NeedLoss, NetworkLoss, Outcome, WhatIf,
 };
@@ -323,50 +323,69 @@ fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, dark: &Outcome) -> V
     let graph = &what_if.topology().graph;
     let failures = what_if.failures(&failed);
     let takeovers = graph.takeovers(&failures);
-    // Corosync does not depend on a standby port while one of its links is left alone.
-    let keeps_a_link = |name: &NodeName| {
-        let needs = graph
-            .nodes
-            .get(name)
-            .into_iter()
-            .flat_map(|node| &node.needs);
-        needs.into_iter().any(|need| {
-            let Purpose::Corosync(link) = need.purpose else {
-                return false;
-            };
-            let moves = takeovers
-                .iter()
-                .any(|(it, ..)| it.node == name && it.need == need);
-            let is_lost = dark.networks.iter().any(|loss| loss.link == link);
-            !moves
-                && !is_lost
-                && graph.state(name, need) == PathState::Up
-                && case.health.traced_need_status(name, need).state.is_usable()
-        })
-    };
-    let mut untested: BTreeMap<(&NodeName, &IfaceName), Vec<_>> = BTreeMap::new();
-    for (effect, stack, port) in &takeovers {
-        let is_corosync = matches!(effect.need.purpose, Purpose::Corosync(_));
-        let is_proven = is_proven(case, graph, &failures, (effect.node, *port), stack);
-        if !is_proven && (effect.need.is_vital() || (is_corosync && !keeps_a_link(effect.node))) {
-            let entry = untested.entry((effect.node, *port)).or_default();
-            entry.push((&effect.need.purpose, *stack));
+
+    let mut by_port: BTreeMap<(&NodeName, &IfaceName), Vec<Takeover<'_>>> = BTreeMap::new();
+    for &takeover in &takeovers {
+        if is_proven(case, graph, &failures, takeover) {
+            continue;
+        }
+
+        let (node, need) = (takeover.node, takeover.need);
+        let is_corosync = matches!(need.purpose, Purpose::Corosync(_));
+        if need.is_vital() || (is_corosync && !keeps_a_link(case, graph, dark, &takeovers, node)) {
+            by_port
+                .entry((node, takeover.port))
+                .or_default()
+                .push(takeover);
         }
     }
 
     let mut reasons = Vec::new();
-    for ((node, port), needs) in untested {
-        let bond = needs.iter().find_map(|(_, stack)| stack.bond());
-        reasons.push(match bond.filter(|bond| bond.hashes_addresses) {
-            Some(bond) => untested_member(node, port, &bond.bond),
-            None => untested_standby(node, port, &needs),
+    for ((node, port), untested) in by_port {
+        let hashing_bond = untested.iter().find_map(|takeover| match takeover.kind {
+            TakeoverKind::Hashed(bond) => Some(bond),
+            TakeoverKind::Standby | TakeoverKind::BackupRoute => None,
+        });
+        reasons.push(match hashing_bond {
+            Some(bond) => untested_member(node, port, bond),
+            None => untested_standby(node, port, &untested),
         });
     }
     reasons
 }
 
-fn untested_standby(node: &NodeName, port: &IfaceName, needs: &[(&Purpose, &Stack)]) -> Reason {
-    let vlans: BTreeSet<_> = needs.iter().map(|(_, stack)| stack.vlans.first()).collect();
+/// Whether one of the node's corosync links is left alone. Corosync then needs no standby port.
+fn keeps_a_link(
+    case: &Case<'_>,
+    graph: &Graph,
+    outcome: &Outcome,
+    takeovers: &[Takeover<'_>],
+    name: &NodeName,
+) -> bool {
+    let Some(node) = graph.nodes.get(name) else {
+        return false;
+    };
+
+    node.needs.iter().any(|need| {
+        let Purpose::Corosync(link) = need.purpose else {
+            return false;
+        };
+        let moves = takeovers
+            .iter()
+            .any(|takeover| takeover.node == name && takeover.need == need);
+        let is_lost = outcome.networks.iter().any(|loss| loss.link == link);
+        !moves
+            && !is_lost
+            && graph.state(name, need) == PathState::Up
+            && case.health.traced_need_status(name, need).state.is_usable()
+    })
+}
+
+fn untested_standby(node: &NodeName, port: &IfaceName, takeovers: &[Takeover<'_>]) -> Reason {
+    let vlans: BTreeSet<_> = takeovers
+        .iter()
+        .map(|takeover| takeover.stack.vlans.first())
+        .collect();
     let tagged = Vec::from_iter(vlans.iter().flatten());
     let vlans = match (tagged.as_slice(), vlans.contains(&None)) {
         ([], _) => "untagged traffic".to_owned(),
@@ -378,7 +397,7 @@ fn untested_standby(node: &NodeName, port: &IfaceName, needs: &[(&Purpose, &Stac
         format!("{node} would fail over to {port}, which is untested"),
         format!(
             "it was never seen carrying {vlans}, for {}",
-            purpose::listed(needs.iter().map(|(purpose, _)| *purpose))
+            purpose::listed(takeovers.iter().map(|takeover| &takeover.need.purpose))
         ),
     );
     let subject = Element::Iface(node.clone(), port.clone());
@@ -405,33 +424,26 @@ fn untested_member(node: &NodeName, port: &IfaceName, bond: &IfaceName) -> Reaso
 
 /// Whether a port is known to carry the stack: from a frame test with ports that survive the failures,
 /// or else from its time as the active port. A test says nothing about a backup route.
-fn is_proven(
-    case: &Case<'_>,
-    graph: &Graph,
-    failures: &Failures,
-    (node, port): (&NodeName, &IfaceName),
-    stack: &Stack,
-) -> bool {
-    let stays = |end: &End| {
+fn is_proven(case: &Case<'_>, graph: &Graph, failures: &Failures, takeover: Takeover<'_>) -> bool {
+    let (node, port, stack) = (takeover.node, takeover.port, takeover.stack);
+    let survives = |end: &End| {
         let failed = failures.interfaces.get(&end.node);
-        !failures.nodes.contains(&end.node) && failed.is_none_or(|it| !it.contains_key(&end.port))
+        !failures.nodes.contains(&end.node)
+            && failed.is_none_or(|ports| !ports.contains_key(&end.port))
     };
-    let tested = graph.tested.carries(node, port, stack, stays);
+    let tested = graph.tested.carries(node, port, stack, survives);
 
-    // Learnt addresses do not tell at which port of such a bond their frames have arrived.
-    if stack.bond().is_some_and(|bond| bond.hashes_addresses) {
-        return tested == Some(true);
+    match takeover.kind {
+        // Learnt addresses do not tell at which port of such a bond their frames have arrived.
+        TakeoverKind::Hashed(_) => tested == Some(true),
+        TakeoverKind::Standby => tested.unwrap_or_else(|| {
+            stack.bond().is_some()
+                && case
+                    .node(node)
+                    .is_some_and(|node| has_carried(node, port, stack))
+        }),
+        TakeoverKind::BackupRoute => false,
     }
-
-    let is_standby = stack
-        .ports
-        .iter()
-        .any(|it| it.name == *port && it.is_standby);
-    is_standby
-        && tested.unwrap_or_else(|| {
-            let node = case.node(node).filter(|_| stack.bond().is_some());
-            node.is_some_and(|node| has_carried(node, port, stack))
-        })
 }
 
 /// Warns if quorum or a node is at risk when the requested switches keep their links up but drop
