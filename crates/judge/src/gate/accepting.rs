@@ -68,7 +68,7 @@ pub fn accept(
     asked: &AcceptRequest,
 ) -> Result<Acceptance, RequestOutcome> {
     let now_unix_ms = scene.now.unix_ms;
-    let kind = kind(&asked.kind)?;
+    let kind = acceptable_kind(&asked.kind)?;
     let standing = standing(scene, found, kind);
     let named = |(subject, _): &(&Element, _)| is_called(subject, &asked.subject);
     let Some((subject, findings)) = standing.iter().find(named) else {
@@ -82,6 +82,7 @@ pub fn accept(
             standing.keys(),
         )));
     };
+
     let longest_ms = now_unix_ms.saturating_add(MAX_ACCEPTED_S * 1_000);
     if asked.until_unix_ms <= now_unix_ms || asked.until_unix_ms > longest_ms {
         return Err(RequestOutcome::refused(format!(
@@ -154,21 +155,27 @@ pub fn revoke_acceptance<'a>(
     subject: &str,
     now_unix_ms: i64,
 ) -> Result<&'a Acceptance, RequestOutcome> {
-    let kind = kind(kind_named)?;
-    let mut accepted = leases.accepted().at(now_unix_ms);
-    let is_meant = |one: &&Acceptance| one.kind == kind && is_called(&one.subject, subject);
-    accepted.find(is_meant).ok_or_else(|| {
-        let all = leases.accepted().at(now_unix_ms);
-        let of_kind = all.filter(|one| one.kind == kind).map(|one| &one.subject);
-        let problem = format!(
-            "nothing to revoke: {} of {subject:?} is not accepted",
-            kind.name()
-        );
-        RequestOutcome::refused(with_suggestions(&problem, of_kind))
-    })
+    let kind = acceptable_kind(kind_named)?;
+    let mut candidates = Vec::from_iter(leases.accepted().at(now_unix_ms));
+    candidates.retain(|acceptance| acceptance.kind == kind);
+    if let Some(&acceptance) = candidates
+        .iter()
+        .find(|acceptance| is_called(&acceptance.subject, subject))
+    {
+        return Ok(acceptance);
+    }
+
+    let problem = format!(
+        "nothing to revoke: {} of {subject:?} is not accepted",
+        kind.name()
+    );
+    let subjects = candidates.iter().map(|acceptance| &acceptance.subject);
+    Err(RequestOutcome::refused(with_suggestions(
+        &problem, subjects,
+    )))
 }
 
-fn kind(named: &str) -> Result<ReasonKind, RequestOutcome> {
+fn acceptable_kind(named: &str) -> Result<ReasonKind, RequestOutcome> {
     let of_rules = rule::ALL.iter().copied().filter_map(acceptable_as);
     let kinds: BTreeSet<ReasonKind> = of_rules.chain(CONDITIONS).collect();
     kinds
@@ -220,8 +227,13 @@ fn standing(
             standing.extend(down.map(|(_, name)| (Element::Node(name), Vec::new())));
         }
         ReasonKind::CanaryFailed => {
-            let regressions = scene.leases.into_iter().flat_map(|it| it.regressions());
-            standing.extend(regressions.map(|it| (Element::Node(it.node.clone()), Vec::new())));
+            let regressions = scene
+                .leases
+                .into_iter()
+                .flat_map(|leases| leases.regressions());
+            standing.extend(
+                regressions.map(|regression| (Element::Node(regression.node.clone()), Vec::new())),
+            );
         }
         ReasonKind::NoBackupSeen => {
             let guests = case.fresh_nodes.iter().filter_map(|node| node.guests());
@@ -238,16 +250,19 @@ fn standing(
             standing.extend(hosts.map(|name| (Element::Node(name), Vec::new())));
         }
         _ => {
-            let acceptable = || found.iter().filter(|one| one.rule.acceptable);
+            let acceptable = || found.iter().filter(|finding| finding.rule.acceptable);
             let causes = Causes::among(acceptable());
-            for one in acceptable().filter(|one| acceptable_as(one.rule) == Some(kind)) {
+            for finding in acceptable().filter(|finding| acceptable_as(finding.rule) == Some(kind))
+            {
                 // Accepting a dead switch includes the bonds that it has degraded.
                 let is_covered = |other: &&Finding| {
-                    *other == one || one.explains(other) || causes.cause_of(other) == Some(one)
+                    *other == finding
+                        || finding.explains(other)
+                        || causes.cause_of(other) == Some(finding)
                 };
                 let covered = acceptable().filter(is_covered).map(AcceptedFinding::from);
                 standing
-                    .entry(one.subject.clone())
+                    .entry(finding.subject.clone())
                     .or_default()
                     .extend(covered);
             }

@@ -18,23 +18,30 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     if case.request.action != Action::Upgrade {
         return;
     }
+
     for node in case.targets() {
         let Some(guests) = node.guests() else {
             continue;
         };
-        let (needless, without): (Vec<u32>, Vec<u32>) = guests
-            .here
-            .iter()
-            .filter(|guest| guest.config.as_ref().is_none_or(|config| !config.template))
-            .filter(|guest| !has_recent_backup(case, guest.id))
-            .map(|guest| guest.id)
-            .partition(|id| case.accepted(&key(*id)).is_some());
         let name = node.name();
-        reasons.extend(needless.iter().map(|id| needs_none(name, *id)));
+
+        let mut without = Vec::new();
+        for guest in &guests.here {
+            let is_template = guest.config.as_ref().is_some_and(|config| config.template);
+            if is_template || has_recent_backup(case, guest.id) {
+                continue;
+            }
+
+            if case.accepted(&key(guest.id)).is_some() {
+                reasons.push(needs_none(name, guest.id));
+            } else {
+                without.push(guest.id.to_string());
+            }
+        }
         if without.is_empty() {
             continue;
         }
-        let without: Vec<String> = without.iter().map(ToString::to_string).collect();
+
         let text = Text::new(
             format!(
                 "no recent backup of {} on {name}",

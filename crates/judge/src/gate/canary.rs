@@ -25,12 +25,20 @@ use health::purpose::Purpose;
 const MAX_NAMED: usize = 20;
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
-    let leases = case.scene.leases;
-    let leases = leases.filter(|_| case.request.action.stops_guests());
-    for regression in leases.into_iter().flat_map(|it| it.regressions()) {
-        let of_node = |node| Some((node, threat(case, regression, node)?));
-        let found = case.targets().find_map(of_node);
-        reasons.extend(found.map(|(node, damage)| reason(case, regression, damage, node)));
+    let Some(leases) = case.scene.leases else {
+        return;
+    };
+    if !case.request.action.stops_guests() {
+        return;
+    }
+
+    for regression in leases.regressions() {
+        for node in case.targets() {
+            if let Some(damage) = threat(case, regression, node) {
+                reasons.push(reason(case, regression, damage, node));
+                break;
+            }
+        }
     }
 }
 
@@ -43,25 +51,27 @@ fn threat<'a>(
     let gets_kernel = regression
         .kernel
         .iter()
-        .any(|it| gets_kernel(case, node, it));
+        .any(|kernel| gets_kernel(case, node, kernel));
     let mut damages = regression.damages.iter();
     damages.find(|damage| {
         let mut suspects = regression.suspects(damage);
-        (gets_kernel || suspects.any(|it| gets_package(case, regression, node, it)))
+        (gets_kernel || suspects.any(|package| gets_package(case, regression, node, package)))
             && cards(node).is_some_and(|cards| is_exposed(regression, damage, node, &cards))
     })
 }
 
 /// Whether the node can install such a package. Its list of updates is up to a day old, so an upgrade
 /// can bring any.
-fn can_install(case: &Case<'_>, node: &FreshNode<'_>, is_it: impl Fn(&str) -> bool) -> bool {
-    let updates = node.packages().and_then(|it| it.updates.as_ref());
+fn can_install(case: &Case<'_>, node: &FreshNode<'_>, matches: impl Fn(&str) -> bool) -> bool {
+    let updates = node
+        .packages()
+        .and_then(|packages| packages.updates.as_ref());
     case.request.action == Action::Upgrade
-        || updates.is_none_or(|all| all.keys().any(|name| is_it(name)))
+        || updates.is_none_or(|all| all.keys().any(|name| matches(name)))
 }
 
-fn is_older(one: &str, other: &str) -> bool {
-    version_numbers(one).lt(version_numbers(other))
+fn is_older(version: &str, other: &str) -> bool {
+    version_numbers(version).lt(version_numbers(other))
 }
 
 /// Whether the node is about to move to this kernel or past it. It is if that cannot be told.
@@ -91,13 +101,21 @@ fn gets_package(
         return false;
     };
     if is_older(installed, version) {
-        return !packages.on_hold.contains(name) && can_install(case, node, |it| it == name);
+        return !packages.on_hold.contains(name)
+            && can_install(case, node, |package| package == name);
     }
+    if *node.name() == regression.node {
+        return false;
+    }
+
     let booted_at = node.power().and_then(|power| power.booted_at);
     let is_old_boot = booted_at.is_none_or(|at| at.as_millisecond() < regression.since_unix_ms);
-    // A node that has a later version can have booted this one already.
-    let is_ahead = |is_unbooted: bool| is_unbooted && (installed == version || is_old_boot);
-    *node.name() != regression.node && is_unbooted(node, name).map_or(is_old_boot, is_ahead)
+    match is_unbooted(node, name) {
+        // A node that has a later version can have booted this one already.
+        Some(true) => installed == version || is_old_boot,
+        Some(false) => false,
+        None => is_old_boot,
+    }
 }
 
 /// Whether the node has the hardware and the need that were damaged, and is not prepared.
@@ -114,36 +132,43 @@ fn is_exposed(
             && regression.drivers.get(damaged) == Some(&card.driver)
             && (card.name == *damaged || is_other_slot)
     };
-    // One of the two nodes can have more cards.
-    let own = cards.iter().filter(|card| card.is_in_service());
-    let own = BTreeSet::from_iter(own.map(|card| &card.driver));
-    let theirs = regression
-        .drivers
-        .iter()
-        .filter(|(name, _)| !regression.spare.contains(*name));
-    let theirs = BTreeSet::from_iter(theirs.map(|(_, driver)| driver));
-    let has_same_drivers = own.is_subset(&theirs) || theirs.is_subset(&own);
+
     match damage {
         Damage::Renamed { card: old, to } => cards.iter().any(|card| {
             let has_new_name = card.name == *old && is_configured(node, to.as_str());
             like(old, card) && !card.is_pinned && !has_new_name
         }),
         Damage::CardLost(lost) => cards.iter().any(|card| like(lost, card)),
-        Damage::Broken(purpose) => has_same_drivers && needs(node, purpose),
-        Damage::StayedDown => has_same_drivers,
+        Damage::Broken(purpose) => has_same_drivers(regression, cards) && needs(node, purpose),
+        Damage::StayedDown => has_same_drivers(regression, cards),
     }
+}
+
+fn has_same_drivers(regression: &Regression, cards: &[CardState]) -> bool {
+    let in_service = cards.iter().filter(|card| card.is_in_service());
+    let own = BTreeSet::from_iter(in_service.map(|card| &card.driver));
+
+    let mut of_canary = BTreeSet::new();
+    for (card, driver) in &regression.drivers {
+        if !regression.spare.contains(card) {
+            of_canary.insert(driver);
+        }
+    }
+
+    // One of the two nodes can have more cards.
+    own.is_subset(&of_canary) || of_canary.is_subset(&own)
 }
 
 fn needs(node: &FreshNode<'_>, purpose: &Purpose) -> bool {
     let graph = node.cluster.graph(node.now);
-    graph
-        .nodes
-        .get(node.name())
-        .is_none_or(|own| match purpose {
-            _ if !own.is_complete => true,
-            Purpose::Storage(id) => own.storage(id).is_some(),
-            _ => own.need(purpose).is_some(),
-        })
+    let Some(own) = graph.nodes.get(node.name()).filter(|own| own.is_complete) else {
+        return true;
+    };
+
+    match purpose {
+        Purpose::Storage(id) => own.storage(id).is_some(),
+        _ => own.need(purpose).is_some(),
+    }
 }
 
 fn reason(
@@ -157,7 +182,11 @@ fn reason(
     let exposed = Vec::from_iter(exposed.map(FreshNode::name));
     let have = if exposed.len() == 1 { "has" } else { "have" };
     let same = damage.card().map_or("hardware", |_| "card");
-    let kernel = regression.kernel.iter().map(|it| format!("kernel {it}"));
+
+    let kernel = regression
+        .kernel
+        .iter()
+        .map(|version| format!("kernel {version}"));
     let packages = regression.suspects(damage).take(3);
     let update = kernel.chain(packages.map(|(name, version)| format!("{name} {version}")));
     let detail = format!(
@@ -165,31 +194,14 @@ fn reason(
         listed(exposed),
         Vec::from_iter(update).join(", ")
     );
+
     let mut steps = Vec::new();
     if let Damage::Renamed { .. } = damage {
         let pin =
             "Pin the names of the cards with link files first: see `quorate explain boot-at-risk`.";
         steps.push(pin.to_owned());
     } else {
-        let pin = "Keep the running kernel with `proxmox-boot-tool kernel pin VERSION`.";
-        steps.extend(regression.kernel.as_ref().map(|_| pin.to_owned()));
-        let suspects = regression.suspects(damage);
-        let due = suspects.filter(|it| gets_package(case, regression, target, *it));
-        let (waiting, installed): (Vec<_>, Vec<_>) = due.partition(|(name, version)| {
-            let own = target.packages().and_then(|it| it.versions.get(*name));
-            own.is_none_or(|own| is_older(own, version))
-        });
-        let names = |all: &[(&String, &String)]| {
-            let names = all.iter().take(MAX_NAMED).map(|(name, _)| name.as_str());
-            (!all.is_empty()).then(|| ShellCommand::default().args(names))
-        };
-        let hold = |names| {
-            let command = shell!("apt-mark hold").append(&names);
-            format!("Hold back the update with `{command}`.")
-        };
-        let downgrade = |names| format!("Downgrade and hold what is already installed: `{names}`.");
-        steps.extend(names(&waiting).map(hold));
-        steps.extend(names(&installed).map(downgrade));
+        steps.extend(steps_to_avoid_update(case, regression, damage, target));
     }
     let kind = ReasonKind::CanaryFailed;
     steps.push(format!(
@@ -200,6 +212,48 @@ fn reason(
             kind.name()
         )
     ));
+
     let text = Text::new(regression.headline(damage), detail);
     Reason::blocker(kind, Element::Node(regression.node.clone()), text).remedy_in_steps(steps)
+}
+
+fn steps_to_avoid_update(
+    case: &Case<'_>,
+    regression: &Regression,
+    damage: &Damage,
+    target: &FreshNode<'_>,
+) -> Vec<String> {
+    let (mut waiting, mut installed) = (Vec::new(), Vec::new());
+    for (name, version) in regression.suspects(damage) {
+        if !gets_package(case, regression, target, (name, version)) {
+            continue;
+        }
+
+        let own = target
+            .packages()
+            .and_then(|packages| packages.versions.get(name));
+        if own.is_none_or(|own| is_older(own, version)) {
+            waiting.push(name.as_str());
+        } else {
+            installed.push(name.as_str());
+        }
+    }
+
+    let mut steps = Vec::new();
+    if regression.kernel.is_some() {
+        let pin = "Keep the running kernel with `proxmox-boot-tool kernel pin VERSION`.";
+        steps.push(pin.to_owned());
+    }
+    if !waiting.is_empty() {
+        let names = ShellCommand::default().args(waiting.into_iter().take(MAX_NAMED));
+        let command = shell!("apt-mark hold").append(&names);
+        steps.push(format!("Hold back the update with `{command}`."));
+    }
+    if !installed.is_empty() {
+        let names = ShellCommand::default().args(installed.into_iter().take(MAX_NAMED));
+        steps.push(format!(
+            "Downgrade and hold what is already installed: `{names}`."
+        ));
+    }
+    steps
 }

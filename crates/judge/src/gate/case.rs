@@ -73,6 +73,21 @@ impl<'a> Case<'a> {
             .filter(|node| !self.is_target(node.name()))
     }
 
+    /// The nodes of the nodelist that are neither targets nor known to be out, reporting or not.
+    pub(super) fn remaining_members(&self) -> impl Iterator<Item = &NodeName> {
+        let names = self.names.iter().map(|(_, name)| name);
+        names.filter(move |name| !self.is_target(name) && !self.is_out(name))
+    }
+
+    /// The subject of a reason about all targets: the only target node, or else the cluster.
+    pub(super) fn subject(&self) -> Element {
+        let mut nodes = self.request.nodes.iter();
+        match (nodes.next(), nodes.next()) {
+            (Some(node), None) => Element::Node(node.clone()),
+            _ => Element::Cluster,
+        }
+    }
+
     pub(super) fn node(&self, name: &NodeName) -> Option<&FreshNode<'a>> {
         self.fresh_nodes.iter().find(|node| node.name() == name)
     }
@@ -100,7 +115,9 @@ impl<'a> Case<'a> {
     /// Returns the finding about the failed port that explains why this node's agent is silent.
     pub(super) fn cause_of_silence(&self, name: &NodeName) -> Option<Finding> {
         let found = findings_of(port_unreachable::RULE, self.scene);
-        found.into_iter().find(|it| it.nodes.contains(name))
+        found
+            .into_iter()
+            .find(|finding| finding.nodes.contains(name))
     }
 
     pub(super) fn evidence(

@@ -11,6 +11,7 @@ use super::verdict::Reason;
 use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::scene::{CephDaemons, CephQuestion};
+use facts::kernel::LoaderKind;
 use facts::name::{NodeName, enumerated};
 use facts::report::Facts as _;
 use facts::text::counted;
@@ -53,6 +54,7 @@ impl Claims {
         // The checks of the targets find nothing wrong with a node that does not report.
         let all_report =
             request.parts().next().is_some() && case.targets().count() == request.nodes.len();
+
         let mut claims = Self::default();
         if proven.quorum {
             claims.quorum = Claim::Checked(None);
@@ -66,23 +68,29 @@ impl Claims {
         if all_report && proven.next_boot {
             claims.next_boot = next_boot(case);
         }
-        claims.unknowable = if request.things.is_empty() {
-            let boots = case.targets().filter_map(|node| node.boot());
-            let mut kernels = boots.filter_map(|boot| boot.kernels.as_ref());
-            let unread =
-                match kernels.any(|it| it.loader.kind == facts::kernel::LoaderKind::BootTool) {
-                    true => "firmware; what proxmox-boot-tool last wrote to the boot partitions",
-                    false => "firmware",
-                };
-            request
-                .action
-                .stops_guests()
-                .then(|| unread.to_owned() + unread_of_guests(reasons))
-        } else {
-            Some(format!("the return of {}", enumerated(&request.things)))
-        };
+        claims.unknowable = unknowable(case, reasons);
         claims
     }
+}
+
+fn unknowable(case: &Case<'_>, reasons: &[Reason]) -> Option<String> {
+    let request = case.request;
+    if !request.things.is_empty() {
+        return Some(format!("the return of {}", enumerated(&request.things)));
+    }
+    if !request.action.stops_guests() {
+        return None;
+    }
+
+    let uses_boot_tool = case
+        .targets()
+        .filter_map(|node| node.boot()?.kernels.as_ref())
+        .any(|kernels| kernels.loader.kind == LoaderKind::BootTool);
+    let mut unread = "firmware".to_owned();
+    if uses_boot_tool {
+        unread += "; what proxmox-boot-tool last wrote to the boot partitions";
+    }
+    Some(unread + unread_of_guests(reasons))
 }
 
 /// Sums up the limits in `docs/guests.md`, if a guest is meant to move or start.
@@ -112,7 +120,7 @@ fn network(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     // A target's addresses and guests show whether it serves the other nodes.
     let is_traced = |name: &NodeName| {
         let node = graph.nodes.get(name);
-        node.is_some_and(|it| it.is_current && it.is_complete)
+        node.is_some_and(|node| node.is_current && node.is_complete)
     };
     let is_known = has(ReasonKind::NetworkKept)
         && !has(ReasonKind::ReadingMissing)
@@ -120,6 +128,7 @@ fn network(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     if !is_known {
         return Claim::Unchecked("the paths of some nodes are not known".to_owned());
     }
+
     let daemons = |question: &CephQuestion| {
         let noun = match question.what {
             CephDaemons::Mon => "monitor",
@@ -135,19 +144,27 @@ fn network(case: &Case<'_>, reasons: &[Reason]) -> Claim {
 
 fn guests(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     let request = case.request;
-    let is_lost = |it: &Reason| it.kind == ReasonKind::NetworkLost && it.answer == Answer::NoGo;
+    let is_lost =
+        |reason: &Reason| reason.kind == ReasonKind::NetworkLost && reason.answer == Answer::NoGo;
     if reasons.iter().any(is_lost) {
         return Claim::Unchecked("guests may depend on what the nodes would lose".to_owned());
     }
+
     if request.nodes.is_empty() || !request.action.stops_guests() {
         return Claim::Checked(Some("no guest is stopped or moved".to_owned()));
     }
+
     let all = case.targets().filter_map(|node| node.guests());
-    let running = Vec::from_iter(all.flat_map(|it| &it.here).map(|guest| guest.running));
+    let running = Vec::from_iter(
+        all.flat_map(|guests| &guests.here)
+            .map(|guest| guest.running),
+    );
     if running.contains(&None) {
         return Claim::Unchecked("it is not known which guests run".to_owned());
     }
-    let is_described = |it: &Reason| it.is_for_line() && it.promise() == Some(Promise::Guests);
+
+    let is_described =
+        |reason: &Reason| reason.is_for_line() && reason.promise() == Some(Promise::Guests);
     Claim::Checked(if reasons.iter().any(is_described) {
         None
     } else if running.contains(&Some(true)) {

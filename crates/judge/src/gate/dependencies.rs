@@ -12,11 +12,11 @@ use health::topology::{ServicePlace, SharedService, claims, place};
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     reasons.extend(collector(case));
-    look_alone(case, reasons);
+    evaluate_local(case, reasons);
 }
 
 /// The check for a node that judges itself without a collector: only whether it hosts the qdevice.
-pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) {
+pub(super) fn evaluate_local(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     let (place, claims) = locate(case, SharedService::Qdevice);
     if let Some(name) = target_of(case, &claims) {
         let subject = Element::Qdevice;
@@ -27,6 +27,7 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         );
         reasons.push(Reason::warning(ReasonKind::QdeviceHere, subject, text));
     }
+
     if place == Some(ServicePlace::External) && is_qnetd_only_inferred(case) {
         let detail = "whether the router to qnetd leads back to a guest with an unknown address";
         let text = Text::new("not checked", detail.to_owned());
@@ -38,7 +39,10 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) {
 fn is_qnetd_only_inferred(case: &Case<'_>) -> bool {
     let scene = case.scene;
     let graph = scene.cluster.graph(scene.now);
-    let needs = (graph.nodes.values()).filter_map(|it| it.need(&Purpose::Qdevice));
+    let needs = graph
+        .nodes
+        .values()
+        .filter_map(|node| node.need(&Purpose::Qdevice));
     let mut paths = needs.flat_map(|need| &need.paths);
     scene.site.place_of(SharedService::Qdevice).is_none()
         && paths.any(|path| !path.is_backup && path.gateway.is_some())

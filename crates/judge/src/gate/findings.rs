@@ -30,22 +30,24 @@ pub(super) fn evaluate(case: &Case<'_>, found: &[Finding], reasons: &mut Vec<Rea
         .iter()
         .filter_map(|finding| weigh(case, finding, &reliance))
         .collect();
-    let causes = Causes::among(weighed.iter().map(|one| one.finding));
-    // Omit a finding if its cause is listed with an answer at least as bad. Blockers are always
-    // listed.
-    let is_represented = |effect: &WeighedFinding<'_>| {
-        let cause = causes.cause_of(effect.finding);
-        let cause = cause.and_then(|cause| weighed.iter().find(|one| one.finding == cause));
-        effect.answer < Answer::NoGo && cause.is_some_and(|cause| cause.answer >= effect.answer)
-    };
-    for one in weighed.iter().filter(|one| !is_represented(one)) {
-        let subject = one.finding.subject.clone();
-        let text = reliance.explained(one.finding);
-        let mut reason = case.reason_from(
-            Reason::new(one.answer, one.kind, subject, text),
-            one.finding,
-        );
-        if let Some(acceptance) = one.acceptance {
+    let causes = Causes::among(weighed.iter().map(|entry| entry.finding));
+
+    for entry in &weighed {
+        // Omit a finding if its cause is listed with an answer at least as bad. Blockers are always
+        // listed.
+        if entry.answer < Answer::NoGo
+            && let Some(cause) = causes.cause_of(entry.finding)
+            && let Some(cause) = weighed.iter().find(|other| other.finding == cause)
+            && cause.answer >= entry.answer
+        {
+            continue;
+        }
+
+        let subject = entry.finding.subject.clone();
+        let text = reliance.explained(entry.finding);
+        let reason = Reason::new(entry.answer, entry.kind, subject, text);
+        let mut reason = case.reason_from(reason, entry.finding);
+        if let Some(acceptance) = entry.acceptance {
             super::accepting::apply(acceptance, &mut reason);
         }
         reasons.push(reason);
@@ -58,34 +60,8 @@ fn weigh<'a>(
     finding: &'a Finding,
     reliance: &Reliance,
 ) -> Option<WeighedFinding<'a>> {
-    let is_subject = finding
-        .subject
-        .nodes()
-        .into_iter()
-        .any(|it| case.is_target(it));
-    let (kind, weigh) = match finding.rule.gate {
-        GateEffect::Ignore => return None,
-        _ if is_absence_of_nodes(case, finding) => return None,
-        GateEffect::Note(kind) => (kind, GatePolicy::Note),
-        GateEffect::Counts {
-            kind, on_target, ..
-        } if is_subject => (kind, on_target),
-        GateEffect::Counts {
-            kind, elsewhere, ..
-        } => (kind, finding.policy_elsewhere.unwrap_or(elsewhere)),
-        GateEffect::CountsOnAffected { kind, on_target } => {
-            let is_affected = is_subject || finding.nodes.iter().any(|it| case.is_target(it));
-            (
-                kind,
-                if is_affected {
-                    on_target
-                } else {
-                    GatePolicy::Note
-                },
-            )
-        }
-    };
-    let (kind, answer, when) = match weigh {
+    let (kind, policy) = policy_for(case, finding)?;
+    let (kind, answer, when) = match policy {
         GatePolicy::BlockIfCritical(when) if finding.severity < Severity::Critical => {
             (ReasonKind::Fault, Answer::Warn, when)
         }
@@ -94,23 +70,52 @@ fn weigh<'a>(
         GatePolicy::Warn(when) | GatePolicy::WarnIfItLasts(when) => (kind, Answer::Warn, when),
         GatePolicy::Note => (kind, Answer::Go, When::Always),
     };
-    let counts = answer > Answer::Go && applies(case, when, reliance.includes(finding));
-    let accepted = case
-        .scene
-        .leases
-        .filter(|_| counts)
-        .map(|leases| leases.accepted());
-    let acceptance = accepted.and_then(|all| all.covering_finding(finding, case.scene.now.unix_ms));
-    Some(WeighedFinding {
+
+    let mut weighed = WeighedFinding {
         finding,
         kind,
-        answer: if counts && acceptance.is_none() {
-            answer
-        } else {
-            Answer::Go
-        },
-        acceptance,
-    })
+        answer: Answer::Go,
+        acceptance: None,
+    };
+    if answer > Answer::Go && applies(case, when, reliance.includes(finding)) {
+        if let Some(leases) = case.scene.leases {
+            weighed.acceptance = leases
+                .accepted()
+                .covering_finding(finding, case.scene.now.unix_ms);
+        }
+        if weighed.acceptance.is_none() {
+            weighed.answer = answer;
+        }
+    }
+    Some(weighed)
+}
+
+/// Chooses among the rule's policies, by whether the finding is about a target.
+fn policy_for(case: &Case<'_>, finding: &Finding) -> Option<(ReasonKind, GatePolicy)> {
+    let is_subject = finding
+        .subject
+        .nodes()
+        .into_iter()
+        .any(|node| case.is_target(node));
+
+    match finding.rule.gate {
+        GateEffect::Ignore => None,
+        _ if is_absence_of_nodes(case, finding) => None,
+        GateEffect::Note(kind) => Some((kind, GatePolicy::Note)),
+        GateEffect::Counts {
+            kind, on_target, ..
+        } if is_subject => Some((kind, on_target)),
+        GateEffect::Counts {
+            kind, elsewhere, ..
+        } => Some((kind, finding.policy_elsewhere.unwrap_or(elsewhere))),
+        GateEffect::CountsOnAffected { kind, on_target } => {
+            if is_subject || finding.nodes.iter().any(|node| case.is_target(node)) {
+                Some((kind, on_target))
+            } else {
+                Some((kind, GatePolicy::Note))
+            }
+        }
+    }
 }
 
 fn applies(case: &Case<'_>, when: When, is_node_needed: bool) -> bool {
@@ -118,13 +123,7 @@ fn applies(case: &Case<'_>, when: When, is_node_needed: bool) -> bool {
     let is_done_to_nodes = !request.nodes.is_empty();
     let restarts = is_done_to_nodes && request.action.stops_guests();
     let path_goes_down = !request.things.is_empty();
-    let may_have_guests = |name: &NodeName| {
-        let guests = case.node(name).and_then(|node| node.guests());
-        guests.is_none_or(|guests| guests.here.iter().any(|guest| guest.running != Some(false)))
-            || case
-                .node(name)
-                .is_some_and(|node| !case.is_whole(node, Family::Guests))
-    };
+
     match when {
         When::Always => true,
         When::NodeRestarts => restarts,
@@ -132,9 +131,22 @@ fn applies(case: &Case<'_>, when: When, is_node_needed: bool) -> bool {
         When::PathGoesDown => path_goes_down,
         When::NodeIsNeeded => is_node_needed,
         When::TrafficMoves => {
-            path_goes_down || (restarts && request.nodes.iter().any(may_have_guests))
+            path_goes_down
+                || (restarts && request.nodes.iter().any(|name| may_run_guests(case, name)))
         }
     }
+}
+
+fn may_run_guests(case: &Case<'_>, name: &NodeName) -> bool {
+    let Some(node) = case.node(name) else {
+        return true;
+    };
+    let Some(guests) = node.guests() else {
+        return true;
+    };
+
+    guests.here.iter().any(|guest| guest.running != Some(false))
+        || !case.is_whole(node, Family::Guests)
 }
 
 /// Whether the finding only reports that nodes outside the membership are unreachable.

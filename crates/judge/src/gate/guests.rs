@@ -30,16 +30,18 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     let Some(target) = first_target.filter(|_| case.request.action.stops_guests()) else {
         return;
     };
+
     // Witnesses with the same report give the same result, so each report is simulated once.
     let accounts = witness::accounts(witness::quorate(&case.fresh_nodes), |node| {
-        let storages = node.storage().map(|it| &it.configured);
-        let is_whole = [Family::Ha, Family::Storage].map(|it| case.is_whole(node, it));
+        let storages = node.storage().map(|storage| &storage.configured);
+        let is_whole = [Family::Ha, Family::Storage].map(|family| case.is_whole(node, family));
         Some((witness::ha_content(node.ha()?), storages, is_whole))
     });
-    let mut groups = Vec::from_iter(accounts.into_iter().map(|it| it.witnesses));
+    let mut groups = Vec::from_iter(accounts.into_iter().map(|account| account.witnesses));
     if groups.is_empty() {
         groups.push(vec![target]);
     }
+
     let mut results = Vec::new();
     for (rank, group) in groups.iter().enumerate() {
         let Some(witness) = group.first() else {
@@ -51,6 +53,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
             reasons.extend(summary(case, &outcomes));
             reasons.extend(tied(case, &placement));
         }
+
         let mut found = problems(case, &outcomes);
         found.extend(super::unproven::reasons(case, &outcomes));
         found.extend(not_understood(case, witness));
@@ -58,7 +61,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         if witness.ha().is_some() && !case.is_whole(witness, Family::Ha) {
             found.retain(|reason| reason.answer == Answer::NoGo);
         }
-        results.extend(group.iter().map(|it| (it.name(), found.clone())));
+        results.extend(group.iter().map(|node| (node.name(), found.clone())));
     }
     reasons.extend(worst(results));
 }
@@ -79,7 +82,7 @@ fn not_understood(case: &Case<'_>, witness: &FreshNode<'_>) -> Option<Reason> {
         format!("HA might treat {services} differently"),
         format!("Quorate does not know {quotes}"),
     );
-    let reason = Reason::warning(ReasonKind::HaSettingUnknown, subject(case), text)
+    let reason = Reason::warning(ReasonKind::HaSettingUnknown, case.subject(), text)
         .seen(case.evidence(witness, Family::Ha, quotes))
         .remedy(
             "Check what the setting does, or move these guests first. A newer Quorate may know it.",
@@ -93,13 +96,6 @@ fn listed<'a>(ids: impl ExactSizeIterator<Item = &'a str>, max: usize) -> String
     match more {
         0 => list,
         more => format!("{list} and {more} more"),
-    }
-}
-
-fn subject(case: &Case<'_>) -> Element {
-    match Vec::from_iter(&case.request.nodes).as_slice() {
-        [node] => Element::Node((*node).clone()),
-        _ => Element::Cluster,
     }
 }
 
@@ -146,7 +142,7 @@ fn wording(fate: Fate, action: Action) -> Option<(ReasonKind, &'static str, &'st
 fn summary(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
     use ReasonKind::{GuestsFrozen, GuestsMove, GuestsStop};
     let mut groups: BTreeMap<_, BTreeMap<Option<&NodeName>, Vec<&str>>> = BTreeMap::new();
-    for outcome in outcomes.iter().filter(|it| it.obstacle.is_none()) {
+    for outcome in outcomes.iter().filter(|outcome| outcome.obstacle.is_none()) {
         let Some((kind, one, many)) = wording(outcome.fate, case.request.action) else {
             continue;
         };
@@ -156,6 +152,7 @@ fn summary(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
             .or_default()
             .push(&outcome.id);
     }
+
     let mut notes = Vec::new();
     for ((kind, one, many), by_node) in groups {
         let all = Vec::from_iter(by_node.values().flatten().copied());
@@ -176,9 +173,9 @@ fn summary(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
         });
         let seen = case
             .targets()
-            .find_map(|it| case.evidence(it, Family::Guests, lists.as_str()));
+            .find_map(|node| case.evidence(node, Family::Guests, lists.as_str()));
         notes.push(
-            Reason::note(kind, subject(case), text)
+            Reason::note(kind, case.subject(), text)
                 .seen(seen)
                 .remedy_in_steps(remedy),
         );
@@ -188,26 +185,44 @@ fn summary(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
 
 /// Before a node is switched off, names the guests without HA that no migration can move.
 fn tied<'a>(case: &'a Case<'_>, placement: &Placement<'a>) -> Option<Reason> {
-    let blocked = |(from, guest): (&FreshNode<'_>, &Guest)| {
-        let obstacles = case.others().map(|to| {
-            let obstacle = placement.obstacle(from, guest, to.name(), Transfer::of(guest));
-            obstacle.filter(|it| it.impact > Impact::Possible)
-        });
-        let obstacles: Vec<Obstacle> = obstacles.collect::<Option<_>>()?;
-        Some((guest.service_id(), obstacles.into_iter().next()?))
-    };
-    let targets = case
-        .targets()
-        .filter(|_| case.request.action == Action::Shutdown);
-    let guests = targets.flat_map(|node| placement.unmanaged(node).map(move |it| (node, it)));
-    let tied = Vec::from_iter(guests.filter_map(blocked));
+    if case.request.action != Action::Shutdown {
+        return None;
+    }
+
+    let mut tied = Vec::new();
+    for from in case.targets() {
+        for guest in placement.unmanaged(from) {
+            if let Some(obstacle) = obstacle_on_all_others(case, placement, from, guest) {
+                tied.push((guest.service_id(), obstacle));
+            }
+        }
+    }
     let ((id, obstacle), others) = tied.split_first()?;
+
     let text = Text::new(
         format!("{} cannot migrate to any other node", tied.len()),
         format!("{id}, because {obstacle}"),
     );
     let text = also(text, others.iter().map(|(id, _)| id.as_str()));
-    Some(Reason::note(ReasonKind::GuestsTied, subject(case), text))
+    Some(Reason::note(ReasonKind::GuestsTied, case.subject(), text))
+}
+
+/// Returns the obstacle on the first remaining node, if each of them has a certain one.
+fn obstacle_on_all_others(
+    case: &Case<'_>,
+    placement: &Placement<'_>,
+    from: &FreshNode<'_>,
+    guest: &Guest,
+) -> Option<Obstacle> {
+    let mut first = None;
+    for to in case.others() {
+        let obstacle = placement.obstacle(from, guest, to.name(), Transfer::of(guest))?;
+        if obstacle.impact <= Impact::Possible {
+            return None;
+        }
+        first = first.or(Some(obstacle));
+    }
+    first
 }
 
 fn also<'a>(text: Text, others: impl ExactSizeIterator<Item = &'a str>) -> Text {
@@ -270,6 +285,7 @@ fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reas
         Fate::Moves(_) => (Answer::Warn, format!("{guest} might not work on {to}")),
         _ => (Answer::Warn, format!("{guest} might not start again")),
     };
+
     let (kind, subject) = match (purpose, fate) {
         (Some(purpose), _) => (
             ReasonKind::GuestStranded,
@@ -280,11 +296,12 @@ fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reas
     };
     let seen = case
         .node(node)
-        .and_then(|it| case.evidence(it, Family::Guests, id.as_str()));
+        .and_then(|node| case.evidence(node, Family::Guests, id.as_str()));
     let mut text = Text::new(headline, obstacle.to_string());
     if *fate == Fate::Moves(Transfer::Live) {
         text = text.and("a failed migration holds up the shutdown");
     }
+
     let reason = Reason::new(answer, kind, subject, text).seen(seen);
     if to == node && purpose.is_some() {
         return reason.remedy("Enable or repair it, or remove the drive or card from the guest.");

@@ -44,17 +44,19 @@ pub(super) fn evaluate(
         let report = HaReport { witness, ha };
         (witness.name(), according_to(case, report, found))
     }));
-    // For a node outside the membership, the report of a quorate member is enough.
-    let is_reported = |node: &FreshNode<'_>| {
-        let mut whole = witnesses
-            .iter()
-            .filter(|(it, _)| case.is_whole(it, Family::Ha));
-        whole.any(|(it, _)| it.name() == node.name() || case.is_out(node.name()))
-    };
-    let unread = case.targets();
-    let unread = unread.filter(|node| !is_reported(node) && !case.is_absent(node, Family::Ha));
-    results.extend(unread.map(|node| unknown(case, node)));
-    let is_clear = results.iter().all(|it| it.answer < Answer::Unknown);
+
+    for node in case.targets() {
+        // For a node outside the membership, the report of a quorate member is enough.
+        let is_reported = witnesses.iter().any(|&(witness, _)| {
+            case.is_whole(witness, Family::Ha)
+                && (witness.name() == node.name() || case.is_out(node.name()))
+        });
+        if !is_reported && !case.is_absent(node, Family::Ha) {
+            results.push(unknown(case, node));
+        }
+    }
+
+    let is_clear = results.iter().all(|reason| reason.answer < Answer::Unknown);
     reasons.extend(results);
     reasons.extend(disarming(case));
     is_clear.then_some(NothingStuck(()))
@@ -99,9 +101,8 @@ fn unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
     } else {
         case.gap(node, Family::Ha)
     };
-    Reason::missing(ReasonKind::HaUnknown, Element::Node(name.clone()), text).remedy(format!(
-        "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
-    ))
+    Reason::missing(ReasonKind::HaUnknown, Element::Node(name.clone()), text)
+        .remedy_for_unread(name)
 }
 
 /// Runs all checks on one report. The gaps in an incomplete report are no cause for a warning.
@@ -111,7 +112,10 @@ fn according_to(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec
         services(case, node.name(), report, &mut reasons);
     }
     reasons.extend(in_maintenance(case, report));
-    reasons.extend(stalled_elsewhere(case, report, found));
+    for name in case.remaining_members() {
+        reasons.extend(stalled_lrm(case, name, report, found));
+    }
+
     if !case.is_whole(report.witness, Family::Ha) {
         reasons.retain(|reason| reason.answer == Answer::NoGo);
     }
@@ -120,38 +124,46 @@ fn according_to(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec
 
 /// Blocks while another member's LRM has stopped or lost its lock. The rules find that only in the
 /// member's own report.
-fn stalled_elsewhere(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec<Reason> {
-    let HaReport { witness, ha } = report;
-    let stalled = |name: &NodeName| {
-        let lrm = ha.lrm.get(name).filter(|_| !case.is_target(name))?;
-        let what = if lrm.state == Some(LrmState::LostAgentLock) {
-            "has lost its lock"
-        } else if lrm.is_old == Some(true) && ha.has_services() {
-            "has stopped, or its clock is wrong"
-        } else {
-            return None;
-        };
-        let subject = Element::Node(name.clone());
-        let is_found = found.iter().any(|it| {
-            let is_of_lrm = [ha_lrm_lost_lock::RULE, ha_lrm_silent::RULE].contains(&it.rule);
-            is_of_lrm && it.subject == subject && it.severity == Severity::Critical
-        });
-        let text = format!("the HA manager on {name} {what}");
-        let reason = Reason::blocker(ReasonKind::NodeGoing, subject, text)
-            .seen(case.evidence(witness, Family::Ha, format!("lrm_status of {name}")))
-            .remedy(format!(
-                "Run `ha-manager status`, and `systemctl status pve-ha-lrm` on {name}."
-            ));
-        (!is_found && !case.is_out(name)).then_some(reason)
+fn stalled_lrm(
+    case: &Case<'_>,
+    name: &NodeName,
+    HaReport { witness, ha }: HaReport<'_>,
+    found: &[Finding],
+) -> Option<Reason> {
+    let lrm = ha.lrm.get(name)?;
+    let what = if lrm.state == Some(LrmState::LostAgentLock) {
+        "has lost its lock"
+    } else if lrm.is_old == Some(true) && ha.has_services() {
+        "has stopped, or its clock is wrong"
+    } else {
+        return None;
     };
-    case.names
-        .iter()
-        .filter_map(|(_, name)| stalled(name))
-        .collect()
+
+    let subject = Element::Node(name.clone());
+    let is_found = found.iter().any(|finding| {
+        let is_of_lrm = [ha_lrm_lost_lock::RULE, ha_lrm_silent::RULE].contains(&finding.rule);
+        is_of_lrm && finding.subject == subject && finding.severity == Severity::Critical
+    });
+    if is_found {
+        return None;
+    }
+
+    let text = format!("the HA manager on {name} {what}");
+    let reason = Reason::blocker(ReasonKind::NodeGoing, subject, text)
+        .seen(case.evidence(witness, Family::Ha, format!("lrm_status of {name}")))
+        .remedy(format!(
+            "Run `ha-manager status`, and `systemctl status pve-ha-lrm` on {name}."
+        ));
+    Some(reason)
 }
 
 /// Adds reasons about the node's services.
 fn services(case: &Case<'_>, name: &NodeName, report: HaReport<'_>, reasons: &mut Vec<Reason>) {
+    if case.request.action == Action::Network {
+        reasons.extend(watchdog(case, name, report));
+        return;
+    }
+
     let HaReport { witness, ha } = report;
     let here: Vec<(&String, &HaService)> = ha
         .services()
@@ -162,12 +174,9 @@ fn services(case: &Case<'_>, name: &NodeName, report: HaReport<'_>, reasons: &mu
             comes || service.node.as_ref().is_none_or(|on| on == name)
         })
         .collect();
-    if case.request.action == Action::Network {
-        reasons.extend(watchdog(case, name, report));
-        return;
-    }
+
     reasons.extend(would_hang(case, name, report));
-    reasons.extend(not_taken_up(case, name, report, &here));
+    reasons.extend(queued_command(case, name, report, &here));
     for (id, service) in &here {
         let subject = Element::Service((*id).clone());
         if is_in_transit(service) {
@@ -183,12 +192,12 @@ fn services(case: &Case<'_>, name: &NodeName, report: HaReport<'_>, reasons: &mu
             );
             continue;
         }
-        reasons.extend(stays(case, name, report, id, service));
+        reasons.extend(unmoved_service(case, name, report, id, service));
     }
 }
 
 /// Returns a reason if HA does nothing for this service when its node goes down.
-fn stays(
+fn unmoved_service(
     case: &Case<'_>,
     name: &NodeName,
     HaReport { witness, ha }: HaReport<'_>,
@@ -287,19 +296,17 @@ fn would_hang(
 }
 
 /// Blocks while an HA command is queued that affects the node or its services.
-fn not_taken_up(
+fn queued_command(
     case: &Case<'_>,
     name: &NodeName,
     HaReport { witness, ha }: HaReport<'_>,
     here: &[(&String, &HaService)],
 ) -> Option<Reason> {
-    let concerns = |command: &&String| {
-        let mut words = command.split_whitespace();
-        let is_of_all = words.next().is_some_and(|word| word.ends_with("arm-ha"));
-        let names = |word: &str| word == name.as_str() || here.iter().any(|(id, _)| *id == word);
-        is_of_all && !here.is_empty() || words.any(names)
-    };
-    let command = ha.commands.iter().find(concerns)?;
+    let command = ha
+        .commands
+        .iter()
+        .find(|command| affects(command, name, here))?;
+
     let text = Text::new(
         format!("HA was just asked to `{command}` and has not begun"),
         "wait 10 s",
@@ -309,6 +316,17 @@ fn not_taken_up(
             .seen(case.evidence(witness, Family::Ha, format!("crm_commands: {command}")))
             .remedy("Watch `ha-manager status`."),
     )
+}
+
+/// Whether an HA command affects this node, or one of the services on it.
+fn affects(command: &str, name: &NodeName, here: &[(&String, &HaService)]) -> bool {
+    let mut words = command.split_whitespace();
+    let arms_or_disarms = words.next().is_some_and(|verb| verb.ends_with("arm-ha"));
+    if arms_or_disarms && !here.is_empty() {
+        return true;
+    }
+
+    words.any(|word| word == name.as_str() || here.iter().any(|(id, _)| *id == word))
 }
 
 /// Warns of an armed watchdog. A network change moves no service, and can cut the node off.

@@ -176,9 +176,7 @@ fn not_checked(case: &Case<'_>, family: Family) -> Option<Reason> {
 
 fn unread(node: &FreshNode<'_>, answer: Answer, kind: ReasonKind, text: Text) -> Reason {
     let name = node.name();
-    Reason::new(answer, kind, Element::Node(name.clone()), text).remedy(format!(
-        "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
-    ))
+    Reason::new(answer, kind, Element::Node(name.clone()), text).remedy_for_unread(name)
 }
 
 /// Returns each part of a target's return that the action depends on, and whether the node has it.

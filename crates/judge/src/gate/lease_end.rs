@@ -32,7 +32,7 @@ pub fn end(
         Ok(None) => return RequestOutcome::done(not_in_maintenance(part)),
         Err(refused) => return refused,
     };
-    let mut reasons = against(scene, lease, ending.reboot, ending.well_for_ms);
+    let mut reasons = reasons_not_to_end(scene, lease, ending.reboot, ending.well_for_ms);
     reasons.splice(0..0, not_its_owner(lease, ending.by));
     let names = lease.names();
     if reasons.is_empty() {
@@ -117,7 +117,7 @@ fn not_its_owner(lease: &Lease, by: &str) -> Option<Reason> {
     Some(Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), sentence).remedy(remedy))
 }
 
-fn against(
+fn reasons_not_to_end(
     scene: &Scene<'_>,
     lease: &Lease,
     reboot: Reboot,
@@ -128,21 +128,21 @@ fn against(
         LeaseState::Withdrawn => Reboot::NotDone,
         _ => reboot,
     };
-    let not_back = |node: &NodeName, sentence: String| {
-        Reason::blocker(ReasonKind::NotBack, Element::Node(node.clone()), sentence)
-    };
-    let missing = missing(scene, lease, reboot).into_iter();
-    let mut reasons: Vec<Reason> = missing
-        .map(|one| not_back(&one.node, one.sentence))
-        .collect();
-    let nodes = lease.grant.nodes.iter();
+
+    let mut reasons = Vec::new();
+    for pending in missing(scene, lease, reboot) {
+        reasons.push(not_back(Element::Node(pending.node), pending.sentence));
+    }
+
     match reboot {
         Reboot::NotDone => {
-            let rebooted = nodes.filter(|node| has_rebooted(scene, lease, node));
-            reasons.extend(rebooted.map(|node| {
-                let sentence = format!("{node} has rebooted since the maintenance began");
-                not_back(node, sentence).remedy("Leave `--not-rebooted` out.")
-            }));
+            for node in &lease.grant.nodes {
+                if has_rebooted(scene, lease, node) {
+                    let sentence = format!("{node} has rebooted since the maintenance began");
+                    let reason = not_back(Element::Node(node.clone()), sentence);
+                    reasons.push(reason.remedy("Leave `--not-rebooted` out."));
+                }
+            }
         }
         Reboot::AsPlanned if reasons.is_empty() => {
             let well_ms = well_for_ms.unwrap_or_default();
@@ -152,11 +152,7 @@ fn against(
                     well_ms / 1_000,
                     lease.settles_ms() / 1_000
                 );
-                reasons.push(Reason::blocker(
-                    ReasonKind::NotBack,
-                    lease.subject(),
-                    sentence,
-                ));
+                reasons.push(not_back(lease.subject(), sentence));
             }
         }
         Reboot::AsPlanned => {
@@ -172,4 +168,8 @@ fn against(
         }
     }
     reasons
+}
+
+fn not_back(subject: Element, sentence: String) -> Reason {
+    Reason::blocker(ReasonKind::NotBack, subject, sentence)
 }

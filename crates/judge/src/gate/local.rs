@@ -27,18 +27,20 @@ pub fn check_local(
 ) -> Verdict {
     let request = Request::of_nodes([node.clone()], action);
     let case = Case::new(scene, &request, false);
+
     let mut reasons = unknown_nodes(&request, scene);
-    let votes = votes::look_alone(&case, &mut reasons);
-    let members = members::look_alone(&case, &mut reasons);
+    let votes = votes::evaluate_local(&case, &mut reasons);
+    let members = members::evaluate_local(&case, &mut reasons);
     let returns = next_boot::evaluate(&case, &mut reasons);
     let tasks = tasks::evaluate(&case, &mut reasons);
     let ha = ha::evaluate(&case, found, &mut reasons);
     let ceph = ceph::evaluate(&case, &mut reasons);
-    dependencies::look_alone(&case, &mut reasons);
+    dependencies::evaluate_local(&case, &mut reasons);
     let inputs = inputs::evaluate(&case, &mut reasons);
     findings::evaluate(&case, found, &mut reasons);
     guests::evaluate(&case, &mut reasons);
     backups::evaluate(&case, &mut reasons);
+
     let proven = Proven {
         quorum: votes.is_some() && members.is_some(),
         ceph: ceph.is_some(),
@@ -51,10 +53,16 @@ pub fn check_local(
             votes?, members?, returns?, tasks?, ha?, ceph?, inputs?,
         ))
     };
-    Verdict::of_own_word(&request, evidence().as_ref(), &claims, whose(node), reasons)
+    Verdict::local(
+        &request,
+        evidence().as_ref(),
+        &claims,
+        caveat(node),
+        reasons,
+    )
 }
 
-fn whose(node: &NodeName) -> Reason {
+fn caveat(node: &NodeName) -> Reason {
     let text = Text::new(
         format!("only {node} itself was asked"),
         "it does not know if somebody works on another node",

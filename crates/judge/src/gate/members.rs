@@ -15,7 +15,7 @@ use health::element::Element;
 use health::purpose::Purpose;
 use health::state::knet::is_cut_off;
 use health::state::{State, membership};
-use health::topology::{Need, StackPort, SwitchBasis, Topology};
+use health::topology::{SwitchBasis, Topology};
 
 /// Proof that all reporting nodes agree on the membership of every other node.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ pub(super) struct AllThere(());
 #[derive(Debug)]
 pub(super) struct AllMembers(());
 
-pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<AllMembers> {
+pub(super) fn evaluate_local(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<AllMembers> {
     let names = &case.names;
     let before = reasons.len();
     for (id, name) in names.iter().filter(|(_, name)| !case.is_target(name)) {
@@ -47,6 +47,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
         return None;
     }
     reasons.extend(other_nodelist(case));
+
     let mut is_known = true;
     let mut silent = Vec::new();
     for (id, name) in names.iter().filter(|(_, name)| !case.is_target(name)) {
@@ -69,8 +70,9 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
             reasons.push(gone(case, name));
         }
     }
+
     for node in case.others() {
-        reasons.extend(power(case, node));
+        reasons.extend(not_running(case, node));
     }
     reasons.extend(silent_agents(case, &silent));
     (is_known && silent.len() < 2).then_some(AllThere(()))
@@ -81,14 +83,18 @@ fn silent_agents(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason> {
     let port = silent.iter().find_map(|name| case.cause_of_silence(name));
     let (reason, remedy) = match silent {
         [] => return None,
-        [one] => {
+        [name] => {
             let text = Text::new(
-                format!("the agent on {one} does not report"),
-                format!("{one} is up, but Quorate cannot check its health"),
+                format!("the agent on {name} does not report"),
+                format!("{name} is up, but Quorate cannot check its health"),
             );
             (
-                Reason::warning(ReasonKind::AgentSilent, Element::Node((*one).clone()), text),
-                format!("Run `systemctl restart quorate-agent` on {one}, then check again."),
+                Reason::warning(
+                    ReasonKind::AgentSilent,
+                    Element::Node((*name).clone()),
+                    text,
+                ),
+                format!("Run `systemctl restart quorate-agent` on {name}, then check again."),
             )
         }
         several => {
@@ -96,7 +102,7 @@ fn silent_agents(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason> {
             // This reason outweighs the warning about the port, so it names the port itself.
             let cause = port
                 .as_ref()
-                .map(|it| format!("{} is unreachable, and ", it.subject));
+                .map(|port| format!("{} is unreachable, and ", port.subject));
             let text = Text::new(
                 format!(
                     "{}{} agents are silent",
@@ -111,7 +117,7 @@ fn silent_agents(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason> {
             )
         }
     };
-    Some(reason.remedy(port.map_or(remedy, |it| it.remedy.join(" "))))
+    Some(reason.remedy(port.map_or(remedy, |port| port.remedy.join(" "))))
 }
 
 /// A reason if no two witnesses agree on the nodelist, or if one of them lists an additional node.
@@ -237,51 +243,71 @@ fn down(case: &Case<'_>, name: &NodeName) -> Reason {
 fn is_spared(case: &Case<'_>, name: &NodeName) -> bool {
     let scene = case.scene;
     let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
+    let mut switches = topology.switches;
     // An LACP system can stand for several switches.
-    let switches = || {
-        topology
-            .switches
-            .iter()
-            .filter(|(_, it)| it.basis != SwitchBasis::Lacp)
-    };
-    let mut taken = Vec::new();
-    for part in &case.request.things {
-        let Element::Switch(asked) = part else {
+    switches.retain(|_, switch| switch.basis != SwitchBasis::Lacp);
+
+    let mut requested = Vec::new();
+    for element in &case.request.things {
+        let Element::Switch(asked) = element else {
             return false;
         };
-        let before = taken.len();
-        let named = switches().filter(|(id, it)| id.0 == *asked || it.label == *asked);
-        taken.extend(named);
-        if taken.len() == before {
+        let before = requested.len();
+        requested.extend(
+            switches
+                .iter()
+                .filter(|(id, switch)| id.0 == *asked || switch.label == *asked),
+        );
+        if requested.len() == before {
             return false;
         }
     }
-    let is_elsewhere = |port: &StackPort| {
-        let own = scene.last_switch(name, &port.name);
-        // A declared switch and a chassis from LLDP can be the same device.
-        switches().any(|(id, it)| {
-            Some(&id.0) == own
-                && taken
-                    .iter()
-                    .all(|(other, of)| *other != id && of.basis == it.basis)
-        })
+
+    // A declared switch and a chassis from LLDP can be the same device.
+    let mut spared = Vec::new();
+    for (id, switch) in &switches {
+        if requested
+            .iter()
+            .all(|(other_id, other)| *other_id != id && other.basis == switch.basis)
+        {
+            spared.push(&id.0);
+        }
+    }
+
+    let Some(node) = topology
+        .graph
+        .nodes
+        .get(name)
+        .filter(|node| node.is_complete)
+    else {
+        return false;
     };
-    let is_kept = |need: &Need| {
-        let mut ports = need.stacks().flat_map(|stack| &stack.ports);
-        matches!(need.purpose, Purpose::Corosync(_))
-            || (need.is_traced() && ports.all(is_elsewhere))
-    };
-    let node = topology.graph.nodes.get(name);
-    node.is_some_and(|it| it.is_complete && it.needs.iter().all(is_kept))
+    for need in &node.needs {
+        if matches!(need.purpose, Purpose::Corosync(_)) {
+            continue;
+        }
+        if !need.is_traced() {
+            return false;
+        }
+        for port in need.stacks().flat_map(|stack| &stack.ports) {
+            let last_switch = scene.last_switch(name, &port.name);
+            if last_switch.is_none_or(|id| !spared.contains(&id)) {
+                return false;
+            }
+        }
+    }
+    true
 }
 
-fn power(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+/// Objects to a remaining node that boots or shuts down, or does not report whether it does.
+fn not_running(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let name = node.name();
     let subject = Element::Node(name.clone());
     let Some(power) = node.power() else {
         let text = format!("{name} does not report if it is shutting down");
         return Some(Reason::warning(ReasonKind::PowerUnknown, subject, text));
     };
+
     let seen = case.evidence(node, Family::Power, power.state.to_string());
     let reason = match power.state {
         PowerState::Running => return None,

@@ -36,6 +36,8 @@ mod verdict;
 mod votes;
 mod witnesses;
 
+use std::collections::BTreeSet;
+
 use crate::finding::Finding;
 use crate::scene::Scene;
 use case::Case;
@@ -77,28 +79,33 @@ fn with_switch_names(scene: &Scene<'_>, request: &Request) -> Request {
     if request.things.is_empty() {
         return request.clone();
     }
-    let switches = Topology::from_cluster(scene.cluster, scene.now, scene.site).switches;
-    let lease = scene.leases.and_then(|leases| leases.current());
-    let named = |part: &Element| -> Option<Element> {
-        let Element::Switch(asked) = part else {
-            return None;
-        };
-        let (_, switch) = switches.iter().find(|(id, _)| id.0 == *asked)?;
-        let name = &switch.label;
-        let namesakes = switches
-            .iter()
-            .filter(|(id, it)| id.0 == *name || it.label == *name);
-        let named = Element::Switch(name.clone());
-        let is_same_lease = lease.is_none_or(|it| it.is_of(part) == it.is_of(&named));
-        (namesakes.count() == 1 && is_same_lease).then_some(named)
-    };
-    let things = request.things.iter();
+
+    let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
+    let mut things = BTreeSet::new();
+    for element in &request.things {
+        things.insert(switch_by_name(scene, &topology, element).unwrap_or_else(|| element.clone()));
+    }
     Request {
-        things: things
-            .map(|part| named(part).unwrap_or_else(|| part.clone()))
-            .collect(),
+        things,
         ..request.clone()
     }
+}
+
+fn switch_by_name(scene: &Scene<'_>, topology: &Topology, element: &Element) -> Option<Element> {
+    let Element::Switch(asked) = element else {
+        return None;
+    };
+    let (_, switch) = topology.switches.iter().find(|(id, _)| id.0 == *asked)?;
+    let name = &switch.label;
+    let named = Element::Switch(name.clone());
+
+    let namesakes = topology
+        .switches
+        .iter()
+        .filter(|(id, other)| id.0 == *name || other.label == *name);
+    let lease = scene.leases.and_then(|leases| leases.current());
+    let is_same_lease = lease.is_none_or(|lease| lease.is_of(element) == lease.is_of(&named));
+    (namesakes.count() == 1 && is_same_lease).then_some(named)
 }
 
 fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {
@@ -118,6 +125,7 @@ fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {
     accepting::evaluate(case, &mut reasons);
     let inputs = inputs::evaluate(case, &mut reasons);
     findings::evaluate(case, found, &mut reasons);
+
     let proven = Proven {
         quorum: votes.is_some() && members.is_some(),
         ceph: ceph.is_some(),
@@ -136,21 +144,17 @@ fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {
 /// Returns a reason for each requested node name that is unknown. It is probably a typo, and must
 /// not pass as a harmless node.
 fn unknown_nodes(request: &Request, scene: &Scene<'_>) -> Vec<Reason> {
-    let unknown = request
-        .nodes
-        .iter()
-        .filter(|name| !scene.cluster.nodes.contains_key(*name));
     let known: Vec<&str> = scene.cluster.nodes.keys().map(NodeName::as_str).collect();
-    let reason = |name: &NodeName| {
-        let sentence = format!("the collector knows no node {name} in this cluster");
-        Reason::missing(
-            ReasonKind::NoSuchNode,
-            Element::Node(name.clone()),
-            sentence,
-        )
-        .remedy(format!("Its nodes are {}.", known.join(", ")))
-    };
-    let mut reasons: Vec<Reason> = unknown.map(reason).collect();
+    let mut reasons = Vec::new();
+    for name in &request.nodes {
+        if !scene.cluster.nodes.contains_key(name) {
+            let sentence = format!("the collector knows no node {name} in this cluster");
+            let subject = Element::Node(name.clone());
+            let reason = Reason::missing(ReasonKind::NoSuchNode, subject, sentence);
+            reasons.push(reason.remedy(format!("Its nodes are {}.", known.join(", "))));
+        }
+    }
+
     if request.nodes.is_empty() && request.things.is_empty() {
         let sentence = "no node is named".to_owned();
         reasons.push(Reason::missing(

@@ -26,79 +26,82 @@ const MAX_DOUBTS: usize = 5;
 pub(super) struct ComesBack(());
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<ComesBack> {
-    // A request for a switch or a network passes this check, because Quorate cannot know whether it
-    // will come back.
-    let mut is_any = !case.request.things.is_empty();
     // A node that is already out needs no report of its own, and has no vote to lose.
-    for name in case.silent_targets().filter(|name| case.is_out(name)) {
-        is_any = true;
-        let text = Text::new(
-            format!("{name} is already out of the cluster"),
-            "it does not report if it would come back",
-        );
-        reasons.push(Reason::warning(
-            ReasonKind::TargetSilent,
-            Element::Node(name.clone()),
-            text,
-        ));
+    let (out, silent): (Vec<&NodeName>, Vec<&NodeName>) =
+        case.silent_targets().partition(|name| case.is_out(name));
+    for name in &out {
+        reasons.push(already_out(name));
     }
+
     let before = reasons.len();
-    for name in case.silent_targets().filter(|name| !case.is_out(name)) {
-        let (text, remedy) = match case.cause_of_silence(name) {
-            Some(port) => (port.text, port.remedy.join(" ")),
-            None => (
-                format!("the agent on {name} does not report").into(),
-                format!("Run `systemctl status quorate-agent` on {name}."),
-            ),
-        };
-        reasons.push(
-            Reason::missing(ReasonKind::TargetSilent, Element::Node(name.clone()), text)
-                .remedy(remedy),
-        );
+    for name in silent {
+        reasons.push(silent_target(case, name));
     }
     for node in case.targets() {
-        state(case, node, reasons);
+        reasons.extend(not_running(case, node));
     }
     let is_clear = reasons.len() == before;
+
     for node in case.targets() {
         reasons.extend(early_reload(case, node).or_else(|| network(case, node)));
         reasons.extend(unseen_edits(node));
         reasons.extend(stopped_firewall(case, node));
     }
-    is_any |= case.targets().next().is_some();
-    (is_any && is_clear).then_some(ComesBack(()))
+
+    // A request for a switch or a network passes this check, because Quorate cannot know whether it
+    // will come back.
+    let has_target =
+        !case.request.things.is_empty() || !out.is_empty() || case.targets().next().is_some();
+    (has_target && is_clear).then_some(ComesBack(()))
 }
 
-fn state(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
-    let name = node.name();
-    let Some(power) = node.power() else {
-        return;
+fn already_out(name: &NodeName) -> Reason {
+    let text = Text::new(
+        format!("{name} is already out of the cluster"),
+        "it does not report if it would come back",
+    );
+    Reason::warning(ReasonKind::TargetSilent, Element::Node(name.clone()), text)
+}
+
+fn silent_target(case: &Case<'_>, name: &NodeName) -> Reason {
+    let (text, remedy) = match case.cause_of_silence(name) {
+        Some(port) => (port.text, port.remedy.join(" ")),
+        None => (
+            format!("the agent on {name} does not report").into(),
+            format!("Run `systemctl status quorate-agent` on {name}."),
+        ),
     };
-    let (new_reason, kind, text) = match power.state {
-        PowerState::Running => return,
+    Reason::missing(ReasonKind::TargetSilent, Element::Node(name.clone()), text).remedy(remedy)
+}
+
+fn not_running(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+    let (name, power) = (node.name(), node.power()?);
+    let (answer, kind, text) = match power.state {
+        PowerState::Running => return None,
         PowerState::ShutdownScheduled => (
-            Reason::blocker as fn(ReasonKind, Element, String) -> Reason,
+            Answer::NoGo,
             ReasonKind::NodeGoing,
             format!("a shutdown of {name} is scheduled already"),
         ),
         PowerState::ShuttingDown => (
-            Reason::blocker as _,
+            Answer::NoGo,
             ReasonKind::NodeGoing,
             format!("{name} is shutting down already"),
         ),
         PowerState::Booting => (
-            Reason::blocker as _,
+            Answer::NoGo,
             ReasonKind::NodeComing,
             format!("{name} has not finished booting"),
         ),
         PowerState::Unknown => (
-            Reason::missing as _,
+            Answer::Unknown,
             ReasonKind::ReturnUnknown,
             format!("{name} does not report if it is running or shutting down"),
         ),
     };
+
     let seen = case.evidence(node, Family::Power, power.state.to_string());
-    reasons.push(new_reason(kind, Element::Node(name.clone()), text).seen(seen));
+    Some(Reason::new(answer, kind, Element::Node(name.clone()), text).seen(seen))
 }
 
 /// Warns of rules that the boot puts in force. A firewall is often stopped because they do harm.
@@ -130,15 +133,19 @@ fn early_reload(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let name = node.name();
     let graph = case.scene.cluster.graph(case.scene.now);
     let own = graph.nodes.get(name)?;
-    let change = own
-        .change_by_reload
-        .as_ref()
-        .filter(|it| case.request.action == Action::Network && Some(*it) != own.change.as_ref())?;
+    let change = own.change_by_reload.as_ref()?;
+    if case.request.action != Action::Network || own.change.as_ref() == Some(change) {
+        return None;
+    }
+
     let (answer, harms) = match change.describe(true) {
         fatal if fatal.is_empty() => (Answer::Warn, change.describe(false)),
         fatal => (Answer::NoGo, fatal),
     };
-    harms.first()?;
+    if harms.is_empty() {
+        return None;
+    }
+
     let text = Text::new(
         format!("the cards of {name} get their new names only at a boot"),
         harms.join("; "),

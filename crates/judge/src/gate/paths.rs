@@ -34,13 +34,21 @@ pub(super) fn evaluate(
     let groups = LossGroup::of(&dark.needs, |loss| {
         (answer(case, loss), loss.servers.clone())
     });
-    reasons.extend(groups.iter().map(|group| lost(case, what_if, group, dark)));
-    let unread = unread(case, what_if);
-    reasons.extend(kept(case, &groups).filter(|_| unread.is_none() && dark.unplaced.is_none()));
+    reasons.extend(
+        groups
+            .iter()
+            .map(|group| loss_reason(case, what_if, group, dark)),
+    );
+
+    let unread = unread_needs(case, what_if);
+    if unread.is_none() && dark.unplaced.is_none() {
+        reasons.extend(kept_note(case, &groups));
+    }
     if !dark.not_checked.is_empty() {
         let text = Text::new("not checked", dark.not_checked.join("; "));
         reasons.push(Reason::note(ReasonKind::NotChecked, Element::Cluster, text));
     }
+
     if case.request.things.is_empty() {
         let graph = &what_if.topology().graph;
         let targets = case.request.nodes.iter();
@@ -48,17 +56,18 @@ pub(super) fn evaluate(
         reasons.extend(insecure_migration(case));
         return;
     }
+
     reasons.extend(unread);
     reasons.extend(unplaced_servers(case, what_if, dark));
     reasons.extend(dark.networks.iter().map(corosync_link));
     reasons.extend(untested_standbys(case, what_if, dark));
     if dark.is_quorum_kept() == Certainty::Yes {
-        reasons.extend(mute(case, what_if));
+        reasons.extend(silent_switch(case, what_if));
     }
 }
 
 /// Returns the note that the network promise rests on, unless a loss counts against the request.
-fn kept(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
+fn kept_note(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
     let is_harmless = |group: &LossGroup<'_>| answer(case, group.first) == Answer::Go;
     let text = match losses {
         [] if case.request.things.is_empty() => {
@@ -95,25 +104,28 @@ fn insecure_migration(case: &Case<'_>) -> Option<Reason> {
 /// Blocks if HA must migrate guests away from `target`, and cannot reach any other node. A migration
 /// logs in at the node's own address, and sends its data over the migration network.
 fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Option<Reason> {
-    let broken = |name: &NodeName| {
-        [Purpose::Migration, Purpose::Management]
-            .into_iter()
-            .find(|purpose| {
-                let need = Element::Need(name.clone(), purpose.clone());
-                case.health.state(&need) == State::Broken
-            })
-    };
-    let names = case.names.iter().map(|(_, name)| name);
-    let (others, silent): (Vec<&NodeName>, Vec<&NodeName>) = names
-        .filter(|name| !case.is_target(name) && !case.is_out(name))
-        .partition(|name| graph.nodes.get(*name).is_some_and(|it| it.is_current));
-    let (purpose, nodes, is_certain) = match broken(target) {
+    if !moves_first(case, |_, node| node == Some(target)) {
+        return None;
+    }
+
+    let (others, silent): (Vec<&NodeName>, Vec<&NodeName>) = case
+        .remaining_members()
+        .partition(|name| graph.nodes.get(*name).is_some_and(|node| node.is_current));
+    let (purpose, nodes, is_certain) = match broken_migration_need(case, target) {
         Some(purpose) => (purpose, vec![target], true),
-        None if others.iter().all(|it| broken(it).is_some()) => {
-            (broken(others.first()?)?, others, silent.is_empty())
+        None if others
+            .iter()
+            .all(|name| broken_migration_need(case, name).is_some()) =>
+        {
+            (
+                broken_migration_need(case, others.first()?)?,
+                others,
+                silent.is_empty(),
+            )
         }
         None => return None,
     };
+
     let (answer, verb, outlook) = match is_certain {
         true => (
             Answer::NoGo,
@@ -133,7 +145,16 @@ fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Optio
     let subject = Element::Need(target.clone(), purpose);
     let reason = Reason::new(answer, ReasonKind::GuestStranded, subject, text)
         .remedy("Repair that network first, or stop the HA guests: `ha-manager set SERVICE --state stopped`.");
-    moves_first(case, |_, node| node == Some(target)).then_some(reason)
+    Some(reason)
+}
+
+fn broken_migration_need(case: &Case<'_>, name: &NodeName) -> Option<Purpose> {
+    [Purpose::Migration, Purpose::Management]
+        .into_iter()
+        .find(|purpose| {
+            let need = Element::Need(name.clone(), purpose.clone());
+            case.health.state(&need) == State::Broken
+        })
 }
 
 fn answer(case: &Case<'_>, loss: &NeedLoss) -> Answer {
@@ -210,12 +231,18 @@ fn harm(group: &LossGroup<'_>, losses: &[NeedLoss]) -> &'static str {
     }
 }
 
-fn lost(case: &Case<'_>, what_if: &WhatIf, group: &LossGroup<'_>, outcome: &Outcome) -> Reason {
+fn loss_reason(
+    case: &Case<'_>,
+    what_if: &WhatIf,
+    group: &LossGroup<'_>,
+    outcome: &Outcome,
+) -> Reason {
     let (first, names) = (group.first, case.request.names());
     let mut text = loss_text(what_if, group, &outcome.needs);
     if first.has_job {
         text = text.and("a running job writes to it");
     }
+
     let (why, remedy) = match &first.host {
         Some(Host { node, guest: Some((id, _)) }) if is_migrated_first(case, *id) => (
             format!("only for a moment, while HA moves guest {id} away from {node}"),
@@ -231,7 +258,7 @@ fn lost(case: &Case<'_>, what_if: &WhatIf, group: &LossGroup<'_>, outcome: &Outc
         ),
         None if !first.is_certain => (
             "its path is not known well enough".to_owned(),
-            Some(outcome.unknown.join(" ")).filter(|it| !it.is_empty()),
+            Some(outcome.unknown.join(" ")).filter(|advice| !advice.is_empty()),
         ),
         None if !first.servers.is_empty() => (
             format!("the only way to {} is through {names}", enumerated(&first.servers)),
@@ -246,6 +273,7 @@ fn lost(case: &Case<'_>, what_if: &WhatIf, group: &LossGroup<'_>, outcome: &Outc
             Some("Add a second path first, such as a bond with a port on another switch. Or stop what depends on it.".to_owned()),
         ),
     };
+
     let kind = if first.is_certain {
         ReasonKind::NetworkLost
     } else {
@@ -283,26 +311,22 @@ fn unplaced_servers(case: &Case<'_>, what_if: &WhatIf, dark: &Outcome) -> Vec<Re
 }
 
 /// Returns a reason if some member's needs are not all known. Any of them can use the switch.
-fn unread(case: &Case<'_>, what_if: &WhatIf) -> Option<Reason> {
+fn unread_needs(case: &Case<'_>, what_if: &WhatIf) -> Option<Reason> {
     let nodes = &what_if.topology().graph.nodes;
-    let names = case.names.iter().map(|(_, name)| name);
-    let staying = names.filter(|name| !case.is_target(name) && !case.is_out(name));
-    let is_known = |name: &NodeName| {
+    let mut unread = Vec::from_iter(case.remaining_members());
+    unread.retain(|name| {
         nodes
-            .get(name)
-            .is_some_and(|it| it.is_current && it.is_complete)
-    };
-    let unread = Vec::from_iter(staying.filter(|name| !is_known(name)));
+            .get(*name)
+            .is_none_or(|node| !node.is_current || !node.is_complete)
+    });
     let first = unread.first()?;
+
     let text = format!(
         "the guests, storages or routes of {} are not all known",
         listed(&unread)
     );
-    Some(
-        Reason::missing(ReasonKind::NetworkUnknown, Element::Cluster, text).remedy(format!(
-            "`quorate-agent snapshot` on {first} shows what the agent cannot read, and why."
-        )),
-    )
+    let reason = Reason::missing(ReasonKind::NetworkUnknown, Element::Cluster, text);
+    Some(reason.remedy_for_unread(first))
 }
 
 fn corosync_link(loss: &NetworkLoss) -> Reason {
@@ -448,20 +472,21 @@ fn is_proven(case: &Case<'_>, graph: &Graph, failures: &Failures, takeover: Take
 
 /// Warns if quorum or a node is at risk when the requested switches keep their links up but drop
 /// all traffic. Everything else in the request is simulated as down.
-fn mute(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
+fn silent_switch(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
     let mut switches = BTreeSet::new();
-    let failure = |part: Element| {
-        if let Element::Switch(_) = &part {
+    let mut failures = Vec::new();
+    for part in case.request.parts() {
+        if matches!(part, Element::Switch(_)) {
             switches.insert(part.to_string());
-            Failure::mute(part)
+            failures.push(Failure::mute(part));
         } else {
-            Failure::dark(part)
+            failures.push(Failure::dark(part));
         }
-    };
-    let failures = case.request.parts().map(failure).collect();
+    }
     if switches.is_empty() {
         return None;
     }
+
     let outcome = what_if.play(&Hypothesis { failures }).ok()?;
     let is_kept = outcome
         .camps
@@ -470,6 +495,7 @@ fn mute(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
     if is_kept && outcome.fencing.is_empty() {
         return None;
     }
+
     let text = Text::new(
         format!(
             "{} can keep its links up and drop all traffic",

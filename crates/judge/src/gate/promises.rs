@@ -145,7 +145,7 @@ pub(super) fn summarize(claims: &Claims, reasons: &mut [Reason]) -> Vec<PromiseL
     let mut earlier: Vec<&Reason> = Vec::new();
     for reason in &mut *reasons {
         let is_left_out = reason.is_note_of(NoteStyle::Detail) && reason.text.people.is_empty();
-        reason.visibility = if earlier.iter().any(|it| reason.repeats(it)) {
+        reason.visibility = if earlier.iter().any(|other| reason.repeats(other)) {
             Visibility::Covered
         } else if reason.is_note_of(NoteStyle::NotChecked) {
             reason.beside_line()
@@ -167,13 +167,16 @@ pub(super) fn summarize(claims: &Claims, reasons: &mut [Reason]) -> Vec<PromiseL
 }
 
 fn line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> PromiseLine {
-    let is_own = |it: &Reason| it.promise() == Some(promise) && it.visibility == Visibility::Shown;
-    let first = reasons.iter().find(|it| is_own(it));
-    let first = first.map(|it| (it.answer, it.as_shown().text.title()));
+    let is_own = |reason: &Reason| {
+        reason.promise() == Some(promise) && reason.visibility == Visibility::Shown
+    };
+    let first = reasons.iter().find(|reason| is_own(reason));
+    let first = first.map(|reason| (reason.answer, reason.as_shown().text.title()));
     let notes = reasons
         .iter_mut()
-        .filter(|it| is_own(it) && it.is_for_line());
+        .filter(|reason| is_own(reason) && reason.is_for_line());
     let notes = Vec::from_iter(notes);
+
     let (answer, text) = match (first, claim) {
         (Some((answer, text)), _) if answer > Answer::Go => (Some(answer), text),
         (_, Claim::Unchecked(why)) => (None, why.clone()),
@@ -183,6 +186,7 @@ fn line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> PromiseLine 
             (Some(Answer::Go), parts.join("; "))
         }
     };
+
     for note in notes {
         note.visibility = match (answer, claim) {
             (Some(Answer::Go), _) => note.beside_line(),
@@ -201,9 +205,9 @@ fn line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> PromiseLine 
 
 /// Returns the text of the "not checked" line.
 pub(super) fn not_checked(claims: &Claims, reasons: &[Reason]) -> String {
-    let notes = reasons
-        .iter()
-        .filter(|it| it.is_note_of(NoteStyle::NotChecked) && it.visibility != Visibility::Merged);
+    let notes = reasons.iter().filter(|reason| {
+        reason.is_note_of(NoteStyle::NotChecked) && reason.visibility != Visibility::Merged
+    });
     let parts = claims
         .unknowable
         .iter()

@@ -20,19 +20,24 @@ pub(super) fn decide(
     if outcome.is_quorum_kept() != Certainty::Unknown {
         return outcome;
     }
-    let play = |what_if: &mut WhatIf, also: Option<Element>, kept: Certainty| {
-        let outcome = what_if.play(&Hypothesis::dark(case.request.parts().chain(also)));
-        outcome.ok().filter(|it| it.is_quorum_kept() == kept)
-    };
+
     // Each node counts the qdevice's vote only if it gets the vote itself.
     if case
         .others()
         .any(|node| qdevice::votes(node) == Some(0) && !case.is_out(node.name()))
     {
-        return play(what_if, Some(Element::Qdevice), Certainty::No).unwrap_or(outcome);
+        let parts = case.request.parts().chain([Element::Qdevice]);
+        return match what_if.play(&Hypothesis::dark(parts)) {
+            Ok(without) if without.is_quorum_kept() == Certainty::No => without,
+            _ => outcome,
+        };
     }
+
     if is_nowhere_to_be_found(case, what_if)
-        && let Some(hoped) = play(&mut what_if.with_qdevice_outside(), None, Certainty::Yes)
+        && let Ok(hoped) = what_if
+            .with_qdevice_outside()
+            .play(&Hypothesis::dark(case.request.parts()))
+        && hoped.is_quorum_kept() == Certainty::Yes
     {
         reasons.push(place_unknown(case));
         return hoped;
@@ -45,7 +50,7 @@ fn is_nowhere_to_be_found(case: &Case<'_>, what_if: &WhatIf) -> bool {
     let (scene, service) = (case.scene, SharedService::Qdevice);
     let is_complete = |node: &FreshNode<'_>| {
         let traced = what_if.topology().graph.nodes.get(node.name());
-        traced.is_some_and(|it| it.is_complete)
+        traced.is_some_and(|traced| traced.is_complete)
     };
     scene.site.place_of(service).is_none()
         && claims(scene.cluster, scene.now, scene.site, service).is_empty()

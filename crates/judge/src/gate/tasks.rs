@@ -4,7 +4,7 @@ use super::case::Case;
 use super::verdict::Reason;
 use crate::kind::ReasonKind;
 use crate::text::Text;
-use facts::guests::{Guest, GuestLock};
+use facts::guests::GuestLock;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use facts::shell;
@@ -19,24 +19,24 @@ pub(super) struct NothingRuns(());
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<NothingRuns> {
     let before = reasons.len();
     for node in case.targets() {
-        running(case, node, reasons);
-        held(case, node, reasons);
+        running_tasks(case, node, reasons);
+        locked_guests(case, node, reasons);
     }
     let is_clear = reasons.len() == before;
-    elsewhere(case, reasons);
+    incoming_migrations(case, reasons);
     is_clear.then_some(NothingRuns(()))
 }
 
 /// Whether a reboot would interrupt this task. A killed task stays listed as running, and only its
 /// process shows that it is dead. If the process cannot be checked, the task counts as running.
-fn minds(task: &&RunningTask) -> bool {
+fn is_interrupted_by_reboot(task: &&RunningTask) -> bool {
     task.alive != Some(false) && task.task.kind.minds_a_reboot()
 }
 
-fn running(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
+fn running_tasks(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     let name = node.name();
     let tasks = node.tasks().into_iter().flat_map(|tasks| &tasks.running);
-    for task in tasks.filter(minds) {
+    for task in tasks.filter(is_interrupted_by_reboot) {
         let about = task.task.id.as_ref();
         let about = about.map_or_else(String::new, |id| format!(" of {id}"));
         let text = Text::new(
@@ -56,16 +56,22 @@ fn running(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     }
 }
 
-fn held(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
-    let lock = |guest: &Guest| {
-        let lock = guest.config.as_ref()?.lock.clone()?;
-        // A shutdown skips a hibernated VM, and a start resumes it despite the lock.
-        let is_hibernated = lock == GuestLock::Suspended && guest.running == Some(false);
-        (!is_hibernated).then_some((guest.id, lock))
-    };
+fn locked_guests(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     let name = node.name();
-    let guests = node.guests().into_iter().flat_map(|guests| &guests.here);
-    for (id, lock) in guests.filter_map(lock) {
+    for guest in node.guests().into_iter().flat_map(|guests| &guests.here) {
+        let Some(lock) = guest
+            .config
+            .as_ref()
+            .and_then(|config| config.lock.as_ref())
+        else {
+            continue;
+        };
+        // A shutdown skips a hibernated VM, and a start resumes it despite the lock.
+        if *lock == GuestLock::Suspended && guest.running == Some(false) {
+            continue;
+        }
+
+        let id = guest.id;
         let text = format!("guest {id} on {name} is locked ({lock})");
         reasons.push(
             Reason::blocker(ReasonKind::GuestHeld, Element::Guest(id), text)
@@ -81,17 +87,17 @@ fn held(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
 
 /// Finds migrations to a target. A migration is a task on the source node, and matters only if its
 /// destination is a target or unknown.
-fn elsewhere(case: &Case<'_>, reasons: &mut Vec<Reason>) {
+fn incoming_migrations(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     for node in case.others() {
         let tasks = node.tasks().into_iter().flat_map(|tasks| &tasks.running);
         let mut migrations = tasks
-            .filter(minds)
+            .filter(is_interrupted_by_reboot)
             .filter(|task| task.task.kind.is_migration());
-        reasons.extend(migrations.find_map(|task| moving(case, node, task)));
+        reasons.extend(migrations.find_map(|task| incoming_migration(case, node, task)));
     }
 }
 
-fn moving(case: &Case<'_>, node: &FreshNode<'_>, task: &RunningTask) -> Option<Reason> {
+fn incoming_migration(case: &Case<'_>, node: &FreshNode<'_>, task: &RunningTask) -> Option<Reason> {
     let name = node.name();
     let about = match &task.task.id {
         Some(id) => format!("guest {id}"),

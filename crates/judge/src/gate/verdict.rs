@@ -118,6 +118,13 @@ impl Reason {
         self
     }
 
+    /// Sets the remedy for a node whose agent cannot read something.
+    pub(super) fn remedy_for_unread(self, node: &NodeName) -> Self {
+        self.remedy(format!(
+            "`quorate-agent snapshot` on {node} shows what the agent cannot read, and why."
+        ))
+    }
+
     pub(super) fn undo(mut self, how: impl Into<String>) -> Self {
         self.undo = how.into();
         self
@@ -231,23 +238,23 @@ impl Verdict {
         claims: &Claims,
         reasons: Vec<Reason>,
     ) -> Self {
-        Self::weighed(request, evidence.map(|it| &it.votes), claims, reasons)
+        Self::weighed(request, evidence.map(|proof| &proof.votes), claims, reasons)
     }
 
-    /// Builds a verdict from one node's own report. `whose` is the reason that states this
+    /// Builds a verdict from one node's own report. `caveat` is the reason that states this
     /// limitation. It is added as a warning, so the answer is WARN at best.
-    pub(super) fn of_own_word(
+    pub(super) fn local(
         request: &Request,
         evidence: Option<&WarnProof>,
         claims: &Claims,
-        whose: Reason,
+        caveat: Reason,
         mut reasons: Vec<Reason>,
     ) -> Self {
         reasons.push(Reason {
             answer: Answer::Warn,
-            ..whose
+            ..caveat
         });
-        Self::weighed(request, evidence.map(|it| &it.votes), claims, reasons)
+        Self::weighed(request, evidence.map(|proof| &proof.votes), claims, reasons)
     }
 
     /// Builds the verdict whose answer follows from the heaviest reason. `votes` is `Some` only if
@@ -258,7 +265,13 @@ impl Verdict {
         claims: &Claims,
         mut reasons: Vec<Reason>,
     ) -> Self {
-        reasons.sort_by_key(|it| (std::cmp::Reverse(it.answer), breadth(it), it.kind));
+        reasons.sort_by_key(|reason| {
+            (
+                std::cmp::Reverse(reason.answer),
+                breadth(reason),
+                reason.kind,
+            )
+        });
         let best = match votes {
             Some(_) => Answer::Go,
             None => Answer::Unknown,

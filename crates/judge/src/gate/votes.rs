@@ -37,12 +37,12 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Eno
     if nobody_stays(case, reasons) {
         return None;
     }
-    let confirmed = confirmed(case, reasons);
+    let confirmed = confirmed_total(case, reasons);
     simulate(case, confirmed, reasons)
 }
 
 /// Like `evaluate`, for a local check in which only the target reports.
-pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<EnoughVotes> {
+pub(super) fn evaluate_local(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<EnoughVotes> {
     if nobody_stays(case, reasons) {
         return None;
     }
@@ -62,8 +62,8 @@ pub(super) fn look_alone(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<E
 
 fn nobody_stays(case: &Case<'_>, reasons: &mut Vec<Reason>) -> bool {
     let names = &case.names;
-    let is_so = !names.is_empty() && names.iter().all(|(_, name)| case.is_target(name));
-    if is_so {
+    let is_nobody_left = !names.is_empty() && names.iter().all(|(_, name)| case.is_target(name));
+    if is_nobody_left {
         let text = "no node would be left".to_owned();
         reasons.push(Reason::blocker(
             ReasonKind::VotesShort,
@@ -71,7 +71,7 @@ fn nobody_stays(case: &Case<'_>, reasons: &mut Vec<Reason>) -> bool {
             text,
         ));
     }
-    is_so
+    is_nobody_left
 }
 
 /// Simulates the request. `before` is the current number of votes, if confirmed.
@@ -94,17 +94,20 @@ fn simulate(
             return None;
         }
     };
+
     let outcome = qdevice::decide(case, &mut what_if, outcome, reasons);
-    one_more(case, &mut what_if, reasons);
+    reasons.extend(one_more_failure(case, &mut what_if));
     paths::evaluate(case, &mut what_if, &outcome, reasons);
-    reforming(&outcome, reasons);
-    let kept = remaining_part(case, before, &outcome, reasons)?;
+    reasons.extend(slow_regrouping(&outcome));
+
+    let kept = remaining_partition(case, before, &outcome, reasons)?;
     let before = before?;
     let enough = EnoughVotes {
         before,
         after: kept.votes,
         needed: kept.needed,
     };
+
     // Quorum can survive with fewer votes than needed if `auto_tie_breaker` favours the remaining
     // nodes.
     if kept.votes <= kept.needed {
@@ -142,61 +145,84 @@ fn unknown(why: impl Into<Text>) -> Reason {
     )
 }
 
-/// The total votes, if at least two quorate nodes report and all agree on votes and members. One of
-/// them must not be a target. They may differ in the qdevice's votes, which each node gets by itself.
-fn confirmed(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
-    type VoteView = (u32, u32, Vec<u32>);
-    let view = |node: &FreshNode<'_>| -> Option<VoteView> {
+/// The votes and members as one quorate node reports them.
+struct VoteView<'a> {
+    node: &'a FreshNode<'a>,
+    /// The total without the qdevice's votes, which each node gets by itself.
+    node_votes: u32,
+    needed: u32,
+    members: Vec<u32>,
+}
+
+impl<'a> VoteView<'a> {
+    fn of(node: &'a FreshNode<'a>) -> Option<Self> {
         let count = VoteCount::of(node.corosync().filter(|_| is_quorate(node))?);
-        let members = witness::member_ids(node)?;
-        let of_nodes = count.total?.checked_sub(qdevice_votes(node))?;
-        Some((of_nodes, count.needed?, members))
-    };
-    let views: Vec<(&NodeName, VoteView)> = case
-        .fresh_nodes
-        .iter()
-        .filter_map(|node| Some((node.name(), view(node)?)))
-        .collect();
-    let stays = |name: &NodeName| !case.is_target(name);
-    let seen = |name: &NodeName, (votes, needed, _): &VoteView| -> Option<ReasonEvidence> {
-        let node = case.node(name)?;
-        let votes = votes.saturating_add(qdevice_votes(node));
-        let words = format!("Total votes: {votes}, Quorum: {needed}");
-        case.evidence(node, Family::Corosync, words)
-    };
-    let Some((first, view)) = views.iter().find(|(name, _)| stays(name)) else {
+        Some(Self {
+            node,
+            node_votes: count.total?.checked_sub(qdevice_votes(node))?,
+            needed: count.needed?,
+            members: witness::member_ids(node)?,
+        })
+    }
+
+    fn total(&self) -> u32 {
+        self.node_votes.saturating_add(qdevice_votes(self.node))
+    }
+
+    fn agrees_with(&self, other: &Self) -> bool {
+        self.node_votes == other.node_votes
+            && self.needed == other.needed
+            && self.members == other.members
+    }
+
+    fn evidence(&self, case: &Case<'_>) -> Option<ReasonEvidence> {
+        let words = format!("Total votes: {}, Quorum: {}", self.total(), self.needed);
+        case.evidence(self.node, Family::Corosync, words)
+    }
+}
+
+/// The total votes, if at least two quorate nodes report and all agree on votes and members. One of
+/// them must not be a target.
+fn confirmed_total(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
+    let views: Vec<VoteView<'_>> = case.fresh_nodes.iter().filter_map(VoteView::of).collect();
+    let Some(view) = views.iter().find(|view| !case.is_target(view.node.name())) else {
         reasons.push(unknown(Text::new(
             "the votes are unknown",
             "no other node reports that it is quorate",
         )));
         return None;
     };
-    if let Some((other, otherwise)) = views.iter().find(|(_, other)| other != view) {
-        let text = format!("{first} and {other} disagree about votes and members");
-        let evidence = [seen(first, view), seen(other, otherwise)];
-        reasons.push(unconfirmed(case, text.into()).seen(evidence.into_iter().flatten()));
+    let first = view.node.name();
+
+    if let Some(other) = views.iter().find(|other| !other.agrees_with(view)) {
+        let name = other.node.name();
+        let text = format!("{first} and {name} disagree about votes and members");
+        let reason = unconfirmed(case, text.into()).seen(view.evidence(case));
+        reasons.push(reason.seen(other.evidence(case)));
         return None;
     }
-    if let Some(other) = denies(case, &view.2) {
+
+    if let Some(other) = member_without_quorum(case, &view.members) {
         let name = other.name();
         let text = Text::new(
             format!("{name} says that it is not quorate"),
             format!("{first} lists it as a quorate member"),
         );
         let own = case.evidence(other, Family::Corosync, "it is not quorate");
-        reasons.push(unconfirmed(case, text).seen(seen(first, view).into_iter().chain(own)));
+        reasons.push(unconfirmed(case, text).seen(view.evidence(case)).seen(own));
         return None;
     }
+
     if views.len() < 2 {
         let text = format!("only {first} reports the votes, and no second node confirms them");
         reasons.push(
             Reason::missing(ReasonKind::VotesUnconfirmed, Element::Cluster, text)
-                .seen(seen(first, view))
+                .seen(view.evidence(case))
                 .remedy("`quorate status` shows which agents are silent; start them."),
         );
         return None;
     }
-    Some(view.0.saturating_add(qdevice_votes(case.node(first)?)))
+    Some(view.total())
 }
 
 fn qdevice_votes(node: &FreshNode<'_>) -> u32 {
@@ -211,7 +237,10 @@ fn unconfirmed(case: &Case<'_>, text: Text) -> Reason {
 
 /// Names the member whose numbers alone differ from those of the others, if there is one.
 fn with_dissenter(case: &Case<'_>, reason: Reason) -> Reason {
-    let members = case.fresh_nodes.iter().filter(|it| !case.is_out(it.name()));
+    let members = case
+        .fresh_nodes
+        .iter()
+        .filter(|node| !case.is_out(node.name()));
     let dispute = Dispute::among(witness::accounts(members, votes::content));
     match dispute.filter(|dispute| dispute.dissenter().is_some()) {
         Some(dispute) => disputed(reason, &dispute),
@@ -220,18 +249,18 @@ fn with_dissenter(case: &Case<'_>, reason: Reason) -> Reason {
 }
 
 /// The first of these members that itself reports having no quorum.
-fn denies<'b>(case: &'b Case<'_>, members: &[u32]) -> Option<&'b FreshNode<'b>> {
-    let names = &case.names;
-    let mut fresh_nodes = case.fresh_nodes.iter();
-    fresh_nodes.find(|node| {
-        let mut ids = names.iter().filter(|(_, name)| name == node.name());
-        let is_member = ids.any(|(id, _)| members.contains(id));
+fn member_without_quorum<'b>(case: &'b Case<'_>, members: &[u32]) -> Option<&'b FreshNode<'b>> {
+    case.fresh_nodes.iter().find(|node| {
+        let is_member = case
+            .names
+            .iter()
+            .any(|(id, name)| name == node.name() && members.contains(id));
         is_member && lacks_quorum(node)
     })
 }
 
 /// Returns the partition that stays quorate. Adds a reason for each partition that loses quorum.
-fn remaining_part<'a>(
+fn remaining_partition<'a>(
     case: &Case<'_>,
     before: Option<u32>,
     outcome: &'a Outcome,
@@ -243,7 +272,7 @@ fn remaining_part<'a>(
         .filter(|camp| !camp.nodes.iter().all(|node| case.is_target(node)))
         .collect();
     let largest = stay.iter().max_by_key(|camp| (camp.quorate, camp.votes))?;
-    let what = case.request.deed();
+
     match largest.quorate {
         Certainty::Yes => {}
         Certainty::Unknown => {
@@ -267,40 +296,39 @@ fn remaining_part<'a>(
             return None;
         }
     }
+
     let mut is_kept = true;
     for camp in stay.iter().filter(|camp| camp.quorate != Certainty::Yes) {
-        let names: Vec<&str> = camp.nodes.iter().map(NodeName::as_str).collect();
-        let names = names.join(", ");
-        let was_quorate = camp
+        // Another check reports the nodes that already have no quorum.
+        if camp
             .nodes
             .iter()
-            .any(|name| case.node(name).is_some_and(is_quorate));
-        if !was_quorate {
-            // These nodes already had no quorum. Another check reports that.
-            continue;
+            .any(|name| case.node(name).is_some_and(is_quorate))
+        {
+            is_kept = false;
+            reasons.push(partition_loses_quorum(case, camp));
         }
-        is_kept = false;
-        let subject = camp
-            .nodes
-            .first()
-            .cloned()
-            .map_or(Element::Cluster, Element::Node);
-        reasons.push(if camp.quorate == Certainty::No {
-            let text = Text::new(
-                format!("the {what} takes the quorum from {names}"),
-                &camp.reason,
-            );
-            Reason::blocker(ReasonKind::QuorumLostForSome, subject, text).remedy(format!(
-                "Give {names} another path first: `quorate what-if` shows what it depends on."
-            ))
-        } else {
-            unknown(Text::new(
-                format!("{names} might lose quorum"),
-                &camp.reason,
-            ))
-        });
     }
     is_kept.then_some(*largest)
+}
+
+fn partition_loses_quorum(case: &Case<'_>, partition: &Partition) -> Reason {
+    let names: Vec<&str> = partition.nodes.iter().map(NodeName::as_str).collect();
+    let names = names.join(", ");
+    if partition.quorate != Certainty::No {
+        return unknown(Text::new(
+            format!("{names} might lose quorum"),
+            &partition.reason,
+        ));
+    }
+
+    let first = partition.nodes.first().cloned();
+    let subject = first.map_or(Element::Cluster, Element::Node);
+    let headline = format!("the {} takes the quorum from {names}", case.request.deed());
+    let text = Text::new(headline, &partition.reason);
+    Reason::blocker(ReasonKind::QuorumLostForSome, subject, text).remedy(format!(
+        "Give {names} another path first: `quorate what-if` shows what it depends on."
+    ))
 }
 
 /// The remedy for too few remaining votes.
@@ -318,8 +346,8 @@ fn more_votes(case: &Case<'_>, are_all_there: bool) -> &'static str {
     }
 }
 
-/// Adds a note if quorum would not survive the failure of one more node.
-fn one_more(case: &Case<'_>, what_if: &mut WhatIf, reasons: &mut Vec<Reason>) {
+/// Returns a note if quorum would not survive the failure of one more node.
+fn one_more_failure(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
     let others: Vec<NodeName> = case.others().map(|node| node.name().clone()).collect();
     let mut lost = Vec::new();
     for other in &others {
@@ -332,22 +360,28 @@ fn one_more(case: &Case<'_>, what_if: &mut WhatIf, reasons: &mut Vec<Reason>) {
             lost.push(other.as_str());
         }
     }
+
     let text = match lost.len() {
-        0 => return,
+        0 => return None,
         all if all == others.len() => "if another node fails meanwhile, quorum is lost".to_owned(),
         _ => format!(
             "if one of {} fails meanwhile, quorum is lost",
             lost.join(", ")
         ),
     };
-    reasons.push(Reason::note(ReasonKind::OneMore, Element::Margin, text));
+    Some(Reason::note(ReasonKind::OneMore, Element::Margin, text))
 }
 
-fn reforming(outcome: &Outcome, reasons: &mut Vec<Reason>) {
-    let Some(reforming) = outcome.reforming.filter(|it| it.is_dangerous) else {
-        return;
-    };
-    let fencing: Vec<&str> = outcome.fencing.iter().map(|it| it.node.as_str()).collect();
+fn slow_regrouping(outcome: &Outcome) -> Option<Reason> {
+    let reforming = outcome
+        .reforming
+        .filter(|reforming| reforming.is_dangerous)?;
+
+    let fencing: Vec<&str> = outcome
+        .fencing
+        .iter()
+        .map(|reset| reset.node.as_str())
+        .collect();
     let who = if fencing.is_empty() {
         "no HA watchdog is armed".to_owned()
     } else {
@@ -363,10 +397,10 @@ fn reforming(outcome: &Outcome, reasons: &mut Vec<Reason>) {
         ),
         who,
     );
-    reasons.push(
+    Some(
         Reason::warning(ReasonKind::Reforming, Element::Cluster, text).remedy(
             "`token_coefficient: 125` in the totem section of corosync.conf makes it shorter (Proxmox VE 9.1 writes it by \
              itself).",
         ).undo("Remove the line, and raise config_version."),
-    );
+    )
 }

@@ -28,15 +28,18 @@ pub(super) fn worst<'a>(
             }
         }
     }
-    let attribute = |(reason, supporters): (Reason, Vec<&'a NodeName>)| {
-        if reason.answer < Answer::Unknown || supporters.len() > 1 || witnesses.len() == 1 {
-            return reason;
+
+    let mut reasons = Vec::new();
+    for (mut reason, supporters) in merged {
+        if reason.answer >= Answer::Unknown && supporters.len() == 1 && witnesses.len() > 1 {
+            let mut others = witnesses.clone();
+            others.retain(|node| !supporters.contains(node));
+            let sides = vec![others, supporters];
+            reason = disputed(reason, &Dispute { sides });
         }
-        let others = witnesses.iter().filter(|node| !supporters.contains(node));
-        let sides = vec![others.copied().collect(), supporters];
-        disputed(reason, &Dispute { sides })
-    };
-    merged.into_iter().map(attribute).collect()
+        reasons.push(reason);
+    }
+    reasons
 }
 
 /// Adds to a refusal which nodes contradict each other, and how to end that.

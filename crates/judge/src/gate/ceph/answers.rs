@@ -59,7 +59,7 @@ pub(super) fn latest_answers<'a>(
     for answer in scene
         .ceph_answers
         .iter()
-        .filter(|it| it.question == *question)
+        .filter(|answer| answer.question == *question)
     {
         let node = scene.cluster.nodes.get(&answer.node);
         let is_revoked = node.is_some_and(|node| node.seen.hearing == ConnectionState::Revoked);

@@ -44,7 +44,7 @@ impl<'a> DaemonList<'a> {
                 Some(_) => {}
             }
         }
-        if let Some(gap) = listing.lacks(case) {
+        if let Some(gap) = listing.gap_in_union(case) {
             listing.is_whole = false;
             listing.gap = Some(gap);
         }
@@ -62,25 +62,29 @@ impl<'a> DaemonList<'a> {
     /// Finds a gap in the union of all lists. An older list can look complete although another
     /// node's maps count more daemons. A daemon on an unknown host could be on a target that lists
     /// none.
-    fn lacks(&self, case: &Case<'_>) -> Option<String> {
+    fn gap_in_union(&self, case: &Case<'_>) -> Option<String> {
         let ids = |kind| self.of_kind(kind).map(|daemon| daemon.id.as_str());
         let reports = || case.fresh_nodes.iter().filter_map(|node| node.ceph());
+
         let osds = reports().filter_map(|ceph| ceph.osdmap.as_ref()?.num_osds);
         let short = too_few(ids(DaemonKind::Osd), osds.max().unwrap_or(0), "OSDs");
         if short.is_some() {
             return short;
         }
+
         let mons: BTreeSet<&str> = ids(DaemonKind::Mon).collect();
         let maps = reports().filter_map(|ceph| ceph.monmap.as_ref()?.mons.as_ref());
         let mut names = maps.flatten().map(|mon| mon.name.as_str());
         if let Some(name) = names.find(|name| !mons.contains(name)) {
             return Some(nowhere(name));
         }
+
         let mds = reports().filter_map(|ceph| ceph.fsmap.as_ref()?.num_daemons());
         let short = too_few(ids(DaemonKind::Mds), mds.max().unwrap_or(0), "MDS");
         if short.is_some() {
             return short;
         }
+
         let names = &case.names;
         let is_placed = |daemon: &Daemon| names.iter().any(|(_, name)| daemon.is_on(name));
         let unplaced = self.daemons.iter().find(|daemon| !is_placed(daemon))?;
@@ -97,13 +101,18 @@ impl<'a> DaemonList<'a> {
     /// Builds one question per kind for all daemons on these nodes. Daemons that can each stop
     /// alone might not be able to stop together.
     pub(super) fn questions(&self, nodes: &BTreeSet<NodeName>) -> Vec<CephQuestion> {
-        let question = |what: CephDaemons| {
-            let of_kind = self.of_kind(what.kind());
-            let there = of_kind.filter(|daemon| nodes.iter().any(|node| daemon.is_on(node)));
-            let ids: BTreeSet<String> = there.map(|daemon| daemon.id.clone()).collect();
-            (!ids.is_empty()).then_some(CephQuestion { what, ids })
-        };
-        CephDaemons::ALL.into_iter().filter_map(question).collect()
+        let mut questions = Vec::new();
+        for what in CephDaemons::ALL {
+            let ids: BTreeSet<String> = self
+                .of_kind(what.kind())
+                .filter(|daemon| nodes.iter().any(|node| daemon.is_on(node)))
+                .map(|daemon| daemon.id.clone())
+                .collect();
+            if !ids.is_empty() {
+                questions.push(CephQuestion { what, ids });
+            }
+        }
+        questions
     }
 
     pub(super) fn has_daemons(&self, node: &NodeName) -> bool {
@@ -132,6 +141,7 @@ fn gap(ceph: &Ceph) -> Option<String> {
         let of_kind = daemons.iter().filter(move |daemon| daemon.kind == kind);
         of_kind.map(|daemon| daemon.id.as_str())
     };
+
     let Some(total) = ceph.osdmap.as_ref().and_then(|osds| osds.num_osds) else {
         return Some("the number of OSDs is unknown".to_owned());
     };
@@ -139,6 +149,7 @@ fn gap(ceph: &Ceph) -> Option<String> {
     if short.is_some() {
         return short;
     }
+
     let Some(mons) = ceph.monmap.as_ref().and_then(|map| map.mons.as_ref()) else {
         return Some("the list of monitors is unknown".to_owned());
     };
@@ -147,6 +158,7 @@ fn gap(ceph: &Ceph) -> Option<String> {
     if let Some(name) = names.find(|name| !listed.contains(name)) {
         return Some(nowhere(name));
     }
+
     let Some(total) = ceph.fsmap.as_ref().and_then(FsMap::num_daemons) else {
         return Some("the number of MDS is unknown".to_owned());
     };

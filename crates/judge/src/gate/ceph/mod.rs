@@ -39,30 +39,37 @@ const FEW_PGS: usize = 5;
 pub(super) struct MayStop(());
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<MayStop> {
-    let mut fresh_nodes = case.fresh_nodes.iter();
-    if fresh_nodes.all(|node| case.is_absent(node, FAMILY)) {
+    if case
+        .fresh_nodes
+        .iter()
+        .all(|node| case.is_absent(node, FAMILY))
+    {
         return Some(MayStop(()));
     }
-    let listing = DaemonList::from_case(case);
-    let mut against: Vec<Reason> = unread(case, &listing).collect();
-    against.extend(unlisted(case, &listing));
-    let questions = listing.questions(&case.request.nodes);
-    let all = questions.iter();
 
-    against.extend(all.flat_map(|question| judged(case, question)));
-    against.extend(stopped::evaluate(case, &listing, &questions));
-    let is_enough = against.iter().all(|it| it.answer < Answer::Unknown);
-    // The questions cover the daemons of all lists, so one wrong list can leave them unanswered.
-    let dispute = || Topic::CephDaemons.dispute(&case.fresh_nodes);
-    reasons.extend(against.into_iter().map(|reason| {
-        match (reason.answer == Answer::Unknown).then(dispute).flatten() {
-            Some(dispute) => disputed(reason, &dispute),
-            None => reason,
+    let listing = DaemonList::from_case(case);
+    let questions = listing.questions(&case.request.nodes);
+    let mut found = unread(case, &listing);
+    found.extend(unlisted(case, &listing));
+    for question in &questions {
+        found.extend(judge_question(case, question));
+    }
+    found.extend(stopped::evaluate(case, &listing, &questions));
+    let is_enough = found.iter().all(|reason| reason.answer < Answer::Unknown);
+
+    for mut reason in found {
+        // The questions cover the daemons of all lists, so one wrong list can leave them unanswered.
+        if reason.answer == Answer::Unknown
+            && let Some(dispute) = Topic::CephDaemons.dispute(&case.fresh_nodes)
+        {
+            reason = disputed(reason, &dispute);
         }
-    }));
+        reasons.push(reason);
+    }
+
     let witnesses = witness::of_ceph(&case.fresh_nodes, |ceph| ceph.daemons.is_some());
     reasons.extend(worst(witnesses.iter().filter_map(|node| {
-        let reason = managers(case, &DaemonList::of(node.ceph()?));
+        let reason = last_manager(case, &DaemonList::of(node.ceph()?));
         Some((node.name(), Vec::from_iter(reason)))
     })));
     if !questions.is_empty() {
@@ -73,22 +80,20 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
 
 /// Reasons for reporting targets whose Ceph state is neither known nor known to be absent.
 /// Two complete lists from other nodes make up for that.
-fn unread(case: &Case<'_>, listing: &DaemonList<'_>) -> impl Iterator<Item = Reason> {
-    let is_confirmed = listing.is_whole && listing.whole_lists >= witness::NEEDED;
-    let targets = case.targets().filter(move |_| !is_confirmed);
-    let unread = targets.filter(|node| node.ceph().is_none() && !case.is_absent(node, FAMILY));
-    unread.map(|node| {
-        let name = node.name();
-        let sentence = case.gap(node, FAMILY);
-        let reason = Reason::missing(
-            ReasonKind::CephNotAsked,
-            Element::Node(name.clone()),
-            sentence,
-        );
-        reason.remedy(format!(
-            "`quorate-agent snapshot` on {name} shows what the agent cannot read, and why."
-        ))
-    })
+fn unread(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason> {
+    if listing.is_whole && listing.whole_lists >= witness::NEEDED {
+        return Vec::new();
+    }
+
+    let mut reasons = Vec::new();
+    for node in case.targets() {
+        if node.ceph().is_none() && !case.is_absent(node, FAMILY) {
+            let subject = Element::Node(node.name().clone());
+            let reason = Reason::missing(ReasonKind::CephNotAsked, subject, case.gap(node, FAMILY));
+            reasons.push(reason.remedy_for_unread(node.name()));
+        }
+    }
+    reasons
 }
 
 /// Returns a reason if the list of Ceph daemons is needed but incomplete, because Ceph must be
@@ -100,23 +105,24 @@ fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     if listing.is_whole {
         return None;
     }
+
     let is_reported = case.fresh_nodes.iter().any(|node| node.ceph().is_some());
-    let is_denied = || {
-        case.fresh_nodes
-            .iter()
-            .any(|node| case.is_absent(node, FAMILY))
-    };
-    let is_somewhere = is_reported || !is_denied();
+    let is_denied = case
+        .fresh_nodes
+        .iter()
+        .any(|node| case.is_absent(node, FAMILY));
+    let is_somewhere = is_reported || !is_denied;
     let is_here = case.targets().any(|node| node.ceph().is_some());
     let is_unseen = case.silent_targets().next().is_some() || !case.request.things.is_empty();
     let is_needed = is_here || (is_unseen && is_somewhere);
     if !is_needed {
         return None;
     }
+
     let names = case.request.names();
     let why = listing.gap.as_deref().unwrap_or("no node reports them");
     let sentence = Text::new(format!("the Ceph daemons on {names} are unknown"), why);
-    let reason = Reason::missing(ReasonKind::CephNotAsked, subject(case), sentence);
+    let reason = Reason::missing(ReasonKind::CephNotAsked, case.subject(), sentence);
     Some(reason.remedy(
         "`ceph node ls` lists them. `quorate-agent snapshot` on a Ceph node shows what the agent cannot read.",
     ))
@@ -124,35 +130,43 @@ fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
 
 /// Judges the answers to one question. The worst one counts, and a yes needs a second witness. A
 /// node that fails to ask Ceph is no witness.
-fn judged(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
+fn judge_question(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
     if question.ids.len() > MAX_DAEMONS {
         let (names, count) = (case.request.names(), question.ids.len());
         let text = Text::new(
             format!("Ceph was not asked about the daemons on {names}"),
             format!("{count} daemons are too many for one check; the limit is {MAX_DAEMONS}"),
         );
-        let reason = Reason::missing(ReasonKind::CephNotAsked, subject(case), text);
+        let reason = Reason::missing(ReasonKind::CephNotAsked, case.subject(), text);
         return vec![reason.remedy(by_hand(question))];
     }
+
     let answers = latest_answers(case.scene, question);
     if answers.is_empty() {
         let why = "it was not asked yet (ok-to-stop)".to_owned();
         return vec![unconfirmed(case, question, ReasonKind::CephNotAsked, why)];
     }
-    let replies: Vec<_> = answers.iter().filter(|it| it.said.is_ok()).collect();
+
+    let replies: Vec<_> = answers
+        .iter()
+        .filter(|answer| answer.said.is_ok())
+        .collect();
     let mut reasons = worst(
         replies
             .iter()
-            .map(|it| (&it.node, vec![judged_answer(case, it)])),
+            .map(|reply| (&reply.node, vec![judge_answer(case, reply)])),
     );
     if reasons.iter().any(|reason| reason.answer > Answer::Go) {
         reasons.retain(|reason| reason.answer > Answer::Go);
         return reasons;
     }
+
     let alone = replies.first().filter(|_| replies.len() < witness::NEEDED);
     let alone = alone.map(|answer| &answer.node);
-    if replies.is_empty() || alone.is_some_and(|it| askable(case).any(|other| other != it)) {
-        let failures = answers.iter().filter_map(|it| it.said.clone().err());
+    if replies.is_empty() || alone.is_some_and(|node| askable(case).any(|other| other != node)) {
+        let failures = answers
+            .iter()
+            .filter_map(|answer| answer.said.clone().err());
         let only = alone.map(|node| format!("only {node} answered"));
         let why: Vec<String> = only.into_iter().chain(failures).collect();
         return vec![unconfirmed(
@@ -162,6 +176,7 @@ fn judged(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
             why.join("; "),
         )];
     }
+
     let mut nodes = case.fresh_nodes.iter();
     if let Some(alone) = alone
         && nodes.any(|node| node.name() != alone && !case.is_absent(node, FAMILY))
@@ -180,33 +195,30 @@ fn unconfirmed(case: &Case<'_>, question: &CephQuestion, kind: ReasonKind, why: 
         format!("Ceph has not confirmed that {question} can stop"),
         why,
     );
-    Reason::missing(kind, subject(case), text).remedy(by_hand(question))
+    Reason::missing(kind, case.subject(), text).remedy(by_hand(question))
 }
 
 /// Judges one node's answer. A yes is a note; anything else prevents a GO.
-fn judged_answer(case: &Case<'_>, answer: &CephAnswer) -> Reason {
+fn judge_answer(case: &Case<'_>, answer: &CephAnswer) -> Reason {
     let question = &answer.question;
     let names = case.request.names();
     // Proxmox names a monitor or an MDS after its node.
-    let daemons = if question.ids.iter().map(String::as_str).eq(case
-        .request
-        .nodes
-        .iter()
-        .map(NodeName::as_str))
-    {
+    let targets = case.request.nodes.iter().map(NodeName::as_str);
+    let daemons = if question.ids.iter().map(String::as_str).eq(targets) {
         question.to_string()
     } else {
         format!("{question} on {names}")
     };
+
     match state(case.scene, answer) {
         AnswerState::None(why) => unconfirmed(case, question, ReasonKind::CephNoAnswer, why),
         AnswerState::No(reply) => {
             let sentence = Text::new(
                 format!("Ceph says that {daemons} cannot stop now"),
-                words(reply),
+                explanation(reply),
             );
             let (remedy, undo) = way_out(question.what);
-            let reason = Reason::blocker(ReasonKind::CephNotOk, subject(case), sentence);
+            let reason = Reason::blocker(ReasonKind::CephNotOk, case.subject(), sentence);
             let reason = reason.seen([evidence(case, answer, "not ok to stop")]);
             reason.remedy(remedy).undo(undo)
         }
@@ -219,17 +231,9 @@ fn judged_answer(case: &Case<'_>, answer: &CephAnswer) -> Reason {
                 ),
                 CephDaemons::Mds => format!("CephFS stays available without {daemons}").into(),
             };
-            let reason = Reason::note(ReasonKind::CephOk, subject(case), sentence);
+            let reason = Reason::note(ReasonKind::CephOk, case.subject(), sentence);
             reason.seen([evidence(case, answer, "ok to stop")])
         }
-    }
-}
-
-fn subject(case: &Case<'_>) -> Element {
-    let mut nodes = case.request.nodes.iter();
-    match (nodes.next(), nodes.next()) {
-        (Some(node), None) => Element::Node(node.clone()),
-        _ => Element::Cluster,
     }
 }
 
@@ -243,26 +247,30 @@ fn evidence(case: &Case<'_>, answer: &CephAnswer, words: &str) -> ReasonEvidence
 }
 
 /// Formats Ceph's explanation of its reply, with the placement groups that would block I/O.
-fn words(reply: &OkToStop) -> String {
-    let text = Some(reply.text.trim().to_owned()).filter(|text| !text.is_empty());
+fn explanation(reply: &OkToStop) -> String {
+    let mut clauses = Vec::new();
+    if !reply.text.trim().is_empty() {
+        clauses.push(reply.text.trim().to_owned());
+    }
+
     // A group can be listed twice: as inactive now, and as becoming inactive.
     let groups: BTreeSet<&str> = reply.inactive_pgs.iter().map(String::as_str).collect();
-    let few: Vec<&str> = groups.iter().copied().take(FEW_PGS).collect();
-    let more = match groups.len() - few.len() {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    let groups = (!few.is_empty()).then(|| {
-        format!(
+    if !groups.is_empty() {
+        let few: Vec<&str> = groups.iter().copied().take(FEW_PGS).collect();
+        let more = match groups.len() - few.len() {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        clauses.push(format!(
             "placement groups that would block I/O: {}{more}",
             few.join(", ")
-        )
-    });
-    let words: Vec<String> = text.into_iter().chain(groups).collect();
-    if words.is_empty() {
+        ));
+    }
+
+    if clauses.is_empty() {
         return "it does not say why".to_owned();
     }
-    words.join("; ")
+    clauses.join("; ")
 }
 
 /// Returns advice with the read-only command that lets the operator ask Ceph the same question.
@@ -301,7 +309,7 @@ fn way_out(what: CephDaemons) -> (&'static str, &'static str) {
 
 /// Warns if no manager would be left. A manager holds no data, and a standby takes over by itself.
 /// Without any, Ceph has no statistics and cannot answer ok-to-stop.
-fn managers(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
+fn last_manager(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     let nodes = &case.request.nodes;
     if !listing.takes_all_managers(nodes) {
         return None;
@@ -310,7 +318,7 @@ fn managers(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
         format!("{} runs the only Ceph manager", enumerated(nodes)),
         "without it Ceph has no statistics, and cannot say if OSDs are safe to stop",
     );
-    let reason = Reason::warning(ReasonKind::CephManager, subject(case), sentence);
+    let reason = Reason::warning(ReasonKind::CephManager, case.subject(), sentence);
     Some(
         reason
             .remedy("Run `pveceph mgr create` on another node.")

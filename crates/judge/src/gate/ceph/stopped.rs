@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::answers::{AnswerState, latest_answers, state};
 use super::daemons::DaemonList;
-use super::subject;
 use crate::gate::case::Case;
 use crate::gate::verdict::Reason;
 use crate::kind::ReasonKind;
@@ -26,19 +25,19 @@ pub(super) fn evaluate(
 ) -> Vec<Reason> {
     let witnesses = witness::of_ceph(&case.fresh_nodes, |_| true);
     let reports: Vec<&Ceph> = witnesses.iter().filter_map(|node| node.ceph()).collect();
-    let is_stopped = |daemon: &&Daemon| {
-        case.fresh_nodes.iter().any(|node| {
-            let local = node.storage().and_then(|it| it.local_ceph.as_ref());
-            daemon.is_on(node.name()) && local.is_some_and(|it| it.is_stopped(daemon))
-        })
-    };
+
     let mut reasons = Vec::new();
     for question in questions {
-        let of_kind = listing.of_kind(question.what.kind()).filter(is_stopped);
-        let stopped: BTreeSet<String> = of_kind.map(|it| it.id.clone()).collect();
-        let of_kind = listing.of_kind(question.what.kind());
-        let cut_off = of_kind.filter(|it| is_cut_off(case, it));
-        let cut_off: BTreeSet<String> = cut_off.map(|it| it.id.clone()).collect();
+        let (mut stopped, mut cut_off) = (BTreeSet::new(), BTreeSet::new());
+        for daemon in listing.of_kind(question.what.kind()) {
+            if is_stopped(case, daemon) {
+                stopped.insert(daemon.id.clone());
+            }
+            if is_cut_off(case, daemon) {
+                cut_off.insert(daemon.id.clone());
+            }
+        }
+
         let lost = lost_quorum(case, &reports, question, &stopped);
         reasons.extend(lost.or_else(|| unnoticed(case, &reports, question, &stopped, &cut_off)));
     }
@@ -53,17 +52,21 @@ fn lost_quorum(
     stopped: &BTreeSet<String>,
 ) -> Option<Reason> {
     let answers = latest_answers(case.scene, question);
-    let states = Vec::from_iter(answers.iter().map(|it| state(case.scene, it)));
-    let is_refused = states.iter().any(|it| matches!(it, AnswerState::No(_)));
+    let states = Vec::from_iter(answers.iter().map(|answer| state(case.scene, answer)));
+    let is_refused = states
+        .iter()
+        .any(|state| matches!(state, AnswerState::No(_)));
     if question.what != CephDaemons::Mon || is_refused {
         return None;
     }
+
     // A yes is newer than the reports: the monitor may be back.
     let has_yes = states.contains(&AnswerState::Yes);
     let is_down = |id: &String| {
         let is_out = |ceph: &&Ceph| ceph.monitors_down().is_some_and(|down| down.contains(id));
         stopped.contains(id) || (!has_yes && reports.iter().all(is_out))
     };
+
     let mut maps = reports.iter().filter_map(|ceph| ceph.monmap.as_ref());
     let all = maps.find_map(|map| map.mons.as_ref())?;
     let names = all.iter().map(|mon| mon.name.clone());
@@ -72,6 +75,7 @@ fn lost_quorum(
     if down.is_empty() || left.len() * 2 > all.len() {
         return None;
     }
+
     let text = Text::new(
         format!("Ceph would lose its quorum without {question}"),
         format!(
@@ -81,7 +85,7 @@ fn lost_quorum(
             enumerated(&down)
         ),
     );
-    let reason = Reason::blocker(ReasonKind::CephNotOk, subject(case), text);
+    let reason = Reason::blocker(ReasonKind::CephNotOk, case.subject(), text);
     Some(reason.remedy(
         "Start the monitors that are down: `systemctl start ceph-mon.target` on their nodes.",
     ))
@@ -114,6 +118,7 @@ fn unnoticed(
         // Ceph lists an MDS only while it counts on it.
         CephDaemons::Mds => true,
     };
+
     let lost = stopped
         .union(cut_off)
         .filter(|id| !question.ids.contains(*id));
@@ -124,6 +129,7 @@ fn unnoticed(
     if others.ids.is_empty() || !reports.iter().any(is_counted) {
         return None;
     }
+
     let text = Text::new(
         format!("Ceph may not have noticed the loss of {others} yet"),
         match cut_off.is_empty() {
@@ -131,8 +137,18 @@ fn unnoticed(
             false => "its answer can still count on a node that is cut off",
         },
     );
-    let reason = Reason::missing(ReasonKind::CephNoAnswer, subject(case), text);
+    let reason = Reason::missing(ReasonKind::CephNoAnswer, case.subject(), text);
     Some(reason.remedy("Check `ceph -s` and `quorate status`, and try again in a minute."))
+}
+
+/// Whether the daemon's own node reports it as stopped.
+fn is_stopped(case: &Case<'_>, daemon: &Daemon) -> bool {
+    case.fresh_nodes.iter().any(|node| {
+        let local = node
+            .storage()
+            .and_then(|storage| storage.local_ceph.as_ref());
+        daemon.is_on(node.name()) && local.is_some_and(|local| local.is_stopped(daemon))
+    })
 }
 
 /// Whether the daemon is on a remaining node that has no path to a network which the daemon needs.
