@@ -86,7 +86,7 @@ enum Policy {
 impl Policy {
     fn of(ha: &Ha, node: &NodeName, action: Action) -> Self {
         let datacenter = ha.config.datacenter.as_ref();
-        match datacenter.and_then(|it| it.shutdown_policy.as_ref()) {
+        match datacenter.and_then(|datacenter| datacenter.shutdown_policy.as_ref()) {
             // A node in maintenance waits for its services to leave, whatever the policy.
             _ if ha.node_state(node) == Some(&HaNodeState::Maintenance) => Self::Migrate,
             // Assume that an unknown policy is the one that can hold up the shutdown.
@@ -108,14 +108,16 @@ pub(crate) fn migrates_first(
     action: Action,
     counts: impl Fn(&str, Option<&NodeName>) -> bool,
 ) -> bool {
-    let mut services = ha
-        .services()
-        .filter(|(id, it)| counts(id, it.node.as_ref()));
-    let migrates = |service: &HaService| {
-        let policy = service.node.as_ref().map(|it| Policy::of(ha, it, action));
-        service.state == Some(ServiceState::Started) && policy == Some(Policy::Migrate)
-    };
-    action.stops_guests() && !is_disarmed(ha) && services.any(|(_, it)| migrates(it))
+    if !action.stops_guests() || is_disarmed(ha) {
+        return false;
+    }
+
+    ha.services().any(|(id, service)| {
+        let node = service.node.as_ref();
+        counts(id, node)
+            && service.state == Some(ServiceState::Started)
+            && node.is_some_and(|node| Policy::of(ha, node, action) == Policy::Migrate)
+    })
 }
 
 /// The way in which a node goes down.
@@ -194,7 +196,7 @@ impl<'a> Placement<'a> {
         is_out: impl Fn(&NodeName) -> bool,
     ) -> Vec<GuestOutcome> {
         if let Some(ha) = self.ha.filter(|ha| ha.has_services()) {
-            self.take_down(ha, request);
+            self.record_lost_needs(ha, request);
         }
 
         let mut outcomes =
@@ -253,7 +255,7 @@ impl<'a> Placement<'a> {
             outcomes.extend(Scheduler::new(self, ha, online).place_all(leaving));
         }
 
-        outcomes.sort_by(|one, other| one.id.cmp(&other.id));
+        outcomes.sort_by(|outcome, other| outcome.id.cmp(&other.id));
         outcomes
     }
 
@@ -262,7 +264,7 @@ impl<'a> Placement<'a> {
         let services = self
             .ha
             .and_then(|ha| ha.manager.as_ref()?.service_status.as_ref());
-        let guests = node.guests().into_iter().flat_map(|it| &it.here);
+        let guests = node.guests().into_iter().flat_map(|guests| &guests.here);
         guests.filter(move |guest| {
             guest.running != Some(false)
                 && services.is_none_or(|all| !all.contains_key(&guest.service_id()))
@@ -343,22 +345,30 @@ impl<'a> Placement<'a> {
     }
 
     /// Records the needs that the other nodes lose with the request's nodes.
-    fn take_down(&mut self, ha: &Ha, request: &Request) {
+    fn record_lost_needs(&mut self, ha: &Ha, request: &Request) {
         let failures = Failures {
             nodes: request.nodes.clone(),
             ..Failures::default()
         };
-        // A container stops to move.
-        let migrates_live =
-            |guest: u32| migrates_first(ha, request.action, |id, _| id == format!("vm:{guest}"));
-        let lost = self.graph.evaluate(&failures).into_iter().filter(|effect| {
+
+        let mut lost = BTreeSet::new();
+        for effect in self.graph.evaluate(&failures) {
+            if effect.after != PathState::Down {
+                continue;
+            }
+
+            // A VM that provides the need can migrate first. A container stops to move.
             let hosts = effect.need.paths.iter().flat_map(|path| &path.hosts);
-            let mut guests = hosts.filter_map(|host| host.guest.as_ref());
-            effect.after == PathState::Down && !guests.any(|(id, _)| migrates_live(*id))
-        });
-        self.lost = lost
-            .map(|it| (it.node.clone(), it.need.purpose.clone()))
-            .collect();
+            let is_migrated = hosts
+                .filter_map(|host| host.guest.as_ref())
+                .any(|(guest, _)| {
+                    migrates_first(ha, request.action, |id, _| id == format!("vm:{guest}"))
+                });
+            if !is_migrated {
+                lost.insert((effect.node.clone(), effect.need.purpose.clone()));
+            }
+        }
+        self.lost = lost;
     }
 }
 

@@ -192,7 +192,7 @@ impl Fit<'_> {
     }
 
     /// The impact of something that both a migration and a start demand.
-    fn certain(&self) -> Impact {
+    fn certain_impact(&self) -> Impact {
         match self.transfer {
             Transfer::Recovery => NoStart,
             Transfer::Live | Transfer::Offline => Refused,
@@ -223,14 +223,15 @@ impl Fit<'_> {
             let is_refused = is_live && matches!(kind, DeviceKind::Pci | DeviceKind::Memory);
             return Some((tied, if is_refused { Refused } else { Possible }));
         };
+
         let mut mappings = self.placement.ha.iter().flat_map(|ha| &ha.config.mappings);
-        match mappings.find(|it| it.kind == kind && it.id == *id) {
-            mapping if is_live && mapping.is_none_or(|it| !it.migrates_live) => {
+        match mappings.find(|mapping| mapping.kind == kind && mapping.id == *id) {
+            mapping if is_live && mapping.is_none_or(|mapping| !mapping.migrates_live) => {
                 Some((tied, Refused))
             }
             None => Some((Cause::Unknown(Family::Ha), Possible)),
             Some(mapping) if mapping.nodes.contains(self.to) => None,
-            Some(_) => Some((Cause::Unmapped(id.clone()), self.certain())),
+            Some(_) => Some((Cause::Unmapped(id.clone()), self.certain_impact())),
         }
     }
 
@@ -299,7 +300,10 @@ impl Fit<'_> {
             return None;
         }
         let storage = id.clone();
-        Some((Cause::ContentType { storage, content }, self.certain()))
+        Some((
+            Cause::ContentType { storage, content },
+            self.certain_impact(),
+        ))
     }
 
     /// Checks that a migration can copy a local volume.
@@ -330,6 +334,7 @@ impl Fit<'_> {
             };
             return (!disk.shared).then_some((Cause::HostPath(slot), impact));
         }
+
         self.local_storage(disk)?;
         match (&disk.origin, self.replication(disk)) {
             (Some(DiskOrigin::CloudInit), _) => None,
@@ -339,16 +344,17 @@ impl Fit<'_> {
             }
             (_, Some(job)) => self.replica(job).map(|cause| (cause, Possible)),
             (_, None) if !is_recovery => None,
-            (_, None)
-                if self
-                    .from
-                    .storage()
-                    .is_none_or(|it| it.replication.is_none()) =>
-            {
+            (_, None) if !self.are_jobs_known() => {
                 Some((Cause::Unknown(Family::Storage), Possible))
             }
             (_, None) => Some((Cause::LocalDisk(slot), Refused)),
         }
+    }
+
+    fn are_jobs_known(&self) -> bool {
+        self.from
+            .storage()
+            .is_some_and(|storage| storage.replication.is_some())
     }
 
     /// A migration runs the job once more. A recovery starts from whatever it last copied.
@@ -429,17 +435,20 @@ impl Fit<'_> {
         if self.transfer == Transfer::Recovery || is_generated {
             return None;
         }
+
         let is_machine = self.guest.kind == GuestKind::Machine;
         let cause = Cause::LocalSnapshot(disk.slot.clone());
         if disk.origin == Some(DiskOrigin::Host) {
             return (is_machine && !disk.shared).then_some((cause, Refused));
         }
+
         let id = disk.storage.as_ref()?;
         // For a container's snapshot, a shared storage must only exist where it comes from.
         let is_needed_there = is_machine || self.local_storage(disk).is_some();
         if is_needed_there && self.placement.lacks_storage(self.from, id, self.to) {
             return Some((Cause::Absent(Purpose::Storage(id.clone())), Refused));
         }
+
         let sends_snapshots = matches!(
             self.local_storage(disk)?.kind,
             StorageKind::Zfs | StorageKind::Btrfs
@@ -462,6 +471,7 @@ impl Fit<'_> {
         if self.placement.lacks_storage(self.from, id, self.to) {
             return Some((Cause::Absent(purpose), Refused));
         }
+
         let unknown = Some((Cause::Unknown(Family::Storage), Possible));
         let Some(storage) = self.placement.storage_config(self.from, id) else {
             return unknown;
@@ -470,15 +480,17 @@ impl Fit<'_> {
         if !is_local && !disk.is_attached() {
             return None;
         }
+
         let inactive = self
             .destination()
-            .and_then(|it| it.storage()?.inactive.as_ref());
+            .and_then(|node| node.storage()?.inactive.as_ref());
         if inactive.is_some_and(|all| all.contains(id)) || self.is_down(self.to, &purpose) {
             return Some((
                 Cause::Broken(purpose),
                 if is_local { Refused } else { NoStart },
             ));
         }
+
         let need = self.placement.graph.need(self.to, &purpose);
         if !disk.cdrom
             && (self.is_lost(&purpose)
@@ -486,13 +498,14 @@ impl Fit<'_> {
         {
             return Some((Cause::Broken(purpose), CutOff));
         }
+
         let mut seen = self
             .from
             .storage()
             .into_iter()
-            .flat_map(|it| it.seen.iter().flatten());
+            .flat_map(|storage| storage.seen.iter().flatten());
         let is_active =
-            inactive.is_some() || seen.any(|it| it.node == *self.to && it.storage == *id);
+            inactive.is_some() || seen.any(|entry| entry.node == *self.to && entry.storage == *id);
         unknown.filter(|_| !is_active || storage.is_shared().is_none())
     }
 

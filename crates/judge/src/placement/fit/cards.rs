@@ -46,11 +46,12 @@ impl Fit<'_> {
         let purpose = network_of(card)?;
         let Some(need) = self
             .destination()
-            .and_then(|it| self.placement.need(it, &purpose))
+            .and_then(|node| self.placement.need(node, &purpose))
         else {
             return Some((Cause::Unknown(Family::Links), Possible));
         };
         let stack = need.only_stack()?;
+
         let is_bridge = |name: &IfaceName| card.bridge.as_deref() == Some(name.as_str());
         if let Some(Defect::Missing(interface) | Defect::VlanNotCarried { interface, .. }) =
             &stack.defect
@@ -58,6 +59,7 @@ impl Fit<'_> {
         {
             return Some((Cause::Absent(purpose), NoStart));
         }
+
         let too_small = |wanted: Option<u32>| {
             let (wanted, available) = wanted.zip(stack.mtu_bytes())?;
             let purpose = purpose.clone();
@@ -70,17 +72,19 @@ impl Fit<'_> {
         if stack
             .narrowest
             .as_ref()
-            .is_some_and(|(it, _)| is_bridge(it))
+            .is_some_and(|(interface, _)| is_bridge(interface))
             && let Some(cause) = too_small(card.mtu_bytes)
         {
             return Some((cause, NoStart));
         }
+
         if card.is_unplugged {
             return None;
         }
         if self.is_lost(&purpose) || self.placement.is_broken(self.to, &need) {
             return Some((Cause::Broken(purpose), CutOff));
         }
+
         let at_home = self.placement.need(self.from, &purpose)?;
         let at_home: &Stack = at_home.only_stack()?;
         if stack.is_internal && !at_home.ports.is_empty() {
@@ -88,7 +92,7 @@ impl Fit<'_> {
         }
         let in_use = at_home
             .mtu_bytes()
-            .map(|it| it.min(card.mtu_bytes.unwrap_or(it)));
+            .map(|mtu| mtu.min(card.mtu_bytes.unwrap_or(mtu)));
         too_small(in_use).map(|cause| (cause, Possible))
     }
 
