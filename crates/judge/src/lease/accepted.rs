@@ -109,7 +109,8 @@ pub struct Acceptances(BTreeMap<(ReasonKind, Element), Acceptance>);
 
 impl From<Vec<Acceptance>> for Acceptances {
     fn from(all: Vec<Acceptance>) -> Self {
-        let keyed = |one: Acceptance| ((one.kind, one.subject.clone()), one);
+        let keyed =
+            |acceptance: Acceptance| ((acceptance.kind, acceptance.subject.clone()), acceptance);
         Self(all.into_iter().map(keyed).collect())
     }
 }
@@ -125,19 +126,23 @@ impl Acceptances {
     /// [`CONDITIONS`].
     pub fn covering(&self, key: &(ReasonKind, Element), now_unix_ms: i64) -> Option<&Acceptance> {
         let acceptance = self.0.get(key).filter(|_| CONDITIONS.contains(&key.0));
-        acceptance.filter(|one| one.until_unix_ms > now_unix_ms)
+        acceptance.filter(|acceptance| acceptance.until_unix_ms > now_unix_ms)
     }
 
     /// The acceptance in force for a finding.
     pub fn covering_finding(&self, finding: &Finding, now_unix_ms: i64) -> Option<&Acceptance> {
-        self.at(now_unix_ms)
-            .find(|one| one.findings.iter().any(|accepted| accepted.covers(finding)))
+        self.at(now_unix_ms).find(|acceptance| {
+            acceptance
+                .findings
+                .iter()
+                .any(|accepted| accepted.covers(finding))
+        })
     }
 
     /// The acceptances that have not expired.
     pub fn at(&self, now_unix_ms: i64) -> impl Iterator<Item = &Acceptance> {
         let all = self.0.values();
-        all.filter(move |one| one.until_unix_ms > now_unix_ms)
+        all.filter(move |acceptance| acceptance.until_unix_ms > now_unix_ms)
     }
 
     /// Whether adding an acceptance would exceed [`MAX_ACCEPTED`]. Replacing an existing one never
@@ -147,8 +152,8 @@ impl Acceptances {
         !is_there && self.at(now_unix_ms).count() >= MAX_ACCEPTED
     }
 
-    pub(super) fn take(&mut self, acceptance: &Acceptance, at_unix_ms: i64) {
-        self.0.retain(|_, one| one.until_unix_ms > at_unix_ms);
+    pub(super) fn insert(&mut self, acceptance: &Acceptance, at_unix_ms: i64) {
+        self.0.retain(|_, known| known.until_unix_ms > at_unix_ms);
         let key = (acceptance.kind, acceptance.subject.clone());
         self.0.insert(key, acceptance.clone());
     }
@@ -179,7 +184,7 @@ mod tests {
             until_unix_ms: 2_000,
         };
         let mut accepted = Acceptances::default();
-        accepted.take(&acceptance, 1_000);
+        accepted.insert(&acceptance, 1_000);
         accepted
     }
 
@@ -215,7 +220,7 @@ mod tests {
             until_unix_ms: 9_000,
             ..accepted.0.values().next().unwrap().clone()
         };
-        accepted.take(&next, 3_000);
+        accepted.insert(&next, 3_000);
         assert_eq!(accepted.0.len(), 1);
         accepted.revoke(kind, &subject);
         assert_eq!(accepted, Acceptances::default());

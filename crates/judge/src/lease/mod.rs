@@ -212,7 +212,7 @@ impl LeaseStep {
 }
 
 /// The state after `step`, or `None` if the step does not apply to `from`.
-fn next(from: LeaseState, step: &LeaseStep) -> Option<LeaseState> {
+fn next_state(from: LeaseState, step: &LeaseStep) -> Option<LeaseState> {
     let row = TABLE
         .iter()
         .find(|(state, name, _)| *state == from && *name == step.name());
@@ -284,24 +284,20 @@ impl Lease {
     /// Whether this lease was granted for the same owner and request and is still unused. A
     /// repeated request can then get the same answer.
     pub fn awaits(&self, owner: &str, request: &Request) -> bool {
-        let Grant {
-            owner: own,
-            nodes,
-            action,
-            ..
-        } = &self.grant;
-        let is_same = *nodes == request.nodes && self.is_of_all(request);
-        self.state == LeaseState::Granted && own == owner && is_same && *action == request.action
+        self.state == LeaseState::Granted
+            && self.grant.owner == owner
+            && self.grant.action == request.action
+            && self.grant.nodes == request.nodes
+            && self.is_of_all(request)
     }
 
     /// The request that this lease allows.
     pub fn request(&self) -> Request {
         let nodes = self.grant.nodes.iter().cloned();
         let mut request = Request::of_nodes(nodes, self.grant.action);
-        let switch = self.grant.switch.iter();
-        request
-            .things
-            .extend(switch.map(|switch| Element::Switch(switch.id.clone())));
+        if let Some(switch) = &self.grant.switch {
+            request.things.insert(Element::Switch(switch.id.clone()));
+        }
         request
     }
 
@@ -316,7 +312,7 @@ impl Lease {
     }
 
     /// Applies a step. A step that is invalid in the current state changes nothing.
-    fn take(&mut self, step: &LeaseStep, at_unix_ms: i64) {
+    fn apply(&mut self, step: &LeaseStep, at_unix_ms: i64) {
         match step {
             LeaseStep::Overdue => self.is_overdue = true,
             LeaseStep::NoteAdded { text } => {
@@ -325,7 +321,8 @@ impl Lease {
             }
             _ => {}
         }
-        let Some(state) = next(self.state, step) else {
+
+        let Some(state) = next_state(self.state, step) else {
             return;
         };
         (self.state, self.since_unix_ms) = (state, at_unix_ms);
@@ -517,9 +514,11 @@ impl Leases {
 
     /// The node's leases since the latest rollout began, newest first.
     pub fn in_rollout(&self, node: &NodeName) -> impl Iterator<Item = &Lease> {
-        let first = self.rollout.as_ref().map(|it| it.first_lease);
+        let first = self.rollout.as_ref().map(|rollout| rollout.first_lease);
         let all = self.current.iter().chain(self.over.iter().rev());
-        all.filter(move |it| first.is_some_and(|first| it.number >= first) && it.holds(node))
+        all.filter(move |lease| {
+            first.is_some_and(|first| lease.number >= first) && lease.holds(node)
+        })
     }
 
     pub fn next_number(&self) -> Number {
@@ -549,43 +548,45 @@ impl Leases {
             }
             return;
         }
+
         match &transition.step {
-            LeaseStep::Accepted(acceptance) => self.accepted.take(acceptance, at),
+            LeaseStep::Accepted(acceptance) => self.accepted.insert(acceptance, at),
             LeaseStep::AcceptanceRevoked { kind, subject, .. } => {
                 self.accepted.revoke(*kind, subject)
             }
             LeaseStep::Compared(differences) => {
-                if let Some(lease) = self.over.iter_mut().find(|it| it.number == number) {
+                if let Some(lease) = self.over.iter_mut().find(|lease| lease.number == number) {
                     lease.differences.clone_from(differences);
                 }
             }
-            LeaseStep::Regressed(regression) => self.regress(regression),
+            LeaseStep::Regressed(regression) => self.add_regression(regression),
             LeaseStep::Rollout(step) => Rollout::fold(&mut self.rollout, step, at),
-            _ => self.go_on(transition),
+            _ => self.apply_to_current(transition),
         }
     }
 
-    fn regress(&mut self, new: &Regression) {
+    fn add_regression(&mut self, new: &Regression) {
         let is_other = |old: &Regression| old.lease != new.lease || old.node != new.node;
         self.regressions.retain(is_other);
         self.regressions.push_back(new.clone());
         if self.regressions.len() > MAX_REGRESSIONS {
             self.regressions.pop_front();
         }
+
         // An operator has accepted only the damage that was known then.
         let subject = Element::Node(new.node.clone());
         self.accepted.revoke(ReasonKind::CanaryFailed, &subject);
-        if let Some(rollout) = self.rollout.as_mut().filter(|it| it.is_open()) {
+        if let Some(rollout) = self.rollout.as_mut().filter(|rollout| rollout.is_open()) {
             rollout.news = None;
         }
     }
 
-    fn go_on(&mut self, transition: &LeaseTransition) {
+    fn apply_to_current(&mut self, transition: &LeaseTransition) {
         let is_meant = |lease: &&mut Lease| lease.number == transition.number;
         let Some(lease) = self.current.as_mut().filter(is_meant) else {
             return;
         };
-        lease.take(&transition.step, transition.at_unix_ms);
+        lease.apply(&transition.step, transition.at_unix_ms);
         if lease.state.is_over() {
             self.over.extend(self.current.take());
             while self.over.len() > MAX_OVER {

@@ -90,10 +90,9 @@ impl Rollout {
                 rollout.news = None;
             }
             (RolloutStep::RebootsRequired, Some(rollout)) if is_open => {
-                rollout
-                    .nodes
-                    .iter_mut()
-                    .for_each(|it| it.must_reboot = true);
+                for node in &mut rollout.nodes {
+                    node.must_reboot = true;
+                }
             }
             (RolloutStep::Cancelled(decision), Some(rollout)) if is_open => {
                 (rollout.cancelled, rollout.news) = (Some(decision.clone()), None);

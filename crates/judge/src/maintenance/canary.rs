@@ -34,11 +34,19 @@ struct Timers {
 
 impl CanaryWatch {
     pub(super) fn update(&mut self, leases: &Leases, scene: &Scene<'_>) -> Vec<LeaseTransition> {
-        let is_resumed = |it: &&Lease| !self.has_started && is_uncompared(leases, it, scene);
-        for lease in leases.over().filter(is_resumed).chain(leases.current()) {
+        if !self.has_started {
+            for lease in leases
+                .over()
+                .filter(|lease| is_uncompared(leases, lease, scene))
+            {
+                self.leases.entry(lease.number).or_default();
+            }
+            self.has_started = true;
+        }
+        if let Some(lease) = leases.current() {
             self.leases.entry(lease.number).or_default();
         }
-        self.has_started = true;
+
         let mut transitions = Vec::new();
         self.leases.retain(|number, timers| {
             let Some(lease) = leases.numbered(*number) else {
@@ -67,7 +75,7 @@ impl Timers {
     /// down, and what they come back with matters most.
     fn is_final(&mut self, lease: &Lease, scene: &Scene<'_>) -> bool {
         let now_ms = scene.now.mono_ms;
-        let are_running = lease.grant.nodes.iter().all(|it| is_running(scene, it));
+        let are_running = lease.grant.nodes.iter().all(|name| is_running(scene, name));
         self.running_ms = are_running.then(|| self.running_ms.unwrap_or(now_ms));
         let has_lasted = |since: u64| now_ms.saturating_sub(since) >= LASTS_MS;
         lease.state == LeaseState::Ended || self.running_ms.is_some_and(has_lasted)
@@ -80,6 +88,7 @@ impl Timers {
             let Some(mut found) = regression(scene, lease, name) else {
                 continue;
             };
+
             let is_running = is_running(scene, name);
             let mut seen = std::mem::take(&mut found.damages);
             seen.retain(|damage| {
@@ -93,32 +102,48 @@ impl Timers {
                 let has_lasted = counts && now_ms.saturating_sub(since) >= lasts_ms;
                 has_lasted || is_certain(scene, &found, damage)
             });
-            let mut all = leases.regressions();
-            let known = all.find(|it| it.lease == lease.number && it.node == *name);
-            let mut damages: BTreeSet<Damage> =
-                known.map(|it| it.damages.clone()).unwrap_or_default();
-            let count = damages.len();
-            let new = seen.difference(&damages).cloned();
-            let new = Vec::from_iter(new.take(MAX_DAMAGES.saturating_sub(count)));
-            if !new.is_empty() {
-                // A rename explains the absence, and the other nodes can be prepared for it.
-                let mut needed = new.iter().filter(|it| !found.is_to_spare(it));
-                if needed.any(|it| matches!(it, Damage::Renamed { .. })) {
-                    damages.remove(&Damage::StayedDown);
-                }
-                damages.extend(new);
-                found.damages = damages;
-                // The repair can have been to boot the old kernel.
-                found.kernel = found.kernel.or_else(|| known?.kernel.clone());
-                if let Some(known) = known {
-                    found.drivers.extend(known.drivers.clone());
-                    found.spare.extend(known.spare.clone());
-                }
-                steps.push(LeaseStep::Regressed(Box::new(found)));
+
+            if let Some(merged) = with_new_damages(leases, found, &seen) {
+                steps.push(LeaseStep::Regressed(Box::new(merged)));
             }
         }
         steps
     }
+}
+
+/// Merges a regression and its damages with the saved record. Returns `None` if no damage is new.
+fn with_new_damages(
+    leases: &Leases,
+    mut found: Regression,
+    seen: &BTreeSet<Damage>,
+) -> Option<Regression> {
+    let known = leases
+        .regressions()
+        .find(|known| known.lease == found.lease && known.node == found.node);
+    let mut damages = known.map(|known| known.damages.clone()).unwrap_or_default();
+    let room = MAX_DAMAGES.saturating_sub(damages.len());
+    let new: Vec<Damage> = seen.difference(&damages).take(room).cloned().collect();
+    if new.is_empty() {
+        return None;
+    }
+
+    // A rename explains the absence, and the other nodes can be prepared for it.
+    if new
+        .iter()
+        .any(|damage| matches!(damage, Damage::Renamed { .. }) && !found.is_to_spare(damage))
+    {
+        damages.remove(&Damage::StayedDown);
+    }
+    damages.extend(new);
+    found.damages = damages;
+
+    if let Some(known) = known {
+        // The repair can have been to boot the old kernel.
+        found.kernel = found.kernel.or_else(|| known.kernel.clone());
+        found.drivers.extend(known.drivers.clone());
+        found.spare.extend(known.spare.clone());
+    }
+    Some(found)
 }
 
 /// Whether the damage counts at once. A card that still answers to its old name, or whose new name is
@@ -147,23 +172,26 @@ fn is_uncompared(leases: &Leases, lease: &Lease, scene: &Scene<'_>) -> bool {
 
 /// Whether a later lease has found all the lease's nodes reporting. Changes since then belong to it.
 fn is_superseded(leases: &Leases, lease: &Lease) -> bool {
-    let all = leases.over().chain(leases.current());
-    all.filter(|it| it.number > lease.number).any(|later| {
-        let has_inventory = |name| {
-            later
+    let mut all = leases.over().chain(leases.current());
+    all.any(|later| {
+        later.number > lease.number
+            && lease
                 .grant
-                .before
-                .get(name)
-                .is_some_and(|it| it.inventory.is_some())
-        };
-        lease.grant.nodes.iter().all(has_inventory)
+                .nodes
+                .iter()
+                .all(|name| has_inventory(later, name))
     })
+}
+
+fn has_inventory(lease: &Lease, name: &NodeName) -> bool {
+    let before = lease.grant.before.get(name);
+    before.is_some_and(|before| before.inventory.is_some())
 }
 
 fn is_running(scene: &Scene<'_>, name: &NodeName) -> bool {
     let node = scene.node(name);
     node.is_some_and(|node| {
         node.power()
-            .is_some_and(|it| it.state == PowerState::Running)
+            .is_some_and(|power| power.state == PowerState::Running)
     })
 }

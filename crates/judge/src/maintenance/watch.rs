@@ -47,7 +47,7 @@ impl LeaseWatch {
         found: &[Finding],
         scene: &Scene<'_>,
     ) -> Vec<LeaseTransition> {
-        let mut others = self.over(leases, found, scene);
+        let mut others = self.revoke_ended_acceptances(leases, found, scene);
         let rollout = self.rollout.update(leases, found, scene);
         others.extend(rollout.map(|step| LeaseTransition {
             number: 0,
@@ -56,19 +56,21 @@ impl LeaseWatch {
         }));
         // A regression comes last, because it outdates the rollout's news.
         others.extend(self.canary.update(leases, scene));
+
         let Some(lease) = leases.current() else {
-            self.forget();
+            self.reset_timers();
             return others;
         };
         if self.lease != lease.number {
-            self.forget();
+            self.reset_timers();
             self.lease = lease.number;
         }
+
         let mut steps = Vec::new();
         if scene.now.unix_ms >= lease.until_unix_ms() && !lease.is_overdue {
             steps.push(LeaseStep::Overdue);
         }
-        steps.extend(self.next(lease, found, scene));
+        steps.extend(self.next_steps(lease, found, scene));
         let at_unix_ms = scene.now.unix_ms;
         let transition = |step| LeaseTransition {
             number: lease.number,
@@ -79,13 +81,13 @@ impl LeaseWatch {
     }
 
     /// Resets the timers of the current lease.
-    fn forget(&mut self) {
+    fn reset_timers(&mut self) {
         self.lease = 0;
         (self.well_ms, self.against_ms, self.judged_ms) = (None, None, None);
     }
 
     /// Revokes the acceptances whose problem has ended, so that a recurrence warns again.
-    fn over(
+    fn revoke_ended_acceptances(
         &mut self,
         leases: &Leases,
         found: &[Finding],
@@ -94,15 +96,15 @@ impl LeaseWatch {
         let (at_unix_ms, now_ms) = (scene.now.unix_ms, scene.now.mono_ms);
         let mut before = std::mem::take(&mut self.absent_since_ms);
         let mut over = Vec::new();
-        for one in leases.accepted().at(at_unix_ms) {
-            let key = (one.kind, one.subject.clone());
-            let is_over = match is_there(one, found, scene) {
-                Some(false) if !one.findings.is_empty() => {
+        for acceptance in leases.accepted().at(at_unix_ms) {
+            let key = (acceptance.kind, acceptance.subject.clone());
+            let is_over = match problem_persists(acceptance, found, scene) {
+                Some(false) if !acceptance.findings.is_empty() => {
                     let since = before.remove(&key).unwrap_or(now_ms);
                     self.absent_since_ms.insert(key.clone(), since);
                     now_ms.saturating_sub(since) >= ABSENT_MS
                 }
-                Some(is_there) => !is_there,
+                Some(persists) => !persists,
                 None => false,
             };
             if is_over {
@@ -123,18 +125,25 @@ impl LeaseWatch {
         self.well_ms.map(|since| now_ms.saturating_sub(since))
     }
 
-    fn next(&mut self, lease: &Lease, found: &[Finding], scene: &Scene<'_>) -> Vec<LeaseStep> {
+    fn next_steps(
+        &mut self,
+        lease: &Lease,
+        found: &[Finding],
+        scene: &Scene<'_>,
+    ) -> Vec<LeaseStep> {
         let nodes = &lease.grant.nodes;
         if !nodes.is_empty() && nodes.iter().all(|node| is_removed(scene, node)) {
             let words = format!("{} is not part of the cluster any more", lease.names());
             return vec![LeaseStep::Ended { by: None, words }];
         }
+
         let is_well = missing(scene, lease, Reboot::AsPlanned).is_empty();
         let now_ms = scene.now.mono_ms;
         self.well_ms = is_well.then(|| self.well_ms.unwrap_or(now_ms));
         let has_settled = self
             .well_for_ms(now_ms)
             .is_some_and(|ms| ms >= lease.settles_ms());
+
         let LeasedPlace {
             is_away,
             has_left,
@@ -146,6 +155,7 @@ impl LeaseWatch {
         } else if let Some(withdrawn) = self.recheck(lease, found, scene) {
             return vec![withdrawn];
         }
+
         match lease.state {
             LeaseState::Granted | LeaseState::Withdrawn if has_left => vec![LeaseStep::Departed],
             LeaseState::Departed if is_back => vec![LeaseStep::Back],
@@ -177,6 +187,7 @@ impl LeaseWatch {
             return None;
         }
         self.judged_ms = Some(now_ms);
+
         let verdict = gate::check_as_holder(scene, found, &request);
         let mut reasons = verdict.reasons.iter();
         let other = reasons.find(|reason| {
@@ -186,6 +197,7 @@ impl LeaseWatch {
             self.against_ms = None;
             return None;
         };
+
         let since = *self.against_ms.get_or_insert(now_ms);
         let has_lasted = now_ms.saturating_sub(since) >= RECHECK_MS;
         has_lasted.then_some(LeaseStep::Withdrawn { why })
@@ -206,15 +218,16 @@ struct LeasedPlace {
 impl LeasedPlace {
     fn from_lease(lease: &Lease, scene: &Scene<'_>) -> Self {
         if let Some(switch) = &lease.grant.switch {
-            let (up, dark) = switch.links(scene);
-            let is_away = up == 0 && dark > 0;
+            let (up, down) = switch.links(scene);
+            let is_away = up == 0 && down > 0;
             return Self {
                 is_away,
                 has_left: is_away,
-                is_back: up > 0 && dark == 0,
+                is_back: up > 0 && down == 0,
                 is_done: true,
             };
         }
+
         let nodes = &lease.grant.nodes;
         let is_away = nodes
             .iter()
@@ -245,18 +258,23 @@ fn settled(lease: &Lease, is_done: bool) -> Vec<LeaseStep> {
 
 /// Whether the accepted problem still exists. `None` if that is unknown, or if the acceptance ends
 /// only by expiry.
-fn is_there(one: &Acceptance, found: &[Finding], scene: &Scene<'_>) -> Option<bool> {
-    match (one.kind, &one.subject) {
+fn problem_persists(acceptance: &Acceptance, found: &[Finding], scene: &Scene<'_>) -> Option<bool> {
+    match (acceptance.kind, &acceptance.subject) {
         (ReasonKind::NodeDown, Element::Node(node)) => {
             is_member(scene, node).map(|is_member| !is_member)
         }
-        (_, subject) if !one.findings.is_empty() => {
+        (_, subject) if !acceptance.findings.is_empty() => {
             let is_seen = subject
                 .nodes()
                 .into_iter()
                 .all(|node| scene.node(node).is_some());
             let mut own = found.iter().filter(|found| found.subject == *subject);
-            let is_found = own.any(|found| one.findings.iter().any(|it| it.covers(found)));
+            let is_found = own.any(|found| {
+                acceptance
+                    .findings
+                    .iter()
+                    .any(|accepted| accepted.covers(found))
+            });
             (is_seen || is_found).then_some(is_found)
         }
         _ => None,
