@@ -12,7 +12,7 @@ use crate::lease::{CardState, Difference, Inventory, Lease, Leases};
 use crate::request::Action;
 use crate::rule::boot::boot_problems::is_configured;
 use crate::scene::Scene;
-use facts::name::NodeName;
+use facts::name::{IfaceName, NodeName};
 use facts::packages::Packages;
 use facts::report::Facts as _;
 use facts::text::counted;
@@ -26,21 +26,30 @@ const MAX_DIFFERENCES: usize = 30;
 
 /// Returns the differences of all nodes of the lease that report.
 pub fn differences(scene: &Scene<'_>, lease: &Lease) -> Vec<Difference> {
-    let names = lease.grant.before.keys();
-    let comparisons = names.filter_map(|name| Comparison::new(scene, lease, name));
-    let mut all = Vec::from_iter(comparisons.flat_map(|it| it.differences()));
-    all.sort_by_key(|it| !it.is_loss);
+    let mut all = Vec::new();
+    for name in lease.grant.before.keys() {
+        if let Some(comparison) = Comparison::new(scene, lease, name) {
+            all.append(&mut comparison.differences());
+        }
+    }
+    all.sort_by_key(|difference| !difference.is_loss);
     all
 }
 
 /// Returns the present damage to a node, if its maintenance has changed the kernel or a package.
 pub(crate) fn regression(scene: &Scene<'_>, lease: &Lease, name: &NodeName) -> Option<Regression> {
     if scene.node(name).is_some() {
-        let it = Comparison::new(scene, lease, name)?;
-        return blame(scene, lease, name, &it.now, it.has_rebooted, || {
-            it.damages()
-        });
+        let comparison = Comparison::new(scene, lease, name)?;
+        return blame(
+            scene,
+            lease,
+            name,
+            &comparison.now,
+            comparison.has_rebooted,
+            || comparison.damages(),
+        );
     }
+
     // After a shutdown the node is meant to stay down.
     if lease.grant.action == Action::Shutdown || is_member(scene, name) != Some(false) {
         return None;
@@ -63,38 +72,59 @@ fn blame(
 ) -> Option<Regression> {
     let old = lease.grant.before.get(name)?.inventory.as_ref()?;
     let kernel = changed_kernel(old, now).map(|(_, new)| new.clone());
-    let upgraded = upgraded(old_versions(scene, lease, name, has_rebooted)?, now);
-    let mut packages = BTreeMap::from_iter(upgraded.map(|(it, _, new)| (it.clone(), new.clone())));
+
+    let mut packages = BTreeMap::new();
+    for (package, _, new) in upgraded(old_versions(scene, lease, name, has_rebooted)?, now) {
+        packages.insert(package.clone(), new.clone());
+    }
     // The reboot also brings what was installed outside a maintenance.
-    let versions = now.versions.iter();
-    let earlier = versions.filter(|(it, _)| has_rebooted && old.unbooted.contains(*it));
-    packages.extend(earlier.map(|(it, version)| (it.clone(), version.clone())));
+    for (package, version) in &now.versions {
+        if has_rebooted && old.unbooted.contains(package) {
+            packages.insert(package.clone(), version.clone());
+        }
+    }
+
     // The files of a network change are the admin's own work.
-    let is_update =
-        lease.grant.action != Action::Network && (kernel.is_some() || !packages.is_empty());
-    let damages = is_update.then(damages)?;
+    if lease.grant.action == Action::Network || (kernel.is_none() && packages.is_empty()) {
+        return None;
+    }
+    let damages = damages();
+    if damages.is_empty() {
+        return None;
+    }
+
     let cards = now.cards.iter().chain(&old.cards);
-    let drivers = cards
-        .clone()
-        .map(|card| (card.name.clone(), card.driver.clone()));
-    let found = matched(&old.cards, &now.cards);
-    let needed = old.cards.iter().filter(|it| it.is_in_service());
-    let needed = needed.flat_map(|it| [Some(it), found.get(&it.name).copied()]);
-    let needed = BTreeSet::from_iter(needed.flatten().map(|it| &it.name));
-    let spare = cards.map(|it| &it.name).filter(|it| !needed.contains(it));
-    let rollout = scene.leases.and_then(|leases| leases.rollout());
-    let rollout = rollout.filter(|it| it.is_open());
-    let regression = Regression {
+    let rollout = scene
+        .leases
+        .and_then(Leases::rollout)
+        .filter(|rollout| rollout.is_open());
+    Some(Regression {
         lease: lease.number,
         node: name.clone(),
-        since_unix_ms: rollout.map_or(scene.now.unix_ms, |it| it.began_unix_ms),
+        since_unix_ms: rollout.map_or(scene.now.unix_ms, |rollout| rollout.began_unix_ms),
         kernel,
         packages,
-        drivers: drivers.collect(),
-        spare: spare.cloned().collect(),
+        drivers: cards
+            .map(|card| (card.name.clone(), card.driver.clone()))
+            .collect(),
+        spare: spare_cards(old, now),
         damages,
-    };
-    Some(regression).filter(|it| !it.damages.is_empty())
+    })
+}
+
+/// Returns the old and new names of the cards that were not in service before.
+fn spare_cards(old: &Inventory, now: &Inventory) -> BTreeSet<IfaceName> {
+    let cards = now.cards.iter().chain(&old.cards);
+    let mut spare: BTreeSet<IfaceName> = cards.map(|card| card.name.clone()).collect();
+
+    let found = matched(&old.cards, &now.cards);
+    for card in old.cards.iter().filter(|card| card.is_in_service()) {
+        spare.remove(&card.name);
+        if let Some(new) = found.get(&card.name) {
+            spare.remove(&new.name);
+        }
+    }
+    spare
 }
 
 /// The versions before the lease. After a reboot, the earliest that are known from the last boot.
@@ -105,21 +135,29 @@ fn old_versions<'a>(
     has_rebooted: bool,
 ) -> Option<&'a BTreeMap<String, String>> {
     let before = lease.grant.before.get(name)?;
+
     // Upgrade and reboot can be two maintenances.
-    let past = scene.leases.into_iter().flat_map(|leases| leases.over());
-    let past = past.filter_map(|it| it.grant.before.get(name));
-    let past = past.filter(|it| has_rebooted && it.boot_id == before.boot_id);
-    let mut past = past.filter_map(|it| it.inventory.as_ref());
-    let first = past.find(|it| !it.versions.is_empty());
-    Some(&first.or(before.inventory.as_ref())?.versions)
+    for past in scene.leases.into_iter().flat_map(|leases| leases.over()) {
+        if has_rebooted
+            && let Some(earlier) = past.grant.before.get(name)
+            && earlier.boot_id == before.boot_id
+            && let Some(inventory) = &earlier.inventory
+            && !inventory.versions.is_empty()
+        {
+            return Some(&inventory.versions);
+        }
+    }
+    Some(&before.inventory.as_ref()?.versions)
 }
 
 /// Whether a package of the node has changed since the lease was taken.
 pub(super) fn has_upgraded(lease: &Lease, node: &FreshNode<'_>) -> bool {
     let before = lease.grant.before.get(node.name());
-    let old = before.and_then(|it| it.inventory.as_ref());
-    let both = old.zip(inventory(node));
-    both.is_some_and(|(old, now)| upgraded(&old.versions, &now).next().is_some())
+    let Some(old) = before.and_then(|before| before.inventory.as_ref()) else {
+        return false;
+    };
+
+    inventory(node).is_some_and(|now| upgraded(&old.versions, &now).next().is_some())
 }
 
 /// The old and the new kernel, if they differ.
@@ -198,13 +236,16 @@ impl<'a> Comparison<'a> {
     /// Returns the causes only, so that a node that is prepared for them is not held back by effects.
     fn damages(&self) -> BTreeSet<Damage> {
         let found = matched(&self.old.cards, &self.now.cards);
-        let spare = self.old.cards.iter().filter(|it| !it.is_in_service());
-        let spare =
-            spare.filter_map(|old| self.damage_to_spare(old, found.get(&old.name).copied()));
-        let (mut damages, mut impaired) = (BTreeSet::from_iter(spare), BTreeSet::new());
+        let (mut damages, mut impaired) = (BTreeSet::new(), BTreeSet::new());
+        for old in self.old.cards.iter().filter(|card| !card.is_in_service()) {
+            if let Some(damage) = self.damage_to_spare(old, found.get(&old.name).copied()) {
+                damages.insert(damage);
+            }
+        }
+
         // A card that is gone, or that fails under its new name, explains all other losses.
         let mut is_explained = false;
-        for old in self.old.cards.iter().filter(|it| it.is_in_service()) {
+        for old in self.old.cards.iter().filter(|card| card.is_in_service()) {
             let card = old.name.clone();
             match found.get(&old.name) {
                 None => {
@@ -219,11 +260,17 @@ impl<'a> Comparison<'a> {
                     let is_expected =
                         self.uses_altname(old, new) || is_accepted(self.scene, &rename);
                     let is_harmless = new.is_pinned || (is_expected && serves(old, new));
-                    damages.extend((!is_harmless).then_some(rename));
+                    if !is_harmless {
+                        damages.insert(rename);
+                    }
                 }
-                Some(new) => impaired.extend((!serves(old, new)).then_some(Damage::CardLost(card))),
+                Some(new) if !serves(old, new) => {
+                    impaired.insert(Damage::CardLost(card));
+                }
+                Some(_) => {}
             }
         }
+
         if is_explained {
             return damages;
         }
@@ -239,39 +286,55 @@ impl<'a> Comparison<'a> {
     fn damage_to_spare(&self, old: &CardState, new: Option<&CardState>) -> Option<Damage> {
         let card = old.name.clone();
         let damage = match new {
-            None => self
-                .has_lost_driver(old)
-                .then_some(Damage::CardLost(card))?,
+            None if self.has_lost_driver(old) => Damage::CardLost(card),
+            None => return None,
             Some(new) => {
                 let resolves = self.node.packages().and_then(Packages::resolves_altnames);
                 let has_old_name = new.name == card
                     || (resolves == Some(true) && altname_of(&self.node, &card) == Some(&new.name));
+                if has_old_name || new.is_pinned {
+                    return None;
+                }
                 let to = new.name.clone();
-                (!has_old_name && !new.is_pinned).then_some(Damage::Renamed { card, to })?
+                Damage::Renamed { card, to }
             }
         };
-        let is_other_slot = |card: &CardState| {
-            let mut own = self.old.cards.iter().chain(&self.now.cards);
-            own.all(|it| it.name != card.name)
-        };
-        let others = self
-            .scene
-            .nodes()
-            .filter(|it| it.name() != self.node.name());
-        let is_needed = others.filter_map(|it| cards(&it)).flatten().any(|it| {
-            it.is_used && it.driver == old.driver && (it.name == old.name || is_other_slot(&it))
-        });
-        (is_needed && !is_accepted(self.scene, &damage)).then_some(damage)
+
+        (self.is_needed_elsewhere(old) && !is_accepted(self.scene, &damage)).then_some(damage)
+    }
+
+    /// Whether another node uses a card with this driver, under this name or one that this node lacks.
+    fn is_needed_elsewhere(&self, old: &CardState) -> bool {
+        for node in self.scene.nodes() {
+            if node.name() == self.node.name() {
+                continue;
+            }
+            for card in cards(&node).unwrap_or_default() {
+                let mut own = self.old.cards.iter().chain(&self.now.cards);
+                let is_other_slot = own.all(|own| own.name != card.name);
+                if card.is_used
+                    && card.driver == old.driver
+                    && (card.name == old.name || is_other_slot)
+                {
+                    return true;
+                }
+            }
+        }
+        false
     }
 
     /// Whether a spare card is gone for lack of a driver. It can also have been removed, or be passed
     /// through to a guest now.
     fn has_lost_driver(&self, old: &CardState) -> bool {
-        let guests = self.node.guests().into_iter().flat_map(|it| &it.here);
-        let running = guests.filter(|it| it.running != Some(false));
-        let mut configs = running.filter_map(|it| it.config.as_ref());
-        self.now.cards.iter().all(|it| it.driver != old.driver)
-            && configs.all(|it| it.passthrough.is_empty())
+        let guests = self
+            .node
+            .guests()
+            .into_iter()
+            .flat_map(|guests| &guests.here);
+        let running = guests.filter(|guest| guest.running != Some(false));
+        let mut configs = running.filter_map(|guest| guest.config.as_ref());
+        self.now.cards.iter().all(|card| card.driver != old.driver)
+            && configs.all(|config| config.passthrough.is_empty())
     }
 
     /// Whether files with the card's old name work. If ifupdown2 does not resolve alternative names,
@@ -283,53 +346,73 @@ impl<'a> Comparison<'a> {
     }
 
     fn differences(&self) -> Vec<Difference> {
-        let (mut losses, mut notes) = (Vec::new(), Vec::new());
-        notes.extend(
-            changed_kernel(self.old, &self.now)
-                .map(|(old, new)| format!("kernel {old} is now {new}")),
-        );
+        let (mut losses, mut notes): (Vec<String>, Vec<String>) = (Vec::new(), Vec::new());
+        if let Some((old, new)) = changed_kernel(self.old, &self.now) {
+            notes.push(format!("kernel {old} is now {new}"));
+        }
+
         let found = matched(&self.old.cards, &self.now.cards);
         for old in &self.old.cards {
             let new = found.get(&old.name).copied();
-            let list = match old.is_in_service() && new.is_none_or(|new| !serves(old, new)) {
-                true => &mut losses,
-                false => &mut notes,
-            };
-            list.extend(self.of_card(old, new));
+            if old.is_in_service() && new.is_none_or(|new| !serves(old, new)) {
+                losses.extend(self.card_changes(old, new));
+            } else {
+                notes.extend(self.card_changes(old, new));
+            }
         }
-        let cards = self.now.cards.iter();
-        let added = cards.filter(|new| found.values().all(|it| it.name != new.name));
-        notes.extend(added.map(|new| format!("{} is new", new.name)));
+        for new in &self.now.cards {
+            if found.values().all(|known| known.name != new.name) {
+                notes.push(format!("{} is new", new.name));
+            }
+        }
+
         for (bond, old) in &self.old.bond_modes {
-            let new = self.now.bond_modes.get(bond).filter(|new| *new != old);
-            notes.extend(new.map(|new| format!("{bond} has mode {new} instead of {old}")));
+            if let Some(new) = self.now.bond_modes.get(bond)
+                && new != old
+            {
+                notes.push(format!("{bond} has mode {new} instead of {old}"));
+            }
         }
         losses.extend(self.broken_needs().iter().map(loss));
-        let old = old_versions(self.scene, self.lease, self.node.name(), self.has_rebooted);
-        let upgraded = Vec::from_iter(old.into_iter().flat_map(|old| upgraded(old, &self.now)));
-        let named = upgraded.iter().find(|(it, ..)| *it == "pve-manager");
-        notes.extend(named.or(upgraded.first()).map(|(package, old, new)| {
-            let more = match upgraded.len().saturating_sub(1) {
-                0 => String::new(),
-                more => format!(", with {}", counted(more, "more upgraded package")),
-            };
-            format!("{package} {old} is now {new}{more}")
-        }));
-        let losses = losses.into_iter().map(|it| (it, true));
-        let all = losses.chain(notes.into_iter().map(|it| (it, false)));
-        let difference = |(sentence, is_loss)| Difference {
-            node: self.node.name().clone(),
-            sentence,
-            is_loss,
+        notes.extend(self.upgrade_note());
+
+        let mut differences = Vec::new();
+        for (sentences, is_loss) in [(losses, true), (notes, false)] {
+            for sentence in sentences {
+                let node = self.node.name().clone();
+                differences.push(Difference {
+                    node,
+                    sentence,
+                    is_loss,
+                });
+            }
+        }
+        differences.truncate(MAX_DIFFERENCES);
+        differences
+    }
+
+    /// Names one upgraded package, if possible `pve-manager`, and counts the others.
+    fn upgrade_note(&self) -> Option<String> {
+        let versions = old_versions(self.scene, self.lease, self.node.name(), self.has_rebooted)?;
+        let upgraded = Vec::from_iter(upgraded(versions, &self.now));
+        let manager = upgraded
+            .iter()
+            .find(|(package, ..)| *package == "pve-manager");
+        let (package, old, new) = manager.or(upgraded.first())?;
+
+        let more = match upgraded.len().saturating_sub(1) {
+            0 => String::new(),
+            more => format!(", with {}", counted(more, "more upgraded package")),
         };
-        all.take(MAX_DIFFERENCES).map(difference).collect()
+        Some(format!("{package} {old} is now {new}{more}"))
     }
 
     /// Describes all changes of one card in one sentence.
-    fn of_card(&self, old: &CardState, new: Option<&CardState>) -> Option<String> {
+    fn card_changes(&self, old: &CardState, new: Option<&CardState>) -> Option<String> {
         let Some(new) = new else {
             return Some(format!("{} is gone", old.name));
         };
+
         let mut parts = Vec::new();
         if new.name != old.name {
             parts.push(format!("is now called {}", new.name));
@@ -348,9 +431,14 @@ impl<'a> Comparison<'a> {
             _ => {}
         }
         if new.master != old.master {
-            parts.extend(old.master.iter().map(|it| format!("has left {it}")));
-            parts.extend(new.master.iter().map(|it| format!("has joined {it}")));
+            parts.extend(old.master.iter().map(|master| format!("has left {master}")));
+            parts.extend(
+                new.master
+                    .iter()
+                    .map(|master| format!("has joined {master}")),
+            );
         }
+
         // A boot resets the counters.
         let earlier = if self.has_rebooted { 0 } else { old.errors };
         if new.errors > earlier {
@@ -365,9 +453,14 @@ impl<'a> Comparison<'a> {
 
 /// Whether a canary had this damage, and an operator has accepted that.
 pub(crate) fn is_accepted(scene: &Scene<'_>, damage: &Damage) -> bool {
-    let canaries = scene.leases.into_iter().flat_map(Leases::regressions);
-    let mut canaries = canaries.filter(|it| it.damages.contains(damage));
-    canaries.any(|it| scene.is_accepted(ReasonKind::CanaryFailed, Element::Node(it.node.clone())))
+    let mut regressions = scene.leases.into_iter().flat_map(Leases::regressions);
+    regressions.any(|regression| {
+        regression.damages.contains(damage)
+            && scene.is_accepted(
+                ReasonKind::CanaryFailed,
+                Element::Node(regression.node.clone()),
+            )
+    })
 }
 
 /// Whether a card still does its old job.

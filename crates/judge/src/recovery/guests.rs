@@ -45,15 +45,21 @@ pub(super) fn starts_by_itself(node: &FreshNode<'_>, id: u32) -> bool {
 /// Returns the node's storages that a guest on any node uses. Guests move here during a rollout, and
 /// an update that breaks a storage here would break it on their nodes too.
 fn wanted_storages(scene: &Scene<'_>, node: &FreshNode<'_>) -> BTreeSet<String> {
-    let configured = node.storage().and_then(|it| it.configured.as_ref());
+    let configured = node
+        .storage()
+        .and_then(|storage| storage.configured.as_ref());
     let mut wanted = BTreeSet::new();
     for other in scene.nodes() {
-        let counts = |it: &&Guest| it.running == Some(true) || is_meant_to_run(&other, it);
+        let counts = |guest: &&Guest| guest.running == Some(true) || is_meant_to_run(&other, guest);
         let used = BTreeSet::from_iter(guests(&other).filter(counts).flat_map(storages));
         wanted.extend(used.into_iter().map(str::to_owned));
     }
+
     wanted.retain(|id| {
-        configured.is_none_or(|all| all.iter().any(|it| it.id == *id && it.is_for(node.name())))
+        configured.is_none_or(|all| {
+            all.iter()
+                .any(|storage| storage.id == *id && storage.is_for(node.name()))
+        })
     });
     wanted
 }
@@ -77,12 +83,12 @@ pub(super) fn is_missing(scene: &Scene<'_>, name: &NodeName, id: u32) -> bool {
             let is_unseen = service
                 .node
                 .as_ref()
-                .is_some_and(|it| scene.node(it).is_none());
+                .is_some_and(|host| scene.node(host).is_none());
             is_kept_running(service) && !(is_unseen && service.running == Some(true))
         }
         // A guest that was removed or moved away by hand is no longer expected.
-        None => {
-            guests(&home).any(|it| it.id == id && it.config.as_ref().is_none_or(|it| it.onboot))
-        }
+        None => guests(&home).any(|guest| {
+            guest.id == id && guest.config.as_ref().is_none_or(|config| config.onboot)
+        }),
     }
 }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::lease::{CardState, Inventory};
 use facts::kernel::{Kernels, Naming};
 use facts::last_working::own_mac;
-use facts::link::Link;
 use facts::name::IfaceName;
 use facts::report::Facts as _;
 use health::cluster::{FreshNode, Node};
@@ -18,7 +17,7 @@ pub(crate) fn kernels<'a>(node: &'a FreshNode<'_>) -> Option<&'a Kernels> {
 /// Returns the interface that has this alternative name.
 pub(crate) fn altname_of<'a>(node: &'a FreshNode<'_>, name: &IfaceName) -> Option<&'a IfaceName> {
     let mut links = node.links()?.iter();
-    let link = links.find(|link| link.altnames.iter().any(|it| it == name.as_str()))?;
+    let link = links.find(|link| link.altnames.iter().any(|altname| altname == name.as_str()))?;
     Some(&link.name)
 }
 
@@ -31,12 +30,12 @@ pub(crate) fn is_unbooted(node: &FreshNode<'_>, package: &str) -> Option<bool> {
 pub(super) fn inventory(node: &FreshNode<'_>) -> Option<Inventory> {
     let bonds = node.bonds().into_iter().flatten();
     let modes = bonds.filter_map(|bond| Some((bond.name.clone(), bond.mode.clone()?)));
-    let versions = node.packages().map(|it| it.versions.clone());
+    let versions = node.packages().map(|packages| packages.versions.clone());
     let names = versions.iter().flat_map(BTreeMap::keys);
     let unbooted = names.filter(|name| is_unbooted(node, name) == Some(true));
     Some(Inventory {
         unbooted: unbooted.cloned().collect(),
-        kernel: kernels(node).map(|it| it.running.clone()),
+        kernel: kernels(node).map(|kernels| kernels.running.clone()),
         versions: versions.unwrap_or_default(),
         cards: cards(node)?,
         bond_modes: modes.collect(),
@@ -46,12 +45,12 @@ pub(super) fn inventory(node: &FreshNode<'_>) -> Option<Inventory> {
 /// Returns the versions that a silent node was about to boot. Its cards are unknown.
 pub(super) fn last_versions(node: &Node, old: &Inventory) -> Inventory {
     let facts = &node.seen;
-    let kernels = facts.boot().and_then(|it| it.kernels.as_deref());
-    let kernel = kernels.map(|it| match &it.next {
-        Some(next) if old.kernel.as_ref() == Some(&it.running) => next.version.clone(),
-        _ => it.running.clone(),
+    let kernels = facts.boot().and_then(|boot| boot.kernels.as_deref());
+    let kernel = kernels.map(|kernels| match &kernels.next {
+        Some(next) if old.kernel.as_ref() == Some(&kernels.running) => next.version.clone(),
+        _ => kernels.running.clone(),
     });
-    let versions = facts.packages().map(|it| it.versions.clone());
+    let versions = facts.packages().map(|packages| packages.versions.clone());
     Inventory {
         kernel,
         versions: versions.unwrap_or_default(),
@@ -63,13 +62,20 @@ pub(crate) fn cards(node: &FreshNode<'_>) -> Option<Vec<CardState>> {
     let graph = node.cluster.graph(node.now);
     let own = graph.nodes.get(node.name())?;
     let links = node.links()?;
-    let card = |link: &Link| {
-        let port = own.ports.get(&link.name)?;
-        let mut devices = kernels(node).into_iter().flat_map(|it| &it.cards);
-        let device = devices.find(|it| it.name == link.name);
-        let counters = link.statistics.iter();
-        let errors = counters.flat_map(|it| [it.rx_errors, it.tx_errors]);
-        Some(CardState {
+
+    let mut cards = Vec::new();
+    for link in links.iter() {
+        let Some(port) = own.ports.get(&link.name) else {
+            continue;
+        };
+
+        let mut devices = kernels(node).into_iter().flat_map(|kernels| &kernels.cards);
+        let device = devices.find(|device| device.name == link.name);
+        let errors = link
+            .statistics
+            .iter()
+            .flat_map(|counters| [counters.rx_errors, counters.tx_errors]);
+        cards.push(CardState {
             name: link.name.clone(),
             mac: own_mac(link, links, node.boot()).cloned(),
             driver: link.driver.clone(),
@@ -77,11 +83,11 @@ pub(crate) fn cards(node: &FreshNode<'_>) -> Option<Vec<CardState>> {
             master: link.master.clone(),
             is_up: port.state == PathState::Up,
             is_used: link.master.is_some() || own.needs_on(&link.name).next().is_some(),
-            is_pinned: device.is_some_and(|it| it.naming != Naming::Automatic),
+            is_pinned: device.is_some_and(|device| device.naming != Naming::Automatic),
             errors: errors.flatten().fold(0, u64::saturating_add),
-        })
-    };
-    Some(links.iter().filter_map(card).collect())
+        });
+    }
+    Some(cards)
 }
 
 /// Finds each card of `before` among those of `now`, by the old name. A card that is gone has no entry.
@@ -96,6 +102,7 @@ pub(super) fn matched<'a>(
         // Without addresses, a new name with the same driver stands for one that has vanished.
         |old, new| old.driver == new.driver && (old.mac.is_none() || new.mac.is_none()),
     ];
+
     let (mut found, mut taken) = (BTreeMap::new(), BTreeSet::new());
     for is_same in tests {
         for old in before {

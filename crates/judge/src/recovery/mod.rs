@@ -69,13 +69,12 @@ pub(crate) fn is_removed(scene: &Scene<'_>, name: &NodeName) -> bool {
 
 /// Whether the node's boot id has changed since the lease was taken. `false` if unknown.
 pub(crate) fn has_rebooted(scene: &Scene<'_>, lease: &Lease, name: &NodeName) -> bool {
-    let before = lease.grant.before.get(name);
-    let before = before.map_or("", |before| before.boot_id.as_str());
-    let now = scene.node(name);
-    now.is_some_and(|node| {
-        let now = &node.node.seen.boot_id;
-        !before.is_empty() && !now.is_empty() && now != before
-    })
+    let (Some(before), Some(node)) = (lease.grant.before.get(name), scene.node(name)) else {
+        return false;
+    };
+
+    let (old, new) = (&before.boot_id, &node.node.seen.boot_id);
+    !old.is_empty() && !new.is_empty() && new != old
 }
 
 /// Whether the nodes are up, and the lease still allows taking them down. An upgrade can restart
@@ -102,20 +101,30 @@ pub fn missing(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<Pending>
     if lease.grant.switch.is_some() {
         return missing_for_switch(scene, lease, reboot);
     }
-    let nodes = lease.grant.nodes.iter();
-    let nodes = nodes.filter(|name| !is_removed(scene, name));
-    let of_node = nodes.flat_map(|name| of_node(scene, lease, name, reboot));
-    of_node.collect()
+
+    let mut pending = Vec::new();
+    for name in &lease.grant.nodes {
+        if is_removed(scene, name) {
+            continue;
+        }
+        for sentence in missing_on_node(scene, lease, name, reboot) {
+            let node = name.clone();
+            pending.push(Pending { node, sentence });
+        }
+    }
+    pending
 }
 
-fn of_node(scene: &Scene<'_>, lease: &Lease, name: &NodeName, reboot: Reboot) -> Vec<Pending> {
-    let missing = |sentence: String| Pending {
-        node: name.clone(),
-        sentence,
-    };
+fn missing_on_node(
+    scene: &Scene<'_>,
+    lease: &Lease,
+    name: &NodeName,
+    reboot: Reboot,
+) -> Vec<String> {
     let Some(node) = scene.node(name) else {
-        return vec![missing(format!("the agent on {name} does not report"))];
+        return vec![format!("the agent on {name} does not report")];
     };
+
     let mut sentences = Vec::new();
     let must_reboot = matches!(lease.grant.action, Action::Reboot | Action::Shutdown);
     let has_boot_id = lease
@@ -131,6 +140,7 @@ fn of_node(scene: &Scene<'_>, lease: &Lease, name: &NodeName, reboot: Reboot) ->
     {
         sentences.push(format!("{name} has not rebooted yet"));
     }
+
     match is_member(scene, name) {
         Some(true) => {}
         Some(false) => sentences.push(format!("{name} has not rejoined the cluster")),
@@ -138,6 +148,7 @@ fn of_node(scene: &Scene<'_>, lease: &Lease, name: &NodeName, reboot: Reboot) ->
             "the nodes do not confirm that {name} is in the cluster"
         )),
     }
+
     match node.power().map(|power| &power.state) {
         Some(PowerState::Running) => {}
         Some(PowerState::Booting) => sentences.push(format!("{name} has not finished booting")),
@@ -149,6 +160,7 @@ fn of_node(scene: &Scene<'_>, lease: &Lease, name: &NodeName, reboot: Reboot) ->
             "{name} does not report if it is running or shutting down"
         )),
     }
+
     // If the node never left and installed nothing, the work cannot have broken anything.
     let is_untouched = reboot == Reboot::NotDone
         && matches!(lease.state, LeaseState::Granted | LeaseState::Withdrawn)
@@ -156,7 +168,7 @@ fn of_node(scene: &Scene<'_>, lease: &Lease, name: &NodeName, reboot: Reboot) ->
     if !is_untouched {
         sentences.extend(not_as_before(scene, lease, &node, reboot));
     }
-    sentences.into_iter().map(missing).collect()
+    sentences
 }
 
 /// Returns what prevents a switch lease from ending: the network of all its nodes must be as
@@ -166,6 +178,7 @@ fn missing_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<P
     if reboot == Reboot::NotDone && !has_left {
         return Vec::new();
     }
+
     let mut all: Vec<Pending> = Vec::new();
     let nodes = lease.grant.before.iter();
     for (name, before) in nodes.filter(|(name, _)| !is_removed(scene, name)) {
@@ -180,7 +193,7 @@ fn missing_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<P
         };
         for sentence in sentences {
             // Skip duplicates: all nodes report the same problems of Ceph.
-            if all.iter().all(|one| one.sentence != sentence) {
+            if all.iter().all(|known| known.sentence != sentence) {
                 let node = name.clone();
                 all.push(Pending { node, sentence });
             }
