@@ -6,7 +6,7 @@ use super::work::Work;
 use crate::finding::{Finding, Severity};
 use crate::gate::{Answer, ReasonKind, Verdict};
 use crate::lease::rollout::{Decision, Finish, Rollout, RolloutNode};
-use crate::lease::{Lease, LeaseState, Leases};
+use crate::lease::{LeaseState, Leases};
 use crate::recovery::{Reboot, is_member, missing};
 use crate::rule_spec::GateEffect;
 use crate::scene::Scene;
@@ -51,17 +51,23 @@ pub struct Progress<'a> {
 
 impl<'a> Progress<'a> {
     pub fn new(scene: &Scene<'_>, found: &[Finding], leases: &'a Leases) -> Self {
-        let rollout = leases.rollout().filter(|it| it.is_open());
-        let members = rollout.into_iter().flat_map(|it| &it.nodes);
-        let mut names = Vec::from_iter(members.map(|it| it.name.clone()));
-        let others = order(scene).into_iter().filter(|it| !names.contains(it));
-        let others = Vec::from_iter(others);
-        names.extend(others);
+        let rollout = leases.rollout().filter(|rollout| rollout.is_open());
+        let members = rollout
+            .map(|rollout| rollout.nodes.as_slice())
+            .unwrap_or_default();
+        let mut names = Vec::from_iter(members.iter().map(|member| member.name.clone()));
+        for name in order(scene) {
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+
         let collector = hosts(scene, SharedService::Collector);
-        let progress = |name: NodeName| {
+        let mut nodes = Vec::new();
+        for name in names {
             let node = scene.node(&name);
             let work = node.as_ref().map(Work::of).unwrap_or_default();
-            let member = rollout.and_then(|it| it.nodes.iter().find(|it| it.name == name));
+            let member = members.iter().find(|member| member.name == name);
             let (status, detail) = match member {
                 Some(member) => status(scene, found, leases, member),
                 None if work.is_known() && !work.is_left() => (Status::UpToDate, String::new()),
@@ -72,15 +78,15 @@ impl<'a> Progress<'a> {
                 }
                 None => (Status::Waiting, work.sentence.clone()),
             };
-            NodeProgress {
+            nodes.push(NodeProgress {
                 hosts_collector: collector.contains(&name),
                 name,
                 status,
                 detail,
                 work,
-            }
-        };
-        let mut nodes = Vec::from_iter(names.into_iter().map(progress));
+            });
+        }
+
         nodes.sort_by_key(|node| node.status == Status::UpToDate);
         Self { rollout, nodes }
     }
@@ -95,14 +101,18 @@ impl<'a> Progress<'a> {
     /// The nodes that are finished or need nothing. A guest can always migrate to newer versions, but
     /// not always back.
     pub fn updated(&self) -> BTreeSet<NodeName> {
-        let is_updated = |it: &&NodeProgress| matches!(it.status, Status::Done | Status::UpToDate);
+        let is_updated =
+            |node: &&NodeProgress| matches!(node.status, Status::Done | Status::UpToDate);
         let updated = self.nodes.iter().filter(is_updated);
-        updated.map(|it| it.name.clone()).collect()
+        updated.map(|node| node.name.clone()).collect()
     }
 
     /// Describes the progress: `3 of 8 done, next pve-04: GO`. `verdict` is about the next node.
     pub fn summary(&self, verdict: Option<&Verdict>) -> String {
-        let taking_part = self.nodes.iter().filter(|it| it.status != Status::UpToDate);
+        let taking_part = self
+            .nodes
+            .iter()
+            .filter(|node| node.status != Status::UpToDate);
         let count = match self.rollout {
             Some(rollout) => count(rollout),
             None => format!("{} to update", counted(taking_part.count(), "node")),
@@ -113,10 +123,10 @@ impl<'a> Progress<'a> {
         match (status, verdict) {
             (Status::InMaintenance, _) => format!("{count}, {name} is in maintenance"),
             (Status::Recovering, _) => format!("{count}, waiting for {name}"),
-            (_, Some(it)) if lacks_only_ceph(it) => {
+            (_, Some(verdict)) if lacks_only_ceph(verdict) => {
                 format!("{count}, next {name}: Ceph not asked yet")
             }
-            (_, Some(it)) => format!("{count}, next {name}: {}", it.answer),
+            (_, Some(verdict)) => format!("{count}, next {name}: {}", verdict.answer),
             (_, None) => format!("{count}, next {name}"),
         }
     }
@@ -134,10 +144,17 @@ pub(super) fn lacks_only_ceph(verdict: &Verdict) -> bool {
 
 /// `3 of 8 done, pve-02 skipped`
 fn count(rollout: &Rollout) -> String {
-    let nodes = || rollout.nodes.iter();
-    let done = nodes().filter(|it| it.finish == Some(Finish::Done)).count();
-    let skipped = nodes().filter(|it| matches!(it.finish, Some(Finish::Skipped(_))));
-    let skipped = BTreeSet::from_iter(skipped.map(|it| &it.name));
+    let (mut done, mut skipped) = (0_usize, BTreeSet::new());
+    for node in &rollout.nodes {
+        match node.finish {
+            Some(Finish::Done) => done += 1,
+            Some(Finish::Skipped(_)) => {
+                skipped.insert(&node.name);
+            }
+            None => {}
+        }
+    }
+
     let count = format!("{done} of {} done", rollout.nodes.len());
     match skipped.is_empty() {
         true => count,
@@ -161,16 +178,18 @@ fn hosts(scene: &Scene<'_>, service: SharedService) -> Vec<NodeName> {
 /// Orders all nodes for a new rollout. The first is the canary, so it has the fewest guests. The HA
 /// master comes late, so that its role moves only once, and the hosts of shared services come last.
 fn order(scene: &Scene<'_>) -> Vec<NodeName> {
-    let shared = [SharedService::Collector, SharedService::Qdevice].map(|it| hosts(scene, it));
+    let shared =
+        [SharedService::Collector, SharedService::Qdevice].map(|service| hosts(scene, service));
     let mut names = Vec::from_iter(scene.cluster.nodes.keys().cloned());
     names.sort_by_cached_key(|name| {
         let load = scene.node(name).map(|node| {
             let manager = node.ha().and_then(|ha| ha.manager.as_ref());
-            let is_master = manager.is_some_and(|it| it.master_node.as_ref() == Some(name));
-            let guests = node.guests().into_iter().flat_map(|it| &it.here);
+            let is_master =
+                manager.is_some_and(|manager| manager.master_node.as_ref() == Some(name));
+            let guests = node.guests().into_iter().flat_map(|guests| &guests.here);
             (
                 is_master,
-                guests.filter(|it| it.running != Some(false)).count(),
+                guests.filter(|guest| guest.running != Some(false)).count(),
             )
         });
         let hosts = shared.each_ref().map(|hosts| hosts.contains(name));
@@ -192,6 +211,7 @@ fn status(
         }
         None => {}
     }
+
     let unfinished = unfinished(scene, found, leases, member);
     if leases.lease_of(&member.name).is_some() {
         let detail = unfinished.map(|(_, detail)| detail);
@@ -212,47 +232,58 @@ pub(super) fn unfinished(
     let Some(node) = scene.node(&member.name) else {
         return recovering(SILENT);
     };
+
     let work = Work::of(&node);
     if work.is_left() {
         return Some((Status::Waiting, work.sentence));
     }
+
     // Where the facts cannot show the work, a reboot has to.
     let has_rebooted = node.node.seen.boot_id != member.boot_id;
     if (member.must_reboot || !work.is_known()) && !has_rebooted {
         let detail = "has not rebooted since the rollout began";
         return Some((Status::Waiting, detail.to_owned()));
     }
+
     // The next node would get the upgrade that did this.
-    let mut own = found
-        .iter()
-        .filter(|it| it.subject.nodes() == [&member.name]);
-    let endangers_boot = |finding: &&Finding| match finding.rule.gate {
-        GateEffect::Counts {
-            kind: ReasonKind::WouldNotReturn,
-            ..
-        } => true,
-        GateEffect::Counts {
-            kind: ReasonKind::BootRisk,
-            ..
-        } => {
+    for finding in found {
+        if finding.subject.nodes() == [&member.name]
+            && endangers_boot(scene, leases, finding, has_rebooted)
+        {
+            return Some((Status::Waiting, finding.text.to_string()));
+        }
+    }
+
+    let lacks_updates = member.lists_updates && work.updates.is_none();
+    if node.packages().is_none() || node.boot().is_none() || lacks_updates {
+        return recovering("it does not report its versions");
+    }
+    recovering(&health_problem(scene, found, leases, &node)?)
+}
+
+fn endangers_boot(
+    scene: &Scene<'_>,
+    leases: &Leases,
+    finding: &Finding,
+    has_rebooted: bool,
+) -> bool {
+    let GateEffect::Counts { kind, .. } = finding.rule.gate else {
+        return false;
+    };
+
+    match kind {
+        ReasonKind::WouldNotReturn => true,
+        ReasonKind::BootRisk => {
             let accepted = leases
                 .accepted()
                 .covering_finding(finding, scene.now.unix_ms);
             !has_rebooted && accepted.is_none()
         }
         _ => false,
-    };
-    if let Some(finding) = own.find(endangers_boot) {
-        return Some((Status::Waiting, finding.text.to_string()));
     }
-    let lacks_updates = member.lists_updates && work.updates.is_none();
-    if node.packages().is_none() || node.boot().is_none() || lacks_updates {
-        return recovering("it does not report its versions");
-    }
-    recovering(&trouble(scene, found, leases, &node)?)
 }
 
-fn trouble(
+fn health_problem(
     scene: &Scene<'_>,
     found: &[Finding],
     leases: &Leases,
@@ -261,19 +292,25 @@ fn trouble(
     let name = node.name();
     if node
         .power()
-        .is_none_or(|it| it.state != PowerState::Running)
+        .is_none_or(|power| power.state != PowerState::Running)
     {
         return Some("it is booting or shutting down".to_owned());
     }
     if is_member(scene, name) != Some(true) {
         return Some("it has not rejoined the cluster".to_owned());
     }
+
     // A lease ends in the normal way only when its nodes are healthy. An end by force proves nothing.
-    let is_broken = |lease: &&Lease| lease.state == LeaseState::Broken;
-    let mut broken = leases.in_rollout(name).filter(is_broken);
-    let lacking = broken.find_map(|it| missing(scene, it, Reboot::NotDone).into_iter().next());
-    let mut critical = found.iter().filter(|it| it.severity == Severity::Critical);
-    let own = critical.find(|it| it.subject.nodes() == [name]);
-    let lacking = lacking.map(|it| it.sentence);
-    lacking.or_else(|| Some(own?.text.headline.clone()))
+    for lease in leases.in_rollout(name) {
+        if lease.state == LeaseState::Broken
+            && let Some(pending) = missing(scene, lease, Reboot::NotDone).into_iter().next()
+        {
+            return Some(pending.sentence);
+        }
+    }
+
+    let critical = found.iter().find(|finding| {
+        finding.severity == Severity::Critical && finding.subject.nodes() == [name]
+    })?;
+    Some(critical.text.headline.clone())
 }

@@ -66,36 +66,42 @@ fn start(
     plan: &Progress<'_>,
     request: &RolloutRequest,
 ) -> Result<(String, RolloutStep), String> {
-    let place = |name: &NodeName| request.nodes.iter().position(|it| it == name);
-    let mut chosen = Vec::from_iter(plan.nodes.iter().filter(
-        |node| match request.nodes.is_empty() {
-            true => node.status != Status::UpToDate,
-            false => place(&node.name).is_some(),
-        },
-    ));
-    chosen.sort_by_key(|node| place(&node.name));
+    let mut chosen = Vec::from_iter(&plan.nodes);
+    if request.nodes.is_empty() {
+        chosen.retain(|node| node.status != Status::UpToDate);
+    } else {
+        chosen.retain(|node| request.nodes.contains(&node.name));
+        chosen.sort_by_key(|node| request.nodes.iter().position(|name| *name == node.name));
+    }
     if chosen.is_empty() {
         return Err("all nodes are up to date; name nodes to reboot them anyway".to_owned());
     }
+
     let nodes = Vec::from_iter(chosen.into_iter().map(|node| {
         let known = scene.cluster.nodes.get(&node.name);
         RolloutNode {
             name: node.name.clone(),
-            boot_id: known.map(|it| it.seen.boot_id.clone()).unwrap_or_default(),
+            boot_id: known
+                .map(|known| known.seen.boot_id.clone())
+                .unwrap_or_default(),
             must_reboot: request.must_reboot || !node.work.is_left(),
             lists_updates: node.work.updates.is_some(),
             finish: None,
         }
     }));
+
     let order = listed(nodes.iter().map(|node| &node.name));
     let rollout = Rollout {
-        number: leases.rollout().map_or(0, |it| it.number).saturating_add(1),
+        number: leases
+            .rollout()
+            .map_or(0, |rollout| rollout.number)
+            .saturating_add(1),
         owner: request.decision.by.clone(),
         reason: request.decision.reason.clone(),
         began_unix_ms: scene.now.unix_ms,
         first_lease: leases
             .current()
-            .map_or(leases.next_number(), |it| it.number),
+            .map_or(leases.next_number(), |lease| lease.number),
         nodes,
         cancelled: None,
         news: None,
@@ -107,12 +113,13 @@ fn start(
 fn skip(open: &Rollout, request: &RolloutRequest) -> Result<(String, RolloutStep), String> {
     let left = open.nodes.iter().filter(|node| node.finish.is_none());
     let left = Vec::from_iter(left.map(|node| &node.name));
-    if request.nodes.is_empty() || request.nodes.iter().any(|it| !left.contains(&it)) {
+    if request.nodes.is_empty() || request.nodes.iter().any(|name| !left.contains(&name)) {
         return Err(format!(
             "only these nodes are left to skip: {}",
             listed(left)
         ));
     }
+
     let step = RolloutStep::Finished {
         nodes: request.nodes.clone(),
         finish: Finish::Skipped(request.decision.clone()),

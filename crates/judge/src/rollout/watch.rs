@@ -31,17 +31,19 @@ impl RolloutWatch {
     ) -> Option<RolloutStep> {
         let (now_ms, earlier) = (scene.now.mono_ms, std::mem::take(&mut self.ready_ms));
         let rollout = leases.rollout()?;
+
         let mut nodes = Vec::new();
         for member in rollout.nodes.iter().filter(|_| rollout.is_open()) {
             // After a maintenance without a reboot, one with a reboot can follow.
             let lease = leases.lease_of(&member.name);
-            let is_early = lease.is_some_and(|it| !has_rebooted(scene, it, &member.name));
+            let is_early = lease.is_some_and(|lease| !has_rebooted(scene, lease, &member.name));
             if member.finish.is_some()
                 || is_early
                 || unfinished(scene, found, leases, member).is_some()
             {
                 continue;
             }
+
             let since = earlier.get(&member.name).copied().unwrap_or(now_ms);
             self.ready_ms.insert(member.name.clone(), since);
             let has_settled = now_ms.saturating_sub(since) >= SETTLES_MS;
@@ -49,6 +51,7 @@ impl RolloutWatch {
                 nodes.push(member.name.clone());
             }
         }
+
         if !nodes.is_empty() {
             let finish = Finish::Done;
             return Some(RolloutStep::Finished { nodes, finish });
@@ -62,35 +65,40 @@ fn news(scene: &Scene<'_>, found: &[Finding], leases: &Leases, rollout: &Rollout
     if !rollout.is_open() {
         return ending(rollout).into();
     }
+
     let progress = Progress::new(scene, found, leases);
-    let next = progress.next().filter(|it| it.status == Status::Waiting);
-    let request = next.map(|it| Request::of_nodes([it.name.clone()], Action::Upgrade));
+    let next = progress
+        .next()
+        .filter(|node| node.status == Status::Waiting);
+    let request = next.map(|node| Request::of_nodes([node.name.clone()], Action::Upgrade));
     let verdict = request.map(|request| gate::check(scene, found, &request));
     let detail = match &verdict {
         Some(verdict) if verdict.answer == Answer::Go => None,
         // The headline already says that Ceph was not asked.
         Some(verdict) if lacks_only_ceph(verdict) => {
             let warning = verdict.reasons_for(Answer::Warn).next();
-            warning.map(|it| it.text.headline.clone())
+            warning.map(|reason| reason.text.headline.clone())
         }
         Some(verdict) => Some(verdict.summary.clone()),
-        None => {
-            let node = progress.next().map(|it| &it.name);
-            let all = leases
-                .regressions()
-                .filter(|it| it.lease >= rollout.first_lease);
-            let regression = all.filter(|it| Some(&it.node) == node).last();
-            regression.and_then(|it| {
-                let worst = it
-                    .damages
-                    .iter()
-                    .min_by_key(|damage| it.is_to_spare(damage));
-                Some(it.headline(worst?))
-            })
-        }
+        None => progress
+            .next()
+            .and_then(|node| latest_damage(leases, rollout, &node.name)),
     };
     Text::new(
         progress.summary(verdict.as_ref()),
         detail.unwrap_or_default(),
     )
+}
+
+/// Describes the worst damage of the node's latest regression in this rollout.
+fn latest_damage(leases: &Leases, rollout: &Rollout, name: &NodeName) -> Option<String> {
+    let regression = leases
+        .regressions()
+        .filter(|regression| regression.lease >= rollout.first_lease && regression.node == *name)
+        .last()?;
+    let worst = regression
+        .damages
+        .iter()
+        .min_by_key(|damage| regression.is_to_spare(damage))?;
+    Some(regression.headline(worst))
 }

@@ -19,37 +19,46 @@ pub struct Work {
 
 impl Work {
     pub(super) fn of(node: &FreshNode<'_>) -> Self {
-        let updates = node.packages().and_then(|it| it.updates.as_ref());
-        let unsettled = node.packages().and_then(|it| it.unsettled.as_ref());
+        let updates = node
+            .packages()
+            .and_then(|packages| packages.updates.as_ref());
+        let unsettled = node
+            .packages()
+            .and_then(|packages| packages.unsettled.as_ref());
         let is_interrupted = unsettled.is_some_and(|all| !all.is_empty());
-        let boots = kernels(node).and_then(|it| Some((&it.running, &it.next.as_ref()?.version)));
-        let of_updates = match updates {
-            None => Some("does not list its updates".to_owned()),
-            Some(all) if all.is_empty() => None,
+        let boots = kernels(node)
+            .and_then(|kernels| Some((&kernels.running, &kernels.next.as_ref()?.version)));
+
+        let mut clauses = Vec::new();
+        match updates {
+            None => clauses.push("does not list its updates".to_owned()),
+            Some(all) if all.is_empty() => {}
             Some(all) => {
                 let notable = all.iter().filter(|(name, _)| is_notable(name)).take(3);
                 let notable = Vec::from_iter(notable.map(|(name, new)| format!("{name} {new}")));
                 let count = counted(all.len(), "update");
-                Some(match notable.is_empty() {
+                clauses.push(match notable.is_empty() {
                     true => count,
                     false => format!("{count} ({})", notable.join(", ")),
-                })
+                });
             }
-        };
-        let of_kernel = match boots {
-            None => Some("its next kernel is unknown".to_owned()),
-            Some((running, next)) if running == next => None,
+        }
+        if is_interrupted {
+            clauses.push("dpkg has not finished".to_owned());
+        }
+        match boots {
+            None => clauses.push("its next kernel is unknown".to_owned()),
+            Some((running, next)) if running == next => {}
             Some((running, next)) => {
-                Some(format!("needs a reboot from kernel {running} to {next}"))
+                clauses.push(format!("needs a reboot from kernel {running} to {next}"));
             }
-        };
-        let of_dpkg = is_interrupted.then(|| "dpkg has not finished".to_owned());
-        let parts = [of_updates, of_dpkg, of_kernel].into_iter().flatten();
+        }
+
         Self {
             updates: updates.map(|all| all.len()),
             needs_reboot: boots.map(|(running, next)| running != next),
             is_interrupted,
-            sentence: Vec::from_iter(parts).join("; "),
+            sentence: clauses.join("; "),
         }
     }
 
@@ -67,6 +76,9 @@ impl Work {
 /// Whether the package is worth naming in the plan: a series of kernels, or a main component.
 fn is_notable(package: &str) -> bool {
     let series = package.strip_prefix("proxmox-kernel-");
-    series.is_some_and(|it| it.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.'))
-        || ["pve-manager", "corosync", "ceph-osd"].contains(&package)
+    series.is_some_and(|series| {
+        series
+            .bytes()
+            .all(|byte| byte.is_ascii_digit() || byte == b'.')
+    }) || ["pve-manager", "corosync", "ceph-osd"].contains(&package)
 }
