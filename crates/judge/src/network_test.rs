@@ -82,7 +82,9 @@ fn frame_tests(scene: &Scene<'_>) -> Vec<(NodeName, FrameTests)> {
 /// Returns the interval of periodic frame tests: the longest one, if every node that has frame tests
 /// allows them.
 pub fn period_s(scene: &Scene<'_>) -> Option<u32> {
-    let periods = frame_tests(scene).into_iter().map(|(_, it)| it.every_s);
+    let periods = frame_tests(scene)
+        .into_iter()
+        .map(|(_, frames)| frames.every_s);
     periods.collect::<Option<Vec<u32>>>()?.into_iter().max()
 }
 
@@ -116,17 +118,19 @@ pub fn plan(scene: &Scene<'_>) -> Vec<PlannedPort> {
     if nodes.is_empty() {
         return Vec::new();
     }
-    let is_stopped = nodes.iter().any(|(_, it)| it.stopped.is_some());
+
+    let is_stopped = nodes.iter().any(|(_, frames)| frames.stopped.is_some());
     let graph = scene.cluster.graph(scene.now);
     let mut informed = Simulator::new(scene, scene.cluster);
     // A port that was tried is tested on although its partner has failed. Otherwise no working port
     // would be left to compare that partner with.
     let mut uninformed = (!graph.tested.drops.is_empty())
         .then(|| Simulator::new(scene, &without_tests(scene.cluster)));
+
     let mut planned = Vec::new();
     for (name, port) in nodes
         .iter()
-        .flat_map(|(name, it)| it.ports.iter().map(move |port| (name, port)))
+        .flat_map(|(name, frames)| frames.ports.iter().map(move |port| (name, port)))
     {
         let id = (name.clone(), port.name.clone());
         let past = scene.cluster.nodes.get(name).map(|node| &node.past.ports);
@@ -135,6 +139,7 @@ pub fn plan(scene: &Scene<'_>) -> Vec<PlannedPort> {
             Some(uninformed) if port.is_tried => uninformed,
             _ => &mut informed,
         };
+
         let state = if is_stopped {
             PortState::Stopped
         } else if up_ms.is_some_and(|ms| scene.now.mono_ms < ms.saturating_add(LINK_SETTLES_MS)) {
@@ -172,24 +177,31 @@ impl Simulator {
     }
 
     fn can_spare(&mut self, (node, port): &PortId) -> bool {
-        let mut play = |hypothesis: Hypothesis| self.0.as_mut()?.play(&hypothesis).ok();
-        let before = play(Hypothesis::default());
-        let after = play(Hypothesis::dark([Element::Iface(
-            node.clone(),
-            port.clone(),
-        )]));
-        let quorate = |outcome: &Outcome| -> usize {
-            let camps = outcome.camps.iter();
-            let camps = camps.filter(|camp| camp.quorate == Certainty::Yes);
-            camps.map(|camp| camp.nodes.len()).sum()
+        let Some(what_if) = &mut self.0 else {
+            return false;
         };
-        before.zip(after).is_some_and(|(before, after)| {
-            let mut losses = after.needs.iter();
-            let is_harmless =
-                !losses.any(|it| it.is_vital || matches!(it.purpose, Purpose::Storage(_)));
-            is_harmless && after.fencing.is_empty() && quorate(&after) >= quorate(&before).max(1)
-        })
+        let before = what_if.play(&Hypothesis::default());
+        let port = Element::Iface(node.clone(), port.clone());
+        let (Ok(before), Ok(after)) = (before, what_if.play(&Hypothesis::dark([port]))) else {
+            return false;
+        };
+
+        let is_harmful = after
+            .needs
+            .iter()
+            .any(|loss| loss.is_vital || matches!(loss.purpose, Purpose::Storage(_)));
+        !is_harmful
+            && after.fencing.is_empty()
+            && quorate_nodes(&after) >= quorate_nodes(&before).max(1)
     }
+}
+
+fn quorate_nodes(outcome: &Outcome) -> usize {
+    let quorate = outcome
+        .camps
+        .iter()
+        .filter(|camp| camp.quorate == Certainty::Yes);
+    quorate.map(|camp| camp.nodes.len()).sum()
 }
 
 pub fn summary(scene: &Scene<'_>) -> Summary {
@@ -208,6 +220,7 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
     unneeded.extend(mtu_mismatch::unneeded(scene));
 
     let mut summary = Summary {
+        not_tested: not_tested(scene, !faults.is_empty()),
         faults,
         unneeded,
         stops: rule::findings_of(frame_tests_stopped::RULE, scene),
@@ -215,30 +228,50 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
         unproven: unproven(scene),
         ..Summary::default()
     };
+    for node in scene.nodes() {
+        let Some(tests) = node.tests() else {
+            continue;
+        };
+
+        let passed = tests
+            .echoes
+            .iter()
+            .filter(|echo| echo.delivery == Some(Delivery::Passed));
+        summary.echoes_passed += passed.count();
+        for arrival in tests.frames.iter().flat_map(|frames| &frames.arrivals) {
+            if arrival.is_recent && arrival.delivery == Delivery::Passed {
+                summary.frames_passed += arrival.flow.vlans.len();
+            }
+        }
+    }
+    summary
+}
+
+/// Describes the gaps in the tests. A deaf port is no gap if a fault can explain it.
+fn not_tested(scene: &Scene<'_>, has_faults: bool) -> Vec<String> {
     let (mut no_echoes, mut unanswered, mut no_frames) = (Vec::new(), Vec::new(), Vec::new());
     let mut deaf = Vec::new();
     for node in scene.nodes() {
         let echoes = node
             .tests()
             .map_or(&[][..], |tests| tests.echoes.as_slice());
-        let passed = echoes.iter().map(|it| it.delivery);
-        summary.echoes_passed += passed.filter(|it| *it == Some(Delivery::Passed)).count();
-        no_echoes.extend(echoes.is_empty().then(|| node.name().clone()));
+        if echoes.is_empty() {
+            no_echoes.push(node.name().clone());
+        }
         let silent = echoes.iter().filter(|echo| echo.delivery.is_none());
         unanswered.extend(silent.filter_map(|echo| echo.peer.clone()));
-        let frames = node.tests().and_then(|tests| tests.frames.as_ref());
-        no_frames.extend(frames.is_none().then(|| node.name().clone()));
-        if summary.faults.is_empty() && frames.is_some_and(has_deaf_port) {
-            deaf.push(node.name().clone());
+
+        match node.tests().and_then(|tests| tests.frames.as_ref()) {
+            None => no_frames.push(node.name().clone()),
+            Some(frames) if !has_faults && has_deaf_port(frames) => deaf.push(node.name().clone()),
+            Some(_) => {}
         }
-        let arrivals = frames.into_iter().flat_map(|frames| &frames.arrivals);
-        let passed = arrivals.filter(|it| it.is_recent && it.delivery == Delivery::Passed);
-        summary.frames_passed += passed.map(|it| it.flow.vlans.len()).sum::<usize>();
     }
     unanswered.sort();
     unanswered.dedup();
+
     let all = scene.cluster.nodes.keys();
-    let silent = Vec::from_iter(all.filter(|it| scene.node(it).is_none()).cloned());
+    let silent = Vec::from_iter(all.filter(|name| scene.node(name).is_none()).cloned());
     let gaps = [
         (silent, "no report from the agent"),
         (
@@ -258,11 +291,10 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
             "a port receives no test frame at all; its switch may filter MAC addresses",
         ),
     ];
-    let gaps = gaps.iter().filter(|(nodes, _)| !nodes.is_empty());
-    summary.not_tested = gaps
+    gaps.iter()
+        .filter(|(nodes, _)| !nodes.is_empty())
         .map(|(nodes, why)| format!("{}: {why}", listed(nodes)))
-        .collect();
-    summary
+        .collect()
 }
 
 /// Describes what speaks against a pass: needs that are only assumed, and echo tests that have not passed.
@@ -301,8 +333,8 @@ fn has_deaf_port(frames: &FrameTests) -> bool {
         let own = frames
             .arrivals
             .iter()
-            .filter(|it| it.flow.to.1 == port.name);
-        own.map(|it| it.delivery).max() == Some(Delivery::Lost)
+            .filter(|arrival| arrival.flow.to.1 == port.name);
+        own.map(|arrival| arrival.delivery).max() == Some(Delivery::Lost)
     })
 }
 

@@ -58,7 +58,10 @@ impl Attachment {
     }
 
     pub(super) fn uses(&self, name: &IfaceName) -> bool {
-        self.interfaces.iter().any(|(it, _)| it == name) || self.has_port(name)
+        self.interfaces
+            .iter()
+            .any(|(interface, _)| interface == name)
+            || self.has_port(name)
     }
 
     pub(super) fn has_port(&self, name: &IfaceName) -> bool {
@@ -95,17 +98,17 @@ impl<'a> Survey<'a> {
     }
 
     pub fn node(&self, name: &str) -> Option<&Reporter<'a>> {
-        self.nodes.iter().find(|it| it.name().as_str() == name)
+        self.nodes.iter().find(|node| node.name().as_str() == name)
     }
 
     pub(super) fn needs(&self, name: &NodeName) -> &[Need] {
         let node = self.topology.graph.nodes.get(name);
-        node.map(|it| it.needs.as_slice()).unwrap_or_default()
+        node.map(|node| node.needs.as_slice()).unwrap_or_default()
     }
 
     pub(super) fn is_current(&self, name: &NodeName) -> bool {
         let node = self.topology.graph.nodes.get(name);
-        node.is_some_and(|it| it.is_current)
+        node.is_some_and(|node| node.is_current)
     }
 
     /// Describes a need of the node. With a `peer`, the direct paths to other nodes are left out.
@@ -207,7 +210,7 @@ fn shown_paths<'a>(need: &'a Need, peer: Option<&NodeName>) -> Vec<&'a Path> {
 
 fn address(node: &Reporter<'_>, interface: &IfaceName) -> Option<IpAddr> {
     let mut all = link(node, interface)?.addresses.iter().flatten();
-    let global = all.find(|it| !matches!(it.scope.as_deref(), Some("link" | "host")))?;
+    let global = all.find(|address| !matches!(address.scope.as_deref(), Some("link" | "host")))?;
     Some(global.address)
 }
 
@@ -218,8 +221,13 @@ fn allowed_vlans(node: &Reporter<'_>, attachment: &Attachment) -> Vec<(u16, u16)
     let ports = aware.flat_map(|bridge| &bridge.ports);
     let mut uplinks = ports.filter(|port| attachment.uses(&port.name));
     if let Some(ranges) = uplinks.find_map(|port| port.vlans.as_ref()) {
-        return Vec::from_iter(ranges.iter().map(|it| (it.first.get(), it.last.get())));
+        return Vec::from_iter(
+            ranges
+                .iter()
+                .map(|range| (range.first.get(), range.last.get())),
+        );
     }
+
     let is_used = |name: &String| IfaceName::new(name).is_ok_and(|name| attachment.uses(&name));
     let bridges = node.ovs().into_iter().flat_map(|ovs| &ovs.bridges);
     let ports = bridges.flat_map(|bridge| &bridge.ports);

@@ -26,11 +26,13 @@ pub(super) fn concerns(
     if !found.nodes.contains(name) || is_shown_by_ports(found, name, attachment) {
         return false;
     }
+
     // A failed test says nothing about the port's other networks.
     if found.rule == path_test_failed::RULE {
         let need = Element::Need(name.clone(), purpose.clone());
         return found.takes.contains(&need);
     }
+
     let uses = |node: &NodeName, interface: &IfaceName| node == name && attachment.uses(interface);
     let things = std::iter::once(&found.subject).chain(&found.symptoms);
     let named = things.chain(&found.takes).filter_map(|thing| match thing {
@@ -46,6 +48,7 @@ pub(super) fn concerns(
         Some(false) if !found.takes.contains(&found.subject) => return false,
         Some(false) | None => {}
     }
+
     match (&found.subject, purpose) {
         (Element::Iface(node, interface), _) => uses(node, interface),
         (Element::Network(link) | Element::Knet { link, .. }, Purpose::Corosync(own)) => {
@@ -59,7 +62,7 @@ fn is_shown_by_ports(found: &Finding, name: &NodeName, attachment: &Attachment) 
     let is_shown = |thing: &Element| {
         let mut ports = attachment.ports.iter();
         matches!(thing, Element::Iface(node, port)
-            if node == name && ports.any(|it| it.name == *port && it.has_problem()))
+            if node == name && ports.any(|own| own.name == *port && own.has_problem()))
     };
     !found.symptoms.is_empty() && found.symptoms.iter().all(is_shown)
 }

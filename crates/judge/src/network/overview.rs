@@ -77,6 +77,7 @@ impl Overview {
         let wanted = guest_purposes(survey);
         let guest_vlans_omitted = wanted.len().saturating_sub(MAX_GUEST_VLANS);
         let wanted = Vec::from_iter(wanted.into_iter().take(MAX_GUEST_VLANS));
+
         let mut networks = node_networks(survey, nodes);
         for bridge in guest_vlans(survey, nodes, &bridges(survey, &wanted)) {
             // An SDN vnet gets no table if it only repeats the ports of another network.
@@ -88,6 +89,7 @@ impl Overview {
                 networks.push(bridge.into_network());
             }
         }
+
         let node = |node: &Reporter<'_>| overview_node(scene, survey, node, &networks);
         Self {
             nodes: nodes.iter().map(node).collect(),
@@ -107,7 +109,8 @@ impl Network {
     /// Whether these attachments are the same as this network's, on all nodes that have both.
     fn has_same_ways(&self, attachments: &BTreeMap<NodeName, Attachment>) -> bool {
         let pairs = attachments.iter();
-        let same = pairs.filter_map(|(node, it)| Some(self.attachments.get(node)? == it));
+        let same =
+            pairs.filter_map(|(node, attachment)| Some(self.attachments.get(node)? == attachment));
         same.min() == Some(true)
     }
 }
@@ -125,7 +128,9 @@ impl GuestVlan {
         Network {
             purposes: vec![Purpose::Guests { bridge, vlan }],
             state: self.state,
-            attachments: nodes.map(|(node, (it, _))| (node, it)).collect(),
+            attachments: nodes
+                .map(|(node, (attachment, _))| (node, attachment))
+                .collect(),
         }
     }
 }
@@ -154,7 +159,7 @@ pub(super) fn name<'a>(
 
     match storages.as_slice() {
         [] => {}
-        [one] => names.push(format!("storage {one}")),
+        [id] => names.push(format!("storage {id}")),
         several => names.push(format!("storages {}", several.join(", "))),
     }
     enumerated(names)
@@ -178,7 +183,7 @@ fn node_networks(survey: &Survey<'_>, nodes: &[Reporter<'_>]) -> Vec<Network> {
     let mut all: BTreeMap<_, BTreeMap<NodeName, Attachment>> = BTreeMap::new();
     for node in nodes {
         let needs = survey.needs(node.name());
-        let runs = needs.chunk_by(|one, next| one.purpose == next.purpose);
+        let runs = needs.chunk_by(|need, next| need.purpose == next.purpose);
         for (number, need) in runs.flat_map(|run| run.iter().enumerate()) {
             if !matches!(need.purpose, Purpose::Guests { .. }) {
                 let key = (rank(&need.purpose), &need.purpose, number);
@@ -188,10 +193,11 @@ fn node_networks(survey: &Survey<'_>, nodes: &[Reporter<'_>]) -> Vec<Network> {
             }
         }
     }
+
     let mut networks: Vec<Network> = Vec::new();
     for ((_, purpose, _), attachments) in all {
         let mut known = networks.iter_mut();
-        match known.find(|it| it.has_same_ways(&attachments)) {
+        match known.find(|network| network.has_same_ways(&attachments)) {
             Some(network) => {
                 network.purposes.push(purpose.clone());
                 network.attachments.extend(attachments);
@@ -203,6 +209,7 @@ fn node_networks(survey: &Survey<'_>, nodes: &[Reporter<'_>]) -> Vec<Network> {
             }),
         }
     }
+
     for network in &mut networks {
         network.state = worst(survey, network.attachments.iter());
     }
@@ -222,11 +229,14 @@ fn worst<'a>(
 
 /// Returns the networks of all guests, also of stopped ones.
 fn guest_purposes(survey: &Survey<'_>) -> BTreeSet<Purpose> {
-    let reports = survey.nodes.iter().filter_map(|node| node.guests());
-    let guests = reports.flat_map(|it| &it.here);
-    let configs = guests.filter_map(|guest| guest.config.as_ref());
-    let cards = configs.filter(|it| !it.template).flat_map(|it| &it.nets);
-    let mut purposes = BTreeSet::from_iter(cards.filter_map(network_of));
+    let mut purposes: BTreeSet<Purpose> = BTreeSet::new();
+    for guests in survey.nodes.iter().filter_map(|node| node.guests()) {
+        for config in guests.here.iter().filter_map(|guest| guest.config.as_ref()) {
+            if !config.template {
+                purposes.extend(config.nets.iter().filter_map(network_of));
+            }
+        }
+    }
 
     // Only the graph knows on which bridges the VLANs of a trunk count.
     for node in survey.topology.graph.nodes.values() {
@@ -243,12 +253,13 @@ fn guest_purposes(survey: &Survey<'_>) -> BTreeSet<Purpose> {
 fn bridges(survey: &Survey<'_>, used: &[Purpose]) -> Vec<Purpose> {
     let links = survey.nodes.iter().filter_map(|node| node.links());
     let names = links.flatten().map(|link| &link.name);
-    let mut names: BTreeSet<&IfaceName> = names.filter(|it| is_numbered_bridge(it)).collect();
+    let mut names: BTreeSet<&IfaceName> = names.filter(|name| is_numbered_bridge(name)).collect();
     for purpose in used {
         if let Purpose::Guests { bridge, .. } = purpose {
             names.insert(bridge);
         }
     }
+
     let mut names = Vec::from_iter(names);
     names.sort_by_key(|name| !is_numbered_bridge(name));
     let untagged = |bridge: &IfaceName| Purpose::Guests {
@@ -266,49 +277,62 @@ fn is_numbered_bridge(name: &IfaceName) -> bool {
 
 /// Traces these guest networks on each node, whether or not a guest uses them there.
 fn guest_vlans(survey: &Survey<'_>, nodes: &[Reporter<'_>], wanted: &[Purpose]) -> Vec<GuestVlan> {
-    let traced: Vec<Vec<Need>> = nodes.iter().map(|it| it.guest_needs(wanted)).collect();
+    let traced: Vec<Vec<Need>> = nodes.iter().map(|node| node.guest_needs(wanted)).collect();
+
     // A silent node's last report still lists the guests that HA has since moved away.
-    let current = survey
-        .nodes
-        .iter()
-        .filter(|it| survey.is_current(it.name()));
-    let guests = current
-        .filter_map(|node| node.guests())
-        .flat_map(|it| &it.here);
-    let reported: BTreeSet<u32> = guests.map(|guest| guest.id).collect();
-    let row = |(index, purpose): (usize, &Purpose)| {
+    let mut reported: BTreeSet<u32> = BTreeSet::new();
+    for node in &survey.nodes {
+        if survey.is_current(node.name())
+            && let Some(guests) = node.guests()
+        {
+            reported.extend(guests.here.iter().map(|guest| guest.id));
+        }
+    }
+
+    let mut rows = Vec::new();
+    for (index, purpose) in wanted.iter().enumerate() {
         let Purpose::Guests { bridge, vlan } = purpose else {
-            return None;
+            continue;
         };
+
         let mut cells: BTreeMap<NodeName, (Attachment, usize)> = BTreeMap::new();
         for (node, needs) in nodes.iter().zip(&traced) {
             // Only the graph's need lists the guests.
             let known = survey.topology.graph.need(node.name(), purpose);
-            let need = known.or(needs.get(index));
-            let is_current = survey.is_current(node.name());
-            let guests = need.into_iter().flat_map(|it| &it.guests);
-            let guests = guests
-                .filter(|id| is_current || !reported.contains(*id))
-                .count();
-            let cell = need.map(|it| (survey.attachment(node, it, None), guests));
-            cells.insert(
-                node.name().clone(),
-                cell.unwrap_or((Attachment::unknown(), 0)),
-            );
+            let cell = match known.or(needs.get(index)) {
+                Some(need) => {
+                    let is_current = survey.is_current(node.name());
+                    let guests = need
+                        .guests
+                        .iter()
+                        .filter(|id| is_current || !reported.contains(*id));
+                    (survey.attachment(node, need, None), guests.count())
+                }
+                None => (Attachment::unknown(), 0),
+            };
+            cells.insert(node.name().clone(), cell);
         }
-        Some(GuestVlan {
+
+        rows.push(GuestVlan {
             bridge: bridge.clone(),
             tag: *vlan,
-            state: worst(survey, cells.iter().map(|(node, (it, _))| (node, it))),
+            state: worst(
+                survey,
+                cells
+                    .iter()
+                    .map(|(node, (attachment, _))| (node, attachment)),
+            ),
             nodes: cells,
-        })
-    };
-    wanted.iter().enumerate().filter_map(row).collect()
+        });
+    }
+    rows
 }
 
 fn shows_port(networks: &[Network], node: &NodeName, port: &IfaceName) -> bool {
-    let mut attachments = networks.iter().filter_map(|it| it.attachments.get(node));
-    attachments.any(|it| it.has_port(port))
+    let mut attachments = networks
+        .iter()
+        .filter_map(|network| network.attachments.get(node));
+    attachments.any(|attachment| attachment.has_port(port))
 }
 
 fn overview_node(

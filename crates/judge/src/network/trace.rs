@@ -63,36 +63,44 @@ impl Trace {
     ) -> Result<Self, UnknownName> {
         let survey = Survey::new(scene, found);
         let (node, guest) = source(&survey, from)?;
-        let peer = to.filter(|it| guest.is_none() && *it != from);
-        if let Some(peer) = peer.and_then(|it| survey.node(it)) {
+        let peer = to.filter(|name| guest.is_none() && *name != from);
+        if let Some(peer) = peer.and_then(|name| survey.node(name)) {
             return Ok(Self {
                 title: format!("{} to {}", node.name(), peer.name()),
                 routes: between_nodes(&survey, node, peer),
             });
         }
+
         let to = to.map(|typed| Kind::Storage.strip(typed));
-        let configured = node.storage().and_then(|it| it.configured.as_deref());
+        let configured = node
+            .storage()
+            .and_then(|storage| storage.configured.as_deref());
         let configured = configured.unwrap_or_default();
         let ids: BTreeSet<&str> = match (to, guest) {
-            (Some(id), _) if configured.iter().any(|it| it.id == id) => BTreeSet::from([id]),
+            (Some(id), _) if configured.iter().any(|storage| storage.id == id) => {
+                BTreeSet::from([id])
+            }
             (Some(typed), None) if typed == from => {
                 let reason = "the path starts there, so name another node or a storage";
                 return Err(UnknownName::unfit("destination", typed, reason));
             }
             (Some(typed), _) => {
-                let ids = configured.iter().map(|it| it.id.as_str());
-                let nodes = survey.nodes.iter().map(|it| it.name().as_str());
-                let others = nodes.filter(|it| guest.is_none() && *it != from);
+                let ids = configured.iter().map(|storage| storage.id.as_str());
+                let nodes = survey.nodes.iter().map(|node| node.name().as_str());
+                let others = nodes.filter(|name| guest.is_none() && *name != from);
                 return Err(UnknownName::new("destination", typed, others.chain(ids)));
             }
             (None, Some(guest)) => storages(guest).collect(),
             (None, None) => {
-                let own = configured.iter().filter(|it| it.is_for(node.name()));
-                own.map(|it| it.id.as_str()).collect()
+                let own = configured
+                    .iter()
+                    .filter(|storage| storage.is_for(node.name()));
+                own.map(|storage| storage.id.as_str()).collect()
             }
         };
+
         let route = |id: &str| {
-            let storage = configured.iter().find(|it| it.id == id);
+            let storage = configured.iter().find(|storage| storage.id == id);
             Route {
                 purposes: vec![Purpose::Storage(id.to_owned())],
                 ..to_storage(&survey, node, id, storage)
@@ -109,7 +117,7 @@ impl Trace {
             }
         };
 
-        let source = guest.map_or_else(String::new, |it| format!("{} on ", it.service_id()));
+        let source = guest.map_or_else(String::new, |guest| format!("{} on ", guest.service_id()));
         Ok(Self {
             title: format!("{source}{} to {target}", node.name()),
             routes,
@@ -147,7 +155,7 @@ impl Route {
 
     fn narrow(&mut self, node: &NodeName, narrowest: Option<&(IfaceName, u32)>) {
         if let Some((interface, mtu)) = narrowest
-            && self.narrowest.as_ref().is_none_or(|(_, it)| mtu < it)
+            && self.narrowest.as_ref().is_none_or(|(_, known)| mtu < known)
         {
             self.narrowest = Some((Element::Iface(node.clone(), interface.clone()), *mtu));
         }
@@ -162,14 +170,16 @@ fn source<'s, 'a>(
     if let Some(node) = survey.node(typed) {
         return Ok((node, None));
     }
+
     let number = typed.strip_prefix("vm:").or(typed.strip_prefix("ct:"));
     let Ok(id) = number.unwrap_or(typed).parse::<u32>() else {
         let names = survey.nodes.iter().map(Reporter::name);
         return Err(UnknownName::new("node", typed, names));
     };
+
     let mut found = None;
     for node in &survey.nodes {
-        let mut guests = node.guests().into_iter().flat_map(|it| &it.here);
+        let mut guests = node.guests().into_iter().flat_map(|guests| &guests.here);
         // A silent node's guests may run elsewhere by now.
         if let Some(guest) = guests.find(|guest| guest.id == id)
             && (found.is_none() || survey.is_current(node.name()))
@@ -180,25 +190,29 @@ fn source<'s, 'a>(
     found.ok_or_else(|| UnknownName::new("guest", typed, std::iter::empty::<&str>()))
 }
 
-fn between_nodes(survey: &Survey<'_>, one: &Reporter<'_>, other: &Reporter<'_>) -> Vec<Route> {
-    let needs = survey.needs(one.name()).iter();
-    let mut needs = Vec::from_iter(needs.filter(|it| it.purpose.is_between_nodes()));
+fn between_nodes(survey: &Survey<'_>, from: &Reporter<'_>, to: &Reporter<'_>) -> Vec<Route> {
+    let mut needs = Vec::from_iter(survey.needs(from.name()));
+    needs.retain(|need| need.purpose.is_between_nodes());
     needs.sort_by_key(|need| rank(&need.purpose));
+
     let mut routes: Vec<(Route, Vec<Purpose>)> = Vec::new();
     for need in needs {
-        let theirs = survey.needs(other.name()).iter();
-        let mut theirs = theirs.filter(|it| it.purpose == need.purpose);
-        let route = theirs.find_map(|theirs| {
-            let way = Way {
-                survey,
-                source: (one, need),
-                peer: Some((other, theirs)),
-            };
-            way.route()
-        });
+        let route = survey
+            .needs(to.name())
+            .iter()
+            .filter(|theirs| theirs.purpose == need.purpose)
+            .find_map(|theirs| {
+                let way = Way {
+                    survey,
+                    source: (from, need),
+                    peer: Some((to, theirs)),
+                };
+                way.route()
+            });
         let Some(route) = route else {
             continue;
         };
+
         match routes.iter_mut().find(|(known, _)| *known == route) {
             Some((_, purposes)) => add_once(purposes, need.purpose.clone()),
             None => routes.push((route, vec![need.purpose.clone()])),
@@ -344,15 +358,21 @@ impl Way<'_> {
     /// Adds what lies between the ends, and the servers.
     fn add_hops(&self, route: &mut Route, ends: &[(NodeName, Attachment)], state: PathState) {
         let switches = |end: usize| {
-            let ports = ends.get(end).into_iter().flat_map(|(_, it)| usable(it));
+            let ports = ends
+                .get(end)
+                .into_iter()
+                .flat_map(|(_, attachment)| usable(attachment));
             ports.filter_map(|port| port.switch.clone().map(Element::Switch))
         };
         let (node, need) = self.source;
         let mut via = Vec::from_iter(switches(0));
         let peer = self.peer.map(|(peer, _)| peer.name());
-        let paths = need.paths.iter().filter(|it| !it.is_backup);
-        for path in paths.filter(|it| peer.is_none_or(|peer| it.next_nodes.contains(peer))) {
-            via.extend(path.gateway.map(|it| Element::Gateway(it.to_string())));
+        let paths = need.paths.iter().filter(|path| !path.is_backup);
+        for path in paths.filter(|path| peer.is_none_or(|peer| path.next_nodes.contains(peer))) {
+            via.extend(
+                path.gateway
+                    .map(|gateway| Element::Gateway(gateway.to_string())),
+            );
             for host in &path.hosts {
                 if host.node != *node.name() {
                     via.push(Element::Node(host.node.clone()));
@@ -363,9 +383,10 @@ impl Way<'_> {
                 add_once(&mut route.servers, server);
             }
         }
+
         // In a mesh, a third node is on the way if the route fails without it.
         for (name, third) in &self.survey.topology.graph.nodes {
-            let forwards = third.need(&need.purpose).is_some_and(|it| it.forwards);
+            let forwards = third.need(&need.purpose).is_some_and(|need| need.forwards);
             if forwards
                 && state == PathState::Up
                 && ends.iter().all(|(end, _)| end != name)
@@ -374,32 +395,39 @@ impl Way<'_> {
                 via.push(Element::Node(name.clone()));
             }
         }
+
         for hop in via.into_iter().chain(switches(1)) {
             add_once(&mut route.via, hop);
         }
     }
 
-    /// Lets each port, switch and node on the way fail. An uncertain outcome goes into neither list.
-    fn add_redundancy(&self, route: &mut Route, ends: &[(NodeName, Attachment)]) {
+    /// Returns each port, switch and node on the way with its failure. Adds the ports whose switch is
+    /// unknown to the route.
+    fn failure_cases(
+        &self,
+        route: &mut Route,
+        ends: &[(NodeName, Attachment)],
+    ) -> Vec<(Element, Failures)> {
         let topology = &self.survey.topology;
         let mut cases: Vec<(Element, Failures)> = Vec::new();
         let mut switches: BTreeSet<&SwitchId> = BTreeSet::new();
         let mut unplaced = Failures::default();
         for (node, attachment) in ends {
             for port in usable(attachment) {
-                let thing = Element::Iface(node.clone(), port.name.clone());
-                cases.push((thing.clone(), Failures::dark(node, [&port.name])));
+                let element = Element::Iface(node.clone(), port.name.clone());
+                cases.push((element.clone(), Failures::dark(node, [&port.name])));
                 match topology.switch_of(node, &port.name) {
                     SwitchOf::Known(id) => switches.extend([id]),
                     _ if port.peer.is_some() => {}
                     // An LACP system can be one switch or a pair.
                     _ => {
                         unplaced.fail(node, &port.name, PortFailure::Possible);
-                        route.unknown_switches.push(thing);
+                        route.unknown_switches.push(element);
                     }
                 }
             }
         }
+
         for (id, switch) in switches
             .iter()
             .filter_map(|id| topology.switches.get_key_value(*id))
@@ -416,7 +444,12 @@ impl Way<'_> {
                 cases.push((hop.clone(), node_down(name)));
             }
         }
-        for (thing, mut failures) in cases {
+        cases
+    }
+
+    /// Lets each port, switch and node on the way fail. An uncertain outcome goes into neither list.
+    fn add_redundancy(&self, route: &mut Route, ends: &[(NodeName, Attachment)]) {
+        for (element, mut failures) in self.failure_cases(route, ends) {
             // The graph counts on a port that has a link, also if it hangs.
             for (node, attachment) in ends {
                 for port in attachment.ports.iter().filter(|port| port.is_broken()) {
@@ -432,8 +465,8 @@ impl Way<'_> {
                         add_once(&mut route.unknown_switches, Element::Storage(id.clone()));
                     }
                 }
-                Some(PathState::Up) => route.redundant.push(thing),
-                Some(PathState::Down) => route.single_points.push(thing),
+                Some(PathState::Up) => route.redundant.push(element),
+                Some(PathState::Down) => route.single_points.push(element),
                 Some(PathState::Unknown) | None => {}
             }
         }

@@ -79,7 +79,7 @@ impl<'a> Scene<'a> {
     /// Returns the id of the switch that is declared for a port, or else the last one that LLDP showed
     /// there. This also works for a silent node.
     pub(crate) fn last_switch(&self, node: &NodeName, port: &IfaceName) -> Option<&'a String> {
-        let declared = self.site.switch_of(node, port).map(|it| &it.name);
+        let declared = self.site.switch_of(node, port).map(|switch| &switch.name);
         declared.or_else(|| {
             let past = self.cluster.nodes.get(node)?.past.ports.get(port)?;
             Some(&past.chassis.as_ref()?.id)
@@ -90,7 +90,7 @@ impl<'a> Scene<'a> {
     pub(crate) fn is_accepted(&self, kind: ReasonKind, subject: Element) -> bool {
         let (key, now_ms) = ((kind, subject), self.now.unix_ms);
         self.leases
-            .is_some_and(|it| it.accepted().covering(&key, now_ms).is_some())
+            .is_some_and(|leases| leases.accepted().covering(&key, now_ms).is_some())
     }
 
     pub fn tuned(&self, node: &'a NodeName) -> NodeThresholds<'a> {
