@@ -20,7 +20,7 @@ use health::purpose::{self, Purpose};
 use health::state::State;
 use health::state::proof::has_carried;
 use health::topology::tested::End;
-use health::topology::{Failures, Graph, Host, PathState, Stack};
+use health::topology::{Failures, Graph, Host, PathState, Takeover, TakeoverKind};
 use health::whatif::{
     Certainty, Failure, Hypothesis, LossGroup, NeedLoss, NetworkLoss, Outcome, WhatIf,
 };
@@ -34,13 +34,21 @@ pub(super) fn evaluate(
     let groups = LossGroup::of(&dark.needs, |loss| {
         (answer(case, loss), loss.servers.clone())
     });
-    reasons.extend(groups.iter().map(|group| lost(case, what_if, group, dark)));
-    let unread = unread(case, what_if);
-    reasons.extend(kept(case, &groups).filter(|_| unread.is_none() && dark.unplaced.is_none()));
+    reasons.extend(
+        groups
+            .iter()
+            .map(|group| loss_reason(case, what_if, group, dark)),
+    );
+
+    let unread = unread_needs(case, what_if);
+    if unread.is_none() && dark.unplaced.is_none() {
+        reasons.extend(kept_note(case, &groups));
+    }
     if !dark.not_checked.is_empty() {
         let text = Text::new("not checked", dark.not_checked.join("; "));
         reasons.push(Reason::note(ReasonKind::NotChecked, Element::Cluster, text));
     }
+
     if case.request.things.is_empty() {
         let graph = &what_if.topology().graph;
         let targets = case.request.nodes.iter();
@@ -48,17 +56,18 @@ pub(super) fn evaluate(
         reasons.extend(insecure_migration(case));
         return;
     }
+
     reasons.extend(unread);
     reasons.extend(unplaced_servers(case, what_if, dark));
     reasons.extend(dark.networks.iter().map(corosync_link));
     reasons.extend(untested_standbys(case, what_if, dark));
     if dark.is_quorum_kept() == Certainty::Yes {
-        reasons.extend(mute(case, what_if));
+        reasons.extend(silent_switch(case, what_if));
     }
 }
 
 /// Returns the note that the network promise rests on, unless a loss counts against the request.
-fn kept(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
+fn kept_note(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
     let is_harmless = |group: &LossGroup<'_>| answer(case, group.first) == Answer::Go;
     let text = match losses {
         [] if case.request.things.is_empty() => {
@@ -95,25 +104,28 @@ fn insecure_migration(case: &Case<'_>) -> Option<Reason> {
 /// Blocks if HA must migrate guests away from `target`, and cannot reach any other node. A migration
 /// logs in at the node's own address, and sends its data over the migration network.
 fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Option<Reason> {
-    let broken = |name: &NodeName| {
-        [Purpose::Migration, Purpose::Management]
-            .into_iter()
-            .find(|purpose| {
-                let need = Element::Need(name.clone(), purpose.clone());
-                case.health.state(&need) == State::Broken
-            })
-    };
-    let names = case.names.iter().map(|(_, name)| name);
-    let (others, silent): (Vec<&NodeName>, Vec<&NodeName>) = names
-        .filter(|name| !case.is_target(name) && !case.is_out(name))
-        .partition(|name| graph.nodes.get(*name).is_some_and(|it| it.is_current));
-    let (purpose, nodes, is_certain) = match broken(target) {
+    if !moves_first(case, |_, node| node == Some(target)) {
+        return None;
+    }
+
+    let (others, silent): (Vec<&NodeName>, Vec<&NodeName>) = case
+        .remaining_members()
+        .partition(|name| graph.nodes.get(*name).is_some_and(|node| node.is_current));
+    let (purpose, nodes, is_certain) = match broken_migration_need(case, target) {
         Some(purpose) => (purpose, vec![target], true),
-        None if others.iter().all(|it| broken(it).is_some()) => {
-            (broken(others.first()?)?, others, silent.is_empty())
+        None if others
+            .iter()
+            .all(|name| broken_migration_need(case, name).is_some()) =>
+        {
+            (
+                broken_migration_need(case, others.first()?)?,
+                others,
+                silent.is_empty(),
+            )
         }
         None => return None,
     };
+
     let (answer, verb, outlook) = match is_certain {
         true => (
             Answer::NoGo,
@@ -133,7 +145,16 @@ fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Optio
     let subject = Element::Need(target.clone(), purpose);
     let reason = Reason::new(answer, ReasonKind::GuestStranded, subject, text)
         .remedy("Repair that network first, or stop the HA guests: `ha-manager set SERVICE --state stopped`.");
-    moves_first(case, |_, node| node == Some(target)).then_some(reason)
+    Some(reason)
+}
+
+fn broken_migration_need(case: &Case<'_>, name: &NodeName) -> Option<Purpose> {
+    [Purpose::Migration, Purpose::Management]
+        .into_iter()
+        .find(|purpose| {
+            let need = Element::Need(name.clone(), purpose.clone());
+            case.health.state(&need) == State::Broken
+        })
 }
 
 fn answer(case: &Case<'_>, loss: &NeedLoss) -> Answer {
@@ -210,12 +231,18 @@ fn harm(group: &LossGroup<'_>, losses: &[NeedLoss]) -> &'static str {
     }
 }
 
-fn lost(case: &Case<'_>, what_if: &WhatIf, group: &LossGroup<'_>, outcome: &Outcome) -> Reason {
+fn loss_reason(
+    case: &Case<'_>,
+    what_if: &WhatIf,
+    group: &LossGroup<'_>,
+    outcome: &Outcome,
+) -> Reason {
     let (first, names) = (group.first, case.request.names());
     let mut text = loss_text(what_if, group, &outcome.needs);
     if first.has_job {
         text = text.and("a running job writes to it");
     }
+
     let (why, remedy) = match &first.host {
         Some(Host { node, guest: Some((id, _)) }) if is_migrated_first(case, *id) => (
             format!("only for a moment, while HA moves guest {id} away from {node}"),
@@ -231,7 +258,7 @@ fn lost(case: &Case<'_>, what_if: &WhatIf, group: &LossGroup<'_>, outcome: &Outc
         ),
         None if !first.is_certain => (
             "its path is not known well enough".to_owned(),
-            Some(outcome.unknown.join(" ")).filter(|it| !it.is_empty()),
+            Some(outcome.unknown.join(" ")).filter(|advice| !advice.is_empty()),
         ),
         None if !first.servers.is_empty() => (
             format!("the only way to {} is through {names}", enumerated(&first.servers)),
@@ -246,6 +273,7 @@ fn lost(case: &Case<'_>, what_if: &WhatIf, group: &LossGroup<'_>, outcome: &Outc
             Some("Add a second path first, such as a bond with a port on another switch. Or stop what depends on it.".to_owned()),
         ),
     };
+
     let kind = if first.is_certain {
         ReasonKind::NetworkLost
     } else {
@@ -283,26 +311,22 @@ fn unplaced_servers(case: &Case<'_>, what_if: &WhatIf, dark: &Outcome) -> Vec<Re
 }
 
 /// Returns a reason if some member's needs are not all known. Any of them can use the switch.
-fn unread(case: &Case<'_>, what_if: &WhatIf) -> Option<Reason> {
+fn unread_needs(case: &Case<'_>, what_if: &WhatIf) -> Option<Reason> {
     let nodes = &what_if.topology().graph.nodes;
-    let names = case.names.iter().map(|(_, name)| name);
-    let staying = names.filter(|name| !case.is_target(name) && !case.is_out(name));
-    let is_known = |name: &NodeName| {
+    let mut unread = Vec::from_iter(case.remaining_members());
+    unread.retain(|name| {
         nodes
-            .get(name)
-            .is_some_and(|it| it.is_current && it.is_complete)
-    };
-    let unread = Vec::from_iter(staying.filter(|name| !is_known(name)));
+            .get(*name)
+            .is_none_or(|node| !node.is_current || !node.is_complete)
+    });
     let first = unread.first()?;
+
     let text = format!(
         "the guests, storages or routes of {} are not all known",
         listed(&unread)
     );
-    Some(
-        Reason::missing(ReasonKind::NetworkUnknown, Element::Cluster, text).remedy(format!(
-            "`quorate-agent snapshot` on {first} shows what the agent cannot read, and why."
-        )),
-    )
+    let reason = Reason::missing(ReasonKind::NetworkUnknown, Element::Cluster, text);
+    Some(reason.remedy_for_unread(first))
 }
 
 fn corosync_link(loss: &NetworkLoss) -> Reason {
@@ -323,50 +347,69 @@ fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, dark: &Outcome) -> V
     let graph = &what_if.topology().graph;
     let failures = what_if.failures(&failed);
     let takeovers = graph.takeovers(&failures);
-    // Corosync does not depend on a standby port while one of its links is left alone.
-    let keeps_a_link = |name: &NodeName| {
-        let needs = graph
-            .nodes
-            .get(name)
-            .into_iter()
-            .flat_map(|node| &node.needs);
-        needs.into_iter().any(|need| {
-            let Purpose::Corosync(link) = need.purpose else {
-                return false;
-            };
-            let moves = takeovers
-                .iter()
-                .any(|(it, ..)| it.node == name && it.need == need);
-            let is_lost = dark.networks.iter().any(|loss| loss.link == link);
-            !moves
-                && !is_lost
-                && graph.state(name, need) == PathState::Up
-                && case.health.traced_need_status(name, need).state.is_usable()
-        })
-    };
-    let mut untested: BTreeMap<(&NodeName, &IfaceName), Vec<_>> = BTreeMap::new();
-    for (effect, stack, port) in &takeovers {
-        let is_corosync = matches!(effect.need.purpose, Purpose::Corosync(_));
-        let is_proven = is_proven(case, graph, &failures, (effect.node, *port), stack);
-        if !is_proven && (effect.need.is_vital() || (is_corosync && !keeps_a_link(effect.node))) {
-            let entry = untested.entry((effect.node, *port)).or_default();
-            entry.push((&effect.need.purpose, *stack));
+
+    let mut by_port: BTreeMap<(&NodeName, &IfaceName), Vec<Takeover<'_>>> = BTreeMap::new();
+    for &takeover in &takeovers {
+        if is_proven(case, graph, &failures, takeover) {
+            continue;
+        }
+
+        let (node, need) = (takeover.node, takeover.need);
+        let is_corosync = matches!(need.purpose, Purpose::Corosync(_));
+        if need.is_vital() || (is_corosync && !keeps_a_link(case, graph, dark, &takeovers, node)) {
+            by_port
+                .entry((node, takeover.port))
+                .or_default()
+                .push(takeover);
         }
     }
 
     let mut reasons = Vec::new();
-    for ((node, port), needs) in untested {
-        let bond = needs.iter().find_map(|(_, stack)| stack.bond());
-        reasons.push(match bond.filter(|bond| bond.hashes_addresses) {
-            Some(bond) => untested_member(node, port, &bond.bond),
-            None => untested_standby(node, port, &needs),
+    for ((node, port), untested) in by_port {
+        let hashing_bond = untested.iter().find_map(|takeover| match takeover.kind {
+            TakeoverKind::Hashed(bond) => Some(bond),
+            TakeoverKind::Standby | TakeoverKind::BackupRoute => None,
+        });
+        reasons.push(match hashing_bond {
+            Some(bond) => untested_member(node, port, bond),
+            None => untested_standby(node, port, &untested),
         });
     }
     reasons
 }
 
-fn untested_standby(node: &NodeName, port: &IfaceName, needs: &[(&Purpose, &Stack)]) -> Reason {
-    let vlans: BTreeSet<_> = needs.iter().map(|(_, stack)| stack.vlans.first()).collect();
+/// Whether one of the node's corosync links is left alone. Corosync then needs no standby port.
+fn keeps_a_link(
+    case: &Case<'_>,
+    graph: &Graph,
+    outcome: &Outcome,
+    takeovers: &[Takeover<'_>],
+    name: &NodeName,
+) -> bool {
+    let Some(node) = graph.nodes.get(name) else {
+        return false;
+    };
+
+    node.needs.iter().any(|need| {
+        let Purpose::Corosync(link) = need.purpose else {
+            return false;
+        };
+        let moves = takeovers
+            .iter()
+            .any(|takeover| takeover.node == name && takeover.need == need);
+        let is_lost = outcome.networks.iter().any(|loss| loss.link == link);
+        !moves
+            && !is_lost
+            && graph.state(name, need) == PathState::Up
+            && case.health.traced_need_status(name, need).state.is_usable()
+    })
+}
+
+fn untested_standby(node: &NodeName, port: &IfaceName, takeovers: &[Takeover<'_>]) -> Reason {
+    let vlans: BTreeSet<_> = takeovers
+        .iter()
+        .map(|takeover| takeover.stack.vlans.first())
+        .collect();
     let tagged = Vec::from_iter(vlans.iter().flatten());
     let vlans = match (tagged.as_slice(), vlans.contains(&None)) {
         ([], _) => "untagged traffic".to_owned(),
@@ -378,7 +421,7 @@ fn untested_standby(node: &NodeName, port: &IfaceName, needs: &[(&Purpose, &Stac
         format!("{node} would fail over to {port}, which is untested"),
         format!(
             "it was never seen carrying {vlans}, for {}",
-            purpose::listed(needs.iter().map(|(purpose, _)| *purpose))
+            purpose::listed(takeovers.iter().map(|takeover| &takeover.need.purpose))
         ),
     );
     let subject = Element::Iface(node.clone(), port.clone());
@@ -405,51 +448,45 @@ fn untested_member(node: &NodeName, port: &IfaceName, bond: &IfaceName) -> Reaso
 
 /// Whether a port is known to carry the stack: from a frame test with ports that survive the failures,
 /// or else from its time as the active port. A test says nothing about a backup route.
-fn is_proven(
-    case: &Case<'_>,
-    graph: &Graph,
-    failures: &Failures,
-    (node, port): (&NodeName, &IfaceName),
-    stack: &Stack,
-) -> bool {
-    let stays = |end: &End| {
+fn is_proven(case: &Case<'_>, graph: &Graph, failures: &Failures, takeover: Takeover<'_>) -> bool {
+    let (node, port, stack) = (takeover.node, takeover.port, takeover.stack);
+    let survives = |end: &End| {
         let failed = failures.interfaces.get(&end.node);
-        !failures.nodes.contains(&end.node) && failed.is_none_or(|it| !it.contains_key(&end.port))
+        !failures.nodes.contains(&end.node)
+            && failed.is_none_or(|ports| !ports.contains_key(&end.port))
     };
-    let tested = graph.tested.carries(node, port, stack, stays);
+    let tested = graph.tested.carries(node, port, stack, survives);
 
-    // Learnt addresses do not tell at which port of such a bond their frames have arrived.
-    if stack.bond().is_some_and(|bond| bond.hashes_addresses) {
-        return tested == Some(true);
+    match takeover.kind {
+        // Learnt addresses do not tell at which port of such a bond their frames have arrived.
+        TakeoverKind::Hashed(_) => tested == Some(true),
+        TakeoverKind::Standby => tested.unwrap_or_else(|| {
+            stack.bond().is_some()
+                && case
+                    .node(node)
+                    .is_some_and(|node| has_carried(node, port, stack))
+        }),
+        TakeoverKind::BackupRoute => false,
     }
-
-    let is_standby = stack
-        .ports
-        .iter()
-        .any(|it| it.name == *port && it.is_standby);
-    is_standby
-        && tested.unwrap_or_else(|| {
-            let node = case.node(node).filter(|_| stack.bond().is_some());
-            node.is_some_and(|node| has_carried(node, port, stack))
-        })
 }
 
 /// Warns if quorum or a node is at risk when the requested switches keep their links up but drop
 /// all traffic. Everything else in the request is simulated as down.
-fn mute(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
+fn silent_switch(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
     let mut switches = BTreeSet::new();
-    let failure = |part: Element| {
-        if let Element::Switch(_) = &part {
+    let mut failures = Vec::new();
+    for part in case.request.parts() {
+        if matches!(part, Element::Switch(_)) {
             switches.insert(part.to_string());
-            Failure::mute(part)
+            failures.push(Failure::mute(part));
         } else {
-            Failure::dark(part)
+            failures.push(Failure::dark(part));
         }
-    };
-    let failures = case.request.parts().map(failure).collect();
+    }
     if switches.is_empty() {
         return None;
     }
+
     let outcome = what_if.play(&Hypothesis { failures }).ok()?;
     let is_kept = outcome
         .camps
@@ -458,6 +495,7 @@ fn mute(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
     if is_kept && outcome.fencing.is_empty() {
         return None;
     }
+
     let text = Text::new(
         format!(
             "{} can keep its links up and drop all traffic",
