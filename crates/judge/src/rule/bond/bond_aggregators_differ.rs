@@ -30,17 +30,18 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let bonds = node.bonds().into_iter().flatten();
     bonds
         .filter(|bond| lacp::is_lacp(bond))
-        .filter_map(|bond| apart(node, bond))
+        .filter_map(|bond| split_aggregators(node, bond))
         .collect()
 }
 
-fn apart(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+fn split_aggregators(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let outside = lacp::outside(bond);
     // Ports with different partners or speeds cannot share an aggregator. Both cases have their own
     // rule.
     if outside.is_empty() || lacp::partners(bond).len() > 1 || !lacp::lesser(bond).is_empty() {
         return None;
     }
+
     let name = node.name();
     let text = Text::new(
         format!(
@@ -51,6 +52,7 @@ fn apart(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         ),
         "up and answered by the same switch, but without traffic",
     );
+
     let mut found = Finding::new(Severity::Warning, Element::Iface(name.clone(), bond.name.clone()), text)
         .is_loss_of(lacp::elements(name, &outside))
         .remedy(format!(

@@ -37,11 +37,10 @@ fn degraded(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let down = lacp::down(bond);
     let ports = Vec::from_iter(down.iter().map(|(port, _)| *port));
     let (all, left) = (bond.slaves.len(), bond.slaves.len() - ports.len());
-    if left == 0
-        || ports
-            .iter()
-            .all(|port| port_down::is_cable(node, &port.name))
-    {
+    let are_direct_cables = ports
+        .iter()
+        .all(|port| port_down::is_direct_cable(node, &port.name));
+    if left == 0 || are_direct_cables {
         return None;
     }
 

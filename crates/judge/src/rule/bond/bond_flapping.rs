@@ -27,18 +27,28 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for link in node.links().into_iter().flatten() {
+        if link.kind.as_deref() == Some("bond") {
+            let tuned = tuned.interface(&link.name);
+            let flapping = flapping_link(node, link, &tuned);
+            found.extend(flapping.or_else(|| changing_active_port(node, link, &tuned)));
+        }
+    }
+    found
+}
+
+fn ports_of<'a>(node: &'a FreshNode<'_>, bond: &Link) -> Vec<&'a Link> {
     let links = node.links().into_iter().flatten();
-    let bonds = links.filter(|link| link.kind.as_deref() == Some("bond"));
-    bonds
-        .filter_map(|bond| flaps(node, bond, &tuned.interface(&bond.name)))
+    links
+        .filter(|link| link.master.as_ref() == Some(&bond.name))
         .collect()
 }
 
-fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
-    let Some(flaps) = port::flaps(node, &bond.name, tuned) else {
-        return changes_over(node, bond, tuned);
-    };
+fn flapping_link(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
+    let flaps = port::flaps(node, &bond.name, tuned)?;
     let times = flaps.changes;
+
     let name = node.name();
     let text = Text::new(
         format!("{} of {name} flaps", bond.name),
@@ -47,18 +57,19 @@ fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Optio
             flaps.within_minutes
         ),
     );
-    let links = node.links().into_iter().flatten();
-    let ports = links.filter(|port| port.master.as_ref() == Some(&bond.name));
-    let ports: Vec<Element> = ports
+
+    let subject = Element::Iface(name.clone(), bond.name.clone());
+    let ports: Vec<Element> = ports_of(node, bond)
+        .into_iter()
         .map(|port| Element::Iface(name.clone(), port.name.clone()))
         .collect();
-    let subject = Element::Iface(name.clone(), bond.name.clone());
     // If a bond has only one port, that port causes the flapping, not the other way round.
-    let symptoms = ports
-        .iter()
-        .cloned()
-        .chain((ports.len() < 2).then(|| subject.clone()));
-    let found = Finding::new(Severity::Critical, subject.clone(), text)
+    let mut symptoms = ports.clone();
+    if ports.len() < 2 {
+        symptoms.push(subject.clone());
+    }
+
+    let found = Finding::new(Severity::Critical, subject, text)
         .is_loss_of(symptoms)
         .takes(impact::of_interface(node, &bond.name))
         .takes(ports)
@@ -72,23 +83,19 @@ fn flaps(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Optio
     Some(found)
 }
 
-/// Finds a bond whose active port keeps changing.
-fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
+fn changing_active_port(
+    node: &FreshNode<'_>,
+    bond: &Link,
+    tuned: &NodeThresholds<'_>,
+) -> Option<Finding> {
     let past = node.node.past.bonds.get(&bond.name)?;
     let window_ms = u64::from(tuned.flap_window_s()) * 1_000;
     let times = past.active_changes.within(window_ms, node.now);
     if times < usize::try_from(tuned.flaps()).unwrap_or(usize::MAX) {
         return None;
     }
+
     let name = node.name();
-    let links = node.links().into_iter().flatten();
-    let is_flapping = |port: &&Link| {
-        port.master.as_ref() == Some(&bond.name) && port::flaps(node, &port.name, tuned).is_some()
-    };
-    let because: Vec<Element> = links
-        .filter(is_flapping)
-        .map(|port| Element::Iface(name.clone(), port.name.clone()))
-        .collect();
     let text = Text::new(
         format!(
             "{} of {name} changed its active port {times} times within {} minutes",
@@ -97,13 +104,19 @@ fn changes_over(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -
         ),
         "packets are lost each time",
     );
-    let subject = Element::Iface(name.clone(), bond.name.clone());
+
     // If one of the bond's ports flaps, that port is the cause of the changes.
-    let symptoms = if because.is_empty() {
-        vec![subject.clone()]
-    } else {
-        because
-    };
+    let subject = Element::Iface(name.clone(), bond.name.clone());
+    let mut symptoms = Vec::new();
+    for link in ports_of(node, bond) {
+        if port::flaps(node, &link.name, tuned).is_some() {
+            symptoms.push(Element::Iface(name.clone(), link.name.clone()));
+        }
+    }
+    if symptoms.is_empty() {
+        symptoms.push(subject.clone());
+    }
+
     let found = Finding::new(Severity::Warning, subject, text)
         .is_loss_of(symptoms)
         .seen_in(name, Family::Bonds, format!("{}: active slave changed {times} times", bond.name))

@@ -14,8 +14,8 @@ use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::state::impact;
 use health::state::port::Signal;
+use health::state::{impact, lacp};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-no-active-port",
@@ -34,64 +34,63 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
-    bonds.filter_map(|bond| dead(node, bond)).collect()
+    bonds
+        .filter_map(|bond| without_active_port(node, bond))
+        .collect()
 }
 
-fn dead(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
-    let all_down = bond
-        .slaves
+fn without_active_port(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+    let ports = &bond.slaves;
+    if ports
         .iter()
-        .all(|port| Signal::in_bond(port) == Signal::NoCarrier);
-    let is_cable = |port: &facts::bond::BondPort| port_down::is_cable(node, &port.name);
-    if !all_down || (!bond.slaves.is_empty() && bond.slaves.iter().all(is_cable)) {
+        .any(|port| Signal::in_bond(port) != Signal::NoCarrier)
+    {
         return None;
     }
+    if !ports.is_empty()
+        && ports
+            .iter()
+            .all(|port| port_down::is_direct_cable(node, &port.name))
+    {
+        return None;
+    }
+
     let name = node.name();
     let subject = Element::Iface(name.clone(), bond.name.clone());
-    let graph = node.cluster.graph(node.now);
-    let ports = Vec::from_iter(bond.slaves.iter().map(|port| &port.name));
-    let damage = Some(stack::Damage::of_ports(&graph, name, &ports).describe());
-    let damage = damage
-        .filter(|it| !it.is_empty())
-        .unwrap_or_else(|| "no traffic passes".to_owned());
-    let text = match bond.slaves.len() {
-        0 => Text::new(
-            format!("{} of {name} has no port at all", bond.name),
-            damage,
-        ),
-        1 => Text::new(
-            format!("the only port of {} of {name} is down", bond.name),
-            damage,
-        ),
-        ports => Text::new(
-            format!("all {ports} ports of {} of {name} are down", bond.name),
-            damage,
-        ),
-    };
-    let ports = bond
-        .slaves
-        .iter()
-        .map(|port| Element::Iface(name.clone(), port.name.clone()));
-    let mut symptoms: Vec<Element> = ports.collect();
-    if symptoms.is_empty() {
-        symptoms.push(subject.clone());
-    }
-    let found = Finding::new(Severity::Critical, subject, text)
-        .is_loss_of(symptoms)
+    let mut found = Finding::new(Severity::Critical, subject, describe(node, bond))
         .takes(impact::of_interface(node, &bond.name))
         .remedy(format!(
             "Check the cables and switch ports of {}: `{}` on {name} says which ports have carrier.",
             bond.name,
             shell!("ip -s link show master {}", bond.name)
         ));
-    let words = |found: Finding, port: &facts::bond::BondPort| {
-        found.seen_in(
-            name,
-            Family::Bonds,
-            format!("{}: MII status down", port.name),
-        )
+
+    if !ports.is_empty() {
+        found = found.is_loss_of(lacp::elements(name, &Vec::from_iter(ports)));
+    }
+    for port in ports {
+        let words = format!("{}: MII status down", port.name);
+        found = found.seen_in(name, Family::Bonds, words);
+    }
+    Some(found)
+}
+
+fn describe(node: &FreshNode<'_>, bond: &Bond) -> Text {
+    let name = node.name();
+    let headline = match bond.slaves.len() {
+        0 => format!("{} of {name} has no port at all", bond.name),
+        1 => format!("the only port of {} of {name} is down", bond.name),
+        count => format!("all {count} ports of {} of {name} are down", bond.name),
     };
-    Some(bond.slaves.iter().fold(found, words))
+
+    let graph = node.cluster.graph(node.now);
+    let ports = Vec::from_iter(bond.slaves.iter().map(|port| &port.name));
+    let damage = stack::Damage::of_ports(&graph, name, &ports).describe();
+    if damage.is_empty() {
+        Text::new(headline, "no traffic passes")
+    } else {
+        Text::new(headline, damage)
+    }
 }
 
 #[cfg(test)]

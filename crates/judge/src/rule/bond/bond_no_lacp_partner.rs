@@ -49,12 +49,12 @@ fn unanswered(node: &FreshNode<'_>, bond: &Bond) -> Vec<Finding> {
         let Some(longest) = up.iter().map(|port| delay(node, port)).max() else {
             return Vec::new();
         };
-        return vec![bond_alone(node, bond, &up).delay(longest)];
+        return vec![unanswered_bond(node, bond, &up).delay(longest)];
     }
 
     alone
         .into_iter()
-        .map(|port| port_alone(node, bond, port).delay(delay(node, port)))
+        .map(|port| unanswered_port(node, bond, port).delay(delay(node, port)))
         .collect()
 }
 
@@ -77,21 +77,15 @@ fn delay(node: &FreshNode<'_>, port: &BondPort) -> Delay {
     }
 }
 
-fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
+fn unanswered_bond(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
     let name = node.name();
-    let text = match up {
-        [_] => Text::new(
-            format!("the switch does not answer LACP on {} of {name}", bond.name),
-            "its one working port is not aggregated",
-        ),
-        _ => Text::new(
-            format!("the switch does not answer LACP on {} of {name}", bond.name),
-            format!(
-                "of its {} ports that are up only one carries traffic",
-                up.len()
-            ),
-        ),
+    let headline = format!("the switch does not answer LACP on {} of {name}", bond.name);
+    let detail = match up.len() {
+        1 => "its one working port is not aggregated".to_owned(),
+        count => format!("of its {count} ports that are up only one carries traffic"),
     };
+    let text = Text::new(headline, detail);
+
     let ports = lacp::elements(name, up);
     let found = Finding::new(
         Severity::Warning,
@@ -114,7 +108,7 @@ fn bond_alone(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
     )
 }
 
-fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
+fn unanswered_port(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
     let (name, port) = (node.name(), &port.name);
     let text = Text::new(
         format!("the switch does not answer LACP on {port} of {name}"),
@@ -123,9 +117,10 @@ fn port_alone(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
             bond.name
         ),
     );
-    let thing = Element::Iface(name.clone(), port.clone());
-    Finding::new(Severity::Warning, thing.clone(), text)
-        .takes([thing])
+
+    let subject = Element::Iface(name.clone(), port.clone());
+    Finding::new(Severity::Warning, subject.clone(), text)
+        .takes([subject])
         .seen_in(name, Family::Bonds, format!("{port}: no LACP partner answers"))
         .remedy(format!(
             "Check the switch port of {port}: it must pass frames and be in the same LACP group as the other ports of {}, and the cable must be in the right port.",

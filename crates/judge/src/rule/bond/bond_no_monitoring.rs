@@ -28,15 +28,16 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
-    bonds.filter_map(|bond| blind(node, bond)).collect()
+    bonds.filter_map(|bond| unmonitored(node, bond)).collect()
 }
 
-fn blind(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+fn unmonitored(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let watches_arp = bond.arp_polling_ms.is_some_and(|every| every > 0);
     // With one port there is nothing to fail over to.
     if bond.mii_polling_ms != Some(0) || watches_arp || bond.slaves.len() < 2 {
         return None;
     }
+
     let name = node.name();
     let text = Text::new(
         format!(
@@ -46,6 +47,7 @@ fn blind(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         ),
         "a dead port stays in use (miimon 0, no ARP targets)",
     );
+
     let found = Finding::new(Severity::Warning, Element::Iface(name.clone(), bond.name.clone()), text)
         .seen_in(name, Family::Bonds, format!("{}: MII Polling Interval (ms): 0", bond.name))
         .remedy(format!(

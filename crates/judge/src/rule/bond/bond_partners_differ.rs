@@ -30,15 +30,16 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let bonds = node.bonds().into_iter().flatten();
     bonds
         .filter(|bond| lacp::is_lacp(bond))
-        .filter_map(|bond| differ(node, bond))
+        .filter_map(|bond| several_partners(node, bond))
         .collect()
 }
 
-fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+fn several_partners(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let partners = lacp::partners(bond);
     if partners.len() < 2 {
         return None;
     }
+
     let name = node.name();
     let descriptions = partners
         .iter()
@@ -54,6 +55,7 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
             descriptions.collect::<Vec<_>>().join("; ")
         ),
     );
+
     let subject = Element::Iface(name.clone(), bond.name.clone());
     let idle = lacp::elements(name, &lacp::outside(bond));
     let mut found = Finding::new(Severity::Warning, subject.clone(), text)
@@ -63,6 +65,7 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
             "Check if a cable is in the wrong switch. If the switches are an MLAG pair, check their peer link: without \
              it each uses its own LACP id.",
         );
+
     for (partner, ports) in &partners {
         for port in ports {
             found = found.seen_in(

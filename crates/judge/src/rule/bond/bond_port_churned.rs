@@ -31,12 +31,13 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    let bonds = node.bonds().into_iter().flatten();
-    let churned = |bond| lacp::up(bond).filter_map(move |port| churned(node, bond, port));
-    bonds
-        .filter(|bond| lacp::is_lacp(bond))
-        .flat_map(churned)
-        .collect()
+    let mut found = Vec::new();
+    for bond in node.bonds().into_iter().flatten() {
+        if lacp::is_lacp(bond) {
+            found.extend(lacp::up(bond).filter_map(|port| churned(node, bond, port)));
+        }
+    }
+    found
 }
 
 fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding> {

@@ -31,106 +31,96 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    let bonds = node.bonds().into_iter().flatten();
-    bonds.filter_map(|bond| fewer(node, bond)).collect()
-}
-
-fn fewer(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
-    match ports_named(node, bond) {
-        Some(names) => missing(node, bond, names),
-        None => lost(node, bond),
+    let mut found = Vec::new();
+    for bond in node.bonds().into_iter().flatten() {
+        found.extend(match configured_ports(node, bond) {
+            Some(names) => fewer_than_configured(node, bond, &names),
+            None => fewer_than_before(node, bond),
+        });
     }
+    found
 }
 
 /// Returns the bond's ports in the current configuration, if it lists them by name.
-fn ports_named<'a>(node: &'a FreshNode<'_>, bond: &Bond) -> Option<Vec<&'a str>> {
+fn configured_ports<'a>(node: &'a FreshNode<'_>, bond: &Bond) -> Option<Vec<&'a str>> {
     let conf = node.interfaces()?.current.as_ref()?;
     let interface = conf.interface(bond.name.as_str())?;
-    let own: Option<&ConfBond> = interface.bond.as_ref();
-    if own.is_some_and(|bond| bond.has_patterns) {
-        return None;
+
+    let mut names: Vec<&str> = Vec::new();
+    let settings: Option<&ConfBond> = interface.bond.as_ref();
+    if let Some(settings) = settings {
+        if settings.has_patterns {
+            return None;
+        }
+        names.extend(settings.slaves.iter().map(String::as_str));
     }
-    let named = own
-        .into_iter()
-        .flat_map(|bond| &bond.slaves)
-        .map(String::as_str);
-    let naming = conf.interfaces.iter();
-    let naming = naming.filter(|port| port.bond_master.as_deref() == Some(bond.name.as_str()));
-    let mut names: Vec<&str> = named.chain(naming.map(|port| port.name.as_str())).collect();
+    for port in &conf.interfaces {
+        if port.bond_master.as_deref() == Some(bond.name.as_str()) {
+            names.push(port.name.as_str());
+        }
+    }
+
     names.sort_unstable();
     names.dedup();
     (!names.is_empty()).then_some(names)
 }
 
-fn missing(node: &FreshNode<'_>, bond: &Bond, named: Vec<&str>) -> Option<Finding> {
+fn fewer_than_configured(node: &FreshNode<'_>, bond: &Bond, wanted: &[&str]) -> Option<Finding> {
     let links = node.links()?;
-    let count = named.len();
-    let missing: Vec<(&str, Option<&Link>)> = named
-        .into_iter()
-        .map(|named| (named, configured::called(links, named)))
-        .filter(|(named, link)| {
-            let is_it = |port: &IfaceName| {
-                port.as_str() == *named || link.is_some_and(|link| link.name == *port)
-            };
-            !bond.slaves.iter().any(|port| is_it(&port.name))
-        })
-        .collect();
-    let (first, link) = *missing.first()?;
+    let mut missing = wanted.to_vec();
+    missing.retain(|port| !has_port(bond, links, port));
+    let first = *missing.first()?;
+    let first_exists = configured::called(links, first).is_some();
+
     let name = node.name();
-    let names: Vec<&str> = missing.iter().map(|(named, _)| *named).collect();
-    let why = match (&link, missing.len()) {
-        (None, 1) => format!("; no interface is called {first}"),
-        (None, _) | (Some(_), _) => String::new(),
-    };
-    let text = Text::new(
-        format!(
-            "{} of {name} has {} of the {count} configured ports",
-            bond.name,
-            count - missing.len()
-        ),
-        format!(
-            "{} {} missing{why}",
-            names.join(", "),
-            if missing.len() == 1 { "is" } else { "are" }
-        ),
+    let (count, left) = (wanted.len(), wanted.len() - missing.len());
+    let headline = format!(
+        "{} of {name} has {left} of the {count} configured ports",
+        bond.name
     );
-    let things = missing.iter().filter_map(|(named, link)| {
-        let iface = link.map_or_else(
-            || IfaceName::new(*named).ok(),
-            |link| Some(link.name.clone()),
-        );
-        Some(Element::Iface(name.clone(), iface?))
-    });
-    let found = finding(node, bond, text)
-        .seen_in(
-            name,
-            Family::Interfaces,
-            format!("{}: ports {}", bond.name, names.join(" ")),
-        )
-        .seen_in(
-            name,
-            Family::Links,
-            format!(
-                "{first}: {}",
-                if link.is_some() { "there" } else { "not there" }
-            ),
-        );
-    let things: Vec<Element> = things.collect();
-    Some(if things.is_empty() {
-        found
-    } else {
-        found.is_loss_of(things)
-    })
+    let detail = match missing.len() {
+        1 if first_exists => format!("{first} is missing"),
+        1 => format!("{first} is missing; no interface is called {first}"),
+        _ => format!("{} are missing", missing.join(", ")),
+    };
+
+    let listing = format!("{}: ports {}", bond.name, missing.join(" "));
+    let presence = if first_exists { "there" } else { "not there" };
+    let mut found = finding(node, bond, Text::new(headline, detail))
+        .seen_in(name, Family::Interfaces, listing)
+        .seen_in(name, Family::Links, format!("{first}: {presence}"));
+
+    let mut symptoms = Vec::new();
+    for port in missing {
+        let iface = match configured::called(links, port) {
+            Some(link) => Some(link.name.clone()),
+            None => IfaceName::new(port).ok(),
+        };
+        symptoms.extend(iface.map(|iface| Element::Iface(name.clone(), iface)));
+    }
+    if !symptoms.is_empty() {
+        found = found.is_loss_of(symptoms);
+    }
+    Some(found)
+}
+
+/// Whether the bond has a port with this name or alternative name.
+fn has_port(bond: &Bond, links: &[Link], name: &str) -> bool {
+    let link = configured::called(links, name);
+    bond.slaves
+        .iter()
+        .any(|port| port.name.as_str() == name || link.is_some_and(|link| link.name == port.name))
 }
 
 /// Finds a bond with fewer ports than it once had. Used if the configuration lists no ports. A bond
 /// with no ports left has its own rule.
-fn lost(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+fn fewer_than_before(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let had = node.node.past.bonds.get(&bond.name)?.most_ports;
     let has = bond.slaves.len();
     if has >= had || has == 0 {
         return None;
     }
+
     let name = node.name();
     let text = Text::new(
         format!(
@@ -156,6 +146,7 @@ fn finding(node: &FreshNode<'_>, bond: &Bond, text: Text) -> Finding {
             "Run `ip -br link` on {name}: was the port renamed? `journalctl -b -k` shows cards that did not start. \
              `ifquery -a -c` compares the running network with the configuration.",
         ));
+
     // If the bond has no port at all, this finding also explains the loss of everything on top of
     // the bond.
     if ports.is_empty() {

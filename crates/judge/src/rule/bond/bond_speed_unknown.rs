@@ -48,18 +48,20 @@ const DRIVERS_WITH_SPEED: &[&str] = &[
 ];
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    let bonds = node.bonds().into_iter().flatten();
-    let unknown = |bond| lacp::up(bond).filter_map(move |port| unknown(node, bond, port));
-    bonds.flat_map(unknown).collect()
+    let mut found = Vec::new();
+    for bond in node.bonds().into_iter().flatten() {
+        found.extend(lacp::up(bond).filter_map(|port| without_speed(node, bond, port)));
+    }
+    found
 }
 
-fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding> {
-    let mut links = node.links().into_iter().flatten();
-    let link = links.find(|link| link.name == port.name)?;
+fn without_speed(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding> {
+    let link = node.link(&port.name)?;
     // The driver's current speed takes precedence over what the bond has stored.
     if !port.speed_unknown || link.speed_mbps.is_some() || Signal::of(link).is_down() {
         return None;
     }
+
     let past = node.node.past.ports.get(&port.name);
     let was = past.and_then(|past| past.best_speed_mbps);
     let driver = link
@@ -71,6 +73,7 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
         (None, Some(driver)) => format!("the driver {driver} normally reports it"),
         (None, None) => return None,
     };
+
     let (name, port) = (node.name(), &port.name);
     let text = Text::new(
         format!("{port} of {} of {name} is up at unknown speed", bond.name),
@@ -85,6 +88,7 @@ fn unknown(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
         let port = port.clone();
         found = found.recalls(name, RememberedValue::Speed { port, best_mbps });
     }
+
     let found = found
         .seen_in(name, Family::Bonds, format!("{port}: Speed: Unknown"))
         .seen_in(name, Family::Links, format!("{port}: no speed"))

@@ -28,22 +28,17 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
-    bonds.filter_map(|bond| differ(node, bond)).collect()
+    bonds.filter_map(|bond| mixed_speeds(node, bond)).collect()
 }
 
-fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+fn mixed_speeds(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let lesser = lacp::lesser(bond);
     if lesser.is_empty() {
         return None;
     }
+
     let name = node.name();
-    let describe = |port: &BondPort| match (port.speed_mbps, &port.duplex) {
-        (Some(mbps), Some(Duplex::Half)) => format!("{} at {mbps} Mbps half duplex", port.name),
-        (Some(mbps), _) => format!("{} at {mbps} Mbps", port.name),
-        (None, Some(Duplex::Half)) => format!("{} at half duplex", port.name),
-        (None, _) => format!("{} at unknown speed", port.name),
-    };
-    let ports: Vec<String> = lacp::up(bond).map(describe).collect();
+    let ports: Vec<String> = lacp::up(bond).map(describe_speed).collect();
     let result = if lacp::is_lacp(bond) {
         "LACP cannot use them together"
     } else {
@@ -56,16 +51,29 @@ fn differ(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         ),
         format!("{}; {result}", ports.join(", ")),
     );
-    let found = Finding::new(Severity::Warning, Element::Iface(name.clone(), bond.name.clone()), text)
-        .identified_by(lesser.iter().filter_map(|port| port.speed_mbps)).is_loss_of(lacp::elements(name, &lesser))
+
+    let subject = Element::Iface(name.clone(), bond.name.clone());
+    let mut found = Finding::new(Severity::Warning, subject, text)
+        .identified_by(lesser.iter().filter_map(|port| port.speed_mbps))
+        .is_loss_of(lacp::elements(name, &lesser))
         .remedy(format!(
             "Replace the cable of {}, then check its switch port's settings; `ethtool` shows what both sides offer.",
             lacp::names(&lesser)
         ))
         .undo("Put the old cable back, or restore the switch port's settings.");
-    Some(ports.into_iter().fold(found, |found, words| {
-        found.seen_in(name, Family::Bonds, words)
-    }))
+    for words in ports {
+        found = found.seen_in(name, Family::Bonds, words);
+    }
+    Some(found)
+}
+
+fn describe_speed(port: &BondPort) -> String {
+    match (port.speed_mbps, &port.duplex) {
+        (Some(mbps), Some(Duplex::Half)) => format!("{} at {mbps} Mbps half duplex", port.name),
+        (Some(mbps), _) => format!("{} at {mbps} Mbps", port.name),
+        (None, Some(Duplex::Half)) => format!("{} at half duplex", port.name),
+        (None, _) => format!("{} at unknown speed", port.name),
+    }
 }
 
 #[cfg(test)]

@@ -25,64 +25,77 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    let links = node.links().into_iter().flatten();
-    let risky = links.filter(|link| link.can_hang_with_tso() && link.tso == Some(true));
-    let vital = risky.filter(|link| carries_all_of_corosync(node, link));
-    let finding = |link: &Link| {
-        let (name, port) = (node.name(), &link.name);
-        let text = Text::new(
-            format!("corosync on {name} depends on {port}, a card that can hang"),
-            "it is an e1000e with offloading on",
-        );
-        Finding::new(
-            Severity::Warning,
-            Element::Iface(name.clone(), port.clone()),
-            text,
-        )
-        .seen_in(
-            name,
-            Family::Links,
-            format!("{port}: driver e1000e, TSO on"),
-        )
-        .remedy(format!(
-            "Run `{}`, and add it as `post-up` to {port} in /etc/network/interfaces. The link can \
-                 drop for a few seconds.",
-            shell!("ethtool -K {} tso off gso off", port)
-        ))
-        .undo(format!(
-            "`{}`, and remove the line.",
-            shell!("ethtool -K {} tso on gso on", port)
-        ))
-    };
-    vital.map(finding).collect()
+    node.links()
+        .into_iter()
+        .flatten()
+        .filter(|link| link.can_hang_with_tso() && link.tso == Some(true))
+        .filter(|link| carries_all_of_corosync(node, link))
+        .map(|link| finding(node, link))
+        .collect()
+}
+
+fn finding(node: &FreshNode<'_>, link: &Link) -> Finding {
+    let (name, port) = (node.name(), &link.name);
+    let text = Text::new(
+        format!("corosync on {name} depends on {port}, a card that can hang"),
+        "it is an e1000e with offloading on",
+    );
+
+    Finding::new(
+        Severity::Warning,
+        Element::Iface(name.clone(), port.clone()),
+        text,
+    )
+    .seen_in(
+        name,
+        Family::Links,
+        format!("{port}: driver e1000e, TSO on"),
+    )
+    .remedy(format!(
+        "Run `{}`, and add it as `post-up` to {port} in /etc/network/interfaces. The link can \
+         drop for a few seconds.",
+        shell!("ethtool -K {} tso off gso off", port)
+    ))
+    .undo(format!(
+        "`{}`, and remove the line.",
+        shell!("ethtool -K {} tso on gso on", port)
+    ))
 }
 
 fn carries_all_of_corosync(node: &FreshNode<'_>, card: &Link) -> bool {
-    // A bond that watches only the carrier keeps using a hung card.
-    let mut bonds = node.bonds().into_iter().flatten();
-    let is_probed =
-        bonds.any(|it| Some(&it.name) == card.master.as_ref() && it.arp_polling_ms > Some(0));
-    let depends = |stack: &Stack| {
-        let is_broadcast = stack
-            .bond()
-            .is_some_and(|it| it.failover == Failover::Broadcast);
-        let has_spare = stack.ports.len() > 1 && (is_probed || is_broadcast || stack.speaks_lacp());
-        !has_spare
-            && stack
-                .ports
-                .iter()
-                .any(|it| it.name == card.name && !it.is_standby)
-    };
     let graph = node.cluster.graph(node.now);
-    let needs = graph
-        .nodes
-        .get(node.name())
+    let Some(traced) = graph.nodes.get(node.name()) else {
+        return false;
+    };
+
+    let mut rings = Vec::from_iter(&traced.needs);
+    rings.retain(|need| matches!(need.purpose, Purpose::Corosync(_)));
+    if node.cluster.nodes.len() < 2 || rings.is_empty() {
+        return false;
+    }
+    rings
+        .iter()
+        .all(|ring| ring.stacks().any(|stack| hangs_with(node, stack, card)))
+}
+
+/// Whether the stack stops working if this card hangs.
+fn hangs_with(node: &FreshNode<'_>, stack: &Stack, card: &Link) -> bool {
+    // A bond that watches only the carrier keeps using a hung card.
+    let is_probed = node
+        .bonds()
         .into_iter()
-        .flat_map(|it| &it.needs);
-    let rings = Vec::from_iter(needs.filter(|it| matches!(it.purpose, Purpose::Corosync(_))));
-    node.cluster.nodes.len() > 1
-        && !rings.is_empty()
-        && rings.iter().all(|it| it.stacks().any(depends))
+        .flatten()
+        .any(|bond| Some(&bond.name) == card.master.as_ref() && bond.arp_polling_ms > Some(0));
+    let is_broadcast = stack
+        .bond()
+        .is_some_and(|bond| bond.failover == Failover::Broadcast);
+    let has_spare = stack.ports.len() > 1 && (is_probed || is_broadcast || stack.speaks_lacp());
+
+    !has_spare
+        && stack
+            .ports
+            .iter()
+            .any(|port| port.name == card.name && !port.is_standby)
 }
 
 #[cfg(test)]

@@ -37,36 +37,55 @@ struct Changed<'a> {
 }
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    let Some((agent, links)) = node.agent().zip(node.links()) else {
+    let (Some(agent), Some(links)) = (node.agent(), node.links()) else {
         return Vec::new();
     };
-    let cards = agent.last_working.iter();
-    let used = cards.filter(|card| is_used(configured::interfaces(node), card.name.as_str()));
-    let changed = Vec::from_iter(used.filter_map(|card| change(node, links, card)));
-    Vec::from_iter((!changed.is_empty()).then(|| finding(node, links, &changed)))
+
+    let interfaces = configured::interfaces(node);
+    let mut changed = Vec::new();
+    for card in &agent.last_working {
+        if interfaces
+            .iter()
+            .any(|interface| depends_on(interface, card.name.as_str()))
+        {
+            changed.extend(change(node, links, card));
+        }
+    }
+
+    if changed.is_empty() {
+        return Vec::new();
+    }
+    vec![finding(node, links, &changed)]
 }
 
 /// Returns the ports that a bridge or bond lists.
 fn ports(interface: &Interface) -> Vec<&str> {
-    let of_bridge = interface.bridge.iter().flat_map(|it| &it.ports);
-    let of_bond = interface.bond.iter().flat_map(|it| &it.slaves);
-    let of_ovs = interface.details.iter().flat_map(|it| &it.ovs.members);
+    let of_bridge = interface.bridge.iter().flat_map(|bridge| &bridge.ports);
+    let of_bond = interface.bond.iter().flat_map(|bond| &bond.slaves);
+    let of_ovs = interface
+        .details
+        .iter()
+        .flat_map(|details| &details.ovs.members);
     let all = of_bridge.chain(of_bond).chain(of_ovs);
     all.map(String::as_str).collect()
 }
 
-/// Whether the configuration depends on this name. A leftover `iface NAME inet manual` does not.
-fn is_used(interfaces: &[Interface], name: &str) -> bool {
-    let is_it = |port: &str| port.split('.').next() == Some(name);
-    interfaces.iter().any(|it| {
-        let details = it.details.as_deref();
-        let has_master =
-            it.bond_master.is_some() || details.is_some_and(|d| d.ovs.bridge.is_some());
-        let is_needed = has_master || (it.auto && !it.addresses.is_empty());
-        (is_it(&it.name) && is_needed)
-            || ports(it).into_iter().any(is_it)
-            || details.is_some_and(|d| d.vlan_raw_device.as_deref() == Some(name))
-    })
+/// Whether the stanza depends on a card of this name. A leftover `iface NAME inet manual` does not.
+fn depends_on(interface: &Interface, card: &str) -> bool {
+    let details = interface.details.as_deref();
+    let has_master = interface.bond_master.is_some()
+        || details.is_some_and(|details| details.ovs.bridge.is_some());
+    let is_needed = has_master || (interface.auto && !interface.addresses.is_empty());
+
+    (is_needed && is_card_or_its_vlan(&interface.name, card))
+        || ports(interface)
+            .into_iter()
+            .any(|port| is_card_or_its_vlan(port, card))
+        || details.is_some_and(|details| details.vlan_raw_device.as_deref() == Some(card))
+}
+
+fn is_card_or_its_vlan(name: &str, card: &str) -> bool {
+    name.split('.').next() == Some(card)
 }
 
 fn change<'a>(
@@ -78,6 +97,7 @@ fn change<'a>(
     let new_name = physical(links)
         .find(|link| has_mac(link) == Some(true))
         .map(|link| &link.name);
+
     let is_changed = match configured::called(links, card.name.as_str()) {
         // Another card has the name. That is in order if it replaces this one, or if it works.
         Some(link) => {
@@ -90,43 +110,68 @@ fn change<'a>(
     is_changed.then_some(Changed { card, new_name })
 }
 
+fn is_lost(changed: &[Changed<'_>], name: &str) -> bool {
+    changed
+        .iter()
+        .any(|change| change.card.name.as_str() == name)
+}
+
+/// Returns the bridges and bonds that have lost all their ports.
+fn emptied<'a>(
+    node: &FreshNode<'_>,
+    links: &'a [Link],
+    changed: &[Changed<'_>],
+) -> Vec<&'a IfaceName> {
+    let mut masters = Vec::new();
+    for interface in configured::interfaces(node) {
+        let Some(master) = configured::called(links, &interface.name) else {
+            continue;
+        };
+
+        let ports = ports(interface);
+        let has_card = physical(links).any(|card| card.master.as_ref() == Some(&master.name));
+        if !has_card && !ports.is_empty() && ports.iter().all(|port| is_lost(changed, port)) {
+            masters.push(&master.name);
+        }
+    }
+    masters
+}
+
 fn finding(node: &FreshNode<'_>, links: &[Link], changed: &[Changed<'_>]) -> Finding {
     let name = node.name();
-    let lost = Vec::from_iter(changed.iter().map(|it| &it.card.name));
-    let is_lost = |port: &str| lost.iter().any(|it| it.as_str() == port);
-    let interfaces = configured::interfaces(node);
-    let emptied = interfaces.iter().filter_map(|interface| {
-        let (ports, master) = (
-            ports(interface),
-            configured::called(links, &interface.name)?,
-        );
-        let has_card = physical(links).any(|it| it.master.as_ref() == Some(&master.name));
-        let is_empty = !ports.is_empty() && ports.into_iter().all(is_lost) && !has_card;
-        is_empty.then_some(&master.name)
-    });
-    let emptied = Vec::from_iter(emptied);
-    let headline = match emptied.first() {
-        Some(master) => format!("{master} of {name} has no port"),
-        None => format!("the network configuration of {name} does not match its cards"),
-    };
+    let lost = Vec::from_iter(changed.iter().map(|change| &change.card.name));
+    let emptied = emptied(node, links, changed);
     let takes = impact::of_interfaces(node, lost.iter().chain(&emptied).copied());
-    let is_critical = !emptied.is_empty()
-        || takes.iter().any(|thing| matches!(thing, Element::Need(..)))
-        || (interfaces.iter()).any(|it| is_lost(&it.name) && !it.addresses.is_empty());
-    let severity = if is_critical {
+
+    let loses_need = takes
+        .iter()
+        .any(|element| matches!(element, Element::Need(..)));
+    let loses_address = configured::interfaces(node)
+        .iter()
+        .any(|interface| is_lost(changed, &interface.name) && !interface.addresses.is_empty());
+    let severity = if loses_need || loses_address || !emptied.is_empty() {
         Severity::Critical
     } else {
         Severity::Warning
     };
-    let text = (changed.iter()).fold(Text::from(headline), |text, it| text.and(&it.describe()));
+
+    let mut text = Text::from(match emptied.first() {
+        Some(master) => format!("{master} of {name} has no port"),
+        None => format!("the network configuration of {name} does not match its cards"),
+    });
+    for change in changed {
+        text = text.and(&change.describe());
+    }
+
     let mut steps = Vec::from_iter(changed.iter().map(Changed::remedy));
     steps.push(format!(
         "Check with `ifreload -a -s` on {name}, then run `ifreload -a`. \
          `pve-network-interface-pinning` keeps names from changing again."
     ));
+
     let symptoms = lost
         .iter()
-        .map(|it| Element::Iface(name.clone(), (*it).clone()));
+        .map(|card| Element::Iface(name.clone(), (*card).clone()));
     let mut found = Finding::new(severity, Element::Node(name.clone()), text)
         .is_loss_of(symptoms)
         .takes(takes)

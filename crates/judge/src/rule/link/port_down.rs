@@ -42,253 +42,334 @@ const SLOW_MS: u64 = 15_000;
 struct DownPort<'a> {
     node: FreshNode<'a>,
     link: &'a Link,
-    /// Set if the cable may lead to another node, with that node if it is known.
-    peer: Option<Option<&'a NodeName>>,
+    peer: Peer<'a>,
+}
+
+/// The node at the other end of a port's cable.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Peer<'a> {
+    /// Nothing suggests that the cable leads straight to a node.
+    NotANode,
+    /// The cable may lead to any other node.
+    Unknown,
+    Known(&'a NodeName),
+}
+
+impl Peer<'_> {
+    fn can_be(self, name: &NodeName) -> bool {
+        match self {
+            Self::NotANode => false,
+            Self::Unknown => true,
+            Self::Known(peer) => peer == name,
+        }
+    }
+}
+
+impl DownPort<'_> {
+    fn can_share_cable_with(&self, other: &DownPort<'_>) -> bool {
+        self.node.name() != other.node.name()
+            && self.peer.can_be(other.node.name())
+            && other.peer.can_be(self.node.name())
+    }
+
+    fn was_seen_losing_link(&self) -> bool {
+        let past = self.node.node.past.ports.get(&self.link.name);
+        past.is_some_and(|past| past.lost_carrier_ms.is_some())
+    }
 }
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let mut ports: Vec<DownPort<'_>> = nodes.iter().flat_map(|it| down_ports(&graph, it)).collect();
-    let silent = graph.nodes.iter().filter(|(_, node)| !node.is_current);
-    let silent = Vec::from_iter(silent.map(|(name, _)| name));
+    let mut ports = Vec::from_iter(nodes.iter().flat_map(|node| down_ports(&graph, node)));
+
     let mut found = Vec::new();
     while !ports.is_empty() {
         let port = ports.remove(0);
-        let Some(peer) = port.peer else {
+        if port.peer == Peer::NotANode {
             found.push(finding(&graph, &port, None));
             continue;
-        };
-        let is_gone = |name: &&&NodeName| peer.is_none_or(|peer| peer == **name);
-        let gone = silent.iter().find(is_gone);
-        let is_other_end = |other: &DownPort<'_>| {
-            let fits = |peer: Option<&NodeName>, name| peer.is_none_or(|peer| peer == name);
-            other.node.name() != port.node.name()
-                && fits(peer, other.node.name())
-                && other.peer.is_some_and(|it| fits(it, port.node.name()))
-        };
-        let other = ports
+        }
+
+        if let Some(silent) = silent_peer(&graph, port.peer) {
+            let symptom = finding(&graph, &port, None)
+                .is_loss_of([Element::Node(silent.clone())])
+                .delay(Delay::timer(SLOW_MS).after_timer(reforming_ms(&nodes)));
+            found.push(symptom);
+            continue;
+        }
+
+        let index = ports
             .iter()
-            .position(is_other_end)
-            .filter(|_| gone.is_none());
-        let other = other.map(|index| ports.remove(index));
-        let cable = finding(&graph, &port, other.as_ref());
-        found.push(match (gone, other) {
-            (Some(gone), _) => cable
-                .is_loss_of([Element::Node((*gone).clone())])
-                .delay(Delay::timer(SLOW_MS).after_timer(reforming_ms(&nodes))),
-            // The other end reports too, so its node has not lost power.
-            (None, Some(_)) if peer.is_some() => cable.delay(Delay::CONFIRM),
-            (None, _) => cable.delay(Delay::timer(SLOW_MS)),
-        });
+            .position(|other| port.can_share_cable_with(other));
+        let other_end = index.map(|index| ports.remove(index));
+        // If the other end reports too, its node has not lost power.
+        let delay = if other_end.is_some() && port.peer != Peer::Unknown {
+            Delay::CONFIRM
+        } else {
+            Delay::timer(SLOW_MS)
+        };
+        found.push(finding(&graph, &port, other_end.as_ref()).delay(delay));
     }
     found
 }
 
+/// Returns a silent node that can be this peer.
+fn silent_peer<'a>(graph: &'a Graph, peer: Peer<'_>) -> Option<&'a NodeName> {
+    for (name, node) in &graph.nodes {
+        if !node.is_current && peer.can_be(name) {
+            return Some(name);
+        }
+    }
+    None
+}
+
+/// Returns the node's ports that are down although they are in use.
 fn down_ports<'a>(graph: &'a Graph, node: &'a FreshNode<'a>) -> Vec<DownPort<'a>> {
-    let Some((part, links)) = graph.nodes.get(node.name()).zip(node.links()) else {
+    let Some(traced) = graph.nodes.get(node.name()) else {
         return Vec::new();
     };
-    let down = part
-        .ports
-        .iter()
-        .filter(|(_, port)| port.state == PathState::Down);
-    let in_use = down.filter_map(|(name, _)| {
-        let link = links.iter().find(|link| link.name == *name)?;
-        let bypassed = bypassed_peer(graph, part, link);
-        let peer = bypassed.map(Some).or_else(|| cable_peer(part, node, name));
-        let is_in_bond = links
-            .iter()
-            .any(|it| Some(&it.name) == link.master.as_ref() && it.kind.as_deref() == Some("bond"));
-        // A further port of a bridge can lead to anything, such as a PC that is switched off.
-        let is_needed = part
-            .needs_on(name)
-            .filter(|need| !is_idle_storage(part, need))
-            .flat_map(|need| need.stacks())
-            .any(|stack| {
-                let is_dead = stack.ports.iter().all(|port| port.state == PathState::Down);
-                stack.has_port(name) && (stack.grouping != PortGrouping::Several || is_dead)
-            });
-        let was_routed =
+
+    let mut ports = Vec::new();
+    for name in down_port_names(traced) {
+        let Some(link) = node.link(name) else {
+            continue;
+        };
+        let bypassed = bypassed_peer(graph, traced, link);
+        let peer = match bypassed {
+            Some(peer) => Peer::Known(peer),
+            None => cable_peer(traced, node, name),
+        };
+
+        let is_in_mesh =
             (was_routed(node, name) || bypassed.is_some()) && link.admin_up != Some(false);
-        let is_cable = peer.is_some() && part.needs_on(name).next().is_some();
-        (was_routed || is_cable || (is_needed && !is_in_bond)).then_some(DownPort {
-            node: *node,
-            link,
-            peer,
-        })
-    });
-    in_use.collect()
+        let is_direct_cable = peer != Peer::NotANode && carries_a_need(traced, name);
+        if is_in_mesh || is_direct_cable || (is_needed(traced, name) && !is_in_bond(node, link)) {
+            ports.push(DownPort {
+                node: *node,
+                link,
+                peer,
+            });
+        }
+    }
+    ports
+}
+
+fn down_port_names(node: &GraphNode) -> impl Iterator<Item = &IfaceName> {
+    node.ports
+        .iter()
+        .filter(|(_, port)| port.state == PathState::Down)
+        .map(|(name, _)| name)
+}
+
+fn carries_a_need(node: &GraphNode, port: &IfaceName) -> bool {
+    node.needs_on(port).next().is_some()
+}
+
+fn is_in_bond(node: &FreshNode<'_>, port: &Link) -> bool {
+    node.links().into_iter().flatten().any(|link| {
+        port.master.as_ref() == Some(&link.name) && link.kind.as_deref() == Some("bond")
+    })
+}
+
+/// Whether a need that is in use misses this port.
+fn is_needed(node: &GraphNode, name: &IfaceName) -> bool {
+    for need in node.needs_on(name) {
+        if is_idle_storage(node, need) {
+            continue;
+        }
+
+        for stack in need.stacks() {
+            // A further port of a bridge can lead to anything, such as a PC that is switched off.
+            let is_dead = stack.ports.iter().all(|port| port.state == PathState::Down);
+            if stack.has_port(name) && (stack.grouping != PortGrouping::Several || is_dead) {
+                return true;
+            }
+        }
+    }
+    false
 }
 
 /// Whether nothing uses this storage now. A backup server on its own cable can sleep between jobs.
-fn is_idle_storage(part: &GraphNode, need: &Need) -> bool {
+fn is_idle_storage(node: &GraphNode, need: &Need) -> bool {
     // Unread guests can use it, and so can a volume group that does not name its iSCSI target.
-    let is_hidden =
-        |it: &Need| matches!(it.purpose, Purpose::Storage(_)) && it.is_vital() && !it.is_traced();
-    let are_users_known = part.is_complete && !part.needs.iter().any(is_hidden);
+    let has_untraced_storage = node.needs.iter().any(|other| {
+        matches!(other.purpose, Purpose::Storage(_)) && other.is_vital() && !other.is_traced()
+    });
+    let are_users_known = node.is_complete && !has_untraced_storage;
+
     matches!(need.purpose, Purpose::Storage(_)) && are_users_known && !need.is_in_use()
 }
 
 /// Returns the node that a routed mesh of three reaches only through the third, if this idle port and
 /// one of that node's are all that could join them. This needs no history.
-fn bypassed_peer<'a>(graph: &'a Graph, part: &GraphNode, link: &Link) -> Option<&'a NodeName> {
-    let relay = |node: &GraphNode| {
-        let mut paths = node.needs.iter().flat_map(|need| &need.paths);
-        paths
-            .find_map(|path| path.relays.first().filter(|_| !path.is_backup))
-            .cloned()
-    };
-    let has_idle_port = |node: &GraphNode| {
-        let mut down = node
-            .ports
-            .iter()
-            .filter(|(_, it)| it.state == PathState::Down);
-        down.any(|(name, _)| node.needs_on(name).next().is_none())
-    };
-    let through = relay(part).filter(|_| graph.nodes.len() == 3 && Signal::of(link).is_down())?;
-    let is_idle = link.master.is_none() && part.needs_on(&link.name).next().is_none();
-    let mut others = graph
-        .current()
-        .filter(|(_, it)| is_idle && !std::ptr::eq(*it, part));
-    let (peer, _) =
-        others.find(|(_, it)| relay(it).as_ref() == Some(&through) && has_idle_port(it))?;
-    Some(peer)
+fn bypassed_peer<'a>(graph: &'a Graph, node: &GraphNode, link: &Link) -> Option<&'a NodeName> {
+    let is_idle = link.master.is_none() && !carries_a_need(node, &link.name);
+    if graph.nodes.len() != 3 || !Signal::of(link).is_down() || !is_idle {
+        return None;
+    }
+
+    let third = relay(node)?;
+    for (name, other) in graph.current() {
+        let has_idle_port = down_port_names(other).any(|port| !carries_a_need(other, port));
+        if !std::ptr::eq(other, node) && relay(other) == Some(third) && has_idle_port {
+            return Some(name);
+        }
+    }
+    None
+}
+
+/// Returns a node that forwards this node's traffic now.
+fn relay(node: &GraphNode) -> Option<&NodeName> {
+    node.needs
+        .iter()
+        .flat_map(|need| &need.paths)
+        .filter(|path| !path.is_backup)
+        .find_map(|path| path.relays.first())
 }
 
 fn was_routed(node: &FreshNode<'_>, port: &IfaceName) -> bool {
-    node.node
-        .past
-        .ports
-        .get(port)
-        .is_some_and(|past| past.routed_ms.is_some())
+    let past = node.node.past.ports.get(port);
+    past.is_some_and(|past| past.routed_ms.is_some())
 }
 
-/// Returns `Some` if the port may lead straight to another node, with that node if it is known.
-fn cable_peer<'a>(
-    part: &'a GraphNode,
-    node: &FreshNode<'_>,
-    port: &'a IfaceName,
-) -> Option<Option<&'a NodeName>> {
-    let far_end = &part.ports.get(port)?.far_end;
-    if *far_end != FarEnd::Unknown || !is_between_nodes(part, port) {
-        return far_end.node().map(Some);
+/// Returns the node that the port's cable leads to, as observed or as its paths suggest.
+fn cable_peer<'a>(traced: &'a GraphNode, node: &FreshNode<'_>, name: &'a IfaceName) -> Peer<'a> {
+    let Some(port) = traced.ports.get(name) else {
+        return Peer::NotANode;
+    };
+    if port.far_end != FarEnd::Unknown || !is_between_nodes(traced, name) {
+        return port.far_end.node().map_or(Peer::NotANode, Peer::Known);
     }
-    let paths = part.needs_on(port).flat_map(|need| &need.paths);
-    let paths = paths.filter(|path| path.stack.has_port(port));
-    let mut reached = paths.flat_map(|path| &path.next_nodes);
-    match reached.next() {
-        Some(first) => reached.all(|it| it == first).then_some(Some(first)),
-        None => was_routed(node, port).then_some(None),
+
+    let mut reached = traced
+        .needs_on(name)
+        .flat_map(|need| &need.paths)
+        .filter(|path| path.stack.has_port(name))
+        .flat_map(|path| &path.next_nodes);
+    let Some(first) = reached.next() else {
+        return if was_routed(node, name) {
+            Peer::Unknown
+        } else {
+            Peer::NotANode
+        };
+    };
+
+    if reached.all(|next| next == first) {
+        Peer::Known(first)
+    } else {
+        Peer::NotANode
     }
 }
 
 /// Whether this rule reports the port although it is in a bond.
-pub(crate) fn is_cable(node: &FreshNode<'_>, port: &IfaceName) -> bool {
+pub(crate) fn is_direct_cable(node: &FreshNode<'_>, port: &IfaceName) -> bool {
     let graph = node.cluster.graph(node.now);
-    graph.nodes.get(node.name()).is_some_and(|part| {
-        let is_down = part
-            .ports
-            .get(port)
-            .is_some_and(|it| it.state == PathState::Down);
-        is_down && cable_peer(part, node, port).is_some() && part.needs_on(port).next().is_some()
-    })
+    let Some(traced) = graph.nodes.get(node.name()) else {
+        return false;
+    };
+
+    let is_down = down_port_names(traced).any(|name| name == port);
+    is_down && cable_peer(traced, node, port) != Peer::NotANode && carries_a_need(traced, port)
 }
 
 fn finding(graph: &Graph, port: &DownPort<'_>, other_end: Option<&DownPort<'_>>) -> Finding {
     let (name, iface) = (port.node.name(), &port.link.name);
     let damage = Damage::of_ports(graph, name, &[iface]);
-    let lost_ms = port
-        .node
-        .node
-        .past
-        .ports
-        .get(iface)
-        .and_then(|it| it.lost_carrier_ms);
-    let signal = Signal::of(port.link);
-    let is_disabled = signal == Signal::Disabled;
-    let what = match signal {
-        Signal::Disabled => "is disabled",
-        Signal::Up => "is not used by its bond",
-        _ if lost_ms.is_some() => "lost link",
-        _ => "has no link",
-    };
 
-    let (headline, remedy) = match other_end {
-        Some(other) if !is_disabled => {
-            let ends = format!(
-                "{name} {iface} and {} {}",
-                other.node.name(),
-                other.link.name
-            );
-            (
-                format!("the cable between {ends} is down"),
-                format!("Check the cable between {ends}."),
-            )
-        }
-        _ if is_disabled => (
-            format!("{name} {iface} {what}"),
-            format!("On {name}: `{}`.", shell!("ip link set {} up", iface)),
-        ),
-        _ => (
-            format!("{name} {iface} {what}"),
-            format!("Check the cable of {iface} on {name}, and the port at its other end."),
-        ),
-    };
-    let detail = Some(damage.describe()).filter(|it| !it.is_empty());
-    let text = Text::new(
-        headline,
-        detail.unwrap_or_else(|| "its traffic takes another path, with less redundancy".to_owned()),
-    );
-    let carries_corosync = damage
-        .0
-        .iter()
-        .any(|it| matches!(it.purpose, Purpose::Corosync(_)));
-    let delay = match lost_ms {
-        // The cause is certain, so there is no need to wait for corosync.
-        Some(_) if carries_corosync => Delay::AT_ONCE,
-        None if !is_disabled => Delay::timer(SLOW_MS),
-        _ => Delay::CONFIRM,
-    };
-    let mut found = Finding::new(
-        damage.severity(),
-        Element::Iface(name.clone(), iface.clone()),
-        text,
-    )
-    .remedy(remedy)
-    .delay(delay);
+    let (headline, remedy) = headline_and_remedy(port, other_end);
+    let mut detail = damage.describe();
+    if detail.is_empty() {
+        detail.push_str("its traffic takes another path, with less redundancy");
+    }
+
+    let subject = Element::Iface(name.clone(), iface.clone());
+    let mut found = Finding::new(damage.severity(), subject, Text::new(headline, detail))
+        .remedy(remedy)
+        .delay(delay(port, &damage));
     for end in [Some(port), other_end].into_iter().flatten() {
         found = with_end(found, graph, end, other_end.is_some());
     }
+
     // Whatever takes the port down, such as flapping, must be able to explain this finding.
     found.takes.remove(&found.subject);
     found
 }
 
-fn with_end(found: Finding, graph: &Graph, end: &DownPort<'_>, is_cable: bool) -> Finding {
+fn headline_and_remedy(port: &DownPort<'_>, other_end: Option<&DownPort<'_>>) -> (String, String) {
+    let (name, iface) = (port.node.name(), &port.link.name);
+    let signal = Signal::of(port.link);
+    if signal == Signal::Disabled {
+        return (
+            format!("{name} {iface} is disabled"),
+            format!("On {name}: `{}`.", shell!("ip link set {} up", iface)),
+        );
+    }
+
+    if let Some(other) = other_end {
+        let ends = format!(
+            "{name} {iface} and {} {}",
+            other.node.name(),
+            other.link.name
+        );
+        return (
+            format!("the cable between {ends} is down"),
+            format!("Check the cable between {ends}."),
+        );
+    }
+
+    let state = if signal == Signal::Up {
+        "is not used by its bond"
+    } else if port.was_seen_losing_link() {
+        "lost link"
+    } else {
+        "has no link"
+    };
+    (
+        format!("{name} {iface} {state}"),
+        format!("Check the cable of {iface} on {name}, and the port at its other end."),
+    )
+}
+
+fn delay(port: &DownPort<'_>, damage: &Damage<'_>) -> Delay {
+    let has_lost_link = port.was_seen_losing_link();
+    let carries_corosync = damage
+        .0
+        .iter()
+        .any(|need| matches!(need.purpose, Purpose::Corosync(_)));
+
+    if has_lost_link && carries_corosync {
+        // The cause is certain, so there is no need to wait for corosync.
+        Delay::AT_ONCE
+    } else if has_lost_link || Signal::of(port.link) == Signal::Disabled {
+        Delay::CONFIRM
+    } else {
+        Delay::timer(SLOW_MS)
+    }
+}
+
+/// Adds the evidence and the losses of one end of the cable.
+fn with_end(found: Finding, graph: &Graph, end: &DownPort<'_>, has_both_ends: bool) -> Finding {
     let (name, iface) = (end.node.name(), &end.link.name);
     let mut found = found
         .seen_in(name, Family::Links, format!("{iface}: no link"))
         .affects([name])
         .takes(impact::of_interface(&end.node, iface));
+
     // A mesh is unstable until it has found another path, and for good if there is none.
-    let needs = graph
-        .nodes
-        .get(name)
-        .into_iter()
-        .flat_map(|it| it.needs_on(iface));
-    for need in needs.filter(|need| is_cable && need.purpose.is_between_nodes()) {
-        found = found.takes(impact::of_need(&end.node, name, need));
+    if has_both_ends && let Some(traced) = graph.nodes.get(name) {
+        for need in traced.needs_on(iface) {
+            if need.purpose.is_between_nodes() {
+                found = found.takes(impact::of_need(&end.node, name, need));
+            }
+        }
     }
-    match was_routed(&end.node, iface) {
-        true => found.recalls(
-            name,
-            RememberedValue::Routed {
-                port: iface.clone(),
-            },
-        ),
-        false => found,
+
+    if was_routed(&end.node, iface) {
+        let port = iface.clone();
+        found = found.recalls(name, RememberedValue::Routed { port });
     }
+    found
 }
 
 #[cfg(test)]
