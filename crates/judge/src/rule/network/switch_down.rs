@@ -13,7 +13,7 @@ use crate::rule::network::stack;
 use crate::rule::outage::{Resets, predicting};
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::name::{IfaceName, NodeName};
+use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use facts::text::counted;
@@ -59,173 +59,233 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if health.are_all_ports_up() {
         return Vec::new();
     }
+
     let mut switches = health.switches();
-    let unknown = switches.remove(&None).unwrap_or_default();
-    let is_dark = |port: &SwitchPort<'_>| matches!(port.standing, PortSignal::Dark(_));
-    let dark: Vec<SwitchPort<'_>> = unknown.into_iter().filter(is_dark).collect();
-    let mut strays = together(&dark);
+    let mut unassigned = largest_joint_loss(&switches.remove(&None).unwrap_or_default());
+
     let mut found = Vec::new();
-    for (switch, ports) in &switches {
-        let Some(switch) = switch else {
+    for (name, ports) in switches {
+        let Some(name) = name else {
             continue;
         };
-        let fault = judged(scene, switch, ports, &mut strays);
-        found.extend(fault.map(|fault| {
-            if lacks_first_reports(scene, ports) {
-                fault.delay(Delay::timer(CONNECT_MS))
-            } else {
-                fault
-            }
-        }));
+        let switch = Switch::new(name, ports);
+        let Some(mut fault) = switch.diagnose(scene, &mut unassigned) else {
+            continue;
+        };
+        if lacks_first_reports(scene, &switch.ports) {
+            fault = fault.delay(Delay::timer(CONNECT_MS));
+        }
+        found.push(fault);
     }
-    let of_silence = |finding: &Finding| {
-        finding
-            .evidence
-            .iter()
-            .all(|seen| seen.family == Family::Agent)
-    };
-    if found.iter().filter(|finding| of_silence(finding)).count() > 1 {
-        found.retain(|finding| !of_silence(finding));
+
+    // Silence cannot tell which of several switches is at fault.
+    if found.iter().filter(|fault| rests_on_silence(fault)).count() > 1 {
+        found.retain(|fault| !rests_on_silence(fault));
     }
-    if nodes(&strays) >= MANY {
-        let what = format!(
-            "{} lost link together",
-            counted(strays.len() as u64, "port")
+
+    if node_count(&unassigned) >= MANY {
+        let text = Text::new(
+            format!("{} lost link together", counted(unassigned.len(), "port")),
+            format!("{}; their switch is unknown", list_ports(&unassigned)),
         );
-        let details = format!("{}; their switch is unknown", places(&strays));
-        let wording = (what, details);
         found.push(finding(
             scene,
             UNKNOWN,
             Severity::Critical,
-            wording,
-            &strays,
+            text,
+            &unassigned,
         ));
     }
     found
 }
 
-#[allow(
-    clippy::too_many_lines,
-    reason = "one branch per failure mode, most certain first"
-)]
-fn judged<'a>(
-    scene: &Scene<'_>,
-    switch: &str,
-    ports: &[SwitchPort<'a>],
-    strays: &mut Vec<SwitchPort<'a>>,
-) -> Option<Finding> {
-    let of = |is: fn(&PortSignal) -> bool| -> Vec<SwitchPort<'a>> {
-        ports
-            .iter()
-            .filter(|port| is(&port.standing))
-            .cloned()
-            .collect()
-    };
-    let dark = of(|is| matches!(is, PortSignal::Dark(_)));
-    let mute = of(|is| *is == PortSignal::Mute);
-    let up = of(|is| *is == PortSignal::Up);
-    let silent = of(|is| *is == PortSignal::Silent);
-    if nodes(&dark) >= 2 && up.is_empty() && mute.is_empty() {
-        let mut lost = dark.clone();
-        let at = together(&dark);
-        if at
-            .iter()
-            .chain(strays.iter())
-            .all(|port| matches!(port.standing, PortSignal::Dark(Some(_))))
-            && !strays.is_empty()
-            && together(&at.iter().chain(strays.iter()).cloned().collect::<Vec<_>>()).len()
-                == at.len() + strays.len()
-        {
-            lost.append(strays);
+fn rests_on_silence(finding: &Finding) -> bool {
+    finding
+        .evidence
+        .iter()
+        .all(|seen| seen.family == Family::Agent)
+}
+
+/// A switch with the nodes' ports that are plugged into it, also sorted by their state.
+#[derive(Default)]
+struct Switch<'a> {
+    name: String,
+    ports: Vec<SwitchPort<'a>>,
+    up: Vec<SwitchPort<'a>>,
+    without_carrier: Vec<SwitchPort<'a>>,
+    without_lacp: Vec<SwitchPort<'a>>,
+    /// The ports of silent nodes.
+    silent: Vec<SwitchPort<'a>>,
+}
+
+impl<'a> Switch<'a> {
+    fn new(name: String, ports: Vec<SwitchPort<'a>>) -> Self {
+        let mut switch = Self {
+            name,
+            ..Self::default()
+        };
+        for port in ports {
+            match port.standing {
+                PortSignal::Up => switch.up.push(port.clone()),
+                PortSignal::Dark(_) => switch.without_carrier.push(port.clone()),
+                PortSignal::Mute => switch.without_lacp.push(port.clone()),
+                PortSignal::Silent => switch.silent.push(port.clone()),
+            }
+            switch.ports.push(port);
         }
-        let what = format!("switch {switch} is down");
-        let ports = counted(lost.len() as u64, "port");
-        let details = format!(
-            "all {ports} lost link ({}){}",
-            places(&lost),
-            also_silent(&silent)
+        switch
+    }
+
+    /// Tries each way to fail, the most certain first. `unassigned` has ports of an unknown switch
+    /// that lost carrier together. A switch that went down at the same time takes them.
+    fn diagnose(&self, scene: &Scene<'_>, unassigned: &mut Vec<SwitchPort<'a>>) -> Option<Finding> {
+        self.all_links_lost(scene, unassigned)
+            .or_else(|| self.nearly_all_links_lost(scene))
+            .or_else(|| self.lacp_unanswered(scene))
+            .or_else(|| self.all_nodes_silent(scene))
+            .or_else(|| self.links_flapping(scene))
+            .or_else(|| self.some_links_lost(scene))
+    }
+
+    fn has_a_link(&self) -> bool {
+        !self.up.is_empty() || !self.without_lacp.is_empty()
+    }
+
+    fn all_links_lost(
+        &self,
+        scene: &Scene<'_>,
+        unassigned: &mut Vec<SwitchPort<'a>>,
+    ) -> Option<Finding> {
+        if node_count(&self.without_carrier) < 2 || self.has_a_link() {
+            return None;
+        }
+
+        let mut lost = self.without_carrier.clone();
+        let mut combined = largest_joint_loss(&lost);
+        combined.extend_from_slice(unassigned);
+        if largest_joint_loss(&combined).len() == combined.len() {
+            lost.append(unassigned);
+        }
+
+        let all = counted(lost.len(), "port");
+        let mut text = Text::new(
+            format!("switch {} is down", self.name),
+            format!("all {all} lost link ({})", list_ports(&lost)),
         );
-        let silent_nodes: BTreeSet<NodeName> =
-            silent.iter().map(|port| port.node.clone()).collect();
-        let lost: Vec<SwitchPort<'a>> = lost.into_iter().chain(silent).collect();
-        let found = finding(scene, switch, Severity::Critical, (what, details), &lost);
+        if !self.silent.is_empty() {
+            let names = listed(node_names(&self.silent));
+            text = text.and(&format!("also connected to it, and silent: {names}"));
+        }
+
         // Losing nodes goes beyond losing a switch, so a maintenance of the switch must not hide
         // this finding.
-        let silent = silent_nodes.into_iter().map(Element::Node);
-        let losses = silent.chain([Element::Switch(switch.to_owned())]);
-        return Some(found.is_loss_of(losses).delay(Delay::AT_ONCE));
+        let mut symptoms = vec![Element::Switch(self.name.clone())];
+        for port in &self.silent {
+            symptoms.push(Element::Node(port.node.clone()));
+            lost.push(port.clone());
+        }
+
+        let found = finding(scene, &self.name, Severity::Critical, text, &lost);
+        Some(found.is_loss_of(symptoms).delay(Delay::AT_ONCE))
     }
-    let with_link: Vec<SwitchPort<'a>> = up.iter().chain(&mute).cloned().collect();
-    if is_one_event(&dark) && witness::is_fault(nodes(&dark), nodes(&with_link)) {
-        let what = format!("switch {switch} seems to be down");
-        let (lost, rest) = (places(&dark), places(&with_link));
-        let details = format!("{lost} lost link; only {rest} reports one");
-        return Some(finding(
-            scene,
-            switch,
-            Severity::Critical,
-            (what, details),
-            &dark,
-        ));
+
+    fn nearly_all_links_lost(&self, scene: &Scene<'_>) -> Option<Finding> {
+        let lost = &self.without_carrier;
+        let with_link = [self.up.as_slice(), self.without_lacp.as_slice()].concat();
+        if !is_one_event(lost) || !witness::is_fault(node_count(lost), node_count(&with_link)) {
+            return None;
+        }
+
+        let rest = list_ports(&with_link);
+        let text = Text::new(
+            format!("switch {} seems to be down", self.name),
+            format!("{} lost link; only {rest} reports one", list_ports(lost)),
+        );
+        Some(finding(scene, &self.name, Severity::Critical, text, lost))
     }
-    let (answered, up_without_lacp): (Vec<_>, Vec<_>) = up.iter().cloned().partition(speaks_lacp);
-    let denying: Vec<SwitchPort<'a>> = answered.iter().chain(&dark).cloned().collect();
-    if nodes(&mute) >= 2 && witness::is_fault(nodes(&mute), nodes(&denying)) {
-        let what = format!("switch {switch} passes no traffic, though its links are up");
-        let details = format!("it stopped answering LACP ({})", places(&mute));
-        let lost: Vec<SwitchPort<'a>> = mute.into_iter().chain(up_without_lacp).collect();
-        return Some(finding(
-            scene,
-            switch,
-            Severity::Critical,
-            (what, details),
-            &lost,
-        ));
+
+    fn lacp_unanswered(&self, scene: &Scene<'_>) -> Option<Finding> {
+        let mut lost = self.without_lacp.clone();
+        let mut denying = self.without_carrier.clone();
+        for port in &self.up {
+            if speaks_lacp(port) {
+                denying.push(port.clone());
+            } else {
+                lost.push(port.clone());
+            }
+        }
+
+        let reporting = node_count(&self.without_lacp);
+        if reporting < 2 || !witness::is_fault(reporting, node_count(&denying)) {
+            return None;
+        }
+
+        let name = &self.name;
+        let text = Text::new(
+            format!("switch {name} passes no traffic, though its links are up"),
+            format!(
+                "it stopped answering LACP ({})",
+                list_ports(&self.without_lacp)
+            ),
+        );
+        Some(finding(scene, name, Severity::Critical, text, &lost))
     }
-    if nodes(&silent) >= 2
-        && dark.is_empty()
-        && up.is_empty()
-        && mute.is_empty()
-        && are_the_silent(scene, &silent)
-    {
-        let names: BTreeSet<&NodeName> = silent.iter().map(|port| port.node).collect();
-        let what = format!("switch {switch} or its rack is down");
-        let details = format!("{} went silent together", listed(names));
-        return Some(finding(
+
+    fn all_nodes_silent(&self, scene: &Scene<'_>) -> Option<Finding> {
+        let names = node_names(&self.silent);
+        if names.len() < 2
+            || self.silent.len() < self.ports.len()
+            || !went_silent_together(scene, &names)
+        {
+            return None;
+        }
+
+        let text = Text::new(
+            format!("switch {} or its rack is down", self.name),
+            format!("{} went silent together", listed(names)),
+        );
+        Some(finding(
             scene,
-            switch,
+            &self.name,
             Severity::Critical,
-            (what, details),
-            &silent,
-        ));
+            text,
+            &self.silent,
+        ))
     }
-    let flapping: Vec<SwitchPort<'a>> = ports.iter().filter(|port| port.flaps).cloned().collect();
-    if nodes(&flapping) >= MANY {
-        let what = format!("switch {switch} loses its links again and again");
-        let (some, all) = (flapping.len(), counted(ports.len() as u64, "port"));
-        let details = format!("{some} of {all} ({})", places(&flapping));
-        return Some(finding(
+
+    fn links_flapping(&self, scene: &Scene<'_>) -> Option<Finding> {
+        let flapping = Vec::from_iter(self.ports.iter().filter(|port| port.flaps).cloned());
+        if node_count(&flapping) < MANY {
+            return None;
+        }
+
+        let all = counted(self.ports.len(), "port");
+        let text = Text::new(
+            format!("switch {} loses its links again and again", self.name),
+            format!("{} of {all} ({})", flapping.len(), list_ports(&flapping)),
+        );
+        Some(finding(
             scene,
-            switch,
+            &self.name,
             Severity::Critical,
-            (what, details),
+            text,
             &flapping,
-        ));
+        ))
     }
-    let at_once = together(&dark);
-    if nodes(&at_once) >= MANY {
-        let (some, all) = (at_once.len(), counted(ports.len() as u64, "port"));
-        let what = format!("switch {switch} lost {some} of {all} at once");
-        return Some(finding(
-            scene,
-            switch,
-            Severity::Warning,
-            (what, places(&at_once)),
-            &at_once,
-        ));
+
+    fn some_links_lost(&self, scene: &Scene<'_>) -> Option<Finding> {
+        let lost = largest_joint_loss(&self.without_carrier);
+        if node_count(&lost) < MANY {
+            return None;
+        }
+
+        let all = counted(self.ports.len(), "port");
+        let text = Text::new(
+            format!("switch {} lost {} of {all} at once", self.name, lost.len()),
+            list_ports(&lost),
+        );
+        Some(finding(scene, &self.name, Severity::Warning, text, &lost))
     }
-    None
 }
 
 /// Returns whether the ports were down before the collector started, and a node that may still have
@@ -241,148 +301,123 @@ fn lacks_first_reports(scene: &Scene<'_>, ports: &[SwitchPort<'_>]) -> bool {
 
 /// Returns whether several nodes lost these ports at once, unlike cables that fail over time. After
 /// a restart of the collector the times are unknown.
-fn is_one_event(dark: &[SwitchPort<'_>]) -> bool {
-    let is_undated = dark
+fn is_one_event(lost: &[SwitchPort<'_>]) -> bool {
+    let is_undated = lost
         .iter()
         .all(|port| port.standing == PortSignal::Dark(None));
-    nodes(&together(dark)) >= 2 || (is_undated && nodes(dark) >= 2)
+    node_count(&largest_joint_loss(lost)) >= 2 || (is_undated && node_count(lost) >= 2)
 }
 
 fn speaks_lacp(port: &SwitchPort<'_>) -> bool {
-    let bonds = port
-        .fresh
-        .as_ref()
-        .and_then(|node| node.bonds())
-        .into_iter()
-        .flatten();
-    let mut slaves = bonds
-        .filter(|bond| lacp::is_lacp(bond))
-        .flat_map(|bond| &bond.slaves);
-    slaves.any(|slave| slave.name == *port.iface)
+    let Some(node) = &port.fresh else {
+        return false;
+    };
+
+    node.bonds().into_iter().flatten().any(|bond| {
+        lacp::is_lacp(bond) && bond.slaves.iter().any(|slave| slave.name == *port.iface)
+    })
+}
+
+fn lost_carrier_ms(port: &SwitchPort<'_>) -> Option<u64> {
+    match port.standing {
+        PortSignal::Dark(since) => since,
+        PortSignal::Mute | PortSignal::Up | PortSignal::Silent => None,
+    }
 }
 
 /// Returns the ports that lost carrier at about the same time. Of several such groups, the one with
-/// the most nodes wins.
-fn together<'a>(ports: &[SwitchPort<'a>]) -> Vec<SwitchPort<'a>> {
-    let since = |port: &SwitchPort<'_>| match port.standing {
-        PortSignal::Dark(since) => since,
-        PortSignal::Mute | PortSignal::Up | PortSignal::Silent => None,
-    };
-    let from = |first: u64| -> Vec<SwitchPort<'a>> {
-        let is_with = |port: &&SwitchPort<'_>| {
-            since(port).is_some_and(|at| at >= first && at <= first + TOGETHER_MS)
-        };
-        ports.iter().filter(is_with).cloned().collect()
-    };
-    let moments: BTreeSet<u64> = ports.iter().filter_map(since).collect();
-    let groups = moments.into_iter().map(from);
-    groups.max_by_key(|group| nodes(group)).unwrap_or_default()
+/// the most nodes wins, and then the latest.
+fn largest_joint_loss<'a>(ports: &[SwitchPort<'a>]) -> Vec<SwitchPort<'a>> {
+    let times: BTreeSet<u64> = ports.iter().filter_map(lost_carrier_ms).collect();
+
+    let mut largest = Vec::new();
+    for first_ms in times {
+        let window = first_ms..=first_ms + TOGETHER_MS;
+        let group: Vec<SwitchPort<'a>> = ports
+            .iter()
+            .filter(|port| lost_carrier_ms(port).is_some_and(|at_ms| window.contains(&at_ms)))
+            .cloned()
+            .collect();
+        if node_count(&group) >= node_count(&largest) {
+            largest = group;
+        }
+    }
+    largest
 }
 
-fn nodes(ports: &[SwitchPort<'_>]) -> usize {
-    let nodes: BTreeSet<&NodeName> = ports.iter().map(|port| port.node).collect();
-    nodes.len()
+fn node_names<'a>(ports: &[SwitchPort<'a>]) -> BTreeSet<&'a NodeName> {
+    ports.iter().map(|port| port.node).collect()
+}
+
+fn node_count(ports: &[SwitchPort<'_>]) -> usize {
+    node_names(ports).len()
 }
 
 /// Lists the ports, grouped by node: `eno2, eno3 of pve-01, pve-02; eno1 of pve-03`.
-fn places(ports: &[SwitchPort<'_>]) -> String {
-    let mut of_nodes: BTreeMap<&NodeName, BTreeSet<&IfaceName>> = BTreeMap::new();
+fn list_ports(ports: &[SwitchPort<'_>]) -> String {
+    let mut by_node: BTreeMap<&NodeName, BTreeSet<&IfaceName>> = BTreeMap::new();
     for port in ports {
-        of_nodes.entry(port.node).or_default().insert(port.iface);
+        by_node.entry(port.node).or_default().insert(port.iface);
     }
-    let mut alike: Vec<(BTreeSet<&IfaceName>, Vec<&NodeName>)> = Vec::new();
-    for (node, ifaces) in of_nodes {
-        match alike.iter_mut().find(|(of, _)| *of == ifaces) {
+
+    let mut groups: Vec<(BTreeSet<&IfaceName>, Vec<&NodeName>)> = Vec::new();
+    for (node, ifaces) in by_node {
+        match groups.iter_mut().find(|(shared, _)| *shared == ifaces) {
             Some((_, nodes)) => nodes.push(node),
-            None => alike.push((ifaces, vec![node])),
+            None => groups.push((ifaces, vec![node])),
         }
     }
-    let part = |(ifaces, nodes): &(BTreeSet<&IfaceName>, Vec<&NodeName>)| {
-        format!("{} of {}", listed(ifaces), listed(nodes))
-    };
-    alike.iter().map(part).collect::<Vec<_>>().join("; ")
-}
 
-fn also_silent(silent: &[SwitchPort<'_>]) -> String {
-    let names: BTreeSet<&NodeName> = silent.iter().map(|port| port.node).collect();
-    match names.len() {
-        0 => String::new(),
-        _ => format!("; also connected to it, and silent: {}", listed(names)),
-    }
+    let clauses: Vec<String> = groups
+        .iter()
+        .map(|(ifaces, nodes)| format!("{} of {}", listed(ifaces), listed(nodes)))
+        .collect();
+    clauses.join("; ")
 }
 
 /// Returns whether exactly these nodes are silent, they went silent together, and others still
 /// report.
-fn are_the_silent(scene: &Scene<'_>, silent: &[SwitchPort<'_>]) -> bool {
-    let attached: BTreeSet<&NodeName> = silent.iter().map(|port| port.node).collect();
-    let expected = || {
-        scene
-            .cluster
-            .nodes
-            .values()
-            .filter(|node| node.seen.hearing != ConnectionState::Revoked)
+fn went_silent_together(scene: &Scene<'_>, names: &BTreeSet<&NodeName>) -> bool {
+    let mut enrolled = 0;
+    let mut heard_ms = BTreeSet::new();
+    for node in scene.cluster.nodes.values() {
+        if node.seen.hearing == ConnectionState::Revoked {
+            continue;
+        }
+        enrolled += 1;
+        if node.is_speaking(scene.now) {
+            continue;
+        }
+
+        match node.seen.heard_at_ms {
+            Some(at_ms) if names.contains(&node.name) => heard_ms.insert(at_ms),
+            _ => return false,
+        };
+    }
+
+    let (Some(first_ms), Some(last_ms)) = (heard_ms.first(), heard_ms.last()) else {
+        return false;
     };
-    let quiet = || expected().filter(|node| !node.is_speaking(scene.now));
-    let reporting: BTreeSet<u64> = quiet().filter_map(|node| node.seen.heard_at_ms).collect();
-    let span = reporting
-        .last()
-        .zip(reporting.first())
-        .map(|(last, first)| last - first);
-    quiet().all(|node| attached.contains(&node.name))
-        && expected().count() > attached.len()
-        && quiet().all(|node| node.seen.heard_at_ms.is_some())
-        && span.is_some_and(|span| span <= SILENT_TOGETHER_MS)
+    enrolled > names.len() && last_ms - first_ms <= SILENT_TOGETHER_MS
 }
 
 fn finding(
     scene: &Scene<'_>,
     switch: &str,
     severity: Severity,
-    (what, mut details): (String, String),
+    text: Text,
     lost: &[SwitchPort<'_>],
 ) -> Finding {
-    let takes = hidden_things(lost);
-    let networks = networks(scene, &takes);
-    if !networks.is_empty() {
-        let (links, are) = if networks.len() == 1 {
-            ("link", "is")
-        } else {
-            ("links", "are")
-        };
-        details.push_str(&format!(
-            "; corosync {links} {} {are} down",
-            listed(networks)
-        ));
-    }
-    let graph = scene.cluster.graph(scene.now);
-    let needs = takes.iter().filter_map(|thing| match thing {
-        Element::Need(node, purpose) => graph.need(node, purpose).filter(|need| need.is_vital()),
-        _ => None,
-    });
-    let mut damage = stack::Damage(needs.collect());
-    damage.0.sort_by_key(|need| &need.purpose);
-    if !damage.0.is_empty() {
-        details = format!("{}; {details}", damage.describe());
-    }
-    let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let takes = lost_elements(lost);
+    let mut text = with_consequences(text, scene, &takes);
+
     // A loss of quorum decides the remedy and its urgency.
+    let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
     let has_no_quorum =
         reporting.iter().any(lacks_quorum) && witness::quorate(&reporting).is_empty();
-    let what = if has_no_quorum {
-        format!("no quorum: {what}")
-    } else {
-        what
-    };
-    let resets = Resets::among(scene, &reporting);
-    let text = match &resets {
-        Some(resets) => Text::new(what, resets.clause()).and(&details),
-        None => Text::new(what, details),
-    };
-    let recovery = if switch == UNKNOWN {
-        "the links are back".to_owned()
-    } else {
-        format!("switch {switch} is back")
-    };
+    if has_no_quorum {
+        text.headline = format!("no quorum: {}", text.headline);
+    }
     let remedy = if has_no_quorum {
         format!(
             "Restore switch {switch} (power, uplinks), and touch nothing else: no reboots, no `pvecm expected`."
@@ -392,70 +427,98 @@ fn finding(
             "Check switch {switch}: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off."
         )
     };
-    let mut found = Finding::new(severity, Element::Switch(switch.to_owned()), text);
-    if switch == UNKNOWN {
-        // No element stands for these ports. Each has a finding of its own.
-        found = found.ends_with(Element::Cluster);
+
+    let resets = Resets::among(scene, &reporting);
+    if let Some(resets) = &resets {
+        text = Text::new(&text.headline, resets.clause()).and(&text.detail);
     }
-    let found = predicting(found, resets)
-        .takes([Element::Switch(switch.to_owned())])
+
+    let subject = Element::Switch(switch.to_owned());
+    let mut found = predicting(Finding::new(severity, subject.clone(), text), resets)
+        .takes([subject])
         .takes(takes)
         .identified_by(u32::try_from(lost.len()))
-        .recovers_as(recovery)
         .remedy(remedy);
+    found = if switch == UNKNOWN {
+        // No element stands for these ports. Each has a finding of its own.
+        found
+            .ends_with(Element::Cluster)
+            .recovers_as("the links are back")
+    } else {
+        found.recovers_as(format!("switch {switch} is back"))
+    };
     with_evidence(found, lost)
 }
 
-fn with_evidence(found: Finding, lost: &[SwitchPort<'_>]) -> Finding {
-    let words = |found: Finding, port: &SwitchPort<'_>| {
-        let (family, what) = match port.standing {
+/// Adds the vital needs and the corosync links that are lost to the text's detail.
+fn with_consequences(mut text: Text, scene: &Scene<'_>, takes: &BTreeSet<Element>) -> Text {
+    let graph = scene.cluster.graph(scene.now);
+    let mut needs = Vec::new();
+    for element in takes {
+        if let Element::Need(node, purpose) = element {
+            needs.extend(graph.need(node, purpose).filter(|need| need.is_vital()));
+        }
+    }
+    let mut damage = stack::Damage(needs);
+    damage.0.sort_by_key(|need| &need.purpose);
+    if !damage.0.is_empty() {
+        text.detail = format!("{}; {}", damage.describe(), text.detail);
+    }
+
+    let links = lost_corosync_links(scene, takes);
+    match links.len() {
+        0 => text,
+        1 => text.and(&format!("corosync link {} is down", listed(links))),
+        _ => text.and(&format!("corosync links {} are down", listed(links))),
+    }
+}
+
+fn with_evidence(mut found: Finding, lost: &[SwitchPort<'_>]) -> Finding {
+    for port in lost {
+        let (family, state) = match port.standing {
             PortSignal::Dark(_) => (Family::Links, "no carrier"),
             PortSignal::Mute => (Family::Bonds, "LACP is not answered"),
             PortSignal::Up => (Family::Links, "carrier, at the same switch"),
-            PortSignal::Silent => return found,
+            PortSignal::Silent => continue,
         };
-        let past = port
-            .fresh
-            .as_ref()
-            .and_then(|fresh| fresh.node.past.ports.get(port.iface));
-        let found = match past {
-            Some(past) => found.recalls(
-                port.node,
-                RememberedValue::Switch {
-                    port: port.iface.clone(),
-                    chassis: past.chassis.clone(),
-                    lacp_partner: past.lacp_partner.clone(),
-                },
-            ),
-            None => found,
-        };
-        found.seen_in(port.node, family, format!("{}: {what}", port.iface))
-    };
-    let found = lost.iter().fold(found, words);
+        found = found.seen_in(port.node, family, format!("{}: {state}", port.iface));
+
+        if let Some(fresh) = &port.fresh
+            && let Some(past) = fresh.node.past.ports.get(port.iface)
+        {
+            let switch = RememberedValue::Switch {
+                port: port.iface.clone(),
+                chassis: past.chassis.clone(),
+                lacp_partner: past.lacp_partner.clone(),
+            };
+            found = found.recalls(port.node, switch);
+        }
+    }
+
     if found.evidence.is_empty() {
-        let silent = |found: Finding, port: &SwitchPort<'_>| {
-            found.seen_in(port.node, Family::Agent, "its agent stopped reporting")
-        };
-        return lost.iter().fold(found, silent);
+        for port in lost {
+            found = found.seen_in(port.node, Family::Agent, "its agent stopped reporting");
+        }
     }
     found
 }
 
 /// Returns the ports, everything that depends only on them, and the silent nodes behind them.
-fn hidden_things(lost: &[SwitchPort<'_>]) -> BTreeSet<Element> {
-    let mut things = BTreeSet::new();
-    let mut of_nodes: BTreeMap<&NodeName, Vec<&SwitchPort<'_>>> = BTreeMap::new();
+fn lost_elements(lost: &[SwitchPort<'_>]) -> BTreeSet<Element> {
+    let mut by_node: BTreeMap<&NodeName, Vec<&SwitchPort<'_>>> = BTreeMap::new();
     for port in lost {
-        of_nodes.entry(port.node).or_default().push(port);
+        by_node.entry(port.node).or_default().push(port);
     }
-    for (node, ports) in of_nodes {
+
+    let mut elements = BTreeSet::new();
+    for (node, ports) in by_node {
         let Some(fresh) = ports.first().and_then(|port| port.fresh.as_ref()) else {
-            things.insert(Element::Node(node.clone()));
+            elements.insert(Element::Node(node.clone()));
             continue;
         };
-        things.extend(taken_at(fresh, ports.iter().map(|port| port.iface)));
+        elements.extend(taken_at(fresh, ports.iter().map(|port| port.iface)));
     }
-    things
+    elements
 }
 
 /// Returns everything that a node loses with these ports.
@@ -464,21 +527,29 @@ pub(crate) fn taken_at<'a>(
     ports: impl IntoIterator<Item = &'a IfaceName>,
 ) -> BTreeSet<Element> {
     let mut taken = impact::of_interfaces(node, ports);
-    let thing = |iface: &IfaceName| Element::Iface(node.name().clone(), iface.clone());
-    let is_taken = |iface: &IfaceName| taken.contains(&thing(iface));
-    let links = node.links().into_iter().flatten();
-    let ports = links.filter(|link| link.master.as_ref().is_some_and(is_taken) && is_nic(link));
-    let ports: Vec<Element> = ports.map(|link| thing(&link.name)).collect();
-    taken.extend(ports);
+
+    // A bond or bridge that is lost takes its other cards with it.
+    let mut cards = Vec::new();
+    for link in node.links().into_iter().flatten() {
+        if let Some(master) = &link.master
+            && is_nic(link)
+            && taken.contains(&Element::Iface(node.name().clone(), master.clone()))
+        {
+            cards.push(Element::Iface(node.name().clone(), link.name.clone()));
+        }
+    }
+
+    taken.extend(cards);
     taken
 }
 
 /// Returns the corosync networks that lose every path of the reporting nodes.
-fn networks(scene: &Scene<'_>, takes: &BTreeSet<Element>) -> BTreeSet<facts::name::LinkNumber> {
+fn lost_corosync_links(scene: &Scene<'_>, takes: &BTreeSet<Element>) -> BTreeSet<LinkNumber> {
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
     let Some((_, conf)) = nodelist(&reporting) else {
         return BTreeSet::new();
     };
+
     let mut left = BTreeSet::new();
     let mut all = BTreeSet::new();
     for node in &reporting {
