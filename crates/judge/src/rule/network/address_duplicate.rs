@@ -57,18 +57,22 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             claims.witnesses.insert(node.name());
         }
     }
-    let found = claims.iter().filter_map(|(address, claims)| {
-        let found =
-            of_node(scene, *address, claims).or_else(|| of_server(scene, *address, claims))?;
-        let words = format!("{address} alternates between {}", listed(&claims.macs));
-        let witnesses = claims.witnesses.iter();
-        Some(witnesses.fold(found, |found, it| {
-            found.seen_in(it, Family::Routes, words.clone())
-        }))
-    });
 
     let mut by_subject = BTreeMap::new();
-    for finding in found.chain(of_macs(scene)) {
+    for (address, claims) in &claims {
+        let found = of_node(scene, *address, claims).or_else(|| of_server(scene, *address, claims));
+        let Some(mut found) = found else {
+            continue;
+        };
+
+        let words = format!("{address} alternates between {}", listed(&claims.macs));
+        for witness in &claims.witnesses {
+            found = found.seen_in(witness, Family::Routes, &words);
+        }
+        by_subject.insert(found.subject.clone(), found);
+    }
+
+    for finding in of_macs(scene) {
         by_subject.insert(finding.subject.clone(), finding);
     }
     by_subject.into_values().collect()
@@ -227,39 +231,42 @@ fn of_server(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<
     Some(found.ends_with(Element::Cluster).remedy(remedy))
 }
 
-fn of_node(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Finding> {
-    let has_it = |link: &&Link| {
+fn link_with(node: &Node, address: IpAddr) -> Option<&Link> {
+    links(node).iter().find(|link| {
         link.addresses
             .iter()
             .flatten()
-            .any(|it| it.address == address)
-    };
-    let mut nodes = scene.cluster.nodes.values();
-    let (node, home) = nodes.find_map(|node| Some((node, links(node).iter().find(has_it)?)))?;
-    let is_only_owner = scene
-        .cluster
-        .nodes
+            .any(|own| own.address == address)
+    })
+}
+
+fn has_mac(node: &Node, mac: &HardwareAddress) -> bool {
+    links(node)
+        .iter()
+        .any(|link| link.mac.as_ref() == Some(mac))
+}
+
+/// Finds another machine that answers for a node's address.
+fn of_node(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Finding> {
+    let nodes = &scene.cluster.nodes;
+    let mut owners = nodes
         .values()
-        .filter(|it| links(it).iter().any(|it| has_it(&it)))
-        .count()
-        == 1;
-    // A floating address moves between the nodes on purpose.
-    let owners = || {
-        scene
-            .cluster
-            .nodes
-            .values()
-            .filter(|it| is_only_owner || it.name == node.name)
-    };
-    let is_own = |mac: &HardwareAddress| {
-        owners()
-            .flat_map(|it| links(it))
-            .any(|it| it.mac.as_ref() == Some(mac))
-    };
-    let foreign = Vec::from_iter(claims.macs.iter().filter(|mac| !is_own(mac)));
-    let first: &HardwareAddress = foreign
-        .first()
-        .filter(|_| foreign.len() < claims.macs.len())?;
+        .filter_map(|node| Some((node, link_with(node, address)?)));
+    let (node, home) = owners.next()?;
+    let is_only_owner = owners.next().is_none();
+
+    let mut foreign: Vec<&HardwareAddress> = claims.macs.iter().copied().collect();
+    if is_only_owner {
+        // A floating address moves between the nodes on purpose.
+        foreign.retain(|mac| !nodes.values().any(|other| has_mac(other, mac)));
+    } else {
+        foreign.retain(|mac| !has_mac(node, mac));
+    }
+    if foreign.len() == claims.macs.len() {
+        return None;
+    }
+
+    let first = *foreign.first()?;
     let who = match (guest_with(scene, first), is_only_owner) {
         (Some(guest), _) => format!("guest {guest}"),
         (None, true) => "another machine".to_owned(),
@@ -274,6 +281,7 @@ fn of_node(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Fi
             home.name
         ),
     );
+
     let found = Finding::new(
         Severity::Critical,
         Element::Iface(name.clone(), home.name.clone()),

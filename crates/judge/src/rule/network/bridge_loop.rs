@@ -163,8 +163,8 @@ fn of_floods(scene: &Scene<'_>) -> Option<Finding> {
     }
 
     let symptom = format!("each receive a flood of {frames_per_s} small frames a second");
-    let mut found = with_sightings(of_several_nodes(scene, &seen, &symptom), &seen);
-    found.text.headline.insert_str(0, "probable ");
+    let found = of_several_nodes(scene, &seen, "probable network loop", &symptom);
+    let mut found = with_sightings(found, &seen);
     found.severity = Severity::Critical;
     loses_packets(scene, &found).then_some(found)
 }
@@ -173,8 +173,13 @@ fn of_uplinks(scene: &Scene<'_>) -> Option<Finding> {
     let seen: Vec<Sighting<'_>> = scene.nodes().filter_map(Sighting::of).collect();
     let found = match seen.as_slice() {
         [] => return None,
-        [one] => of_one_node(one)?,
-        several => of_several_nodes(scene, several, "keep receiving their own frames"),
+        [only] => of_one_node(only)?,
+        several => of_several_nodes(
+            scene,
+            several,
+            "network loop",
+            "keep receiving their own frames",
+        ),
     };
 
     let mut found = with_sightings(found, &seen);
@@ -188,7 +193,7 @@ fn of_uplinks(scene: &Scene<'_>) -> Option<Finding> {
 
 fn with_sightings(found: Finding, seen: &[Sighting<'_>]) -> Finding {
     let mut found = found
-        .is_loss_of(seen.iter().flat_map(Sighting::things))
+        .is_loss_of(seen.iter().flat_map(Sighting::elements))
         .remedy(
             "Undo the last change of cables, switch ports or bridges. Look for two cables between the same switches, \
              a bridge with two uplinks, a guest that bridges two interfaces, or a bond mode that the switch does not match.",
@@ -203,54 +208,69 @@ fn with_sightings(found: Finding, seen: &[Sighting<'_>]) -> Finding {
     found
 }
 
-fn of_one_node(one: &Sighting<'_>) -> Option<Finding> {
+fn of_one_node(sighting: &Sighting<'_>) -> Option<Finding> {
+    let ports = listed(&sighting.ports);
     let text = Text::new(
-        format!(
-            "network loop at {} of {}",
-            listed(&one.ports),
-            one.node.name()
-        ),
+        format!("network loop at {ports} of {}", sighting.node.name()),
         "the node keeps receiving its own frames",
     );
-    let found = Finding::new(Severity::Warning, one.things().next()?, text);
+
+    let found = Finding::new(Severity::Warning, sighting.elements().next()?, text);
     // The other nodes may be about to report the same loop.
     Some(found.delay(Delay::timer(JOURNAL_REPORTS_MS)))
 }
 
-fn of_several_nodes(scene: &Scene<'_>, seen: &[Sighting<'_>], symptom: &str) -> Finding {
-    let links = seen.iter().map(Sighting::corosync_links);
-    let links = links.reduce(|all, own| &all & &own).unwrap_or_default();
-    let (subject, what) = match (shared_switch(scene, seen), links.first()) {
+fn of_several_nodes(
+    scene: &Scene<'_>,
+    seen: &[Sighting<'_>],
+    diagnosis: &str,
+    symptom: &str,
+) -> Finding {
+    let shared_links = seen
+        .iter()
+        .map(Sighting::corosync_links)
+        .reduce(|shared, own| &shared & &own)
+        .unwrap_or_default();
+    let switch = shared_switch(scene, seen);
+    let (subject, headline) = match (&switch, shared_links.first()) {
         (Some(switch), _) => (
             Element::Switch(switch.clone()),
-            format!("network loop at switch {switch}"),
+            format!("{diagnosis} at switch {switch}"),
         ),
         (None, Some(link)) => (
             Element::Network(*link),
-            format!("network loop on corosync network {link}"),
+            format!("{diagnosis} on corosync network {link}"),
         ),
-        (None, None) => (Element::Cluster, "network loop".to_owned()),
+        (None, None) => (Element::Cluster, diagnosis.to_owned()),
     };
-    let nodes = listed(seen.iter().map(|one| one.node.name()));
-    let ports: BTreeSet<&IfaceName> = seen.iter().flat_map(|one| &one.ports).collect();
-    let detail = format!("{nodes} {symptom} on {}", listed(ports));
-    let switch = Some(subject.clone()).filter(|subject| matches!(subject, Element::Switch(_)));
-    Finding::new(Severity::Warning, subject, Text::new(what, detail))
-        .takes(switch)
-        .affects(seen.iter().map(|one| one.node.name()))
-        .takes(links.into_iter().map(Element::Network))
+
+    let nodes = Vec::from_iter(seen.iter().map(|sighting| sighting.node.name()));
+    let ports = BTreeSet::from_iter(seen.iter().flat_map(|sighting| &sighting.ports));
+    let detail = format!("{} {symptom} on {}", listed(&nodes), listed(ports));
+
+    Finding::new(Severity::Warning, subject, Text::new(headline, detail))
+        .affects(nodes)
+        .takes(switch.map(Element::Switch))
+        .takes(shared_links.into_iter().map(Element::Network))
 }
 
 /// Returns the switch that all these nodes reach through a looped port, if there is exactly one.
 fn shared_switch(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Option<String> {
-    let is_shared = |ports: &[SwitchPort<'_>]| {
-        seen.iter()
-            .all(|one| ports.iter().any(|port| one.uses(port)))
-    };
-    let known = scene.health().switches().into_iter();
-    let mut shared = known.filter_map(|(name, ports)| name.filter(|_| is_shared(&ports)));
-    let first = shared.next()?;
-    shared.next().is_none().then_some(first)
+    let mut shared = Vec::new();
+    for (name, ports) in scene.health().switches() {
+        if seen
+            .iter()
+            .all(|sighting| ports.iter().any(|port| sighting.uses(port)))
+        {
+            shared.extend(name);
+        }
+    }
+
+    if shared.len() == 1 {
+        shared.pop()
+    } else {
+        None
+    }
 }
 
 impl<'a> Sighting<'a> {
@@ -303,13 +323,13 @@ impl<'a> Sighting<'a> {
         })
     }
 
-    fn things(&self) -> impl Iterator<Item = Element> {
+    fn elements(&self) -> impl Iterator<Item = Element> {
         let ports = self.ports.iter();
         ports.map(|port| Element::Iface(self.node.name().clone(), port.clone()))
     }
 
     fn corosync_links(&self) -> BTreeSet<LinkNumber> {
-        let links = self.flooded.iter().filter_map(|thing| match thing {
+        let links = self.flooded.iter().filter_map(|element| match element {
             Element::Knet { link, .. } => Some(*link),
             _ => None,
         });
@@ -318,16 +338,22 @@ impl<'a> Sighting<'a> {
 
     /// Returns whether a looped port is this NIC, its bond, or a VLAN on one of the two.
     fn uses(&self, nic: &SwitchPort<'_>) -> bool {
-        let links = self.node.links().map_or(&[][..], Vec::as_slice);
-        let named = |name: &IfaceName| links.iter().find(|link| link.name == *name);
-        let is_above = |name: &IfaceName| {
-            name == nic.iface
-                || named(nic.iface).is_some_and(|link| link.master.as_ref() == Some(name))
-        };
-        let is_vlan_above =
-            |link: &Link| link.vlan.is_some() && link.link.as_ref().is_some_and(is_above);
-        let is_on_nic = |port: &IfaceName| is_above(port) || named(port).is_some_and(is_vlan_above);
-        nic.node == self.node.name() && self.ports.iter().any(is_on_nic)
+        if nic.node != self.node.name() {
+            return false;
+        }
+
+        let mut carriers = vec![nic.iface];
+        carriers.extend(
+            self.node
+                .link(nic.iface)
+                .and_then(|link| link.master.as_ref()),
+        );
+
+        self.ports.iter().any(|port| {
+            let vlan = self.node.link(port).filter(|link| link.vlan.is_some());
+            let parent = vlan.and_then(|vlan| vlan.link.as_ref());
+            carriers.contains(&port) || parent.is_some_and(|parent| carriers.contains(&parent))
+        })
     }
 }
 

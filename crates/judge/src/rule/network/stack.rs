@@ -5,7 +5,7 @@ use crate::scene::Scene;
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use health::element::Element;
 use health::purpose::{self, Purpose};
-use health::topology::{Failures, Graph, Need, PathState, Stack};
+use health::topology::{Failures, Graph, GraphNode, Need, PathState, Stack};
 
 /// Returns what a finding about an unreachable server reports as lost: the silent node that runs
 /// the server, or else the need.
@@ -25,17 +25,23 @@ impl<'a> Damage<'a> {
     /// Returns the needs that these ports are the last path for, to their server or to some peer.
     pub(crate) fn of_ports(graph: &'a Graph, name: &NodeName, ports: &[&IfaceName]) -> Self {
         let effects = graph.evaluate(&Failures::dark(name, ports.iter().copied()));
-        let broken = effects.into_iter().filter(|effect| {
-            let mut peers = effect.lost_peers.iter();
-            let is_down =
-                effect.after == PathState::Down || peers.any(|it| it.after == PathState::Down);
-            let is_on_them = effect
+
+        let mut broken = Vec::new();
+        for effect in effects {
+            let is_down = effect.after == PathState::Down
+                || effect
+                    .lost_peers
+                    .iter()
+                    .any(|peer| peer.after == PathState::Down);
+            let uses_ports = effect
                 .need
                 .stacks()
-                .any(|it| ports.iter().any(|port| it.has_port(port)));
-            effect.node == name && is_down && is_on_them
-        });
-        Self(broken.map(|effect| effect.need).collect())
+                .any(|stack| ports.iter().any(|port| stack.has_port(port)));
+            if effect.node == name && is_down && uses_ports {
+                broken.push(effect.need);
+            }
+        }
+        Self(broken)
     }
 
     pub(crate) fn severity(&self) -> Severity {
@@ -50,6 +56,7 @@ impl<'a> Damage<'a> {
         let purposes = self.0.iter().map(|need| &need.purpose);
         let (links, others): (Vec<&Purpose>, Vec<&Purpose>) =
             purposes.partition(|purpose| matches!(purpose, Purpose::Corosync(_)));
+
         let mut clauses = Vec::new();
         if !others.is_empty() {
             clauses.push(format!("no path to {}", purpose::listed(others)));
@@ -73,26 +80,35 @@ pub(crate) fn culprit<'a>(
 ) -> Element {
     let graph = scene.cluster.graph(scene.now);
     let faulty = Vec::from_iter(links.into_iter().map(|link| Purpose::Corosync(*link)));
-    let interface = || {
-        let node = graph.nodes.get(name)?;
-        let stacks: Option<Vec<&Stack>> = faulty
-            .iter()
-            .map(|it| node.need(it)?.only_stack())
-            .collect();
-        let stacks = stacks?;
-        let (first, others) = stacks.split_first()?;
-        let mut healthy = node.needs.iter().filter(|need| {
-            matches!(need.purpose, Purpose::Corosync(_)) && !faulty.contains(&need.purpose)
-        });
-        if healthy.any(|need| need.stacks().any(|it| it.shares_a_port_with(first))) {
-            return first.top().filter(|_| others.is_empty());
-        }
-        first
-            .card()
-            .filter(|card| others.iter().all(|it| it.card() == Some(card)))
-    };
-    interface().map_or_else(
-        || Element::Node(name.clone()),
-        |it| Element::Iface(name.clone(), it.clone()),
-    )
+
+    match graph
+        .nodes
+        .get(name)
+        .and_then(|node| faulty_interface(node, &faulty))
+    {
+        Some(interface) => Element::Iface(name.clone(), interface),
+        None => Element::Node(name.clone()),
+    }
+}
+
+fn faulty_interface(node: &GraphNode, faulty: &[Purpose]) -> Option<IfaceName> {
+    let mut stacks: Vec<&Stack> = Vec::new();
+    for purpose in faulty {
+        stacks.push(node.need(purpose)?.only_stack()?);
+    }
+    let (first, others) = stacks.split_first()?;
+
+    let is_card_working = node
+        .needs
+        .iter()
+        .filter(|need| matches!(need.purpose, Purpose::Corosync(_)))
+        .filter(|need| !faulty.contains(&need.purpose))
+        .any(|need| need.stacks().any(|stack| stack.shares_a_port_with(first)));
+    if is_card_working {
+        return first.top().filter(|_| others.is_empty()).cloned();
+    }
+
+    let card = first.card()?;
+    let is_shared = others.iter().all(|stack| stack.card() == Some(card));
+    is_shared.then(|| card.clone())
 }
