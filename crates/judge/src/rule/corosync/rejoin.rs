@@ -11,6 +11,8 @@ use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::text::Text;
+use facts::cmap::Cmap;
+use facts::corosync::{Corosync, LinkStatus};
 use facts::corosync_conf::{
     ConfCopy, ConfNode, CorosyncConf, CorosyncConfFiles, KeyState, NextStart, QDEVICE_DATABASE,
     encryption, link_endpoint, setting,
@@ -21,6 +23,7 @@ use facts::report::{Fact, Facts as _, Family};
 use health::cluster::ConnectionState;
 use health::cluster::{FreshNode, Node, witness};
 use health::element::Element;
+use health::state::membership;
 use quorum::config::{BadQuorumConfig, QuorumConfig};
 
 /// The maximum number of problems that one finding names.
@@ -121,7 +124,7 @@ impl fmt::Display for Problem {
                 "it went down with version {file} of corosync.conf, and the cluster now has {running}"
             ),
             Self::OtherProtocol { file, running } => {
-                let [file, running] = [file, running].map(|it| it.join("/"));
+                let [file, running] = [file, running].map(|parts| parts.join("/"));
                 write!(
                     f,
                     "corosync.conf sets {file}, and the cluster runs with {running}"
@@ -214,31 +217,46 @@ pub(crate) struct Outlook<'a> {
     source: (&'a NodeName, Family),
 }
 
+impl Outlook<'_> {
+    fn has_cluster_problem(&self) -> bool {
+        self.problems.iter().any(Problem::is_of_cluster)
+    }
+}
+
 /// Returns the outlook of each node that has a problem.
 pub(crate) fn outlooks<'a>(scene: &'a Scene<'_>) -> Vec<Outlook<'a>> {
     let nodes = Vec::from_iter(scene.nodes());
-    let search = || -> Vec<Outlook<'a>> {
-        let running = Running::new(&nodes);
-        let reporting = nodes.iter().filter_map(|node| outlook(node, &running));
-        let silent = scene.cluster.nodes.values();
-        let silent = silent.filter(|node| !node.is_speaking(scene.now));
-        let absent = silent.filter_map(|node| outlook_while_down(node, &running));
-        reporting.chain(absent).collect()
-    };
     if nodes.len() < scene.cluster.nodes.len() {
-        return search();
+        return find_outlooks(scene, &nodes);
     }
+
     let addresses = Vec::from_iter(nodes.iter().map(addresses));
     let cache = &scene.cluster.cache;
-    cache.search("rejoin", &nodes, &INPUTS, addresses, search)
+    cache.search("rejoin", &nodes, &INPUTS, addresses, || {
+        find_outlooks(scene, &nodes)
+    })
+}
+
+fn find_outlooks<'a>(scene: &'a Scene<'_>, nodes: &[FreshNode<'a>]) -> Vec<Outlook<'a>> {
+    let running = Running::new(nodes);
+    let mut all = Vec::from_iter(nodes.iter().filter_map(|node| outlook(node, &running)));
+
+    for node in scene.cluster.nodes.values() {
+        if !node.is_speaking(scene.now) {
+            all.extend(outlook_while_down(node, &running));
+        }
+    }
+    all
 }
 
 /// Whether pmxcfs would exit at its next start, because it cannot resolve the host name.
 pub(crate) fn lacks_host_address(node: &FreshNode<'_>) -> bool {
-    let host = node
-        .corosync_conf()
-        .and_then(|it| it.start.as_ref()?.host.as_ref());
+    let host = next_start(node).and_then(|start| start.host.as_ref());
     host.is_some_and(|host| host.address.is_none())
+}
+
+fn next_start<'a>(node: &'a FreshNode<'_>) -> Option<&'a NextStart> {
+    node.corosync_conf()?.start.as_ref()
 }
 
 /// The settings that the quorate nodes run with.
@@ -263,73 +281,70 @@ impl<'a> Running<'a> {
     fn new(nodes: &[FreshNode<'a>]) -> Self {
         let mut running = Self::default();
         let quorate = witness::quorate(nodes);
-        for node in nodes.iter().filter(|it| witness::is_among(it, &quorate)) {
-            let version = node.corosync().and_then(|it| it.config_version);
-            running.versions.extend(version.map(|it| (it, node.name())));
+        for node in nodes
+            .iter()
+            .filter(|node| witness::is_among(node, &quorate))
+        {
             running
                 .members
                 .extend(witness::member_ids(node).unwrap_or_default());
-            let cmap = node.cmap().filter(|it| it.get("totem.version").is_some());
-            running
-                .protocols
-                .extend(cmap.map(|cmap| protocol(|key| cmap.text(key))));
-            // Every cluster has a name, so a map without one is incomplete.
-            if let Some(cmap) = cmap.filter(|it| it.get(CLUSTER_NAME).is_some()) {
-                for key in FIXED {
-                    let number = cmap.count(key).map(|it| it.to_string());
-                    let value = cmap.text(key).map(str::to_owned).or(number);
-                    running.fixed.entry(key).or_default().push(value);
+
+            let cmap = node
+                .cmap()
+                .filter(|cmap| cmap.get("totem.version").is_some());
+            if let Some(cmap) = cmap {
+                running.add_settings(cmap);
+            }
+
+            let Some(corosync) = node.corosync() else {
+                continue;
+            };
+            if let Some(version) = corosync.config_version {
+                running.versions.push((version, node.name()));
+            }
+            for (index, link) in corosync.links.iter().flatten().enumerate() {
+                running.add_link(node, cmap, link.link);
+                for (id, address) in link_addresses(corosync, link) {
+                    let address = address.and_then(|text| {
+                        let literal = text.parse::<IpAddr>().ok();
+                        literal.or_else(|| resolved_address(node, nodes, id, index))
+                    });
+                    running
+                        .addresses
+                        .entry((id, link.link))
+                        .or_default()
+                        .extend(address);
+                    running.listed.insert(id);
                 }
             }
-            running.add_links(node, nodes);
         }
         running
     }
 
-    fn add_links(&mut self, node: &FreshNode<'_>, nodes: &[FreshNode<'_>]) {
-        let Some(corosync) = node.corosync() else {
+    fn add_settings(&mut self, cmap: &Cmap) {
+        self.protocols.push(protocol(|key| cmap.text(key)));
+
+        // Every cluster has a name, so a map without one is incomplete.
+        if cmap.get(CLUSTER_NAME).is_none() {
             return;
-        };
-        let links = corosync.links.as_deref().unwrap_or_default();
-        for (place, link) in links.iter().enumerate() {
-            // For a host name, only the member table has the address. It is not updated when a link
-            // is replaced, so the member must still have that address.
-            let resolved = |id: u32| {
-                let member = health::state::membership::member(node, id)?;
-                let all = member
-                    .addresses
-                    .as_ref()
-                    .filter(|it| it.len() == links.len())?;
-                let address = all.get(place)?.parse().ok()?;
-                let has_id =
-                    |it: &&FreshNode<'_>| it.corosync().and_then(|it| it.node_id) == Some(id);
-                (!lacks_address(nodes.iter().find(has_id)?, address)).then_some(address)
-            };
-            let peers = link.peers.iter().flatten();
-            let peers = peers.filter(|peer| Some(peer.node_id) != corosync.node_id);
-            let own = corosync.node_id.map(|id| (id, &link.address));
-            for (id, address) in peers.map(|it| (it.node_id, &it.address)).chain(own) {
-                let address = address
-                    .as_ref()
-                    .and_then(|it| it.parse().ok().or_else(|| resolved(id)));
-                self.addresses
-                    .entry((id, link.link))
-                    .or_default()
-                    .extend(address);
-                self.listed.insert(id);
-            }
-            self.links.insert(link.link);
-            let start = node.corosync_conf().and_then(|it| it.start.as_ref());
-            let port = start.and_then(|it| it.running_ports.get(&link.link).copied());
-            self.ports.entry(link.link).or_default().extend(port);
-            if let Some(cmap) = node.cmap().filter(|it| it.get("totem.version").is_some()) {
-                let key = format!("totem.interface.{}.knet_transport", link.link);
-                let transport = cmap.text(&key).unwrap_or(LINK_TRANSPORT).to_owned();
-                self.transports
-                    .entry(link.link)
-                    .or_default()
-                    .push(transport);
-            }
+        }
+        for key in FIXED {
+            let number = cmap.count(key).map(|number| number.to_string());
+            let value = cmap.text(key).map(str::to_owned).or(number);
+            self.fixed.entry(key).or_default().push(value);
+        }
+    }
+
+    fn add_link(&mut self, node: &FreshNode<'_>, cmap: Option<&Cmap>, link: LinkNumber) {
+        self.links.insert(link);
+
+        let port = next_start(node).and_then(|start| start.running_ports.get(&link).copied());
+        self.ports.entry(link).or_default().extend(port);
+
+        if let Some(cmap) = cmap {
+            let key = format!("totem.interface.{link}.knet_transport");
+            let transport = cmap.text(&key).unwrap_or(LINK_TRANSPORT).to_owned();
+            self.transports.entry(link).or_default().push(transport);
         }
     }
 
@@ -344,6 +359,7 @@ impl<'a> Running<'a> {
                 running.clone(),
             ));
         }
+
         let running = instead(&port, self.ports.get(&link)?)?;
         Some(Problem::OtherLinkSetting(
             link,
@@ -360,18 +376,57 @@ impl<'a> Running<'a> {
 
     /// Returns the highest version among the other nodes if it makes a joining corosync exit.
     fn newer(&self, node: &NodeName, conf: &CorosyncConf) -> Option<(u64, u64, &'a NodeName)> {
-        let file = conf.totem.config_version.filter(|it| *it > 0)?;
+        let file = conf.totem.config_version.filter(|version| *version > 0)?;
         let others = self.versions.iter().filter(|(_, name)| *name != node);
         let (running, name) = others.max().filter(|(running, _)| *running > file)?;
         Some((file, *running, *name))
     }
 }
 
+/// Returns the node ids on a link, each with its address or host name. The node's own comes last.
+fn link_addresses<'a>(corosync: &Corosync, link: &'a LinkStatus) -> Vec<(u32, Option<&'a str>)> {
+    let mut all = Vec::new();
+    for peer in link.peers.iter().flatten() {
+        if Some(peer.node_id) != corosync.node_id {
+            all.push((peer.node_id, peer.address.as_deref()));
+        }
+    }
+
+    if let Some(id) = corosync.node_id {
+        all.push((id, link.address.as_deref()));
+    }
+    all
+}
+
+/// Returns the address of a member on the link with this index, according to `node`.
+///
+/// For a host name, only the member table has the address. It is not updated when a link is
+/// replaced, so the member must still have that address.
+fn resolved_address(
+    node: &FreshNode<'_>,
+    nodes: &[FreshNode<'_>],
+    id: u32,
+    index: usize,
+) -> Option<IpAddr> {
+    let addresses = membership::member(node, id)?.addresses.as_ref()?;
+    if addresses.len() != node.corosync()?.links.as_ref()?.len() {
+        return None;
+    }
+
+    let address: IpAddr = addresses.get(index)?.parse().ok()?;
+    let member = nodes
+        .iter()
+        .find(|other| other.corosync().and_then(|corosync| corosync.node_id) == Some(id))?;
+    (!lacks_address(member, address)).then_some(address)
+}
+
 /// Returns a value that the witnesses report instead of `file`, unless enough of them confirm `file`.
 fn instead<'a, T: PartialEq>(file: &T, reports: &'a [T]) -> Option<&'a T> {
-    let confirming = reports.iter().filter(|it| *it == file);
-    let is_confirmed = confirming.take(witness::NEEDED).count() == witness::NEEDED;
-    (!is_confirmed).then(|| reports.iter().find(|it| *it != file))?
+    let confirming = reports.iter().filter(|report| *report == file).count();
+    if confirming >= witness::NEEDED {
+        return None;
+    }
+    reports.iter().find(|report| *report != file)
 }
 
 fn is_whole(fact: &Fact) -> bool {
@@ -380,10 +435,13 @@ fn is_whole(fact: &Fact) -> bool {
 
 /// Returns the addresses of all the node's interfaces, or `None` if any of them is unknown.
 fn addresses(node: &FreshNode<'_>) -> Option<Vec<IpAddr>> {
-    node.fact(Family::Links).filter(|it| is_whole(it))?;
+    if !is_whole(node.fact(Family::Links)?) {
+        return None;
+    }
+
     let mut all = Vec::new();
     for link in node.links()? {
-        all.extend(link.addresses.as_ref()?.iter().map(|it| it.address));
+        all.extend(link.addresses.as_ref()?.iter().map(|own| own.address));
     }
     Some(all)
 }
@@ -391,57 +449,89 @@ fn addresses(node: &FreshNode<'_>) -> Option<Vec<IpAddr>> {
 /// Whether the address is known to be neither on an interface nor in the network configuration. The
 /// rule `node-would-not-return` covers an address that only the configuration lacks.
 fn lacks_address(node: &FreshNode<'_>, address: IpAddr) -> bool {
-    let next = node
+    let is_configured = node
         .interfaces()
-        .and_then(|it| it.pending.as_ref().or(it.current.as_ref()));
-    let mut declared = next.into_iter().flat_map(|it| &it.interfaces);
-    addresses(node).is_some_and(|all| !all.contains(&address))
-        && !declared.any(|it| it.addresses.contains(&address))
+        .and_then(|files| files.pending.as_ref().or(files.current.as_ref()))
+        .into_iter()
+        .flat_map(|network| &network.interfaces)
+        .any(|interface| interface.addresses.contains(&address));
+
+    !is_configured && addresses(node).is_some_and(|all| !all.contains(&address))
+}
+
+/// The problems of one node, by whether they certainly keep it out of the cluster.
+#[derive(Default)]
+struct Problems {
+    certain: Vec<Problem>,
+    risks: Vec<Problem>,
 }
 
 fn outlook<'a>(node: &FreshNode<'a>, running: &Running<'_>) -> Option<Outlook<'a>> {
     let files = node.corosync_conf()?;
-    let (mut certain, mut risks) = (Vec::new(), Vec::new());
-    if let Some(start) = &files.start {
-        check_start(node, start, &mut certain, &mut risks);
+    let start = files.start.as_ref();
+
+    let mut found = Problems::default();
+    if let Some(start) = start {
+        check_start(node, start, &mut found);
     }
     // Our reading of a file that corosync rejects means little.
-    let is_rejected = files
-        .start
-        .as_ref()
-        .is_some_and(|it| it.rejection.is_some());
-    if let Some(conf) = files.at_boot().filter(|_| !is_rejected) {
-        certain.extend(check_settings(node.name(), conf, running));
-        risks.extend(
-            FIXED
-                .into_iter()
-                .filter_map(|key| running.other_setting(conf, key)),
-        );
-        let host = files.start.as_ref().and_then(|it| it.host.as_ref());
-        // Corosync starts in both cases, but Proxmox VE does not take part in the cluster.
-        if host.is_some() && node.fact(Family::CorosyncConf).is_some_and(is_whole) {
-            let has_provider = conf.quorum.provider.is_some();
-            certain.extend((!has_provider).then_some(Problem::NoProvider));
-            certain.extend(files.cluster.is_none().then_some(Problem::NoClusterCopy));
-        }
-        let name = host.map_or(node.name().as_str(), |host| host.name.as_str());
-        match entry(conf, name) {
-            Some(own) => {
-                let (is_cut_off, problems) = check_links(node, own, files, running);
-                let list = if is_cut_off { &mut certain } else { &mut risks };
-                list.extend(problems);
-            }
-            None => certain.extend(host.map(|host| Problem::NotListed(host.name.clone()))),
-        }
+    let is_rejected = start.is_some_and(|start| start.rejection.is_some());
+    if !is_rejected && let Some(conf) = files.at_boot() {
+        check_file(node, files, conf, running, &mut found);
     }
-    let is_certain = !certain.is_empty();
-    let problems = if is_certain { certain } else { risks };
+
+    let is_certain = !found.certain.is_empty();
+    let problems = if is_certain {
+        found.certain
+    } else {
+        found.risks
+    };
     (!problems.is_empty()).then_some(Outlook {
         node: node.name(),
         is_certain,
         problems,
         source: (node.name(), Family::CorosyncConf),
     })
+}
+
+/// Checks `conf`, the file of the next boot.
+fn check_file(
+    node: &FreshNode<'_>,
+    files: &CorosyncConfFiles,
+    conf: &CorosyncConf,
+    running: &Running<'_>,
+    found: &mut Problems,
+) {
+    found
+        .certain
+        .extend(check_settings(node.name(), conf, running));
+    for key in FIXED {
+        found.risks.extend(running.other_setting(conf, key));
+    }
+
+    // Corosync starts in both cases, but Proxmox VE does not take part in the cluster.
+    let host = files.start.as_ref().and_then(|start| start.host.as_ref());
+    if host.is_some() && node.fact(Family::CorosyncConf).is_some_and(is_whole) {
+        if conf.quorum.provider.is_none() {
+            found.certain.push(Problem::NoProvider);
+        }
+        if files.cluster.is_none() {
+            found.certain.push(Problem::NoClusterCopy);
+        }
+    }
+
+    let name = host.map_or(node.name().as_str(), |host| host.name.as_str());
+    if let Some(own) = entry(conf, name) {
+        let links = LinkCheck {
+            node,
+            conf,
+            own,
+            running,
+        };
+        links.check(found);
+    } else if let Some(host) = host {
+        found.certain.push(Problem::NotListed(host.name.clone()));
+    }
 }
 
 fn last_files(node: &Node) -> Option<&CorosyncConfFiles> {
@@ -471,27 +561,21 @@ fn name_of(entry: &ConfNode) -> Option<&String> {
 }
 
 fn entry<'a>(conf: &'a CorosyncConf, name: &str) -> Option<&'a ConfNode> {
-    let is_it = |listed: &String| listed == name || listed.split('.').next() == Some(name);
-    conf.nodes.iter().find(|it| name_of(it).is_some_and(is_it))
+    conf.nodes.iter().find(|entry| {
+        name_of(entry).is_some_and(|full| full == name || full.split('.').next() == Some(name))
+    })
 }
 
-fn check_start(
-    node: &FreshNode<'_>,
-    start: &NextStart,
-    certain: &mut Vec<Problem>,
-    risks: &mut Vec<Problem>,
-) {
-    certain.extend(
-        start
-            .rejection
-            .clone()
-            .map(|why| Problem::Rejected(start.copy, why)),
-    );
-    risks.extend(
-        start
-            .lacks_qdevice_database
-            .then_some(Problem::NoQdeviceDatabase),
-    );
+/// Checks what pmxcfs and corosync need in order to start.
+fn check_start(node: &FreshNode<'_>, start: &NextStart, found: &mut Problems) {
+    let Problems { certain, risks } = found;
+    if let Some(why) = &start.rejection {
+        certain.push(Problem::Rejected(start.copy, why.clone()));
+    }
+    if start.lacks_qdevice_database {
+        risks.push(Problem::NoQdeviceDatabase);
+    }
+
     if let Some(key) = &start.key {
         let problem = Problem::Key(key.path.clone(), key.state);
         match key.state {
@@ -500,6 +584,7 @@ fn check_start(
             KeyState::Missing | KeyState::TooShort => certain.push(problem),
         }
     }
+
     if let Some(host) = &start.host {
         match host.address {
             None => certain.push(Problem::Unresolved(host.name.clone())),
@@ -514,94 +599,119 @@ fn check_start(
 
 /// Checks the settings that `corosync -t` accepts although corosync then exits or stays alone.
 fn check_settings(node: &NodeName, conf: &CorosyncConf, running: &Running<'_>) -> Vec<Problem> {
-    let bad_quorum = QuorumConfig::new(conf)
-        .err()
-        .filter(BadQuorumConfig::is_corosyncs);
-    let mut problems = Vec::from_iter(bad_quorum.map(Problem::Quorum));
-    let provider = conf.quorum.provider.as_ref();
-    let unknown =
-        provider.filter(|it| !["corosync_votequorum", "corosync_ykd"].contains(&it.as_str()));
-    problems.extend(unknown.cloned().map(Problem::Provider));
-    let newer = running.newer(node, conf);
-    problems.extend(newer.map(|(file, running, _)| Problem::OldVersion { file, running }));
+    let mut problems = Vec::new();
+    if let Err(why) = QuorumConfig::new(conf)
+        && why.is_corosyncs()
+    {
+        problems.push(Problem::Quorum(why));
+    }
+    if let Some(provider) = &conf.quorum.provider
+        && !["corosync_votequorum", "corosync_ykd"].contains(&provider.as_str())
+    {
+        problems.push(Problem::Provider(provider.clone()));
+    }
+
+    if let Some((file, running, _)) = running.newer(node, conf) {
+        problems.push(Problem::OldVersion { file, running });
+    }
+
     let file = protocol(|key| setting(conf, key));
     if let Some(running) = instead(&file, &running.protocols).cloned() {
         problems.push(Problem::OtherProtocol { file, running });
     }
+
     // Multicast derives its group from the cluster's name.
-    let has_group = (conf.totem.interfaces.iter()).any(|it| it.other.contains_key("mcastaddr"));
+    let interfaces = &conf.totem.interfaces;
+    let has_group = interfaces
+        .iter()
+        .any(|link| link.other.contains_key("mcastaddr"));
     if setting(conf, "totem.transport") == Some("udp") && !has_group {
         problems.extend(running.other_setting(conf, CLUSTER_NAME));
     }
+
     // Without explicit ids, corosync derives them from the addresses.
-    let ids: Option<BTreeSet<u32>> = conf.nodes.iter().map(|it| it.node_id).collect();
+    let ids: Option<BTreeSet<u32>> = conf.nodes.iter().map(|entry| entry.node_id).collect();
     if let Some(ids) = ids.filter(|ids| !ids.is_empty()) {
-        problems.extend(
-            running
-                .members
-                .difference(&ids)
-                .copied()
-                .map(Problem::LacksMember),
-        );
+        for id in running.members.difference(&ids) {
+            problems.push(Problem::LacksMember(*id));
+        }
     }
     problems
 }
 
-/// Returns the wrong ring addresses, and whether they leave the node without any link to a member.
-fn check_links(
-    node: &FreshNode<'_>,
-    own: &ConfNode,
-    files: &CorosyncConfFiles,
-    running: &Running<'_>,
-) -> (bool, Vec<Problem>) {
-    let resolve = |text: &String| {
-        let named = || *files.start.as_ref()?.ring_names.get(text)?;
-        text.parse::<IpAddr>().ok().or_else(named)
-    };
-    let mut problems = Vec::new();
-    let mut usable_links = |entry: &ConfNode| {
+/// Compares the ring addresses in one node's file with those that the cluster runs with.
+struct LinkCheck<'a> {
+    node: &'a FreshNode<'a>,
+    conf: &'a CorosyncConf,
+    /// The node's own entry in `conf`.
+    own: &'a ConfNode,
+    running: &'a Running<'a>,
+}
+
+impl LinkCheck<'_> {
+    /// Adds the wrong addresses. They are certain problems if they leave no link to some member.
+    fn check(&self, found: &mut Problems) {
+        let mut problems = Vec::new();
+        let own_links = self.usable_links(self.own, &mut problems);
+        let mut is_cut_off = own_links.is_empty() && !self.own.addresses.is_empty();
+
+        for peer in self.conf.nodes.iter().filter(|entry| *entry != self.own) {
+            let links = self.usable_links(peer, &mut problems);
+            let is_member = peer
+                .node_id
+                .is_some_and(|id| self.running.members.contains(&id));
+            is_cut_off |= is_member && !peer.addresses.is_empty() && links.is_disjoint(&own_links);
+        }
+
+        if !is_cut_off {
+            found.risks.extend(problems);
+        } else if problems.is_empty() {
+            found.certain.push(Problem::NoCommonLink);
+        } else {
+            found.certain.extend(problems);
+        }
+    }
+
+    /// Returns the links of an entry that would work, and adds the problems of the others.
+    fn usable_links(&self, entry: &ConfNode, problems: &mut Vec<Problem>) -> BTreeSet<LinkNumber> {
         let mut usable = BTreeSet::new();
-        for (link, text) in &entry.addresses {
-            let problem = resolve(text).and_then(|file| {
-                let reports = entry
-                    .node_id
-                    .and_then(|id| running.addresses.get(&(id, *link)));
-                match reports.and_then(|reports| instead(&file, reports)) {
-                    Some(running) => Some(Problem::Moved {
-                        node: name_of(entry).cloned().unwrap_or_default(),
-                        link: *link,
-                        file,
-                        running: *running,
-                    }),
-                    None => (entry == own && lacks_address(node, file))
-                        .then_some(Problem::NoAddress(*link, file)),
-                }
-            });
-            let conf = files.at_boot().filter(|_| entry == own);
-            let problem = problem.or_else(|| running.other_endpoint(conf?, *link));
-            if problem.is_none() && (running.links.is_empty() || running.links.contains(link)) {
+        for (link, address) in &entry.addresses {
+            let mut problem = self.wrong_address(entry, *link, address);
+            if problem.is_none() && entry == self.own {
+                problem = self.running.other_endpoint(self.conf, *link);
+            }
+
+            if let Some(problem) = problem {
+                problems.push(problem);
+            } else if self.running.links.is_empty() || self.running.links.contains(link) {
                 usable.insert(*link);
             }
-            problems.extend(problem);
         }
         usable
-    };
-    let own_links = usable_links(own);
-    let mut is_cut_off = own_links.is_empty() && !own.addresses.is_empty();
-    for peer in files
-        .at_boot()
-        .into_iter()
-        .flat_map(|conf| &conf.nodes)
-        .filter(|it| *it != own)
-    {
-        let is_member = peer.node_id.is_some_and(|id| running.members.contains(&id));
-        is_cut_off |=
-            usable_links(peer).is_disjoint(&own_links) && is_member && !peer.addresses.is_empty();
     }
-    if is_cut_off && problems.is_empty() {
-        problems.push(Problem::NoCommonLink);
+
+    /// `address` can be a host name.
+    fn wrong_address(&self, entry: &ConfNode, link: LinkNumber, address: &str) -> Option<Problem> {
+        let file = match address.parse::<IpAddr>() {
+            Ok(literal) => literal,
+            Err(_) => (*next_start(self.node)?.ring_names.get(address)?)?,
+        };
+
+        if let Some(id) = entry.node_id
+            && let Some(reports) = self.running.addresses.get(&(id, link))
+            && let Some(running) = instead(&file, reports)
+        {
+            return Some(Problem::Moved {
+                node: name_of(entry).cloned().unwrap_or_default(),
+                link,
+                file,
+                running: *running,
+            });
+        }
+
+        let is_missing = entry == self.own && lacks_address(self.node, file);
+        is_missing.then_some(Problem::NoAddress(link, file))
     }
-    (is_cut_off, problems)
 }
 
 /// Whether the node would boot with the cluster's file. The last reports of silent nodes count, so
@@ -611,12 +721,19 @@ fn has_cluster_file(scene: &Scene<'_>, name: &NodeName) -> bool {
     let Some(own) = nodes.get(name).and_then(|node| last_files(node)) else {
         return false;
     };
-    let others = nodes.values().filter(|node| node.name != *name);
-    let mut others = others.filter_map(|node| last_files(node)?.at_boot());
-    own.start
+    if own
+        .start
         .as_ref()
-        .is_some_and(|it| it.copy == ConfCopy::Cluster)
-        || others.any(|conf| Some(conf) == own.at_boot())
+        .is_some_and(|start| start.copy == ConfCopy::Cluster)
+    {
+        return true;
+    }
+
+    nodes
+        .values()
+        .filter(|node| node.name != *name)
+        .filter_map(|node| last_files(node)?.at_boot())
+        .any(|conf| Some(conf) == own.at_boot())
 }
 
 /// Whether a fault that was found on `nodes` may still be there, although its finding is gone.
@@ -628,90 +745,124 @@ pub(crate) fn may_persist(
 ) -> bool {
     let fresh = Vec::from_iter(scene.nodes());
     let running = Running::new(&fresh);
-    let is_unchecked = |node: &FreshNode<'_>| {
-        node.corosync_conf().is_some_and(|files| {
-            let entries = files.at_boot().into_iter().flat_map(|conf| &conf.nodes);
-            let ids: Option<BTreeSet<u32>> = entries.map(|it| it.node_id).collect();
-            // A node that the file lacks is noticed only while it is a member.
-            ids.is_some_and(|ids| !running.listed.is_subset(&ids))
-                || files.start.as_ref().is_some_and(|it| !it.errors.is_empty())
-        })
-    };
-    let is_reported_otherwise = |one: Outlook<'_>| {
-        if one.is_certain == is_certain {
-            *subject != Element::Cluster || one.problems.iter().any(Problem::is_of_cluster)
+
+    for node in fresh.iter().filter(|node| nodes.contains(node.name())) {
+        if is_partly_unchecked(node, &running) {
+            return true;
+        }
+        let Some(outlook) = outlook(node, &running) else {
+            continue;
+        };
+
+        let is_reported_otherwise = if outlook.is_certain == is_certain {
+            *subject != Element::Cluster || outlook.has_cluster_problem()
         } else {
             // A certain problem hides the risks.
-            one.is_certain
+            outlook.is_certain
+        };
+        if is_reported_otherwise {
+            return true;
         }
+    }
+    false
+}
+
+fn is_partly_unchecked(node: &FreshNode<'_>, running: &Running<'_>) -> bool {
+    let Some(files) = node.corosync_conf() else {
+        return false;
     };
-    let mut affected = fresh.iter().filter(|node| nodes.contains(node.name()));
-    affected.any(|node| {
-        is_unchecked(node) || outlook(node, &running).is_some_and(is_reported_otherwise)
-    })
+
+    let entries = files.at_boot().into_iter().flat_map(|conf| &conf.nodes);
+    let ids: Option<BTreeSet<u32>> = entries.map(|entry| entry.node_id).collect();
+    // A node that the file lacks is noticed only while it is a member.
+    ids.is_some_and(|ids| !running.listed.is_subset(&ids))
+        || files
+            .start
+            .as_ref()
+            .is_some_and(|start| !start.errors.is_empty())
 }
 
 /// Returns one finding for the problems in the cluster's file, and one for each other node.
 pub(crate) fn findings(scene: &Scene<'_>, is_certain: bool, headline: &str) -> Vec<Finding> {
     let mut all = outlooks(scene);
     all.retain(|outlook| outlook.is_certain == is_certain);
-    let is_shared = |one: &&Outlook<'_>| {
-        one.problems.iter().any(Problem::is_of_cluster) && has_cluster_file(scene, one.node)
-    };
-    let (shared, single): (Vec<_>, Vec<_>) = all.iter().partition(is_shared);
-    let of_nodes = single
-        .into_iter()
-        .map(|one| (Element::Node(one.node.clone()), vec![one]));
-    let of_cluster = (!shared.is_empty()).then_some((Element::Cluster, shared));
-    let groups = of_cluster.into_iter().chain(of_nodes);
-    groups
-        .map(|(subject, group)| finding(subject, &group, headline))
-        .collect()
+
+    let (mut shared, mut found) = (Vec::new(), Vec::new());
+    for outlook in &all {
+        if outlook.has_cluster_problem() && has_cluster_file(scene, outlook.node) {
+            shared.push(outlook);
+        } else {
+            found.push(finding(
+                Element::Node(outlook.node.clone()),
+                &[outlook],
+                headline,
+            ));
+        }
+    }
+
+    if !shared.is_empty() {
+        found.insert(0, finding(Element::Cluster, &shared, headline));
+    }
+    found
 }
 
 fn finding(subject: Element, group: &[&Outlook<'_>], headline: &str) -> Finding {
-    let nodes = || group.iter().map(|one| one.node);
-    let mut text = Text::from(format!("{} {headline}", listed(nodes())));
-    let mut steps = vec![
-        "Until this is fixed, do not reboot, and do not restart corosync or pve-cluster."
-            .to_owned(),
-    ];
-    let mut named = Vec::new();
-    for problem in group.iter().flat_map(|one| &one.problems) {
-        if named.len() == MAX_NAMED || named.contains(&problem) {
-            continue;
+    let mut named: Vec<&Problem> = Vec::new();
+    for problem in group.iter().flat_map(|outlook| &outlook.problems) {
+        if named.len() < MAX_NAMED && !named.contains(&problem) {
+            named.push(problem);
         }
-        named.push(problem);
-        let having = Vec::from_iter(
-            group
-                .iter()
-                .filter(|one| one.problems.contains(problem))
-                .map(|one| one.node),
-        );
-        text = if having.len() == group.len() {
-            text.and(&problem.to_string())
-        } else {
-            text.and(&format!("on {}, {problem}", listed(having)))
-        };
+    }
+
+    let nodes = Vec::from_iter(group.iter().map(|outlook| outlook.node));
+    let mut text = Text::from(format!("{} {headline}", listed(&nodes)));
+    for problem in &named {
+        text = text.and(&describe(problem, group));
+    }
+
+    // No outage explains a bad file, and a maintenance is when it matters most.
+    let mut found = Finding::new(Severity::Warning, subject, text)
+        .is_loss_of([])
+        .affects(nodes)
+        // A changed file has to reach all nodes, and corosync has to reload it.
+        .delay(Delay::SPREAD)
+        .remedy_in_steps(remedy(&named))
+        .undo("Keep a copy of each file before you change it.");
+    for outlook in group {
+        let (node, family) = outlook.source;
+        let words = outlook.problems.first().map(ToString::to_string);
+        found = found.seen_in(node, family, words.unwrap_or_default());
+    }
+    found
+}
+
+/// Describes a problem, and names its nodes unless the whole group has it.
+fn describe(problem: &Problem, group: &[&Outlook<'_>]) -> String {
+    let nodes: Vec<&NodeName> = group
+        .iter()
+        .filter(|outlook| outlook.problems.contains(problem))
+        .map(|outlook| outlook.node)
+        .collect();
+
+    if nodes.len() == group.len() {
+        problem.to_string()
+    } else {
+        format!("on {}, {problem}", listed(nodes))
+    }
+}
+
+fn remedy(problems: &[&Problem]) -> Vec<String> {
+    let mut steps: Vec<String> = Vec::new();
+    if !matches!(problems, [Problem::MissedVersion { .. }]) {
+        let step =
+            "Until this is fixed, do not reboot, and do not restart corosync or pve-cluster.";
+        steps.push(step.to_owned());
+    }
+
+    for problem in problems {
         if !steps.iter().any(|step| step == problem.remedy()) {
             steps.push(problem.remedy().to_owned());
         }
     }
-    if matches!(named.as_slice(), [Problem::MissedVersion { .. }]) {
-        steps.remove(0);
-    }
-    // No outage explains a bad file, and a maintenance is when it matters most.
-    let mut found = Finding::new(Severity::Warning, subject, text)
-        .is_loss_of([])
-        .affects(nodes())
-        // A changed file has to reach all nodes, and corosync has to reload it.
-        .delay(Delay::SPREAD)
-        .remedy_in_steps(steps)
-        .undo("Keep a copy of each file before you change it.");
-    for one in group {
-        let (node, family) = one.source;
-        let words = one.problems.first().map(ToString::to_string);
-        found = found.seen_in(node, family, words.unwrap_or_default());
-    }
-    found
+    steps
 }
