@@ -7,7 +7,7 @@ use crate::rule::network::stack::culprit;
 use facts::name::{LinkNumber, NodeName};
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::state::knet::NodePair;
+use health::state::knet::{FaultGroup, NodePair};
 use health::state::transfer::{self, Transfer};
 
 /// Returns ` at eno3` for an interface, and nothing for another element.
@@ -16,6 +16,20 @@ pub(super) fn at_port(element: &Element) -> String {
         Element::Iface(_, port) => format!(" at {port}"),
         _ => String::new(),
     }
+}
+
+/// Returns those of the `faulty` pairs that belong to a group.
+pub(super) fn pairs_of(group: &FaultGroup, faulty: &BTreeSet<NodePair>) -> Vec<NodePair> {
+    faulty
+        .iter()
+        .filter(|pair| match group {
+            FaultGroup::Network(link) => pair.link == *link,
+            FaultGroup::Part(_, part) => part.contains(pair),
+            FaultGroup::Node(node, links) => pair.has(node) && links.contains_key(&pair.link),
+            FaultGroup::Pair(only) => *pair == only,
+        })
+        .cloned()
+        .collect()
 }
 
 /// Lists the places that can be at fault if only one pair of nodes suffers.

@@ -1,13 +1,15 @@
 //! Finds corosync links with high latency. Links that share a node or a network are one finding.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::blame;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
+use crate::rule::network::stack::culprit;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::cmap::RECENT_LATENCY;
+use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
@@ -29,67 +31,130 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "corosync's latency is normal again",
 });
 
+/// The latency of each pair in microseconds, as each of its ends measures it.
+type Latencies<'a> = BTreeMap<NodePair, BTreeMap<&'a NodeName, u64>>;
+
+/// Slow pairs that have one likely cause.
+struct SlowLinks {
+    subject: Element,
+    headline: String,
+    pairs: Vec<NodePair>,
+}
+
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let limit = u64::from(scene.thresholds.latency_warning_us);
-    let by_pair = link_measures(&nodes, RECENT_LATENCY, limit);
-    let highest = |pair: &NodePair| by_pair.get(pair)?.values().max().copied();
-    let is_confirmed = |pair: &&NodePair| {
-        by_pair
-            .get(*pair)
-            .is_some_and(|ends| ends.values().filter(|us| **us >= limit).count() > 1)
-    };
-    let slow = |pair: &&NodePair| highest(pair) >= Some(limit);
-    let known: BTreeSet<NodePair> = by_pair.keys().cloned().collect();
-    let bad: BTreeSet<NodePair> = known.iter().filter(slow).cloned().collect();
-    let found = groups(&bad, &known).into_iter().map(|group| {
-        let (subject, what, pairs): (Element, String, Vec<&NodePair>) = match group {
-            FaultGroup::Network(link) => (
-                Element::Network(link),
-                format!("corosync network {link} is slow between all nodes"),
-                bad.iter().filter(|pair| pair.link == link).collect(),
-            ),
-            FaultGroup::Part(link, pairs) => (
-                Element::Network(link),
-                format!("corosync network {link} is slow between {} pairs of nodes", pairs.len()),
-                bad.iter().filter(|pair| pairs.contains(pair)).collect(),
-            ),
-            FaultGroup::Node(node, links) => {
-                let subject = crate::rule::network::stack::culprit(scene, &node, links.keys());
-                let what = format!("link {} of {node} is slow to all its peers{}", listed(links.keys()), blame::at_port(&subject));
-                let of = |pair: &&NodePair| (pair.one == node || pair.other == node) && links.contains_key(&pair.link);
-                let pairs = bad.iter().filter(of).collect();
-                (subject, what, pairs)
-            }
-            FaultGroup::Pair(pair) => {
-                let what = format!("corosync link {} between {} and {} is slow", pair.link, pair.one, pair.other);
-                let own = bad.iter().filter(|other| **other == pair).collect();
-                (pair.element(), what, own)
-            }
-        };
-        let worst = pairs.iter().filter_map(|pair| highest(pair)).max().unwrap_or_default();
-        let is_critical = worst >= u64::from(scene.thresholds.latency_critical_us);
-        let severity = if is_critical { Severity::Critical } else { Severity::Warning };
-        let mut text = Text::new(what, format!("{}.{} ms on average", worst / 1_000, worst % 1_000 / 100));
-        if let [pair] = pairs.as_slice() {
-            text = text.and(&blame::alternatives(scene, pair));
+    let latencies = link_measures(&nodes, RECENT_LATENCY, limit);
+
+    let known: BTreeSet<NodePair> = latencies.keys().cloned().collect();
+    let mut slow = known.clone();
+    slow.retain(|pair| count_slow_ends(&latencies, pair, limit) > 0);
+
+    groups(&slow, &known)
+        .into_iter()
+        .map(|group| finding(scene, &nodes, &latencies, slow_links(scene, group, &slow)))
+        .collect()
+}
+
+fn measured_us(latencies: &Latencies<'_>, pair: &NodePair) -> Vec<u64> {
+    match latencies.get(pair) {
+        Some(ends) => ends.values().copied().collect(),
+        None => Vec::new(),
+    }
+}
+
+fn count_slow_ends(latencies: &Latencies<'_>, pair: &NodePair, limit_us: u64) -> usize {
+    let measures = measured_us(latencies, pair);
+    measures.iter().filter(|us| **us >= limit_us).count()
+}
+
+fn slow_links(scene: &Scene<'_>, group: FaultGroup, slow: &BTreeSet<NodePair>) -> SlowLinks {
+    let pairs = blame::pairs_of(&group, slow);
+    let (subject, headline) = match group {
+        FaultGroup::Network(link) => {
+            let headline = format!("corosync network {link} is slow between all nodes");
+            (Element::Network(link), headline)
         }
-        let suspects = blame::suspects(&subject, pairs.iter().copied());
-        let text = text.and(&blame::competing_task(&nodes, &suspects));
-        let found = Finding::new(severity, subject, text)
-            .delay(if pairs.iter().all(is_confirmed) { Delay::SPREAD } else { Delay::LASTING })
-            .is_loss_of(pairs.iter().map(|pair| pair.element()))
-            .remedy(
-                "Look for load on that network (backup, storage, migration), for a slow or full uplink between switches, \
-                 and at `ping -I OWN PEER`. Corosync needs less than 2 ms.",
-            );
-        let is_part = |node: &&FreshNode<'_>| {
-            node.cmap().is_some() && pairs.iter().any(|pair| pair.one == *node.name() || pair.other == *node.name())
-        };
-        let words = |found: Finding, node: &FreshNode<'_>| found.seen_in(node.name(), Family::Cmap, "the latency of its links");
-        nodes.iter().filter(is_part).fold(found, words)
-    });
-    found.collect()
+        FaultGroup::Part(link, part) => {
+            let count = part.len();
+            let headline =
+                format!("corosync network {link} is slow between {count} pairs of nodes");
+            (Element::Network(link), headline)
+        }
+        FaultGroup::Node(node, links) => {
+            let subject = culprit(scene, &node, links.keys());
+            let (numbers, at_port) = (listed(links.keys()), blame::at_port(&subject));
+            let headline = format!("link {numbers} of {node} is slow to all its peers{at_port}");
+            (subject, headline)
+        }
+        FaultGroup::Pair(only) => {
+            let NodePair { link, one, other } = &only;
+            let headline = format!("corosync link {link} between {one} and {other} is slow");
+            (only.element(), headline)
+        }
+    };
+
+    SlowLinks {
+        subject,
+        headline,
+        pairs,
+    }
+}
+
+fn finding(
+    scene: &Scene<'_>,
+    nodes: &[FreshNode<'_>],
+    latencies: &Latencies<'_>,
+    slow: SlowLinks,
+) -> Finding {
+    let SlowLinks {
+        subject,
+        headline,
+        pairs,
+    } = slow;
+    let measures = pairs.iter().flat_map(|pair| measured_us(latencies, pair));
+    let worst_us = measures.max().unwrap_or_default();
+    let severity = if worst_us >= u64::from(scene.thresholds.latency_critical_us) {
+        Severity::Critical
+    } else {
+        Severity::Warning
+    };
+
+    let limit = u64::from(scene.thresholds.latency_warning_us);
+    let do_both_ends_agree = pairs
+        .iter()
+        .all(|pair| count_slow_ends(latencies, pair, limit) > 1);
+    let delay = if do_both_ends_agree {
+        Delay::SPREAD
+    } else {
+        Delay::LASTING
+    };
+
+    let detail = format!(
+        "{}.{} ms on average",
+        worst_us / 1_000,
+        worst_us % 1_000 / 100
+    );
+    let mut text = Text::new(headline, detail);
+    if let [pair] = pairs.as_slice() {
+        text = text.and(&blame::alternatives(scene, pair));
+    }
+    let suspects = blame::suspects(&subject, &pairs);
+    text = text.and(&blame::competing_task(nodes, &suspects));
+
+    let mut found = Finding::new(severity, subject, text)
+        .delay(delay)
+        .is_loss_of(pairs.iter().map(NodePair::element))
+        .remedy(
+            "Look for load on that network (backup, storage, migration), for a slow or full uplink between switches, \
+             and at `ping -I OWN PEER`. Corosync needs less than 2 ms.",
+        );
+    for node in nodes {
+        if node.cmap().is_some() && pairs.iter().any(|pair| pair.has(node.name())) {
+            found = found.seen_in(node.name(), Family::Cmap, "the latency of its links");
+        }
+    }
+    found
 }
 
 #[cfg(test)]

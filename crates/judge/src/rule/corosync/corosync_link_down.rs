@@ -1,7 +1,7 @@
 //! Finds corosync links that are down on both sides while the rest of their network is up. Links
 //! that share a node are one finding.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
@@ -35,140 +35,123 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 /// knet's pings notice a failure one pair of nodes at a time. Only then is it clear whether a whole
 /// node or network is affected.
 pub(crate) const PINGS_NOTICE: Delay = Delay::CONFIRM.after_timer(4_000);
+/// The number of pairs that one finding names.
+const MAX_NAMED: usize = 3;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     if !is_any_down(&nodes) {
         return Vec::new();
     }
-    let pairs = pairs(&nodes);
-    let known: BTreeSet<NodePair> = pairs.keys().cloned().collect();
-    let down: BTreeSet<NodePair> = pairs
-        .iter()
-        .filter(|(_, is_down)| **is_down)
-        .map(|(pair, _)| pair.clone())
-        .collect();
-    let until_it_leaves = PINGS_NOTICE.after_timer(reforming_ms(&nodes));
-    let found = groups(&down, &known).into_iter().filter_map(|group| {
-        // A node without any link is about to leave the membership. Wait, so that its leaving is
-        // reported instead of its links.
-        let is_cut_off =
-            matches!(&group, FaultGroup::Node(node, links) if has_no_more(node, links.len(), &known));
-        let (found, about) = finding(scene, group, &known, is_cut_off)?;
-        Some((
-            if is_cut_off {
-                found.delay(until_it_leaves)
-            } else {
-                found
-            },
-            about,
-        ))
-    });
-    found
-        .map(|(found, about)| with_evidence(found, &about, &nodes))
-        .collect()
-}
 
-fn has_no_more(node: &NodeName, down: usize, known: &BTreeSet<NodePair>) -> bool {
-    let of_node = known
-        .iter()
-        .filter(|pair| pair.one == *node || pair.other == *node);
-    let links: BTreeSet<LinkNumber> = of_node.map(|pair| pair.link).collect();
-    links.len() == down
-}
-
-/// Returns the finding for one group of failed links, and the links that it covers.
-fn finding(
-    scene: &Scene<'_>,
-    group: FaultGroup,
-    known: &BTreeSet<NodePair>,
-    is_cut_off: bool,
-) -> Option<(Finding, BTreeSet<Element>)> {
-    let remedy = "Ping between the nodes over this link; `corosync-cfgtool -n` shows the addresses. Then check cables, \
-         switch ports, VLANs and the firewall (UDP 5405 and up).";
-    let (subject, text, about) = match group {
-        // A whole network that is down has its own rule.
-        FaultGroup::Network(_) => return None,
-        FaultGroup::Node(node, links) => {
-            let subject = match is_cut_off {
-                true => Element::Node(node.clone()),
-                false => culprit(scene, &node, links.keys()),
-            };
-            let headline = match links.len() {
-                1 => format!("corosync link {} of {node} is down", listed(links.keys())),
-                _ => format!("corosync links {} of {node} are down", listed(links.keys())),
-            };
-            let detail = match &subject {
-                Element::Iface(_, interface) => format!("no peer answers on {interface}"),
-                _ => String::new(),
-            };
-            (
-                subject,
-                Text::new(headline, detail),
-                elements_of(&node, &links),
-            )
-        }
-        FaultGroup::Part(link, pairs) => {
-            let all = known.iter().filter(|pair| pair.link == link).count();
-            let headline = format!(
-                "corosync network {link} is down between {} of {all} pairs of nodes",
-                pairs.len()
-            );
-            let first = listed(
-                pairs
-                    .iter()
-                    .take(3)
-                    .map(|pair| format!("{} and {}", pair.one, pair.other)),
-            );
-            let more = if pairs.len() > 3 {
-                format!(" and {} more", pairs.len() - 3)
-            } else {
-                String::new()
-            };
-            let about = pairs.iter().map(NodePair::element).collect();
-            (
-                Element::Network(link),
-                Text::new(headline, first + &more),
-                about,
-            )
-        }
-        FaultGroup::Pair(pair) => {
-            let text = format!(
-                "corosync link {} between {} and {} is down",
-                pair.link, pair.one, pair.other
-            );
-            (
-                pair.element(),
-                text.into(),
-                BTreeSet::from([pair.element()]),
-            )
-        }
-    };
-    let found = Finding::new(Severity::Warning, subject, text)
-        .delay(PINGS_NOTICE)
-        .is_loss_of(about.clone())
-        .remedy(remedy);
-    Some((found, about))
-}
-
-fn with_evidence(
-    mut found: Finding,
-    about: &BTreeSet<Element>,
-    nodes: &[FreshNode<'_>],
-) -> Finding {
-    for node in nodes {
-        let is_part = |thing: &&Element| match thing {
-            Element::Knet { from, to, .. } => from == node.name() || to == node.name(),
-            _ => false,
+    let (known, down) = known_and_down(&nodes);
+    let mut found = Vec::new();
+    for group in groups(&down, &known) {
+        let fault = match group {
+            // A whole network that is down has its own rule.
+            FaultGroup::Network(_) => continue,
+            FaultGroup::Node(node, links) if links.len() == link_count(&node, &known) => {
+                // A node without any link is about to leave the membership. Wait, so that its
+                // leaving is reported instead of its links.
+                of_node(Element::Node(node.clone()), &node, &links)
+                    .delay(PINGS_NOTICE.after_timer(reforming_ms(&nodes)))
+            }
+            FaultGroup::Node(node, links) => {
+                of_node(culprit(scene, &node, links.keys()), &node, &links)
+            }
+            FaultGroup::Part(link, pairs) => of_several_pairs(link, &pairs, &known),
+            FaultGroup::Pair(pair) => of_pair(&pair),
         };
-        let count = about.iter().filter(is_part).count();
-        if count > 0
-            && node
-                .corosync()
-                .is_some_and(|corosync| corosync.links.is_some())
-        {
-            let words = format!("{} down", counted(count as u64, "corosync connection"));
-            found = found.seen_in(node.name(), Family::Corosync, words);
+        found.push(with_evidence(fault, &nodes));
+    }
+    found
+}
+
+/// Returns the pairs whose state is known, and those of them that are down.
+pub(super) fn known_and_down(nodes: &[FreshNode<'_>]) -> (BTreeSet<NodePair>, BTreeSet<NodePair>) {
+    let (mut known, mut down) = (BTreeSet::new(), BTreeSet::new());
+    for (pair, is_down) in pairs(nodes) {
+        if is_down {
+            down.insert(pair.clone());
+        }
+        known.insert(pair);
+    }
+    (known, down)
+}
+
+pub(super) fn reports_links(node: &FreshNode<'_>) -> bool {
+    node.corosync()
+        .is_some_and(|corosync| corosync.links.is_some())
+}
+
+fn link_count(node: &NodeName, known: &BTreeSet<NodePair>) -> usize {
+    let own = known.iter().filter(|pair| pair.has(node));
+    let links: BTreeSet<LinkNumber> = own.map(|pair| pair.link).collect();
+    links.len()
+}
+
+fn of_node(
+    subject: Element,
+    node: &NodeName,
+    links: &BTreeMap<LinkNumber, BTreeSet<NodeName>>,
+) -> Finding {
+    let headline = match links.len() {
+        1 => format!("corosync link {} of {node} is down", listed(links.keys())),
+        _ => format!("corosync links {} of {node} are down", listed(links.keys())),
+    };
+    let detail = match &subject {
+        Element::Iface(_, interface) => format!("no peer answers on {interface}"),
+        _ => String::new(),
+    };
+
+    finding(subject, Text::new(headline, detail)).is_loss_of(elements_of(node, links))
+}
+
+fn of_several_pairs(link: LinkNumber, down: &[NodePair], known: &BTreeSet<NodePair>) -> Finding {
+    let all = known.iter().filter(|pair| pair.link == link).count();
+    let headline = format!(
+        "corosync network {link} is down between {} of {all} pairs of nodes",
+        down.len()
+    );
+
+    let named = down.iter().take(MAX_NAMED);
+    let mut detail = listed(named.map(|pair| format!("{} and {}", pair.one, pair.other)));
+    if down.len() > MAX_NAMED {
+        detail.push_str(&format!(" and {} more", down.len() - MAX_NAMED));
+    }
+
+    finding(Element::Network(link), Text::new(headline, detail))
+        .is_loss_of(down.iter().map(NodePair::element))
+}
+
+fn of_pair(pair: &NodePair) -> Finding {
+    let NodePair { link, one, other } = pair;
+    let headline = format!("corosync link {link} between {one} and {other} is down");
+    finding(pair.element(), Text::from(headline))
+}
+
+fn finding(subject: Element, text: Text) -> Finding {
+    Finding::new(Severity::Warning, subject, text).delay(PINGS_NOTICE).remedy(
+        "Ping between the nodes over this link; `corosync-cfgtool -n` shows the addresses. Then check cables, \
+         switch ports, VLANs and the firewall (UDP 5405 and up).",
+    )
+}
+
+/// Adds, for each node, how many of the lost connections are its own.
+fn with_evidence(mut found: Finding, nodes: &[FreshNode<'_>]) -> Finding {
+    for node in nodes {
+        let name = node.name();
+        let count = found
+            .symptoms
+            .iter()
+            .filter(
+                |lost| matches!(lost, Element::Knet { from, to, .. } if from == name || to == name),
+            )
+            .count();
+
+        if count > 0 && reports_links(node) {
+            let words = format!("{} down", counted(count, "corosync connection"));
+            found = found.seen_in(name, Family::Corosync, words);
         }
     }
     found

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::blame;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
+use crate::rule::network::stack::culprit;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name_list::listed;
@@ -34,48 +36,64 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if nodes.iter().all(|node| node.node.past.knet.is_empty()) {
         return Vec::new();
     }
-    let (flapping, known) = flapping(scene, &nodes);
-    let bad: BTreeSet<NodePair> = flapping.keys().cloned().collect();
-    let found = groups(&bad, &known).into_iter().map(|group| {
-        let about: BTreeSet<&NodePair> = match &group {
-            FaultGroup::Network(link) => bad.iter().filter(|pair| pair.link == *link).collect(),
-            FaultGroup::Part(_, pairs) => bad.iter().filter(|pair| pairs.contains(pair)).collect(),
-            FaultGroup::Node(node, links) => {
-                let of = |pair: &&NodePair| (pair.one == *node || pair.other == *node) && links.contains_key(&pair.link);
-                bad.iter().filter(of).collect()
-            }
-            FaultGroup::Pair(own) => bad.iter().filter(|pair| *pair == own).collect(),
-        };
-        let (subject, what) = match group {
-            FaultGroup::Network(link) | FaultGroup::Part(link, _) => (
-                Element::Network(link),
-                format!("corosync network {link} flaps between {} pairs of nodes", about.len()),
+
+    let (changes, known) = flapping(scene, &nodes);
+    let bad: BTreeSet<NodePair> = changes.keys().cloned().collect();
+    let minutes = scene.thresholds.flap_window_s / 60;
+
+    let mut found = Vec::new();
+    for group in groups(&bad, &known) {
+        let pairs = blame::pairs_of(&group, &bad);
+        let (subject, headline) = subject_and_headline(scene, group, pairs.len());
+        let counts = pairs.iter().filter_map(|pair| changes.get(pair).copied());
+        let times = counts.max().unwrap_or_default();
+
+        let text = Text::new(
+            headline,
+            format!("it changed {times} times within {minutes} min"),
+        );
+        found.push(finding(subject, text, &pairs, &nodes));
+    }
+    found
+}
+
+fn subject_and_headline(scene: &Scene<'_>, group: FaultGroup, pairs: usize) -> (Element, String) {
+    match group {
+        FaultGroup::Network(link) | FaultGroup::Part(link, _) => (
+            Element::Network(link),
+            format!("corosync network {link} flaps between {pairs} pairs of nodes"),
+        ),
+        FaultGroup::Node(node, links) => (
+            culprit(scene, &node, links.keys()),
+            format!(
+                "link {} of {node} flaps to all its peers",
+                listed(links.keys())
             ),
-            FaultGroup::Node(node, links) => {
-                let what = format!("link {} of {node} flaps to all its peers", listed(links.keys()));
-                (crate::rule::network::stack::culprit(scene, &node, links.keys()), what)
-            }
-            FaultGroup::Pair(pair) => {
-                let what = format!("corosync link {} between {} and {} flaps", pair.link, pair.one, pair.other);
-                (pair.element(), what)
-            }
-        };
-        let max_changes = about.iter().filter_map(|pair| flapping.get(*pair)).max().copied().unwrap_or_default();
-        let window = scene.thresholds.flap_window_s / 60;
-        let text = Text::new(what, format!("it changed {max_changes} times within {window} min"));
-        let found = Finding::new(Severity::Warning, subject, text)
-            .is_loss_of(about.iter().map(|pair| pair.element()))
-            .remedy(
-                "Check the ports under it (`ethtool -S`, carrier changes), at the switch's log, and for two machines with \
-                 one address. Do not restart corosync for it.",
-            );
-        let is_part = |node: &&FreshNode<'_>| {
-            node.cmap().is_some() && about.iter().any(|pair| pair.one == *node.name() || pair.other == *node.name())
-        };
-        let words = |found: Finding, node: &FreshNode<'_>| found.seen_in(node.name(), Family::Cmap, "the state of its links");
-        nodes.iter().filter(is_part).fold(found, words)
-    });
-    found.collect()
+        ),
+        FaultGroup::Pair(pair) => (
+            pair.element(),
+            format!(
+                "corosync link {} between {} and {} flaps",
+                pair.link, pair.one, pair.other
+            ),
+        ),
+    }
+}
+
+fn finding(subject: Element, text: Text, pairs: &[NodePair], nodes: &[FreshNode<'_>]) -> Finding {
+    let mut found = Finding::new(Severity::Warning, subject, text)
+        .is_loss_of(pairs.iter().map(NodePair::element))
+        .remedy(
+            "Check the ports under it (`ethtool -S`, carrier changes), at the switch's log, and for two machines with \
+             one address. Do not restart corosync for it.",
+        );
+
+    for node in nodes {
+        if node.cmap().is_some() && pairs.iter().any(|pair| pair.has(node.name())) {
+            found = found.seen_in(node.name(), Family::Cmap, "the state of its links");
+        }
+    }
+    found
 }
 
 /// Returns the node pairs whose link flaps, each with its number of state changes, and the set of

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::corosync_link_down::PINGS_NOTICE;
+use crate::rule::corosync::corosync_link_down::{PINGS_NOTICE, known_and_down, reports_links};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::LinkNumber;
-use facts::report::{Facts as _, Family};
+use facts::report::Family;
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::state::knet::{FaultGroup, NodePair, groups, is_any_down, pairs};
+use health::state::knet::{FaultGroup, NodePair, groups, is_any_down};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-network-down",
@@ -34,63 +34,55 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if !is_any_down(&nodes) {
         return Vec::new();
     }
-    let pairs = pairs(&nodes);
-    let known: BTreeSet<NodePair> = pairs.keys().cloned().collect();
-    let down: BTreeSet<NodePair> = pairs
-        .iter()
-        .filter(|(_, is_down)| **is_down)
-        .map(|(pair, _)| pair.clone())
-        .collect();
+
+    let (known, down) = known_and_down(&nodes);
+    let mut lost = Vec::new();
+    for group in groups(&down, &known) {
+        if let FaultGroup::Network(link) = group {
+            lost.push(link);
+        }
+    }
+
     let links: BTreeSet<LinkNumber> = known.iter().map(|pair| pair.link).collect();
-    let lost: Vec<LinkNumber> = groups(&down, &known)
-        .into_iter()
-        .filter_map(|group| match group {
-            FaultGroup::Network(link) => Some(link),
-            FaultGroup::Node(..) | FaultGroup::Part(..) | FaultGroup::Pair(_) => None,
-        })
-        .collect();
     let left = links.len() - lost.len();
-    let network = |link: &LinkNumber| {
-        let rest = match left {
-            0 => "no link is left".to_owned(),
-            1 => "one link is left".to_owned(),
-            left => format!("{left} links are left"),
-        };
-        let text = Text::new(
-            format!("corosync link {link} is down between all nodes"),
-            rest,
-        );
-        let severity = if left > 1 {
-            Severity::Warning
-        } else {
-            Severity::Critical
-        };
-        let found = Finding::new(severity, Element::Network(*link), text).affects(scene.cluster.nodes.keys())
-            .delay(PINGS_NOTICE)
-            .is_loss_of(known.iter().filter(|pair| pair.link == *link).map(NodePair::element))
-            .takes([Element::Network(*link)])
-            .remedy(format!(
-                "Check what all nodes share on network {link}: its switch, its VLAN on the switch ports, a firewall rule \
-                 for UDP 5405 and up. `corosync-cfgtool -s` on any node shows when it is back."
-            ));
-        let words = |found: Finding, node: &FreshNode<'_>| {
-            found.seen_in(
-                node.name(),
-                Family::Corosync,
-                format!("link {link}: all peers disconnected"),
-            )
-        };
-        nodes
-            .iter()
-            .filter(|node| is_reporting(node))
-            .fold(found, words)
-    };
-    lost.iter().map(network).collect()
+    lost.into_iter()
+        .map(|link| finding(scene, link, left, &known))
+        .collect()
 }
 
-fn is_reporting(node: &FreshNode<'_>) -> bool {
-    node.corosync()
-        .is_some_and(|corosync| corosync.links.is_some())
+/// `left` is the number of networks that still work.
+fn finding(
+    scene: &Scene<'_>,
+    link: LinkNumber,
+    left: usize,
+    known: &BTreeSet<NodePair>,
+) -> Finding {
+    let (severity, detail) = match left {
+        0 => (Severity::Critical, "no link is left".to_owned()),
+        1 => (Severity::Critical, "one link is left".to_owned()),
+        _ => (Severity::Warning, format!("{left} links are left")),
+    };
+    let text = Text::new(
+        format!("corosync link {link} is down between all nodes"),
+        detail,
+    );
+
+    let pairs = known.iter().filter(|pair| pair.link == link);
+    let mut found = Finding::new(severity, Element::Network(link), text)
+        .affects(scene.cluster.nodes.keys())
+        .delay(PINGS_NOTICE)
+        .is_loss_of(pairs.map(NodePair::element))
+        .takes([Element::Network(link)])
+        .remedy(format!(
+            "Check what all nodes share on network {link}: its switch, its VLAN on the switch ports, a firewall rule \
+             for UDP 5405 and up. `corosync-cfgtool -s` on any node shows when it is back."
+        ));
+
+    for node in scene.nodes().filter(reports_links) {
+        let words = format!("link {link}: all peers disconnected");
+        found = found.seen_in(node.name(), Family::Corosync, words);
+    }
+    found
 }
 
 #[cfg(test)]

@@ -60,28 +60,34 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for (id, name, peers) in missing {
         let own = Vec::from_iter(guests.extract_if(.., |forecast| forecast.guest.node == name));
-        let mut left = left(scene, &name, &peers, &nodes, &own);
-        let has_it =
-            |peer: &FreshNode<'_>| *peer.name() != name && has_member(peer, id) == Some(true);
-        if quorate.iter().any(|peer| has_it(peer)) {
+        let mut left = finding(scene, &name, &peers, &nodes, &own);
+        let is_member_somewhere = quorate
+            .iter()
+            .any(|peer| *peer.name() != name && has_member(peer, id) == Some(true));
+        if is_member_somewhere {
             // A single peer that has the node may only be the last to miss it, or the first to see it return.
             left = left.delay(PINGS_NOTICE);
         }
+
         let Some(itself) = nodes.iter().find(|node| *node.name() == name) else {
             found.push(left.takes([Element::Node(name)]));
             continue;
         };
+
         // The node still runs, so its other findings may be the cause and must stay visible. This
         // finding explains only its links to the peers that miss it, because it may share a
         // partition with other nodes.
-        let is_missed = |link: &Element| matches!(link, Element::Knet { from, to, .. } if peers.contains(&from) || peers.contains(&to));
         let mut links = between(conf, &BTreeSet::from([name.clone()]));
-        links.retain(is_missed);
+        links.retain(|link| match link {
+            Element::Knet { from, to, .. } => peers.contains(&from) || peers.contains(&to),
+            _ => false,
+        });
         let symptoms = if links.is_empty() {
             BTreeSet::from([Element::Node(name)])
         } else {
             links.clone()
         };
+
         // If the node itself reports no quorum, the quorum finding explains its links instead.
         let left = left.is_loss_of(symptoms);
         found.push(if lacks_quorum(itself) {
@@ -93,7 +99,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found
 }
 
-fn left(
+fn finding(
     scene: &Scene<'_>,
     name: &NodeName,
     peers: &[&NodeName],
@@ -111,25 +117,22 @@ fn left(
     let mut more = Vec::from_iter(resets.as_ref().map(Resets::clause));
     more.extend(votes_left(nodes));
     more.extend(clauses(guests));
-    let text = Text::new(format!("{name} {what}"), more.join("; "));
-    let stopped = itself.filter(|node| lacks_corosync(node));
-    let text = text.and(
-        &stopped
-            .map(|it| exit_quote(it, Daemon::Corosync))
-            .unwrap_or_default(),
-    );
-    let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
+    let mut text = Text::new(format!("{name} {what}"), more.join("; "));
+    if let Some(node) = itself
+        && lacks_corosync(node)
+    {
+        text = text.and(&exit_quote(node, Daemon::Corosync));
+    }
+
+    let mut found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .ends_with(Element::Membership(name.clone()))
         .recovers_as(format!("{name} is back in the cluster"))
         .remedy(Vec::from_iter(make_room.into_iter().chain([remedy])).join(" "));
-    let words = |found: Finding, peer: &&NodeName| {
-        found.seen_in(
-            peer,
-            Family::Corosync,
-            format!("{name} is not among the members"),
-        )
-    };
-    peers.iter().fold(predicting(found, resets), words)
+    for peer in peers {
+        let words = format!("{name} is not among the members");
+        found = found.seen_in(peer, Family::Corosync, words);
+    }
+    predicting(found, resets)
 }
 
 fn state_and_remedy(name: &NodeName, itself: Option<&FreshNode<'_>>) -> (&'static str, String) {

@@ -12,6 +12,7 @@ use crate::rule::network::stack::culprit;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::cmap::RECENT_LOSS;
+use facts::corosync_conf::CorosyncConf;
 use facts::name::{LinkNumber, NodeName};
 use facts::name_list::listed;
 use facts::report::Family;
@@ -81,7 +82,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             _ => subject(link, &lossy),
         };
         if let Element::Node(node) = &subject {
-            lossy.retain(|one| one.pair.has(node));
+            lossy.retain(|loss| loss.pair.has(node));
         }
         by_subject.entry(subject).or_default().extend(lossy);
     }
@@ -171,13 +172,14 @@ fn has_bad_port(scene: &Scene<'_>, node: &FreshNode<'_>, link: LinkNumber) -> bo
 }
 
 fn subject(link: LinkNumber, lossy: &[LossyPair<'_>]) -> Element {
-    let total: u64 = lossy.iter().map(|one| one.permille).sum();
+    let total: u64 = lossy.iter().map(|loss| loss.permille).sum();
     let mut shares: BTreeMap<&NodeName, u64> = BTreeMap::new();
-    for one in lossy {
-        for node in [&one.pair.one, &one.pair.other] {
-            *shares.entry(node).or_default() += one.permille;
+    for loss in lossy {
+        for node in [&loss.pair.one, &loss.pair.other] {
+            *shares.entry(node).or_default() += loss.permille;
         }
     }
+
     match shares.into_iter().max_by_key(|(_, share)| *share) {
         Some((node, share)) if share * 100 >= total * BLAMED_PERCENT => Element::Node(node.clone()),
         _ => Element::Network(link),
@@ -189,19 +191,26 @@ fn has_other_link(pair: &NodePair, lossy: &BTreeSet<LinkNumber>, nodes: &[FreshN
     let Some((_, conf)) = nodelist(nodes) else {
         return false;
     };
-    let is_down = |from: &NodeName, to: &NodeName, link: LinkNumber| {
-        let ends = nodes
-            .iter()
-            .find(|it| it.name() == from)
-            .zip(id_of(conf, to));
-        ends.is_some_and(|(node, id)| is_connected(node, id, link) == Some(false))
-    };
+
     let mut links = conf.nodes.iter().flat_map(|entry| entry.addresses.keys());
-    links.any(|link| {
-        !lossy.contains(link)
-            && !is_down(&pair.one, &pair.other, *link)
-            && !is_down(&pair.other, &pair.one, *link)
-    })
+    links.any(|link| !lossy.contains(link) && !is_reported_down(pair, *link, conf, nodes))
+}
+
+fn is_reported_down(
+    pair: &NodePair,
+    link: LinkNumber,
+    conf: &CorosyncConf,
+    nodes: &[FreshNode<'_>],
+) -> bool {
+    for (from, to) in [(&pair.one, &pair.other), (&pair.other, &pair.one)] {
+        if let Some(node) = nodes.iter().find(|node| node.name() == from)
+            && let Some(id) = id_of(conf, to)
+            && is_connected(node, id, link) == Some(false)
+        {
+            return true;
+        }
+    }
+    false
 }
 
 fn describe(scene: &Scene<'_>, subject: &Element, lossy: &[LossyPair<'_>], permille: u64) -> Text {
@@ -244,8 +253,8 @@ fn finding(
     lossy: &[LossyPair<'_>],
     nodes: &[FreshNode<'_>],
 ) -> Finding {
-    let links: BTreeSet<LinkNumber> = lossy.iter().map(|one| one.pair.link).collect();
-    let total: u64 = lossy.iter().map(|one| one.permille).sum();
+    let links: BTreeSet<LinkNumber> = lossy.iter().map(|loss| loss.pair.link).collect();
+    let total: u64 = lossy.iter().map(|loss| loss.permille).sum();
     let permille = total.checked_div(lossy.len() as u64).unwrap_or_default();
     let subject = match subject {
         Element::Node(node) => culprit(scene, &node, &links),
@@ -256,23 +265,27 @@ fn finding(
     let text =
         describe(scene, &subject, lossy, permille).and(&blame::competing_task(nodes, &suspects));
 
-    let has_no_spare = |one: &LossyPair<'_>| !has_other_link(&one.pair, &links, nodes);
-    let severity = if permille >= CRITICAL_PERMILLE && lossy.iter().any(has_no_spare) {
+    let has_spare = lossy
+        .iter()
+        .all(|loss| has_other_link(&loss.pair, &links, nodes));
+    let severity = if permille >= CRITICAL_PERMILLE && !has_spare {
         Severity::Critical
     } else {
         Severity::Warning
     };
-    let things = || lossy.iter().map(|one| one.pair.element());
+
+    let elements = Vec::from_iter(lossy.iter().map(|loss| loss.pair.element()));
     let mut found = Finding::new(severity, subject, text)
-        .is_loss_of(things())
-        .takes(things())
+        .is_loss_of(elements.clone())
+        .takes(elements)
         .remedy(
             "Check the error and drop counters of the ports under that link (`ethtool -S`) and of their switch \
              ports. Then check the cable, and look for traffic that fills the port.",
         );
+
     let reporters: BTreeSet<&NodeName> = lossy
         .iter()
-        .flat_map(|one| &one.reporters)
+        .flat_map(|loss| &loss.reporters)
         .copied()
         .collect();
     // Two nodes have no further pair that could report.
@@ -283,10 +296,11 @@ fn finding(
     } else if reporters.len() < 2 {
         found = found.delay(Delay::SPREAD);
     }
-    let words = |found: Finding, node: &NodeName| {
-        found.seen_in(node, Family::Cmap, "unanswered pings on its links")
-    };
-    reporters.into_iter().fold(found, words)
+
+    for node in reporters {
+        found = found.seen_in(node, Family::Cmap, "unanswered pings on its links");
+    }
+    found
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@ use crate::rule::Scene;
 use crate::rule::outage::is_shutting_down;
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
@@ -35,80 +34,103 @@ const REVIVE: &str = "Check that qnetd's machine is up, and run `systemctl statu
                       the nodes reach its TCP port 5403, and `journalctl -u corosync-qdevice` on a node.";
 const CONNECT: &str = "Run `corosync-qdevice-tool -sv` on those nodes, and check that they reach qnetd's TCP port 5403.";
 
+/// A node that lacks the qdevice's vote.
+struct WithoutVote<'a> {
+    node: &'a FreshNode<'a>,
+    fault: Fault,
+    flags: &'a str,
+}
+
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     // systemd stops corosync-qdevice when a shutdown begins, and corosync only after the guests.
     let nodes = Vec::from_iter(scene.nodes().filter(|node| !is_shutting_down(node)));
-    let conf = nodelist(&nodes).map(|(_, conf)| conf);
-    let device = conf.and_then(|conf| conf.quorum.device.as_ref());
-    let silent = Vec::from_iter(nodes.iter().filter_map(|node| {
-        let (state, flags) = qdevice::fault(node.corosync()?, device.is_some())?;
-        Some((node, state, flags))
-    }));
-    if silent.is_empty() {
+    let is_configured = nodelist(&nodes).is_some_and(|(_, conf)| conf.quorum.device.is_some());
+
+    let mut affected = Vec::new();
+    for node in &nodes {
+        if let Some(corosync) = node.corosync()
+            && let Some((fault, flags)) = qdevice::fault(corosync, is_configured)
+        {
+            affected.push(WithoutVote { node, fault, flags });
+        }
+    }
+    if affected.is_empty() {
         return Vec::new();
     }
-    let names = |wanted| {
-        let those = silent.iter().filter(|(_, state, _)| *state == wanted);
-        listed(those.map(|(node, ..)| node.name()))
-    };
-    let qnetd = match device.and_then(|it| it.host.as_ref()) {
-        Some(host) => format!("qnetd at {host}"),
-        None => "qnetd".to_owned(),
-    };
-    // A qnetd that works votes for half of the nodes or more. It refuses fewer on purpose.
-    let deserves_vote = |node: &FreshNode<'_>| {
-        witness::member_ids(node)
-            .zip(conf)
-            .is_some_and(|(it, conf)| it.len() * 2 >= conf.nodes.len())
-    };
-    let (stopped, waiting) = (names(Fault::NotRunning), names(Fault::NoVote));
-    let is_everywhere = silent.len() == nodes.iter().filter(|it| it.corosync().is_some()).count();
-    let (text, remedy) = if !stopped.is_empty() {
-        let headline = format!("corosync-qdevice does not run on {stopped}");
-        (
-            Text::new(headline, "the qdevice's vote is missing there"),
-            START,
-        )
-    } else if is_everywhere && silent.iter().any(|(node, ..)| deserves_vote(node)) {
-        let headline = format!("{qnetd} is down or unreachable");
-        (
-            Text::new(headline, "no node gets the qdevice's vote"),
-            REVIVE,
-        )
-    } else {
-        let headline = format!("the qdevice casts no vote for {waiting}");
-        (
-            Text::new(
-                headline,
-                format!("{qnetd} is unreachable from there, or prefers other nodes"),
-            ),
-            CONNECT,
-        )
-    };
-    let found = Finding::new(Severity::Warning, Element::Qdevice, text).remedy(remedy);
-    let words = |found: Finding, (node, _, flags): &(&FreshNode<'_>, Fault, &str)| {
-        found.seen_in(
+
+    let (text, remedy) = diagnose(&nodes, &affected);
+    let mut found = Finding::new(Severity::Warning, Element::Qdevice, text)
+        .remedy(remedy)
+        // If the qdevice fails with its host, its loss is noticed before the node's.
+        .delay(Delay::SPREAD.after_timer(reforming_ms(&nodes)))
+        .takes([Element::Qdevice]);
+    for WithoutVote { node, flags, .. } in affected {
+        found = found.seen_in(
             node.name(),
             Family::Corosync,
             format!("qdevice flags: {flags}"),
-        )
-    };
-    // If the qdevice fails with its host, its loss is noticed before the node's.
-    let found = silent
-        .iter()
-        .fold(found, words)
-        .delay(Delay::SPREAD.after_timer(reforming_ms(&nodes)))
-        .takes([Element::Qdevice]);
+        );
+    }
+
     // If the node that hosts the qdevice is down, this finding is only a symptom of that failure.
-    let host = match place(scene.cluster, scene.now, scene.site, SharedService::Qdevice) {
-        Some(ServicePlace::Node(node)) => Some(node),
-        _ => None,
+    let runs_at = place(scene.cluster, scene.now, scene.site, SharedService::Qdevice);
+    if let Some(ServicePlace::Node(host)) = runs_at
+        && scene.node(&host).is_none()
+    {
+        found = found.is_loss_of([Element::Node(host)]);
+    }
+    vec![found]
+}
+
+/// Returns the text and the remedy.
+fn diagnose(nodes: &[FreshNode<'_>], affected: &[WithoutVote<'_>]) -> (Text, &'static str) {
+    let stopped = names_with(Fault::NotRunning, affected);
+    if !stopped.is_empty() {
+        let headline = format!("corosync-qdevice does not run on {stopped}");
+        return (
+            Text::new(headline, "the qdevice's vote is missing there"),
+            START,
+        );
+    }
+
+    let conf = nodelist(nodes).map(|(_, conf)| conf);
+    let qnetd = match conf.and_then(|conf| conf.quorum.device.as_ref()?.host.as_ref()) {
+        Some(host) => format!("qnetd at {host}"),
+        None => "qnetd".to_owned(),
     };
-    let is_away = |host: &NodeName| scene.node(host).is_none();
-    vec![match host.filter(is_away) {
-        Some(host) => found.is_loss_of([Element::Node(host)]),
-        None => found,
-    }]
+
+    // A qnetd that works votes for half of the nodes or more. It refuses fewer on purpose.
+    let deserves_vote = conf.is_some_and(|conf| {
+        affected
+            .iter()
+            .filter_map(|lacking| witness::member_ids(lacking.node))
+            .any(|members| members.len() * 2 >= conf.nodes.len())
+    });
+    let reporting = nodes
+        .iter()
+        .filter(|node| node.corosync().is_some())
+        .count();
+    if deserves_vote && affected.len() == reporting {
+        let headline = format!("{qnetd} is down or unreachable");
+        return (
+            Text::new(headline, "no node gets the qdevice's vote"),
+            REVIVE,
+        );
+    }
+
+    let text = Text::new(
+        format!(
+            "the qdevice casts no vote for {}",
+            names_with(Fault::NoVote, affected)
+        ),
+        format!("{qnetd} is unreachable from there, or prefers other nodes"),
+    );
+    (text, CONNECT)
+}
+
+fn names_with(fault: Fault, affected: &[WithoutVote<'_>]) -> String {
+    let matching = affected.iter().filter(|lacking| lacking.fault == fault);
+    listed(matching.map(|lacking| lacking.node.name()))
 }
 
 #[cfg(test)]

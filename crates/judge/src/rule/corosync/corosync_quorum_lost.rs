@@ -88,9 +88,33 @@ enum OtherNodes<'a> {
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let forced = forced(&nodes);
-    let mut partitions: Partitions<'_> = BTreeMap::new();
-    for node in &nodes {
+    let partitions = without_quorum(&nodes);
+    if partitions.is_empty() {
+        return Vec::from_iter(without_corosync(scene, &nodes));
+    }
+
+    let rest = match other_nodes(&nodes, &partitions) {
+        OtherNodes::Nobody => return vec![of_all(scene, &nodes, &partitions)],
+        OtherNodes::Quorate => "the others keep running".to_owned(),
+        OtherNodes::Unknown(names) => format!(
+            "cannot tell if the others keep running: corosync does not answer on {}",
+            listed(names)
+        ),
+    };
+
+    let mut found = Vec::new();
+    for (partition, reporters) in &partitions {
+        found.extend(of_partition(scene, &nodes, partition, reporters, &rest));
+    }
+    found
+}
+
+/// Returns the partitions that have no quorum or a forced one, each with the nodes that report it.
+fn without_quorum<'a>(nodes: &[FreshNode<'a>]) -> Partitions<'a> {
+    let forced = forced(nodes);
+
+    let mut partitions = Partitions::new();
+    for node in nodes {
         let needed = forced.get(node.name()).copied();
         if (has_quorum(node) == Some(false) || needed.is_some())
             && let Some(mut partition) = partition(node)
@@ -99,46 +123,49 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             partitions.entry(partition).or_default().push(node.name());
         }
     }
-    let rest = match elsewhere(&nodes, &partitions) {
-        _ if partitions.is_empty() => return Vec::from_iter(without_corosync(scene, &nodes)),
-        OtherNodes::Nobody => return vec![of_all(scene, &nodes, &partitions)],
-        OtherNodes::Quorate => "the others keep running".to_owned(),
-        OtherNodes::Unknown(names) => format!(
-            "cannot tell if the others keep running: corosync does not answer on {}",
-            listed(names)
-        ),
-    };
-    let part = |(partition, reporters): (ReportedPartition, Vec<&NodeName>)| {
-        let first = (*reporters.first()?).clone();
-        let whose = if reporters.len() == 1 { "has" } else { "have" };
-        let votes = partition.describe("");
-        let of_part = nodes.iter().filter(|node| reporters.contains(&node.name()));
-        let mut text = Text::new(format!("{} {whose} no quorum", listed(&reporters)), votes);
-        for node in of_part.clone() {
-            if let Some(port) = silent_port(scene, node) {
-                text = text.and(&format!("no peer answers on {port} of {}", node.name()));
-            }
+    partitions
+}
+
+/// `rest` is the clause about the nodes outside the partition.
+fn of_partition(
+    scene: &Scene<'_>,
+    nodes: &[FreshNode<'_>],
+    partition: &ReportedPartition,
+    reporters: &[&NodeName],
+    rest: &str,
+) -> Option<Finding> {
+    let subject = Element::Node((*reporters.first()?).clone());
+    let mut members = nodes.to_vec();
+    members.retain(|node| reporters.contains(&node.name()));
+
+    let has = if reporters.len() == 1 { "has" } else { "have" };
+    let headline = format!("{} {has} no quorum", listed(reporters));
+    let mut text = Text::new(headline, partition.describe(""));
+    for node in &members {
+        if let Some(port) = silent_port(scene, node) {
+            text = text.and(&format!("no peer answers on {port} of {}", node.name()));
         }
-        let text = text.and(&rest);
-        let has_booted =
-            |node: &FreshNode<'_>| node.node.past.boots.within(BOOT_JOINS_MS, scene.now) > 0;
-        let resets = Resets::among(scene, of_part.clone());
-        let is_joining = of_part.clone().all(has_booted) && resets.is_none();
-        // Wait, because a restarted corosync is alone at first, and a partition that has just gone
-        // silent last reported that it was quorate.
-        let silent = silent(&nodes, &partition);
-        let found = lost(Element::Node(first), text, resets, &reporters, &nodes)
-            .delay(if is_joining {
-                Delay::timer(BOOT_JOINS_MS)
-            } else {
-                Delay::SPREAD
-            })
-            .affects(reporters)
-            .affects(silent.iter().flat_map(Element::nodes));
-        let links = cut_links(&nodes, [&partition]);
-        Some(because_of(found, &links).takes(links).takes(silent))
+    }
+
+    // Wait, because a restarted corosync is alone at first, and a partition that has just gone
+    // silent last reported that it was quorate.
+    let resets = Resets::among(scene, &members);
+    let have_booted = members
+        .iter()
+        .all(|node| node.node.past.boots.within(BOOT_JOINS_MS, scene.now) > 0);
+    let delay = if have_booted && resets.is_none() {
+        Delay::timer(BOOT_JOINS_MS)
+    } else {
+        Delay::SPREAD
     };
-    partitions.into_iter().filter_map(part).collect()
+
+    let silent = silent_members(nodes, partition);
+    let links = cut_links(nodes, [partition]);
+    let found = finding(subject, text.and(rest), resets, reporters, nodes)
+        .delay(delay)
+        .affects(reporters.iter().copied())
+        .affects(silent.iter().flat_map(Element::nodes));
+    Some(because_of(found, &links).takes(links).takes(silent))
 }
 
 /// Returns the card or bond that carries all corosync links of a node, if none of them reaches a peer.
@@ -164,13 +191,15 @@ fn without_corosync(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Findin
         return None;
     }
     let (_, conf) = nodelist(nodes)?;
-    let names = || stopped.iter().map(|node| node.name());
+
+    let names = Vec::from_iter(stopped.iter().map(|node| node.name()));
     let text = if stopped.len() >= conf.nodes.len() {
         Text::new("no quorum", "corosync runs on no node")
     } else {
         let detail = "corosync does not run there, and no other node reports quorum";
-        Text::new(format!("no quorum on {}", listed(names())), detail)
+        Text::new(format!("no quorum on {}", listed(&names)), detail)
     };
+
     // After a boot, the agent can start long before corosync.
     let had_quorum = stopped
         .iter()
@@ -184,12 +213,14 @@ fn without_corosync(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Findin
         [only] => Element::Node(only.name().clone()),
         _ => Element::Cluster,
     };
-    let found = lost(subject, text, Resets::among(scene, nodes), &[], nodes)
+
+    let mut found = finding(subject, text, Resets::among(scene, nodes), &[], nodes)
         .delay(delay)
-        .is_loss_of(names().cloned().map(Element::Node));
-    let words =
-        |found: Finding, name| found.seen_in(name, Family::Corosync, "corosync does not run");
-    Some(names().fold(found, words))
+        .is_loss_of(names.iter().copied().cloned().map(Element::Node));
+    for name in names {
+        found = found.seen_in(name, Family::Corosync, "corosync does not run");
+    }
+    Some(found)
 }
 
 fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_>) -> Finding {
@@ -202,8 +233,10 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
         .map(|largest| largest.describe(&parts))
         .unwrap_or_default();
     let text = Text::new("no quorum", votes);
+
     let reporters: Vec<&NodeName> = partitions.values().flatten().copied().collect();
     let links = cut_links(nodes, partitions.keys());
+
     // A node that still claims quorum may be right, and not have noticed a restart yet.
     let is_disputed = nodes
         .iter()
@@ -224,9 +257,9 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
     }
 
     let resets = Resets::among(scene, nodes);
-    let found = lost(Element::Cluster, text, resets, &reporters, nodes);
+    let found = finding(Element::Cluster, text, resets, &reporters, nodes);
     let found = because_of(found, &links).delay(delay);
-    found.takes(links).takes(outside(nodes))
+    found.takes(links).takes(silent_nodes(nodes))
 }
 
 /// Returns whether the loss dates from an outage of all nodes that was alerted and is just ending.
@@ -276,21 +309,31 @@ fn forced<'a>(nodes: &[FreshNode<'a>]) -> BTreeMap<&'a NodeName, u32> {
         .collect()
 }
 
-fn elsewhere<'a>(nodes: &'a [FreshNode<'_>], partitions: &Partitions<'_>) -> OtherNodes<'a> {
-    let is_outside = |name| partitions.values().all(|names| !names.contains(&name));
-    if witness::quorate(nodes)
-        .iter()
-        .any(|node| is_outside(node.name()))
-    {
-        return OtherNodes::Quorate;
+fn other_nodes<'a>(nodes: &'a [FreshNode<'_>], partitions: &Partitions<'_>) -> OtherNodes<'a> {
+    for node in witness::quorate(nodes) {
+        if partitions
+            .values()
+            .all(|names| !names.contains(&node.name()))
+        {
+            return OtherNodes::Quorate;
+        }
     }
-    let names = || nodes.iter().filter(|node| has_quorum(node).is_none());
-    let votes: u64 = names().map(|node| votes_of(nodes, node.name())).sum();
-    let needed = partitions.keys().filter_map(|partition| partition.needed);
-    match needed.min() {
-        Some(needed) if votes < needed.into() => OtherNodes::Nobody,
-        _ if votes == 0 => OtherNodes::Nobody,
-        _ => OtherNodes::Unknown(names().map(FreshNode::name).collect()),
+
+    let unknown: Vec<&NodeName> = nodes
+        .iter()
+        .filter(|node| has_quorum(node).is_none())
+        .map(FreshNode::name)
+        .collect();
+    let votes: u64 = unknown.iter().map(|name| votes_of(nodes, name)).sum();
+    let needed = partitions
+        .keys()
+        .filter_map(|partition| partition.needed)
+        .min();
+
+    if votes == 0 || needed.is_some_and(|needed| votes < u64::from(needed)) {
+        OtherNodes::Nobody
+    } else {
+        OtherNodes::Unknown(unknown)
     }
 }
 
@@ -329,21 +372,17 @@ fn cut_links<'a>(
     let Some((_, conf)) = nodelist(nodes) else {
         return BTreeSet::new();
     };
-    let inside = |partition: &ReportedPartition| -> BTreeSet<NodeName> {
-        partition
-            .members
-            .iter()
-            .filter_map(|id| name_of(conf, *id))
-            .collect()
-    };
-    partitions
-        .into_iter()
-        .flat_map(|partition| between(conf, &inside(partition)))
-        .collect()
+
+    let mut links = BTreeSet::new();
+    for partition in partitions {
+        let inside = partition.members.iter().filter_map(|id| name_of(conf, *id));
+        links.extend(between(conf, &BTreeSet::from_iter(inside)));
+    }
+    links
 }
 
 /// Returns the members of a partition whose agents do not report. They have lost quorum too.
-fn silent(nodes: &[FreshNode<'_>], partition: &ReportedPartition) -> Vec<Element> {
+fn silent_members(nodes: &[FreshNode<'_>], partition: &ReportedPartition) -> Vec<Element> {
     let Some((_, conf)) = nodelist(nodes) else {
         return Vec::new();
     };
@@ -355,7 +394,7 @@ fn silent(nodes: &[FreshNode<'_>], partition: &ReportedPartition) -> Vec<Element
 }
 
 /// Returns the nodes whose agents do not report. Their absence is why the others have no quorum.
-fn outside(nodes: &[FreshNode<'_>]) -> Vec<Element> {
+fn silent_nodes(nodes: &[FreshNode<'_>]) -> Vec<Element> {
     let Some((_, conf)) = nodelist(nodes) else {
         return Vec::new();
     };
@@ -369,7 +408,7 @@ fn is_reporting(nodes: &[FreshNode<'_>], name: &NodeName) -> bool {
     nodes.iter().any(|node| node.name() == name)
 }
 
-fn lost(
+fn finding(
     subject: Element,
     text: Text,
     resets: Option<Resets<'_>>,
@@ -386,22 +425,26 @@ fn lost(
         "Bring back the nodes or the network between them, and touch nothing else. `corosync-cfgtool -s` on each shows which \
          links are down. Do not use `pvecm expected`: two halves that both write destroy data.",
     );
-    let stopped = nodes.iter().filter(|node| lacks_corosync(node));
-    let mut quotes = stopped.clone().map(|it| exit_quote(it, Daemon::Corosync));
-    found.text = found
-        .text
-        .and(&quotes.find(|it| !it.is_empty()).unwrap_or_default());
-    let stopped: Vec<&NodeName> = stopped.map(FreshNode::name).collect();
+
+    let stopped = Vec::from_iter(nodes.iter().filter(|node| lacks_corosync(node)));
+    let quote = stopped
+        .iter()
+        .map(|node| exit_quote(node, Daemon::Corosync))
+        .find(|quote| !quote.is_empty());
+    found.text = found.text.and(&quote.unwrap_or_default());
     if !stopped.is_empty() {
         let step = format!(
             "On {}, run `systemctl start corosync` now.",
-            listed(stopped)
+            listed(stopped.iter().map(|node| node.name()))
         );
         found.remedy.insert(0, step);
     }
+
     let mut forced = Vec::new();
-    let find = |name: &&NodeName| nodes.iter().find(|node| node.name() == *name);
-    for node in reporters.iter().filter_map(find) {
+    for name in reporters {
+        let Some(node) = nodes.iter().find(|node| node.name() == *name) else {
+            continue;
+        };
         let words = if has_quorum(node) == Some(true) {
             forced.push(node.name());
             "Quorate: Yes, with lowered expected votes"

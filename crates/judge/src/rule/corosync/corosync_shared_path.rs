@@ -36,15 +36,15 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let (mut sharing, mut links, mut nodes) = (Sharing::new(), BTreeSet::new(), BTreeSet::new());
     let graph = scene.cluster.graph(scene.now);
     for node in scene.nodes() {
-        let Some(part) = graph.nodes.get(node.name()) else {
+        let Some(traced) = graph.nodes.get(node.name()) else {
             continue;
         };
-        for (link, with) in of_node(&node, part, &mut links) {
+        for (link, with) in shared_links(&node, traced, &mut links) {
             nodes.insert(node.name().clone());
             let who = sharing.entry(link).or_default();
-            with.into_iter().for_each(|what| {
-                who.entry(what).or_default().insert(node.name().clone());
-            });
+            for traffic in with {
+                who.entry(traffic).or_default().insert(node.name().clone());
+            }
         }
     }
     if sharing.is_empty() {
@@ -64,35 +64,33 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 /// Returns the node's corosync links that share ports with other traffic, and the kinds of that
 /// traffic. Also adds all of the node's link numbers to `links`.
-fn of_node(
+fn shared_links(
     node: &FreshNode<'_>,
-    part: &GraphNode,
+    traced: &GraphNode,
     links: &mut BTreeSet<LinkNumber>,
 ) -> BTreeMap<LinkNumber, BTreeSet<String>> {
     let mut shared: BTreeMap<LinkNumber, BTreeSet<String>> = BTreeMap::new();
-    for need in &part.needs {
+    for need in &traced.needs {
         let Purpose::Corosync(link) = need.purpose else {
             continue;
         };
         links.insert(link);
-        let shares = |other: &&Need| {
-            other
-                .stacks()
-                .any(|it| need.stacks().any(|own| own.shares_a_port_with(it)))
-        };
-        let others = part
-            .needs
-            .iter()
-            .filter(|it| is_heavy(&it.purpose))
-            .filter(shares);
-        for other in others {
-            shared
-                .entry(link)
-                .or_default()
-                .insert(called(node, &other.purpose));
+
+        for other in &traced.needs {
+            if is_heavy(&other.purpose) && share_a_port(need, other) {
+                shared
+                    .entry(link)
+                    .or_default()
+                    .insert(traffic_name(node, &other.purpose));
+            }
         }
     }
     shared
+}
+
+fn share_a_port(need: &Need, other: &Need) -> bool {
+    need.stacks()
+        .any(|own| other.stacks().any(|stack| own.shares_a_port_with(stack)))
 }
 
 /// Whether this traffic can saturate a port.
@@ -103,17 +101,16 @@ fn is_heavy(purpose: &Purpose) -> bool {
     )
 }
 
-fn called(node: &FreshNode<'_>, purpose: &Purpose) -> String {
-    let mut configured = node
-        .storage()
+fn is_backup_server(node: &FreshNode<'_>, id: &str) -> bool {
+    node.storage()
         .into_iter()
-        .flat_map(|it| it.configured.iter().flatten());
+        .flat_map(|storages| storages.configured.iter().flatten())
+        .any(|storage| storage.id == id && storage.kind == StorageKind::BackupServer)
+}
+
+fn traffic_name(node: &FreshNode<'_>, purpose: &Purpose) -> String {
     match purpose {
-        Purpose::Storage(id)
-            if configured.any(|it| it.id == *id && it.kind == StorageKind::BackupServer) =>
-        {
-            format!("backups to {id}")
-        }
+        Purpose::Storage(id) if is_backup_server(node, id) => format!("backups to {id}"),
         Purpose::Migration => "migrations".to_owned(),
         Purpose::CephPublic | Purpose::CephCluster => "Ceph".to_owned(),
         other => other.to_string(),
@@ -121,17 +118,18 @@ fn called(node: &FreshNode<'_>, purpose: &Purpose) -> String {
 }
 
 fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Finding {
-    let of_link = |(link, with): (&LinkNumber, &BTreeMap<String, BTreeSet<NodeName>>)| {
-        let with: Vec<String> = with
+    let mut clauses = Vec::new();
+    for (link, by_traffic) in sharing {
+        let uses: Vec<String> = by_traffic
             .iter()
-            .map(|(what, nodes)| format!("{what} on {}", counted(nodes.len() as u64, "node")))
+            .map(|(traffic, nodes)| format!("{traffic} on {}", counted(nodes.len(), "node")))
             .collect();
-        format!(
+        clauses.push(format!(
             "corosync link {link} shares its ports with {}",
-            with.join(", ")
-        )
-    };
-    let mut clauses: Vec<String> = sharing.iter().map(of_link).collect();
+            uses.join(", ")
+        ));
+    }
+
     let (severity, end) = if is_free {
         (Severity::Info, "another link does not")
     } else {
@@ -142,17 +140,15 @@ fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Find
         "corosync shares ports with other traffic",
         clauses.join("; "),
     );
-    let found = Finding::new(severity, Element::Cluster, sentence).remedy(
+
+    let mut found = Finding::new(severity, Element::Cluster, sentence).remedy(
         "Give corosync a network of its own, or at least one of its links. Until then limit what can fill the ports \
          (`bwlimit` in datacenter.cfg, a migration network of its own).",
     );
-    let seen = |found: Finding, node: &NodeName| {
-        found.seen_in(node, Family::Links, "the same ports under both addresses")
-    };
-    nodes
-        .iter()
-        .fold(found, seen)
-        .undo("Put the former addresses or limits back.")
+    for node in nodes {
+        found = found.seen_in(node, Family::Links, "the same ports under both addresses");
+    }
+    found.undo("Put the former addresses or limits back.")
 }
 
 #[cfg(test)]
