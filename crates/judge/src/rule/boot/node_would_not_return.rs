@@ -34,18 +34,18 @@ type Reason = (Family, String);
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let graph = node.cluster.graph(node.now);
-    let part = graph.nodes.get(node.name());
-    let change = part.and_then(|it| it.change.as_ref());
-    let missing = part.map(missing_ports).unwrap_or_default();
+    let traced = graph.nodes.get(node.name());
+    let change = traced.and_then(|traced| traced.change.as_ref());
+    let missing = traced.map(missing_ports).unwrap_or_default();
+
     let mut reasons = Vec::from_iter(network(node, change, missing));
     reasons.extend(packages(node));
     reasons.extend(file_systems(node));
     if reasons.is_empty() {
         return Vec::new();
     }
+
     let name = node.name();
-    let is_pending = node.interfaces().is_some_and(|it| it.pending.is_some());
-    let is_ports_alone = reasons.len() == 1 && !missing.is_empty() && !is_pending;
     let description: Vec<&str> = reasons
         .iter()
         .map(|(_, description)| description.as_str())
@@ -58,31 +58,34 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         "Fix this before you reboot {name}: `ifquery -a -c` and `ifreload -a -s` check the network configuration, \
          `dpkg --configure -a` finishes an upgrade, `df -h` shows full disks."
     ));
-    let found = found.undo(
+    let mut found = found.undo(
         "`rm /etc/network/interfaces.new` discards pending network changes; keep a copy of /etc/network/interfaces.",
     );
-    let words = |found: Finding, (family, description): &Reason| {
-        found.seen_in(name, *family, description.clone())
-    };
-    let found = reasons.iter().fold(found, words);
+    for (family, description) in &reasons {
+        found = found.seen_in(name, *family, description);
+    }
+
     let is_upgrade = reasons
         .iter()
         .all(|(family, _)| *family == Family::Packages);
-    let found = if is_upgrade {
-        found.delay(Delay::timer(UPGRADE_MS))
-    } else {
-        found
-    };
+    if is_upgrade {
+        found = found.delay(Delay::timer(UPGRADE_MS));
+    }
+
     // If missing ports are the only reason, a finding about their bond or bridge explains this one.
-    let owners = missing
-        .iter()
-        .filter_map(|(owner, _)| IfaceName::new(owner.clone()).ok());
-    let owners = owners.map(|owner| Element::Iface(name.clone(), owner));
-    vec![if is_ports_alone {
-        found.is_loss_of(owners)
-    } else {
-        found
-    }]
+    if reasons.len() == 1 && !missing.is_empty() && !has_pending_file(node) {
+        let owners = missing
+            .iter()
+            .filter_map(|(owner, _)| IfaceName::new(owner.clone()).ok())
+            .map(|owner| Element::Iface(name.clone(), owner));
+        found = found.is_loss_of(owners);
+    }
+    vec![found]
+}
+
+fn has_pending_file(node: &FreshNode<'_>) -> bool {
+    node.interfaces()
+        .is_some_and(|files| files.pending.is_some())
 }
 
 /// Returns the missing ports, if the node's network is broken now or would be. A leftover bridge on a
@@ -91,16 +94,23 @@ fn missing_ports(node: &GraphNode) -> &[(String, String)] {
     let Some(change) = &node.change else {
         return &[];
     };
-    let needs = node.needs.iter();
-    let is_essential = |need: &&Need| need.is_vital() || need.purpose.is_between_nodes();
-    let is_broken = needs
-        .filter(is_essential)
+
+    let is_broken = node
+        .needs
+        .iter()
+        .filter(|need| need.is_vital() || need.purpose.is_between_nodes())
         .flat_map(Need::stacks)
-        .any(|it| matches!(it.defect, Some(Defect::NoUplink(_))));
-    let mut harms = change.harms.iter();
-    let matters =
-        is_broken || harms.any(|it| matches!(it.kind, HarmKind::Defect(_) | HarmKind::NoLink(_)));
-    if matters { &change.missing_ports } else { &[] }
+        .any(|stack| matches!(stack.defect, Some(Defect::NoUplink(_))));
+    let would_break = change
+        .harms
+        .iter()
+        .any(|harm| matches!(harm.kind, HarmKind::Defect(_) | HarmKind::NoLink(_)));
+
+    if is_broken || would_break {
+        &change.missing_ports
+    } else {
+        &[]
+    }
 }
 
 /// Returns what the node's network files would break, or a pending change that cannot be read.
@@ -109,7 +119,7 @@ fn network(
     change: Option<&Change>,
     missing: &[(String, String)],
 ) -> Option<Reason> {
-    let is_read = node.interfaces().is_some_and(|it| it.pending.is_some());
+    let is_read = has_pending_file(node);
     // The boot fact is read more slowly, and can still list a file that was just applied.
     let is_whole = node.fact(Family::Interfaces).is_some_and(|fact| {
         let standing = fact.standing();
@@ -119,6 +129,7 @@ fn network(
         let description = "a pending network change cannot be read (interfaces.new)";
         return Some((Family::Boot, description.to_owned()));
     }
+
     let change = change?;
     let file = match is_read {
         true => "a pending network change",
@@ -140,7 +151,7 @@ fn packages(node: &FreshNode<'_>) -> Option<Reason> {
         .unsettled
         .as_ref()
         .filter(|all| !all.is_empty())?;
-    let names = listed(unsettled.iter().take(3).map(|one| &one.package));
+    let names = listed(unsettled.iter().take(3).map(|entry| &entry.package));
     Some((
         Family::Packages,
         format!(
@@ -151,22 +162,22 @@ fn packages(node: &FreshNode<'_>) -> Option<Reason> {
 }
 
 fn file_systems(node: &FreshNode<'_>) -> Vec<Reason> {
-    let all = node
-        .boot()
-        .and_then(|boot| boot.file_systems.as_ref())
-        .into_iter()
-        .flatten();
-    let reason = |file_system: &facts::boot::FileSystem| {
-        let at = &file_system.mount_point;
-        let description = if file_system.read_only && at == "/" {
-            "/ is read-only".to_owned()
-        } else {
-            let used = file_system.used_percent.filter(|_| file_system.is_full())?;
-            format!("{at} is {used} % full")
-        };
-        Some((Family::Boot, description))
+    let Some(boot) = node.boot() else {
+        return Vec::new();
     };
-    all.filter_map(reason).collect()
+
+    let mut reasons = Vec::new();
+    for file_system in boot.file_systems.iter().flatten() {
+        let path = &file_system.mount_point;
+        if file_system.read_only && path == "/" {
+            reasons.push((Family::Boot, "/ is read-only".to_owned()));
+        } else if file_system.is_full()
+            && let Some(used) = file_system.used_percent
+        {
+            reasons.push((Family::Boot, format!("{path} is {used} % full")));
+        }
+    }
+    reasons
 }
 
 #[cfg(test)]

@@ -67,21 +67,25 @@ struct Complaint<'a> {
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let all = Vec::from_iter(nodes.iter().filter_map(complaint));
-    let Some(worst) = all.iter().min_by_key(|it| !it.persists) else {
+    let Some(worst) = all.iter().min_by_key(|complaint| !complaint.persists) else {
         return Vec::new();
     };
     let subject = match all.len() {
         1 => Element::Node(worst.node.clone()),
         _ => Element::Cluster,
     };
-    let alike = all.iter().filter(|it| it.what == worst.what);
-    let text = Text::new(
-        format!("{} on {}", worst.what, worst.node),
-        match listed(alike.map(|it| it.node).filter(|it| *it != worst.node)) {
-            others if others.is_empty() => worst.newest.message.clone(),
-            others => format!("also on {others}; {}", worst.newest.message),
-        },
-    );
+
+    let alike = all
+        .iter()
+        .filter(|other| other.what == worst.what && other.node != worst.node);
+    let others = listed(alike.map(|other| other.node));
+    let detail = if others.is_empty() {
+        worst.newest.message.clone()
+    } else {
+        format!("also on {others}; {}", worst.newest.message)
+    };
+    let text = Text::new(format!("{} on {}", worst.what, worst.node), detail);
+
     let mut found = Finding::new(Severity::Warning, subject, text).remedy(format!(
         "Find the cause before you take a node down: `journalctl -u corosync -u pve-cluster -u pve-ha-lrm --since -15min` \
          on {}. Look for load on the node, its disk or corosync's network.",
@@ -91,34 +95,51 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         // A single stall is worth a warning in a verdict, but no alert.
         found = found.delay(Delay::TREND);
     }
-    vec![all.iter().fold(found, |found, it| {
-        found.seen_in(it.node, Family::Journal, &it.newest.message)
-    })]
+    for complaint in &all {
+        found = found.seen_in(complaint.node, Family::Journal, &complaint.newest.message);
+    }
+    vec![found]
 }
 
 /// Returns the node's most serious complaint.
 fn complaint<'a>(node: &'a FreshNode<'_>) -> Option<Complaint<'a>> {
     let journal = node.journal()?;
     // `pmxcfs-failed` reports the cause.
-    let has_failed = journal.failure(&Meaning::PmxcfsFailed).is_some();
+    if journal.failure(&Meaning::PmxcfsFailed).is_some() {
+        return None;
+    }
+
     let lines = journal.distress();
-    let is_within = |line: &JournalEvent, window_ms: u64| {
-        let age_ms = node.age_of_line_ms(line);
-        age_ms.is_some_and(|ms| ms.unsigned_abs() < window_ms)
-    };
-    let current = COMPLAINTS.iter().filter_map(|(meaning, once_ms, what)| {
-        let same = lines.iter().copied();
-        let same = same.filter(|it| it.meaning.as_ref() == Some(meaning));
-        let recent = Vec::from_iter(same.filter(|it| is_within(it, WINDOW_MS)));
-        let (newest, persists) = (*recent.last()?, recent.len() >= DISTRESS_MINUTES);
-        (!has_failed && (persists || is_within(newest, *once_ms))).then_some(Complaint {
-            node: node.name(),
-            what,
-            newest,
-            persists,
-        })
-    });
-    current.min_by_key(|it| !it.persists)
+    let mut current = Vec::new();
+    for (meaning, once_ms, what) in &COMPLAINTS {
+        let recent: Vec<&JournalEvent> = lines
+            .iter()
+            .copied()
+            .filter(|line| line.meaning.as_ref() == Some(meaning))
+            .filter(|line| is_recent(node, line, WINDOW_MS))
+            .collect();
+        let Some(&newest) = recent.last() else {
+            continue;
+        };
+
+        let persists = recent.len() >= DISTRESS_MINUTES;
+        if persists || is_recent(node, newest, *once_ms) {
+            current.push(Complaint {
+                node: node.name(),
+                what,
+                newest,
+                persists,
+            });
+        }
+    }
+    current
+        .into_iter()
+        .min_by_key(|complaint| !complaint.persists)
+}
+
+fn is_recent(node: &FreshNode<'_>, line: &JournalEvent, window_ms: u64) -> bool {
+    node.age_of_line_ms(line)
+        .is_some_and(|age_ms| age_ms.unsigned_abs() < window_ms)
 }
 
 #[cfg(test)]

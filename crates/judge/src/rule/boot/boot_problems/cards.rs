@@ -12,28 +12,35 @@ use health::cluster::FreshNode;
 use health::purpose::Purpose;
 use health::topology::{GraphNode, Need};
 
+const PIN_NAMES: &str =
+    "Have a console ready, or pin the names with link files: see `quorate explain boot-at-risk`.";
+
 pub(super) fn problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Problem> {
     let graph = node.cluster.graph(node.now);
     let own = graph.nodes.get(node.name());
-    let cards = kernels.cards.iter();
-    let cards = Vec::from_iter(cards.filter(|card| is_in_use(node, own, &card.name)));
-    let lost = cards
+    let mut cards = Vec::from_iter(&kernels.cards);
+    cards.retain(|card| is_in_use(node, own, &card.name));
+
+    let lost: Vec<&IfaceName> = cards
         .iter()
-        .filter(|card| is_driverless(card) || new_name(node, card).is_some());
-    let lost = Vec::from_iter(lost.map(|card| &card.name));
+        .filter(|card| is_driverless(card) || new_name(node, card).is_some())
+        .map(|card| &card.name)
+        .collect();
     // A bond that keeps a port, or a second corosync link, brings the node back all the same.
     let if_lost = Outlook::fails_if(own.is_some_and(|own| is_cut_off(own, &lost)));
+
     let mut problems = Vec::new();
     for card in &cards {
-        problems.extend(driver(kernels, card, if_lost));
-        problems.extend(new_name(node, card).map(|new| {
-            if_lost.because(
+        problems.extend(driver_problem(kernels, card, if_lost));
+        if let Some(new) = new_name(node, card) {
+            problems.push(if_lost.because(
                 format!("a link file renames {} to {new}, but the network configuration uses the old name", card.name),
                 "Use the new name in /etc/network/interfaces.new, or remove the link file.",
-            )
-        }));
+            ));
+        }
     }
-    problems.extend(unstable_names(kernels, &cards));
+    problems.extend(orphaned_names(kernels, &cards));
+    problems.extend(unpinned_names(kernels, &cards));
     problems
 }
 
@@ -41,26 +48,35 @@ fn is_in_use(node: &FreshNode<'_>, own: Option<&GraphNode>, name: &IfaceName) ->
     let Some(links) = node.links() else {
         return true;
     };
+
     let is_used = links.iter().any(|link| {
         let mut addresses = link.addresses.iter().flatten();
-        let is_connected =
-            link.master.is_some() || addresses.any(|it| it.scope.as_deref() != Some("link"));
-        is_connected && (link.name == *name || link.link.as_ref() == Some(name))
+        let has_address = addresses.any(|address| address.scope.as_deref() != Some("link"));
+        let is_on_card = link.name == *name || link.link.as_ref() == Some(name);
+        is_on_card && (link.master.is_some() || has_address)
     });
     is_used || own.is_some_and(|own| own.needs_on(name).next().is_some())
 }
 
 /// Whether the node loses corosync, its management network or a vital need with these ports.
 fn is_cut_off(node: &GraphNode, lost: &[&IfaceName]) -> bool {
-    let is_lost = |need: &Need| {
-        let mut ports = need.stacks().flat_map(|stack| &stack.ports).peekable();
-        ports.peek().is_some() && ports.all(|port| lost.contains(&&port.name))
-    };
-    let is_ring = |need: &&Need| matches!(need.purpose, Purpose::Corosync(_));
-    let is_vital = |need: &&Need| need.is_vital() || need.purpose == Purpose::Management;
-    let mut rings = node.needs.iter().filter(is_ring).peekable();
-    (rings.peek().is_some() && rings.all(is_lost))
-        || node.needs.iter().filter(is_vital).any(is_lost)
+    let mut rings = Vec::new();
+    for need in &node.needs {
+        if matches!(need.purpose, Purpose::Corosync(_)) {
+            rings.push(need);
+        }
+
+        let is_vital = need.is_vital() || need.purpose == Purpose::Management;
+        if is_vital && loses_all_ports(need, lost) {
+            return true;
+        }
+    }
+    !rings.is_empty() && rings.iter().all(|ring| loses_all_ports(ring, lost))
+}
+
+fn loses_all_ports(need: &Need, lost: &[&IfaceName]) -> bool {
+    let mut ports = need.stacks().flat_map(|stack| &stack.ports).peekable();
+    ports.peek().is_some() && ports.all(|port| lost.contains(&&port.name))
 }
 
 fn is_driverless(card: &Card) -> bool {
@@ -72,14 +88,16 @@ fn is_driverless(card: &Card) -> bool {
     }
 }
 
-fn driver(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<Problem> {
+fn remove_from_modprobe(what: &str) -> String {
+    format!(
+        "Remove {what} from /etc/modprobe.d and the kernel's command line. Then run `update-initramfs -u -k all` and `update-grub`."
+    )
+}
+
+fn driver_problem(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<Problem> {
     let (name, module) = (&card.name, &card.module);
     let version = &kernels.next.as_ref()?.version;
-    let undo = |what: &str| {
-        format!(
-            "Remove {what} from /etc/modprobe.d and the kernel's command line. Then run `update-initramfs -u -k all` and `update-grub`."
-        )
-    };
+
     let (outlook, text) = match card.next_driver.as_ref()? {
         blocked @ (NextDriver::Blacklisted | NextDriver::Refused) => {
             // Something other than udev can still load a module that is only blacklisted.
@@ -89,12 +107,12 @@ fn driver(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<Problem> {
                 MightFail
             };
             let text = format!("{module}, the driver of {name}, is blacklisted");
-            return Some(outlook.because(text, undo(module)));
+            return Some(outlook.because(text, remove_from_modprobe(module)));
         }
         // The driver that loads first gets the card.
         NextDriver::Claimed => {
             let text = format!("vfio-pci or pci-stub is set to take {name} from {module}");
-            return Some(MightFail.because(text, undo("the card's id")));
+            return Some(MightFail.because(text, remove_from_modprobe("the card's id")));
         }
         NextDriver::Unsigned => {
             return Some(if_lost.because(
@@ -119,6 +137,7 @@ fn driver(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<Problem> {
         ),
         NextDriver::Same | NextDriver::Unlisted | NextDriver::Missing => return None,
     };
+
     let remedy = match card.is_out_of_tree {
         true => {
             format!(
@@ -151,42 +170,57 @@ pub(crate) fn is_configured(node: &FreshNode<'_>, card: &str) -> bool {
 /// Whether the files use this card. A port or the parent of a VLAN needs no stanza of its own.
 fn mentions(network: &Configuration, card: &str) -> bool {
     network.interfaces.iter().any(|interface| {
-        let slaves = interface.bond.iter().flat_map(|it| &it.slaves);
-        let ports = interface.bridge.iter().flat_map(|it| &it.ports);
-        let details = interface.details.iter();
-        let others = details.flat_map(|it| it.ovs.members.iter().chain(&it.vlan_raw_device));
+        let slaves = interface.bond.iter().flat_map(|bond| &bond.slaves);
+        let ports = interface.bridge.iter().flat_map(|bridge| &bridge.ports);
+        let others = interface
+            .details
+            .iter()
+            .flat_map(|details| details.ovs.members.iter().chain(&details.vlan_raw_device));
+
         let mut names = slaves.chain(ports).chain(others).chain([&interface.name]);
         names.any(|name| name == card || name.split('.').next() == Some(card))
     })
 }
 
-fn unstable_names(kernels: &Kernels, cards: &[&Card]) -> Vec<Problem> {
-    let remedy = "Have a console ready, or pin the names with link files: see `quorate explain boot-at-risk`.";
-    let names = |is_meant: &dyn Fn(&str, &Naming) -> bool| {
-        let meant = cards
-            .iter()
-            .filter(|it| is_meant(it.name.as_str(), &it.naming));
-        Some(listed(meant.map(|card| &card.name))).filter(|it| !it.is_empty())
-    };
-    let is_from_udev = |name: &str| {
-        let starts = ["en", "eth", "ib", "idrac", "thunderbolt", "usb", "wl", "ww"];
-        starts.iter().any(|start| name.starts_with(start))
-    };
-    // Proxmox VE names a virtual function after its card: nic0v1.
-    let is_function = |name: &str| {
-        let parent = name.rsplit_once('v').map(|(parent, _)| parent);
-        (kernels.cards.iter()).any(|card| Some(card.name.as_str()) == parent)
-    };
-    let orphans = names(&|name, naming| {
-        *naming == Naming::Automatic && !is_from_udev(name) && !is_function(name)
-    });
-    let text = |names| format!("no link file or udev rule gives {names} this name any more");
-    let mut problems = Vec::from_iter(orphans.map(|it| MightFail.because(text(it), remedy)));
-    let next = kernels.next.as_ref().map(|next| &next.version);
-    let Some(next) = next.filter(|next| !is_same_series(next, &kernels.running)) else {
-        return problems;
-    };
-    let unpinned = names(&|name, naming| match naming {
+/// Finds cards with a custom name that nothing assigns any more.
+fn orphaned_names(kernels: &Kernels, cards: &[&Card]) -> Option<Problem> {
+    let mut names = Vec::new();
+    for card in cards {
+        let name = card.name.as_str();
+        if card.naming == Naming::Automatic
+            && !is_from_udev(name)
+            && !is_virtual_function(kernels, name)
+        {
+            names.push(name);
+        }
+    }
+    if names.is_empty() {
+        return None;
+    }
+
+    let text = format!(
+        "no link file or udev rule gives {} this name any more",
+        listed(names)
+    );
+    Some(MightFail.because(text, PIN_NAMES))
+}
+
+/// Finds cards that a kernel of another series can rename.
+fn unpinned_names(kernels: &Kernels, cards: &[&Card]) -> Option<Problem> {
+    let next = &kernels.next.as_ref()?.version;
+    let unpinned = cards.iter().filter(|card| can_be_renamed(kernels, card));
+    let names = listed(unpinned.map(|card| &card.name));
+    if names.is_empty() || is_same_series(next, &kernels.running) {
+        return None;
+    }
+
+    let text = format!("the next kernel, {next}, is of another series and can rename {names}");
+    Some(MightFail.because(text, PIN_NAMES))
+}
+
+fn can_be_renamed(kernels: &Kernels, card: &Card) -> bool {
+    let name = card.name.as_str();
+    match card.naming {
         Naming::LinkFile(_) => false,
         // Newer versions of udev cannot swap the kernel's names, as 70-persistent-net.rules does.
         Naming::UdevRule => name.starts_with("eth"),
@@ -196,9 +230,20 @@ fn unstable_names(kernels: &Kernels, cards: &[&Card]) -> Vec<Problem> {
                 || (name == "eth0" && kernels.cards.len() == 1);
             is_from_udev(name) && !is_fixed
         }
-    });
-    let text =
-        |names| format!("the next kernel, {next}, is of another series and can rename {names}");
-    problems.extend(unpinned.map(|it| MightFail.because(text(it), remedy)));
-    problems
+    }
+}
+
+fn is_from_udev(name: &str) -> bool {
+    let prefixes = ["en", "eth", "ib", "idrac", "thunderbolt", "usb", "wl", "ww"];
+    prefixes.iter().any(|prefix| name.starts_with(prefix))
+}
+
+/// Proxmox VE names a virtual function after its card: nic0v1.
+fn is_virtual_function(kernels: &Kernels, name: &str) -> bool {
+    name.rsplit_once('v').is_some_and(|(parent, _)| {
+        kernels
+            .cards
+            .iter()
+            .any(|card| card.name.as_str() == parent)
+    })
 }

@@ -9,9 +9,13 @@ use health::cluster::FreshNode;
 
 pub(super) fn problems(node: &FreshNode<'_>) -> Vec<Problem> {
     let mut problems = Vec::new();
-    let Some(local) = node.storage().and_then(|it| it.local_ceph.as_ref()) else {
+    let Some(local) = node
+        .storage()
+        .and_then(|storage| storage.local_ceph.as_ref())
+    else {
         return problems;
     };
+
     let has_osds = local.runs(&DaemonKind::Osd);
     if local.lacks_conf && (has_osds || local.runs(&DaemonKind::Mon)) {
         problems.push(MightFail.because(
@@ -19,25 +23,32 @@ pub(super) fn problems(node: &FreshNode<'_>) -> Vec<Problem> {
             "Run `ln -s /etc/pve/ceph.conf /etc/ceph/ceph.conf`.",
         ));
     }
+
     // A monitor takes its address from the monitor map.
     let Some(links) = node.links().filter(|_| has_osds) else {
         return problems;
     };
+
     // The check of the network files finds an address that the boot removes.
     let running = links
         .iter()
         .flat_map(|link| link.addresses.iter().flatten());
-    let mut addresses = Vec::from_iter(running.map(|it| it.address));
-    let configured = next_network(node).into_iter().flat_map(|it| &it.interfaces);
-    for interface in configured.filter(|it| it.auto) {
+    let mut addresses = Vec::from_iter(running.map(|own| own.address));
+    let configured = next_network(node)
+        .into_iter()
+        .flat_map(|network| &network.interfaces);
+    for interface in configured.filter(|interface| interface.auto) {
         addresses.extend(&interface.addresses);
     }
+
     for (key, networks) in [
         ("public_network", &local.networks.public),
         ("cluster_network", &local.networks.cluster),
     ] {
-        let mut all = networks.iter();
-        if !networks.is_empty() && !all.any(|net| addresses.iter().any(|it| net.contains(it))) {
+        let has_address = networks
+            .iter()
+            .any(|network| addresses.iter().any(|address| network.contains(address)));
+        if !networks.is_empty() && !has_address {
             problems.push(MightFail.because(
                 format!(
                     "its OSDs need an address in Ceph's {key}, {}",

@@ -20,9 +20,10 @@ pub(super) fn problems(boot: &Boot, kernels: &Kernels) -> Vec<Problem> {
             false => MightFail.because("the boot loader starts no kernel from /boot", remedy),
         }];
     };
+
     let version = &next.version;
     let mut problems = Vec::new();
-    if let Some(pinned) = kernels.pinned.as_ref().filter(|it| *it != version) {
+    if let Some(pinned) = kernels.pinned.as_ref().filter(|pinned| *pinned != version) {
         problems.push(MightFail.because(
             format!("kernel {pinned} is pinned, but {version} boots"),
             "Pin an installed kernel with `proxmox-boot-tool kernel pin`, or run `proxmox-boot-tool kernel unpin`.",
@@ -34,13 +35,14 @@ pub(super) fn problems(boot: &Boot, kernels: &Kernels) -> Vec<Problem> {
             "Run `proxmox-boot-tool refresh`.",
         ));
     }
+
     let mut all = boot.file_systems.iter().flatten();
-    let root = all.find(|it| it.mount_point == "/");
+    let root = all.find(|mounted| mounted.mount_point == "/");
     let lack = if next.image_bytes.is_none_or(|bytes| bytes == 0) {
         Some("is missing from /boot")
     } else if !next.has_modules {
         Some("has no modules")
-    } else if !next.has_zfs && root.is_some_and(|it| it.kind == "zfs") {
+    } else if !next.has_zfs && root.is_some_and(|root| root.kind == "zfs") {
         Some("has no ZFS for the root file system")
     } else {
         None
@@ -57,9 +59,11 @@ pub(super) fn problems(boot: &Boot, kernels: &Kernels) -> Vec<Problem> {
 
 fn initrd(kernels: &Kernels, next: &NextKernel, root: Option<&FileSystem>) -> Option<Problem> {
     let running = kernels.running_initrd_bytes;
-    let is_plain = |root: &FileSystem| root.kind != "zfs" && !root.device.contains("/mapper/");
+    let is_root_plain =
+        root.is_some_and(|root| root.kind != "zfs" && !root.device.contains("/mapper/"));
+
     let (outlook, lack) = match next.initrd_bytes {
-        None if !next.loads_initrd && running.is_none() && root.is_some_and(is_plain) => {
+        None if !next.loads_initrd && running.is_none() && is_root_plain => {
             return None;
         }
         // proxmox-boot-tool skips such a kernel, so an older copy or another kernel boots.
@@ -68,11 +72,12 @@ fn initrd(kernels: &Kernels, next: &NextKernel, root: Option<&FileSystem>) -> Op
             "has no initrd",
         ),
         Some(0) => (Fails, "has an empty initrd"),
-        Some(bytes) if running.is_some_and(|it| bytes < it / MAX_SHRINKAGE) => {
+        Some(bytes) if running.is_some_and(|running| bytes < running / MAX_SHRINKAGE) => {
             (MightFail, "has a far smaller initrd than the running one")
         }
         Some(_) => return None,
     };
+
     let version = &next.version;
     Some(outlook.because(
         format!("the next kernel, {version}, {lack}"),

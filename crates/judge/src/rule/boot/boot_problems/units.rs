@@ -15,11 +15,16 @@ use health::cluster::FreshNode;
 const STRICT_SYSTEMD: u64 = 257;
 
 pub(super) fn problems(node: &FreshNode<'_>, units: &Units) -> Vec<Problem> {
-    let all = units.at_boot.iter();
-    let mut problems = Vec::from_iter(all.filter_map(|(name, it)| skipped(node, units, name, it)));
+    let mut problems = Vec::new();
+    for (name, start) in &units.at_boot {
+        problems.extend(skipped(node, units, name, start));
+    }
+
     // The other cycles usually have the same cause, and show once this one is gone.
-    let is_harmful = |cycle: &&Vec<String>| cycle.iter().any(|unit| is_essential(unit));
-    let harmful = units.cycles.iter().find(is_harmful);
+    let harmful = units
+        .cycles
+        .iter()
+        .find(|cycle| cycle.iter().any(|unit| is_essential(unit)));
     if let Some(cycle) = harmful.or(units.cycles.first()) {
         let outlook = harmful.map_or(WeakPoint, |_| MightFail);
         problems.push(outlook.because(
@@ -27,6 +32,7 @@ pub(super) fn problems(node: &FreshNode<'_>, units: &Units) -> Vec<Problem> {
             "Remove one `After=` or `Before=` of the ordering cycle. `systemd-analyze verify --generators=yes --man=no default.target` checks the result.",
         ));
     }
+
     problems.extend(units.unread.iter().map(|unit| {
         WeakPoint.because(
             format!("the agent cannot read {unit}, so it was not checked"),
@@ -72,60 +78,90 @@ fn skipped(node: &FreshNode<'_>, units: &Units, name: &str, start: &UnitStart) -
             ),
         ),
     };
+
     let is_certain = match start {
         // A unit that could not be read might want this one.
         UnitStart::NotEnabled => units.unread.is_empty(),
         UnitStart::Blocked(_) => {
-            let version = node.packages().and_then(|it| it.versions.get("systemd"));
-            version.and_then(|it| version_numbers(it).next()) >= Some(STRICT_SYSTEMD)
+            let version = node
+                .packages()
+                .and_then(|packages| packages.versions.get("systemd"));
+            version.and_then(|version| version_numbers(version).next()) >= Some(STRICT_SYSTEMD)
         }
         _ => true,
     };
-    let outlook = Outlook::fails_if(without(node, units, name)? == Fails && is_certain);
+    let outlook = Outlook::fails_if(outlook_without(node, units, name)? == Fails && is_certain);
     Some(outlook.because(format!("{name} {state}"), remedy))
 }
 
 /// Returns the outlook of a boot without this unit, or `None` if the node does not need it.
-fn without(node: &FreshNode<'_>, units: &Units, name: &str) -> Option<Outlook> {
-    let all = next_network(node).into_iter().flat_map(|it| &it.interfaces);
-    let mut interfaces = all.filter(|it| it.auto && it.name != "lo");
-    let corosync = node.corosync_conf();
-    let corosync = corosync.and_then(|it| it.local.as_ref().or(it.cluster.as_ref()));
-    let starts = |name: &str| units.at_boot.get(name) == Some(&UnitStart::Starts);
+fn outlook_without(node: &FreshNode<'_>, units: &Units, name: &str) -> Option<Outlook> {
+    let mut interfaces = next_network(node)
+        .into_iter()
+        .flat_map(|network| &network.interfaces)
+        .filter(|interface| interface.auto && interface.name != "lo");
+    let corosync = node
+        .corosync_conf()
+        .and_then(|files| files.local.as_ref().or(files.cluster.as_ref()));
     let ha = node.ha().filter(|ha| ha.has_services());
+
     let is_needed = match name.trim_end_matches(".service") {
         "networking" => {
-            let has_other = starts("systemd-networkd.service") || starts("NetworkManager.service");
+            let has_other = starts(units, "systemd-networkd.service")
+                || starts(units, "NetworkManager.service");
             return interfaces.next().map(|_| Outlook::fails_if(!has_other));
         }
         "corosync" => return corosync.map(|_| Fails),
         "pve-cluster" => return Some(Fails),
         "pve-ha-lrm" => {
             let mut services = ha?.services();
-            let has_own = services.any(|(_, it)| it.node.as_ref() == Some(node.name()));
+            let has_own = services.any(|(_, service)| service.node.as_ref() == Some(node.name()));
             return Some(Outlook::fails_if(has_own));
         }
         "pve-ha-crm" | "watchdog-mux" => ha.is_some(),
         "corosync-qdevice" => corosync?.quorum.device.is_some(),
-        "openvswitch-switch" => interfaces.any(|it| it.is_ovs),
+        "openvswitch-switch" => interfaces.any(|interface| interface.is_ovs),
         // Proxmox VE 9 comes with a disabled FRR.
-        "frr" if starts("bird.service") => false,
-        "frr" => (node.routes()?.table.iter()).any(|it| it.origin == RouteOrigin::Daemon),
-        "pve-guests" => (node.guests()?.here.iter()).any(|it| it.running != Some(false)),
+        "frr" if starts(units, "bird.service") => false,
+        "frr" => {
+            let routes = &node.routes()?.table;
+            routes
+                .iter()
+                .any(|route| route.origin == RouteOrigin::Daemon)
+        }
+        "pve-guests" => {
+            let guests = &node.guests()?.here;
+            guests.iter().any(|guest| guest.running != Some(false))
+        }
         "pvedaemon" | "pveproxy" | "pvestatd" | "quorate-agent" => true,
-        other if other.starts_with("ceph") && !other.starts_with("ceph-mon@") => {
-            // OSDs are enabled at run time, so only a mask counts. `ceph-osd@` masks all of them.
-            let id = other.strip_prefix("ceph-osd@").filter(|id| !id.is_empty());
-            let daemons = node.ceph()?.daemons.iter().flatten();
-            let mut own = daemons.filter(|it| it.kind == DaemonKind::Osd && it.is_on(node.name()));
-            units.at_boot.get(name) == Some(&UnitStart::Masked)
-                && own.any(|it| id.is_none_or(|id| it.id == id))
+        unit if unit.starts_with("ceph") => {
+            let is_masked = units.at_boot.get(name) == Some(&UnitStart::Masked);
+            stops_ceph_daemon(node, unit, is_masked)
         }
-        other => {
-            let id = other.strip_prefix("ceph-mon@")?;
-            let mut daemons = node.ceph()?.daemons.iter().flatten();
-            daemons.any(|it| it.kind == DaemonKind::Mon && it.id == id)
-        }
+        _ => false,
     };
     is_needed.then_some(MightFail)
+}
+
+fn starts(units: &Units, name: &str) -> bool {
+    units.at_boot.get(name) == Some(&UnitStart::Starts)
+}
+
+/// Whether a monitor or an OSD stays down if the boot skips this unit of Ceph.
+fn stops_ceph_daemon(node: &FreshNode<'_>, unit: &str, is_masked: bool) -> bool {
+    let Some(ceph) = node.ceph() else {
+        return false;
+    };
+    let mut daemons = ceph.daemons.iter().flatten();
+
+    if let Some(id) = unit.strip_prefix("ceph-mon@") {
+        return daemons.any(|daemon| daemon.kind == DaemonKind::Mon && daemon.id == id);
+    }
+
+    // OSDs are enabled at run time, so only a mask counts. `ceph-osd@` masks all of them.
+    let id = unit.strip_prefix("ceph-osd@").filter(|id| !id.is_empty());
+    is_masked
+        && daemons
+            .filter(|daemon| daemon.kind == DaemonKind::Osd && daemon.is_on(node.name()))
+            .any(|osd| id.is_none_or(|id| osd.id == id))
 }
