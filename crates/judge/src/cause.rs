@@ -15,12 +15,19 @@ pub struct Causes<'a> {
 
 impl<'a> Causes<'a> {
     pub fn among(findings: impl IntoIterator<Item = &'a Finding>) -> Self {
-        let causes = findings
+        let causes: Vec<&Finding> = findings
             .into_iter()
-            .filter(|finding| !finding.takes.is_empty());
-        let causes: Vec<&Finding> = causes.collect();
-        let is_hidden = |cause: &&Finding| causes.iter().any(|other| other.explains(cause));
-        let (hidden, roots) = causes.iter().copied().partition(is_hidden);
+            .filter(|finding| !finding.takes.is_empty())
+            .collect();
+
+        let (mut roots, mut hidden) = (Vec::new(), Vec::new());
+        for cause in &causes {
+            if causes.iter().any(|other| other.explains(cause)) {
+                hidden.push(*cause);
+            } else {
+                roots.push(*cause);
+            }
+        }
         Self { roots, hidden }
     }
 
@@ -34,17 +41,15 @@ impl<'a> Causes<'a> {
     }
 
     fn root(&self, finding: &Finding) -> Option<&'a Finding> {
-        let mut hides = strongest(&self.hidden, finding);
-        let mut root = strongest(&self.roots, finding);
+        let mut effect = finding;
         // The loop is bounded because causes can explain each other in a cycle, which has no root.
-        for _ in 0..MAX_STEPS {
-            if root.is_some() {
-                return root;
+        for _ in 0..=MAX_STEPS {
+            if let Some(root) = strongest(&self.roots, effect) {
+                return Some(root);
             }
-            root = strongest(&self.roots, hides?);
-            hides = strongest(&self.hidden, hides?);
+            effect = strongest(&self.hidden, effect)?;
         }
-        root
+        None
     }
 }
 
