@@ -73,11 +73,7 @@ impl Writer<'_> {
     }
 
     fn timed(&self, at: Ms, text: impl Into<String>) -> Line {
-        Line {
-            at: Some(timestamp(at)),
-            label: self.time(at),
-            ..Line::new(text)
-        }
+        Line::timed(timestamp(at), self.time(at), text)
     }
 
     fn quote(&self, node: &NodeName, line: &JournalEvent, count: usize) -> Line {

@@ -309,11 +309,7 @@ impl<'a> Analysis<'a> {
     }
 
     fn dated(&self, at: Ms, text: String) -> Line {
-        Line {
-            at: Some(timestamp(at)),
-            label: self.format(at, DATE),
-            ..Line::new(text)
-        }
+        Line::timed(timestamp(at), self.format(at, DATE), text)
     }
 
     fn format(&self, at: Ms, format: &str) -> String {

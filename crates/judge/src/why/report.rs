@@ -51,6 +51,14 @@ impl Line {
         }
     }
 
+    pub(super) fn timed(at: Timestamp, label: String, text: impl Into<String>) -> Self {
+        Self {
+            at: Some(at),
+            label,
+            ..Self::new(text)
+        }
+    }
+
     pub fn foreign(self) -> Self {
         Self {
             is_foreign: true,
