@@ -1,12 +1,10 @@
 //! Decides when an alert about an incident is sent: at once, after a delay, or never.
 
-use std::sync::Arc;
-
 use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, Owed};
 use crate::incident::{Fault, Incidents, is_recent};
 use health::state::Harm;
 use judge::finding::{Finding, Severity};
-use judge::rule::{InMaintenance, Urgency};
+use judge::rule::Urgency;
 
 /// How long a critical fault must last before an alert is sent. The delay filters out short
 /// faults.
@@ -25,9 +23,11 @@ pub(super) fn lasts(open: &Fault, findings: &[Finding], incidents: &Incidents, n
         (Urgency::IfItLasts, _) => WARNING_LASTS_MS,
         (Urgency::WeakPoint, _) => return false,
     };
-    let has_waited = |one: &Fault| !is_recent(one.since_unix_ms(), waits_ms, now);
-    let mut all = incidents.faults();
-    has_waited(open) || all.any(|earlier| continues(open, earlier) && has_waited(earlier))
+
+    !is_recent(open.since_unix_ms(), waits_ms, now)
+        || incidents.faults().any(|earlier| {
+            continues(open, earlier) && !is_recent(earlier.since_unix_ms(), waits_ms, now)
+        })
 }
 
 /// Returns how long a critical fault must be open. Guests that only may be offline do not shorten the
@@ -48,19 +48,24 @@ fn critical_wait_ms(finding: Option<&Finding>) -> i64 {
 /// first shows between two nodes, then at one port, then in the whole network. If each of these
 /// restarted the delay, the alert might never be sent.
 fn continues(open: &Fault, earlier: &Fault) -> bool {
-    let is_wider = || match (&open.subject.nodes()[..], &earlier.subject.nodes()[..]) {
+    // The effects of planned work are no earlier sign of its faults.
+    let is_effect = earlier.place.under == Some(open.id) && !open.is_plan();
+    let overlaps = earlier
+        .closed_unix_ms
+        .is_none_or(|closed| closed > open.since_unix_ms());
+
+    (earlier.rule == open.rule || is_effect)
+        && earlier.rule.urgency > Urgency::WeakPoint
+        && overlaps
+        && has_wider_subject(open, earlier)
+}
+
+fn has_wider_subject(fault: &Fault, other: &Fault) -> bool {
+    match (&fault.subject.nodes()[..], &other.subject.nodes()[..]) {
         ([], [_, ..]) => true,
         ([node], pair @ [_, _]) => pair.contains(node),
         _ => false,
-    };
-    let is_ongoing = |closed| closed > open.since_unix_ms();
-    // The effects of planned work are no earlier sign of its faults.
-    let is_effect =
-        earlier.place.under == Some(open.id) && open.rule.maintenance != InMaintenance::Plan;
-    (earlier.rule == open.rule || is_effect)
-        && earlier.rule.urgency > Urgency::WeakPoint
-        && earlier.closed_unix_ms.is_none_or(is_ongoing)
-        && is_wider()
+    }
 }
 
 /// Returns a step that gives up each message that has been pending for too long, even if its
@@ -71,13 +76,12 @@ pub(super) fn too_old(
     incidents: &Incidents,
     now: i64,
 ) -> impl Iterator<Item = AlertStep> {
-    let is_old = move |pending: &&Arc<Owed>| {
-        let ids = pending.members.iter().chain([&pending.head]);
-        let mut members = ids.filter_map(|id| incidents.get(*id));
+    let overdue = alerts.owed().filter(move |pending| {
         now > pending.message.at_unix_ms.saturating_add(GIVEN_UP_AFTER_MS)
-            && !members.any(|it| it.is_open() && it.said.severity == Severity::Critical)
-    };
-    alerts.owed().filter(is_old).flat_map(|pending| {
+            && !is_about_open_critical(pending, incidents)
+    });
+
+    overdue.flat_map(|pending| {
         pending.to.iter().map(|receiver| AlertStep::GivenUp {
             id: pending.id,
             receiver: receiver.clone(),
@@ -86,15 +90,25 @@ pub(super) fn too_old(
     })
 }
 
+fn is_about_open_critical(pending: &Owed, incidents: &Incidents) -> bool {
+    pending
+        .members
+        .iter()
+        .chain([&pending.head])
+        .filter_map(|id| incidents.get(*id))
+        .any(|fault| fault.is_open() && fault.said.severity == Severity::Critical)
+}
+
 /// Returns whether a critical alert is pending, or still waits out its delay.
 pub fn has_unsent_critical(alerts: &Alerts, incidents: &Incidents, now: i64) -> bool {
-    let is_alarm = |pending: &Arc<Owed>| {
+    let is_pending = alerts.owed().any(|pending| {
         pending.message.severity == Severity::Critical && !pending.message.kind.is_end()
-    };
+    });
+
     // The alert is decided shortly after the delay has passed.
-    let is_waiting = |open: &Fault| {
-        open.said.severity == Severity::Critical
-            && is_recent(open.since_unix_ms(), 2 * CRITICAL_LASTS_MS, now)
-    };
-    alerts.owed().any(is_alarm) || incidents.open().any(is_waiting)
+    let is_waiting = incidents.open().any(|fault| {
+        fault.said.severity == Severity::Critical
+            && is_recent(fault.since_unix_ms(), 2 * CRITICAL_LASTS_MS, now)
+    });
+    is_pending || is_waiting
 }

@@ -31,22 +31,23 @@ impl FindingPast {
     /// Records the components that `findings` report as lost, and forgets all others.
     pub(super) fn see(&mut self, findings: &[Finding], now_ms: u64) {
         for finding in findings {
-            let things = self.lost.entry(finding.rule).or_default();
-            for thing in &finding.symptoms {
-                if let Some(lost) = things.get_mut(thing) {
-                    lost.seen_ms = now_ms;
+            let losses = self.lost.entry(finding.rule).or_default();
+            for element in &finding.symptoms {
+                if let Some(times) = losses.get_mut(element) {
+                    times.seen_ms = now_ms;
                 } else {
-                    let lost = LossTimes {
+                    let times = LossTimes {
                         since_ms: now_ms,
                         seen_ms: now_ms,
                     };
-                    things.insert(thing.clone(), lost);
+                    losses.insert(element.clone(), times);
                 }
             }
         }
-        self.lost.retain(|_, things| {
-            things.retain(|_, lost| lost.seen_ms == now_ms);
-            !things.is_empty()
+
+        self.lost.retain(|_, losses| {
+            losses.retain(|_, times| times.seen_ms == now_ms);
+            !losses.is_empty()
         });
     }
 
@@ -77,12 +78,17 @@ impl FindingPast {
         incidents: &Incidents,
         found: &BTreeSet<FaultId>,
     ) -> Option<FaultId> {
-        let lost = self.lost.get(&finding.rule)?;
-        let since_ms = |thing| lost.get(thing).map(|lost| lost.since_ms);
-        let began_ms = finding.symptoms.iter().filter_map(since_ms).max()?;
-        let mut causes = self.alone(incidents, found);
-        let cause = causes.find(|(_, (last, at_ms))| began_ms <= *at_ms && last.explains(finding));
-        cause.map(|(id, _)| id)
+        let losses = self.lost.get(&finding.rule)?;
+        let began_ms = finding
+            .symptoms
+            .iter()
+            .filter_map(|element| losses.get(element))
+            .map(|times| times.since_ms)
+            .max()?;
+
+        self.vanished_roots(incidents, found)
+            .find(|(_, (last, at_ms))| began_ms <= *at_ms && last.explains(finding))
+            .map(|(id, _)| id)
     }
 
     /// The open faults that are no longer found because their rule now reports all of their
@@ -92,28 +98,30 @@ impl FindingPast {
         incidents: &'a Incidents,
         found: &'a BTreeSet<FaultId>,
     ) -> impl Iterator<Item = (FaultId, &'a Finding)> {
-        let is_lost = |last: &Finding| {
-            let lost = self.lost.get(&last.rule);
-            lost.is_some_and(|lost| last.symptoms.iter().all(|thing| lost.contains_key(thing)))
-        };
-        let alone = self.alone(incidents, found);
-        alone
-            .filter(move |(_, (last, _))| is_lost(last))
+        self.vanished_roots(incidents, found)
             .map(|(id, (last, _))| (id, last))
+            .filter(move |(_, last)| self.are_symptoms_reported(last))
+    }
+
+    fn are_symptoms_reported(&self, finding: &Finding) -> bool {
+        let Some(losses) = self.lost.get(&finding.rule) else {
+            return false;
+        };
+        finding
+            .symptoms
+            .iter()
+            .all(|element| losses.contains_key(element))
     }
 
     /// The open faults that have no cause and no current finding.
-    fn alone<'a>(
+    fn vanished_roots<'a>(
         &'a self,
         incidents: &'a Incidents,
         found: &'a BTreeSet<FaultId>,
     ) -> impl Iterator<Item = (FaultId, &'a (Finding, u64))> {
-        let is_alone = |id| {
-            let open = incidents.open.get(id);
-            open.is_some_and(|open| open.place.under.is_none())
-        };
-        let all = self.last.iter();
-        all.filter(move |(id, _)| is_alone(id) && !found.contains(id))
-            .map(|(id, last)| (*id, last))
+        self.last.iter().filter_map(move |(id, last)| {
+            let is_root = incidents.open.get(id)?.place.under.is_none();
+            (is_root && !found.contains(id)).then_some((*id, last))
+        })
     }
 }
