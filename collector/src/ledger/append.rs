@@ -28,6 +28,7 @@ pub(super) fn append(
     if expected != head.revision {
         return Ok(AppendOutcome::Conflict);
     }
+
     let revision = head.revision.next();
     // The sign does not matter: ids are only compared for equality.
     let (writer, id) = (
@@ -75,6 +76,7 @@ fn insert_events(
     if events.is_empty() {
         return Ok(last_place);
     }
+
     let mut before = spools(sql, cluster)?;
     let mut kept = LedgerState {
         spools: before.clone(),
@@ -102,10 +104,12 @@ fn insert_events(
             event.body.clone().into(),
         ]));
     }
+
     sql.insert("event", &rows)?;
     for (node, share) in shares {
         share.keep(sql, cluster, node)?;
     }
+
     for (key @ (node, spool), row) in &kept.spools {
         if before.remove(key) != Some(*row) {
             sql.execute(
@@ -124,7 +128,7 @@ fn insert_events(
 
 /// Appends the changes to incidents, leases and alerts, each kind to its own table.
 fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<()> {
-    let into = |table: &str, values: &str| {
+    let insert_into = |table: &str, values: &str| {
         format!(
             "INSERT INTO {table} VALUES (?1, 1 + (SELECT COALESCE(MAX(place), 0) FROM {table} WHERE cluster = ?1), {values})"
         )
@@ -132,7 +136,7 @@ fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<
     for step in &decision.transitions {
         let closes = matches!(step.step, IncidentStep::Closed { .. });
         sql.execute(
-            &into("transition", "?2, ?3, ?4, ?5"),
+            &insert_into("transition", "?2, ?3, ?4, ?5"),
             params![
                 cluster,
                 number(step.fault),
@@ -143,7 +147,10 @@ fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<
         )?;
     }
     for step in &decision.leases {
-        sql.execute(&into("lease_step", "?2"), params![cluster, json(step)?])?;
+        sql.execute(
+            &insert_into("lease_step", "?2"),
+            params![cluster, json(step)?],
+        )?;
     }
     for step in &decision.alerts {
         let (message, head) = (
@@ -151,7 +158,7 @@ fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<
             number(step.head().unwrap_or_default()),
         );
         sql.execute(
-            &into("alert_step", "?2, ?3, ?4, ?5"),
+            &insert_into("alert_step", "?2, ?3, ?4, ?5"),
             params![cluster, step.at_unix_ms, message, head, json(step)?],
         )?;
     }

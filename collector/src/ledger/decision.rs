@@ -168,20 +168,35 @@ impl LedgerState {
             .unwrap_or_default()
     }
 
+    pub(crate) fn spools_of(&self, node: &NodeName) -> impl Iterator<Item = (SpoolId, SpoolRow)> {
+        let first = (node.clone(), SpoolId([0; 16]));
+        let last = (node.clone(), SpoolId([u8::MAX; 16]));
+        self.spools
+            .range(first..=last)
+            .map(|((_, spool), row)| (*spool, *row))
+    }
+
     /// Applies the batch's changes to incidents, leases and alerts.
     pub fn fold(&mut self, decision: &Decision) {
         if !decision.transitions.is_empty() {
             let incidents = Arc::make_mut(&mut self.incidents);
-            let steps = decision.transitions.iter();
-            steps.for_each(|step| incidents.fold(step));
+            for step in &decision.transitions {
+                incidents.fold(step);
+            }
         }
+
         if !decision.leases.is_empty() {
             let leases = Arc::make_mut(&mut self.leases);
-            decision.leases.iter().for_each(|step| leases.fold(step));
+            for step in &decision.leases {
+                leases.fold(step);
+            }
         }
+
         if !decision.alerts.is_empty() {
             let alerts = Arc::make_mut(&mut self.alerts);
-            decision.alerts.iter().for_each(|step| alerts.fold(step));
+            for step in &decision.alerts {
+                alerts.fold(step);
+            }
         }
     }
 
@@ -196,21 +211,21 @@ impl LedgerState {
             return None;
         }
         self.last_place = place;
-        self.forget_spools(&event.node);
+        self.forget_oldest_spool(&event.node);
         Some(place)
     }
 
     /// Drops the node's least recently used spool if the node has more than `MAX_SPOOLS`.
-    fn forget_spools(&mut self, node: &NodeName) {
-        let first = (node.clone(), SpoolId([0; 16]));
-        let of_node = || self.spools.range(first.clone()..);
-        let of_node = || of_node().take_while(|((of, _), _)| of == node);
-        if of_node().count() <= MAX_SPOOLS {
+    fn forget_oldest_spool(&mut self, node: &NodeName) {
+        if self.spools_of(node).count() <= MAX_SPOOLS {
             return;
         }
-        let oldest = of_node().min_by_key(|((_, spool), row)| (row.last_place, *spool));
-        if let Some(oldest) = oldest.map(|(oldest, _)| oldest.clone()) {
-            self.spools.remove(&oldest);
+
+        let oldest = self
+            .spools_of(node)
+            .min_by_key(|(spool, row)| (row.last_place, *spool));
+        if let Some((spool, _)) = oldest {
+            self.spools.remove(&(node.clone(), spool));
         }
     }
 }

@@ -59,17 +59,19 @@ pub(super) fn records(
         "SELECT revision, epoch, writer, number FROM decision WHERE cluster = ?1 AND revision > ?2 ORDER BY revision LIMIT ?3",
         params![cluster, number(after.0), number(MAX_RECORDS_READ as u64)],
     )?;
-    let record = |row: &SqlRow| {
-        Ok(LedgerRecord {
+
+    let mut records = Vec::new();
+    for row in &rows {
+        records.push(LedgerRecord {
             revision: Revision(row.count(0)?),
             epoch: row.count(1)?,
             id: DecisionId {
                 writer: row.get::<i64>(2)?.cast_unsigned(),
                 number: row.get::<i64>(3)?.cast_unsigned(),
             },
-        })
-    };
-    rows.iter().map(record).collect()
+        });
+    }
+    Ok(records)
 }
 
 pub(super) fn snapshot(sql: &dyn Sql, cluster: &str) -> SqlResult<Snapshot> {
@@ -98,18 +100,17 @@ pub(super) fn spools(
     cluster: &str,
 ) -> SqlResult<BTreeMap<(NodeName, SpoolId), SpoolRow>> {
     let select = "SELECT node, spool, up_to, events, last_place FROM spool WHERE cluster = ?1";
-    let spool = |row: &SqlRow| {
-        let kept = SpoolRow {
+
+    let mut spools = BTreeMap::new();
+    for row in sql.query(select, params![cluster])? {
+        let summary = SpoolRow {
             up_to: row.count(2)?,
             events: row.count(3)?,
             last_place: row.count(4)?,
         };
-        Ok(((node(row.get(0)?)?, SpoolId(row.get(1)?)), kept))
-    };
-    sql.query(select, params![cluster])?
-        .iter()
-        .map(spool)
-        .collect()
+        spools.insert((node(row.get(0)?)?, SpoolId(row.get(1)?)), summary);
+    }
+    Ok(spools)
 }
 
 /// Applies all changes stored in `table` to the state `sum`, in order.
@@ -144,7 +145,9 @@ pub(super) fn events(sql: &dyn Sql, wanted: &EventsWanted) -> SqlResult<Vec<Kept
          WHERE cluster = ?1 AND place > ?2 AND (?3 = '' OR node = ?3) ORDER BY place LIMIT ?4",
         params![wanted.cluster.as_str(), number(wanted.after), named, limit],
     )?;
-    let event = |row: SqlRow| {
+
+    let mut events = Vec::new();
+    for row in rows {
         let event = TakenEvent {
             node: node(row.get(1)?)?,
             spool: SpoolId(row.get(2)?),
@@ -153,12 +156,12 @@ pub(super) fn events(sql: &dyn Sql, wanted: &EventsWanted) -> SqlResult<Vec<Kept
             kept_unix_ms: row.get(5)?,
             body: row.get(6)?,
         };
-        Ok(KeptEvent {
+        events.push(KeptEvent {
             place: row.count(0)?,
             event,
-        })
-    };
-    rows.into_iter().map(event).collect()
+        });
+    }
+    Ok(events)
 }
 
 fn node(name: String) -> SqlResult<NodeName> {

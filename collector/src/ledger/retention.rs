@@ -93,6 +93,7 @@ pub(super) fn retain(
     let max_age_ms = i64::try_from(retention.max_age.as_millis()).unwrap_or(i64::MAX);
     let oldest_ms = now_unix_ms.saturating_sub(max_age_ms);
     let revision = lock_head(sql, cluster)?.revision.0;
+
     let too_old = remove(
         sql,
         cluster,
@@ -100,14 +101,14 @@ pub(super) fn retain(
          WHERE kept_unix_ms < ?3",
         params![cluster, number(MAX_REMOVED_AT_ONCE), oldest_ms],
     )?;
-    let events = "SELECT CAST(SUM(events) AS BIGINT) FROM event_share WHERE cluster = ?1";
-    let too_many = match sql
-        .count(events, params![cluster])?
-        .saturating_sub(retention.max_events)
-    {
+
+    let count = "SELECT CAST(SUM(events) AS BIGINT) FROM event_share WHERE cluster = ?1";
+    let events = sql.count(count, params![cluster])?;
+    let too_many = match events.saturating_sub(retention.max_events) {
         0 => 0,
         excess => remove_oldest(sql, cluster, "events", excess)?,
     };
+
     sql.execute(FORGET_INCIDENTS, params![cluster, oldest_ms])?;
     sql.execute(FORGET_MESSAGES, params![cluster, oldest_ms])?;
     sql.execute(
@@ -157,6 +158,7 @@ fn remove(sql: &dyn Sql, cluster: &str, places: &str, wanted: &[&dyn ToSql]) -> 
         "DELETE FROM event WHERE cluster = ?1 AND place IN ({places}) RETURNING node, CAST(LENGTH(body) AS BIGINT), place"
     );
     let gone = sql.query(&delete, wanted)?;
+
     let mut shares: BTreeMap<String, (u64, u64, u64)> = BTreeMap::new();
     for row in &gone {
         let (events, bytes, last) = shares.entry(row.get(0)?).or_default();
@@ -164,6 +166,7 @@ fn remove(sql: &dyn Sql, cluster: &str, places: &str, wanted: &[&dyn ToSql]) -> 
         *bytes += row.count(1)? + ROW_BYTES;
         *last = (*last).max(row.count(2)?);
     }
+
     for (node, (events, bytes, last)) in shares {
         sql.execute(
             "UPDATE event_share SET events = events - ?3, bytes = bytes - ?4,
@@ -192,6 +195,9 @@ pub(super) fn believed(sql: &dyn Sql, now_unix_ms: i64) -> SqlResult<i64> {
 
 /// Whether all clusters together use more than `max_bytes`.
 pub(super) fn is_too_large(sql: &dyn Sql, max_bytes: u64) -> SqlResult<bool> {
-    let of_events = || sql.count("SELECT CAST(SUM(bytes) AS BIGINT) FROM event_share", &[]);
-    Ok(sql.used_bytes()?.map_or_else(of_events, Ok)? > max_bytes)
+    let used_bytes = match sql.used_bytes()? {
+        Some(bytes) => bytes,
+        None => sql.count("SELECT CAST(SUM(bytes) AS BIGINT) FROM event_share", &[])?,
+    };
+    Ok(used_bytes > max_bytes)
 }

@@ -57,14 +57,16 @@ pub fn skip_incident_numbers(path: &Path, numbers: u64) -> Result<(), LedgerErro
         })
 }
 
+struct AppendJob {
+    cluster: ClusterId,
+    expected: Revision,
+    epoch: u64,
+    decision: Arc<Decision>,
+    answer: oneshot::Sender<AppendOutcome>,
+}
+
 enum LedgerJob {
-    Append {
-        cluster: ClusterId,
-        expected: Revision,
-        epoch: u64,
-        decision: Arc<Decision>,
-        answer: oneshot::Sender<AppendOutcome>,
-    },
+    Append(AppendJob),
     Other(Box<dyn FnOnce(&DatabaseEngine) + Send>),
 }
 
@@ -102,7 +104,7 @@ impl SqlLedger {
             .name("ledger".to_owned())
             .spawn({
                 let (engine, work) = (Arc::clone(&engine), work.clone());
-                move || write(&engine, waiting, &work)
+                move || run_writer(&engine, waiting, &work)
             })
             .map_err(|source| LedgerError::Writer { source })?;
         Ok(Self {
@@ -131,10 +133,11 @@ impl SqlLedger {
         if removed > 0 {
             return Ok(removed);
         }
-        for row in self
+
+        let clusters = self
             .read_with(|sql| sql.query("SELECT cluster FROM head", &[]))
-            .await?
-        {
+            .await?;
+        for row in clusters {
             removed += self
                 .write(move |sql| retain(sql, &row.get::<String>(0)?, retention, now_unix_ms))
                 .await?;
@@ -170,7 +173,7 @@ impl SqlLedger {
     async fn keep_small(&self, retention: Retention, now_unix_ms: i64) {
         loop {
             match self.retain(retention, now_unix_ms).await {
-                Ok(0) => self.is_too_large(retention.max_bytes).await,
+                Ok(0) => self.wait_until_too_large(retention.max_bytes).await,
                 Ok(count) => tracing::info!("deleted {count} old events from the ledger"),
                 Err(error) => {
                     tracing::error!("cannot delete old events from the ledger: {error}");
@@ -181,11 +184,11 @@ impl SqlLedger {
     }
 
     /// Waits until the ledger is larger than `max_bytes`.
-    async fn is_too_large(&self, max_bytes: u64) {
-        let look = move |sql: &dyn Sql| is_too_large(sql, max_bytes);
+    async fn wait_until_too_large(&self, max_bytes: u64) {
+        let query = move |sql: &dyn Sql| is_too_large(sql, max_bytes);
         loop {
             tokio::time::sleep(SIZE_EVERY).await;
-            if self.read_with(look).await.unwrap_or_default() {
+            if self.read_with(query).await.unwrap_or_default() {
                 return;
             }
         }
@@ -230,7 +233,7 @@ impl SqlLedger {
 
     async fn read_with<T: Send + 'static>(
         &self,
-        look: impl FnOnce(&dyn Sql) -> SqlResult<T> + Send + 'static,
+        query: impl FnOnce(&dyn Sql) -> SqlResult<T> + Send + 'static,
     ) -> Result<T, LedgerError> {
         let no_answer = |why: String| LedgerError::NoAnswer { why };
         let permit = Arc::clone(&self.readers)
@@ -242,7 +245,7 @@ impl SqlLedger {
             let _permit = permit;
             check_file(&engine)?;
             engine
-                .transaction(SqlAccess::Read, look)
+                .transaction(SqlAccess::Read, query)
                 .map_err(|source| LedgerError::Read { source })
         })
         .await
@@ -262,13 +265,13 @@ impl Ledger for SqlLedger {
         decision: Arc<Decision>,
     ) -> AppendOutcome {
         let (answer, answered) = oneshot::channel();
-        let job = LedgerJob::Append {
+        let job = LedgerJob::Append(AppendJob {
             cluster: cluster.clone(),
             expected,
             epoch,
             decision,
             answer,
-        };
+        });
         let gone = || AppendOutcome::Unknown {
             why: GONE.to_owned(),
         };
@@ -325,20 +328,29 @@ impl Ledger for SqlLedger {
 }
 
 /// The writer thread: takes the queued appends, commits them together, then replies.
-fn write(engine: &DatabaseEngine, mut waiting: mpsc::Receiver<LedgerJob>, work: &WriterProgress) {
-    while let Some(first) = waiting.blocking_recv() {
-        let _piece = work.begin();
+fn run_writer(
+    engine: &DatabaseEngine,
+    mut waiting: mpsc::Receiver<LedgerJob>,
+    progress: &WriterProgress,
+) {
+    while let Some(mut job) = waiting.blocking_recv() {
+        let _busy = progress.begin();
+
         let mut together = Vec::new();
-        let mut next = Some(first);
-        while let Some(job) = next {
+        loop {
             match job {
                 LedgerJob::Other(work) => work(engine),
-                append @ LedgerJob::Append { .. } => together.push(append),
+                LedgerJob::Append(append) => together.push(append),
             }
-            next = (together.len() < MAX_TOGETHER)
-                .then(|| waiting.try_recv().ok())
-                .flatten();
+            if together.len() >= MAX_TOGETHER {
+                break;
+            }
+            let Ok(next) = waiting.try_recv() else {
+                break;
+            };
+            job = next;
         }
+
         if !together.is_empty() {
             commit(engine, together);
         }
@@ -359,20 +371,18 @@ fn check_file(engine: &DatabaseEngine) -> Result<(), LedgerError> {
     }
 }
 
-fn commit(engine: &DatabaseEngine, jobs: Vec<LedgerJob>) {
+/// Writes the appends in one transaction, and answers each.
+fn commit(engine: &DatabaseEngine, jobs: Vec<AppendJob>) {
     let append_all = |sql: &dyn Sql| {
         let mut all = Vec::new();
         for job in &jobs {
-            if let LedgerJob::Append {
-                cluster,
-                expected,
-                epoch,
-                decision,
-                ..
-            } = job
-            {
-                all.push(append(sql, cluster, *expected, *epoch, decision)?);
-            }
+            all.push(append(
+                sql,
+                &job.cluster,
+                job.expected,
+                job.epoch,
+                &job.decision,
+            )?);
         }
         Ok(all)
     };
@@ -382,15 +392,13 @@ fn commit(engine: &DatabaseEngine, jobs: Vec<LedgerJob>) {
             .map_err(|error| error_chain(&error)),
         Err(error) => Err(error_chain(&error)),
     };
+
     for (at, job) in jobs.into_iter().enumerate() {
-        let LedgerJob::Append { answer, .. } = job else {
-            continue;
-        };
         let appended = match &written {
             Ok(all) => all.get(at).cloned().unwrap_or(AppendOutcome::Conflict),
             Err(why) => AppendOutcome::Unknown { why: why.clone() },
         };
         // The caller may have stopped waiting. It then reads the ledger again.
-        let _ = answer.send(appended);
+        let _ = job.answer.send(appended);
     }
 }

@@ -54,6 +54,7 @@ pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
         .busy_timeout(crate::sql_backend::sqlite::LOCK_TIMEOUT)
         .map_err(failed)?;
     let found = schema_version(&connection).map_err(failed)?;
+
     let known = i64::try_from(STEPS.len()).unwrap_or(i64::MAX);
     if found > known {
         return Err(LedgerError::Newer {
@@ -62,6 +63,7 @@ pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
             known,
         });
     }
+
     // `quick_check` reads every page. It only skips comparing indexes with their tables.
     let health: String = connection
         .query_row("PRAGMA quick_check(1)", [], |row| row.get(0))
@@ -72,6 +74,7 @@ pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
             what: health,
         });
     }
+
     connection
         .pragma_update(None, "journal_mode", "WAL")
         .and_then(|()| connection.pragma_update(None, "synchronous", "FULL"))
@@ -80,7 +83,8 @@ pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
     // Read again: after the check and the switch to WAL, SQLite reports its own table as locked
     // until the next read.
     let found = schema_version(&connection).map_err(failed)?;
-    raise(&connection, path, found)?;
+    migrate(&connection, path, found)?;
+
     // A killed writer can leave unsynced data, which is readable but would not survive a power cut.
     match connection.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)") {
         // There is no space for a checkpoint, so sync the log itself.
@@ -110,14 +114,18 @@ fn schema_version(connection: &Connection) -> Result<i64, rusqlite::Error> {
     connection.query_row("PRAGMA user_version", [], |row| row.get(0))
 }
 
-fn raise(connection: &Connection, path: &Path, found: i64) -> Result<(), LedgerError> {
-    let steps = STEPS.iter().zip(1_i64..).skip_while(|(_, to)| *to <= found);
+/// Runs the migrations after version `found`. A file that is not new is copied first.
+fn migrate(connection: &Connection, path: &Path, found: i64) -> Result<(), LedgerError> {
     let mut is_copied = found == 0;
-    for (step, to) in steps {
+    for (step, to) in STEPS.iter().zip(1_i64..) {
+        if to <= found {
+            continue;
+        }
         if !is_copied {
-            copy(connection, path, found)?;
+            save_copy(connection, path, found)?;
             is_copied = true;
         }
+
         connection
             .execute_batch(&format!(
                 "BEGIN IMMEDIATE; {step} PRAGMA user_version = {to}; COMMIT;"
@@ -131,13 +139,14 @@ fn raise(connection: &Connection, path: &Path, found: i64) -> Result<(), LedgerE
 }
 
 /// Saves a copy of the file before a migration. The older program can still read the copy.
-fn copy(connection: &Connection, path: &Path, version: i64) -> Result<(), LedgerError> {
+fn save_copy(connection: &Connection, path: &Path, version: i64) -> Result<(), LedgerError> {
     let mut name = path.as_os_str().to_owned();
     name.push(format!(".form-{version}"));
     let to = PathBuf::from(&name);
     if to.exists() {
         return Ok(());
     }
+
     // Write under a temporary name, so that a partial copy is never mistaken for a complete one.
     name.push(".part");
     let part = PathBuf::from(name);
@@ -155,8 +164,9 @@ fn copy(connection: &Connection, path: &Path, version: i64) -> Result<(), Ledger
             path: to.clone(),
             source,
         })?;
-    let synced = File::open(&part).and_then(|copy| copy.sync_all());
-    synced
+
+    File::open(&part)
+        .and_then(|copy| copy.sync_all())
         .and_then(|()| std::fs::rename(&part, &to))
         .and_then(|()| File::open(to.parent().unwrap_or(Path::new("/")))?.sync_all())
         .map_err(failed)
