@@ -59,7 +59,7 @@ pub(crate) fn basis(
             ..Cluster::clone(&view.seen)
         },
         leases: view.leases.clone(),
-        found: fresh_answers.with_found(Arc::clone(&view.found)),
+        found: fresh_answers.add_to_findings(Arc::clone(&view.found)),
         ceph_answers: fresh_answers.ceph,
         is_holder: lease.is_some_and(|lease| lease.grant.owner == asker),
         ..declared.basis(request, now)

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use alerts::alert::MuteRequest;
+use facts::identity::ClusterId;
 use facts::text::error_chain;
 use proto::v1;
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
@@ -28,7 +29,7 @@ use super::state::{
 use super::view::ClusterView;
 use super::{Now, StreamId};
 use crate::keeper::handle::ClustersWithPendingAlerts;
-use crate::ledger::decision::LedgerRecord;
+use crate::ledger::decision::{LedgerRecord, Revision};
 use crate::ledger::{AppendOutcome, Ledger, LedgerError, Snapshot};
 
 // Log lines that tests look for.
@@ -57,9 +58,9 @@ pub(super) fn begin(
     state: KeeperState,
     options: ActorOptions,
     publish: watch::Sender<Arc<ClusterView>>,
-    to_do: mpsc::Receiver<KeeperCommand>,
+    commands: mpsc::Receiver<KeeperCommand>,
 ) {
-    let (line, next_in_line) = mpsc::unbounded_channel();
+    let (ready, ready_streams) = mpsc::unbounded_channel();
     let (answers, ledger_answers) = mpsc::channel(1);
     let actor = Actor {
         state,
@@ -77,14 +78,14 @@ pub(super) fn begin(
         leases_asked: BTreeMap::new(),
         alerts_asked: BTreeMap::new(),
         questions: 0,
-        line,
+        ready,
         answers,
         publish,
-        copied: Instant::now(),
+        last_heard_saved: Instant::now(),
         is_ledger_failing: false,
-        show_at_ms: None,
+        publish_at_ms: None,
     };
-    tokio::spawn(actor.run(to_do, next_in_line, ledger_answers));
+    tokio::spawn(actor.run(commands, ready_streams, ledger_answers));
 }
 
 struct StreamHandle {
@@ -92,7 +93,7 @@ struct StreamHandle {
     to_agent: mpsc::Sender<ToAgent>,
     /// A reserved channel slot, so that the final gRPC status can be sent even if the channel is
     /// full.
-    last_word: mpsc::OwnedPermit<ToAgent>,
+    final_status: mpsc::OwnedPermit<ToAgent>,
 }
 
 type Acquire = dyn Future<Output = Result<OwnedSemaphorePermit, AcquireError>> + Send + Sync;
@@ -137,14 +138,15 @@ struct Actor {
     leases_asked: BTreeMap<u64, oneshot::Sender<LeaseAnswer>>,
     alerts_asked: BTreeMap<u64, oneshot::Sender<AlertAnswer>>,
     questions: u64,
-    line: mpsc::UnboundedSender<StreamId>,
+    /// The queue of the streams that have a message.
+    ready: mpsc::UnboundedSender<StreamId>,
     answers: mpsc::Sender<LedgerAnswer>,
     publish: watch::Sender<Arc<ClusterView>>,
     alert_news: watch::Sender<ClustersWithPendingAlerts>,
-    copied: Instant,
+    last_heard_saved: Instant,
     is_ledger_failing: bool,
     /// When to publish a view with the latest heartbeats.
-    show_at_ms: Option<u64>,
+    publish_at_ms: Option<u64>,
 }
 
 /// The next stream id, shared by all clusters.
@@ -153,8 +155,8 @@ static STREAMS: AtomicU64 = AtomicU64::new(1);
 impl Actor {
     async fn run(
         mut self,
-        mut to_do: mpsc::Receiver<KeeperCommand>,
-        mut line: mpsc::UnboundedReceiver<StreamId>,
+        mut commands: mpsc::Receiver<KeeperCommand>,
+        mut ready: mpsc::UnboundedReceiver<StreamId>,
         mut answers: mpsc::Receiver<LedgerAnswer>,
     ) {
         // Reuse one timer, because moving its deadline later is almost free.
@@ -170,7 +172,7 @@ impl Actor {
             tokio::select! {
                 biased;
                 Some(granted) = self.tick_queue.permit() => permit = Some(granted),
-                command = to_do.recv() => match command {
+                command = commands.recv() => match command {
                     Some(KeeperCommand::Stop(unsaved)) => {
                         // Sending fails only if the caller does not want them.
                         drop(unsaved.send(self.state.take_unsaved_alerts()));
@@ -180,7 +182,7 @@ impl Actor {
                     Some(command) => self.command(command),
                 },
                 Some(answer) = answers.recv() => self.ledger_answered(answer),
-                Some(stream) = line.recv() => first_stream = Some(stream),
+                Some(stream) = ready.recv() => first_stream = Some(stream),
                 () = &mut timer, if wake.is_some() => {}
             }
 
@@ -192,7 +194,7 @@ impl Actor {
 
             let mut is_busy = false;
             for handled in 0..MESSAGES_PER_ROUND {
-                let Some(stream) = first_stream.take().or_else(|| line.try_recv().ok()) else {
+                let Some(stream) = first_stream.take().or_else(|| ready.try_recv().ok()) else {
                     break;
                 };
                 is_routine &= self.message(stream);
@@ -203,23 +205,23 @@ impl Actor {
             // silent. Under a flood the queue never empties, so the timeouts wait at most
             // `TICK_LATE_MS`.
             let now = self.clock.now();
-            let patience_ms = if line.is_empty() { 0 } else { TICK_LATE_MS };
+            let delay_ms = if ready.is_empty() { 0 } else { TICK_LATE_MS };
             let deadline_ms = self.state.deadline_ms();
-            if deadline_ms.is_some_and(|at_ms| at_ms + patience_ms <= now.mono_ms) {
+            if deadline_ms.is_some_and(|at_ms| at_ms + delay_ms <= now.mono_ms) {
                 permit = permit.or_else(|| self.tick_queue.join());
                 if permit.is_some() {
                     self.state.tick(now);
                     (is_busy, is_routine) = (true, false);
                 }
             }
-            self.act();
-            self.resume();
+            self.carry_out_outputs();
+            self.resume_paused_streams();
             self.log_ledger_state();
-            let show_at_ms = *self
-                .show_at_ms
+            let publish_at_ms = *self
+                .publish_at_ms
                 .get_or_insert(now.mono_ms + HEARTBEATS_WAIT_MS);
-            if !is_routine || show_at_ms <= now.mono_ms {
-                self.show();
+            if !is_routine || publish_at_ms <= now.mono_ms {
+                self.publish_view();
             }
             // An agent that never pauses must not starve other tasks. The permit is held until they
             // have had their turn.
@@ -236,15 +238,18 @@ impl Actor {
 
     /// Returns when to wake up if nothing arrives. While the actor waits for a permit, that wakes it.
     fn wake_at(&self) -> Option<Instant> {
-        let deadline_ms = self.state.deadline_ms();
-        let deadline_ms = deadline_ms.filter(|_| self.tick_queue.waiting.is_none());
-        let wake_ms = deadline_ms.into_iter().chain(self.show_at_ms).min()?;
+        let deadline_ms = if self.tick_queue.waiting.is_some() {
+            None
+        } else {
+            self.state.deadline_ms()
+        };
+        let wake_ms = deadline_ms.into_iter().chain(self.publish_at_ms).min()?;
         Some(self.clock.instant(wake_ms))
     }
 
     fn command(&mut self, command: KeeperCommand) {
         // Publish the latest heartbeats before anything is decided.
-        self.show();
+        self.publish_view();
         let now = self.clock.now();
         match command {
             KeeperCommand::Open {
@@ -276,7 +281,7 @@ impl Actor {
             KeeperCommand::Turn(taken) => drop(taken.send(())),
             KeeperCommand::Refresh(done) => {
                 self.state.refresh(now);
-                self.show();
+                self.publish_view();
                 let _ = done.send(());
             }
             KeeperCommand::Stop(_) => {}
@@ -309,16 +314,16 @@ impl Actor {
         now: Now,
     ) {
         let stream = StreamId(STREAMS.fetch_add(1, Ordering::Relaxed));
-        let Ok(last_word) = to_agent.clone().try_reserve_owned() else {
+        let Ok(final_status) = to_agent.clone().try_reserve_owned() else {
             return;
         };
-        let (sender, mailbox) = mailbox(stream, self.line.clone());
-        let line = StreamHandle {
+        let (sender, mailbox) = mailbox(stream, self.ready.clone());
+        let handle = StreamHandle {
             mailbox,
             to_agent,
-            last_word,
+            final_status,
         };
-        self.streams.insert(stream, line);
+        self.streams.insert(stream, handle);
         tracing::info!(
             node = greeting.node.as_str(),
             version = %greeting.version,
@@ -333,28 +338,29 @@ impl Actor {
     /// Handles a stream's next message and returns whether it was a heartbeat.
     fn message(&mut self, stream: StreamId) -> bool {
         let now = self.clock.now();
-        let Some(line) = self.streams.get_mut(&stream) else {
+        let Some(handle) = self.streams.get_mut(&stream) else {
             return false;
         };
         if !self.state.wants(stream, now) {
             self.paused.insert(stream);
             return false;
         }
-        match line.mailbox.take() {
+
+        match handle.mailbox.take() {
             MailboxItem::Message { arrived, has_more } => {
-                if has_more && line.mailbox.lines_up() {
+                if has_more && handle.mailbox.mark_ready() {
                     // Sending cannot fail: this actor owns the receiver.
-                    let _ = self.line.send(stream);
+                    let _ = self.ready.send(stream);
                 }
                 let is_heartbeat = matches!(arrived.decoded, DecodedMessage::Heartbeat(_));
                 self.state.message(stream, *arrived, now);
-                self.act();
+                self.carry_out_outputs();
                 return is_heartbeat;
             }
             MailboxItem::Empty => {}
             MailboxItem::End(why) => {
-                if let Some(line) = self.streams.remove(&stream) {
-                    line.last_word.send(Err(why));
+                if let Some(handle) = self.streams.remove(&stream) {
+                    handle.final_status.send(Err(why));
                 }
                 self.state.closed(stream);
             }
@@ -377,7 +383,7 @@ impl Actor {
         }
     }
 
-    fn act(&mut self) {
+    fn carry_out_outputs(&mut self) {
         while let Some(output) = self.state.next_output() {
             match output {
                 Output::Send { stream, message } => self.send(stream, message),
@@ -391,13 +397,13 @@ impl Actor {
                 }
                 Output::Leased { question, response } => {
                     // Publish first, so that the caller finds the change in the view.
-                    self.show();
+                    self.publish_view();
                     if let Some(asked) = self.leases_asked.remove(&question) {
                         let _ = asked.send(*response);
                     }
                 }
                 Output::Alerted { question, answer } => {
-                    self.show();
+                    self.publish_view();
                     if let Some(asked) = self.alerts_asked.remove(&question) {
                         let _ = asked.send(answer);
                     }
@@ -407,10 +413,10 @@ impl Actor {
     }
 
     fn send(&mut self, stream: StreamId, message: v1::CollectorMessage) {
-        let Some(line) = self.streams.get(&stream) else {
+        let Some(handle) = self.streams.get(&stream) else {
             return;
         };
-        match line.to_agent.try_send(Ok(Box::new(message))) {
+        match handle.to_agent.try_send(Ok(Box::new(message))) {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Full(_)) => {
                 self.end(stream, &StreamRefusal::DoesNotRead);
@@ -422,9 +428,9 @@ impl Actor {
 
     fn end(&mut self, stream: StreamId, refusal: &StreamRefusal) {
         self.paused.remove(&stream);
-        if let Some(line) = self.streams.remove(&stream) {
+        if let Some(handle) = self.streams.remove(&stream) {
             tracing::warn!(stream = stream.0, "stream ended: {refusal}");
-            line.last_word.send(Err(Status::from(refusal)));
+            handle.final_status.send(Err(Status::from(refusal)));
         }
     }
 
@@ -441,25 +447,18 @@ impl Actor {
                     decision,
                 } => {
                     let append = ledger.append(&cluster, expected, epoch, decision);
-                    let late = |_| AppendOutcome::Unknown { why: late() };
-                    LedgerAnswer::Appended(
-                        timeout(LEDGER_TIMEOUT, append).await.unwrap_or_else(late),
-                    )
+                    let outcome = timeout(LEDGER_TIMEOUT, append).await.unwrap_or_else(|_| {
+                        AppendOutcome::Unknown {
+                            why: timeout_text(),
+                        }
+                    });
+                    LedgerAnswer::Appended(outcome)
                 }
                 LedgerRequest::Read { after } => {
-                    let look = async {
-                        let records = match ledger.read(&cluster, after).await {
-                            // The missing records are not needed: the snapshot has the full state,
-                            // and repeating an append is harmless.
-                            Err(LedgerError::TooOld { .. }) => Ok(Vec::new()),
-                            read => read,
-                        };
-                        Ok((records?, ledger.snapshot(&cluster).await?))
-                    };
-                    let read = timeout(LEDGER_TIMEOUT, look).await;
-                    LedgerAnswer::Read(match read {
-                        Ok(read) => read.map_err(|error: LedgerError| error_chain(&error)),
-                        Err(_) => Err(late()),
+                    let read = read_ledger(&*ledger, &cluster, after);
+                    LedgerAnswer::Read(match timeout(LEDGER_TIMEOUT, read).await {
+                        Ok(read) => read.map_err(|error| error_chain(&error)),
+                        Err(_) => Err(timeout_text()),
                     })
                 }
             };
@@ -469,7 +468,7 @@ impl Actor {
     }
 
     /// Requeues paused streams that no longer have to wait for the ledger.
-    fn resume(&mut self) {
+    fn resume_paused_streams(&mut self) {
         let now = self.clock.now();
         let ready: Vec<StreamId> = self
             .paused
@@ -479,7 +478,7 @@ impl Actor {
             .collect();
         for stream in ready {
             self.paused.remove(&stream);
-            let _ = self.line.send(stream);
+            let _ = self.ready.send(stream);
         }
     }
 
@@ -500,13 +499,14 @@ impl Actor {
         }
     }
 
-    fn show(&mut self) {
-        self.show_at_ms = None;
+    fn publish_view(&mut self) {
+        self.publish_at_ms = None;
         let Some(view) = self.state.view(self.clock.now()) else {
             return;
         };
         let view = Arc::new(view);
         let before = self.publish.send_replace(Arc::clone(&view));
+
         // A previous actor for this cluster may have removed it from the list of clusters with
         // pending alerts.
         let is_unlisted = view.alerts.owed().next().is_some()
@@ -517,10 +517,11 @@ impl Actor {
         {
             self.alert_news.send_modify(|owing| owing.update(&view));
         }
+
         if let Some(last_heard) = self.last_heard.clone()
-            && self.copied.elapsed() >= WRITE_EVERY
+            && self.last_heard_saved.elapsed() >= WRITE_EVERY
         {
-            self.copied = Instant::now();
+            self.last_heard_saved = Instant::now();
             let now = self.clock.now();
             // Ignore a write error: an unwritable disk is already reported by the ledger.
             tokio::task::spawn_blocking(move || drop(last_heard.write(&view, now)));
@@ -528,6 +529,21 @@ impl Actor {
     }
 }
 
-fn late() -> String {
+/// Reads the records after a revision, and then the snapshot.
+async fn read_ledger(
+    ledger: &dyn Ledger,
+    cluster: &ClusterId,
+    after: Revision,
+) -> Result<(Vec<LedgerRecord>, Snapshot), LedgerError> {
+    let records = match ledger.read(cluster, after).await {
+        // The missing records are not needed: the snapshot has the full state, and repeating an
+        // append is harmless.
+        Err(LedgerError::TooOld { .. }) => Vec::new(),
+        read => read?,
+    };
+    Ok((records, ledger.snapshot(cluster).await?))
+}
+
+fn timeout_text() -> String {
     format!("no answer within {} s", LEDGER_TIMEOUT.as_secs())
 }

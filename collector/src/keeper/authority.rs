@@ -50,6 +50,7 @@ impl AuthorityTracker {
         for node in self.rivals.keys() {
             self.began_ms.entry(node.clone()).or_insert(now_ms);
         }
+
         self.is_contested = self.rivals.iter().any(|(node, rival)| {
             let began_ms = self.began_ms.get(node).copied().unwrap_or(now_ms);
             let confirms = |(other, named): (&NodeName, &v1::Authority)| {

@@ -42,7 +42,7 @@ enum Phase {
 struct PendingDecision {
     /// The batch to append. `None` if only a read of the ledger is pending.
     decision: Option<Arc<Decision>>,
-    step: Phase,
+    phase: Phase,
 }
 
 /// A request to the ledger.
@@ -110,8 +110,7 @@ impl Events {
     }
 
     pub(super) fn events_kept(&self, node: &NodeName) -> u64 {
-        let rows = self.kept.spools.iter().filter(|((of, _), _)| of == node);
-        rows.map(|(_, row)| row.events).sum()
+        self.kept.spools_of(node).map(|(_, row)| row.events).sum()
     }
 
     pub(super) fn revision(&self) -> Revision {
@@ -126,31 +125,38 @@ impl Events {
         self.superseded
     }
 
-    fn events_in_flight(&self) -> impl Iterator<Item = &TakenEvent> {
-        let decision = self.in_flight.as_ref().and_then(|on| on.decision.as_ref());
-        decision.into_iter().flat_map(|decision| &decision.events)
+    fn decision_in_flight(&self) -> Option<&Decision> {
+        self.in_flight.as_ref()?.decision.as_deref()
+    }
+
+    /// Whether the ledger fails, or belongs to another writer now.
+    fn is_stuck(&self, now: Now) -> bool {
+        self.superseded.is_some() || self.write_error(now).is_some()
     }
 
     /// Records that the first read of the ledger failed. Nothing is written until one succeeds.
-    pub(super) fn unread(&mut self, why: &str, now: Now) {
+    pub(super) fn first_read_failed(&mut self, why: &str, now: Now) {
         self.steps = PendingSteps::provisional(self.writer ^ now.unix_ms.cast_unsigned());
         self.write_error = Some(why.to_owned());
         self.is_unread = true;
         self.in_flight = Some(PendingDecision {
             decision: None,
-            step: Phase::Read { at_ms: 0 },
+            phase: Phase::Read { at_ms: 0 },
         });
     }
 
     /// Returns the reason why the ledger cannot be written now, if any.
     pub(super) fn write_error(&self, now: Now) -> Option<String> {
-        let slow = || match self.in_flight.as_ref()?.step {
+        if self.write_error.is_some() {
+            return self.write_error.clone();
+        }
+
+        match self.in_flight.as_ref()?.phase {
             Phase::Asked { since_ms } if now.mono_ms >= since_ms.saturating_add(LEDGER_SLOW_MS) => {
                 Some("it does not answer".to_owned())
             }
             Phase::Asked { .. } | Phase::Read { .. } | Phase::Append { .. } => None,
-        };
-        self.write_error.clone().or_else(slow)
+        }
     }
 
     pub(super) fn opened(&mut self, stream: StreamId, node: &NodeName, spool: SpoolId) {
@@ -167,16 +173,13 @@ impl Events {
     /// Returns whether to read more messages from a stream. A full event queue pauses the stream,
     /// but only while the ledger is writable.
     pub(super) fn wants(&self, stream: StreamId, now: Now) -> bool {
-        self.queues
-            .get(&stream)
-            .is_none_or(|queue| !queue.is_full())
-            || self.superseded.is_some()
-            || self.write_error(now).is_some()
+        let is_full = self.queues.get(&stream).is_some_and(Queue::is_full);
+        !is_full || self.is_stuck(now)
     }
 
     /// Queues a stream's events. If all are already persisted, returns the event number to
     /// acknowledge.
-    pub(super) fn take(
+    pub(super) fn enqueue(
         &mut self,
         stream: StreamId,
         spool_first: u64,
@@ -184,7 +187,7 @@ impl Events {
         skew_ms: Option<i64>,
         now: Now,
     ) -> Result<Option<u64>, StreamRefusal> {
-        let is_stuck = self.superseded.is_some() || self.write_error(now).is_some();
+        let is_stuck = self.is_stuck(now);
         let Some(row) = self.queues.get(&stream).map(|queue| queue.row.clone()) else {
             return Ok(None);
         };
@@ -193,6 +196,7 @@ impl Events {
         let Some(queue) = self.queues.get_mut(&stream) else {
             return Ok(None);
         };
+
         let mut is_new = false;
         for new in events {
             if queue.lost > 0 || (is_stuck && queue.is_full() && new.last > taken) {
@@ -203,6 +207,7 @@ impl Events {
             if new.last <= taken {
                 continue;
             }
+
             let is_first = taken == 0 && new.number <= spool_first;
             if new.number > taken.saturating_add(1) && !is_first {
                 return Err(StreamRefusal::Gap {
@@ -210,29 +215,38 @@ impl Events {
                     got: new.number,
                 });
             }
+
             is_new = true;
             let number = new.number.max(taken.saturating_add(1)).min(new.last);
             taken = new.last;
             queue.push(number, &new, skew_ms, now);
         }
-        Ok((!is_new && taken == kept_up_to && kept_up_to > 0).then_some(kept_up_to))
+
+        let are_all_kept = !is_new && taken == kept_up_to && kept_up_to > 0;
+        Ok(are_all_kept.then_some(kept_up_to))
     }
 
     /// Returns the last event number that is persisted, in flight or queued.
     fn last_taken(&self, row: &Row) -> u64 {
-        let waiting = self.queues.values().filter(|queue| queue.row == *row);
-        let waiting = waiting
-            .filter_map(|queue| queue.events.back())
-            .map(|event| event.last);
-        let in_flight = self
-            .events_in_flight()
-            .filter(|event| event.node == row.0 && event.spool == row.1)
-            .map(|event| event.last);
-        waiting
-            .chain(in_flight)
-            .max()
-            .unwrap_or_default()
-            .max(self.kept_row(&row.0, row.1).up_to)
+        let (node, spool) = row;
+        let mut last = self.kept_row(node, *spool).up_to;
+
+        if let Some(decision) = self.decision_in_flight() {
+            for event in &decision.events {
+                if event.node == *node && event.spool == *spool {
+                    last = last.max(event.last);
+                }
+            }
+        }
+
+        for queue in self.queues.values() {
+            if queue.row == *row
+                && let Some(event) = queue.events.back()
+            {
+                last = last.max(event.last);
+            }
+        }
+        last
     }
 
     /// Returns the next request to the ledger, if one is due.
@@ -240,24 +254,26 @@ impl Events {
         if self.superseded.is_some() {
             return None;
         }
+
         if self.in_flight.is_none() {
             let decision = Some(Arc::new(self.next_decision(now)?));
-            let step = Phase::Append { at_ms: now.mono_ms };
-            self.in_flight = Some(PendingDecision { decision, step });
+            let phase = Phase::Append { at_ms: now.mono_ms };
+            self.in_flight = Some(PendingDecision { decision, phase });
         }
-        let on = self.in_flight.as_mut()?;
-        let request = match on.step {
+
+        let pending = self.in_flight.as_mut()?;
+        let request = match pending.phase {
             Phase::Append { at_ms } if at_ms <= now.mono_ms => LedgerRequest::Append {
                 expected: self.revision,
                 epoch: self.epoch,
-                decision: Arc::clone(on.decision.as_ref()?),
+                decision: Arc::clone(pending.decision.as_ref()?),
             },
             Phase::Read { at_ms } if at_ms <= now.mono_ms => LedgerRequest::Read {
                 after: self.revision,
             },
             Phase::Asked { .. } | Phase::Append { .. } | Phase::Read { .. } => return None,
         };
-        on.step = Phase::Asked {
+        pending.phase = Phase::Asked {
             since_ms: now.mono_ms,
         };
         Some(request)
@@ -265,7 +281,7 @@ impl Events {
 
     /// Returns when to retry the ledger, or when to consider it slow.
     pub(super) fn deadline_ms(&self) -> Option<u64> {
-        Some(match self.in_flight.as_ref()?.step {
+        Some(match self.in_flight.as_ref()?.phase {
             Phase::Asked { .. } if self.write_error.is_some() => return None,
             Phase::Asked { since_ms } => since_ms.saturating_add(LEDGER_SLOW_MS),
             Phase::Append { at_ms } | Phase::Read { at_ms } => at_ms,
@@ -279,6 +295,7 @@ impl Events {
         let mut streams: Vec<StreamId> = self.queues.keys().copied().collect();
         let begin = streams.partition_point(|stream| *stream <= self.last_turn);
         streams.rotate_left(begin);
+
         let mut more = true;
         while more {
             more = false;
@@ -296,28 +313,30 @@ impl Events {
                 }
             }
         }
+
         // Incident changes go into the same batch as the late events that caused them, so both are
         // persisted atomically.
         self.steps.add_late_lines(&late, now);
         let decided = DecidedSteps {
-            transitions: self.steps.take(),
+            transitions: self.steps.take_incidents(),
             leases: self.steps.take_leases(),
             alerts: self.steps.take_alerts(),
         };
-        self.decision(events, decided)
+        self.new_decision(events, decided)
     }
 
     /// Builds a batch for the ledger, or returns `None` if it would be empty.
-    fn decision(&mut self, events: Vec<TakenEvent>, decided: DecidedSteps) -> Option<Decision> {
+    fn new_decision(&mut self, events: Vec<TakenEvent>, decided: DecidedSteps) -> Option<Decision> {
         let DecidedSteps {
             transitions,
             leases,
             alerts,
         } = decided;
-        let is_nothing = transitions.is_empty() && leases.is_empty() && alerts.is_empty();
-        if events.is_empty() && is_nothing {
+        let has_no_steps = transitions.is_empty() && leases.is_empty() && alerts.is_empty();
+        if events.is_empty() && has_no_steps {
             return None;
         }
+
         self.decisions = self.decisions.wrapping_add(1);
         let id = DecisionId {
             writer: self.writer,
@@ -337,11 +356,12 @@ impl Events {
     pub(super) fn appended(&mut self, appended: AppendOutcome, now: Now) -> Vec<Row> {
         let Some(PendingDecision {
             decision: Some(decision),
-            step,
+            phase,
         }) = &mut self.in_flight
         else {
             return Vec::new();
         };
+
         match appended {
             AppendOutcome::Ok(revision) => {
                 let decision = Arc::clone(decision);
@@ -350,12 +370,12 @@ impl Events {
                 }
                 self.kept.fold(&decision);
                 self.revision = revision;
-                return self.settled(&decision);
+                return self.finish_append(&decision);
             }
-            AppendOutcome::Conflict => *step = Phase::Read { at_ms: now.mono_ms },
+            AppendOutcome::Conflict => *phase = Phase::Read { at_ms: now.mono_ms },
             AppendOutcome::Unknown { why } => {
                 self.write_error = Some(why);
-                *step = Phase::Read { at_ms: now.mono_ms };
+                *phase = Phase::Read { at_ms: now.mono_ms };
             }
             AppendOutcome::NotLeader { epoch } => self.give_up(epoch),
         }
@@ -369,7 +389,7 @@ impl Events {
         read: Result<(Vec<LedgerRecord>, Snapshot), String>,
         now: Now,
     ) -> Vec<Row> {
-        let Some(on) = &mut self.in_flight else {
+        let Some(pending) = &mut self.in_flight else {
             return Vec::new();
         };
         let again_ms = now.mono_ms.saturating_add(LEDGER_AGAIN_MS);
@@ -377,48 +397,60 @@ impl Events {
             Ok(read) => read,
             Err(why) => {
                 self.write_error = Some(why);
-                on.step = Phase::Read { at_ms: again_ms };
+                pending.phase = Phase::Read { at_ms: again_ms };
                 return Vec::new();
             }
         };
-        let decision = on.decision.clone();
-        let is_there = |own: &&Arc<Decision>| records.iter().any(|record| record.id == own.id);
-        let there = decision.as_ref().filter(is_there).cloned();
+
+        let written = pending
+            .decision
+            .clone()
+            .filter(|own| records.iter().any(|record| record.id == own.id));
         if snapshot.epoch > self.epoch {
-            if let Some(own) = there {
+            if let Some(own) = written {
                 // The batch was written before the other writer took over, so the requests in it
                 // succeeded.
-                self.settled(&own);
+                self.finish_append(&own);
             }
             self.give_up(snapshot.epoch);
             return Vec::new();
         }
+
         let mut expected = self.kept.clone();
-        there.iter().for_each(|own| expected.fold(own));
+        if let Some(own) = &written {
+            expected.fold(own);
+        }
         let has_moved = snapshot.revision != self.revision;
         self.revision = snapshot.revision;
         self.kept = snapshot.kept;
+
         if std::mem::take(&mut self.is_unread) {
             self.steps.rebase(&self.kept);
             self.in_flight = None;
             // The view keeps showing the pending steps until they are written.
-            self.write_error.take_if(|_| self.steps.is_empty());
+            if self.steps.is_empty() {
+                self.write_error = None;
+            }
             return Vec::new();
         }
+
         let is_as_expected = self.kept.incidents == expected.incidents
             && self.kept.leases == expected.leases
             && self.kept.alerts == expected.alerts;
         if has_moved && !is_as_expected {
-            self.others_decided(there.is_none());
+            self.discard_steps(written.is_none());
         }
-        match (there, &mut self.in_flight) {
-            (Some(own), _) => return self.settled(&own),
+
+        if let Some(own) = written {
+            return self.finish_append(&own);
+        }
+        match &mut self.in_flight {
             // An unchanged revision suggests a failing store, so pause before retrying.
-            (None, Some(on)) if on.decision.is_some() => {
+            Some(pending) if pending.decision.is_some() => {
                 let at_ms = if has_moved { now.mono_ms } else { again_ms };
-                on.step = Phase::Append { at_ms };
+                pending.phase = Phase::Append { at_ms };
             }
-            (None, _) => {
+            _ => {
                 self.in_flight = None;
                 self.write_error = None;
             }
@@ -426,52 +458,66 @@ impl Events {
         Vec::new()
     }
 
-    /// Handles another writer's change to incidents, leases or alerts.
+    /// Discards the pending steps after another writer has changed incidents, leases or alerts.
     ///
     /// A batch that is not written yet can no longer succeed, because its revision is outdated. Its
     /// events are appended again, the rules recompute the incidents, and lease requests fail.
-    fn others_decided(&mut self, is_own_to_change: bool) {
-        let (leases, alerts) = (self.steps.take_leases(), self.steps.take_alerts());
-        self.lose(leases, alerts);
+    fn discard_steps(&mut self, is_batch_unwritten: bool) {
+        self.lose_queued_steps();
         self.steps = PendingSteps::after(&self.kept);
-        let Some(on) = self.in_flight.take_if(|_| is_own_to_change) else {
+        if !is_batch_unwritten {
+            return;
+        }
+        let Some(pending) = self.in_flight.take() else {
             return;
         };
-        let own = on.decision.as_ref();
-        self.lose(
-            own.iter().flat_map(|own| own.leases.clone()),
-            own.iter().flat_map(|own| own.alerts.clone()),
-        );
-        let events = on.decision.map_or_else(Vec::new, |own| own.events.clone());
-        let decision = self.decision(events, DecidedSteps::default());
-        let decision = decision.map(Arc::new);
-        let step = on.step;
-        self.in_flight = Some(PendingDecision { decision, step });
+
+        let mut events = Vec::new();
+        if let Some(batch) = pending.decision {
+            self.lose(batch.leases.clone(), batch.alerts.clone());
+            events.clone_from(&batch.events);
+        }
+        let decision = self.new_decision(events, DecidedSteps::default());
+        self.in_flight = Some(PendingDecision {
+            decision: decision.map(Arc::new),
+            phase: pending.phase,
+        });
     }
 
-    fn settled(&mut self, decision: &Decision) -> Vec<Row> {
+    fn lose_queued_steps(&mut self) {
+        let (leases, alerts) = (self.steps.take_leases(), self.steps.take_alerts());
+        self.lose(leases, alerts);
+    }
+
+    /// Records that a batch is on disk, and returns the sources of its events.
+    fn finish_append(&mut self, decision: &Decision) -> Vec<Row> {
         self.in_flight = None;
         self.write_error = None;
-        let leases = decision.leases.iter().cloned();
-        self.lease_news.extend(leases.map(StepOutcome::Kept));
-        let alerts = decision.alerts.iter().cloned();
-        self.alert_news.extend(alerts.map(StepOutcome::Kept));
-        let rows = decision
-            .events
-            .iter()
-            .map(|event| (event.node.clone(), event.spool));
-        rows.collect::<BTreeSet<Row>>().into_iter().collect()
+
+        for step in &decision.leases {
+            self.lease_news.push(StepOutcome::Kept(step.clone()));
+        }
+        for step in &decision.alerts {
+            self.alert_news.push(StepOutcome::Kept(step.clone()));
+        }
+
+        let mut rows = BTreeSet::new();
+        for event in &decision.events {
+            rows.insert((event.node.clone(), event.spool));
+        }
+        rows.into_iter().collect()
     }
 
+    /// Drops all that is not written, because a writer with a higher `epoch` has taken over.
     fn give_up(&mut self, epoch: u64) {
         self.superseded = Some(epoch);
-        let in_flight = self.in_flight.take().and_then(|on| on.decision);
-        let own = in_flight.iter();
-        let leases = own.clone().flat_map(|own| own.leases.clone());
-        let leases: Vec<_> = leases.chain(self.steps.take_leases()).collect();
-        let alerts = own.flat_map(|own| own.alerts.clone());
-        let alerts: Vec<_> = alerts.chain(self.steps.take_alerts()).collect();
-        self.lose(leases, alerts);
+
+        if let Some(pending) = self.in_flight.take()
+            && let Some(batch) = pending.decision
+        {
+            self.lose(batch.leases.clone(), batch.alerts.clone());
+        }
+        self.lose_queued_steps();
         for queue in self.queues.values_mut() {
             queue.lose_all();
         }
@@ -479,11 +525,14 @@ impl Events {
 
     /// Returns the streams whose events were dropped and can now be accepted.
     pub(super) fn streams_to_restart(&self, now: Now) -> Vec<StreamId> {
-        if self.superseded.is_some() || self.write_error(now).is_some() {
+        if self.is_stuck(now) {
             return Vec::new();
         }
-        let ready = self.queues.iter();
-        let ready = ready.filter(|(_, queue)| queue.lost > 0 && queue.events.is_empty());
-        ready.map(|(stream, _)| *stream).collect()
+
+        self.queues
+            .iter()
+            .filter(|(_, queue)| queue.lost > 0 && queue.events.is_empty())
+            .map(|(stream, _)| *stream)
+            .collect()
     }
 }

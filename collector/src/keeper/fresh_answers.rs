@@ -20,16 +20,21 @@ pub struct FreshAnswers {
 impl FreshAnswers {
     /// Returns `found` plus the findings for nodes whose `/etc/pve` hangs, which the rules may not
     /// have seen yet.
-    pub(crate) fn with_found(&self, found: Arc<Vec<Finding>>) -> Arc<Vec<Finding>> {
+    pub(crate) fn add_to_findings(&self, found: Arc<Vec<Finding>>) -> Arc<Vec<Finding>> {
         if self.hanging.is_empty() {
             return found;
         }
-        let is_new = |one: &&Finding| {
-            let mut same = found.iter().filter(|other| other.rule == one.rule);
-            !same.any(|other| other.subject == one.subject)
-        };
-        let new = self.hanging.iter().filter(is_new);
-        Arc::new(found.iter().chain(new).cloned().collect())
+
+        let mut all = found.to_vec();
+        for hanging in &self.hanging {
+            let is_known = found
+                .iter()
+                .any(|known| known.rule == hanging.rule && known.subject == hanging.subject);
+            if !is_known {
+                all.push(hanging.clone());
+            }
+        }
+        Arc::new(all)
     }
 }
 

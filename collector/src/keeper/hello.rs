@@ -48,6 +48,7 @@ pub fn check(
     let Some(v1::agent_message::Message::Hello(hello)) = message.message else {
         return Err(StreamRefusal::NoHello);
     };
+
     let claimed = hello.cluster.unwrap_or_default();
     if claimed.id != cluster.as_str() {
         return Err(StreamRefusal::OtherCluster {
@@ -61,6 +62,7 @@ pub fn check(
             claimed: quoted(&hello.node),
         });
     }
+
     let version = hello.agent.unwrap_or_default().version;
     check_version(&version, own_version)?;
     if claimed.name.len() > MAX_NAME_BYTES || claimed.name.chars().any(is_unprintable) {
@@ -71,11 +73,13 @@ pub fn check(
         let why = format!("{} is not a lower-case UUID", quoted(&hello.boot_id));
         return Err(StreamRefusal::field("hello.boot_id", why));
     }
+
     let length = hello.spool_id.len();
     let spool = hello.spool_id.try_into().map(SpoolId).map_err(|_| {
         StreamRefusal::field("hello.spool_id", format!("{length} bytes instead of 16"))
     })?;
-    check_numbers(hello.spool_first, hello.spool_next)?;
+    check_spool_range(hello.spool_first, hello.spool_next)?;
+
     if hello.instance.is_empty() || hello.instance.len() > MAX_INSTANCE_BYTES {
         let why = format!(
             "{} bytes instead of 1 to {MAX_INSTANCE_BYTES}",
@@ -89,6 +93,7 @@ pub fn check(
         let why = format!("{} is not a lower-case UUID", quoted(&authority.collector));
         return Err(StreamRefusal::field("hello.authority.collector", why));
     }
+
     Ok(Greeting {
         node: node.clone(),
         cluster_name: claimed.name,
@@ -105,7 +110,7 @@ pub fn check(
 }
 
 /// Checks that `1 <= spool_first <= spool_next`.
-fn check_numbers(first: u64, next: u64) -> Result<(), StreamRefusal> {
+fn check_spool_range(first: u64, next: u64) -> Result<(), StreamRefusal> {
     if first == 0 {
         return Err(StreamRefusal::field(
             "hello.spool_first",
@@ -138,8 +143,8 @@ fn check_version(agent: &str, collector: &str) -> Result<(), StreamRefusal> {
         let why = format!("{} is not MAJOR.MINOR.PATCH", quoted(agent));
         StreamRefusal::field("hello.agent.version", why)
     };
-    let theirs = numbers(agent).ok_or_else(no_version)?;
-    let (major, minor, _) = numbers(collector).ok_or_else(no_version)?;
+    let theirs = parse_version(agent).ok_or_else(no_version)?;
+    let (major, minor, _) = parse_version(collector).ok_or_else(no_version)?;
     if theirs >= (major, minor.saturating_sub(MINORS_OLDER), 0) {
         return Ok(());
     }
@@ -151,12 +156,14 @@ fn check_version(agent: &str, collector: &str) -> Result<(), StreamRefusal> {
 
 /// Returns whether the agent's version is later than the collector's.
 pub(super) fn is_newer(agent: &str, collector: &str) -> bool {
-    let both = numbers(agent).zip(numbers(collector));
-    both.is_some_and(|(theirs, ours)| theirs > ours)
+    match (parse_version(agent), parse_version(collector)) {
+        (Some(theirs), Some(ours)) => theirs > ours,
+        _ => false,
+    }
 }
 
 /// Parses MAJOR.MINOR.PATCH, and ignores a suffix such as `-rc.1`.
-fn numbers(version: &str) -> Option<(u64, u64, u64)> {
+fn parse_version(version: &str) -> Option<(u64, u64, u64)> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b".-+".contains(&byte);
     if version.len() > MAX_VERSION_BYTES || !version.bytes().all(is_allowed) {
         return None;

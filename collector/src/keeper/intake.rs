@@ -164,7 +164,7 @@ impl Intake {
             ..FactsMessage::default()
         };
         for fact in report.facts {
-            self.fact(fact, sent_ms, &mut facts);
+            self.add_fact(fact, sent_ms, &mut facts);
         }
         Ok(facts)
     }
@@ -183,30 +183,36 @@ impl Intake {
             );
             return Err(StreamRefusal::field("delta.revision", why));
         }
+
         if self.revision != Some(delta.base) {
-            let why = format!("a delta builds on revision {}, {}", delta.base, self.here());
-            self.ask(ask, why);
+            let why = format!(
+                "a delta builds on revision {}, {}",
+                delta.base,
+                self.describe_own_revision()
+            );
+            self.request_report(ask, why);
             return Ok(DecodedMessage::Nothing);
         }
+
         self.revision = Some(delta.revision);
         let mut facts = FactsMessage {
             only_measures: delta.only_measures,
             ..FactsMessage::default()
         };
         for fact in delta.facts {
-            self.fact(fact, sent_ms, &mut facts);
+            self.add_fact(fact, sent_ms, &mut facts);
         }
         Ok(DecodedMessage::Facts(facts))
     }
 
-    fn fact(&mut self, wire: v1::Fact, sent_ms: u64, facts: &mut FactsMessage) {
+    fn add_fact(&mut self, wire: v1::Fact, sent_ms: u64, facts: &mut FactsMessage) {
         let Ok(family) = proto::fact::family(wire.family) else {
             facts.unknown = facts.unknown.saturating_add(1);
             return;
         };
         let bytes = memory_bytes(&wire);
         let decoded = match self.sizes.take(family, bytes) {
-            Ok(()) => self.typed(family, wire, sent_ms, bytes),
+            Ok(()) => self.parse_fact(family, wire, sent_ms, bytes),
             Err(why) => {
                 facts.too_large += 1;
                 DecodedFact::too_large(family, why, wire.read_at_boottime_ms.min(sent_ms))
@@ -215,7 +221,13 @@ impl Intake {
         facts.facts.push(decoded);
     }
 
-    fn typed(&self, family: Family, wire: v1::Fact, sent_ms: u64, bytes: usize) -> DecodedFact {
+    fn parse_fact(
+        &self,
+        family: Family,
+        wire: v1::Fact,
+        sent_ms: u64,
+        bytes: usize,
+    ) -> DecodedFact {
         let about = format!(
             "what the agent (version {}) says of {}",
             self.version,
@@ -227,6 +239,7 @@ impl Intake {
                 format!("{about} was read at {read_ms} ms, after it was sent, at {sent_ms} ms");
             return failed(family, malformed(why), sent_ms);
         }
+
         match ReadFact::try_from(wire) {
             Ok(read) => DecodedFact {
                 fact: ReadFact {
@@ -263,6 +276,7 @@ impl Intake {
             let why = format!("{} ms since 1970 is not a valid time", wire.unix_ms);
             return Err(StreamRefusal::field("heartbeat.unix_ms", why));
         }
+
         let is_same = self.revision == Some(wire.revision);
         // A different revision means a missed update, unless the agent has not sent its first
         // report yet.
@@ -270,19 +284,26 @@ impl Intake {
             let why = format!(
                 "a heartbeat is of revision {}, {}",
                 wire.revision,
-                self.here()
+                self.describe_own_revision()
             );
-            self.ask(ask, why);
+            self.request_report(ask, why);
         }
-        let ages = wire.aged.iter().zip(&wire.age_s).filter(|_| is_same);
-        let ages =
-            ages.filter_map(|(number, age_s)| Some((proto::fact::family(*number).ok()?, *age_s)));
+
+        let mut ages_s = Vec::new();
+        if is_same {
+            for (number, age_s) in wire.aged.iter().zip(&wire.age_s) {
+                if let Ok(family) = proto::fact::family(*number) {
+                    ages_s.push((family, *age_s));
+                }
+            }
+        }
+
         Ok(HeartbeatMessage {
             number: wire.number,
             unix_ms: wire.unix_ms,
             round_trip_us: wire.round_trip_us,
             unanswered_ms: wire.unanswered_ms,
-            ages_s: ages.collect(),
+            ages_s,
             dropped: wire.dropped,
         })
     }
@@ -296,43 +317,20 @@ impl Intake {
             let why = format!("{} are more than {MAX_EVENTS}", wire.events.len());
             return Err(StreamRefusal::field("events.events", why));
         }
-        let checked = wire.events.into_iter().map(|mut event| {
-            let number = event.number;
-            let is_too_large = event.encoded_len() > MAX_EVENT_BYTES;
-            if is_too_large {
-                let (last, count) = (number, 1);
-                event.event = Some(Event::Missing(v1::MissingEvents { last, count }));
-            }
-            let last = match &event.event {
-                Some(Event::Missing(missing)) => missing.last,
-                Some(_) | None => number,
-            };
-            if number == 0 || last < number || last > MAX_NUMBER {
-                let why = format!("{number} to {last} is not a valid range of event numbers");
-                return Err(StreamRefusal::field("events.number", why));
-            }
-            let worth = LateEventKind::from_event(&event);
-            Ok(NewEvent {
-                number,
-                last,
-                event,
-                worth,
-                is_too_large,
-            })
-        });
-        checked.collect()
+
+        wire.events.into_iter().map(check_event).collect()
     }
 
     /// Requests a full report, at most once until it arrives.
-    fn ask(&mut self, ask: &mut Option<String>, why: String) {
+    fn request_report(&mut self, ask: &mut Option<String>, why: String) {
         if !self.is_asked {
             self.is_asked = true;
-            *ask = Some(quoted_whole(why));
+            *ask = Some(quote_if_unprintable(why));
         }
         self.revision = None;
     }
 
-    fn here(&self) -> String {
+    fn describe_own_revision(&self) -> String {
         match self.revision {
             Some(revision) => format!("but the collector has revision {revision}"),
             None => "but the collector has no report yet".to_owned(),
@@ -352,6 +350,34 @@ impl DecodedFact {
             )
         }
     }
+}
+
+/// Checks an event's numbers. An event that is too large is replaced with a "missing event" marker.
+fn check_event(mut event: v1::Event) -> Result<NewEvent, StreamRefusal> {
+    let number = event.number;
+    let is_too_large = event.encoded_len() > MAX_EVENT_BYTES;
+    if is_too_large {
+        let (last, count) = (number, 1);
+        event.event = Some(Event::Missing(v1::MissingEvents { last, count }));
+    }
+
+    let last = match &event.event {
+        Some(Event::Missing(missing)) => missing.last,
+        Some(_) | None => number,
+    };
+    if number == 0 || last < number || last > MAX_NUMBER {
+        let why = format!("{number} to {last} is not a valid range of event numbers");
+        return Err(StreamRefusal::field("events.number", why));
+    }
+
+    let worth = LateEventKind::from_event(&event);
+    Ok(NewEvent {
+        number,
+        last,
+        event,
+        worth,
+        is_too_large,
+    })
 }
 
 fn check_count(field: &'static str, facts: &[v1::Fact]) -> Result<(), StreamRefusal> {
@@ -380,7 +406,7 @@ fn failed(family: Family, error: ReadError, read_at_boottime_ms: u64) -> Decoded
 }
 
 /// Quotes a message if it has unprintable characters from untrusted input.
-fn quoted_whole(why: String) -> String {
+fn quote_if_unprintable(why: String) -> String {
     if why.chars().any(is_unprintable) {
         quoted(&why)
     } else {

@@ -24,12 +24,17 @@ impl LastHeardFiles {
     pub fn write(&self, view: &ClusterView, now: Now) -> io::Result<()> {
         let mut last_heard = self.read(&view.cluster);
         last_heard.retain(|name, _| view.nodes.contains_key(name));
-        last_heard.extend(view.nodes.iter().filter_map(|(name, node)| {
-            let unix_ms = now
-                .unix_ms
-                .saturating_sub_unsigned(now.mono_ms.saturating_sub(node.heard_at_ms?));
-            Some((name.clone(), Timestamp::from_millisecond(unix_ms).ok()?))
-        }));
+        for (name, node) in &view.nodes {
+            let Some(heard_at_ms) = node.heard_at_ms else {
+                continue;
+            };
+            let ago_ms = now.mono_ms.saturating_sub(heard_at_ms);
+            let unix_ms = now.unix_ms.saturating_sub_unsigned(ago_ms);
+            if let Ok(at) = Timestamp::from_millisecond(unix_ms) {
+                last_heard.insert(name.clone(), at);
+            }
+        }
+
         fs::create_dir_all(&self.0)?;
         fs::write(
             self.0.join(view.cluster.as_str()),

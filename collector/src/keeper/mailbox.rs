@@ -1,8 +1,8 @@
 //! The queue from one stream to the actor, bounded in messages and bytes.
 //!
 //! A full mailbox blocks only its own stream, and through HTTP/2 flow control its agent. The actor
-//! serves streams round-robin from a ready queue (`line`). Each stream is in it at most once, so
-//! its length is bounded by the number of streams.
+//! serves streams round-robin from a ready queue. Each stream is in it at most once, so its length
+//! is bounded by the number of streams.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,7 +34,7 @@ pub struct MailboxSender {
     messages: Option<mpsc::Sender<MailboxMessage>>,
     room: Arc<Semaphore>,
     is_queued: Arc<AtomicBool>,
-    line: mpsc::UnboundedSender<StreamId>,
+    ready: mpsc::UnboundedSender<StreamId>,
 }
 
 /// The receiving half, owned by the actor.
@@ -55,7 +55,7 @@ pub(super) enum MailboxItem {
 
 pub(super) fn mailbox(
     stream: StreamId,
-    line: mpsc::UnboundedSender<StreamId>,
+    ready: mpsc::UnboundedSender<StreamId>,
 ) -> (MailboxSender, Mailbox) {
     let (sender, receiver) = mpsc::channel(MAX_MESSAGES);
     let is_queued = Arc::new(AtomicBool::new(false));
@@ -64,7 +64,7 @@ pub(super) fn mailbox(
         messages: Some(sender),
         room: Arc::new(Semaphore::new(MAX_MESSAGE_BYTES)),
         is_queued: Arc::clone(&is_queued),
-        line,
+        ready,
     };
     let mailbox = Mailbox {
         messages: receiver,
@@ -113,7 +113,7 @@ impl MailboxSender {
     fn enqueue(&self) {
         if !self.is_queued.swap(true, Ordering::AcqRel) {
             // Sending fails only if the actor has stopped.
-            let _ = self.line.send(self.stream);
+            let _ = self.ready.send(self.stream);
         }
     }
 }
@@ -141,7 +141,7 @@ impl Mailbox {
     }
 
     /// Marks the stream as ready. Returns `true` if it was not in the ready queue yet.
-    pub(super) fn lines_up(&self) -> bool {
+    pub(super) fn mark_ready(&self) -> bool {
         !self.is_queued.swap(true, Ordering::AcqRel)
     }
 }

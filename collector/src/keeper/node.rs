@@ -92,6 +92,7 @@ impl NodeState {
         self.version.clone_from(&greeting.version);
         self.cluster_name.clone_from(&greeting.cluster_name);
         self.is_unanswered = false;
+
         match &mut self.boot {
             Some((boot, clock)) if *boot == greeting.boot_id => {
                 clock.came(now.mono_ms, greeting.boottime_ms);
@@ -122,6 +123,7 @@ impl NodeState {
         {
             self.openings.pop_front();
         }
+
         // A restarted agent never reuses an instance id, so an id returns only if two agents are
         // running.
         let mut instances = Vec::from_iter(self.openings.iter().map(|(_, instance)| instance));
@@ -148,7 +150,7 @@ impl NodeState {
         self.is_silent = false;
     }
 
-    pub(super) fn came(&mut self, now: Now, boottime_ms: u64) {
+    pub(super) fn note_message(&mut self, now: Now, boottime_ms: u64) {
         self.note_heard(now);
         if let Some((_, clock)) = &mut self.boot {
             clock.came(now.mono_ms, boottime_ms);
@@ -161,7 +163,7 @@ impl NodeState {
     }
 
     /// Stores facts up to a total of `max_bytes` for the node. Returns how many were too large.
-    pub(super) fn facts(
+    pub(super) fn store_facts(
         &mut self,
         facts: FactsMessage,
         max_bytes: usize,
@@ -171,13 +173,14 @@ impl NodeState {
         self.published = None;
         let mut left_out = facts.too_large;
         if facts.is_whole {
-            self.reported_skew_ms = skew_ms(&facts, now, sent_boottime_ms);
+            self.reported_skew_ms = skew_from_report(&facts, now, sent_boottime_ms);
             self.facts.clear();
             self.not_understood.clear();
             self.unknown_families = facts.unknown;
         } else {
             self.unknown_families = self.unknown_families.max(facts.unknown);
         }
+
         for mut decoded in facts.facts {
             let family = decoded.fact.fact.family();
             self.facts.remove(&family);
@@ -187,11 +190,13 @@ impl NodeState {
                 let why = not_kept("the facts of this node", bytes, max_bytes);
                 decoded = DecodedFact::too_large(family, why, decoded.fact.read_at_boottime_ms);
             }
+
             if decoded.is_understood {
                 self.not_understood.remove(&family);
             } else {
                 self.not_understood.insert(family);
             }
+
             let read_boottime_ms = decoded.fact.read_at_boottime_ms;
             let held = StoredFact {
                 fact: decoded.fact.fact,
@@ -217,6 +222,7 @@ impl NodeState {
         if let Some((_, clock)) = &mut self.boot {
             clock.round_trip(heartbeat.round_trip_us);
         }
+
         for (family, age_s) in &heartbeat.ages_s {
             if let Some(held) = self.facts.get_mut(family) {
                 let read = sent_boottime_ms.saturating_sub(u64::from(*age_s) * 1000);
@@ -224,6 +230,15 @@ impl NodeState {
                 self.published = None;
             }
         }
+
+        self.update_skew(heartbeat, now, sent_boottime_ms);
+        self.is_unanswered = u64::from(heartbeat.unanswered_ms) > NOT_RECEIVING_AFTER_MS;
+        if heartbeat.dropped.is_some() {
+            self.dropped = heartbeat.dropped;
+        }
+    }
+
+    fn update_skew(&mut self, heartbeat: &HeartbeatMessage, now: Now, sent_boottime_ms: u64) {
         // Assume that the transit time is half the round trip, and do not count queueing delay as
         // clock skew.
         let waited = self
@@ -233,6 +248,7 @@ impl NodeState {
         let min_skew_ms =
             heartbeat.unix_ms.saturating_add(waited.unwrap_or_default()) - now.unix_ms;
         let round_trip_ms = i64::from(heartbeat.round_trip_us / 1000);
+
         if round_trip_ms > SLOW_ROUND_TRIP_MS {
             self.skew_ms = Some(
                 self.exact_skew_ms
@@ -245,10 +261,6 @@ impl NodeState {
                 self.exact_skew_ms = skew_ms;
             }
         }
-        self.is_unanswered = u64::from(heartbeat.unanswered_ms) > NOT_RECEIVING_AFTER_MS;
-        if heartbeat.dropped.is_some() {
-            self.dropped = heartbeat.dropped;
-        }
     }
 
     /// Returns when [`Self::tick`] is next due. Each message from the node postpones it.
@@ -258,15 +270,13 @@ impl NodeState {
         } else {
             SILENT_AFTER_MS
         };
-        let silence = self
-            .stream
-            .as_ref()
-            .and(self.heard_ms)
-            .map(|heard_ms| heard_ms + limit_ms);
-        silence
-            .into_iter()
-            .chain(self.cloned_ms.map(|at| at + CLONE_REPORTED_FOR_MS))
-            .min()
+        let silence_ms = match self.heard_ms {
+            Some(heard_ms) if self.stream.is_some() => Some(heard_ms + limit_ms),
+            _ => None,
+        };
+        let clone_ends_ms = self.cloned_ms.map(|at_ms| at_ms + CLONE_REPORTED_FOR_MS);
+
+        [silence_ms, clone_ends_ms].into_iter().flatten().min()
     }
 
     /// Applies timeouts. Returns the node's stream if it is dead.
@@ -278,7 +288,7 @@ impl NodeState {
         (silent_ms >= SILENT_STREAM_ENDS_MS).then_some(self.stream.as_ref()?.id)
     }
 
-    fn hearing(&self) -> ConnectionState {
+    fn connection_state(&self) -> ConnectionState {
         match (&self.stream, self.heard_ms) {
             _ if self.is_revoked => ConnectionState::Revoked,
             (_, None) => ConnectionState::NeverHeard,
@@ -288,7 +298,12 @@ impl NodeState {
     }
 
     fn publish_facts(&mut self, booted_at_ms: i64) -> Arc<BTreeMap<Family, HeldFact>> {
-        self.published.take_if(|(at_ms, _)| *at_ms != booted_at_ms);
+        if let Some((at_ms, facts)) = &self.published
+            && *at_ms == booted_at_ms
+        {
+            return Arc::clone(facts);
+        }
+
         let facts = self.facts.iter().map(|(family, stored)| {
             let held = HeldFact {
                 fact: Arc::clone(&stored.fact),
@@ -296,10 +311,9 @@ impl NodeState {
             };
             (*family, held)
         });
-        let (_, facts) = self
-            .published
-            .get_or_insert_with(|| (booted_at_ms, Arc::new(facts.collect())));
-        Arc::clone(facts)
+        let facts = Arc::new(BTreeMap::from_iter(facts));
+        self.published = Some((booted_at_ms, Arc::clone(&facts)));
+        facts
     }
 
     pub(super) fn view(&mut self, events_kept: u64) -> NodeView {
@@ -308,7 +322,7 @@ impl NodeState {
             .as_ref()
             .map_or(i64::MIN, |(_, clock)| clock.read_at_ms(0));
         NodeView {
-            hearing: self.hearing(),
+            hearing: self.connection_state(),
             heard_at_ms: self.heard_ms,
             agent_version: self.version.clone(),
             skew_ms: self.skew_ms,
@@ -326,7 +340,7 @@ impl NodeState {
     /// Returns what the rules need to know about the agent. `cluster_name` and `version` are the
     /// collector's.
     pub(super) fn agent_record(&self, cluster_name: &str, version: &str) -> AgentRecord {
-        let hearing = self.hearing();
+        let hearing = self.connection_state();
         let is_connected = hearing == ConnectionState::Connected;
         let has_other_name = !cluster_name.is_empty()
             && !self.cluster_name.is_empty()
@@ -355,7 +369,7 @@ impl NodeState {
 
 /// Estimates the node's clock skew from its newest reading, which has both a wall-clock time and an
 /// uptime.
-fn skew_ms(facts: &FactsMessage, now: Now, sent_boottime_ms: u64) -> Option<i64> {
+fn skew_from_report(facts: &FactsMessage, now: Now, sent_boottime_ms: u64) -> Option<i64> {
     let last = facts.facts.iter().filter_map(|decoded| {
         let at = decoded.fact.fact.standing().at?;
         Some((decoded.fact.read_at_boottime_ms, at.as_millisecond()))

@@ -91,6 +91,7 @@ impl PendingSteps {
             }
             self.decide(vec![transition]);
         }
+
         let mut alerts = provisional.waiting_alerts;
         alerts.retain(|transition| transition.step != AlertStep::WeekBegins);
         for transition in &mut alerts {
@@ -111,7 +112,9 @@ impl PendingSteps {
     }
 
     pub(super) fn decide_leases(&mut self, steps: Vec<lease::LeaseTransition>) {
-        steps.iter().for_each(|step| self.leases_ahead.fold(step));
+        for step in &steps {
+            self.leases_ahead.fold(step);
+        }
         self.waiting_leases.extend(steps);
     }
 
@@ -127,7 +130,9 @@ impl PendingSteps {
 
     pub(crate) fn decide_alerts(&mut self, steps: Vec<alert::AlertTransition>) {
         let ahead = Arc::make_mut(&mut self.alerts_ahead);
-        steps.iter().for_each(|step| ahead.fold(step));
+        for step in &steps {
+            ahead.fold(step);
+        }
         self.waiting_alerts.extend(steps);
         self.compact();
     }
@@ -161,7 +166,7 @@ impl PendingSteps {
     }
 
     /// Takes the queued incident changes for the next append to the ledger.
-    pub(super) fn take(&mut self) -> Vec<IncidentTransition> {
+    pub(super) fn take_incidents(&mut self) -> Vec<IncidentTransition> {
         self.compact_at = MAX_WAITING_STEPS;
         take(&mut self.waiting)
     }
@@ -191,19 +196,23 @@ impl PendingSteps {
     /// Keeps the last step of each kind for each fault, and none of a fault that opened, closed
     /// and was forgotten in the queue.
     fn compact_incidents(&mut self) {
-        let opened = self.waiting.iter();
-        let opened = opened.filter(|one| matches!(one.step, IncidentStep::Opened { .. }));
-        let ids = opened.map(|one| one.fault);
-        let forgotten = BTreeSet::from_iter(ids.filter(|one| self.ahead.get(*one).is_none()));
+        let mut forgotten = BTreeSet::new();
+        for transition in &self.waiting {
+            let is_opening = matches!(transition.step, IncidentStep::Opened { .. });
+            if is_opening && self.ahead.get(transition.fault).is_none() {
+                forgotten.insert(transition.fault);
+            }
+        }
+
         let mut seen = HashSet::new();
         self.waiting.reverse();
-        self.waiting.retain(|one| {
-            let is_last = seen.insert((one.fault, discriminant(&one.step)));
+        self.waiting.retain(|transition| {
+            let is_last = seen.insert((transition.fault, discriminant(&transition.step)));
             let is_event = matches!(
-                one.step,
+                transition.step,
                 IncidentStep::Told { .. } | IncidentStep::Reset { .. }
             );
-            (is_last || is_event) && !forgotten.contains(&one.fault)
+            (is_last || is_event) && !forgotten.contains(&transition.fault)
         });
         self.waiting.reverse();
     }
@@ -212,24 +221,30 @@ impl PendingSteps {
     fn compact_alerts(&mut self) {
         let alerts = &self.alerts_ahead;
         let pending = BTreeSet::from_iter(alerts.owed().map(|pending| pending.id));
-        let is_needed = |message: &Owed| {
-            let mut threads = message
-                .to
-                .iter()
-                .filter_map(|to| alerts.thread(to, message.head));
-            let is_first = message.message.kind == MessageKind::Opened;
-            pending.contains(&message.id)
-                || message.message.kind == MessageKind::Weekly
-                || threads.any(|thread| is_first || *thread.last == message.message)
-        };
-        let steps = self.waiting_alerts.iter();
-        let dropped = BTreeSet::from_iter(steps.filter_map(|one| match &one.step {
-            AlertStep::Owed(message) if !is_needed(message) => Some(message.id),
-            _ => None,
-        }));
+
+        let mut dropped = BTreeSet::new();
+        for transition in &self.waiting_alerts {
+            if let AlertStep::Owed(alert) = &transition.step
+                && !pending.contains(&alert.id)
+                && alert.message.kind != MessageKind::Weekly
+                && !is_first_or_last_of_thread(alerts, alert)
+            {
+                dropped.insert(alert.id);
+            }
+        }
+
         self.waiting_alerts
-            .retain(|one| !dropped.contains(&one.message()));
+            .retain(|transition| !dropped.contains(&transition.message()));
     }
+}
+
+fn is_first_or_last_of_thread(alerts: &Alerts, alert: &Owed) -> bool {
+    let is_first = alert.message.kind == MessageKind::Opened;
+    alert
+        .to
+        .iter()
+        .filter_map(|receiver| alerts.thread(receiver, alert.head))
+        .any(|thread| is_first || *thread.last == alert.message)
 }
 
 /// Replaces the provisional ids in a message. `head` stays: receivers know the thread by it.
@@ -314,7 +329,7 @@ mod tests {
             let transition = |step| alert::AlertTransition { at_unix_ms, step };
             steps.decide_alerts([pending, delivered].map(transition).into());
         }
-        let (incidents, alerts) = (steps.take(), steps.take_alerts());
+        let (incidents, alerts) = (steps.take_incidents(), steps.take_alerts());
         assert!(incidents.len() + alerts.len() < MAX_WAITING_STEPS);
         let mut stored = (Incidents::default(), Alerts::default());
         incidents.iter().for_each(|step| stored.0.fold(step));

@@ -49,13 +49,15 @@ impl PendingQuestions {
         question: v1::probe::Question,
         now: Now,
     ) -> Result<v1::Probe, QuestionError> {
-        let same = self
+        let unanswered = self
             .waiting
             .values()
-            .filter(|waiting| waiting.node == *node);
-        if same.count() >= MAX_QUESTIONS {
+            .filter(|waiting| waiting.node == *node)
+            .count();
+        if unanswered >= MAX_QUESTIONS {
             return Err(QuestionError::TooMany { node: node.clone() });
         }
+
         self.last_id += 1;
         let waiting = PendingQuestion {
             node: node.clone(),
@@ -76,9 +78,10 @@ impl PendingQuestions {
         id: u64,
         answer: Result<String, ReadError>,
     ) -> Option<Answered> {
-        self.waiting
-            .get(&id)
-            .filter(|waiting| waiting.stream == stream)?;
+        if self.waiting.get(&id)?.stream != stream {
+            return None;
+        }
+
         let PendingQuestion { node, .. } = self.waiting.remove(&id)?;
         Some((
             id,
@@ -86,24 +89,22 @@ impl PendingQuestions {
         ))
     }
 
+    /// Fails the questions that were sent on a stream that has ended.
     pub(super) fn ended(&mut self, stream: StreamId) -> Vec<Answered> {
-        let ended = self
-            .waiting
-            .extract_if(.., |_, waiting| waiting.stream == stream);
-        ended
+        self.waiting
+            .extract_if(.., |_, waiting| waiting.stream == stream)
             .map(|(id, PendingQuestion { node, .. })| (id, Err(QuestionError::Ended { node })))
             .collect()
     }
 
-    pub(super) fn late(&mut self, now: Now) -> Vec<Answered> {
-        let late = self
-            .waiting
-            .extract_if(.., |_, waiting| waiting.until_ms <= now.mono_ms);
+    pub(super) fn take_timed_out(&mut self, now: Now) -> Vec<Answered> {
         let seconds = ANSWER_WITHIN_MS / 1000;
-        late.map(|(id, PendingQuestion { node, .. })| {
-            (id, Err(QuestionError::Late { node, seconds }))
-        })
-        .collect()
+        self.waiting
+            .extract_if(.., |_, waiting| waiting.until_ms <= now.mono_ms)
+            .map(|(id, PendingQuestion { node, .. })| {
+                (id, Err(QuestionError::Late { node, seconds }))
+            })
+            .collect()
     }
 
     pub(super) fn deadline_ms(&self) -> Option<u64> {

@@ -45,11 +45,14 @@ impl Queue {
 
     /// Queues an event. `skew_ms` is how far the node's clock is ahead, if known.
     pub(super) fn push(&mut self, number: u64, new: &NewEvent, skew_ms: Option<i64>, now: Now) {
-        let worth = new.worth.as_ref().zip(skew_ms).filter(|_| self.is_known);
-        let late_line =
-            worth.and_then(|(worth, skew_ms)| worth.late_line(&self.row.0, skew_ms, now));
-        self.late_lines
-            .extend(late_line.map(|late_line| (number, late_line)));
+        if self.is_known
+            && let Some(kind) = &new.worth
+            && let Some(skew_ms) = skew_ms
+            && let Some(late_line) = kind.late_line(&self.row.0, skew_ms, now)
+        {
+            self.late_lines.push_back((number, late_line));
+        }
+
         let event = TakenEvent {
             node: self.row.0.clone(),
             spool: self.row.1,

@@ -7,7 +7,7 @@ use alerts::incident::{FaultId, IncidentTransition, IncidentWatch, Incidents};
 use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::ConnectionState;
-use health::cluster::{AgentRecord, Cluster, HeldFact, IdentityRecords, NodeFacts, limit_ms};
+use health::cluster::{AgentRecord, Cluster, IdentityRecords, NodeFacts, limit_ms};
 use health::state::votes;
 use judge::finding::Finding;
 use judge::lease::{self, Leases};
@@ -62,12 +62,14 @@ impl RuleEngine {
         }
     }
 
-    pub(super) fn saw(&mut self, node: &NodeName, view: &NodeView, now: Now) {
-        let seen = seen(view);
+    /// Stores a node's latest facts, and schedules the rules if they have changed.
+    pub(super) fn update_node(&mut self, node: &NodeName, view: &NodeView, now: Now) {
+        let seen = node_facts(view);
         let before = self.cluster.nodes.get(node);
         let is_known = before.is_some();
         self.schedule.has_news |= before.is_some_and(|before| is_news(&before.seen, &seen, now));
         self.schedule.note_node_reported(now.mono_ms);
+
         self.cluster.apply(node, seen, now);
         // A node beyond the cluster's node limit is not stored, so its messages must not trigger
         // the rules.
@@ -135,10 +137,14 @@ impl RuleEngine {
         now: Now,
     ) -> RuleDecisions {
         let mut runs_rules = self.schedule.begin_turn(now.mono_ms);
-        if let Some(incidents) = incidents.filter(|_| !self.has_recalled) {
-            (self.has_recalled, runs_rules) = (true, true);
+        if !self.has_recalled
+            && let Some(incidents) = incidents
+        {
+            self.has_recalled = true;
+            runs_rules = true;
             self.cluster.recall(incidents.recalls());
         }
+
         let scene = self.declared.scene(&self.cluster, now).with_leases(leases);
         if runs_rules {
             let found = match incidents {
@@ -151,20 +157,22 @@ impl RuleEngine {
             }
             self.votes = votes::partitions(&self.cluster, now).into();
         }
+
         let found = Arc::clone(&self.found);
         let steps = incidents.map(|incidents| self.watch.update(incidents, &found, &scene));
         let lease_steps = leases.map(|leases| self.lease_watch.update(leases, &found, &scene));
         self.seen = Arc::new(self.cluster.clone());
+
         self.schedule.settled_ms = incidents.and(self.watch.settled_ms());
-        let unheard = || {
-            self.cluster
-                .nodes
-                .values()
-                .filter(|node| !node.is_speaking(now))
-        };
-        self.schedule.is_waiting = unheard().next().is_some();
-        self.schedule.is_urgent = leases.is_some_and(|leases| leases.current().is_some())
-            || unheard().any(|node| node.seen.heard_at_ms.is_some());
+        self.schedule.is_waiting = false;
+        self.schedule.is_urgent = leases.is_some_and(|leases| leases.current().is_some());
+        for node in self.cluster.nodes.values() {
+            if !node.is_speaking(now) {
+                self.schedule.is_waiting = true;
+                self.schedule.is_urgent |= node.seen.heard_at_ms.is_some();
+            }
+        }
+
         RuleDecisions {
             incidents: steps.unwrap_or_default(),
             leases: lease_steps.unwrap_or_default(),
@@ -222,19 +230,15 @@ impl RuleEngine {
 pub(crate) fn votes_of(view: &ClusterView, now: Now) -> Vec<votes::PartitionVotes> {
     let mut cluster = Cluster::default();
     for (name, node) in &view.nodes {
-        let corosync = node
-            .facts
-            .get(&Family::Corosync)
-            .map(|held| (Family::Corosync, held.clone()));
-        let facts = Arc::new(BTreeMap::from_iter(corosync));
-        cluster.apply(
-            name,
-            NodeFacts {
-                facts,
-                ..seen(node)
-            },
-            now,
-        );
+        let mut only_corosync = BTreeMap::new();
+        if let Some(held) = node.facts.get(&Family::Corosync) {
+            only_corosync.insert(Family::Corosync, held.clone());
+        }
+        let seen = NodeFacts {
+            facts: Arc::new(only_corosync),
+            ..node_facts(node)
+        };
+        cluster.apply(name, seen, now);
     }
     votes::partitions(&cluster, now)
 }
@@ -250,23 +254,30 @@ fn is_news(before: &NodeFacts, seen: &NodeFacts, now: Now) -> bool {
     {
         return false;
     }
+    if !before.is_same_but_ages(seen) {
+        return true;
+    }
+
+    let skew_before_ms = before.skew_ms.unwrap_or_default();
+    if skew_before_ms.abs_diff(seen.skew_ms.unwrap_or_default()) > CLOCK_JUMP_MS {
+        return true;
+    }
+
     let then = Now {
         mono_ms: before.heard_at_ms.unwrap_or_default(),
         ..now
     };
-    let is_fresh =
-        |at| move |(family, held): (&Family, &HeldFact)| held.age_ms(at) <= limit_ms(*family);
-    let skew_ms = |facts: &NodeFacts| facts.skew_ms.unwrap_or_default();
-    !before.is_same_but_ages(seen)
-        || skew_ms(before).abs_diff(skew_ms(seen)) > CLOCK_JUMP_MS
-        || before
-            .facts
-            .iter()
-            .map(is_fresh(then))
-            .ne(seen.facts.iter().map(is_fresh(now)))
+    freshness(before, then).ne(freshness(seen, now))
 }
 
-fn seen(view: &NodeView) -> NodeFacts {
+/// Returns for each of the node's facts whether it is fresh at this time.
+fn freshness(node: &NodeFacts, at: Now) -> impl Iterator<Item = bool> {
+    node.facts
+        .iter()
+        .map(move |(family, held)| held.age_ms(at) <= limit_ms(*family))
+}
+
+fn node_facts(view: &NodeView) -> NodeFacts {
     NodeFacts {
         hearing: view.hearing,
         heard_at_ms: view.heard_at_ms,

@@ -22,8 +22,8 @@ use super::authority::AuthorityTracker;
 use super::events::Events;
 pub use super::events::LedgerRequest;
 use super::hello::Greeting;
-use super::intake::{ArrivedMessage, DecodedMessage};
-use super::node::NodeState;
+use super::intake::{ArrivedMessage, DecodedMessage, NewEvent};
+use super::node::{NodeState, OpenStream};
 pub use super::questions::QuestionError;
 use super::questions::{Answered, PendingQuestions};
 use super::refusal::StreamRefusal;
@@ -149,10 +149,12 @@ impl KeeperState {
     pub fn revoked(&mut self, name: &NodeName) {
         self.left.remove(name);
         let node = self.node(name);
-        (node.is_revoked, node.contests, node.cloned_ms) = (true, None, None);
+        node.is_revoked = true;
+        node.contests = None;
+        node.cloned_ms = None;
         self.deciding.forget(name);
-        let stream = self.node(name).stream.as_ref().map(|stream| stream.id);
-        if let Some(stream) = stream {
+
+        if let Some(stream) = self.stream_id(name) {
             self.end(stream, StreamRefusal::Revoked { node: name.clone() });
         }
         self.touch(name);
@@ -182,10 +184,10 @@ impl KeeperState {
         if self.node(name).is_revoked {
             return self.end(stream, StreamRefusal::Revoked { node: name.clone() });
         }
-        let before = self.node(name).stream.as_ref().map(|stream| stream.id);
-        if let Some(before) = before {
-            self.end(before, StreamRefusal::Newer { node: name.clone() });
+        if let Some(older) = self.stream_id(name) {
+            self.end(older, StreamRefusal::Newer { node: name.clone() });
         }
+
         self.deciding
             .record(name, greeting.authority.clone(), &self.own);
         let contests = self.deciding.rival_of(name).cloned();
@@ -205,20 +207,22 @@ impl KeeperState {
         let Some(name) = self.streams.get(&stream).cloned() else {
             return;
         };
-        self.node(&name).came(arrived.at, arrived.boottime_ms);
+        self.node(&name)
+            .note_message(arrived.at, arrived.boottime_ms);
         self.touch(&name);
         if let Some(why) = arrived.ask_report {
             self.send(stream, Message::SendReport(v1::SendReport { why }));
         }
+
         match arrived.decoded {
             DecodedMessage::Facts(facts) if facts.only_measures => {
                 // Process earlier messages first: unlike these measurements, they may have to
                 // trigger the rules.
-                self.see(now);
+                self.update_node_views(now);
                 let had_news = self.rules.schedule.has_news;
                 self.take_facts(&name, facts, arrived.at, arrived.boottime_ms);
                 self.touch(&name);
-                self.see(now);
+                self.update_node_views(now);
                 self.rules.schedule.took_measures(had_news);
             }
             DecodedMessage::Facts(facts) => {
@@ -229,26 +233,29 @@ impl KeeperState {
                 node.heartbeat(&heartbeat, arrived.at, arrived.boottime_ms);
                 self.answer_heartbeat(stream, &name, &heartbeat, now);
             }
-            DecodedMessage::Events(events) => {
-                self.count_too_large(&events);
-                let open = self.node(&name).stream.as_ref();
-                let Some((first, spool)) = open.map(|open| (open.spool_first, open.spool)) else {
-                    return;
-                };
-                let skew_ms = self.node(&name).skew_ms();
-                match self.events.take(stream, first, events, skew_ms, now) {
-                    Ok(Some(up_to)) => self.acknowledge_events(stream, spool.0, up_to),
-                    Ok(None) => {}
-                    Err(refusal) => self.end(stream, refusal),
-                }
-                self.ask_ledger(now);
-            }
+            DecodedMessage::Events(events) => self.take_events(stream, &name, events, now),
             DecodedMessage::Answer { id, answer } => {
                 let answered = self.questions.answered(stream, id, answer);
-                self.hand_out(answered);
+                self.output_answers(answered);
             }
             DecodedMessage::Nothing => {}
         }
+    }
+
+    fn take_events(&mut self, stream: StreamId, name: &NodeName, events: Vec<NewEvent>, now: Now) {
+        self.count_too_large(&events);
+        let Some(open) = self.open_stream(name) else {
+            return;
+        };
+        let (first, spool) = (open.spool_first, open.spool);
+        let skew_ms = self.node(name).skew_ms();
+
+        match self.events.enqueue(stream, first, events, skew_ms, now) {
+            Ok(Some(up_to)) => self.acknowledge_events(stream, spool.0, up_to),
+            Ok(None) => {}
+            Err(refusal) => self.end(stream, refusal),
+        }
+        self.ask_ledger(now);
     }
 
     /// Forgets a stream that has ended on either side. Produces no `Output::End`.
@@ -263,10 +270,10 @@ impl KeeperState {
         question: v1::probe::Question,
         now: Now,
     ) -> Result<u64, QuestionError> {
-        let open = self.nodes.get(name).and_then(|node| node.stream.as_ref());
-        let stream = open
-            .map(|stream| stream.id)
-            .ok_or_else(|| QuestionError::NotConnected { node: name.clone() })?;
+        let Some(stream) = self.stream_id(name) else {
+            return Err(QuestionError::NotConnected { node: name.clone() });
+        };
+
         let probe = self.questions.ask(name, stream, question, now)?;
         let id = probe.id;
         self.send(stream, Message::Probe(probe));
@@ -280,17 +287,22 @@ impl KeeperState {
 
     /// Handles all deadlines that have passed.
     pub fn tick(&mut self, now: Now) {
-        let is_due =
-            |node: &NodeState| node.deadline_ms().is_some_and(|at_ms| at_ms <= now.mono_ms);
-        let due = self.nodes.iter().filter(|(_, node)| is_due(node));
-        for name in Vec::from_iter(due.map(|(name, _)| name.clone())) {
-            self.due(&name, now);
+        let mut due = Vec::new();
+        for (name, node) in &self.nodes {
+            if node.deadline_ms().is_some_and(|at_ms| at_ms <= now.mono_ms) {
+                due.push(name.clone());
+            }
         }
-        let late = self.questions.late(now);
-        self.hand_out(late);
+        for name in due {
+            self.tick_node(&name, now);
+        }
+
+        let late = self.questions.take_timed_out(now);
+        self.output_answers(late);
+
         self.has_changed |= self.events.record_error(now);
         self.check_authority(now);
-        self.understand(now);
+        self.evaluate_if_due(now);
         self.ask_ledger(now);
     }
 
@@ -315,8 +327,9 @@ impl KeeperState {
         if !self.has_changed {
             return None;
         }
+
         self.has_changed = false;
-        self.see(now);
+        self.update_node_views(now);
         let incidents = self.events.incidents_shown(now);
         Some(ClusterView {
             cluster: self.cluster.clone(),
@@ -343,29 +356,31 @@ impl KeeperState {
     }
 
     /// Updates the views of changed nodes, and passes them to the rules.
-    fn see(&mut self, now: Now) {
+    fn update_node_views(&mut self, now: Now) {
         self.note_departed_nodes(now);
 
         for name in std::mem::take(&mut self.changed) {
-            if let Some(node) = self.nodes.get_mut(&name) {
-                let view = node.view(self.events.events_kept(&name));
-                self.rules.set_cloned(&name, node.cloned_ms.is_some());
-                // A revoked node never reports again, so its findings could never be seen to clear.
-                if node.is_revoked {
-                    self.rules.forget(&name);
-                } else {
-                    self.rules.saw(&name, &view, now);
-                    self.rules
-                        .set_agent(&name, node.agent_record(&self.name, &self.version));
-                }
-                self.views.insert(name, Arc::new(view));
+            let Some(node) = self.nodes.get_mut(&name) else {
+                continue;
+            };
+            let view = node.view(self.events.events_kept(&name));
+
+            self.rules.set_cloned(&name, node.cloned_ms.is_some());
+            // A revoked node never reports again, so its findings could never be seen to clear.
+            if node.is_revoked {
+                self.rules.forget(&name);
+            } else {
+                self.rules.update_node(&name, &view, now);
+                let agent = node.agent_record(&self.name, &self.version);
+                self.rules.set_agent(&name, agent);
             }
+            self.views.insert(name, Arc::new(view));
         }
     }
 
     /// Runs the rules if they are due, and queues the resulting changes for the ledger.
-    fn understand(&mut self, now: Now) {
-        self.see(now);
+    fn evaluate_if_due(&mut self, now: Now) {
+        self.update_node_views(now);
         if self
             .rules
             .deadline_ms()
@@ -377,7 +392,7 @@ impl KeeperState {
 
     /// Runs the rules before a verdict if their findings are outdated, as in a quiet cluster.
     pub fn refresh(&mut self, now: Now) {
-        self.see(now);
+        self.update_node_views(now);
         if !self.rules.schedule.is_current(now.mono_ms) {
             self.rules.schedule.has_news = true;
             self.evaluate(now);
@@ -391,9 +406,10 @@ impl KeeperState {
         if !decided.incidents.is_empty() {
             self.rules.schedule.stay_awake(now.mono_ms);
         }
+
         self.events.decide(decided.incidents);
         self.events.decide_leases(decided.leases);
-        self.alert(now);
+        self.decide_alerts(now);
         self.has_changed = true;
     }
 
@@ -407,7 +423,7 @@ impl KeeperState {
         }
     }
 
-    fn due(&mut self, name: &NodeName, now: Now) {
+    fn tick_node(&mut self, name: &NodeName, now: Now) {
         if let Some(dead) = self.node(name).tick(now) {
             let seconds = SILENT_STREAM_ENDS_MS / 1000;
             self.end(dead, StreamRefusal::Silent { seconds });
@@ -423,7 +439,8 @@ impl KeeperState {
     fn drop_stream(&mut self, stream: StreamId) {
         self.events.closed(stream);
         let ended = self.questions.ended(stream);
-        self.hand_out(ended);
+        self.output_answers(ended);
+
         let Some(name) = self.streams.remove(&stream) else {
             return;
         };
@@ -434,10 +451,19 @@ impl KeeperState {
         self.touch(&name);
     }
 
-    fn hand_out(&mut self, answers: impl IntoIterator<Item = Answered>) {
-        let answers = answers.into_iter();
-        self.outputs
-            .extend(answers.map(|(question, answer)| Output::Answered { question, answer }));
+    fn output_answers(&mut self, answers: impl IntoIterator<Item = Answered>) {
+        for (question, answer) in answers {
+            self.outputs
+                .push_back(Output::Answered { question, answer });
+        }
+    }
+
+    fn open_stream(&self, name: &NodeName) -> Option<&OpenStream> {
+        self.nodes.get(name)?.stream.as_ref()
+    }
+
+    fn stream_id(&self, name: &NodeName) -> Option<StreamId> {
+        Some(self.open_stream(name)?.id)
     }
 
     fn node(&mut self, name: &NodeName) -> &mut NodeState {

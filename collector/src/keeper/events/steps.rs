@@ -40,9 +40,8 @@ impl Events {
     }
 
     pub(in crate::keeper) fn steps_waiting(&self) -> usize {
-        let on = self.in_flight.as_ref();
-        let on = on.and_then(|on| on.decision.as_ref());
-        self.steps.waiting() + on.map_or(0, |decision| decision.transitions.len())
+        let in_flight = self.decision_in_flight();
+        self.steps.waiting() + in_flight.map_or(0, |decision| decision.transitions.len())
     }
 
     pub(in crate::keeper) fn decide(&mut self, steps: Vec<IncidentTransition>) {

@@ -35,16 +35,17 @@ impl KeeperState {
 
     /// Decides which alerts to send for the current incidents. Alerts continue even if another
     /// collector claims the cluster.
-    pub(super) fn alert(&mut self, now: Now) {
+    pub(super) fn decide_alerts(&mut self, now: Now) {
         self.follow_clock(now);
         let (name, found) = (self.cluster_name(), self.rules.findings());
         let votes = self.rules.votes();
+
         for _ in 0..ROUNDS {
             let (Some(alerts), Some(incidents)) = (self.events.alerts(), self.events.incidents())
             else {
                 return;
             };
-            let sight = AlertInput {
+            let input = AlertInput {
                 incidents,
                 findings: &found,
                 cluster_name: &name,
@@ -53,7 +54,7 @@ impl KeeperState {
                 rollout: self.events.leases().and_then(|leases| leases.rollout()),
                 unix_ms: now.unix_ms,
             };
-            let steps = alert::decide(alerts, &self.policy, &sight);
+            let steps = alert::decide(alerts, &self.policy, &input);
             if steps.is_empty() {
                 return;
             }
@@ -81,19 +82,27 @@ impl KeeperState {
     /// pending.
     pub fn settled(&mut self, step: AlertStep, now: Now) {
         self.follow_clock(now);
-        let is_pending = |alerts: &Arc<Alerts>| match &step {
+        if self.is_pending_delivery(&step) {
+            let at_unix_ms = now.unix_ms;
+            self.events
+                .decide_alerts(vec![AlertTransition { at_unix_ms, step }]);
+            self.ask_ledger(now);
+        }
+    }
+
+    /// Whether `step` is the result of a delivery that is still pending.
+    fn is_pending_delivery(&self, step: &AlertStep) -> bool {
+        let Some(alerts) = self.events.alerts() else {
+            return false;
+        };
+
+        match step {
             AlertStep::Delivered { id, receiver, .. }
             | AlertStep::GivenUp { id, receiver, .. }
             | AlertStep::Overtaken { id, receiver } => alerts
                 .owed()
                 .any(|pending| pending.id == *id && pending.to.contains(receiver)),
             _ => false,
-        };
-        if self.events.alerts().is_some_and(is_pending) {
-            let at_unix_ms = now.unix_ms;
-            self.events
-                .decide_alerts(vec![AlertTransition { at_unix_ms, step }]);
-            self.ask_ledger(now);
         }
     }
 
@@ -122,6 +131,7 @@ impl KeeperState {
         if self.alerts_asked.len() >= MAX_PENDING_REQUESTS {
             return not_now("too many requests are waiting for the ledger");
         }
+
         match ask.step(alerts, incidents, &self.rules.findings(), now.unix_ms) {
             Err(refused) => Some(AlertAnswer::Refused(refused)),
             Ok(step) => {
@@ -143,10 +153,11 @@ impl KeeperState {
                 StepOutcome::Kept(step) => (step, true),
                 StepOutcome::Lost(step) => (step, false),
             };
-            let all = std::mem::take(&mut self.alerts_asked).into_iter();
-            let (answered, waiting): (Vec<_>, Vec<_>) = all.partition(|(_, asked)| *asked == step);
-            self.alerts_asked = waiting;
-            for (question, _) in answered {
+
+            for (question, _) in self
+                .alerts_asked
+                .extract_if(.., |(_, asked)| *asked == step)
+            {
                 let answer = if is_kept {
                     AlertAnswer::Done
                 } else {
@@ -161,11 +172,12 @@ impl KeeperState {
     /// Returns the persisted alerts. While the ledger is unwritable, includes unwritten changes, so
     /// that alerts still go out.
     pub(super) fn alerts_to_deliver(&self, now: Now) -> Arc<Alerts> {
-        let ahead = self
-            .events
-            .write_error(now)
-            .and_then(|_| self.events.alerts());
-        ahead.map_or_else(|| self.events.alerts_kept(), Arc::clone)
+        if self.events.write_error(now).is_some()
+            && let Some(ahead) = self.events.alerts()
+        {
+            return Arc::clone(ahead);
+        }
+        self.events.alerts_kept()
     }
 
     /// Returns the cluster's name, or its id while the name is unknown.

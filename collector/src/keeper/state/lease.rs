@@ -114,7 +114,9 @@ impl LeaseAnswer {
     /// [`LeaseRequest::to_judge`].
     pub fn unknown(to_judge: Option<&Request>, why: Unavailable) -> Self {
         match to_judge {
-            Some(request) => Self::of_begin(Verdict::unknown(request, why), OutcomeStatus::Unknown),
+            Some(request) => {
+                Self::with_verdict(Verdict::unknown(request, why), OutcomeStatus::Unknown)
+            }
             None => Self::new(why.into()),
         }
     }
@@ -128,7 +130,7 @@ impl LeaseAnswer {
         }
     }
 
-    fn of_begin(verdict: Verdict, status: OutcomeStatus) -> Self {
+    fn with_verdict(verdict: Verdict, status: OutcomeStatus) -> Self {
         let outcome = RequestOutcome::of_begin(&verdict, status);
         Self {
             verdict: Some(verdict),
@@ -156,22 +158,26 @@ impl KeeperState {
     ) -> Result<(), Box<LeaseAnswer>> {
         self.refresh(now);
         let unknown = |why| Box::new(LeaseAnswer::unknown(ask.to_judge(), why));
-        let leases = self.decides(now).map_err(unknown)?;
+        let leases = self.leases_if_deciding(now).map_err(unknown)?;
+
         if let LeaseRequest::Begin(begin) = ask
-            && let Some(lease) = leases.current().filter(|lease| is_of(lease, begin))
+            && let Some(lease) = leases.current().filter(|lease| is_retry(lease, begin))
         {
             let scene = self.rules.scene(&leases, now);
             let scene = scene.with_ceph_answers(&begin.fresh_answers.ceph);
-            let found = begin.fresh_answers.with_found(self.rules.findings());
+            let found = begin.fresh_answers.add_to_findings(self.rules.findings());
             let verdict = gate::check_as_holder(&scene, &found, &begin.request);
-            return self.answer_again(question, lease, verdict);
+            return self.answer_retry(question, lease, verdict);
         }
+
         let (mut answer, step) = self.judge(&leases, ask, now);
         let Some(step) = step else {
-            let is_refused = !answer.outcome.is_done();
-            answer.lease = leases.current().filter(|_| is_refused).cloned();
+            if !answer.outcome.is_done() {
+                answer.lease = leases.current().cloned();
+            }
             return Err(Box::new(answer));
         };
+
         let number = match &step {
             LeaseStep::Granted(_) => Some(leases.next_number()),
             LeaseStep::Accepted(_)
@@ -185,6 +191,7 @@ impl KeeperState {
             step,
         };
         self.events.decide_leases(vec![step.clone()]);
+
         let after = self.events.leases();
         answer.lease = after.and_then(|leases| leases.numbered(step.number).cloned());
         self.leases_asked.push(PendingLease {
@@ -197,7 +204,7 @@ impl KeeperState {
     }
 
     /// Returns the leases including unwritten changes, or why this collector cannot decide now.
-    fn decides(&self, now: Now) -> Result<Leases, Unavailable> {
+    fn leases_if_deciding(&self, now: Now) -> Result<Leases, Unavailable> {
         let not_now = |kind, sentence: String| Unavailable::new(kind, sentence, String::new());
         if self.claim() != Claim::Held {
             let sentence = "it is not settled which collector decides for the cluster".to_owned();
@@ -220,22 +227,23 @@ impl KeeperState {
     }
 
     /// Answers a retry of the request that got `lease`, once the lease is on the disk.
-    fn answer_again(
+    fn answer_retry(
         &mut self,
         question: u64,
         lease: &Lease,
         verdict: Verdict,
     ) -> Result<(), Box<LeaseAnswer>> {
-        let is_its_grant = |asked: &&PendingLease| {
-            asked.step.number == lease.number && matches!(asked.step.step, LeaseStep::Granted(_))
-        };
         let answer = LeaseAnswer {
             lease: Some(lease.clone()),
-            ..LeaseAnswer::of_begin(verdict, OutcomeStatus::Done)
+            ..LeaseAnswer::with_verdict(verdict, OutcomeStatus::Done)
         };
-        let Some(waiting) = self.leases_asked.iter().find(is_its_grant) else {
+        let unwritten_grant = self.leases_asked.iter().find(|asked| {
+            asked.step.number == lease.number && matches!(asked.step.step, LeaseStep::Granted(_))
+        });
+        let Some(waiting) = unwritten_grant else {
             return Err(Box::new(answer));
         };
+
         let step = waiting.step.clone();
         self.leases_asked.push(PendingLease {
             question,
@@ -290,7 +298,7 @@ impl KeeperState {
                 }
             }
             LeaseRequest::RevokeAcceptance { kind, subject, by } => {
-                revoke_acceptance(leases, (kind, subject), by, now.unix_ms)
+                revoke_acceptance(leases, kind, subject, by, now.unix_ms)
             }
             LeaseRequest::Rollout(asked) => {
                 let (outcome, step) =
@@ -298,6 +306,7 @@ impl KeeperState {
                 (outcome, step.map(LeaseStep::Rollout))
             }
         };
+
         let step = step.filter(|_| outcome.is_done());
         (LeaseAnswer::new(outcome), step)
     }
@@ -314,45 +323,23 @@ impl KeeperState {
             cluster: scene.cluster.clone(),
             leases: Some(Arc::new(leases.clone())),
             ceph_answers: begin.fresh_answers.ceph.clone(),
-            found: begin.fresh_answers.with_found(self.rules.findings()),
+            found: begin.fresh_answers.add_to_findings(self.rules.findings()),
             ..self.rules.declared().basis(request.clone(), now)
         };
         let verdict = basis.judge();
-        let may = verdict.answer.allows_work();
-        let is_wanted = leases.current().is_none() && (may || begin.overrides);
-        let leased = is_wanted.then(|| leased(scene, request)).flatten();
-        let step = leased.map(|(nodes, switch)| {
-            let with_before = |node: &NodeName| (node.clone(), before(scene, node));
-            let before: BTreeMap<_, _> = nodes.iter().map(with_before).collect();
-            // If Ceph's recovery cannot be observed, a person must check it and end the lease.
-            let is_ceph_untold = before.iter().any(|(name, before)| {
-                let has_ceph = scene.node(name).is_some_and(|node| node.ceph().is_some());
-                has_ceph && !before.ceph.is_complete()
-            });
-            LeaseStep::Granted(Box::new(Grant {
-                nodes: request.nodes.clone(),
-                switch,
-                action: request.action,
-                owner: begin.owner.clone(),
-                reason: begin.reason.clone(),
-                planned_s: begin.planned_s,
-                overrode: (!may).then(|| OverriddenVerdict {
-                    answer: verdict.answer,
-                    sentence: verdict.sentence(),
-                }),
-                stood_against: stood_against(&verdict, request),
-                waits_for_end: begin.waits_for_end || is_ceph_untold,
-                request_id: begin.request_id.clone(),
-                before,
-            }))
-        });
+
+        let mut step = None;
+        if leases.current().is_none() && (verdict.answer.allows_work() || begin.overrides) {
+            step = grant_step(scene, begin, &verdict);
+        }
+
         let status = match step {
             Some(_) => OutcomeStatus::Done,
             None => OutcomeStatus::Refused,
         };
         let answer = LeaseAnswer {
             basis: Some(Box::new(basis)),
-            ..LeaseAnswer::of_begin(verdict, status)
+            ..LeaseAnswer::with_verdict(verdict, status)
         };
         (answer, step)
     }
@@ -364,9 +351,11 @@ impl KeeperState {
                 StepOutcome::Kept(step) => (step, true),
                 StepOutcome::Lost(step) => (step, false),
             };
-            let all = std::mem::take(&mut self.leases_asked).into_iter();
-            let (answered, waiting) = all.partition(|asked| asked.step == step);
-            self.leases_asked = waiting;
+
+            let answered = self
+                .leases_asked
+                .extract_if(.., |asked| asked.step == step)
+                .collect();
             self.answer_lease_requests(answered, is_kept);
         }
     }
@@ -395,9 +384,45 @@ impl KeeperState {
     }
 }
 
+/// Builds the step that grants the lease. Returns `None` if the cluster lacks the nodes or the
+/// switch.
+fn grant_step(scene: &Scene<'_>, begin: &BeginLease, verdict: &Verdict) -> Option<LeaseStep> {
+    let request = &begin.request;
+    let (nodes, switch) = lease_scope(scene, request)?;
+
+    let mut health_before = BTreeMap::new();
+    let mut waits_for_end = begin.waits_for_end;
+    for name in nodes {
+        let health = before(scene, &name);
+        // If Ceph's recovery cannot be observed, a person must check it and end the lease.
+        let has_ceph = scene.node(&name).is_some_and(|node| node.ceph().is_some());
+        waits_for_end |= has_ceph && !health.ceph.is_complete();
+        health_before.insert(name, health);
+    }
+
+    let overrode = (!verdict.answer.allows_work()).then(|| OverriddenVerdict {
+        answer: verdict.answer,
+        sentence: verdict.sentence(),
+    });
+    Some(LeaseStep::Granted(Box::new(Grant {
+        nodes: request.nodes.clone(),
+        switch,
+        action: request.action,
+        owner: begin.owner.clone(),
+        reason: begin.reason.clone(),
+        planned_s: begin.planned_s,
+        overrode,
+        stood_against: accepted_objections(verdict, request),
+        waits_for_end,
+        request_id: begin.request_id.clone(),
+        before: health_before,
+    })))
+}
+
 fn revoke_acceptance(
     leases: &Leases,
-    (kind, subject): (&str, &str),
+    kind: &str,
+    subject: &str,
     by: &str,
     now_unix_ms: i64,
 ) -> (RequestOutcome, Option<LeaseStep>) {
@@ -415,14 +440,17 @@ fn revoke_acceptance(
 
 /// Returns the verdict's objections about other nodes, which the owner accepted by taking the
 /// lease.
-fn stood_against(verdict: &Verdict, request: &Request) -> BTreeSet<(ReasonKind, Element)> {
-    let reasons = verdict.reasons.iter();
-    let others = reasons.filter(|reason| reason.is_about_others(request));
-    others.map(Reason::key).collect()
+fn accepted_objections(verdict: &Verdict, request: &Request) -> BTreeSet<(ReasonKind, Element)> {
+    verdict
+        .reasons
+        .iter()
+        .filter(|reason| reason.is_about_others(request))
+        .map(Reason::key)
+        .collect()
 }
 
 /// Returns the nodes and the switch that a lease would cover, or `None` if the cluster lacks them.
-fn leased(
+fn lease_scope(
     scene: &Scene<'_>,
     request: &Request,
 ) -> Option<(BTreeSet<NodeName>, Option<LeasedSwitch>)> {
@@ -443,7 +471,7 @@ fn leased(
 }
 
 /// Returns whether `begin` is a retry of the request that got this lease.
-fn is_of(lease: &Lease, begin: &BeginLease) -> bool {
+fn is_retry(lease: &Lease, begin: &BeginLease) -> bool {
     let is_same = !begin.request_id.is_empty() && lease.grant.request_id == begin.request_id;
     is_same && lease.awaits(&begin.owner, &begin.request)
 }

@@ -13,7 +13,7 @@ impl KeeperState {
     /// Records that the initial read failed. Until a read succeeds, incidents and alerts start from
     /// an empty state in memory, leases are unknown, and nothing is written.
     pub fn ledger_is_unread(&mut self, why: &str, now: Now) {
-        self.events.unread(why, now);
+        self.events.first_read_failed(why, now);
     }
 
     /// Returns the reason why the ledger cannot be written now, if any.
@@ -23,7 +23,7 @@ impl KeeperState {
 
     pub fn appended(&mut self, appended: AppendOutcome, now: Now) {
         let rows = self.events.appended(appended, now);
-        self.kept_more(rows, now);
+        self.after_ledger_response(rows, now);
     }
 
     /// Handles the response to a read: the records after the requested revision, and a snapshot
@@ -34,22 +34,26 @@ impl KeeperState {
         }
         let rows = self.events.read(read, now);
         self.rules.schedule.stay_awake(now.mono_ms);
-        self.kept_more(rows, now);
+        self.after_ledger_response(rows, now);
     }
 
-    fn kept_more(&mut self, rows: Vec<(NodeName, SpoolId)>, now: Now) {
+    /// Answers the requests that waited for the ledger, and acknowledges the new events of `rows`.
+    fn after_ledger_response(&mut self, rows: Vec<(NodeName, SpoolId)>, now: Now) {
         self.has_changed = true;
         self.answer_for_leases();
         self.answer_for_alerts();
+
         for (name, spool) in rows {
-            let open = self.nodes.get(&name).and_then(|node| node.stream.as_ref());
-            let stream = open.filter(|open| open.spool == spool).map(|open| open.id);
-            if let Some(stream) = stream {
+            if let Some(open) = self.open_stream(&name)
+                && open.spool == spool
+            {
+                let stream = open.id;
                 let up_to = self.events.kept_row(&name, spool).up_to;
                 self.acknowledge_events(stream, spool.0, up_to);
             }
             self.touch(&name);
         }
+
         for stream in self.events.streams_to_restart(now) {
             self.end(stream, StreamRefusal::EventsNotTaken);
         }
@@ -57,18 +61,21 @@ impl KeeperState {
     }
 
     pub(super) fn ask_ledger(&mut self, now: Now) {
-        if let Some(request) = self.events.next_request(now) {
-            // The ledger can answer although this member cannot use the store. A stand-in that read
-            // it would find a higher epoch and stop sending alerts.
-            if self.own.member_epoch == Some(STAND_IN_EPOCH) {
-                let why = self.events.write_error(now).unwrap_or_default();
-                self.events.read(Err(why), now);
-                return;
-            }
-            if matches!(&request, LedgerRequest::Append { decision, .. } if decision.has_steps()) {
-                self.rules.schedule.stay_awake(now.mono_ms);
-            }
-            self.outputs.push_back(Output::Ledger(request));
+        let Some(request) = self.events.next_request(now) else {
+            return;
+        };
+
+        // The ledger can answer although this member cannot use the store. A stand-in that read it
+        // would find a higher epoch and stop sending alerts.
+        if self.own.member_epoch == Some(STAND_IN_EPOCH) {
+            let why = self.events.write_error(now).unwrap_or_default();
+            self.events.read(Err(why), now);
+            return;
         }
+
+        if matches!(&request, LedgerRequest::Append { decision, .. } if decision.has_steps()) {
+            self.rules.schedule.stay_awake(now.mono_ms);
+        }
+        self.outputs.push_back(Output::Ledger(request));
     }
 }

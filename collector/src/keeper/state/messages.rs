@@ -15,9 +15,9 @@ impl KeeperState {
         at: Now,
         boottime_ms: u64,
     ) {
-        let max_bytes = self.max_bytes(name);
+        let max_bytes = self.fact_budget(name);
         let node = self.node(name);
-        let too_large = node.facts(facts, max_bytes, at, boottime_ms);
+        let too_large = node.store_facts(facts, max_bytes, at, boottime_ms);
         self.too_large.facts = self.too_large.facts.saturating_add(too_large);
     }
 
@@ -32,10 +32,12 @@ impl KeeperState {
         let connected = &self.streams;
         let has_others = |node: &NodeName| connected.values().any(|other| other != node);
         self.deciding.update(has_others, now);
+
         let is_contested = self.deciding.is_contested();
         if is_contested == was_contested {
             return;
         }
+
         for (name, node) in &mut self.nodes {
             node.is_alone_in_contest = !is_contested;
             if node.contests.is_some() {
@@ -48,10 +50,15 @@ impl KeeperState {
 
     /// Returns a node's memory budget for facts: what the other nodes leave, but at least an equal
     /// share.
-    fn max_bytes(&self, name: &NodeName) -> usize {
-        let others = self.nodes.iter().filter(|(other, _)| *other != name);
-        let others: usize = others.map(|(_, node)| node.fact_bytes()).sum();
+    fn fact_budget(&self, name: &NodeName) -> usize {
+        let mut used_by_others = 0;
+        for (other, node) in &self.nodes {
+            if other != name {
+                used_by_others += node.fact_bytes();
+            }
+        }
+
         let share = MAX_CLUSTER_BYTES / self.nodes.len().max(1);
-        MAX_CLUSTER_BYTES.saturating_sub(others).max(share)
+        MAX_CLUSTER_BYTES.saturating_sub(used_by_others).max(share)
     }
 }

@@ -27,8 +27,7 @@ impl KeeperState {
 
     /// Forgets a node that left the nodelist, and refuses its streams from now on.
     pub fn left(&mut self, name: &NodeName) {
-        let open = self.nodes.get(name).and_then(|node| node.stream.as_ref());
-        if let Some(stream) = open.map(|stream| stream.id) {
+        if let Some(stream) = self.stream_id(name) {
             self.end(stream, StreamRefusal::Left { node: name.clone() });
         }
         self.forgotten(name);
