@@ -288,7 +288,7 @@ fn acceptable(
     for fault in incidents.open() {
         if let Some(other) = fault.finding(found)
             && !own.contains(&other)
-            && covered.iter().any(|one| one.covers(other))
+            && covered.iter().any(|finding| finding.covers(other))
         {
             return Err(format!(
                 "accepting #{number} would also accept {} of {}, which is not part of it: mute it without accepting",

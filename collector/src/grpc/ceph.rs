@@ -56,9 +56,10 @@ pub(crate) async fn answers(
     request: &Request,
     reuse: Reuse,
 ) -> Vec<CephAnswer> {
-    let Some(asking) = asking(keeper, declared, request).await else {
+    let Some(asking) = questions_for(keeper, declared, request).await else {
         return Vec::new();
     };
+
     let mut asked = JoinSet::new();
     for (nth, question) in asking.questions.into_iter().enumerate() {
         // Spread the questions over the nodes, because each node answers them sequentially.
@@ -68,8 +69,9 @@ pub(crate) async fn answers(
             .cloned()
             .collect();
         let keeper = keeper.clone();
-        asked.spawn(async move { answer(&keeper, question, &of, reuse).await });
+        asked.spawn(async move { ask_or_reuse(&keeper, question, &of, reuse).await });
     }
+
     let mut answers = Vec::new();
     while let Some(done) = asked.join_next().await {
         match done {
@@ -80,7 +82,7 @@ pub(crate) async fn answers(
     answers
 }
 
-async fn asking(
+async fn questions_for(
     keeper: &Keeper,
     declared: &Declarations,
     request: &Request,
@@ -96,15 +98,14 @@ async fn asking(
 }
 
 fn may_have_ceph(view: &ClusterView) -> bool {
-    let ceph = view
-        .nodes
+    view.nodes
         .values()
-        .filter_map(|node| node.facts.get(&Family::Ceph));
-    let mut facts = ceph.map(|aged| &aged.fact);
-    facts.any(|fact| **fact != Family::Ceph.absent())
+        .filter_map(|node| node.facts.get(&Family::Ceph))
+        .any(|held| *held.fact != Family::Ceph.absent())
 }
 
-async fn answer(
+/// Returns the answers to one question, from the cache if `reuse` allows it.
+async fn ask_or_reuse(
     keeper: &Keeper,
     question: CephQuestion,
     of: &[NodeName],
@@ -121,17 +122,20 @@ async fn answer(
         };
         return Vec::from_iter(of.first().map(timed_out));
     };
+
     let now_ms = keeper.now().mono_ms;
     cache.retain(|cached| now_ms.saturating_sub(cached.done_ms) <= SHARED_MS);
-    let is_usable = |cached: &&CachedAnswers| match reuse {
-        Reuse::Never => cached.began_ms > came_ms,
-        // One failure must not turn all checks of the next seconds into UNKNOWN.
-        Reuse::Recent => cached.done_ms > came_ms || is_settled(&cached.answers),
-    };
-    let same = cache.iter().find(|cached| cached.question == question);
-    if let Some(same) = same.filter(is_usable) {
-        return same.answers.clone();
+    if let Some(cached) = cache.iter().find(|cached| cached.question == question) {
+        let is_usable = match reuse {
+            Reuse::Never => cached.began_ms > came_ms,
+            // One failure must not turn all checks of the next seconds into UNKNOWN.
+            Reuse::Recent => cached.done_ms > came_ms || is_settled(&cached.answers),
+        };
+        if is_usable {
+            return cached.answers.clone();
+        }
     }
+
     let answers = ask(keeper, &question, of, until).await;
     cache.retain(|cached| cached.question != question);
     if cache.len() >= MAX_CACHED {
@@ -177,14 +181,23 @@ async fn ask(
 
 /// Whether enough nodes agree, or none has failed.
 fn is_settled(answers: &[CephAnswer]) -> bool {
-    agreeing(answers) >= NEEDED || answers.iter().all(|it| it.said.is_ok())
+    agreeing(answers) >= NEEDED || answers.iter().all(|answer| answer.said.is_ok())
 }
 
 /// Returns the size of the largest group of equal answers.
 fn agreeing(answers: &[CephAnswer]) -> usize {
-    let replies = || answers.iter().filter_map(|it| it.said.as_ref().ok());
-    let groups = replies().map(|one| replies().filter(|other| other.ok == one.ok).count());
-    groups.max().unwrap_or(0)
+    let replies = Vec::from_iter(
+        answers
+            .iter()
+            .filter_map(|answer| answer.said.as_ref().ok()),
+    );
+
+    let mut largest = 0;
+    for reply in &replies {
+        let equal = replies.iter().filter(|other| other.ok == reply.ok).count();
+        largest = largest.max(equal);
+    }
+    largest
 }
 
 async fn ask_node(

@@ -23,9 +23,12 @@ pub(super) async fn cluster(
             "several clusters match: name one with --cluster; `quorate status` shows all",
         ));
     }
+
     match (found.pop(), found.is_empty()) {
         (Some(keeper), true) => Ok(keeper),
-        (Some(last), false) => Err(Status::failed_precondition(several(&found, &last, wanted))),
+        (Some(last), false) => Err(Status::failed_precondition(ambiguity(
+            &found, &last, wanted,
+        ))),
         (None, _) => Err(Status::not_found(format!(
             "there is no cluster {wanted:?}, or you have no access to it"
         ))),
@@ -43,16 +46,17 @@ pub(super) fn elsewhere(
     let Some(placement) = keepers.placement() else {
         return Ok(None);
     };
-    if let Some(why) = placement.store_error.as_ref().filter(|_| {
-        placement
+    if let Some(why) = &placement.store_error
+        && placement
             .clusters
             .values()
             .all(|placed| placed.decider.is_empty())
-    }) {
+    {
         return Err(Status::unavailable(format!(
             "this member waits for its store: {why}"
         )));
     }
+
     let store = placement.status(|id, name| is_wanted(asker, wanted, id, name));
     if let (0, [only]) = (here, store.remote_clusters.as_slice())
         && let Ok(id) = ClusterId::new(only.id.as_str())
@@ -64,18 +68,21 @@ pub(super) fn elsewhere(
 
 pub(super) async fn clusters(keepers: &Keepers, asker: &Asker, wanted: &str) -> Vec<Keeper> {
     // Include clusters that this collector just took over, whose tasks may not be running yet.
-    for (id, placed) in keepers
-        .placement()
-        .iter()
-        .flat_map(|placement| &placement.clusters)
-    {
-        if placed.is_own && is_wanted(asker, wanted, id, &placed.name) {
-            drop(keepers.keeper(id).await);
+    if let Some(placement) = keepers.placement() {
+        for (id, placed) in &placement.clusters {
+            if placed.is_own && is_wanted(asker, wanted, id, &placed.name) {
+                drop(keepers.keeper(id).await);
+            }
         }
     }
-    let all = keepers.all().await.into_iter();
-    let seen = all.filter(|(id, keeper)| is_wanted(asker, wanted, id, &keeper.view().name));
-    seen.map(|(_, keeper)| keeper).collect()
+
+    let mut found = Vec::new();
+    for (id, keeper) in keepers.all().await {
+        if is_wanted(asker, wanted, &id, &keeper.view().name) {
+            found.push(keeper);
+        }
+    }
+    found
 }
 
 fn is_wanted(asker: &Asker, wanted: &str, id: &ClusterId, name: &str) -> bool {
@@ -83,12 +90,13 @@ fn is_wanted(asker: &Asker, wanted: &str, id: &ClusterId, name: &str) -> bool {
 }
 
 /// Formats the error for an ambiguous cluster. It lists the name and id of each match.
-fn several(found: &[Keeper], last: &Keeper, wanted: &str) -> String {
-    let named = |keeper: &Keeper| {
+fn ambiguity(found: &[Keeper], last: &Keeper, wanted: &str) -> String {
+    let mut names = Vec::new();
+    for keeper in found.iter().chain([last]) {
         let view = keeper.view();
-        format!("{} ({})", view.name, view.cluster)
-    };
-    let names: Vec<String> = found.iter().chain([last]).map(named).collect();
+        names.push(format!("{} ({})", view.name, view.cluster));
+    }
+
     let called = if wanted.is_empty() {
         String::new()
     } else {

@@ -24,6 +24,7 @@ use crate::authorization::concurrency_limit::ConcurrencyLimit;
 use crate::authorization::peer::{Peer, peer};
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::clusters::keepers::Keepers;
+use crate::clusters::placement::PlacedCluster;
 use crate::keeper::handle::{Keeper, ToAgent, agent_channel};
 use crate::keeper::hello::{self, Greeting};
 use crate::keeper::intake::Intake;
@@ -81,7 +82,7 @@ impl Fleet for FleetService {
         request: Request<Streaming<v1::AgentMessage>>,
     ) -> Result<Response<Self::StreamStream>, Status> {
         let peer = peer(&request)?;
-        let (cluster, node) = speaker(&peer)?;
+        let (cluster, node) = agent_identity(&peer)?;
         let without_hello = self.without_hello.open(&peer.identity).ok_or_else(|| {
             let why = format!("{MAX_WITHOUT_HELLO} streams of {node} wait for their Hello already");
             let more = format!("{}: {why}", peer.identity);
@@ -89,6 +90,7 @@ impl Fleet for FleetService {
                 .refuse(RefusalReason::TooManyConnections, peer.address, more);
             Status::resource_exhausted(why)
         })?;
+
         let (to_agent, from_here) = agent_channel();
         let stream = AgentStream {
             cluster,
@@ -109,12 +111,13 @@ impl Fleet for FleetService {
         &self,
         request: Request<v1::GetDeciderRequest>,
     ) -> Result<Response<v1::GetDeciderResponse>, Status> {
-        let (cluster, _) = speaker(&peer(&request)?)?;
+        let (cluster, _) = agent_identity(&peer(&request)?)?;
         let placement = self.keepers.placement().unwrap_or_default();
         // Without the store, this member's knowledge of the others may be outdated.
-        let placed = placement.clusters.get(&cluster);
-        let placed = placed.filter(|placed| placed.is_own || placement.store_error.is_none());
-        let placed = placed.cloned().unwrap_or_default();
+        let placed = match placement.clusters.get(&cluster) {
+            Some(placed) if placed.is_own || placement.store_error.is_none() => placed.clone(),
+            _ => PlacedCluster::default(),
+        };
         Ok(Response::new(v1::GetDeciderResponse {
             member: placed.decider,
             epoch: placed.epoch,
@@ -161,7 +164,7 @@ impl AgentStream {
     ) {
         let members = self.keepers.members_change();
         // Boxed, so that the task does not hold this future's memory for the life of the stream.
-        let greeted = Box::pin(self.greeted()).await;
+        let greeted = Box::pin(self.read_hello()).await;
         drop(without_hello);
         match greeted {
             Ok((keeper, greeting)) => {
@@ -185,10 +188,11 @@ impl AgentStream {
         }
     }
 
-    async fn greeted(&mut self) -> Result<(Keeper, Greeting), StreamStop> {
+    async fn read_hello(&mut self) -> Result<(Keeper, Greeting), StreamStop> {
         let first = timeout(HELLO_WITHIN, self.messages.message()).await;
         let first = first.map_err(|_| StreamRefusal::NoHello)??;
         let first = first.ok_or(StreamRefusal::NoHello)?;
+
         let version = self.keepers.version();
         let mut greeting = hello::check(first, &self.cluster, &self.node, version)?;
         let keeper = self
@@ -196,6 +200,7 @@ impl AgentStream {
             .keeper_or_live_decider(&self.cluster, &self.node)
             .await
             .map_err(Status::from)?;
+
         // A node that has reported before already has its memory allocated.
         if keeper
             .view()
@@ -265,6 +270,7 @@ impl AgentStream {
                 return status;
             }
         };
+
         match reason {
             Some(reason) => {
                 let more = format!("{}: {}", self.peer.identity, status.message());
@@ -299,7 +305,7 @@ fn reason(refusal: &StreamRefusal) -> Option<RefusalReason> {
 }
 
 /// Returns the cluster and node of the peer's certificate. Fails unless the peer is a node.
-fn speaker(peer: &Peer) -> Result<(ClusterId, NodeName), Status> {
+fn agent_identity(peer: &Peer) -> Result<(ClusterId, NodeName), Status> {
     match (peer.identity.cluster(), peer.identity.node_name()) {
         (Some(cluster), Some(node)) => Ok((cluster.clone(), node)),
         _ => Err(Status::permission_denied(format!(

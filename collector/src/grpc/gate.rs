@@ -99,12 +99,12 @@ impl GateService {
             )));
         }
         bounded("cluster", cluster)?;
-        let nodes = nodes.iter().map(|name| node_name("nodes", name.clone()));
-        let nodes: Vec<NodeName> = nodes.collect::<Result<_, _>>()?;
+        let nodes = node_names(nodes)?;
+
         let own = asker.peer.identity.cluster();
-        let cluster = match own.filter(|_| cluster.is_empty()) {
-            Some(own) => self.identities.find_cluster(own.as_str()),
-            None => self.identities.find_cluster(cluster),
+        let cluster = match own {
+            Some(own) if cluster.is_empty() => self.identities.find_cluster(own.as_str()),
+            _ => self.identities.find_cluster(cluster),
         };
         let cluster = cluster.map_err(|error| match error {
             NodeError::Identity(_) => {
@@ -117,6 +117,7 @@ impl GateService {
             }
             _ => Status::not_found(format!("cluster: {error}")),
         })?;
+
         asker.check(&cluster.id, &nodes)?;
         Ok(cluster)
     }
@@ -142,6 +143,7 @@ impl GateService {
                 ));
             }
         };
+
         keeper.refresh().await;
         let view = keeper.view();
         if let Err(why) = self.keepers.confirm(&view).await {
@@ -165,6 +167,7 @@ impl GateService {
         if keeper.view().is_authority() {
             return Ok(keeper);
         }
+
         let sentence = "it is not settled which collector decides for the cluster";
         let remedy = "only one can decide: `quorate status` shows which nodes know another one";
         let (sentence, remedy) = (sentence.to_owned(), remedy.to_owned());
@@ -176,7 +179,7 @@ impl GateService {
     }
 
     /// Like `judging_keeper`, but fails with a gRPC status. Used for list requests.
-    async fn keeper(&self, cluster: &KnownCluster) -> Result<Keeper, Status> {
+    async fn listing_keeper(&self, cluster: &KnownCluster) -> Result<Keeper, Status> {
         self.judging_keeper(cluster).await.map_err(|unknown| {
             let why = format!("cannot list maintenance here: {unknown}");
             Status::failed_precondition(why)
@@ -189,15 +192,14 @@ impl GateService {
         check: v1::CheckRequest,
         asker: String,
     ) -> Result<Verdict, Status> {
-        let named = check.nodes.iter().cloned();
-        let nodes = named.map(|name| node_name("nodes", name));
-        let wanted = judged_verdict::request(nodes.collect::<Result<_, _>>()?, &check)?;
+        let wanted = judged_verdict::request(node_names(&check.nodes)?, &check)?;
         let keeper = match self.judging_keeper(cluster).await {
             Ok(keeper) => keeper,
             Err(why) => return Ok(Verdict::unknown(&wanted, why)),
         };
         let declared = self.keepers.declared();
         lookup::check_parts(&keeper, declared, wanted.parts().collect()).await?;
+
         let fresh_answers = if check.is_watch {
             node_questions::ask_without_ceph(&keeper).await
         } else {
@@ -208,6 +210,7 @@ impl GateService {
             Ok(keeper) => keeper,
             Err(why) => return Ok(Verdict::unknown(&wanted, why)),
         };
+
         let (keepers, id) = (Arc::clone(&self.keepers), cluster.id.clone());
         let judge = move || {
             let (view, now) = (keeper.view(), keeper.now());
@@ -223,13 +226,14 @@ impl GateService {
             if check.is_watch {
                 return Ok(verdict);
             }
-            let kept = JudgedVerdict {
+
+            let judged = JudgedVerdict {
                 asker,
                 asked: VerdictRequest::Check,
                 verdict,
                 basis,
             };
-            Ok(kept.keep(&keepers, id, &view))
+            Ok(judged.keep(&keepers, id, &view))
         };
         run_blocking(judge).await
     }
@@ -273,7 +277,7 @@ impl GateService {
         ask: LeaseRequest,
     ) -> Result<v1::LeaseResponse, Status> {
         let response = match self.judging_keeper(cluster).await {
-            Ok(keeper) => self.ask(keeper, cluster, ask).await?,
+            Ok(keeper) => self.decide_lease(keeper, cluster, ask).await?,
             Err(why) => lease::response(LeaseAnswer::unknown(ask.to_judge(), why), None),
         };
         if let Some(verdict) = &response.verdict {
@@ -284,7 +288,7 @@ impl GateService {
         Ok(response)
     }
 
-    async fn ask(
+    async fn decide_lease(
         &self,
         keeper: Keeper,
         cluster: &KnownCluster,
@@ -292,11 +296,13 @@ impl GateService {
     ) -> Result<v1::LeaseResponse, Status> {
         let declared = self.keepers.declared();
         lookup::check_lease_request(&keeper, declared, &ask).await?;
+
         // Ask the nodes first: the cluster's task decides synchronously and cannot wait for them.
         if let LeaseRequest::Begin(begin) = &mut ask {
             begin.fresh_answers =
                 node_questions::ask(&keeper, declared, &begin.request, Reuse::Never).await;
         }
+
         let (asker, to_judge) = (ask.asker().to_owned(), ask.to_judge().cloned());
         let mut answer = keeper.lease(ask).await.unwrap_or_else(|| {
             let sentence = "the change might not be saved".to_owned();
@@ -304,6 +310,7 @@ impl GateService {
             let why = Unavailable::new(ReasonKind::NotRecorded, sentence, remedy);
             LeaseAnswer::unknown(to_judge.as_ref(), why)
         });
+
         let (keepers, id) = (Arc::clone(&self.keepers), cluster.id.clone());
         let respond = move |leases: &LeaseView<'_>| {
             if let Some(basis) = answer.basis.take()
@@ -318,7 +325,9 @@ impl GateService {
                 answer.verdict = Some(judged.keep(&keepers, id, leases.view));
             }
             // The record of a lease that has just ended is saved a moment later.
-            if let Some(ended) = answer.lease.as_mut().filter(|it| it.state.is_over()) {
+            if let Some(ended) = &mut answer.lease
+                && ended.state.is_over()
+            {
                 ended.differences = differences(&leases.scene(), ended);
             }
             let lease = answer.lease.as_ref().map(|lease| leases.message(lease));
@@ -328,8 +337,11 @@ impl GateService {
     }
 }
 
-fn no_node_named() -> Status {
-    Status::invalid_argument("nodes: name at least one node, switch or network")
+fn node_names(names: &[String]) -> Result<Vec<NodeName>, Status> {
+    names
+        .iter()
+        .map(|name| node_name("nodes", name.clone()))
+        .collect()
 }
 
 fn nodes_of(part: &Element) -> Vec<String> {
@@ -340,16 +352,20 @@ fn nodes_of(part: &Element) -> Vec<String> {
 }
 
 /// Returns the names of all nodes, switches and networks in the request.
-fn named(check: &v1::CheckRequest) -> Result<Vec<String>, Status> {
+fn named_parts(check: &v1::CheckRequest) -> Result<Vec<String>, Status> {
     let mut named = check.nodes.clone();
     for switch in &check.switches {
         bounded("switches", switch)?;
         named.push(format!("switch {switch}"));
     }
-    let networks = check.networks.iter();
-    named.extend(networks.map(|link| format!("corosync network {link}")));
+    for link in &check.networks {
+        named.push(format!("corosync network {link}"));
+    }
+
     match named.len() {
-        0 => Err(no_node_named()),
+        0 => Err(Status::invalid_argument(
+            "nodes: name at least one node, switch or network",
+        )),
         1..=MAX_NODES => Ok(named),
         many => Err(Status::invalid_argument(format!(
             "the request names {many} items, and the limit is {MAX_NODES}"
@@ -366,7 +382,8 @@ impl Gate for GateService {
         let asker = asker(&request)?;
         let check = request.into_inner();
         let cluster = self.authorize(&asker, &check.cluster, &check.nodes)?;
-        let named = named(&check)?;
+        let named = named_parts(&check)?;
+
         let is_watch = check.is_watch;
         let verdict = self.verdict(&cluster, check, asker.name()).await?;
         let verdict = v1::Verdict::from_model(verdict);
@@ -415,10 +432,9 @@ impl Gate for GateService {
         let begin = request.into_inner();
         let check = begin.check.clone().unwrap_or_default();
         let cluster = self.authorize(&asker, &check.cluster, &check.nodes)?;
-        let named = named(&check)?;
-        let nodes = check.nodes.iter().cloned();
-        let nodes = nodes.map(|name| node_name("nodes", name));
-        let ask = lease::begin(begin, nodes.collect::<Result<_, _>>()?, asker.name())?;
+        let named = named_parts(&check)?;
+
+        let ask = lease::begin(begin, node_names(&check.nodes)?, asker.name())?;
         let response = self.change(&asker, &cluster, ("begin", &named), ask);
         response.await.map(Response::new)
     }
@@ -508,7 +524,7 @@ impl Gate for GateService {
     ) -> Result<Response<v1::ListLeasesResponse>, Status> {
         let asker = asker(&request)?;
         let cluster = self.authorize(&asker, &request.into_inner().cluster, &[])?;
-        let keeper = self.keeper(&cluster).await?;
+        let keeper = self.listing_keeper(&cluster).await?;
         let list = self.at_leases(keeper, |leases| leases.list()).await?;
         Ok(Response::new(list))
     }
@@ -520,14 +536,14 @@ impl Gate for GateService {
         let asker = asker(&request)?;
         let request = request.into_inner();
         let cluster = self.authorize(&asker, &request.cluster, &[])?;
-        let keeper = self.keeper(&cluster).await?;
+        let keeper = self.listing_keeper(&cluster).await?;
         let mut answers = rollout::PlanAnswers::default();
         if !request.is_watch {
             let waiting = self.at_leases(keeper.clone(), rollout::waiting).await?;
             answers = rollout::ask(&keeper, self.keepers.declared(), waiting).await;
         }
         // Asking the nodes can take seconds, in which another collector may have taken over.
-        let keeper = self.keeper(&cluster).await?;
+        let keeper = self.listing_keeper(&cluster).await?;
         let message = self.at_leases(keeper, move |known| rollout::message(known, &answers));
         message.await.map(Response::new)
     }

@@ -46,20 +46,20 @@ pub(crate) struct HistoryReader {
 
 /// The reason why the stream ends early.
 enum HistoryStop {
-    Told(Status),
+    Failed(Status),
     /// The caller disconnected, so no error is sent.
     CallerGone,
 }
 
 impl From<LedgerError> for HistoryStop {
     fn from(error: LedgerError) -> Self {
-        Self::Told(Status::unavailable(error.to_string()))
+        Self::Failed(Status::unavailable(error.to_string()))
     }
 }
 
 impl HistoryReader {
     pub(crate) async fn run(self, keeper: Keeper) {
-        if let Err(HistoryStop::Told(why)) = self.read(keeper).await {
+        if let Err(HistoryStop::Failed(why)) = self.read(keeper).await {
             let _ = self.parts.send(Err(why)).await;
         }
     }
@@ -75,7 +75,7 @@ impl HistoryReader {
                 let view = views.borrow_and_update();
                 (view.revision, view.last_place)
             };
-            place = self.some(place).await?;
+            place = self.send_entries(place).await?;
             if !self.wanted.follow {
                 return Ok(());
             }
@@ -107,7 +107,7 @@ impl HistoryReader {
         match after {
             None => Ok(cursor_for_last(&newest, *last)),
             Some(place) if place.event > newest.last_event => {
-                Err(HistoryStop::Told(Status::out_of_range(format!(
+                Err(HistoryStop::Failed(Status::out_of_range(format!(
                     "the ledger was restored or replaced: it has {} events, but you already read up to {}",
                     newest.last_event, place.event
                 ))))
@@ -122,7 +122,10 @@ impl HistoryReader {
     }
 
     /// Sends all entries that exist now and returns the new cursor.
-    async fn some(&self, mut place: v1::HistoryCursor) -> Result<v1::HistoryCursor, HistoryStop> {
+    async fn send_entries(
+        &self,
+        mut place: v1::HistoryCursor,
+    ) -> Result<v1::HistoryCursor, HistoryStop> {
         let mut events = Pages::new(place.event, MAX_EVENTS_READ);
         let mut steps = Pages::new(place.step, MAX_STEPS_READ);
         loop {
@@ -139,6 +142,7 @@ impl HistoryReader {
                 let page = self.ledger.steps(&self.cluster, steps.read_up_to).await?;
                 steps.put(page, |kept| kept.place);
             }
+
             let entry = match (events.page.front(), steps.page.front()) {
                 (None, None) => return Ok(place),
                 (Some(event), step) if step.is_none_or(|step| is_before(event, step)) => {
@@ -158,6 +162,7 @@ impl HistoryReader {
                 }
                 (Some(_), None) => return Ok(place),
             };
+
             if let Some(mut entry) = entry {
                 entry.cursor = Some(place);
                 self.send(Item::Entry(entry)).await?;
@@ -243,7 +248,7 @@ fn take(marks: &mut &[HistoryMark], place: u64) -> u64 {
 /// Converts an event to an entry. Returns `None` for an event number that was skipped.
 fn of_event(kept: &KeptEvent) -> Result<Option<v1::HistoryEntry>, HistoryStop> {
     let event = v1::Event::decode(kept.event.body.as_slice()).map_err(|error| {
-        HistoryStop::Told(Status::data_loss(format!(
+        HistoryStop::Failed(Status::data_loss(format!(
             "the event at place {} is not readable: {error}",
             kept.place
         )))

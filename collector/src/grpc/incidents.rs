@@ -21,8 +21,8 @@ pub(crate) fn incidents(view: &ClusterView, with_closed: bool, now: Now) -> Vec<
     incidents.retain(|incident| with_closed || incident.is_open());
     incidents.sort_by_key(|incident| incident.closed_unix_ms().map(Reverse));
 
-    let messages = incidents.iter();
-    messages
+    incidents
+        .iter()
         .map(|incident| message(view, incident, now))
         .collect()
 }
@@ -88,8 +88,11 @@ fn message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1::Inciden
     });
 
     let is_found = found.is_some() || lead.finding(&view.found).is_some();
-    let mut faults = lead.faults.iter().chain(&cause.faults);
-    let unconfirmed = faults.find_map(|fault| view.unconfirmed.get(&fault.id));
+    let unconfirmed = lead
+        .faults
+        .iter()
+        .chain(&cause.faults)
+        .find_map(|fault| view.unconfirmed.get(&fault.id));
     let lines = incident.lines();
 
     v1::Incident {
@@ -184,8 +187,11 @@ fn deliveries(alerts: &Alerts, incident: &Incident<'_>) -> Vec<v1::AlertDelivery
     deliveries.sort_by_key(|delivery| delivery.at_unix_ms);
 
     for pending in alerts.owed() {
-        let mut faults = incident.faults.iter();
-        if faults.any(|fault| pending.members.contains(&fault.id)) {
+        let is_about_incident = incident
+            .faults
+            .iter()
+            .any(|fault| pending.members.contains(&fault.id));
+        if is_about_incident {
             deliveries.extend(pending.to.iter().map(|receiver| v1::AlertDelivery {
                 receiver: receiver.clone(),
                 kind: alert_kind(pending.message.kind).into(),
@@ -214,15 +220,16 @@ fn alert_kind(kind: MessageKind) -> v1::AlertKind {
 }
 
 fn evidence(view: &ClusterView, found: &Finding, now: Now) -> Vec<v1::Evidence> {
-    let message = |seen: &judge::finding::Evidence| {
+    let mut messages = Vec::new();
+    for seen in &found.evidence {
         let node = view.nodes.get(&seen.node);
-        let aged = node.and_then(|node| node.facts.get(&seen.family));
-        v1::Evidence {
+        let held = node.and_then(|node| node.facts.get(&seen.family));
+        messages.push(v1::Evidence {
             node: seen.node.to_string(),
             family: family_to_wire(seen.family).into(),
             text: seen.words.clone(),
-            age_ms: aged.map(|aged| aged.age_ms(now)),
-        }
-    };
-    found.evidence.iter().map(message).collect()
+            age_ms: held.map(|held| held.age_ms(now)),
+        });
+    }
+    messages
 }

@@ -33,14 +33,15 @@ pub(crate) fn begin(
 ) -> Result<LeaseRequest, Status> {
     let check = request.check.unwrap_or_default();
     let asked = judged_verdict::request(nodes, &check)?;
-    let is_one = match (asked.nodes.is_empty(), asked.things.len()) {
+    let is_nodes_or_one_switch = match (asked.nodes.is_empty(), asked.things.len()) {
         (false, things) => things == 0,
         (true, things) => things == 1 && check.networks.is_empty(),
     };
-    if !is_one {
+    if !is_nodes_or_one_switch {
         let why = "maintenance is for nodes, or for one switch";
         return Err(Status::invalid_argument(why));
     }
+
     let planned_s = match request.planned_s {
         0 => PLANNED_S,
         planned_s if planned_s <= MAX_PLANNED_S => planned_s,
@@ -49,6 +50,7 @@ pub(crate) fn begin(
             return Err(Status::invalid_argument(why));
         }
     };
+
     Ok(LeaseRequest::Begin(BeginLease {
         overrides: overrides(&request.r#override, &check)?,
         request: asked,
@@ -172,34 +174,40 @@ impl LeaseView<'_> {
 
     /// Compares an open lease's nodes with their present state. A past lease has its own record.
     pub(crate) fn differences(&self, lease: &Lease) -> Vec<v1::Difference> {
-        let found = match lease.state.is_over() {
-            true => lease.differences.clone(),
-            false => differences(&self.scene(), lease),
+        let found = if lease.state.is_over() {
+            lease.differences.clone()
+        } else {
+            differences(&self.scene(), lease)
         };
-        let message = |it: lease::Difference| v1::Difference {
-            node: it.node.to_string(),
-            sentence: it.sentence,
-            is_loss: it.is_loss,
-        };
-        found.into_iter().map(message).collect()
+        found.into_iter().map(difference).collect()
+    }
+
+    /// Returns what keeps an open lease from ending: revoked nodes, and all that has not recovered.
+    /// The second value is since when nothing has been missing.
+    fn recovery(&self, lease: &Lease) -> (Vec<v1::PendingRecovery>, Option<u64>) {
+        let mut waiting_for = Vec::new();
+        if lease.state.is_over() {
+            return (waiting_for, None);
+        }
+
+        let identities = &self.view.seen.identities;
+        for node in identities.revoked_since(&lease.grant.nodes, lease.began_unix_ms) {
+            waiting_for.push(v1::PendingRecovery {
+                node: node.to_string(),
+                sentence: format!("{node} was revoked. {}", lease.break_advice()),
+            });
+        }
+
+        let missing = missing(&self.scene(), lease, Reboot::AsPlanned);
+        if missing.is_empty() {
+            return (waiting_for, self.view.well_since_ms);
+        }
+        waiting_for.extend(missing.into_iter().map(pending_recovery));
+        (waiting_for, None)
     }
 
     pub(crate) fn message(&self, lease: &Lease) -> v1::Lease {
-        let is_open = !lease.state.is_over();
-        let missing = is_open.then(|| missing(&self.scene(), lease, Reboot::AsPlanned));
-        let missing = missing.unwrap_or_default();
-        let healthy_since_ms = self.view.well_since_ms;
-        let healthy_since_ms = healthy_since_ms.filter(|_| is_open && missing.is_empty());
-        let revoked = self
-            .view
-            .seen
-            .identities
-            .revoked_since(&lease.grant.nodes, lease.began_unix_ms)
-            .into_iter();
-        let revoked = revoked.filter(|_| is_open).map(|node| v1::PendingRecovery {
-            node: node.to_string(),
-            sentence: format!("{node} was revoked. {}", lease.break_advice()),
-        });
+        let (waiting_for, healthy_since_ms) = self.recovery(lease);
         let grant = &lease.grant;
         let overridden = grant.overrode.as_ref().map(|verdict| verdict.answer);
         v1::Lease {
@@ -216,9 +224,7 @@ impl LeaseView<'_> {
             overridden: overridden.map(|answer| v1::Answer::from_model(answer).into()),
             sentence: lease.sentence(),
             detail: lease.words.clone(),
-            waiting_for: revoked
-                .chain(missing.into_iter().map(pending_recovery))
-                .collect(),
+            waiting_for,
             healthy_for_ms: healthy_since_ms.map(|since| self.now.mono_ms.saturating_sub(since)),
             settles_ms: lease.settles_ms(),
             differences: self.differences(lease),
@@ -235,6 +241,14 @@ fn state(state: LeaseState) -> v1::LeaseState {
         LeaseState::Settled => v1::LeaseState::Settled,
         LeaseState::Ended => v1::LeaseState::Ended,
         LeaseState::Broken => v1::LeaseState::Broken,
+    }
+}
+
+fn difference(found: lease::Difference) -> v1::Difference {
+    v1::Difference {
+        node: found.node.to_string(),
+        sentence: found.sentence,
+        is_loss: found.is_loss,
     }
 }
 

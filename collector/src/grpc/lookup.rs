@@ -2,10 +2,8 @@
 
 use alerts::incident::Incident;
 use health::element::Element;
-use health::unknown_name::UnknownName;
 use judge::lookup;
 use judge::rollout::RolloutChange;
-use judge::scene::Scene;
 use judge::thing::{Kind, Thing, Things};
 use proto::v1;
 use tonic::Status;
@@ -27,11 +25,21 @@ pub(crate) async fn check_parts(
     declared: &Declarations,
     parts: Vec<Element>,
 ) -> Result<(), Status> {
-    check(keeper, declared, move |scene| {
-        let mut parts = parts.iter();
-        parts.try_for_each(|part| lookup::check_part(scene, part))
-    })
-    .await
+    let (view, now, declared) = (keeper.view(), keeper.now(), declared.clone());
+
+    // Finding a switch needs the whole topology, so this runs on a blocking thread.
+    let task = tokio::task::spawn_blocking(move || {
+        let scene = declared
+            .scene(&view.seen, now)
+            .with_leases(view.leases.as_deref());
+        parts
+            .iter()
+            .try_for_each(|part| lookup::check_part(&scene, part))
+    });
+    let found = task
+        .await
+        .map_err(|_| Status::internal("cannot look up the names"))?;
+    found.map_err(|unknown| Status::not_found(unknown.to_string()))
 }
 
 /// Checks that the nodes or the switch named in a lease request exist.
@@ -51,24 +59,6 @@ pub(crate) async fn check_lease_request(
         LeaseRequest::Accept(_) | LeaseRequest::RevokeAcceptance { .. } => return Ok(()),
     };
     check_parts(keeper, declared, parts).await
-}
-
-/// Looks up names in the cluster. Runs on a blocking thread, because finding a switch needs the
-/// whole topology.
-async fn check(
-    keeper: &Keeper,
-    declared: &Declarations,
-    find: impl FnOnce(&Scene<'_>) -> Result<(), UnknownName> + Send + 'static,
-) -> Result<(), Status> {
-    let (view, now, declared) = (keeper.view(), keeper.now(), declared.clone());
-    let found = tokio::task::spawn_blocking(move || {
-        let scene = declared.scene(&view.seen, now);
-        find(&scene.with_leases(view.leases.as_deref()))
-    });
-    let found = found
-        .await
-        .map_err(|_| Status::internal("cannot look up the names"))?;
-    found.map_err(|unknown| Status::not_found(unknown.to_string()))
 }
 
 pub(crate) fn find_things(
@@ -137,9 +127,8 @@ fn concerns(incident: &Incident<'_>, thing: &Thing, view: &ClusterView) -> bool 
             elements.push(Element::Guest(hurt.guest.id));
         }
         // A node is not concerned merely because it has lost its connection to a faulty one.
-        if let Some(found) = fault
-            .finding(&view.found)
-            .filter(|_| thing.kind != Kind::Node)
+        if thing.kind != Kind::Node
+            && let Some(found) = fault.finding(&view.found)
         {
             elements.extend(found.symptoms.iter().chain(&found.takes).cloned());
         }

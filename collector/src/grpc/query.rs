@@ -84,6 +84,7 @@ impl Query for QueryService {
                 "there is no cluster {wanted:?}, or you have no access to it"
             )));
         }
+
         let receivers = (self.receivers)();
         let declared = self.keepers.declared().clone();
         let describe = move || {
@@ -140,6 +141,7 @@ impl Query for QueryService {
             .get(&name)
             .ok_or_else(|| Status::not_found(format!("the cluster has no node {name}")))?;
         let now = keeper.now();
+
         let facts = node.facts.values().map(|aged| v1::AgedFact {
             fact: ReadFact {
                 fact: Arc::clone(&aged.fact),
@@ -190,11 +192,11 @@ impl Query for QueryService {
         let wanted = request.into_inner();
         let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
-        let play = move || {
+        let simulate = move || {
             let _turn = turn;
             what_if(&keeper.view(), &declared, &wanted.failures, keeper.now())
         };
-        run_blocking(play).await.map(Response::new)
+        run_blocking(simulate).await.map(Response::new)
     }
 
     async fn get_verdict(
@@ -206,12 +208,11 @@ impl Query for QueryService {
         let keeper = find_cluster::cluster(&self.keepers, &asker, &cluster).await?;
         let cluster = keeper.view().cluster.clone();
         let read = self.keepers.verdicts().read(cluster, id.clone()).await;
-        let json = read.map_err(|error| no_verdicts(&error))?;
-        let none = || {
+        let json = read.map_err(|error| verdicts_unavailable(&error))?;
+        let Some(record_json) = json else {
             let why = format!("there is no verdict {id:?}; verdicts are kept for 30 days");
-            Status::not_found(why)
+            return Err(Status::not_found(why));
         };
-        let record_json = json.ok_or_else(none)?;
         Ok(Response::new(v1::GetVerdictResponse { record_json }))
     }
 
@@ -223,16 +224,17 @@ impl Query for QueryService {
         let v1::ListVerdictsRequest { cluster, limit } = request.into_inner();
         let keeper = find_cluster::cluster(&self.keepers, &asker, &cluster).await?;
         let cluster = keeper.view().cluster.clone();
+
         let limit = if limit == 0 { VERDICTS_LISTED } else { limit };
         let listed = self.keepers.verdicts().list(cluster, limit).await;
-        let lines = listed.map_err(|error| no_verdicts(&error))?;
-        let given = |line: VerdictLine| v1::VerdictSummary {
+        let lines = listed.map_err(|error| verdicts_unavailable(&error))?;
+        let summary = |line: VerdictLine| v1::VerdictSummary {
             id: line.id,
             at_unix_ms: line.at_unix_ms,
             requested_by: line.asker,
             sentence: line.sentence,
         };
-        let verdicts = lines.into_iter().map(given).collect();
+        let verdicts = lines.into_iter().map(summary).collect();
         Ok(Response::new(v1::ListVerdictsResponse { verdicts }))
     }
 
@@ -244,11 +246,11 @@ impl Query for QueryService {
         let wanted = request.into_inner();
         let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
-        let play = move || {
+        let simulate = move || {
             let _turn = turn;
             risks(&keeper.view(), &declared, wanted.with_pairs, keeper.now())
         };
-        run_blocking(play).await.map(Response::new)
+        run_blocking(simulate).await.map(Response::new)
     }
 
     async fn get_trends(
@@ -279,6 +281,7 @@ impl Query for QueryService {
             "" => None,
             name => Some(node_name(name)?),
         };
+
         let (events, answered) = mpsc::channel(MAX_UNSENT);
         let listing = EventListing {
             ledger: self.keepers.ledger(),
@@ -315,6 +318,7 @@ impl Query for QueryService {
                 "last: the limit is {MAX_NEWEST}; use `since` for more"
             )));
         }
+
         let (parts, answered) = mpsc::channel(MAX_UNSENT);
         let reading = history::HistoryReader {
             ledger: self.keepers.ledger(),
@@ -359,7 +363,7 @@ impl EventListing {
             // not missed.
             let last_place = views.borrow_and_update().last_place;
             loop {
-                match self.some().await {
+                match self.send_page().await {
                     Ok(0) => break,
                     Ok(_) => {}
                     Err(why) => {
@@ -382,13 +386,13 @@ impl EventListing {
     }
 
     /// Sends one page of events and returns their number.
-    async fn some(&mut self) -> Result<usize, Status> {
+    async fn send_page(&mut self) -> Result<usize, Status> {
         let found = self.ledger.events(&self.wanted).await;
         let found = found.map_err(|error| Status::unavailable(error.to_string()))?;
         let count = found.len();
         for kept in found {
             self.wanted.after = kept.place;
-            let event = kept_event(&kept)?;
+            let event = stored_event(&kept)?;
             if self.events.send(Ok(event)).await.is_err() {
                 return Err(Status::cancelled("the caller disconnected"));
             }
@@ -397,7 +401,7 @@ impl EventListing {
     }
 }
 
-fn kept_event(kept: &KeptEvent) -> Result<v1::StoredEvent, Status> {
+fn stored_event(kept: &KeptEvent) -> Result<v1::StoredEvent, Status> {
     let event = v1::Event::decode(kept.event.body.as_slice()).map_err(|error| {
         Status::data_loss(format!(
             "the event at place {} is not readable: {error}",
@@ -500,7 +504,7 @@ fn node_status(health: &Health<'_>, name: &NodeName, node: &NodeView, now: Now) 
     }
 }
 
-fn no_verdicts(error: &VerdictsError) -> Status {
+fn verdicts_unavailable(error: &VerdictsError) -> Status {
     Status::unavailable(error_chain(error))
 }
 

@@ -48,11 +48,14 @@ impl From<&v1::LeaseResponse> for LoggedResult {
     /// what was overridden and why a lease was broken.
     fn from(response: &v1::LeaseResponse) -> Self {
         let mut logged = Self::from(&response.outcome.clone().unwrap_or_default());
-        let verdict = response.verdict.iter().map(|it| it.sentence.clone());
-        let changed = response.lease.iter().filter(|_| response.is_done());
-        let lease = changed.map(|lease| format!("{}. {}", lease.sentence, lease.progress()));
-        for part in verdict.chain(lease) {
-            logged.sentence = format!("{}; {part}", logged.sentence);
+        if let Some(verdict) = &response.verdict {
+            logged.sentence = format!("{}; {}", logged.sentence, verdict.sentence);
+        }
+        if response.is_done()
+            && let Some(lease) = &response.lease
+        {
+            let (sentence, progress) = (&lease.sentence, lease.progress());
+            logged.sentence = format!("{}; {sentence}. {progress}", logged.sentence);
         }
         logged
     }
@@ -78,6 +81,7 @@ pub(crate) async fn log_request(
     if !outcome.is_done {
         return tracing::info!("{actor} {did}");
     }
+
     let identities = Arc::clone(identities);
     let record = move || {
         // The change stays in effect even if it cannot be recorded.

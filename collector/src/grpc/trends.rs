@@ -30,9 +30,10 @@ pub(super) async fn trends(
     let to = minutes(request.to_unix_ms.unwrap_or(now_ms));
     let window = Window::new(minutes(request.from_unix_ms), to, minutes(now_ms));
     let (mut trends, error) = recorder.read(&view.cluster, &window, STORE_TIMEOUT).await;
-    trends
-        .nodes
-        .retain(|name, _| node.is_none_or(|it| it == name));
+    if let Some(node) = node {
+        trends.nodes.retain(|name, _| name == node);
+    }
+
     let marks = marks(&view, node, now_ms);
     let cut = incidents_cut(&view.incidents).max(view.leases.as_deref().and_then(leases_cut));
     v1::GetTrendsResponse {
@@ -55,18 +56,21 @@ fn message(
         changes: changes(trends),
         ..v1::GetTrendsResponse::default()
     };
+
     for (name, node) in &trends.nodes {
-        let own = node.series.iter().map(|it| series(name, it, window));
-        response.series.extend(own);
-        let backups = node.backups.iter();
-        let backup = TrendMarkKind::Backup;
-        marks.extend(backups.map(|(from, to)| mark(backup, *from, *to, name.to_string())));
+        response
+            .series
+            .extend(node.series.iter().map(|own| series(name, own, window)));
+        for (from, to) in &node.backups {
+            marks.push(mark(TrendMarkKind::Backup, *from, *to, name.to_string()));
+        }
         if node.is_truncated {
             response.truncated_nodes.push(name.to_string());
         }
     }
-    marks.retain(|it| it.from_unix_ms < to_ms && it.to_unix_ms >= from_ms);
-    marks.sort_by_key(|it| it.from_unix_ms);
+
+    marks.retain(|mark| mark.from_unix_ms < to_ms && mark.to_unix_ms >= from_ms);
+    marks.sort_by_key(|mark| mark.from_unix_ms);
     response.marks = marks;
     response
 }
@@ -103,16 +107,15 @@ fn changes(trends: &Trends) -> Vec<v1::SettingChange> {
         all.extend(node.changes.iter().map(|change| (change, name)));
     }
     all.sort();
+
     let mut listed: Vec<v1::SettingChange> = Vec::new();
     for (change, name) in all {
         let (node, setting) = (name.to_string(), change.setting.to_string());
-        let is_recent =
-            |it: &&mut v1::SettingChange| change.at_unix_ms - it.at_unix_ms <= SAME_CHANGE_MS;
-        let same = listed.iter_mut().rev().take_while(is_recent).find(|it| {
-            (&it.subject, &it.setting) == (&change.subject, &setting)
-                && (&it.before, &it.after) == (&change.before, &change.after)
-                && !it.nodes.contains(&node)
-        });
+        let same = listed
+            .iter_mut()
+            .rev()
+            .take_while(|earlier| change.at_unix_ms - earlier.at_unix_ms <= SAME_CHANGE_MS)
+            .find(|earlier| is_same_change(earlier, change) && !earlier.nodes.contains(&node));
         match same {
             Some(same) => {
                 same.nodes.push(node);
@@ -129,6 +132,14 @@ fn changes(trends: &Trends) -> Vec<v1::SettingChange> {
         }
     }
     listed
+}
+
+fn is_same_change(listed: &v1::SettingChange, change: &SettingChange) -> bool {
+    let setting = change.setting.to_string();
+    listed.subject == change.subject
+        && listed.setting == setting
+        && listed.before == change.before
+        && listed.after == change.after
 }
 
 /// Marks the faults that concern the node, and all maintenance, which affects every node.

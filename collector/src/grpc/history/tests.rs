@@ -104,7 +104,7 @@ impl HistoryFixture {
         let Ok(place) = reading.start().await else {
             panic!("no start");
         };
-        let Ok(_) = reading.some(place).await else {
+        let Ok(_) = reading.send_entries(place).await else {
             panic!("not read");
         };
         drop(reading);
@@ -236,7 +236,7 @@ async fn cursor_beyond_the_ledger_is_refused() {
         },
         parts,
     };
-    let Err(HistoryStop::Told(status)) = reading.start().await else {
+    let Err(HistoryStop::Failed(status)) = reading.start().await else {
         panic!("begun");
     };
     assert_eq!(status.code(), tonic::Code::OutOfRange);
