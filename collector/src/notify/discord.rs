@@ -13,7 +13,7 @@ use serde_json::{Value as Json, json};
 
 use super::parts::{
     MARKDOWN, PLAIN, SendMode, Tone, at, body, delivered, fitted, fitted_lines, http, lines, link,
-    path_segment, seconds, set, utf16, way,
+    path_segment, seconds, send_mode, set, utf16,
 };
 use super::row::{SecretUrl, missing, name};
 use super::{
@@ -72,7 +72,7 @@ impl Chat for Discord {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let (url, query) = self.parts();
         let payload = payload(sending);
-        Some(match way(sending)? {
+        Some(match send_mode(sending)? {
             SendMode::New => {
                 let query = query.map_or(String::new(), |query| format!("&{query}"));
                 http(

@@ -87,22 +87,27 @@ async fn reason_to_pause(check: &SelfCheck) -> Option<String> {
     if let Err(hang) = check_responsive(check.keepers.all().await).await {
         return Some(hang.to_string());
     }
-    views.iter().find_map(|view| {
+
+    for view in &views {
         let name = &view.name;
         if !view.sends_alerts() {
-            Some(format!("another collector has taken over cluster {name}"))
-        } else if !policy.covers([name, view.cluster.as_str()]) {
-            Some(format!("no route sends a loss of quorum in cluster {name}"))
-        } else {
-            has_no_connected_node(view).then(|| format!("no agent of cluster {name} reports"))
+            return Some(format!("another collector has taken over cluster {name}"));
         }
-    })
+        if !policy.covers([name, view.cluster.as_str()]) {
+            return Some(format!("no route sends a loss of quorum in cluster {name}"));
+        }
+        if has_no_connected_node(view) {
+            return Some(format!("no agent of cluster {name} reports"));
+        }
+    }
+    None
 }
 
 /// Whether the cluster has enrolled nodes but none of them is connected.
 fn has_no_connected_node(view: &ClusterView) -> bool {
-    let nodes = view.nodes.values();
-    let enrolled: Vec<ConnectionState> = nodes
+    let enrolled: Vec<ConnectionState> = view
+        .nodes
+        .values()
         .map(|node| node.hearing)
         .filter(|hearing| *hearing != ConnectionState::Revoked)
         .collect();

@@ -11,7 +11,7 @@ use alerts::alert::MessageLine;
 
 use super::parts::{
     HTML_BYTES, PLAIN_BYTES, SendMode, Tone, at, bearer, body, delivered, fitted, fitted_lines,
-    http, lines, link, path_segment, plain_lines, set, way,
+    http, lines, link, path_segment, plain_lines, send_mode, set,
 };
 use super::row::{missing, name, web_address, word};
 use super::{
@@ -72,7 +72,7 @@ impl Receiver for MatrixRow {
 impl Chat for Matrix {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let mut content = content(sending);
-        match (way(sending)?, sending.first) {
+        match (send_mode(sending)?, sending.first) {
             (SendMode::Edit(first), _) => {
                 let new = content.clone();
                 set(&mut content, "m.new_content", new);

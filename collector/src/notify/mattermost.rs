@@ -11,7 +11,7 @@ use serde_json::{Value as Json, json};
 
 use super::parts::{
     MARKDOWN, NO_MENTIONS, SendMode, Tone, at, bearer, body, delivered, fitted, fitted_lines, http,
-    is_news, lines, link, path_segment, set, title, way,
+    is_news, lines, link, path_segment, send_mode, set, title,
 };
 use super::row::{SecretUrl, missing, name, url_or_token, web_address, word};
 use super::{
@@ -89,7 +89,7 @@ impl Chat for Mattermost {
             } => (server, token, channel_id),
         };
         let headers = vec![bearer(token)];
-        Some(match way(sending)? {
+        Some(match send_mode(sending)? {
             SendMode::New => {
                 let post = json!({"channel_id": channel_id, "message": "", "props": {"attachments": attachments}});
                 http("POST", format!("{server}/api/v4/posts"), headers, &post)
@@ -107,8 +107,8 @@ impl Chat for Mattermost {
         if matches!(self, Self::Bot { .. }) && (200..=299).contains(&answer.status) {
             return delivered(sending, at(&came, "/id").as_str().map(str::to_owned));
         }
-        let is_edit =
-            matches!(self, Self::Bot { .. }) && matches!(way(sending), Some(SendMode::Edit(_)));
+        let is_edit = matches!(self, Self::Bot { .. })
+            && matches!(send_mode(sending), Some(SendMode::Edit(_)));
         let is_too_late =
             at(&came, "/id") == "api.post.update_post.permissions_time_limit.app_error";
         if is_edit && (answer.status == 404 || is_too_late) {

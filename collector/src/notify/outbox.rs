@@ -151,7 +151,7 @@ impl Outbox {
     /// Returns the first pending message of the thread with the highest priority. Among equals,
     /// the oldest goes first, and demoted threads come last.
     pub(crate) fn next(&mut self, views: &[Arc<ClusterView>]) -> Option<NextMessage> {
-        self.forget(views);
+        self.forget_recorded(views);
         let (_, queue, alert) = self
             .heads(views)
             .min_by_key(|(place, _, alert)| (*place, alert.message.at_unix_ms))?;
@@ -166,10 +166,14 @@ impl Outbox {
         let (mut alert, mut replaced) = (Arc::clone(oldest), Vec::new());
         let (mut content, mut kind) = (&oldest.message, oldest.message.kind);
         let mut is_over = false;
-        let follows = |later: &&Arc<Owed>| {
-            later.head == oldest.head && later.id > oldest.id && !oldest.message.kind.is_end()
-        };
-        for later in self.pending(queue).filter(follows) {
+        for later in self.pending(queue) {
+            if oldest.message.kind.is_end() {
+                break;
+            }
+            if later.head != oldest.head || later.id <= oldest.id {
+                continue;
+            }
+
             let later_kind = later.message.kind;
             if later_kind.is_end() {
                 is_over = later_kind != MessageKind::Joined;
@@ -183,6 +187,7 @@ impl Outbox {
                 kind = later_kind;
             }
         }
+
         let thread = queue.alerts.thread(&self.receiver, alert.head);
         let receipt = thread
             .and_then(|thread| thread.receipt.as_ref())
@@ -227,21 +232,28 @@ impl Outbox {
         &'a self,
         views: &'a [Arc<ClusterView>],
     ) -> impl Iterator<Item = (Place, Queue<'a>, &'a Arc<Owed>)> {
-        queues(&self.own, views).filter_map(move |queue| {
-            let mut threads = BTreeMap::new();
-            for alert in self.pending(queue) {
-                let thread = threads.entry(alert.head);
-                let (priority, _) = thread.or_insert((Priority::Normal, alert));
-                *priority = priority.with(&alert.message);
-            }
-            let heads = threads.into_values().map(|(priority, alert)| {
-                let demotion = self.demoted.get(&(queue.cluster.cloned(), alert.head));
-                let turn = demotion.map_or(0, |demotion| demotion.turn);
-                let place = (if self.goes_by_turn { turn } else { 0 }, priority, turn);
-                (place, queue, alert)
-            });
-            heads.min_by_key(|(place, _, alert)| (*place, alert.id))
-        })
+        queues(&self.own, views).filter_map(move |queue| self.head(queue))
+    }
+
+    /// Returns the first pending message of the queue's most urgent thread.
+    fn head<'a>(&'a self, queue: Queue<'a>) -> Option<(Place, Queue<'a>, &'a Arc<Owed>)> {
+        let mut threads = BTreeMap::new();
+        for alert in self.pending(queue) {
+            let thread = threads.entry(alert.head);
+            let (priority, _) = thread.or_insert((Priority::Normal, alert));
+            *priority = priority.with(&alert.message);
+        }
+
+        threads
+            .into_values()
+            .map(|(priority, alert)| (self.place(queue, alert, priority), queue, alert))
+            .min_by_key(|(place, _, alert)| (*place, alert.id))
+    }
+
+    fn place(&self, queue: Queue<'_>, alert: &Owed, priority: Priority) -> Place {
+        let demotion = self.demoted.get(&(queue.cluster.cloned(), alert.head));
+        let turn = demotion.map_or(0, |demotion| demotion.turn);
+        (if self.goes_by_turn { turn } else { 0 }, priority, turn)
     }
 
     /// Returns the clusters that the outbox has state for. [`Self::next`] needs their views.
@@ -255,9 +267,11 @@ impl Outbox {
     pub(super) fn overtaken(&self, views: &[Arc<ClusterView>]) -> Vec<(Origin, Arc<Owed>)> {
         let mut all = Vec::new();
         for queue in queues(&self.own, views).filter(|queue| queue.is_sending) {
-            let overtaken = queue.alerts.overtaken(&self.receiver);
-            let new = overtaken.filter(|alert| !self.settled.contains(&queue.key(alert)));
-            all.extend(new.map(|alert| (queue.cluster.cloned(), Arc::clone(alert))));
+            for alert in queue.alerts.overtaken(&self.receiver) {
+                if !self.settled.contains(&queue.key(alert)) {
+                    all.push((queue.cluster.cloned(), Arc::clone(alert)));
+                }
+            }
         }
         all
     }
@@ -310,30 +324,31 @@ impl Outbox {
     }
 
     /// Drops the state that the ledger has recorded by now.
-    fn forget(&mut self, views: &[Arc<ClusterView>]) {
+    fn forget_recorded(&mut self, views: &[Arc<ClusterView>]) {
         let queues = queues(&self.own, views).map(|queue| (queue.cluster, queue));
         let queues: BTreeMap<_, _> = queues.collect();
         let receiver = &self.receiver;
+
         self.settled.retain(|(cluster, id, at)| {
             queues.get(&cluster.as_ref()).is_some_and(|queue| {
                 let is_to_come = *id >= queue.on_disk.next_message();
                 is_to_come || queue.on_disk.owes(*id, *at, receiver)
             })
         });
+
         self.demoted.retain(|(cluster, _), _| {
             let queue = queues.get(&cluster.as_ref());
             queue.is_some_and(|queue| queue.alerts.owed_to(receiver).next().is_some())
         });
+
         self.receipts.retain(|(cluster, head), _| {
-            let thread = |alerts: &Alerts| {
-                let thread = alerts.thread(receiver, *head);
-                thread.map(|thread| thread.receipt.is_some())
+            let Some(queue) = queues.get(&cluster.as_ref()) else {
+                return false;
             };
-            queues.get(&cluster.as_ref()).is_some_and(|queue| {
-                let is_on_disk = thread(queue.on_disk);
-                is_on_disk == Some(false)
-                    || (is_on_disk.is_none() && thread(queue.alerts).is_some())
-            })
+            match queue.on_disk.thread(receiver, *head) {
+                Some(thread) => thread.receipt.is_none(),
+                None => queue.alerts.thread(receiver, *head).is_some(),
+            }
         });
     }
 }

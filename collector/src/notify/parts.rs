@@ -72,7 +72,7 @@ pub(super) enum SendMode<'a> {
 
 /// Chooses how a service that can edit sends the message. If the first message is unknown, minor
 /// updates are skipped and all others are posted as new messages.
-pub(super) fn way<'a>(sending: &OutgoingMessage<'a>) -> Option<SendMode<'a>> {
+pub(super) fn send_mode<'a>(sending: &OutgoingMessage<'a>) -> Option<SendMode<'a>> {
     match (sending.message.kind, sending.first) {
         (MessageKind::Changed | MessageKind::Over | MessageKind::Joined, Some(first)) => {
             Some(SendMode::Edit(first))
@@ -181,6 +181,7 @@ pub(super) fn fitted(text: &str, room: usize, format: Format) -> String {
             Some(escaped) => whole.push_str(escaped),
             None => whole.push(c),
         }
+
         size += (format.size)(whole.get(before..).unwrap_or_default());
         if size > room {
             whole.truncate(kept);
@@ -220,18 +221,19 @@ pub(super) fn fitted_lines(
     around: usize,
     format: Format,
 ) -> Vec<(&'static str, String)> {
-    let whole = lines
-        .iter()
-        .map(|line| (line.label, fitted(&line.words, usize::MAX, format)));
-    let sizes: Vec<usize> = whole
-        .map(|(label, words)| (format.size)(label) + around + (format.size)(&words))
-        .collect();
+    let mut sizes = Vec::new();
+    for line in lines {
+        let escaped = fitted(&line.words, usize::MAX, format);
+        sizes.push((format.size)(line.label) + around + (format.size)(&escaped));
+    }
     let max_size = share(room, &sizes);
-    let cut = lines.iter().map(|line| {
+
+    let mut cut = Vec::new();
+    for line in lines {
         let room = max_size.saturating_sub((format.size)(line.label) + around);
-        (line.label, fitted(&line.words, room, format))
-    });
-    cut.collect()
+        cut.push((line.label, fitted(&line.words, room, format)));
+    }
+    cut
 }
 
 /// Formats the lines as `label: text`, one per line.
@@ -311,7 +313,7 @@ pub(super) fn set(json: &mut Json, name: &str, value: Json) {
 
 /// Builds a `Delivered` outcome. After an edit, it carries the id of the edited message.
 pub(super) fn delivered(sending: &OutgoingMessage<'_>, receipt: Option<String>) -> DeliveryOutcome {
-    let receipt = match way(sending) {
+    let receipt = match send_mode(sending) {
         Some(SendMode::Edit(first)) => Some(first.to_owned()),
         _ => receipt,
     };

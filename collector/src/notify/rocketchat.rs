@@ -13,7 +13,7 @@ use alerts::alert::MessageLine;
 
 use super::parts::{
     Format, SendMode, Tone, at, body, delivered, fitted, fitted_lines, http, is_news, lines, link,
-    set, title, utf16, way,
+    send_mode, set, title, utf16,
 };
 use super::row::{SecretUrl, missing, name, url_or_token, web_address, word};
 use super::{
@@ -116,7 +116,7 @@ impl Chat for RocketChat {
             ("x-user-id", user_id.clone()),
         ];
         let text = words(sending);
-        let (verb, payload) = match way(sending)? {
+        let (verb, payload) = match send_mode(sending)? {
             SendMode::Edit(first) => {
                 let (room, id) = first.split_once('/').unwrap_or(("", first));
                 (

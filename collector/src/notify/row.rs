@@ -24,26 +24,31 @@ impl SecretUrl {
     }
 
     fn new(url: SecretText, receiver: &str, key: &'static str) -> Result<Self, SecretError> {
-        if let Err(why) = is_web_address(url.get()) {
+        if let Err(why) = check_web_address(url.get()) {
             let receiver = receiver.to_owned();
             return Err(SecretError::Wrong { receiver, key, why });
         }
+
         let (path, query) = url.get().split_once('?').unwrap_or((url.get(), ""));
+        let mut tokens = Vec::new();
+        for pair in query.split('&') {
+            if let Some((_, value)) = pair.split_once('=') {
+                tokens.push(value);
+            }
+        }
+
         let last = path.trim_end_matches('/').rsplit('/').next();
-        // A lower-case word in the middle of the path is part of the service's API, not a secret.
-        let is_word = |part: &str| part.chars().all(|c| c.is_ascii_lowercase());
-        let parts = path.split('/').skip(3);
-        let parts = parts.filter(|part| Some(*part) == last || !is_word(part));
-        let values = query
-            .split('&')
-            .filter_map(|pair| Some(pair.split_once('=')?.1));
-        let tokens = values
-            .chain(parts)
-            .filter(|token| token.len() >= MIN_TOKEN_CHARS);
-        Ok(Self {
-            tokens: tokens.map(SecretText::new).collect(),
-            url,
-        })
+        for segment in path.split('/').skip(3) {
+            // A lower-case word in the middle of the path belongs to the API, and is no secret.
+            let is_word = segment.chars().all(|c| c.is_ascii_lowercase());
+            if Some(segment) == last || !is_word {
+                tokens.push(segment);
+            }
+        }
+
+        tokens.retain(|token| token.len() >= MIN_TOKEN_CHARS);
+        let tokens = tokens.into_iter().map(SecretText::new).collect();
+        Ok(Self { url, tokens })
     }
 
     pub(super) fn get(&self) -> &str {
@@ -56,7 +61,7 @@ impl SecretUrl {
     }
 }
 
-fn is_web_address(text: &str) -> Result<(), &'static str> {
+fn check_web_address(text: &str) -> Result<(), &'static str> {
     let Ok(url) = reqwest::Url::parse(text) else {
         return Err("must be an address that begins with https:// or http://");
     };
@@ -79,7 +84,7 @@ pub(super) fn web_address(value: &Value<'_>) -> Taken<String> {
         return Ok(String::new());
     }
     let url = reqwest::Url::parse(address).ok();
-    let is_good = is_web_address(address).is_ok()
+    let is_good = check_web_address(address).is_ok()
         && url.is_some_and(|url| {
             url.username().is_empty() && url.password().is_none() && url.query().is_none()
         });

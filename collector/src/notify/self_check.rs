@@ -98,7 +98,7 @@ impl SelfCheck {
         let of_member = self
             .keepers
             .placement()
-            .and_then(|it| it.store_error.clone());
+            .and_then(|placement| placement.store_error.clone());
         let of_file = (!*self.can_write.borrow()).then(|| "cannot write the ledger".to_owned());
         of_member.or(of_cluster).or(of_file)
     }
@@ -149,8 +149,10 @@ impl SelfCheck {
 }
 
 fn waits_with_critical_alert(views: &[Arc<ClusterView>], receiver: &str) -> bool {
-    let mut pending = views.iter().flat_map(|view| view.alerts.owed());
-    pending.any(|it| it.message.severity == Severity::Critical && it.to.contains(receiver))
+    views
+        .iter()
+        .flat_map(|view| view.alerts.owed())
+        .any(|alert| alert.message.severity == Severity::Critical && alert.to.contains(receiver))
 }
 
 fn is_first_live_member(placement: &ClusterPlacement) -> bool {

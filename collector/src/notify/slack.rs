@@ -16,7 +16,7 @@ use serde_json::{Value as Json, json};
 
 use super::parts::{
     Format, SendMode, Tone, at, bearer, body, delivered, fitted, fitted_lines, http, is_news,
-    lines, link, set, title, utf16, way,
+    lines, link, send_mode, set, title, utf16,
 };
 use super::row::{SecretUrl, missing, name, url_or_token, web_address, word};
 use super::{
@@ -111,7 +111,7 @@ impl Chat for Slack {
                 channel,
             } => (api, token, channel),
         };
-        let verb = match (way(sending)?, sending.first) {
+        let verb = match (send_mode(sending)?, sending.first) {
             (SendMode::Edit(first), _) => {
                 let (channel, ts) = first.split_once('/').unwrap_or((channel, first));
                 set(&mut payload, "channel", json!(channel));

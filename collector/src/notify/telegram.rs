@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 
 use super::parts::{
     HTML, HTML_NO_MENTIONS, SendMode, at, body, delivered, fitted, fitted_lines, http, lines, link,
-    seconds, set, utf16, way,
+    seconds, send_mode, set, utf16,
 };
 use super::row::{missing, name, web_address, word};
 use super::{
@@ -93,7 +93,7 @@ impl Chat for Telegram {
             "parse_mode": "HTML",
             "link_preview_options": {"is_disabled": true},
         });
-        let verb = match way(sending)? {
+        let verb = match send_mode(sending)? {
             SendMode::Edit(first) => {
                 set(&mut payload, "message_id", id(first));
                 "editMessageText"
