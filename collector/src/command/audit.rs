@@ -5,7 +5,7 @@ use std::time::Duration;
 use facts::text::escape_unprintable;
 use jiff::Timestamp;
 
-use super::{ConfigArg, lifetime};
+use super::{ConfigArg, OutputArg, lifetime};
 use crate::exit::{print, print_json};
 use crate::identity::audit::AuditEntry;
 
@@ -17,19 +17,21 @@ pub(crate) struct Args {
     /// Only entries of the last TIME, such as 12h or 7d
     #[arg(long, value_name = "TIME", value_parser = lifetime::parse)]
     since: Option<Duration>,
-    /// Prints JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArg,
 }
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let (_, identities) = args.place.open()?;
-    let since = args.since.map(|ago| Timestamp::now().saturating_sub(ago));
-    let since = since.transpose()?.unwrap_or(Timestamp::MIN);
+    let since = match args.since {
+        Some(ago) => Timestamp::now().saturating_sub(ago)?,
+        None => Timestamp::MIN,
+    };
     let entries = identities.audit_log(since)?;
-    if args.json {
+    if args.output.json {
         return print_json(&entries);
     }
+
     // Entries are escaped when they are stored, but the file can have been changed by hand.
     let line = |entry: &AuditEntry| {
         escape_unprintable(&format!("{} {} {}", entry.at, entry.actor, entry.did))

@@ -7,10 +7,9 @@ use facts::name::NodeName;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::ConfigArg;
 use super::operator::name;
 use super::table::table;
-use super::token::cluster;
+use super::{ConfigArg, ListArgs, ScopeArg};
 use crate::exit::{print, print_json};
 use crate::identity::access_token::AccessTokenKind;
 use crate::identity::audit::AuditActor;
@@ -19,7 +18,8 @@ use crate::identity::node::KnownCluster;
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum KeyCommand {
     Add(Add),
-    List(List),
+    /// Lists the keys
+    List(ListArgs),
     Revoke(Revoke),
 }
 
@@ -34,19 +34,8 @@ pub(crate) struct Add {
     /// Allow reading all that a viewer sees, including people's names. Default: only wall, badges and glance
     #[arg(long)]
     api: bool,
-    /// Limit it to the cluster with this id. Default: all clusters
-    #[arg(long, value_name = "ID", value_parser = cluster)]
-    cluster: Option<ClusterId>,
-}
-
-/// Lists the keys
-#[derive(Debug, clap::Args)]
-pub(crate) struct List {
     #[command(flatten)]
-    place: ConfigArg,
-    /// Prints JSON
-    #[arg(long)]
-    json: bool,
+    scope: ScopeArg,
 }
 
 /// Revokes all keys with this name, at once
@@ -62,21 +51,20 @@ pub(crate) fn run(command: &KeyCommand) -> anyhow::Result<()> {
     match command {
         KeyCommand::Add(args) => add(args),
         KeyCommand::List(args) => list(args),
-        KeyCommand::Revoke(args) => {
-            let (_, identities) = args.place.open()?;
-            match identities.end_access_keys(args.name.as_str())? {
-                0 => bail!(
-                    "there is no key for {}: see `quorate-collector key list`",
-                    args.name
-                ),
-                _ => {
-                    let did = format!("revoked the keys of {}", args.name);
-                    print(&did)?;
-                    Ok(identities.record(&AuditActor::terminal(), &did, Timestamp::now())?)
-                }
-            }
-        }
+        KeyCommand::Revoke(args) => revoke(args),
     }
+}
+
+fn revoke(args: &Revoke) -> anyhow::Result<()> {
+    let (_, identities) = args.place.open()?;
+    let name = &args.name;
+    if identities.end_access_keys(name.as_str())? == 0 {
+        bail!("there is no key for {name}: see `quorate-collector key list`");
+    }
+
+    let did = format!("revoked the keys of {name}");
+    print(&did)?;
+    Ok(identities.record(&AuditActor::terminal(), &did, Timestamp::now())?)
 }
 
 fn add(args: &Add) -> anyhow::Result<()> {
@@ -84,21 +72,23 @@ fn add(args: &Add) -> anyhow::Result<()> {
     let Some(page) = config.page(&identities)? else {
         bail!("keys need the page, which is off: set `web.listen` in the configuration");
     };
-    let holder = Identity::person(args.cluster.clone(), Role::Viewer, args.name.clone())?;
+
+    let holder = Identity::person(args.scope.cluster.clone(), Role::Viewer, args.name.clone())?;
     let make = |kind| identities.make_access_token(kind, &holder.to_string(), Timestamp::now());
     let address = page.address();
     let mut clusters = identities.clusters()?;
     clusters.retain(|cluster| holder.belongs_to(&cluster.id));
+
     let uses = if args.api {
         let key = make(AccessTokenKind::Api)?;
-        of_each(&clusters, |cluster| {
+        for_each_cluster(&clusters, |cluster| {
             format!(
                 "curl --header 'Authorization: Bearer {key}' '{address}/api/v1/status?{cluster}'"
             )
         })
     } else {
         let (wall, badge) = (make(AccessTokenKind::Wall)?, make(AccessTokenKind::Badge)?);
-        of_each(&clusters, |cluster| {
+        for_each_cluster(&clusters, |cluster| {
             format!(
                 "For a screen:              {address}/wall/{wall}?{cluster}\n\
                  For Proxmox VE's notes:    ![pve-01]({address}/badge/{badge}/pve-01.svg?{cluster})\n\
@@ -106,6 +96,7 @@ fn add(args: &Add) -> anyhow::Result<()> {
             )
         })
     };
+
     let kind = if args.api { "an API key" } else { "a wall key" };
     let did = format!("made {kind} for {holder}");
     identities.record(&AuditActor::terminal(), &did, Timestamp::now())?;
@@ -116,17 +107,17 @@ fn add(args: &Add) -> anyhow::Result<()> {
 
 /// Formats a key's usage examples once per cluster, by calling `uses` with `cluster=ID`. Each URL
 /// names its cluster, so it stays correct when another cluster joins.
-fn of_each(clusters: &[KnownCluster], uses: impl Fn(&str) -> String) -> String {
+fn for_each_cluster(clusters: &[KnownCluster], uses: impl Fn(&str) -> String) -> String {
     match clusters {
         [] => uses("cluster="),
-        [one] => uses(&format!("cluster={}", one.id)),
+        [only] => uses(&format!("cluster={}", only.id)),
         several => {
-            let of_one = |one: &KnownCluster| {
-                let uses = uses(&format!("cluster={}", one.id));
-                format!("The cluster {one}:\n{uses}")
-            };
-            let all: Vec<String> = several.iter().map(of_one).collect();
-            all.join("\n\n")
+            let mut paragraphs = Vec::new();
+            for cluster in several {
+                let examples = uses(&format!("cluster={}", cluster.id));
+                paragraphs.push(format!("The cluster {cluster}:\n{examples}"));
+            }
+            paragraphs.join("\n\n")
         }
     }
 }
@@ -139,7 +130,7 @@ struct KeyRow {
     made: Timestamp,
 }
 
-fn list(args: &List) -> anyhow::Result<()> {
+fn list(args: &ListArgs) -> anyhow::Result<()> {
     let (_, identities) = args.place.open()?;
     let mut listed = Vec::new();
     for key in identities.access_keys()? {
@@ -151,7 +142,8 @@ fn list(args: &List) -> anyhow::Result<()> {
             made: Timestamp::from_second(key.made_unix_s)?,
         });
     }
-    if args.json {
+
+    if args.output.json {
         return print_json(&listed);
     }
     let row = |key: KeyRow| {

@@ -11,8 +11,8 @@ use facts::text::error_chain;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::ConfigArg;
 use super::table::table;
+use super::{ConfigArg, ListArgs};
 use crate::backup;
 use crate::exit::{note, print, print_json};
 use crate::failover::tables;
@@ -27,7 +27,8 @@ const PULSE_WITHIN: Duration = Duration::from_secs(3);
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum MemberCommand {
     Add(AddMemberArgs),
-    List(ListMembersArgs),
+    /// Lists the members, whether they run, and for how many clusters they decide
+    List(ListArgs),
     Remove(RemoveMemberArgs),
 }
 
@@ -45,16 +46,6 @@ pub(crate) struct AddMemberArgs {
     /// The file to create; it must not exist
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
-}
-
-/// Lists the members, whether they run, and for how many clusters they decide
-#[derive(Debug, clap::Args)]
-pub(crate) struct ListMembersArgs {
-    #[command(flatten)]
-    place: ConfigArg,
-    /// Prints JSON
-    #[arg(long)]
-    json: bool,
 }
 
 /// Removes a member; the others take its clusters
@@ -105,13 +96,14 @@ struct MemberRow {
     clusters: Option<usize>,
 }
 
-fn list(args: &ListMembersArgs) -> Result<()> {
+fn list(args: &ListArgs) -> Result<()> {
     let (_, identities) = args.place.open()?;
     let Some((_, store)) = identities.membership() else {
         anyhow::bail!(
             "this collector has no members: they need PostgreSQL, see `quorate-collector move --help`"
         );
     };
+
     let seen = identities
         .catch_up()
         .map_err(anyhow::Error::from)
@@ -120,38 +112,42 @@ fn list(args: &ListMembersArgs) -> Result<()> {
         note(format!("warning: {}", error_chain(error.as_ref())));
     }
     let seen = seen.ok();
-    let listed = Vec::from_iter(identities.members()?.into_iter().map(|member| {
+
+    let mut listed = Vec::new();
+    for member in identities.members()? {
         let own = seen
             .as_ref()
             .map(|all| all.get(&member.name).copied().unwrap_or_default());
-        MemberRow {
+        listed.push(MemberRow {
             name: member.name,
             addresses: member.addresses,
             is_alive: own.map(|(is_alive, _)| is_alive),
             clusters: own.map(|(_, clusters)| clusters),
-        }
-    }));
-    if args.json {
+        });
+    }
+
+    if args.output.json {
         return print_json(&listed);
     }
-    let row = |member: MemberRow| {
-        let state = match member.is_alive {
-            Some(true) => "up",
-            Some(false) => "DOWN",
-            None => "unknown",
-        };
-        let clusters = member
-            .clusters
-            .map_or("unknown".to_owned(), |count| count.to_string());
-        [
-            member.name,
-            state.to_owned(),
-            clusters,
-            member.addresses.join(", "),
-        ]
-    };
     let rows = Vec::from_iter(listed.into_iter().map(row));
     print(table(["NAME", "STATE", "CLUSTERS", "ADDRESSES"], &rows))
+}
+
+fn row(member: MemberRow) -> [String; 4] {
+    let state = match member.is_alive {
+        Some(true) => "up",
+        Some(false) => "DOWN",
+        None => "unknown",
+    };
+    let clusters = member
+        .clusters
+        .map_or("unknown".to_owned(), |count| count.to_string());
+    [
+        member.name,
+        state.to_owned(),
+        clusters,
+        member.addresses.join(", "),
+    ]
 }
 
 /// Returns whether each member raises its counter, and the number of its clusters.
@@ -160,15 +156,17 @@ fn activity(store: &Postgres) -> Result<BTreeMap<String, (bool, usize)>> {
     std::thread::sleep(PULSE_WITHIN);
     let counters = store.transaction(SqlAccess::Read, tables::counters)?;
     let deciders = store.transaction(SqlAccess::Read, tables::deciders)?;
-    let of_member = |(name, counter): (String, u64)| {
+
+    let mut members = BTreeMap::new();
+    for (name, counter) in counters {
         let clusters = deciders
             .values()
             .filter(|(decider, _)| *decider == name)
             .count();
         let is_alive = before.get(&name) != Some(&counter);
-        (name, (is_alive, clusters))
-    };
-    Ok(counters.into_iter().map(of_member).collect())
+        members.insert(name, (is_alive, clusters));
+    }
+    Ok(members)
 }
 
 fn remove(args: &RemoveMemberArgs) -> Result<()> {

@@ -21,6 +21,7 @@ use std::path::PathBuf;
 
 use anyhow::Context as _;
 use config_file::SettingsError;
+use facts::identity::ClusterId;
 use facts::text::error_chain;
 
 use crate::config::Config;
@@ -62,6 +63,35 @@ impl ConfigArg {
         }
         Ok((config, identities))
     }
+}
+
+/// The choice between text and JSON.
+#[derive(Debug, clap::Args)]
+struct OutputArg {
+    /// Prints JSON
+    #[arg(long)]
+    json: bool,
+}
+
+/// The clusters that a key or a person can see.
+#[derive(Debug, clap::Args)]
+struct ScopeArg {
+    /// Limit it to the cluster with this id. Default: all clusters
+    #[arg(long, value_name = "ID", value_parser = cluster_id)]
+    cluster: Option<ClusterId>,
+}
+
+fn cluster_id(text: &str) -> Result<ClusterId, String> {
+    ClusterId::new(text).map_err(|bad| bad.to_string())
+}
+
+/// The arguments of every `list` command.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ListArgs {
+    #[command(flatten)]
+    place: ConfigArg,
+    #[command(flatten)]
+    output: OutputArg,
 }
 
 fn become_owner(config: &Config) -> anyhow::Result<()> {

@@ -5,8 +5,8 @@ use facts::text::error_chain;
 use jiff::Timestamp;
 use judge::lease::Lease;
 
-use super::ConfigArg;
 use super::table::table;
+use super::{ConfigArg, ListArgs};
 use crate::exit::{print, print_json};
 use crate::identity::node::{KnownNode, NodeStanding};
 use crate::ledger::LedgerError;
@@ -14,19 +14,10 @@ use crate::ledger::current_lease::current_lease;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum NodeCommand {
-    List(ListNodes),
+    /// Lists the nodes, and their state
+    List(ListArgs),
     Revoke(RevokeNode),
     RenameCluster(RenameCluster),
-}
-
-/// Lists the nodes, and their state
-#[derive(Debug, clap::Args)]
-pub(crate) struct ListNodes {
-    #[command(flatten)]
-    place: ConfigArg,
-    /// Prints JSON
-    #[arg(long)]
-    json: bool,
 }
 
 /// Revokes a node at once; only `quorate install` or `token create --replace` lets it join again
@@ -96,10 +87,10 @@ fn lease_warning(name: &str, lease: Result<Option<Lease>, LedgerError>) -> Optio
     }
 }
 
-fn list(args: &ListNodes) -> anyhow::Result<()> {
+fn list(args: &ListArgs) -> anyhow::Result<()> {
     let (_, identities) = args.place.open()?;
     let nodes = identities.nodes()?;
-    if args.json {
+    if args.output.json {
         return print_json(&nodes);
     }
     let rows: Vec<[String; 4]> = nodes.into_iter().map(row).collect();

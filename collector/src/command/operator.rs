@@ -15,8 +15,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::table::table;
-use super::token::cluster;
-use super::{ConfigArg, become_owner, explain};
+use super::{ConfigArg, ListArgs, ScopeArg, become_owner, explain};
 
 use crate::addresses::AgentAddresses;
 use crate::config::Config;
@@ -27,7 +26,8 @@ use crate::identity::{Identities, IdentityError};
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum OperatorCommand {
     Add(AddOperator),
-    List(ListOperators),
+    /// Lists operators and viewers
+    List(ListArgs),
     Revoke(RevokeOperator),
     Unbind(UnbindOperator),
     Root(RootOperator),
@@ -44,9 +44,8 @@ pub(crate) struct AddOperator {
     /// An operator can make changes, a viewer can only read
     #[arg(long, default_value = "operator", value_enum)]
     role: OperatorRole,
-    /// Limit it to the cluster with this id. Default: all clusters
-    #[arg(long, value_name = "ID", value_parser = cluster)]
-    cluster: Option<ClusterId>,
+    #[command(flatten)]
+    scope: ScopeArg,
     /// The file to create; it must not exist. Default: standard output
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -56,16 +55,6 @@ pub(crate) struct AddOperator {
 pub(crate) enum OperatorRole {
     Operator,
     Viewer,
-}
-
-/// Lists operators and viewers
-#[derive(Debug, clap::Args)]
-pub(crate) struct ListOperators {
-    #[command(flatten)]
-    place: ConfigArg,
-    /// Prints JSON
-    #[arg(long)]
-    json: bool,
 }
 
 /// Revokes all certificates of an operator or viewer, at once
@@ -163,6 +152,7 @@ fn root(args: &RootOperator) -> anyhow::Result<Option<Credentials>> {
         Err(IdentityError::NotMade { .. }) => return Ok(None),
         opened => opened.map_err(explain)?,
     };
+
     // The addresses for nodes may not lead here from this machine.
     let mut address: SocketAddr = config.listen;
     if address.ip().is_unspecified() {
@@ -183,13 +173,13 @@ fn root(args: &RootOperator) -> anyhow::Result<Option<Credentials>> {
 
 fn add(args: &AddOperator) -> anyhow::Result<()> {
     // Create the file first, as the calling user, so that no certificate is issued and then lost.
-    let file = args.out.as_deref().map(make).transpose()?;
+    let file = args.out.as_deref().map(create_private_file).transpose()?;
     let (config, identities) = args.place.open()?;
     let role = match args.role {
         OperatorRole::Operator => Role::Operator,
         OperatorRole::Viewer => Role::Viewer,
     };
-    let identity = Identity::person(args.cluster.clone(), role, args.name.clone())?;
+    let identity = Identity::person(args.scope.cluster.clone(), role, args.name.clone())?;
     let own = config.own_addresses(&identities)?;
     let overridden = identities.overridden_by(&identity)?;
     let (issued, key) = identities.add_person(&identity, Timestamp::now())?;
@@ -200,7 +190,7 @@ fn add(args: &AddOperator) -> anyhow::Result<()> {
     let credentials = Credentials::new(&identities, &own, pem(&issued.der), key.serialize_pem())?;
     let text = serde_json::to_string_pretty(&credentials)?;
     // If no login link can be created, only report that: the credentials are useful without one.
-    let login = login(&config, &identities, &issued.serial)
+    let login = login_instructions(&config, &identities, &issued.serial)
         .unwrap_or_else(|error| format!("no link to the page: {}", error_chain(error.as_ref())));
     match file {
         None => {
@@ -222,7 +212,11 @@ fn add(args: &AddOperator) -> anyhow::Result<()> {
 }
 
 /// Returns login instructions for the web UI, or an empty string if it is disabled.
-fn login(config: &Config, identities: &Identities, serial: &str) -> anyhow::Result<String> {
+fn login_instructions(
+    config: &Config,
+    identities: &Identities,
+    serial: &str,
+) -> anyhow::Result<String> {
     let Some(page) = config.page(identities)? else {
         return Ok(String::new());
     };
@@ -241,7 +235,7 @@ fn login(config: &Config, identities: &Identities, serial: &str) -> anyhow::Resu
     ))
 }
 
-fn make(path: &Path) -> anyhow::Result<(&Path, File)> {
+fn create_private_file(path: &Path) -> anyhow::Result<(&Path, File)> {
     let made = OpenOptions::new()
         .write(true)
         .create_new(true)
@@ -261,7 +255,7 @@ struct OperatorRow {
     standing: &'static str,
 }
 
-fn list(args: &ListOperators) -> anyhow::Result<()> {
+fn list(args: &ListArgs) -> anyhow::Result<()> {
     let (_, identities) = args.place.open()?;
     let now = Timestamp::now();
     let people = identities.people()?.into_iter().map(|known| OperatorRow {
@@ -279,18 +273,19 @@ fn list(args: &ListOperators) -> anyhow::Result<()> {
         },
     });
     let people: Vec<OperatorRow> = people.collect();
-    if args.json {
+    if args.output.json {
         return print_json(&people);
     }
+
     let rows: Vec<[String; 5]> = people
         .into_iter()
-        .map(|it| {
+        .map(|person| {
             [
-                it.name,
-                it.role.to_string(),
-                it.standing.to_owned(),
-                format!("{:.0}", it.not_after),
-                it.cluster.map_or("all".to_owned(), String::from),
+                person.name,
+                person.role.to_string(),
+                person.standing.to_owned(),
+                format!("{:.0}", person.not_after),
+                person.cluster.map_or("all".to_owned(), String::from),
             ]
         })
         .collect();

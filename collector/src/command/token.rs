@@ -6,10 +6,10 @@ use facts::identity::ClusterId;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::ConfigArg;
 use super::init::{join_address, join_command};
 use super::lifetime;
 use super::table::table;
+use super::{ConfigArg, ListArgs, OutputArg};
 use crate::exit::{print, print_json};
 use crate::identity::Identities;
 use crate::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken, Token, TokenStanding};
@@ -17,7 +17,8 @@ use crate::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken, Token, TokenSta
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum TokenCommand {
     Create(CreateToken),
-    List(ListTokens),
+    /// Lists the tokens, with expiry and remaining uses
+    List(ListArgs),
     Revoke(RevokeToken),
 }
 
@@ -38,19 +39,8 @@ pub(crate) struct CreateToken {
     /// Let one machine take the name of this enrolled or revoked node. That revokes the old certificate
     #[arg(long, value_name = "NODE", conflicts_with = "uses")]
     replace: Option<String>,
-    /// Prints JSON
-    #[arg(long)]
-    json: bool,
-}
-
-/// Lists the tokens, with expiry and remaining uses
-#[derive(Debug, clap::Args)]
-pub(crate) struct ListTokens {
     #[command(flatten)]
-    place: ConfigArg,
-    /// Prints JSON
-    #[arg(long)]
-    json: bool,
+    output: OutputArg,
 }
 
 /// Revokes a token
@@ -60,10 +50,6 @@ pub(crate) struct RevokeToken {
     place: ConfigArg,
     /// The token's id in `token list`
     id: String,
-}
-
-pub(super) fn cluster(text: &str) -> Result<ClusterId, String> {
-    ClusterId::new(text).map_err(|bad| bad.to_string())
 }
 
 pub(crate) fn run(command: &TokenCommand) -> anyhow::Result<()> {
@@ -96,7 +82,7 @@ fn create(args: &CreateToken) -> anyhow::Result<()> {
         command.push_str(" --replace");
     }
 
-    if args.json {
+    if args.output.json {
         return print_json(&NewTokenJson {
             id: new.id,
             token: new.token.to_text(),
@@ -149,19 +135,21 @@ struct TokenRow {
     standing: TokenStanding,
 }
 
-fn list(args: &ListTokens) -> anyhow::Result<()> {
+fn list(args: &ListArgs) -> anyhow::Result<()> {
     let (_, identities) = args.place.open()?;
     let now = Timestamp::now();
-    let tokens = identities.tokens()?.into_iter();
-    let tokens: Vec<TokenRow> = tokens
+    let tokens: Vec<TokenRow> = identities
+        .tokens()?
+        .into_iter()
         .map(|token| TokenRow {
             standing: token.standing(now),
             token,
         })
         .collect();
-    if args.json {
+    if args.output.json {
         return print_json(&tokens);
     }
+
     let rows: Vec<[String; 6]> = tokens.into_iter().map(row).collect();
     let heads = [
         "TOKEN",
