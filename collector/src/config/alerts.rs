@@ -27,7 +27,7 @@ const DAYS: [(&str, Weekday); 7] = [
     ("sat", Weekday::Saturday),
     ("sun", Weekday::Sunday),
 ];
-const DAY_S_HOURS: &str = "00:00-24:00";
+const WHOLE_DAY: &str = "00:00-24:00";
 
 config_file::keys! {
     struct RouteRow;
@@ -138,9 +138,7 @@ impl RouteRow {
             tells_end: self.resolved,
         }
     }
-}
 
-impl RouteRow {
     /// Whether the route leaves out some warnings or critical alerts.
     pub(super) fn has_filter(&self) -> bool {
         self.severity > Severity::Warning
@@ -176,6 +174,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
             }
         }
     }
+
     let is_routed = |name: &str| {
         config.routes.is_empty() || config.routes.iter().any(|route| route.leads_to(name))
     };
@@ -192,9 +191,10 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
 }
 
 fn check_route(row: &RouteRow) -> Vec<KeyConflict> {
-    let is_missing = row.to.is_empty();
-    let found = is_missing.then(|| KeyConflict::new("to", "is missing: name a receiver"));
-    found.into_iter().collect()
+    if row.to.is_empty() {
+        return vec![KeyConflict::new("to", "is missing: name a receiver")];
+    }
+    Vec::new()
 }
 
 pub(super) fn settle(value: &Value<'_>) -> Taken<u32> {
@@ -205,11 +205,11 @@ pub(super) fn settle(value: &Value<'_>) -> Taken<u32> {
 pub(super) fn page(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str = "an address that begins with https:// or http://, in quotes";
     let page = text(value, ALLOWED)?;
-    let is_one = page.is_empty()
+    let is_valid = page.is_empty()
         || ((page.starts_with("https://") || page.starts_with("http://"))
             && !page.contains(char::is_whitespace)
             && page.len() < 500);
-    if is_one {
+    if is_valid {
         Ok(page.trim_end_matches('/').to_owned())
     } else {
         Err(refused(ALLOWED, format_args!("{page:?}")))
@@ -243,50 +243,59 @@ fn patterns(value: &Value<'_>) -> Taken<Vec<Pattern>> {
 /// silently suppress that rule's alerts.
 fn rules(value: &Value<'_>) -> Taken<Vec<Pattern>> {
     let patterns = patterns(value)?;
-    let is_known = |pattern: &&Pattern| rule::ALL.iter().any(|rule| pattern.fits(rule.name));
-    match patterns.iter().find(|pattern| !is_known(pattern)) {
-        None => Ok(patterns),
-        Some(pattern) => Err(format!(
-            "has the unknown rule {:?}: `quorate explain` lists all rules",
-            pattern.to_string()
-        )),
+    for pattern in &patterns {
+        if !rule::ALL.iter().any(|rule| pattern.fits(rule.name)) {
+            return Err(format!(
+                "has the unknown rule {:?}: `quorate explain` lists all rules",
+                pattern.to_string()
+            ));
+        }
     }
+    Ok(patterns)
 }
 
 fn days(value: &Value<'_>) -> Taken<Vec<Weekday>> {
     const ALLOWED: &str =
         "a list of days: \"mon\", \"tue\", \"wed\", \"thu\", \"fri\", \"sat\", \"sun\"";
-    let day = |name: &str| {
-        let known = DAYS.iter().find(|(known, _)| *known == name);
-        known
-            .map(|(_, day)| *day)
-            .ok_or_else(|| refused(ALLOWED, format_args!("{name:?}")))
-    };
-    texts(value, ALLOWED)?.into_iter().map(day).collect()
+    let mut days = Vec::new();
+    for name in texts(value, ALLOWED)? {
+        let Some((_, day)) = DAYS.iter().find(|(known, _)| *known == name) else {
+            return Err(refused(ALLOWED, format_args!("{name:?}")));
+        };
+        days.push(*day);
+    }
+    Ok(days)
 }
 
 fn hours(value: &Value<'_>) -> Taken<Hours> {
     const ALLOWED: &str = "hours such as \"08:00-18:00\", or \"22:00-06:00\" for a night";
     let hours = text(value, ALLOWED)?;
-    if hours == DAY_S_HOURS {
+    if hours == WHOLE_DAY {
         return Ok(Hours::default());
     }
-    let minute = |clock: &str| -> Option<i32> {
-        let (hour, minute) = clock.split_once(':')?;
-        let is_two =
-            |part: &str| part.len() == 2 && part.chars().all(|digit| digit.is_ascii_digit());
-        let (hour_number, minute_number) = (hour.parse::<i32>().ok()?, minute.parse::<i32>().ok()?);
-        (is_two(hour) && is_two(minute) && hour_number < 24 && minute_number < 60)
-            .then_some(hour_number * 60 + minute_number)
-    };
-    let both = hours.split_once('-').and_then(|(from, to)| {
-        let to = if to == "24:00" { "00:00" } else { to };
-        Some((minute(from)?, minute(to)?))
-    });
-    match both {
-        Some((from_min, to_min)) if from_min != to_min => Ok(Hours { from_min, to_min }),
-        _ => Err(refused(ALLOWED, format_args!("{hours:?}"))),
+
+    parse_hours(hours).ok_or_else(|| refused(ALLOWED, format_args!("{hours:?}")))
+}
+
+/// Parses `HH:MM-HH:MM`. The two times must differ.
+fn parse_hours(range: &str) -> Option<Hours> {
+    let (from, to) = range.split_once('-')?;
+    let from_min = minute_of_day(from)?;
+    let to_min = if to == "24:00" { 0 } else { minute_of_day(to)? };
+    (from_min != to_min).then_some(Hours { from_min, to_min })
+}
+
+fn minute_of_day(clock: &str) -> Option<i32> {
+    let (hour, minute) = clock.split_once(':')?;
+    let (hour, minute) = (two_digits(hour)?, two_digits(minute)?);
+    (hour < 24 && minute < 60).then_some(hour * 60 + minute)
+}
+
+fn two_digits(digits: &str) -> Option<i32> {
+    if digits.len() != 2 || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
     }
+    digits.parse().ok()
 }
 
 fn zone(value: &Value<'_>) -> Taken<Zone> {

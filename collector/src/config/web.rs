@@ -47,9 +47,7 @@ impl Config {
             oidc: self.oidc()?,
         }))
     }
-}
 
-impl Config {
     fn oidc(&self) -> anyhow::Result<Option<OidcSettings>> {
         if self.oidc_issuer.is_empty() {
             return Ok(None);
@@ -75,28 +73,40 @@ pub(super) fn listen(value: &Value<'_>) -> Taken<Option<SocketAddr>> {
 pub(super) fn base(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str = "a path such as \"/quorate\", or \"\"";
     let base = text(value, ALLOWED)?;
-    let is_word = |word: &str| {
-        let is_allowed = |c: u8| c.is_ascii_alphanumeric() || b"-_".contains(&c);
-        !word.is_empty() && word.bytes().all(is_allowed)
-    };
-    let is_path = |path: &str| path.split('/').all(is_word) && path.len() <= MAX_CHARS;
-    if base.is_empty() || base.strip_prefix('/').is_some_and(is_path) {
+    if base.is_empty() || is_base_path(base) {
         Ok(base.to_owned())
     } else {
         Err(refused(ALLOWED, format_args!("{base:?}")))
     }
 }
 
+fn is_base_path(base: &str) -> bool {
+    let Some(path) = base.strip_prefix('/') else {
+        return false;
+    };
+    path.len() <= MAX_CHARS && path.split('/').all(|segment| is_word(segment, b"-_"))
+}
+
+fn is_origin(origin: &str) -> bool {
+    let host = origin
+        .strip_prefix("https://")
+        .or_else(|| origin.strip_prefix("http://"));
+    host.is_some_and(|host| host.len() <= 255 && is_word(host, b"-.:[]"))
+}
+
+/// Whether `word` is not empty, and has only ASCII letters, digits and bytes of `punctuation`.
+fn is_word(word: &str, punctuation: &[u8]) -> bool {
+    !word.is_empty()
+        && word
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || punctuation.contains(&byte))
+}
+
 pub(super) fn frames(value: &Value<'_>) -> Taken<Vec<String>> {
     const ALLOWED: &str = "a list of origins in quotes, such as [\"https://home.example\"]";
     let mut frames = Vec::new();
     for origin in texts(value, ALLOWED)? {
-        let rest = origin.strip_prefix("https://");
-        let rest = rest.or_else(|| origin.strip_prefix("http://"));
-        let is_allowed = |c: u8| c.is_ascii_alphanumeric() || b"-.:[]".contains(&c);
-        let is_origin =
-            |rest: &str| !rest.is_empty() && rest.len() <= 255 && rest.bytes().all(is_allowed);
-        if !rest.is_some_and(is_origin) {
+        if !is_origin(origin) {
             return Err(refused(ALLOWED, format_args!("{origin:?}")));
         }
         frames.push(origin.to_owned());
@@ -117,8 +127,7 @@ pub(super) fn proxies(value: &Value<'_>) -> Taken<Vec<IpAddr>> {
 pub(super) fn header(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str = "the name of a header in quotes, such as \"Remote-User\"";
     let name = text(value, ALLOWED)?;
-    let is_allowed = |c: u8| c.is_ascii_alphanumeric() || c == b'-';
-    if name.len() <= MAX_CHARS && name.bytes().all(is_allowed) {
+    if name.is_empty() || (name.len() <= MAX_CHARS && is_word(name, b"-")) {
         Ok(name.to_ascii_lowercase())
     } else {
         Err(refused(ALLOWED, format_args!("{name:?}")))
@@ -132,8 +141,9 @@ pub(super) fn issuer(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str =
         "the address of an OpenID provider, such as \"https://login.example/realms/home\"";
     let issuer = text(value, ALLOWED)?;
-    let is_here = ["http://127.0.0.1:", "http://localhost:"];
-    let is_safe = issuer.starts_with("https://") || is_here.iter().any(|it| issuer.starts_with(it));
+    let is_safe = ["https://", "http://127.0.0.1:", "http://localhost:"]
+        .iter()
+        .any(|prefix| issuer.starts_with(prefix));
     let is_address = issuer.bytes().all(|c| c.is_ascii_graphic());
     if issuer.is_empty() || is_safe && is_address {
         Ok(issuer.to_owned())
@@ -167,6 +177,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
             "must be true unless `web.listen` is a loopback address: others could read the traffic";
         found.push(KeyConflict::new("web.tls", why));
     }
+
     match (&config.web_certificate, &config.web_key) {
         (Some(_), None) => {
             let why = "needs `web.key`";
@@ -178,12 +189,14 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
         }
         _ => {}
     }
+
     let has_provider = !config.oidc_issuer.is_empty();
     if has_provider && (config.oidc_client.is_empty() || config.oidc_user.is_empty()) {
         let why =
             "needs `oidc.client`, the name that the provider gave this collector, and `oidc.user`";
         found.push(KeyConflict::new("oidc.issuer", why));
     }
+
     let is_named = !config.web_proxy_user.is_empty();
     if is_named && (!config.web_proxy_secret.is_set() || config.web_trusted_proxies.is_empty()) {
         let why = "needs `web.trusted_proxies` and `web.proxy_secret`: without them anybody can log in under any name";
