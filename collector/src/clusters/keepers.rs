@@ -230,6 +230,7 @@ impl Keepers {
         if let Some(keeper) = self.running(cluster).await {
             return Ok(keeper);
         }
+
         let member_epoch = self.member_epoch(cluster)?;
         // Load before locking, so that other clusters do not wait.
         let snapshot = match member_epoch {
@@ -245,9 +246,10 @@ impl Keepers {
         if self.member_epoch(cluster)? != member_epoch {
             return Err(KeepersError::NoDecider);
         }
+
         let placement = self.placement().unwrap_or_default();
         let placed = placement.clusters.get(cluster);
-        let beginning = ActorOptions {
+        let options = ActorOptions {
             cluster: cluster.clone(),
             name: placed.map(|placed| placed.name.clone()).unwrap_or_default(),
             own: CollectorRole {
@@ -266,7 +268,8 @@ impl Keepers {
             policy: Arc::clone(&*self.policy.lock().await),
             snapshot,
         };
-        let keeper = Keeper::start(beginning, &remembered).ok_or(KeepersError::NotBegun)?;
+
+        let keeper = Keeper::start(options, &remembered).ok_or(KeepersError::NotBegun)?;
         keepers.insert(cluster.clone(), keeper.clone());
         self.alert_news
             .send_modify(|owing| owing.update(&keeper.view()));
@@ -348,6 +351,7 @@ impl Keepers {
         let before = Arc::clone(&placement.borrow());
         placement.send_modify(|placement| change(Arc::make_mut(placement)));
         let now = Arc::clone(&placement.borrow());
+
         let has_moved = |id: &ClusterId| now.own_epoch(id) != before.own_epoch(id);
         for (cluster, keeper) in keepers.extract_if(.., |id, _| has_moved(id)) {
             tracing::info!(%cluster, "handed over");
@@ -361,9 +365,10 @@ impl Keepers {
                 tokio::spawn(keeper.stop());
             }
         }
-        let [was, is] =
-            [&before, &now].map(|placement| placement.members.values().map(|state| &state.member));
-        if !was.eq(is) {
+
+        let members_before = before.members.values().map(|state| &state.member);
+        let members_now = now.members.values().map(|state| &state.member);
+        if !members_before.eq(members_now) {
             self.other_members.send_replace(());
         }
         if now.clusters.keys().any(has_moved) {
@@ -447,20 +452,14 @@ impl Keepers {
     /// Returns the handles to all running clusters, ordered by cluster id.
     pub async fn all(&self) -> Vec<(ClusterId, Keeper)> {
         let keepers = self.keepers.read().await;
-        let all = keepers.iter();
-        all.map(|(id, keeper)| (id.clone(), keeper.clone()))
-            .collect()
+        Vec::from_iter(BTreeMap::clone(&keepers))
     }
 
     /// Like `all`, but returns `None` instead of waiting for the lock. A starting cluster task can
     /// hold it while the disk is slow.
     pub fn try_list(&self) -> Option<Vec<(ClusterId, Keeper)>> {
         let keepers = self.keepers.try_read().ok()?;
-        let all = keepers.iter();
-        Some(
-            all.map(|(id, keeper)| (id.clone(), keeper.clone()))
-                .collect(),
-        )
+        Some(Vec::from_iter(BTreeMap::clone(&keepers)))
     }
 
     /// Reads a cluster's ledger. A store that hangs must not keep the keeper from starting.

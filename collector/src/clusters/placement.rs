@@ -60,13 +60,16 @@ impl ClusterPlacement {
     /// Without the store, that can be any member.
     pub(crate) fn addresses_for(&self, cluster: &ClusterId) -> Vec<String> {
         let decider = self.decider(cluster).map(|state| &state.member);
-        let others = self
-            .others()
-            .filter(|other| self.store_error.is_some() && Some(*other) != decider);
-        let members = decider.into_iter().chain(others);
-        members
-            .flat_map(|member| member.addresses.clone())
-            .collect()
+        let mut addresses = decider.map_or_else(Vec::new, |member| member.addresses.clone());
+
+        if self.store_error.is_some() {
+            for other in self.others() {
+                if Some(other) != decider {
+                    addresses.extend_from_slice(&other.addresses);
+                }
+            }
+        }
+        addresses
     }
 
     /// Watches a cluster in place of its decider, until the store is back.
@@ -75,8 +78,9 @@ impl ClusterPlacement {
             && let Some(placed) = self.clusters.get_mut(cluster)
             && !placed.is_own
         {
-            (placed.decider, placed.epoch, placed.is_own) =
-                (self.own.clone(), STAND_IN_EPOCH, true);
+            placed.decider.clone_from(&self.own);
+            placed.epoch = STAND_IN_EPOCH;
+            placed.is_own = true;
         }
     }
 
@@ -88,31 +92,36 @@ impl ClusterPlacement {
 
     /// Builds the data for `quorate status`. `is_wanted` filters clusters by id and name.
     pub(crate) fn status(&self, is_wanted: impl Fn(&ClusterId, &str) -> bool) -> v1::StoreStatus {
-        let wanted = || {
-            self.clusters
-                .iter()
-                .filter(|(id, placed)| is_wanted(id, &placed.name))
-        };
-        let member = |(name, state): (&String, &MemberState)| v1::StoreMember {
-            name: name.clone(),
-            addresses: state.member.addresses.clone(),
-            is_alive: state.is_alive,
-            clusters: wanted()
-                .filter(|(_, placed)| placed.decider == *name)
-                .count() as u64,
-        };
-        let elsewhere = wanted()
-            .filter(|(_, placed)| !placed.is_own)
-            .map(|(id, placed)| v1::RemoteCluster {
-                id: id.to_string(),
-                name: placed.name.clone(),
-                member: Some(placed.decider.clone()).filter(|name| !name.is_empty()),
+        let mut wanted = Vec::from_iter(&self.clusters);
+        wanted.retain(|(id, placed)| is_wanted(id, &placed.name));
+
+        let mut members = Vec::new();
+        for (name, state) in &self.members {
+            let own = wanted.iter().filter(|(_, placed)| placed.decider == *name);
+            members.push(v1::StoreMember {
+                name: name.clone(),
+                addresses: state.member.addresses.clone(),
+                is_alive: state.is_alive,
+                clusters: own.count() as u64,
             });
+        }
+
+        let mut remote_clusters = Vec::new();
+        for (id, placed) in wanted {
+            if !placed.is_own {
+                remote_clusters.push(v1::RemoteCluster {
+                    id: id.to_string(),
+                    name: placed.name.clone(),
+                    member: Some(placed.decider.clone()).filter(|name| !name.is_empty()),
+                });
+            }
+        }
+
         v1::StoreStatus {
-            members: self.members.iter().map(member).collect(),
+            members,
             error: self.store_error.clone(),
             synchronous_standbys: Some(self.standbys.clone()).filter(|names| !names.is_empty()),
-            remote_clusters: elsewhere.collect(),
+            remote_clusters,
         }
     }
 }

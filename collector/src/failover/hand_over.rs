@@ -62,6 +62,7 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
     loop {
         let is_settled = !outages.is_empty() && outages.values().all(|outage| outage.is_settled);
         sleep(if is_settled { SETTLED_EVERY } else { EVERY }).await;
+
         let before = std::mem::take(&mut outages);
         let Some(placement) = keepers
             .placement()
@@ -74,6 +75,7 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
         let Some(address) = addresses.get(round % addresses.len().max(1)) else {
             continue;
         };
+
         let mut asking = JoinSet::new();
         for (cluster, keeper) in keepers.all().await {
             let (view, now) = (keeper.view(), Instant::now());
@@ -91,11 +93,14 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
             let found = newer_decider(keeper, own, (*address).clone(), turn);
             asking.spawn(async move { Some((cluster, found.await?)) });
         }
+
         let moved = asking.join_all().await;
         let placed = keepers.place(|placement| {
             // If the store is back, it has said who decides.
-            let is_still_away = placement.store_error.is_some();
-            for (cluster, member) in moved.into_iter().flatten().filter(|_| is_still_away) {
+            if placement.store_error.is_none() {
+                return;
+            }
+            for (cluster, member) in moved.into_iter().flatten() {
                 outages.remove(&cluster);
                 if let Some(placed) = placement.clusters.get_mut(&cluster) {
                     (placed.decider, placed.is_own) = (member, false);
@@ -107,9 +112,11 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
 }
 
 fn connected(view: &ClusterView) -> Vec<NodeName> {
-    let nodes = view.nodes.iter();
-    let nodes = nodes.filter(|(_, node)| node.hearing == ConnectionState::Connected);
-    nodes.map(|(name, _)| name.clone()).collect()
+    view.nodes
+        .iter()
+        .filter(|(_, node)| node.hearing == ConnectionState::Connected)
+        .map(|(name, _)| name.clone())
+        .collect()
 }
 
 /// Asks one node for a newer decider. If it reports one, asks all nodes and requires a majority.
@@ -135,6 +142,7 @@ async fn newer_decider(
             ((epoch, &member) > (own.0, &own.1)).then_some(member)
         }
     };
+
     let member = ask(nodes.get(turn.checked_rem(nodes.len())?)?.clone()).await?;
     let answers = JoinSet::from_iter(nodes.iter().cloned().map(ask))
         .join_all()

@@ -56,7 +56,7 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: 
         placement: ClusterPlacement::default(),
     };
     let mut was_away = false;
-    while let Ok((result, same)) = spawn_blocking(move || (pulse.once(), pulse)).await {
+    while let Ok((result, same)) = spawn_blocking(move || (pulse.beat(), pulse)).await {
         pulse = same;
         ledger.is_written(result.is_ok());
         match &result {
@@ -121,7 +121,7 @@ fn local_placement(identities: &Identities) -> Result<ClusterPlacement> {
 }
 
 impl MemberPulse {
-    fn once(&mut self) -> Result<()> {
+    fn beat(&mut self) -> Result<()> {
         let (identities, began) = (Arc::clone(&self.identities), Instant::now());
         let (own, store) = identities
             .membership()
@@ -134,11 +134,13 @@ impl MemberPulse {
             members.iter().any(|member| member.name == own),
             "the member {own} was removed: stop this collector"
         );
+
         let owner = store.transaction(SqlAccess::Write, tables::owner)?;
         ensure!(
             owner == Some((identities.id().to_owned(), tables::FORMAT)),
             "the database belongs to another collector, or to a newer version of Quorate"
         );
+
         let (run, mut counters, mut deciders, standbys) =
             store.transaction(SqlAccess::Write, |sql| {
                 let run = tables::raise_counter(sql, own, self.run)?;
@@ -154,6 +156,7 @@ impl MemberPulse {
             "another collector runs as the member {own}: stop one of them"
         );
         self.run = run;
+
         counters.retain(|name, _| members.iter().any(|member| member.name == *name));
         let raised = self.liveness.see(counters);
         let last_began = self.last_began.replace(began);
@@ -165,32 +168,26 @@ impl MemberPulse {
         };
         for member in members {
             let name = member.name.clone();
-            let (is_alive, lived_after) = (
-                self.liveness.is_alive(&name),
-                last_began.filter(|_| raised.contains(&name)),
-            );
-            next.members.insert(
-                name,
-                MemberState {
-                    member,
-                    is_alive,
-                    lived_after,
-                },
-            );
+            let state = MemberState {
+                member,
+                is_alive: self.liveness.is_alive(&name),
+                lived_after: last_began.filter(|_| raised.contains(&name)),
+            };
+            next.members.insert(name, state);
         }
+
         for cluster in identities.clusters()? {
             let (decider, epoch) = deciders.remove(cluster.id.as_str()).unwrap_or_default();
             let is_own = decider == own && self.placement.own_epoch(&cluster.id) == Some(epoch);
-            next.clusters.insert(
-                cluster.id,
-                PlacedCluster {
-                    name: cluster.name,
-                    decider,
-                    epoch,
-                    is_own,
-                },
-            );
+            let placed = PlacedCluster {
+                name: cluster.name,
+                decider,
+                epoch,
+                is_own,
+            };
+            next.clusters.insert(cluster.id, placed);
         }
+
         self.take_clusters(store, &mut next)?;
         self.placement = next;
         Ok(())
@@ -209,26 +206,24 @@ impl MemberPulse {
     fn take_clusters(&mut self, store: &Postgres, next: &mut ClusterPlacement) -> Result<()> {
         let mut wanted = Vec::new();
         self.balanced.retain(|_, at| at.elapsed() < BALANCE_AGAIN);
-        for (id, placed) in next
-            .clusters
-            .iter_mut()
-            .filter(|(_, placed)| !placed.is_own)
-        {
-            let is_wanted =
-                match self
-                    .liveness
-                    .reason_to_take(id.as_str(), &placed.decider, &next.own)
+        for (id, placed) in &mut next.clusters {
+            if placed.is_own {
+                continue;
+            }
+
+            let reason = self
+                .liveness
+                .reason_to_take(id.as_str(), &placed.decider, &next.own);
+            let is_wanted = match reason {
+                Some(TakeReason::NoDecider) => true,
+                Some(TakeReason::Balance)
+                    if wanted.len() < MAX_TAKEN_FOR_BALANCE && !self.balanced.contains_key(id) =>
                 {
-                    Some(TakeReason::NoDecider) => true,
-                    Some(TakeReason::Balance)
-                        if wanted.len() < MAX_TAKEN_FOR_BALANCE
-                            && !self.balanced.contains_key(id) =>
-                    {
-                        self.balanced.insert(id.clone(), Instant::now());
-                        true
-                    }
-                    _ => self.is_stranded(id, placed.epoch)?,
-                };
+                    self.balanced.insert(id.clone(), Instant::now());
+                    true
+                }
+                _ => self.is_stranded(id, placed.epoch)?,
+            };
             if is_wanted && wanted.len() < MAX_TAKEN {
                 wanted.push((id, placed));
             }
@@ -236,12 +231,14 @@ impl MemberPulse {
         if wanted.is_empty() {
             return Ok(());
         }
+
         Ok(store.transaction(SqlAccess::Write, |sql| {
             for (id, placed) in wanted {
                 if tables::take(sql, id.as_str(), placed.epoch, &next.own)? {
                     tracing::info!(cluster = %id, from = placed.decider, "taking over");
-                    (placed.decider, placed.epoch, placed.is_own) =
-                        (next.own.clone(), placed.epoch + 1, true);
+                    placed.decider.clone_from(&next.own);
+                    placed.epoch += 1;
+                    placed.is_own = true;
                 }
             }
             Ok(())

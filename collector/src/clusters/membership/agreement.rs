@@ -44,11 +44,10 @@ impl fmt::Display for TooFew {
             supporters,
             voters,
         } = self;
-        let (one, many) = (list(missing), list(new));
         let changes = match (missing.is_empty(), new.is_empty()) {
-            (false, true) => format!("has no {one}"),
-            (true, _) => format!("has {many}, too"),
-            (false, false) => format!("has no {one}, but {many}"),
+            (false, true) => format!("has no {}", list(missing)),
+            (true, _) => format!("has {}, too", list(new)),
+            (false, false) => format!("has no {}, but {}", list(missing), list(new)),
         };
         write!(
             f,
@@ -58,11 +57,11 @@ impl fmt::Display for TooFew {
             voters / 2 + 1
         )?;
         match missing.first() {
-            Some(one) => write!(
+            Some(node) => write!(
                 f,
-                ". If {one} has left, run `{}`; if not, check \
+                ". If {node} has left, run `{}`; if not, check \
                  /etc/pve/corosync.conf and the agent there",
-                shell!("quorate-collector node revoke {}", one)
+                shell!("quorate-collector node revoke {}", node)
             ),
             None => write!(f, ". Check the agents of the other nodes"),
         }
@@ -81,12 +80,15 @@ pub(super) fn list(names: &[NodeName]) -> String {
 pub fn count(view: &ClusterView, known: &Nodelist, now: Now) -> NodelistVotes {
     let mut votes: BTreeMap<(u64, BTreeSet<NodeName>), Vec<NodeName>> = BTreeMap::new();
     for name in &known.voters {
-        let node = view.nodes.get(name).filter(|node| is_reporting(node, now));
-        let listed = node.and_then(|node| nodelist(node, now));
-        if let Some(listed) = listed.filter(|(_, list)| list.contains(name)) {
-            votes.entry(listed).or_default().push(name.clone());
+        if let Some(node) = view.nodes.get(name)
+            && is_reporting(node, now)
+            && let Some((version, list)) = nodelist(node, now)
+            && list.contains(name)
+        {
+            votes.entry((version, list)).or_default().push(name.clone());
         }
     }
+
     let is_majority = |supporters: &[NodeName]| supporters.len() * 2 > known.voters.len();
     if let Some(((_, list), _)) = votes.iter().find(|(_, supporters)| is_majority(supporters)) {
         return NodelistVotes {
@@ -94,10 +96,11 @@ pub fn count(view: &ClusterView, known: &Nodelist, now: Now) -> NodelistVotes {
             too_few: None,
         };
     }
-    let others = votes
+
+    let strongest = votes
         .into_iter()
-        .filter(|((_, list), _)| *list != known.names);
-    let strongest = others.max_by_key(|(_, supporters)| supporters.len());
+        .filter(|((_, list), _)| *list != known.names)
+        .max_by_key(|(_, supporters)| supporters.len());
     let too_few = strongest.map(|((_, list), supporters)| TooFew {
         missing: known.names.difference(&list).cloned().collect(),
         new: list.difference(&known.names).cloned().collect(),
