@@ -35,11 +35,13 @@ pub(super) async fn show(
         });
         return document.response(&parts.headers);
     }
+
     let query = uri.query().unwrap_or_default();
     let Some(peer) = server.program(&parts, query, &name) else {
         let why = "no login: send a key of `quorate-collector key add NAME --api` as `Authorization: Bearer KEY`";
         return failure(StatusCode::UNAUTHORIZED, why);
     };
+
     let wanted = values(query, "cluster").pop().unwrap_or_default();
     let maker = server.page_maker(&peer, &wanted).await;
     let made = match maker.check_cluster() {
@@ -51,7 +53,7 @@ pub(super) async fn show(
             let validator = validator([text.as_str()]);
             let mut response = answer(StatusCode::OK, text);
             let headers = response.headers_mut();
-            headers.extend(validator.map(|it| (ETAG, it)));
+            headers.extend(validator.map(|tag| (ETAG, tag)));
             headers.insert(CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
             response
         }
@@ -158,10 +160,8 @@ async fn object(
 }
 
 fn glance(status: &v1::ClusterStatus) -> v1::Glance {
-    let open = status.incidents.iter();
-    let open = open.filter(|incident| incident.closed_unix_ms.is_none() && incident.mute.is_none());
-    let open: Vec<&v1::Incident> = open.collect();
-    let of_severity = |severity| open.iter().any(|one| one.severity() == severity);
+    let mut open = Vec::from_iter(&status.incidents);
+    open.retain(|incident| incident.closed_unix_ms.is_none() && incident.mute.is_none());
     let severities = [
         v1::Severity::Critical,
         v1::Severity::Unspecified,
@@ -170,24 +170,29 @@ fn glance(status: &v1::ClusterStatus) -> v1::Glance {
     ];
     let worst = severities
         .into_iter()
-        .find(|severity| of_severity(*severity));
+        .find(|severity| open.iter().any(|incident| incident.severity() == *severity));
+
     let votes = status.votes.first();
-    let nodes = status.nodes.iter();
-    let connected = nodes.filter(|node| node.agent_state() == v1::AgentState::Connected);
+    let connected = status
+        .nodes
+        .iter()
+        .filter(|node| node.agent_state() == v1::AgentState::Connected);
     let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
+
     v1::Glance {
         cluster: status.name.clone(),
-        quorate: votes.map(|it| it.quorate),
-        votes: votes.and_then(|it| it.votes),
-        votes_needed: votes.and_then(|it| it.needed),
-        spare_votes: votes.and_then(|it| it.spare_votes),
+        quorate: votes.map(|votes| votes.quorate),
+        votes: votes.and_then(|votes| votes.votes),
+        votes_needed: votes.and_then(|votes| votes.needed),
+        spare_votes: votes.and_then(|votes| votes.spare_votes),
         nodes: count(status.nodes.len()),
         nodes_connected: count(connected.count()),
         incidents: count(open.len()),
         worst: worst.map(i32::from),
-        sentence: votes.map_or("no node reports its votes".to_owned(), |it| {
-            it.sentence.clone()
-        }),
+        sentence: match votes {
+            Some(votes) => votes.sentence.clone(),
+            None => "no node reports its votes".to_owned(),
+        },
     }
 }
 

@@ -22,12 +22,17 @@ impl WebServer {
             tracing::error!("cannot show the page: {}", error_chain(&error));
             Status::unavailable("the collector cannot read its clusters now; its log says why")
         })?;
-        let seen = all.into_iter().filter(|it| identity.belongs_to(&it.id));
-        let seen = seen.map(|it| Cluster {
-            id: it.id.into(),
-            name: it.name,
-        });
-        Ok(seen.collect())
+
+        let mut visible = Vec::new();
+        for cluster in all {
+            if identity.belongs_to(&cluster.id) {
+                visible.push(Cluster {
+                    id: cluster.id.into(),
+                    name: cluster.name,
+                });
+            }
+        }
+        Ok(visible)
     }
 
     /// Returns the cluster that this identity means by `wanted`, if there is exactly one.
@@ -56,13 +61,15 @@ impl WebServer {
 /// only cluster. Returns `None` if there is no cluster yet.
 pub(super) fn find(clusters: &[Cluster], wanted: &str) -> Result<Option<Cluster>, Status> {
     // Ids come first. Nodes choose the name, so a name must not shadow another cluster's id.
-    if let Some(by_id) = clusters.iter().find(|it| it.id == wanted) {
+    if let Some(by_id) = clusters.iter().find(|cluster| cluster.id == wanted) {
         return Ok(Some(by_id.clone()));
     }
-    let fits = |it: &&Cluster| wanted.is_empty() || it.name == wanted;
-    let mut fitting = clusters.iter().filter(fits);
+
+    let mut fitting = clusters
+        .iter()
+        .filter(|cluster| wanted.is_empty() || cluster.name == wanted);
     let why = match (fitting.next(), fitting.next()) {
-        (Some(one), None) => return Ok(Some(one.clone())),
+        (Some(only), None) => return Ok(Some(only.clone())),
         (None, _) if wanted.is_empty() => return Ok(None),
         (None, _) => format!("there is no cluster {wanted:?}, or you have no access to it"),
         (Some(_), Some(_)) if wanted.is_empty() => {

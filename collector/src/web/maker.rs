@@ -54,6 +54,7 @@ impl WebServer {
             .map_err(Status::clone)
             .and_then(|known| clusters::find(known, wanted));
         let clusters = known.unwrap_or_default();
+
         let mut sources = match &cluster {
             Ok(Some(cluster)) => self.sources(cluster).await,
             _ => None,
@@ -62,15 +63,18 @@ impl WebServer {
             Some(sources) => sources.outlook(limit).await,
             None => None,
         };
+
         // With several clusters, every link includes the id. Names can change and need not be
         // unique.
-        let named = cluster.as_ref().ok().and_then(Option::as_ref);
-        let named = named.filter(|_| clusters.len() > 1);
+        let id_in_links = match &cluster {
+            Ok(Some(cluster)) if clusters.len() > 1 => cluster.id.clone(),
+            _ => String::new(),
+        };
         PageMaker {
             services: self.services.of(reader),
             links: Links {
                 base: self.settings.base.clone(),
-                cluster: named.map(|it| it.id.clone()).unwrap_or_default(),
+                cluster: id_in_links,
             },
             can_act: reader.identity.role() == Role::Operator,
             declared: self.outlooks.keepers().declared().clone(),

@@ -22,7 +22,7 @@ pub(super) fn validator<'a>(texts: impl IntoIterator<Item = &'a str>) -> Option<
 pub(super) async fn not_modified(request: Request, next: Next) -> Response {
     let known = request.headers().get(IF_NONE_MATCH).cloned();
     let mut response = next.run(request).await;
-    let is_known = known.is_some_and(|known| names(&known, response.headers()));
+    let is_known = known.is_some_and(|known| matches_etag(&known, response.headers()));
     if response.status() == StatusCode::OK && is_known {
         *response.status_mut() = StatusCode::NOT_MODIFIED;
         *response.body_mut() = axum::body::Body::empty();
@@ -33,7 +33,7 @@ pub(super) async fn not_modified(request: Request, next: Next) -> Response {
 }
 
 /// Whether a header such as `If-None-Match: W/"abc", W/"def"` matches the response's `ETag`.
-fn names(known: &HeaderValue, answer: &HeaderMap) -> bool {
+fn matches_etag(known: &HeaderValue, answer: &HeaderMap) -> bool {
     let (Ok(known), Some(own)) = (known.to_str(), answer.get(ETAG)) else {
         return false;
     };
@@ -41,5 +41,5 @@ fn names(known: &HeaderValue, answer: &HeaderMap) -> bool {
     // weak.
     known
         .split(',')
-        .any(|one| one.trim() == own || one.trim() == "*")
+        .any(|tag| tag.trim() == own || tag.trim() == "*")
 }

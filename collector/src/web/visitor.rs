@@ -88,12 +88,12 @@ impl WebServer {
     /// Authenticates the request by its session or proxy login. Returns `None` if neither is valid.
     pub(super) fn visitor(&self, parts: &Parts) -> Option<Visitor> {
         let origin = self.origin(parts)?;
-        let session = self.session_secret(&parts.headers);
-        let of_session = session.and_then(|secret| {
-            let peer = self.of_session(secret, origin.address)?;
-            Some(Visitor::new(peer, secret))
-        });
-        of_session.or_else(|| self.of_proxy(parts, origin.address))
+        if let Some(secret) = self.session_secret(&parts.headers)
+            && let Some(peer) = self.session_peer(secret, origin.address)
+        {
+            return Some(Visitor::new(peer, secret));
+        }
+        self.proxy_visitor(parts, origin.address)
     }
 
     /// Returns a cookie name that is unique to this collector, because browsers share cookies
@@ -123,14 +123,14 @@ impl WebServer {
         })
     }
 
-    fn of_session(&self, secret: &str, address: SocketAddr) -> Option<Peer> {
+    fn session_peer(&self, secret: &str, address: SocketAddr) -> Option<Peer> {
         let serial = self.holder(AccessTokenKind::Session, secret)?;
         self.person(address, |known| known.serial == serial)
     }
 
     /// Authenticates by proxy login. The request must come from a trusted proxy and have its
     /// secret.
-    fn of_proxy(&self, parts: &Parts, address: SocketAddr) -> Option<Visitor> {
+    fn proxy_visitor(&self, parts: &Parts, address: SocketAddr) -> Option<Visitor> {
         let login = self.settings.proxy_login.as_ref()?;
         let stranger = parts.extensions.get::<Stranger>()?;
         let secret = parts.headers.get(PROXY_SECRET)?;
@@ -152,16 +152,18 @@ impl WebServer {
     pub(super) fn person(
         &self,
         address: SocketAddr,
-        is_it: impl Fn(&StoredCertificate) -> bool,
+        is_wanted: impl Fn(&StoredCertificate) -> bool,
     ) -> Option<Peer> {
-        let looked = self.identities.people();
-        let people = looked
+        let people = self
+            .identities
+            .people()
             .inspect_err(|error| tracing::error!("logins fail: {}", error_chain(error)))
             .ok()?;
+
         let now = Timestamp::now();
-        let is_good = |known: &StoredCertificate| known.revoked.is_none() && known.not_after > now;
-        let mut good = people.into_iter().rev().filter(is_good);
-        let found = good.find(|known| is_it(known))?;
+        let found = people
+            .into_iter()
+            .rfind(|known| known.revoked.is_none() && known.not_after > now && is_wanted(known))?;
         Some(Peer {
             identity: found.identity,
             serial: found.serial,
@@ -188,6 +190,7 @@ impl WebServer {
         if !self.is_proxy(stranger.address.ip()) {
             return Some(direct);
         }
+
         let header = |name| parts.headers.get(name)?.to_str().ok();
         // Read all `X-Forwarded-For` lines: some proxies add a line instead of extending the
         // existing one.
@@ -214,10 +217,12 @@ impl WebServer {
 
 /// Returns the value of the cookie with this name.
 pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
-    let cookies = headers.get_all(COOKIE).iter();
-    let texts = cookies.filter_map(|cookie| cookie.to_str().ok());
-    let mut pairs = texts.flat_map(|text| text.split(';'));
-    pairs.find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='))
+    headers
+        .get_all(COOKIE)
+        .iter()
+        .filter_map(|line| line.to_str().ok())
+        .flat_map(|line| line.split(';'))
+        .find_map(|pair| pair.trim().strip_prefix(name)?.strip_prefix('='))
 }
 
 /// Returns the key from `Authorization: Bearer KEY`.
