@@ -69,23 +69,24 @@ impl IdentityWatch {
                 "the state directory is read-only or full: enrolled nodes keep working, but enrolling and revoking fail"
             );
         }
+
         let mut pace = interval(PACE);
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             pace.tick().await;
             self.identities.is_up_to_date()?;
-            let looked = self.update(&mut seen, Instant::now(), Timestamp::now());
-            if matches!(looked, Err(IdentityError::CaReplaced)) {
-                return looked;
+            let polled = self.update(&mut seen, Instant::now(), Timestamp::now());
+            if matches!(polled, Err(IdentityError::CaReplaced)) {
+                return polled;
             }
             // The poll failed, so revocations cannot be checked and new clients are refused. Log
             // only the first failure in a row.
-            if let Err(error) = &looked
+            if let Err(error) = &polled
                 && !seen.is_failing
             {
                 tracing::error!("cannot watch identity.db: {}", error_chain(error));
             }
-            seen.is_failing = looked.is_err();
+            seen.is_failing = polled.is_err();
         }
     }
 
@@ -100,6 +101,7 @@ impl IdentityWatch {
             self.refusals
                 .refuse(RefusalReason::Expired, address, CONNECTION_CLOSED);
         }
+
         let version = version(&seen.database)?;
         let has_changed = version != seen.version;
         if has_changed {
@@ -109,6 +111,7 @@ impl IdentityWatch {
             self.changes.send_modify(|changes| *changes += 1);
             seen.version = version;
         }
+
         let is_due = |at| now.saturating_duration_since(at) >= TOKEN_PACE;
         if has_changed || seen.tokens_at.is_none_or(is_due) {
             seen.tokens_at = Some(now);

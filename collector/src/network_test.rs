@@ -69,6 +69,7 @@ pub(crate) async fn before_verdict(keeper: &Keeper, declared: &Declarations, req
     let is_switch = |part: &Element| matches!(part, Element::Switch(_) | Element::LacpSystem(_));
     let (has_switch, came_ms) = (request.things.iter().any(is_switch), keeper.now().mono_ms);
     let can_move_guests = !request.nodes.is_empty() && request.action != Action::Network;
+
     let run = tokio::spawn(async move {
         let mut echoed_ms = runner.keeper.answer_cache().tests.echoed_ms.lock().await;
         if echoed_ms.is_none_or(|ms| ms + REUSE_ECHOES_MS <= came_ms) {
@@ -76,6 +77,7 @@ pub(crate) async fn before_verdict(keeper: &Keeper, declared: &Declarations, req
             runner.echoes().await;
         }
         drop(echoed_ms);
+
         if has_switch || (can_move_guests && runner.can_prove_a_move().await) {
             let since_ms = came_ms.saturating_sub(REUSE_FRAMES_MS);
             runner.frames_unless_run_since(since_ms).await;
@@ -94,6 +96,7 @@ pub(crate) async fn run_periodically(keepers: &Keepers) {
             let Some(period_s) = period_s.filter(|_| view.is_authority()) else {
                 continue;
             };
+
             let since_ms = now.mono_ms.saturating_sub(u64::from(period_s) * 1_000);
             let is_due = |began: Option<u64>| began.is_none_or(|ms| ms < since_ms);
             let began = keeper
@@ -101,7 +104,7 @@ pub(crate) async fn run_periodically(keepers: &Keepers) {
                 .tests
                 .began_ms
                 .try_lock()
-                .map(|it| *it);
+                .map(|began_ms| *began_ms);
             if began.is_ok_and(is_due) {
                 let runner = Runner::new(&keeper, keepers.declared(), false);
                 tokio::spawn(async move { runner.frames_unless_run_since(since_ms).await });
@@ -234,22 +237,30 @@ impl Runner {
         if ports.len() < 2 {
             return;
         }
+
         let run = RandomState::new().hash_one(self.keeper.now().unix_ms);
-        let steps = ports.into_iter();
-        let steps = Vec::from_iter(steps.map(|(node, ports)| (node, Step::Listen { run, ports })));
+        let mut steps = Vec::new();
+        for (node, ports) in ports {
+            steps.push((node, Step::Listen { run, ports }));
+        }
         let listeners = self.ask_all(steps, STEP_TIMEOUT).await;
+
         let mut listening: BTreeSet<PortId> = BTreeSet::new();
         for (node, answer) in &listeners {
-            listening.extend(answer.listening.iter().map(|it| (node.clone(), it.clone())));
+            for port in &answer.listening {
+                listening.insert((node.clone(), port.clone()));
+            }
         }
         self.report(format!(
             "Sending test frames on {} of {}.",
             counted(listening.len() as u64, "port"),
             counted(listeners.len() as u64, "node")
         ));
+
         let send = Step::Send { run, listening };
         let steps = Vec::from_iter(listeners.keys().map(|node| (node.clone(), send.clone())));
         let sent = self.ask_all(steps, SEND_TIMEOUT).await;
+
         self.ask_all(finishing(run, listeners.keys(), &sent), STEP_TIMEOUT)
             .await;
         self.keeper.refresh().await;
@@ -265,18 +276,16 @@ impl Runner {
         for (node, step) in steps {
             let keeper = self.keeper.clone();
             asked.spawn(async move {
-                let answer = timeout(limit, ask(&keeper, &node, &step)).await;
-                let late = || {
-                    Err(format!(
+                match timeout(limit, ask(&keeper, &node, &step)).await {
+                    Ok(answer) => answer.map(|answer| (node, answer)),
+                    Err(_) => Err(format!(
                         "{node} did not answer within {} s",
                         limit.as_secs()
-                    ))
-                };
-                answer
-                    .unwrap_or_else(|_| late())
-                    .map(|answer| (node, answer))
+                    )),
+                }
             });
         }
+
         let mut answers = BTreeMap::new();
         for result in asked.join_all().await {
             match result {
@@ -306,21 +315,26 @@ fn finishing<'a>(
     receivers: impl Iterator<Item = &'a NodeName>,
     sent: &BTreeMap<NodeName, StepAnswer>,
 ) -> Vec<(NodeName, Step)> {
-    let step = |receiver: &NodeName| {
+    let mut steps = Vec::new();
+    for receiver in receivers {
         let mut flows = Vec::new();
         for (sender, answer) in sent {
-            let own = answer.flows.iter().filter(|it| it.from.0 == *sender);
-            flows.extend(own.filter(|it| it.to.0 == *receiver).cloned());
+            for flow in &answer.flows {
+                if flow.from.0 == *sender && flow.to.0 == *receiver {
+                    flows.push(flow.clone());
+                }
+            }
         }
+
         let senders = sent.keys().cloned().collect();
         let finish = Step::Finish {
             run,
             senders,
             flows,
         };
-        (receiver.clone(), finish)
-    };
-    receivers.map(step).collect()
+        steps.push((receiver.clone(), finish));
+    }
+    steps
 }
 
 #[cfg(test)]

@@ -140,6 +140,7 @@ impl VerdictFile {
         if since_ms.unsigned_abs() >= HOUR_MS.unsigned_abs() || self.new >= REMOVAL_BATCH {
             self.tidy(at_unix_ms, MAX_BYTES)?;
         }
+
         let before = self.pieces.remove(&given.cluster).unwrap_or_default();
         let path = self.path.clone();
         let failed = |source| failed(&path, source);
@@ -152,6 +153,7 @@ impl VerdictFile {
             },
         })?;
         transaction.commit().map_err(failed)?;
+
         // Cache the pieces only after the commit, when they are certain to be in the file.
         self.pieces.insert(given.cluster.clone(), pieces);
         self.new += 1;
@@ -173,6 +175,7 @@ impl VerdictFile {
             .optional()
             .map_err(|source| failed(&self.path, source))?;
         let Some(body) = body else { return Ok(None) };
+
         let damaged = |what: String| VerdictsError::Damaged {
             id: id.to_owned(),
             what,
@@ -181,11 +184,12 @@ impl VerdictFile {
             serde_json::from_str(&body).map_err(|error| damaged(error.to_string()))?;
         let basis = json.get_mut("basis");
         let basis = basis.ok_or_else(|| damaged("it has no basis".to_owned()))?;
-        for place in places(basis) {
-            let Some(piece) = place.as_i64() else {
+
+        for slot in piece_slots(basis) {
+            let Some(piece) = slot.as_i64() else {
                 continue;
             };
-            *place = self.piece(piece).map_err(damaged)?;
+            *slot = self.piece(piece).map_err(damaged)?;
         }
         Ok(Some(json.to_string()))
     }
@@ -256,7 +260,7 @@ fn write(
 ) -> Result<Pieces, NotWritten> {
     let at_unix_ms = given.basis.now.unix_ms;
     let mut pieces = Pieces::new();
-    let mut of_the_file = Ok(());
+    let mut file_result = Ok(());
     let basis = given.basis.to_json(|piece| {
         let source = PieceSource::from_piece(piece);
         let address = source.address();
@@ -264,12 +268,14 @@ fn write(
             return Ok(known.id.into());
         }
         let known = match before.remove(&address) {
-            Some(known) => mark(transaction, known, at_unix_ms),
-            None => put(transaction, &piece.to_json()?, at_unix_ms).map(|id| StoredPiece {
-                _source: source,
-                id,
-                marked_unix_ms: at_unix_ms,
-            }),
+            Some(known) => mark_used(transaction, known, at_unix_ms),
+            None => {
+                insert_piece(transaction, &piece.to_json()?, at_unix_ms).map(|id| StoredPiece {
+                    _source: source,
+                    id,
+                    marked_unix_ms: at_unix_ms,
+                })
+            }
         };
         match known {
             Ok(known) => {
@@ -278,12 +284,13 @@ fn write(
                 Ok(id.into())
             }
             Err(error) => {
-                of_the_file = Err(error);
+                file_result = Err(error);
                 Ok(Value::Null)
             }
         }
     })?;
-    of_the_file?;
+    file_result?;
+
     let body = serde_json::to_string(&VerdictBody {
         id,
         cluster: given.cluster.as_str(),
@@ -309,7 +316,7 @@ fn write(
     Ok(pieces)
 }
 
-fn mark(
+fn mark_used(
     transaction: &Transaction<'_>,
     mut known: StoredPiece,
     at_unix_ms: i64,
@@ -323,7 +330,7 @@ fn mark(
     Ok(known)
 }
 
-fn put(
+fn insert_piece(
     transaction: &Transaction<'_>,
     json: &Value,
     at_unix_ms: i64,
@@ -340,21 +347,22 @@ fn put(
 
 /// Returns the values in the output of [`judge::gate::Basis::to_json`] that are stored separately,
 /// as deduplicated pieces.
-fn places(basis: &mut Value) -> Vec<&mut Value> {
-    let mut places = Vec::new();
+fn piece_slots(basis: &mut Value) -> Vec<&mut Value> {
+    let mut slots = Vec::new();
     for (key, value) in basis.as_object_mut().into_iter().flatten() {
         match (key.as_str(), value) {
-            ("thresholds" | "site" | "leases" | "found", value) => places.push(value),
+            ("thresholds" | "site" | "leases" | "found", value) => slots.push(value),
             ("nodes", Value::Object(nodes)) => {
-                let facts = nodes.values_mut().filter_map(|node| node.get_mut("facts"));
-                let facts = facts.filter_map(Value::as_object_mut);
-                let held = facts.flat_map(|facts| facts.values_mut());
-                places.extend(held.filter_map(|held| held.get_mut("fact")));
+                for node in nodes.values_mut() {
+                    if let Some(Value::Object(facts)) = node.get_mut("facts") {
+                        slots.extend(facts.values_mut().filter_map(|held| held.get_mut("fact")));
+                    }
+                }
             }
             _ => {}
         }
     }
-    places
+    slots
 }
 
 fn tidy(
@@ -367,7 +375,7 @@ fn tidy(
     let mut before = i64::MAX;
     loop {
         forget_pieces(connection, now_unix_ms)?;
-        let bytes = bytes(connection)?;
+        let bytes = used_bytes(connection)?;
         // Also stop if the size no longer drops. Only recently used pieces remain then, and later
         // cleanups delete them.
         if bytes <= max_bytes || bytes >= before {
@@ -397,7 +405,7 @@ fn forget_pieces(connection: &Connection, now_unix_ms: i64) -> Result<(), rusqli
 }
 
 /// Returns the bytes in use. The file itself never shrinks; free pages are reused.
-fn bytes(connection: &Connection) -> Result<i64, rusqlite::Error> {
+fn used_bytes(connection: &Connection) -> Result<i64, rusqlite::Error> {
     let number = |pragma: &str| -> Result<i64, rusqlite::Error> {
         connection.query_row(&format!("PRAGMA {pragma}"), [], |row| row.get(0))
     };

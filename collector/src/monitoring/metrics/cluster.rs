@@ -24,11 +24,11 @@ const SEVERITIES: [(Severity, &str); 3] = [
 
 /// Adds one line for each cluster whose value is known.
 fn each<T: Display>(
-    picture: &MetricsSnapshot,
+    snapshot: &MetricsSnapshot,
     lines: &mut MetricLines<'_>,
     value: impl Fn(&ClusterMetrics) -> Option<T>,
 ) {
-    for cluster in &picture.clusters {
+    for cluster in &snapshot.clusters {
         if let Some(value) = value(cluster) {
             let view = &cluster.view;
             lines.add(&[&view.name, view.cluster.as_str()], value);
@@ -37,21 +37,21 @@ fn each<T: Display>(
 }
 
 fn votes(
-    picture: &MetricsSnapshot,
+    snapshot: &MetricsSnapshot,
     lines: &mut MetricLines<'_>,
     value: impl Fn(&PartitionVotes) -> Option<u32>,
 ) {
-    each(picture, lines, |cluster| value(cluster.votes()?));
+    each(snapshot, lines, |cluster| value(cluster.votes()?));
 }
 
-pub(super) fn authority(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each(picture, lines, |cluster| {
+pub(super) fn authority(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each(snapshot, lines, |cluster| {
         Some(u8::from(cluster.view.is_authority()))
     });
 }
 
-pub(super) fn nodes(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    for cluster in &picture.clusters {
+pub(super) fn nodes(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    for cluster in &snapshot.clusters {
         let view = &cluster.view;
         for (standing, word) in STANDINGS {
             let nodes = view.nodes.values();
@@ -61,8 +61,8 @@ pub(super) fn nodes(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     }
 }
 
-pub(super) fn node_heard(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    for cluster in &picture.clusters {
+pub(super) fn node_heard(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    for cluster in &snapshot.clusters {
         let view = &cluster.view;
         for (name, node) in &view.nodes {
             let heard_at_ms = node
@@ -77,30 +77,32 @@ pub(super) fn node_heard(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>)
     }
 }
 
-pub(super) fn quorate(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each(picture, lines, |cluster| cluster.is_quorate().map(u8::from));
+pub(super) fn quorate(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each(snapshot, lines, |cluster| {
+        cluster.is_quorate().map(u8::from)
+    });
 }
 
-pub(super) fn votes_present(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    votes(picture, lines, |word| word.votes);
+pub(super) fn votes_present(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    votes(snapshot, lines, |partition| partition.votes);
 }
 
-pub(super) fn votes_expected(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    votes(picture, lines, |word| word.expected);
+pub(super) fn votes_expected(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    votes(snapshot, lines, |partition| partition.expected);
 }
 
-pub(super) fn votes_needed(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    votes(picture, lines, |word| word.needed);
+pub(super) fn votes_needed(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    votes(snapshot, lines, |partition| partition.needed);
 }
 
-pub(super) fn votes_margin(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    votes(picture, lines, PartitionVotes::may_be_lost);
+pub(super) fn votes_margin(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    votes(snapshot, lines, PartitionVotes::may_be_lost);
 }
 
 /// Adds the number of incidents. Omitted while the ledger is unwritable, because incidents cannot
 /// open or close then.
-pub(super) fn incidents(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    let known = picture.clusters.iter();
+pub(super) fn incidents(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    let known = snapshot.clusters.iter();
     for cluster in known.filter(|cluster| cluster.is_read() && cluster.view.are_alerts_kept) {
         let view = &cluster.view;
         let mut open = view.incidents.all();
@@ -115,28 +117,28 @@ pub(super) fn incidents(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) 
 }
 
 /// Adds whether a lease is held. Only the collector that grants the cluster's leases reports this.
-pub(super) fn lease_held(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each(picture, lines, |cluster| {
+pub(super) fn lease_held(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each(snapshot, lines, |cluster| {
         let leases = cluster.view.leases.as_ref();
         let leases = leases.filter(|_| cluster.view.is_authority())?;
         Some(u8::from(leases.current().is_some()))
     });
 }
 
-pub(super) fn events(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each(picture, lines, |cluster| {
+pub(super) fn events(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each(snapshot, lines, |cluster| {
         cluster.is_read().then_some(cluster.view.last_place)
     });
 }
 
-pub(super) fn ledger_revision(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each(picture, lines, |cluster| {
+pub(super) fn ledger_revision(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each(snapshot, lines, |cluster| {
         cluster.is_read().then_some(cluster.view.revision.0)
     });
 }
 
-pub(super) fn too_large(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    for cluster in &picture.clusters {
+pub(super) fn too_large(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    for cluster in &snapshot.clusters {
         let view = &cluster.view;
         let TooLarge { facts, events } = view.too_large;
         for (what, count) in [("facts", facts), ("events", events)] {
@@ -145,16 +147,16 @@ pub(super) fn too_large(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) 
     }
 }
 
-pub(super) fn alerts_owed(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each(picture, lines, |cluster| {
+pub(super) fn alerts_owed(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each(snapshot, lines, |cluster| {
         cluster
             .is_read()
             .then(|| cluster.view.alerts.owed().count())
     });
 }
 
-pub(super) fn alerts_given_up(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each(picture, lines, |cluster| {
+pub(super) fn alerts_given_up(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each(snapshot, lines, |cluster| {
         cluster.is_read().then_some(cluster.view.alerts.given_up)
     });
 }
