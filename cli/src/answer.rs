@@ -7,8 +7,25 @@ use std::process::ExitCode;
 use facts::text::error_chain;
 use proto::json::error_line;
 pub(crate) use proto::json::to_line;
+use serde::Serialize;
 
 use crate::{exit, terminal};
+
+/// The option that selects the format of an answer.
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub(crate) struct OutputArgs {
+    /// Print one JSON object
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+impl OutputArgs {
+    /// Returns `value` as JSON with `--json`, and otherwise the text from `render`.
+    pub(crate) fn format(&self, value: &impl Serialize, render: impl FnOnce() -> String) -> String {
+        if self.json { to_line(value) } else { render() }
+    }
+}
 
 /// Prints the answer and returns exit code 0. On an error, prints the error instead (also as JSON
 /// if `is_json`) and returns exit code 3.

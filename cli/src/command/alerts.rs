@@ -10,6 +10,7 @@ use proto::v1;
 use views::alerting;
 
 use super::grid::{self, Cell, GridColumn};
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError};
 use crate::{answer, terminal};
 
@@ -34,9 +35,8 @@ pub(crate) struct Args {
     action: Option<Action>,
     #[command(flatten)]
     client_args: ClientArgs,
-    /// Print one JSON object
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -64,9 +64,8 @@ Examples:
     Test {
         /// The receiver [default: all]
         name: Option<String>,
-        /// Print one JSON object
-        #[arg(long)]
-        json: bool,
+        #[command(flatten)]
+        output: OutputArgs,
     },
     /// Remove a receiver; run it as root on the collector's machine
     Remove {
@@ -97,9 +96,9 @@ enum AlertsError {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     match &args.action {
-        None => answer::give(list(args), args.json),
-        Some(Action::Test { name, json }) => {
-            let is_json = args.json || *json;
+        None => answer::give(list(args), args.output.json),
+        Some(Action::Test { name, output }) => {
+            let is_json = args.output.json || output.json;
             match test(&args.client_args, name.as_deref()) {
                 Ok(tests) => print_tests(&tests, is_json),
                 Err(error) => answer::give(Err(error), is_json),
@@ -121,7 +120,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 
 fn list(args: &Args) -> Result<String, ClientError> {
     let list = Client::new(&args.client_args)?.receivers()?;
-    if args.json {
+    if args.output.json {
         return Ok(answer::to_line(&list));
     }
     Ok(render(
@@ -256,7 +255,7 @@ fn edit(args: &Args, verb: &str, words: &[&str]) -> ExitCode {
         }
         Err(error) => error.into(),
     };
-    answer::give(Err(error), args.json)
+    answer::give(Err(error), args.output.json)
 }
 
 fn is_collector_installed() -> bool {

@@ -10,6 +10,7 @@ use views::convert::IntoMessage;
 
 use super::action::ActionArg;
 use super::{replay, targets};
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg, own_node};
 use crate::direct::{DirectError, Survey};
 use crate::{answer, exit, terminal, verdict_output};
@@ -63,9 +64,8 @@ pub(crate) struct Args {
     pub(super) cluster: ClusterArg,
     #[command(flatten)]
     pub(super) client_args: ClientArgs,
-    /// Print one JSON object
-    #[arg(long)]
-    pub(super) json: bool,
+    #[command(flatten)]
+    pub(super) output: OutputArgs,
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
@@ -78,7 +78,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     }
 
     let output = |verdict: v1::Verdict| {
-        let text = if args.json {
+        let text = if args.output.json {
             answer::to_line(&verdict)
         } else {
             verdict_output::render(&verdict, terminal::width())
@@ -86,14 +86,14 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         (verdict_output::code(&verdict), text)
     };
     if args.local {
-        return answer::give_coded(check_own_node(args.action).map(output), args.json);
+        return answer::give_coded(check_own_node(args.action).map(output), args.output.json);
     }
     match ask(args) {
-        Err(error @ ClientError::Unreachable { .. }) if !args.json => {
+        Err(error @ ClientError::Unreachable { .. }) if !args.output.json => {
             let advice = terminal::wrap(NOT_CHECKED, 2, terminal::width());
             answer::give_with(exit::UNKNOWN, &(answer::unknown(&error, false) + &advice))
         }
-        verdict => answer::give_coded(verdict.map(output), args.json),
+        verdict => answer::give_coded(verdict.map(output), args.output.json),
     }
 }
 

@@ -11,6 +11,7 @@ use views::convert::DiagnosisExt;
 use views::network_layout::{self, Table};
 use views::node_table::NodeTable;
 
+use crate::answer::OutputArgs;
 use crate::command::{network_table, node_table, rank, severity};
 use crate::direct::{DirectError, Survey};
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
@@ -53,9 +54,8 @@ pub(crate) struct Args {
     /// Also list the recommendations of Proxmox that the cluster follows
     #[arg(short, long)]
     verbose: bool,
-    /// Print one JSON object
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -68,14 +68,14 @@ enum DoctorError {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     let output = |diagnosis: Diagnosis| {
-        let text = if args.json {
+        let text = if args.output.json {
             answer::to_line(&diagnosis)
         } else {
             render(&diagnosis, args.verbose, terminal::width())
         };
         (code_and_style(diagnosis.status()).0, text)
     };
-    answer::give_coded(examine(args).map(output), args.json)
+    answer::give_coded(examine(args).map(output), args.output.json)
 }
 
 fn examine(args: &Args) -> Result<Diagnosis, DoctorError> {

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use proto::v1;
 use serde::Serialize;
 
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs};
 use crate::{answer, terminal};
 
@@ -25,9 +26,8 @@ Exit codes:
 pub(crate) struct Args {
     #[command(flatten)]
     client_args: ClientArgs,
-    /// Print one JSON object
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Serialize)]
@@ -42,8 +42,14 @@ struct LoginLink<'a> {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     let link = Client::new(&args.client_args).and_then(|client| client.login());
-    let text = link.map(|link| if args.json { json(&link) } else { text(&link) });
-    answer::give(text, args.json)
+    let text = link.map(|link| {
+        if args.output.json {
+            json(&link)
+        } else {
+            text(&link)
+        }
+    });
+    answer::give(text, args.output.json)
 }
 
 fn json(link: &v1::LoginLink) -> String {

@@ -13,6 +13,7 @@ use proto::v1::{self, ThingKind};
 
 use super::action::ActionArg;
 use super::{guard, targets};
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::terminal::{BAD, DOUBTFUL, GOOD, PLAIN};
 use crate::{answer, exit, outcome, terminal, verdict_output};
@@ -46,6 +47,7 @@ Exit codes of end, break and list:
    2  REFUSED
    3  UNKNOWN: no collector answers, or there is no such node or switch
 Wrong usage exits 64.")]
+#[command(mut_arg("json", |arg| arg.global(true)))]
 pub(crate) struct Args {
     #[command(subcommand)]
     what: MaintenanceCommand,
@@ -53,9 +55,8 @@ pub(crate) struct Args {
     cluster: ClusterArg,
     #[command(flatten)]
     client_args: ClientArgs,
-    /// Print one JSON object
-    #[arg(long, global = true)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -121,21 +122,22 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     let cluster = &args.cluster.name;
     match &args.what {
         MaintenanceCommand::Run(run) => guard::run(run),
-        MaintenanceCommand::List => {
-            answer::give(client().and_then(|client| list(args, &client)), args.json)
-        }
+        MaintenanceCommand::List => answer::give(
+            client().and_then(|client| list(args, &client)),
+            args.output.json,
+        ),
         MaintenanceCommand::Begin(begin) => {
             let response =
                 client().and_then(|client| client.begin(begin_request(&client, cluster, begin)?));
             let output = |response| {
-                let text = if args.json {
+                let text = if args.output.json {
                     answer::to_line(&response)
                 } else {
                     render_begin(&response, begin.action, terminal::width())
                 };
                 (begin_code(&response), text)
             };
-            answer::give_coded(response.map(output), args.json)
+            answer::give_coded(response.map(output), args.output.json)
         }
         MaintenanceCommand::End {
             thing,
@@ -150,7 +152,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
                     not_rebooted: *not_rebooted,
                 })
             });
-            outcome::give(response, args.json)
+            outcome::give(response, args.output.json)
         }
         MaintenanceCommand::Break { thing, reason } => {
             let response = client().and_then(|client| {
@@ -162,7 +164,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
                     reason: reason.clone(),
                 })
             });
-            outcome::give(response, args.json)
+            outcome::give(response, args.output.json)
         }
     }
 }
@@ -296,7 +298,7 @@ fn work_steps(lease: &v1::Lease, action: ActionArg, stops_ceph: bool) -> Vec<Str
 
 fn list(args: &Args, client: &Client) -> Result<String, ClientError> {
     let list = client.leases(&args.cluster.name)?;
-    if args.json {
+    if args.output.json {
         return Ok(answer::to_line(&list));
     }
     let width = terminal::width();

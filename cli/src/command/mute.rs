@@ -8,6 +8,7 @@ use judge::gate::ReasonKind;
 use judge::thing::Kind;
 use proto::v1::{self, ThingKind};
 
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::{answer, exit, outcome, terminal};
 
@@ -53,9 +54,8 @@ pub(crate) struct Args {
     cluster: ClusterArg,
     #[command(flatten)]
     client_args: ClientArgs,
-    /// Print one JSON object
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 fn from_now(text: &str) -> Result<Timestamp, &'static str> {
@@ -73,10 +73,10 @@ fn from_now(text: &str) -> Result<Timestamp, &'static str> {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     let Some(name) = &args.incident else {
-        return answer::give(list(args), args.json);
+        return answer::give(list(args), args.output.json);
     };
     if let Some(kind) = args.accept.as_ref().filter(|kind| !kind.is_empty()) {
-        return outcome::give(change_acceptance(args, kind, name), args.json);
+        return outcome::give(change_acceptance(args, kind, name), args.output.json);
     }
 
     let Ok(number) = Kind::Incident.strip(name).trim_start_matches('#').parse() else {
@@ -86,7 +86,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         ));
         return ExitCode::from(exit::USAGE);
     };
-    outcome::give(change_mute(args, number), args.json)
+    outcome::give(change_mute(args, number), args.output.json)
 }
 
 fn change_mute(args: &Args, incident: u64) -> Result<v1::MuteResponse, ClientError> {
@@ -158,7 +158,7 @@ fn subject(client: &Client, cluster: &str, kind: &str, name: &str) -> Result<Str
 
 fn list(args: &Args) -> Result<String, ClientError> {
     let list = Client::new(&args.client_args)?.mutes(&args.cluster.name)?;
-    if args.json {
+    if args.output.json {
         return Ok(answer::to_line(&list));
     }
 

@@ -62,7 +62,7 @@ struct Replay {
 /// Replays the verdict with this id. An empty id lists the latest.
 pub(super) fn run(args: &Args, id: &str) -> ExitCode {
     if !id.is_empty() {
-        return answer::give_coded(again(args, id), args.json);
+        return answer::give_coded(again(args, id), args.output.json);
     }
     if args.save.is_some() {
         terminal::print_error(
@@ -70,12 +70,12 @@ pub(super) fn run(args: &Args, id: &str) -> ExitCode {
         );
         return ExitCode::from(exit::USAGE);
     }
-    answer::give_coded(list(args).map(|text| (ANSWERED, text)), args.json)
+    answer::give_coded(list(args).map(|text| (ANSWERED, text)), args.output.json)
 }
 
 fn list(args: &Args) -> Result<String, ReplayError> {
     let list = Client::new(&args.client_args)?.verdicts(&args.cluster.name)?;
-    if args.json {
+    if args.output.json {
         return Ok(answer::to_line(&list));
     }
     if list.verdicts.is_empty() {
@@ -125,7 +125,7 @@ fn again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
         again,
         is_same,
     };
-    let text = if args.json {
+    let text = if args.output.json {
         answer::to_line(&replay)
     } else {
         render(&replay)

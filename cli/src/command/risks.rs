@@ -8,7 +8,7 @@ use proto::v1;
 use super::what_if::Args;
 use crate::client::{Client, ClientError};
 use crate::command::rank;
-use crate::{answer, terminal};
+use crate::terminal;
 
 pub(super) fn ask(args: &Args) -> Result<String, ClientError> {
     let request = v1::ListRisksRequest {
@@ -16,11 +16,9 @@ pub(super) fn ask(args: &Args) -> Result<String, ClientError> {
         with_pairs: args.depth > 1,
     };
     let found = Client::new(&args.client_args)?.risks(&request)?;
-    Ok(if args.json {
-        answer::to_line(&found)
-    } else {
-        render(&found, args.all, terminal::width())
-    })
+    Ok(args
+        .output
+        .format(&found, || render(&found, args.all, terminal::width())))
 }
 
 fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> String {

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use proto::v1::failure::Part;
 use proto::v1::{self, ThingKind};
 
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::command::{rank, risks, targets};
 use crate::{answer, terminal};
@@ -60,13 +61,12 @@ pub(crate) struct Args {
     pub(super) cluster: ClusterArg,
     #[command(flatten)]
     pub(super) client_args: ClientArgs,
-    /// Print one JSON object
-    #[arg(long)]
-    pub(super) json: bool,
+    #[command(flatten)]
+    pub(super) output: OutputArgs,
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    answer::give(ask(args), args.json)
+    answer::give(ask(args), args.output.json)
 }
 
 fn ask(args: &Args) -> Result<String, ClientError> {
@@ -88,11 +88,9 @@ fn ask(args: &Args) -> Result<String, ClientError> {
         failures,
     };
     let simulation = client.what_if(&request)?;
-    Ok(if args.json {
-        answer::to_line(&simulation)
-    } else {
-        render(&simulation, terminal::width())
-    })
+    Ok(args
+        .output
+        .format(&simulation, || render(&simulation, terminal::width())))
 }
 
 fn render(simulation: &v1::WhatIfResponse, width: Option<usize>) -> String {

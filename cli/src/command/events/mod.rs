@@ -44,7 +44,7 @@ pub(super) fn lines(text: &str) -> Result<LineLimit, String> {
 impl Args {
     /// Whether to show the default view: the newest lines, with repeats merged before counting.
     fn is_latest(&self) -> bool {
-        self.lines.is_none() && self.since.is_none() && !self.follow && !self.json
+        self.lines.is_none() && self.since.is_none() && !self.follow && !self.output.json
     }
 
     fn request(&self, node: String) -> v1::ListHistoryRequest {
@@ -74,7 +74,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
             // A reader that closes the pipe (`| head`) is not a failure.
             _ => ExitCode::SUCCESS,
         },
-        Err(error) => answer::give(Err(error), args.json),
+        Err(error) => answer::give(Err(error), args.output.json),
     }
 }
 
@@ -84,7 +84,7 @@ fn read(args: &Args) -> Result<io::Result<()>, ClientError> {
     let mut distinct = DistinctLines::default();
     let mut reader = |update: HistoryUpdate<'_>| {
         if let HistoryUpdate::Entry(entry) = &update {
-            if args.json {
+            if args.output.json {
                 written = terminal::print(&answer::to_line(entry));
             } else if args.follow {
                 written = terminal::print(&line::plain(entry, width));

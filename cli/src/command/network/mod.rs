@@ -11,6 +11,7 @@ use std::process::ExitCode;
 use proto::v1::{self, ThingKind};
 use views::network_layout::{self, Line, Tone};
 
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::command::network_table::{line, table};
 use crate::{answer, terminal};
@@ -41,6 +42,7 @@ Exit codes:
       cluster or thing
   64  wrong usage"
 )]
+#[command(mut_arg("json", |arg| arg.global(true)))]
 pub(crate) struct Args {
     #[command(subcommand)]
     what: Option<NetworkCommand>,
@@ -53,9 +55,8 @@ pub(crate) struct Args {
     cluster: ClusterArg,
     #[command(flatten)]
     client_args: ClientArgs,
-    /// Print one JSON object
-    #[arg(long, global = true)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -66,10 +67,10 @@ enum NetworkCommand {
 pub(crate) fn run(args: &Args) -> ExitCode {
     match &args.what {
         Some(NetworkCommand::Test(own)) => {
-            let answer = test::ask(own, &args.client_args, &args.cluster.name, args.json);
-            answer::give_coded(answer, args.json)
+            let answer = test::ask(own, &args.client_args, &args.cluster.name, args.output.json);
+            answer::give_coded(answer, args.output.json)
         }
-        None => answer::give(ask(args), args.json),
+        None => answer::give(ask(args), args.output.json),
     }
 }
 
@@ -98,7 +99,7 @@ fn ask(args: &Args) -> Result<String, ClientError> {
     let mut network = client.network(&request)?;
     if let Some(thing) = only {
         filter::retain(&mut network, &thing);
-        if network.networks.is_empty() && !args.json {
+        if network.networks.is_empty() && !args.output.json {
             let words = format!(
                 "No network lists {}. `quorate network NODE` shows all ports, and `quorate network NODE STORAGE` a storage's path.",
                 thing.label
@@ -107,11 +108,9 @@ fn ask(args: &Args) -> Result<String, ClientError> {
         }
     }
 
-    Ok(if args.json {
-        answer::to_line(&network)
-    } else {
-        render(&network, Some(terminal::table_width()))
-    })
+    Ok(args
+        .output
+        .format(&network, || render(&network, Some(terminal::table_width()))))
 }
 
 fn render(network: &v1::GetNetworkResponse, width: Option<usize>) -> String {

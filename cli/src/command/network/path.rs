@@ -6,7 +6,7 @@ use views::network_layout::{self, Line, Tone};
 use super::Args;
 use crate::client::{Client, ClientError};
 use crate::command::network_table::{line, table};
-use crate::{answer, terminal};
+use crate::terminal;
 
 pub(super) fn ask(args: &Args, client: &Client, from: &v1::Thing) -> Result<String, ClientError> {
     let mut request = v1::GetPathRequest {
@@ -28,11 +28,9 @@ pub(super) fn ask(args: &Args, client: &Client, from: &v1::Thing) -> Result<Stri
     }
 
     let traced = client.path(&request)?;
-    Ok(if args.json {
-        answer::to_line(&traced)
-    } else {
-        render(&traced, Some(terminal::table_width()))
-    })
+    Ok(args
+        .output
+        .format(&traced, || render(&traced, Some(terminal::table_width()))))
 }
 
 fn render(traced: &v1::GetPathResponse, width: Option<usize>) -> String {

@@ -12,6 +12,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use proto::{json, v1};
 
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError};
 use crate::command::doctor;
 use crate::{answer, direct, exit, terminal};
@@ -37,6 +38,7 @@ Exit codes:
    3  no answer: no operator's file, no collector that answers, an unknown
       cluster, an unknown or ambiguous name
   64  wrong usage")]
+#[command(mut_arg("json", |arg| arg.help("Print one JSON object instead of a table")))]
 pub(crate) struct Args {
     /// An incident to show in full, or a node, guest, switch, port, storage or VLAN to show with its problems
     pub(super) thing: Option<String>,
@@ -48,9 +50,8 @@ pub(crate) struct Args {
     cluster: Option<String>,
     #[command(flatten)]
     client_args: ClientArgs,
-    /// Print one JSON object instead of a table
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
@@ -59,7 +60,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         return names::run(args.client_args.clone(), cluster.to_owned());
     }
     if let Some(name) = &args.thing {
-        return answer::give(thing::ask(args, cluster, name), args.json);
+        return answer::give(thing::ask(args, cluster, name), args.output.json);
     }
 
     let answer = ask(args);
@@ -68,7 +69,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         Err(ClientError::Unreachable { .. } | ClientError::NoIdentity { .. })
     );
     if is_unanswered
-        && !args.json
+        && !args.output.json
         && direct::is_node()
         && let Ok(faults) = doctor::own_faults()
     {
@@ -78,7 +79,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
             return code;
         }
     }
-    answer::give(answer, args.json)
+    answer::give(answer, args.output.json)
 }
 
 /// How long the table waits for its verdicts. They are slow when a node hangs, and the table is urgent then.
@@ -89,10 +90,10 @@ fn ask(args: &Args) -> Result<String, ClientError> {
     let answer = client.get_status(&v1::GetStatusRequest {
         cluster: args.cluster.clone().unwrap_or_default(),
         // The table shows the last 24 hours.
-        with_closed_incidents: !args.json,
+        with_closed_incidents: !args.output.json,
         with_overview: true,
     })?;
-    if args.json {
+    if args.output.json {
         return Ok(json::to_line(&answer));
     }
 

@@ -23,7 +23,7 @@ pub(super) fn ask(args: &Args, cluster: &str, name: &str) -> Result<String, Clie
     let with_closed = thing.kind() == ThingKind::Incident;
     let status = incidents::about(&client, cluster, Some(&thing), with_closed)?;
 
-    if args.json {
+    if args.output.json {
         return Ok(answer::to_line(&ThingStatus { thing, status }));
     }
 

@@ -23,6 +23,7 @@ use self::collector::Records;
 use self::journals::Journals;
 use super::events::{self, LineLimit, since};
 use super::incidents;
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg, own_node};
 use crate::ssh::{self, Node, Shell, SshError};
 use crate::terminal::{self, BAD, HEAD, PLAIN};
@@ -59,6 +60,7 @@ Exit codes:
    0  answered, even if nothing happened
    3  no answer: no collector and no journal, or a name is unknown or ambiguous
   64  wrong usage")]
+#[command(mut_arg("json", |arg| arg.help("Print one JSON object; with --events, one a line")))]
 pub(crate) struct Args {
     /// Only what affected this node, guest, switch, port, storage or VLAN, or only this incident
     pub(super) thing: Option<String>,
@@ -90,9 +92,8 @@ pub(crate) struct Args {
     anonymize: bool,
     #[command(flatten)]
     pub(super) client_args: ClientArgs,
-    /// Print one JSON object; with --events, one a line
-    #[arg(long)]
-    pub(super) json: bool,
+    #[command(flatten)]
+    pub(super) output: OutputArgs,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -126,14 +127,14 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         return events::run(args);
     }
     if args.incidents {
-        return answer::give(list_incidents(args), args.json);
+        return answer::give(list_incidents(args), args.output.json);
     }
 
-    let text = post_mortem(args).map(|report| match args.json {
+    let text = post_mortem(args).map(|report| match args.output.json {
         true => answer::to_line(&report),
         false => render(&report, terminal::table_width().min(MAX_WIDTH)),
     });
-    answer::give(text, args.json)
+    answer::give(text, args.output.json)
 }
 
 fn find(client: &Client, args: &Args) -> Result<Option<v1::Thing>, ClientError> {
@@ -159,11 +160,7 @@ fn list_incidents(args: &Args) -> Result<String, ClientError> {
                 .is_none_or(|closed| closed >= since_ms)
         });
     }
-    Ok(if args.json {
-        answer::to_line(&status)
-    } else {
-        incidents::render(&status)
-    })
+    Ok(args.output.format(&status, || incidents::render(&status)))
 }
 
 fn post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
