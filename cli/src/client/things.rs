@@ -5,46 +5,47 @@ use proto::v1::{self, ThingKind};
 use super::{Client, ClientError, query};
 
 impl Client {
-    /// Returns exactly one thing for each name, of one of these kinds. No kinds means any.
-    pub(crate) fn things(
+    /// Returns exactly one target for each name, of one of these kinds. No kinds means any.
+    pub(crate) fn resolve_all(
         &self,
         cluster: &str,
         names: &[String],
         kinds: &[ThingKind],
     ) -> Result<Vec<v1::Thing>, ClientError> {
-        let things = self.find_things(cluster, names, kinds, false)?;
+        let targets = self.look_up(cluster, names, kinds, false)?;
 
         // A name that was dropped would be left out of a verdict.
-        let is_wanted = |thing: &v1::Thing| kinds.is_empty() || kinds.contains(&thing.kind());
-        if things.len() != names.len() || !things.iter().all(is_wanted) {
+        let is_wanted = |target: &v1::Thing| kinds.is_empty() || kinds.contains(&target.kind());
+        if targets.len() != names.len() || !targets.iter().all(is_wanted) {
             let message = format!(
                 "the collector cannot say what {} means: check that it has the same version",
                 names.join(", ")
             );
             return Err(ClientError::NotFound { message });
         }
-        Ok(things)
+        Ok(targets)
     }
 
-    pub(crate) fn thing(
+    /// Like [`Self::resolve_all`], for one name.
+    pub(crate) fn resolve(
         &self,
         cluster: &str,
         name: &str,
         kinds: &[ThingKind],
     ) -> Result<v1::Thing, ClientError> {
-        let mut things = self.things(cluster, &[name.to_owned()], kinds)?;
-        Ok(things.pop().unwrap_or_default())
+        let mut targets = self.resolve_all(cluster, &[name.to_owned()], kinds)?;
+        Ok(targets.pop().unwrap_or_default())
     }
 
-    pub(crate) fn all_things(
+    pub(crate) fn list_targets(
         &self,
         cluster: &str,
         kinds: &[ThingKind],
     ) -> Result<Vec<v1::Thing>, ClientError> {
-        self.find_things(cluster, &[], kinds, true)
+        self.look_up(cluster, &[], kinds, true)
     }
 
-    fn find_things(
+    fn look_up(
         &self,
         cluster: &str,
         names: &[String],

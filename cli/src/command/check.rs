@@ -47,18 +47,18 @@ Exit codes (like Nagios plugins):
 pub(crate) struct Args {
     /// Nodes, switches or corosync links (link1) [default: this node]
     #[arg(value_name = "THING")]
-    things: Vec<String>,
+    targets: Vec<String>,
     /// Ask only this node, for when the collector is down. The answer is WARN at best
-    #[arg(long, conflicts_with_all = ["things", "cluster", "identity", "collector"])]
+    #[arg(long, conflicts_with_all = ["targets", "cluster", "identity", "collector"])]
     local: bool,
     /// What you want to do with the nodes
     #[arg(long, value_enum, default_value_t = ActionArg::Reboot)]
     action: ActionArg,
     /// Judge a saved verdict again: its id, or a file with a / in its name. Without ID, list the latest
-    #[arg(long, value_name = "ID", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["things", "local", "action"])]
+    #[arg(long, value_name = "ID", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["targets", "local", "action"])]
     replay: Option<String>,
     /// Also write that verdict and its data to a new FILE. It holds guest names, addresses and journal lines
-    #[arg(long, value_name = "FILE", requires = "replay", conflicts_with_all = ["things", "local", "action"])]
+    #[arg(long, value_name = "FILE", requires = "replay", conflicts_with_all = ["targets", "local", "action"])]
     pub(super) save: Option<PathBuf>,
     #[command(flatten)]
     pub(super) cluster: ClusterArg,
@@ -72,7 +72,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     if let Some(id) = &args.replay {
         return replay::run(args, id);
     }
-    if !args.local && args.things.is_empty() && own_node::here().is_none() {
+    if !args.local && args.targets.is_empty() && own_node::here().is_none() {
         terminal::print_error("this machine is not a node: name one, as in `quorate check pve-03`");
         return ExitCode::from(exit::USAGE);
     }
@@ -106,7 +106,7 @@ fn check_own_node(action: ActionArg) -> Result<v1::Verdict, DirectError> {
 
 fn ask(args: &Args) -> Result<v1::Verdict, ClientError> {
     let (client, cluster) = (Client::new(&args.client_args)?, &args.cluster.name);
-    let mut request = if args.things.is_empty() {
+    let mut request = if args.targets.is_empty() {
         v1::CheckRequest {
             cluster: cluster.clone(),
             nodes: Vec::from_iter(own_node::here().map(|node| node.to_string())),
@@ -114,7 +114,7 @@ fn ask(args: &Args) -> Result<v1::Verdict, ClientError> {
         }
     } else {
         let kinds = [ThingKind::Node, ThingKind::Switch, ThingKind::Link];
-        targets::check_request(&client, cluster, &args.things, &kinds)?
+        targets::check_request(&client, cluster, &args.targets, &kinds)?
     };
 
     request.action = args.action.on_the_wire();

@@ -18,7 +18,7 @@ use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::terminal::{BAD, DOUBTFUL, GOOD, PLAIN};
 use crate::{answer, exit, outcome, terminal, verdict_output};
 
-/// The kinds of things that can be in maintenance.
+/// The kinds of targets that can be in maintenance.
 const KINDS: [ThingKind; 2] = [ThingKind::Node, ThingKind::Switch];
 
 /// Reserve a node or switch for work: one at a time in a cluster
@@ -67,7 +67,8 @@ enum MaintenanceCommand {
     /// End your maintenance; refused until the node is back and healthy
     End {
         /// The node or switch that is in maintenance
-        thing: String,
+        #[arg(value_name = "THING")]
+        target: String,
         /// End it although the node was not rebooted
         #[arg(long)]
         not_rebooted: bool,
@@ -75,7 +76,8 @@ enum MaintenanceCommand {
     /// End somebody's maintenance by force; your name and reason are logged
     Break {
         /// The node or switch that is in maintenance
-        thing: String,
+        #[arg(value_name = "THING")]
+        target: String,
         /// Why
         #[arg(long)]
         reason: String,
@@ -89,7 +91,7 @@ enum MaintenanceCommand {
 struct BeginArgs {
     /// The nodes, or one switch
     #[arg(value_name = "THING", required = true)]
-    things: Vec<String>,
+    targets: Vec<String>,
     /// The reason, shown to your colleagues
     #[arg(long)]
     reason: String,
@@ -140,11 +142,11 @@ pub(crate) fn run(args: &Args) -> ExitCode {
             answer::give_coded(response.map(output), args.output.json)
         }
         MaintenanceCommand::End {
-            thing,
+            target,
             not_rebooted,
         } => {
             let response = client().and_then(|client| {
-                let (node, switch) = node_or_switch(&client, cluster, thing)?;
+                let (node, switch) = node_or_switch(&client, cluster, target)?;
                 client.end(&v1::EndRequest {
                     cluster: cluster.clone(),
                     node,
@@ -154,9 +156,9 @@ pub(crate) fn run(args: &Args) -> ExitCode {
             });
             outcome::give(response, args.output.json)
         }
-        MaintenanceCommand::Break { thing, reason } => {
+        MaintenanceCommand::Break { target, reason } => {
             let response = client().and_then(|client| {
-                let (node, switch) = node_or_switch(&client, cluster, thing)?;
+                let (node, switch) = node_or_switch(&client, cluster, target)?;
                 client.break_lease(&v1::BreakRequest {
                     cluster: cluster.clone(),
                     node,
@@ -184,7 +186,7 @@ fn begin_request(
     cluster: &str,
     begin: &BeginArgs,
 ) -> Result<v1::BeginRequest, ClientError> {
-    let mut check = targets::check_request(client, cluster, &begin.things, &KINDS)?;
+    let mut check = targets::check_request(client, cluster, &begin.targets, &KINDS)?;
     check.action = begin.action.on_the_wire();
 
     let mut typed_again = Vec::new();

@@ -98,7 +98,7 @@ commands! {
     }
 }
 
-const THINGS: &str = "Most commands take a THING: a node, switch, port (pve-03/eno1), storage, VLAN, corosync link (link1), \
+const TARGET_HELP: &str = "Most commands take a THING: a node, switch, port (pve-03/eno1), storage, VLAN, corosync link (link1), \
     qdevice, guest or incident. If a name is ambiguous, write its kind: guest:102, vlan:102, incident:102.";
 
 /// Returns the clap definition. Its help lists the commands in groups, which clap cannot do itself.
@@ -122,8 +122,8 @@ pub(crate) fn definition() -> clap::Command {
     }
     drop(commands);
 
-    let things = terminal::wrap(THINGS, 0, width);
-    template += &format!("\n{things}\n{HEAD}Options:{HEAD:#}\n{{options}}{{after-help}}");
+    let target_help = terminal::wrap(TARGET_HELP, 0, width);
+    template += &format!("\n{target_help}\n{HEAD}Options:{HEAD:#}\n{{options}}{{after-help}}");
     program.help_template(template)
 }
 
@@ -144,14 +144,14 @@ pub(crate) fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
     else {
         return Err(error);
     };
-    let Some(thing) = &status.thing else {
+    let Some(target) = &status.target else {
         return Ok(Cli {
             command: Command::Status(status),
         });
     };
 
     if error.kind() == ErrorKind::InvalidSubcommand {
-        let command = shell!("quorate status {}", terminal::foreign(thing));
+        let command = shell!("quorate status {}", terminal::foreign(target));
         let tip = format!("if that is a node, guest or switch, try `{command}`");
         error.insert(
             ContextKind::Suggested,

@@ -152,8 +152,8 @@ fn subject(client: &Client, cluster: &str, kind: &str, name: &str) -> Result<Str
         ThingKind::Switch,
         ThingKind::Port,
     ];
-    let thing = client.thing(cluster, name, &kinds)?;
-    Ok(thing.subject.unwrap_or_default().label)
+    let target = client.resolve(cluster, name, &kinds)?;
+    Ok(target.subject.unwrap_or_default().label)
 }
 
 fn list(args: &Args) -> Result<String, ClientError> {

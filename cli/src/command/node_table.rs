@@ -1,4 +1,4 @@
-//! Prints the node table of `status` and `doctor`, and the health of one thing.
+//! Prints the node table of `status` and `doctor`, and the health of one target.
 
 use anstyle::Style;
 use views::Symbol;

@@ -19,11 +19,11 @@ pub(super) fn style(rank: Rank) -> Style {
     }
 }
 
-/// Renders the things that a simulation cannot tell as one paragraph.
-pub(super) fn not_checked(things: &[String], width: Option<usize>) -> String {
-    if things.is_empty() {
+/// Renders what a simulation cannot tell as one paragraph.
+pub(super) fn not_checked(limits: &[String], width: Option<usize>) -> String {
+    if limits.is_empty() {
         return String::new();
     }
-    let line = format!("Not checked: {}.", terminal::foreign(&things.join("; ")));
+    let line = format!("Not checked: {}.", terminal::foreign(&limits.join("; ")));
     terminal::wrap(&line, 2, width)
 }

@@ -14,8 +14,8 @@ pub(super) fn parts(
     kinds: &[ThingKind],
 ) -> Result<Vec<Part>, ClientError> {
     let mut parts = Vec::new();
-    for (thing, typed) in client.things(cluster, names, kinds)?.iter().zip(names) {
-        parts.push(part(thing, typed).ok_or_else(|| unfit(&thing.label))?);
+    for (target, typed) in client.resolve_all(cluster, names, kinds)?.iter().zip(names) {
+        parts.push(part(target, typed).ok_or_else(|| unfit(&target.label))?);
     }
     Ok(parts)
 }
@@ -42,13 +42,13 @@ pub(super) fn check_request(
     Ok(request)
 }
 
-fn part(thing: &v1::Thing, typed: &str) -> Option<Part> {
-    let id = thing.id.clone();
-    Some(match thing.kind() {
+fn part(target: &v1::Thing, typed: &str) -> Option<Part> {
+    let id = target.id.clone();
+    Some(match target.kind() {
         ThingKind::Node => Part::Node(id),
         // The answer and `--override` use the name as it was typed.
-        ThingKind::Switch if Kind::Switch.strip(typed) == thing.name => {
-            Part::Switch(thing.name.clone())
+        ThingKind::Switch if Kind::Switch.strip(typed) == target.name => {
+            Part::Switch(target.name.clone())
         }
         ThingKind::Switch => Part::Switch(id),
         ThingKind::Storage => Part::Storage(id),

@@ -11,7 +11,7 @@ use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::command::{rank, risks, targets};
 use crate::{answer, terminal};
 
-/// The kinds of things whose failure can be simulated.
+/// The kinds of targets whose failure can be simulated.
 const KINDS: [ThingKind; 8] = [
     ThingKind::Node,
     ThingKind::Switch,
@@ -47,15 +47,15 @@ Exit codes:
 pub(crate) struct Args {
     /// Nodes, switches, ports (pve-03/eno1), storages, VLANs, corosync links (link1), qdevice, or the link between two switches (sw-a/sw-b)
     #[arg(value_name = "THING")]
-    things: Vec<String>,
+    targets: Vec<String>,
     /// The switches and ports hang: links stay up, but no traffic passes
-    #[arg(long, requires = "things", conflicts_with_all = ["depth", "all"])]
+    #[arg(long, requires = "targets", conflicts_with_all = ["depth", "all"])]
     hang: bool,
     /// With 2, also rank pairs that are worse than either failure alone
-    #[arg(long, value_name = "1|2", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=2), conflicts_with = "things")]
+    #[arg(long, value_name = "1|2", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=2), conflicts_with = "targets")]
     pub(super) depth: u8,
     /// List all failures, not only the worst
-    #[arg(long, conflicts_with = "things")]
+    #[arg(long, conflicts_with = "targets")]
     pub(super) all: bool,
     #[command(flatten)]
     pub(super) cluster: ClusterArg,
@@ -70,13 +70,13 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 }
 
 fn ask(args: &Args) -> Result<String, ClientError> {
-    if args.things.is_empty() {
+    if args.targets.is_empty() {
         return risks::ask(args);
     }
 
     let client = Client::new(&args.client_args)?;
     let mut failures = Vec::new();
-    for part in targets::parts(&client, &args.cluster.name, &args.things, &KINDS)? {
+    for part in targets::parts(&client, &args.cluster.name, &args.targets, &KINDS)? {
         failures.push(v1::Failure {
             is_mute: args.hang && matches!(part, Part::Switch(_) | Part::Interface(_)),
             part: Some(part),

@@ -104,10 +104,10 @@ fn read(args: &Args) -> Result<io::Result<()>, ClientError> {
     }
 
     let client = Client::new(&args.client_args)?;
-    let node = match &args.thing {
+    let node = match &args.target {
         Some(name) => {
             client
-                .thing(&args.cluster.name, name, &[v1::ThingKind::Node])?
+                .resolve(&args.cluster.name, name, &[v1::ThingKind::Node])?
                 .id
         }
         None => String::new(),

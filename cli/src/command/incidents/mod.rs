@@ -14,24 +14,24 @@ pub(super) fn render(status: &v1::GetStatusResponse) -> String {
     table::render_incidents(status, terminal::width())
 }
 
-/// Fetches the status with only the incidents that concern `thing`.
+/// Fetches the status with only the incidents that concern `target`.
 pub(super) fn about(
     client: &Client,
     cluster: &str,
-    thing: Option<&v1::Thing>,
+    target: Option<&v1::Thing>,
     with_closed: bool,
 ) -> Result<v1::GetStatusResponse, ClientError> {
     let mut status = client.complete_status(&v1::GetStatusRequest {
         cluster: cluster.to_owned(),
         with_closed_incidents: with_closed,
-        // The present state of a thing includes its health.
-        with_overview: thing.is_some() && !with_closed,
+        // The present state of a target includes its health.
+        with_overview: target.is_some() && !with_closed,
     })?;
 
-    if let Some(thing) = thing {
+    if let Some(target) = target {
         for cluster in &mut status.clusters {
             // An incident can have become part of another one since the lookup.
-            let found = thing
+            let found = target
                 .incidents
                 .iter()
                 .filter_map(|number| cluster.incident(*number));

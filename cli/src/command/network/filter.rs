@@ -1,4 +1,4 @@
-//! Narrows the overview to the networks of one thing.
+//! Narrows the overview to the networks of one target.
 
 use proto::v1::purpose::Kind;
 use proto::v1::{self, ThingKind};
@@ -13,12 +13,12 @@ pub(super) const KINDS: [ThingKind; 6] = [
 ];
 
 /// Keeps whole networks, so that the nodes can still be compared.
-pub(super) fn retain(overview: &mut v1::GetNetworkResponse, thing: &v1::Thing) {
+pub(super) fn retain(overview: &mut v1::GetNetworkResponse, target: &v1::Thing) {
     overview.guest_vlans.retain(|vlan| {
         vlan.tag
             .iter()
             .chain(&vlan.cable_vlan)
-            .any(|id| is_vlan(thing, *id))
+            .any(|id| is_vlan(target, *id))
     });
 
     let bridges = Vec::from_iter(overview.guest_vlans.iter().map(|vlan| &vlan.bridge));
@@ -26,11 +26,11 @@ pub(super) fn retain(overview: &mut v1::GetNetworkResponse, thing: &v1::Thing) {
         network
             .purposes
             .iter()
-            .any(|purpose| serves(purpose, thing, &bridges))
+            .any(|purpose| serves(purpose, target, &bridges))
             || network
                 .attachments
                 .iter()
-                .any(|attachment| uses(attachment, thing))
+                .any(|attachment| uses(attachment, target))
     });
 
     let kept = &overview.networks;
@@ -42,30 +42,30 @@ pub(super) fn retain(overview: &mut v1::GetNetworkResponse, thing: &v1::Thing) {
 
     for node in &mut overview.nodes {
         node.unused_ports
-            .retain(|port| format!("{}/{}", node.node, port.name) == thing.id);
+            .retain(|port| format!("{}/{}", node.node, port.name) == target.id);
     }
 }
 
-fn is_vlan(thing: &v1::Thing, id: u32) -> bool {
-    thing.kind() == ThingKind::Vlan && thing.id == id.to_string()
+fn is_vlan(target: &v1::Thing, id: u32) -> bool {
+    target.kind() == ThingKind::Vlan && target.id == id.to_string()
 }
 
-fn serves(purpose: &v1::Purpose, thing: &v1::Thing, bridges: &[&String]) -> bool {
-    match (&purpose.kind, thing.kind()) {
-        (Some(Kind::Storage(id)), ThingKind::Storage) => *id == thing.id,
-        (Some(Kind::CorosyncLink(link)), ThingKind::Link) => link.to_string() == thing.id,
+fn serves(purpose: &v1::Purpose, target: &v1::Thing, bridges: &[&String]) -> bool {
+    match (&purpose.kind, target.kind()) {
+        (Some(Kind::Storage(id)), ThingKind::Storage) => *id == target.id,
+        (Some(Kind::CorosyncLink(link)), ThingKind::Link) => link.to_string() == target.id,
         (Some(Kind::Guests(guests)), ThingKind::Vlan) => bridges.contains(&&guests.bridge),
         (Some(Kind::Qdevice(_)), ThingKind::Qdevice) => true,
         _ => false,
     }
 }
 
-fn uses(attachment: &v1::Attachment, thing: &v1::Thing) -> bool {
-    match thing.kind() {
+fn uses(attachment: &v1::Attachment, target: &v1::Thing) -> bool {
+    match target.kind() {
         ThingKind::Switch => attachment
             .ports
             .iter()
-            .any(|port| port.switch() == thing.name),
+            .any(|port| port.switch() == target.name),
         ThingKind::Port => {
             let mut names = Vec::from_iter(attachment.ports.iter().map(|port| &port.name));
             names.extend(
@@ -77,8 +77,8 @@ fn uses(attachment: &v1::Attachment, thing: &v1::Thing) -> bool {
             names.extend(attachment.bond.iter().map(|bond| &bond.name));
             names
                 .iter()
-                .any(|name| format!("{}/{name}", attachment.node) == thing.id)
+                .any(|name| format!("{}/{name}", attachment.node) == target.id)
         }
-        _ => attachment.vlans.iter().any(|id| is_vlan(thing, *id)),
+        _ => attachment.vlans.iter().any(|id| is_vlan(target, *id)),
     }
 }

@@ -47,7 +47,8 @@ pub(crate) struct Args {
     #[command(subcommand)]
     what: Option<NetworkCommand>,
     /// Only the networks of this node, switch, port, VLAN, storage or corosync link. For a guest, its storages and networks
-    thing: Option<String>,
+    #[arg(value_name = "THING")]
+    target: Option<String>,
     /// Trace the path to this node or storage
     #[arg(value_name = "THING")]
     to: Option<String>,
@@ -82,27 +83,27 @@ fn ask(args: &Args) -> Result<String, ClientError> {
     };
 
     let mut only = None;
-    if let Some(name) = &args.thing {
+    if let Some(name) = &args.target {
         let mut kinds = vec![ThingKind::Node, ThingKind::Guest];
         if args.to.is_none() {
             kinds.extend(filter::KINDS);
         }
 
-        let thing = client.thing(&request.cluster, name, &kinds)?;
-        match thing.kind() {
-            ThingKind::Node if args.to.is_none() => request.node = thing.id,
-            ThingKind::Node | ThingKind::Guest => return path::ask(args, &client, &thing),
-            _ => only = Some(thing),
+        let target = client.resolve(&request.cluster, name, &kinds)?;
+        match target.kind() {
+            ThingKind::Node if args.to.is_none() => request.node = target.id,
+            ThingKind::Node | ThingKind::Guest => return path::ask(args, &client, &target),
+            _ => only = Some(target),
         }
     }
 
     let mut network = client.network(&request)?;
-    if let Some(thing) = only {
-        filter::retain(&mut network, &thing);
+    if let Some(target) = only {
+        filter::retain(&mut network, &target);
         if network.networks.is_empty() && !args.output.json {
             let words = format!(
                 "No network lists {}. `quorate network NODE` shows all ports, and `quorate network NODE STORAGE` a storage's path.",
-                thing.label
+                target.label
             );
             return Ok(line(&Line::plain(words), "", terminal::width()));
         }

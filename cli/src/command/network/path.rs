@@ -19,7 +19,7 @@ pub(super) fn ask(args: &Args, client: &Client, from: &v1::Thing) -> Result<Stri
             ThingKind::Guest => &[ThingKind::Storage],
             _ => &[ThingKind::Node, ThingKind::Storage],
         };
-        let to = client.thing(&request.cluster, name, kinds)?;
+        let to = client.resolve(&request.cluster, name, kinds)?;
         request.destination = if to.kind() == ThingKind::Node {
             to.id
         } else {

@@ -1,4 +1,4 @@
-//! `quorate status`: the problems and the node table of a cluster, or the health of one thing.
+//! `quorate status`: the problems and the node table of a cluster, or the health of one target.
 
 mod links;
 mod names;
@@ -41,9 +41,10 @@ Exit codes:
 #[command(mut_arg("json", |arg| arg.help("Print one JSON object instead of a table")))]
 pub(crate) struct Args {
     /// An incident to show in full, or a node, guest, switch, port, storage or VLAN to show with its problems
-    pub(super) thing: Option<String>,
+    #[arg(value_name = "THING")]
+    pub(super) target: Option<String>,
     /// Print the names of nodes and switches for shell completion, or nothing after one second
-    #[arg(long, conflicts_with_all = ["thing", "json"])]
+    #[arg(long, conflicts_with_all = ["target", "json"])]
     names: bool,
     /// Only this cluster, by name or id
     #[arg(long, value_name = "CLUSTER")]
@@ -59,7 +60,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     if args.names {
         return names::run(args.client_args.clone(), cluster.to_owned());
     }
-    if let Some(name) = &args.thing {
+    if let Some(name) = &args.target {
         return answer::give(thing::ask(args, cluster, name), args.output.json);
     }
 

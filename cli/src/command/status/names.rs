@@ -17,17 +17,17 @@ pub(super) fn run(client_args: ClientArgs, cluster: String) -> ExitCode {
     let (sender, receiver) = mpsc::channel();
     thread::spawn(move || {
         let kinds = [ThingKind::Node, ThingKind::Switch];
-        let things =
-            Client::new(&client_args).and_then(|client| client.all_things(&cluster, &kinds));
-        let _ = sender.send(things);
+        let targets =
+            Client::new(&client_args).and_then(|client| client.list_targets(&cluster, &kinds));
+        let _ = sender.send(targets);
     });
-    let Ok(Ok(things)) = receiver.recv_timeout(TIMEOUT) else {
+    let Ok(Ok(targets)) = receiver.recv_timeout(TIMEOUT) else {
         return ExitCode::from(exit::UNKNOWN);
     };
 
     let mut text = String::new();
-    for thing in things.iter().filter(|thing| is_harmless(&thing.name)) {
-        text += &thing.name;
+    for target in targets.iter().filter(|target| is_harmless(&target.name)) {
+        text += &target.name;
         text += "\n";
     }
     answer::give_with(0, &text)

@@ -11,50 +11,51 @@ use crate::terminal::HEAD;
 use crate::{answer, terminal};
 
 #[derive(Serialize)]
-struct ThingStatus {
-    thing: v1::Thing,
+struct TargetStatus {
+    #[serde(rename = "thing")]
+    target: v1::Thing,
     #[serde(flatten)]
     status: v1::GetStatusResponse,
 }
 
 pub(super) fn ask(args: &Args, cluster: &str, name: &str) -> Result<String, ClientError> {
     let client = Client::new(&args.client_args)?;
-    let thing = client.thing(cluster, name, &[])?;
-    let with_closed = thing.kind() == ThingKind::Incident;
-    let status = incidents::about(&client, cluster, Some(&thing), with_closed)?;
+    let target = client.resolve(cluster, name, &[])?;
+    let with_closed = target.kind() == ThingKind::Incident;
+    let status = incidents::about(&client, cluster, Some(&target), with_closed)?;
 
     if args.output.json {
-        return Ok(answer::to_line(&ThingStatus { thing, status }));
+        return Ok(answer::to_line(&TargetStatus { target, status }));
     }
 
     let mut text = table::pending_resets(&status, terminal::table_width());
     for cluster in &status.clusters {
-        text += &render(&thing, cluster, terminal::width());
+        text += &render(&target, cluster, terminal::width());
     }
     Ok(text)
 }
 
-fn details<'a>(thing: &v1::Thing, cluster: &'a v1::ClusterStatus) -> Option<Details<'a>> {
-    match thing.kind() {
-        ThingKind::Node => Details::of_node(cluster, &thing.id),
-        ThingKind::Guest => Details::of_guest(cluster, thing.id.parse().ok()?),
-        ThingKind::Switch => Details::of_switch(cluster, &thing.id),
+fn details<'a>(target: &v1::Thing, cluster: &'a v1::ClusterStatus) -> Option<Details<'a>> {
+    match target.kind() {
+        ThingKind::Node => Details::of_node(cluster, &target.id),
+        ThingKind::Guest => Details::of_guest(cluster, target.id.parse().ok()?),
+        ThingKind::Switch => Details::of_switch(cluster, &target.id),
         _ => None,
     }
 }
 
-fn render(thing: &v1::Thing, cluster: &v1::ClusterStatus, width: Option<usize>) -> String {
-    let details = details(thing, cluster);
+fn render(target: &v1::Thing, cluster: &v1::ClusterStatus, width: Option<usize>) -> String {
+    let details = details(target, cluster);
 
     let mut paragraphs = Vec::new();
     if let Some(details) = &details {
         paragraphs.push(node_table::heading(details, terminal::table_width()));
-    } else if thing.kind() != ThingKind::Incident {
+    } else if target.kind() != ThingKind::Incident {
         let count = match cluster.incidents.len() {
             0 => "no open incident".to_owned(),
             count => facts::text::counted(count, "open incident"),
         };
-        let heading = format!("{}: {count}", thing.label);
+        let heading = format!("{}: {count}", target.label);
         paragraphs.push(terminal::styled(HEAD, &heading, 2, width));
     }
 

@@ -31,7 +31,7 @@ const MAX_EARLIER_EVENTS: u32 = 10_000;
 pub(super) struct Records {
     pub(super) past: Past,
     /// What the name on the command line means.
-    pub(super) thing: Option<v1::Thing>,
+    pub(super) target: Option<v1::Thing>,
     /// Incidents, and outages that the collector learnt of afterwards.
     pub(super) lines: Vec<(Timestamp, String)>,
     pub(super) notes: Vec<Line>,
@@ -42,7 +42,7 @@ pub(super) struct Records {
 pub(super) fn ask(args: &Args, question: &Question) -> Result<Records, ClientError> {
     let client = Client::new(&args.client_args)?;
     let cluster = &args.cluster.name;
-    let thing = super::find(&client, args)?;
+    let target = super::find(&client, args)?;
     let status = client.complete_status(&v1::GetStatusRequest {
         cluster: cluster.clone(),
         with_closed_incidents: true,
@@ -52,7 +52,7 @@ pub(super) fn ask(args: &Args, question: &Question) -> Result<Records, ClientErr
     let mut records = Records::default();
     let mut changes = read_history(&client, cluster, question, &mut records.past)?;
     if args.anonymize {
-        let storages = client.all_things(cluster, &[v1::ThingKind::Storage])?;
+        let storages = client.list_targets(cluster, &[v1::ThingKind::Storage])?;
         records.names = names(&status, storages);
     }
 
@@ -69,14 +69,14 @@ pub(super) fn ask(args: &Args, question: &Question) -> Result<Records, ClientErr
     records.past.ids = ids.unwrap_or_default();
 
     changes.retain(|change| {
-        let is_asked = |thing: &v1::Thing| {
-            thing.kind() == v1::ThingKind::Node && thing.id == change.node.as_str()
+        let is_asked = |target: &v1::Thing| {
+            target.kind() == v1::ThingKind::Node && target.id == change.node.as_str()
         };
-        thing.as_ref().is_none_or(is_asked)
+        target.as_ref().is_none_or(is_asked)
     });
     add_unseen(&mut records, unseen::outages(&changes, &skews_ms));
-    add_incidents(&mut records, &incidents, thing.as_ref(), question.begins());
-    Ok(Records { thing, ..records })
+    add_incidents(&mut records, &incidents, target.as_ref(), question.begins());
+    Ok(Records { target, ..records })
 }
 
 /// Adds the journal lines to `past`, and returns the losses of quorum and of links.
@@ -154,7 +154,11 @@ fn node_ids(client: &Client, cluster: &str, node: &NodeName) -> Option<BTreeMap<
 }
 
 fn names(status: &v1::GetStatusResponse, storages: Vec<v1::Thing>) -> Vec<(&'static str, String)> {
-    let mut names = Vec::from_iter(storages.into_iter().map(|thing| ("storage", thing.name)));
+    let mut names = Vec::from_iter(
+        storages
+            .into_iter()
+            .map(|storage| ("storage", storage.name)),
+    );
     for cluster in &status.clusters {
         names.push(("cluster", cluster.name.clone()));
         let Some(overview) = &cluster.overview else {
@@ -184,14 +188,14 @@ fn add_unseen(records: &mut Records, outages: Vec<(Timestamp, String)>) {
 fn add_incidents(
     records: &mut Records,
     incidents: &[v1::Incident],
-    thing: Option<&v1::Thing>,
+    target: Option<&v1::Thing>,
     since: Timestamp,
 ) {
     let since_ms = since.as_millisecond();
     let mut listed = Vec::from_iter(incidents);
     listed.retain(|incident| {
-        let is_concerned = thing.is_none_or(|thing| thing.incidents.contains(&incident.number));
-        if thing.is_some_and(|thing| thing.kind() == v1::ThingKind::Incident) {
+        let is_concerned = target.is_none_or(|target| target.incidents.contains(&incident.number));
+        if target.is_some_and(|target| target.kind() == v1::ThingKind::Incident) {
             return is_concerned;
         }
 
@@ -274,7 +278,7 @@ mod tests {
                     ..v1::Incident::default()
                 }
             });
-        let thing = v1::Thing {
+        let target = v1::Thing {
             id: "pve-02".to_owned(),
             incidents: vec![1],
             ..v1::Thing::default()
@@ -284,7 +288,7 @@ mod tests {
         add_incidents(
             &mut records,
             &incidents,
-            Some(&thing),
+            Some(&target),
             Timestamp::UNIX_EPOCH,
         );
         assert_eq!(records.lines.len(), 1);

@@ -63,7 +63,8 @@ Exit codes:
 #[command(mut_arg("json", |arg| arg.help("Print one JSON object; with --events, one a line")))]
 pub(crate) struct Args {
     /// Only what affected this node, guest, switch, port, storage or VLAN, or only this incident
-    pub(super) thing: Option<String>,
+    #[arg(value_name = "THING")]
+    pub(super) target: Option<String>,
     /// Since when: yesterday, 2h, 3d, '2026-11-21 14:00' [default: 24h, or the last outage]
     #[arg(long, value_name = "WHEN", value_parser = since::parse)]
     pub(super) since: Option<Timestamp>,
@@ -138,8 +139,8 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 }
 
 fn find(client: &Client, args: &Args) -> Result<Option<v1::Thing>, ClientError> {
-    let name = args.thing.as_ref();
-    name.map(|name| client.thing(&args.cluster.name, name, &[]))
+    let name = args.target.as_ref();
+    name.map(|name| client.resolve(&args.cluster.name, name, &[]))
         .transpose()
 }
 
@@ -177,7 +178,7 @@ fn post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
         .anonymize
         .then(|| anonymizer(nodes, records.names, &mut records.notes));
     // Outages belong to nodes. For anything else, only its incidents are listed.
-    if args.thing.is_some() && question.node.is_none() {
+    if args.target.is_some() && question.node.is_none() {
         records.past = Past::default();
     }
 
@@ -216,11 +217,11 @@ fn gather(args: &Args, question: &mut Question) -> Result<Records, WhyError> {
         }
     };
 
-    if let Some(thing) = &records.thing {
-        if thing.kind() != v1::ThingKind::Node {
+    if let Some(target) = &records.target {
+        if target.kind() != v1::ThingKind::Node {
             return Ok(records);
         }
-        question.node = NodeName::new(&thing.id).ok();
+        question.node = NodeName::new(&target.id).ok();
     }
 
     // The question can be about another cluster than this node's.
@@ -237,7 +238,7 @@ fn gather(args: &Args, question: &mut Question) -> Result<Records, WhyError> {
 
 fn without_collector(args: &Args, question: &mut Question) -> Result<Records, NoJournal> {
     let nodes = nodes(args)?;
-    if let Some(typed) = &args.thing {
+    if let Some(typed) = &args.target {
         let mut names = nodes.iter().map(|node| &node.name);
         let name = names.find(|name| name.as_str() == Kind::Node.strip(typed));
         question.node = Some(name.ok_or(NoJournal::OtherName(typed.clone()))?.clone());
