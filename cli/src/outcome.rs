@@ -73,8 +73,8 @@ fn code(outcome: &v1::Outcome) -> u8 {
 
 pub(crate) fn render(outcome: &v1::Outcome, width: Option<usize>) -> String {
     let style = if outcome.is_done() { GOOD } else { BAD };
-    let line = terminal::wrap(&terminal::foreign(&outcome.to_string()), 2, width);
-    let mut text = format!("{style}{}{style:#}\n", line.trim_end());
+    let mut text = terminal::styled(style, &outcome.to_string(), 2, width);
+
     for reason in &outcome.reasons {
         let line = format!("  {}", terminal::foreign(&reason.text().attributed()));
         text += &terminal::wrap(&line, 4, width);
@@ -85,10 +85,15 @@ pub(crate) fn render(outcome: &v1::Outcome, width: Option<usize>) -> String {
 
 /// Formats the comparison of a lease's nodes before and after.
 pub(crate) fn differences(lease: &v1::Lease, width: Option<usize>) -> String {
-    let line = |it: &v1::Difference| {
-        let word = if it.is_loss { "lost" } else { "changed" };
-        let line = format!("  {word} on {}: {}", it.node, it.sentence);
-        terminal::wrap(&terminal::foreign(&line), 4, width)
-    };
-    lease.differences.iter().map(line).collect()
+    let mut text = String::new();
+    for difference in &lease.differences {
+        let word = if difference.is_loss {
+            "lost"
+        } else {
+            "changed"
+        };
+        let line = format!("  {word} on {}: {}", difference.node, difference.sentence);
+        text += &terminal::wrap(&terminal::foreign(&line), 4, width);
+    }
+    text
 }

@@ -48,14 +48,15 @@ pub(crate) fn table_width() -> usize {
 
 /// Escapes untrusted text, so that it cannot move the cursor or change colours.
 pub(crate) fn foreign(text: &str) -> String {
-    let escaped = |ch: char| {
+    let mut escaped = String::new();
+    for ch in text.chars() {
         if is_unprintable(ch) {
-            ch.escape_default().to_string()
+            escaped.extend(ch.escape_default());
         } else {
-            ch.to_string()
+            escaped.push(ch);
         }
-    };
-    text.chars().map(escaped).collect()
+    }
+    escaped
 }
 
 /// Formats an age in a single unit.
@@ -101,12 +102,14 @@ pub(crate) fn styled(style: Style, line: &str, indent: usize, width: Option<usiz
 pub(crate) fn remedy(remedy: &[String], width: Option<usize>) -> String {
     match remedy_steps(remedy).as_slice() {
         [] => String::new(),
-        [one] => wrap(&format!("    What to do: {one}"), 6, width),
-        steps => steps
-            .iter()
-            .fold("    What to do:\n".to_owned(), |text, step| {
-                text + &wrap(&format!("      {step}"), 9, width)
-            }),
+        [step] => wrap(&format!("    What to do: {step}"), 6, width),
+        steps => {
+            let mut text = "    What to do:\n".to_owned();
+            for step in steps {
+                text += &wrap(&format!("      {step}"), 9, width);
+            }
+            text
+        }
     }
 }
 

@@ -25,62 +25,77 @@ pub(crate) fn code(verdict: &v1::Verdict) -> u8 {
     }
 }
 
+/// Whether the answer is GO or WARN.
+pub(crate) fn allows_action(verdict: &v1::Verdict) -> bool {
+    matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn)
+}
+
 /// Formats a current verdict, without its background notes.
 pub(crate) fn render(verdict: &v1::Verdict, width: Option<usize>) -> String {
-    lines(verdict, false, width)
+    verdict_lines(verdict, false, width)
 }
 
 /// Formats a past verdict, with its background notes and the evidence of all notes.
 pub(crate) fn render_replayed(verdict: &v1::Verdict, width: Option<usize>) -> String {
-    lines(verdict, true, width)
+    verdict_lines(verdict, true, width)
 }
 
-fn lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> String {
+fn verdict_lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> String {
+    let mut text = headline(verdict, width);
+    for section in verdict.sections() {
+        text += &section_lines(verdict, &section, is_replayed, width);
+    }
+
+    if !verdict.not_checked.is_empty() {
+        let line = format!("  not checked: {}", verdict.not_checked);
+        text += &styled(PLAIN, &line, 4, width);
+    }
+
+    if is_replayed {
+        text += &section_lines(verdict, &verdict.details(), true, width);
+    } else if verdict.answer() == v1::Answer::Warn {
+        let meaning =
+            "  WARN means: wait if you can. If it is urgent, go ahead and accept the risk above.";
+        text += &terminal::wrap(meaning, 4, width);
+    }
+
+    text + &footer(verdict, is_replayed)
+}
+
+/// Formats the first line: `GO - safe to reboot pve-02`.
+fn headline(verdict: &v1::Verdict, width: Option<usize>) -> String {
     let style = match verdict.answer() {
         v1::Answer::Go => GOOD,
         v1::Answer::Warn => DOUBTFUL,
         v1::Answer::NoGo | v1::Answer::Unknown | v1::Answer::Unspecified => BAD,
     };
-    let first = format!(
+    let line = format!(
         "{}{} - {}",
         terminal::symbol(style),
         verdict.answer().word(),
         verdict.headline
     );
-    let mut text = styled(style, &first, 2, width);
-    for section in verdict.sections() {
-        text.push_str(&section_lines(verdict, &section, is_replayed, width));
+    styled(style, &line, 2, width)
+}
+
+/// Formats the last line: how long the verdict is valid, and how to replay it.
+fn footer(verdict: &v1::Verdict, is_replayed: bool) -> String {
+    let mut parts = Vec::new();
+    if allows_action(verdict) && !is_replayed && verdict.valid_ms > 0 {
+        parts.push(format!(
+            "this answer is valid for {} s",
+            verdict.valid_ms / 1_000
+        ));
     }
-    if !verdict.not_checked.is_empty() {
-        let line = format!("  not checked: {}", verdict.not_checked);
-        text.push_str(&styled(PLAIN, &line, 4, width));
+    if verdict.id.is_some() {
+        let command = shell!("quorate check --replay {}", verdict.id());
+        parts.push(format!("to see it again: `{command}`"));
     }
-    if is_replayed {
-        text.push_str(&section_lines(verdict, &verdict.details(), true, width));
+
+    if parts.is_empty() {
+        return String::new();
     }
-    let may = matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn);
-    if verdict.answer() == v1::Answer::Warn && !is_replayed {
-        let meaning =
-            "  WARN means: wait if you can. If it is urgent, go ahead and accept the risk above.";
-        text.push_str(&terminal::wrap(meaning, 4, width));
-    }
-    let valid = format!("this answer is valid for {} s", verdict.valid_ms / 1_000);
-    let replay = format!(
-        "to see it again: `{}`",
-        shell!("quorate check --replay {}", verdict.id())
-    );
-    let last = [
-        (may && !is_replayed && verdict.valid_ms > 0, valid),
-        (verdict.id.is_some(), replay),
-    ];
-    let last = last
-        .into_iter()
-        .filter_map(|(applies, words)| applies.then_some(words));
-    let last: Vec<String> = last.collect();
-    if !last.is_empty() {
-        text.push_str(&format!("  {}\n", last.join("; ")));
-    }
-    text
+    format!("  {}\n", parts.join("; "))
 }
 
 /// Formats a section. The name of its promise stands in a column on the left.
@@ -90,30 +105,54 @@ fn section_lines(
     is_replayed: bool,
     width: Option<usize>,
 ) -> String {
-    let mut name = section.name.map(|name| format!("  {name}"));
-    let above = name.take_if(|_| width.is_some_and(|width| width < NARROW));
-    let mut text = above.map(|name| name + "\n").unwrap_or_default();
-    let margin = name.as_ref().map_or(0, |_| NAME_COLUMN);
-    let width = width.map(|width| width.saturating_sub(margin));
+    let Some(name) = section.name else {
+        return section_body(verdict, section, is_replayed, width);
+    };
+    if width.is_some_and(|width| width < NARROW) {
+        let body = section_body(verdict, section, is_replayed, width);
+        return format!("  {name}\n{body}");
+    }
+
+    let body_width = width.map(|width| width.saturating_sub(NAME_COLUMN));
+    let body = section_body(verdict, section, is_replayed, body_width);
+
+    let mut text = String::new();
+    let mut label = format!("  {name}");
+    for line in body.lines() {
+        text += &format!("{label:NAME_COLUMN$}{line}\n");
+        // Only the first line has the name.
+        label.clear();
+    }
+    text
+}
+
+/// Formats the rows of a section, each with its details, evidence and remedy.
+fn section_body(
+    verdict: &v1::Verdict,
+    section: &Section<'_>,
+    is_replayed: bool,
+    width: Option<usize>,
+) -> String {
+    let mut text = String::new();
     for row in &section.rows {
-        text.push_str(&row_line(verdict.answer(), row, width));
+        text += &row_line(verdict.answer(), row, width);
         let Some(reason) = row.reason else {
             continue;
         };
+
         let body = reason.text().body();
         if !body.is_empty() {
-            text.push_str(&styled(PLAIN, &format!("    {body}"), 4, width));
+            text += &styled(PLAIN, &format!("    {body}"), 4, width);
         }
         if is_replayed || reason.answer() != v1::Answer::Go {
-            text.push_str(&evidence(reason, width));
+            text += &evidence(reason, width);
         }
         if row.shows_remedy {
-            text.push_str(&terminal::remedy(&reason.remedy, width));
-            text.push_str(&terminal::undo(&reason.undo, width));
+            text += &terminal::remedy(&reason.remedy, width);
+            text += &terminal::undo(&reason.undo, width);
         }
     }
-    let with_name = |line: &str| format!("{:margin$}{line}\n", name.take().unwrap_or_default());
-    text.lines().map(with_name).collect()
+    text
 }
 
 fn row_line(answer: v1::Answer, row: &Row<'_>, width: Option<usize>) -> String {
@@ -138,9 +177,11 @@ fn evidence(reason: &v1::Reason, width: Option<usize>) -> String {
     for seen in group_by_words(&reason.evidence, |seen| (&seen.node, &seen.text)) {
         let oldest_ms = seen.lines.iter().filter_map(|line| line.age_ms).max();
         let age = terminal::age(oldest_ms.unwrap_or_default());
-        let line = match seen.words == reason.detail {
-            true => format!("    seen on {} ({age} ago)", seen.nodes),
-            false => format!("    seen on {}: {} ({age} ago)", seen.nodes, seen.words),
+
+        let line = if seen.words == reason.detail {
+            format!("    seen on {} ({age} ago)", seen.nodes)
+        } else {
+            format!("    seen on {}: {} ({age} ago)", seen.nodes, seen.words)
         };
         text.push_str(&terminal::wrap(&terminal::foreign(&line), 6, width));
     }

@@ -77,35 +77,50 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         return ExitCode::from(exit::USAGE);
     }
 
-    let output = |verdict: v1::Verdict| {
-        let text = if args.output.json {
-            answer::to_line(&verdict)
-        } else {
-            verdict_output::render(&verdict, terminal::width())
-        };
-        (verdict_output::code(&verdict), text)
-    };
+    let is_json = args.output.json;
     if args.local {
-        return answer::give_coded(check_own_node(args.action).map(output), args.output.json);
+        let verdict = check_own_node(args.action);
+        return answer::give_coded(
+            verdict.map(|verdict| code_and_text(args, &verdict)),
+            is_json,
+        );
     }
-    match ask(args) {
-        Err(error @ ClientError::Unreachable { .. }) if !args.output.json => {
-            let advice = terminal::wrap(NOT_CHECKED, 2, terminal::width());
-            answer::give_with(exit::UNKNOWN, &(answer::unknown(&error, false) + &advice))
+
+    match ask_collector(args) {
+        Ok(verdict) => {
+            let (code, text) = code_and_text(args, &verdict);
+            answer::give_with(code, &text)
         }
-        verdict => answer::give_coded(verdict.map(output), args.output.json),
+        Err(error) => {
+            let mut text = answer::unknown(&error, is_json);
+            if !is_json && matches!(error, ClientError::Unreachable { .. }) {
+                text += &terminal::wrap(NOT_CHECKED, 2, terminal::width());
+            }
+            answer::give_with(exit::UNKNOWN, &text)
+        }
     }
+}
+
+fn code_and_text(args: &Args, verdict: &v1::Verdict) -> (u8, String) {
+    let text = args.output.format(verdict, || {
+        verdict_output::render(verdict, terminal::width())
+    });
+    (verdict_output::code(verdict), text)
 }
 
 fn check_own_node(action: ActionArg) -> Result<v1::Verdict, DirectError> {
-    let (name, survey) = (own_node::name()?, Survey::of_own_node()?);
+    let name = own_node::name()?;
+    let survey = Survey::of_own_node()?;
+
     let scene = survey.scene();
-    let found = rule::findings(&scene);
-    Ok(gate::check_local(&scene, &found, &name, action.into()).into_message())
+    let findings = rule::findings(&scene);
+    Ok(gate::check_local(&scene, &findings, &name, action.into()).into_message())
 }
 
-fn ask(args: &Args) -> Result<v1::Verdict, ClientError> {
-    let (client, cluster) = (Client::new(&args.client_args)?, &args.cluster.name);
+fn ask_collector(args: &Args) -> Result<v1::Verdict, ClientError> {
+    let client = Client::new(&args.client_args)?;
+    let cluster = &args.cluster.name;
+
     let mut request = if args.targets.is_empty() {
         v1::CheckRequest {
             cluster: cluster.clone(),

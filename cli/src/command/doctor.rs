@@ -67,15 +67,14 @@ enum DoctorError {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let output = |diagnosis: Diagnosis| {
-        let text = if args.output.json {
-            answer::to_line(&diagnosis)
-        } else {
+    let answer = examine(args).map(|diagnosis| {
+        let (code, _) = code_and_style(diagnosis.status());
+        let text = args.output.format(&diagnosis, || {
             render(&diagnosis, args.verbose, terminal::width())
-        };
-        (code_and_style(diagnosis.status()).0, text)
-    };
-    answer::give_coded(examine(args).map(output), args.output.json)
+        });
+        (code, text)
+    });
+    answer::give_coded(answer, args.output.json)
 }
 
 fn examine(args: &Args) -> Result<Diagnosis, DoctorError> {
@@ -90,6 +89,7 @@ fn examine(args: &Args) -> Result<Diagnosis, DoctorError> {
     } else {
         Survey::of_captures(&args.root)
     };
+
     let diagnosis = survey?.diagnose();
     if let Some(path) = args.html.clone() {
         std::fs::write(&path, views::diagnosis::render(&diagnosis))
@@ -108,31 +108,41 @@ pub(super) struct OwnFaults {
 /// Lists only what is wrong now, so that it fits on a console.
 pub(super) fn own_faults() -> Result<OwnFaults, DirectError> {
     let mut diagnosis = Survey::of_own_node()?.diagnose();
-    let node = diagnosis.nodes.concat();
-    let is_fault = |entry: &DiagnosisEntry| {
-        entry.severity() == Severity::Critical
-            || [DiagnosisSection::Broken, DiagnosisSection::Unread].contains(&entry.section())
-    };
     diagnosis.entries.retain(is_fault);
-    let entries = &diagnosis.entries;
-    let head = if entries.is_empty() {
+
+    let node = diagnosis.nodes.concat();
+    let head = if diagnosis.entries.is_empty() {
         format!("No collector answers. {node} finds no fault in itself.")
     } else {
         format!("No collector answers. {node} finds this in itself:")
     };
+    let hint = "`quorate doctor` also reads the other nodes.";
+
     let width = terminal::width();
-    let more = "`quorate doctor` also reads the other nodes.";
-    let reset = match &diagnosis.pending_reset {
-        Some(reset) => line(&reset.to_string(), 0, BAD, width),
-        None => String::new(),
-    };
+    let mut text = String::new();
+    if let Some(reset) = &diagnosis.pending_reset {
+        text += &line(&reset.to_string(), 0, BAD, width);
+    }
+    text += &line(&head, 0, HEAD, width);
+    text += &list(&diagnosis.entries, width);
+    text += &line(hint, 0, PLAIN, width);
+
     Ok(OwnFaults {
-        text: reset
-            + &line(&head, 0, HEAD, width)
-            + &list(entries, width)
-            + &line(more, 0, PLAIN, width),
-        is_critical: entries.iter().any(|it| it.severity() == Severity::Critical),
+        text,
+        is_critical: diagnosis.entries.iter().any(is_critical),
     })
+}
+
+fn is_critical(entry: &DiagnosisEntry) -> bool {
+    entry.severity() == Severity::Critical
+}
+
+fn is_fault(entry: &DiagnosisEntry) -> bool {
+    is_critical(entry)
+        || matches!(
+            entry.section(),
+            DiagnosisSection::Broken | DiagnosisSection::Unread
+        )
 }
 
 fn code_and_style(status: DiagnosisStatus) -> (u8, Style) {
@@ -152,18 +162,25 @@ fn render(diagnosis: &Diagnosis, is_verbose: bool, width: Option<usize>) -> Stri
         text += &node_table::table(&NodeTable::new(overview), terminal::table_width());
     }
 
-    let heading = |title: &str| format!("\n{}", line(title, 0, HEAD, width));
     for (title, entries) in diagnosis.sections() {
-        text += &(heading(title) + &list(entries, width));
+        text += &heading(title, width);
+        text += &list(entries, width);
     }
+
     let tables = diagnosis.network.iter().flat_map(network_layout::networks);
     let differing = Vec::from_iter(tables.filter(Table::has_differences));
     if !differing.is_empty() {
-        text += &heading("Network differences (* differs from the other nodes)");
-        text.extend(differing.iter().map(|it| network_table::table(it, width)));
+        text += &heading(
+            "Network differences (* differs from the other nodes)",
+            width,
+        );
+        for table in &differing {
+            text += &network_table::table(table, width);
+        }
     }
+
     if is_verbose && !diagnosis.passed.is_empty() {
-        text += &heading("Passed");
+        text += &heading("Passed", width);
         for statement in &diagnosis.passed {
             text += &line(statement, 2, PLAIN, width);
         }
@@ -171,29 +188,36 @@ fn render(diagnosis: &Diagnosis, is_verbose: bool, width: Option<usize>) -> Stri
     text + "\n" + &rank::not_checked(&diagnosis.not_checked, width)
 }
 
+fn heading(title: &str, width: Option<usize>) -> String {
+    format!("\n{}", line(title, 0, HEAD, width))
+}
+
 /// Formats entries. Of several that one rule finds, only the first gets evidence and remedy.
 fn list(entries: &[DiagnosisEntry], width: Option<usize>) -> String {
-    let is_alike = |one: &DiagnosisEntry, next: &DiagnosisEntry| {
-        one.rule.is_some() && one.rule == next.rule && next.effects.is_empty()
-    };
     let mut text = String::new();
-    for alike in entries.chunk_by(is_alike) {
+    for alike in entries.chunk_by(shares_remedy) {
         let Some((first, others)) = alike.split_first() else {
             continue;
         };
+
         text += &headline(first, width);
         let effects = first.effects.iter().map(|effect| effect.text().to_string());
-        text += &limited("it causes:", &Vec::from_iter(effects), width);
-        text += &limited("seen on", &first.evidence_lines(), width);
+        text += &first_lines("it causes:", &Vec::from_iter(effects), width);
+        text += &first_lines("seen on", &first.evidence_lines(), width);
         text += &terminal::remedy(&first.remedy, width);
         text += &terminal::undo(&first.undo, width);
         if let Some(source) = &first.source {
             // A wrapped address cannot be opened.
             text += &line(&format!("Source: {source}"), 4, PLAIN, None);
         }
+
         text.extend(others.iter().map(|other| headline(other, width)));
     }
     text
+}
+
+fn shares_remedy(entry: &DiagnosisEntry, next: &DiagnosisEntry) -> bool {
+    entry.rule.is_some() && entry.rule == next.rule && next.effects.is_empty()
 }
 
 fn headline(entry: &DiagnosisEntry, width: Option<usize>) -> String {
@@ -206,12 +230,18 @@ fn headline(entry: &DiagnosisEntry, width: Option<usize>) -> String {
     line(&words, 2, severity::style(entry.severity()), width)
 }
 
-fn limited(label: &str, lines: &[String], width: Option<usize>) -> String {
-    let shown = lines.iter().take(MAX_LINES);
+/// Formats up to `MAX_LINES` lines, each after `label`, and counts the rest.
+fn first_lines(label: &str, lines: &[String], width: Option<usize>) -> String {
+    let mut text = String::new();
+    for words in lines.iter().take(MAX_LINES) {
+        text += &line(&format!("{label} {words}"), 4, PLAIN, width);
+    }
+
     let more = lines.len().saturating_sub(MAX_LINES);
-    let more = (more > 0).then(|| format!("and {more} more"));
-    let all = shown.map(|words| format!("{label} {words}")).chain(more);
-    all.map(|words| line(&words, 4, PLAIN, width)).collect()
+    if more > 0 {
+        text += &line(&format!("and {more} more"), 4, PLAIN, width);
+    }
+    text
 }
 
 fn line(words: &str, indent: usize, style: Style, width: Option<usize>) -> String {

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::process::ExitCode;
 
-use judge::rule::{self, RuleId};
+use judge::rule;
 
 use crate::terminal::HEAD;
 use crate::{answer, terminal};
@@ -29,14 +29,14 @@ pub(crate) struct Args {
 
 #[derive(Debug, thiserror::Error)]
 enum NoPage {
-    #[error("there is no rule {name:?}{}", similar(near))]
+    #[error("there is no rule {name:?}{}", suggestion(near))]
     Unknown {
         name: String,
         near: Vec<&'static str>,
     },
 }
 
-fn similar(near: &[&str]) -> String {
+fn suggestion(near: &[&str]) -> String {
     match near {
         [] => "; `quorate explain` lists all rules".to_owned(),
         near => format!("; similar: {}", near.join(", ")),
@@ -53,19 +53,21 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 
 fn names() -> String {
     let widest = rule::ALL.iter().map(|rule| rule.name.len()).max();
-    let line = |rule: &RuleId| {
-        let width = widest.unwrap_or_default();
-        let line = format!("{:width$}  {}", rule.name, rule.title());
-        terminal::wrap(&line, width + 2, Some(terminal::table_width()))
-    };
-    rule::ALL.iter().map(line).collect()
+    let name_width = widest.unwrap_or_default();
+
+    let mut text = String::new();
+    for rule in rule::ALL {
+        let line = format!("{:name_width$}  {}", rule.name, rule.title());
+        text += &terminal::wrap(&line, name_width + 2, Some(terminal::table_width()));
+    }
+    text
 }
 
 fn page(name: &str) -> Result<String, NoPage> {
     let Some(rule) = rule::named(name) else {
         return Err(NoPage::Unknown {
             name: name.to_owned(),
-            near: near(name),
+            near: similar_names(name),
         });
     };
     // If the output is not a terminal, return the raw Markdown.
@@ -88,7 +90,7 @@ fn set(page: &str, width: usize) -> String {
                 );
             }
             "" => text.push('\n'),
-            _ => text.push_str(&terminal::wrap(&block, marker(&block), width)),
+            _ => text.push_str(&terminal::wrap(&block, marker_width(&block), width)),
         }
     }
     text
@@ -98,37 +100,39 @@ fn set(page: &str, width: usize) -> String {
 fn blocks(page: &str) -> Vec<String> {
     let mut blocks: Vec<String> = Vec::new();
     for line in page.lines() {
-        let goes_on = blocks.last().is_some_and(|last| {
-            !last.is_empty() && !last.starts_with('#') && !line.is_empty() && !starts_block(line)
-        });
-        match blocks.last_mut().filter(|_| goes_on) {
-            Some(last) => {
-                last.push(' ');
-                last.push_str(line.trim_start());
+        match blocks.last_mut() {
+            Some(block) if continues_block(block, line) => {
+                block.push(' ');
+                block.push_str(line.trim_start());
             }
-            None => blocks.push(line.to_owned()),
+            _ => blocks.push(line.to_owned()),
         }
     }
     blocks
 }
 
-fn starts_block(line: &str) -> bool {
-    line.starts_with('#') || marker(line) > 0
+fn continues_block(block: &str, line: &str) -> bool {
+    is_prose(block) && is_prose(line) && marker_width(line) == 0
+}
+
+/// Whether a line is neither empty nor a heading.
+fn is_prose(line: &str) -> bool {
+    !line.is_empty() && !line.starts_with('#')
 }
 
 /// Returns the rule names that resemble `name`, as suggestions for a typo.
-fn near(name: &str) -> Vec<&'static str> {
-    let likeness = |rule: &RuleId| strsim::jaro_winkler(rule.name, name);
-    let mut near: Vec<(f64, &str)> = rule::ALL
-        .iter()
-        .map(|rule| (likeness(rule), rule.name))
-        .filter(|(likeness, _)| *likeness >= MIN_SIMILARITY)
-        .collect();
-    near.sort_by(|one, other| other.0.total_cmp(&one.0));
-    near.into_iter()
-        .take(MAX_SUGGESTIONS)
-        .map(|(_, name)| name)
-        .collect()
+fn similar_names(name: &str) -> Vec<&'static str> {
+    let mut similar: Vec<(f64, &'static str)> = Vec::new();
+    for rule in rule::ALL {
+        let similarity = strsim::jaro_winkler(rule.name, name);
+        if similarity >= MIN_SIMILARITY {
+            similar.push((similarity, rule.name));
+        }
+    }
+
+    similar.sort_by(|(first, _), (second, _)| second.total_cmp(first));
+    similar.truncate(MAX_SUGGESTIONS);
+    similar.into_iter().map(|(_, name)| name).collect()
 }
 
 /// The minimum similarity (0 to 1) of a suggestion.
@@ -136,7 +140,7 @@ const MIN_SIMILARITY: f64 = 0.75;
 const MAX_SUGGESTIONS: usize = 3;
 
 /// The length of a list marker such as `1. ` or `- `, or 0 if the line has none.
-fn marker(line: &str) -> usize {
+fn marker_width(line: &str) -> usize {
     let number = line.trim_start_matches(|ch: char| ch.is_ascii_digit());
     let is_numbered = number.len() < line.len() && number.starts_with(". ");
     match line.starts_with("- ") {

@@ -75,6 +75,16 @@ impl GridColumn {
         }
     }
 
+    /// Returns a line of the heading, counted upwards from the cells.
+    fn head_line(&self, from_bottom: usize) -> Cell {
+        let line = self.head.iter().rev().nth(from_bottom);
+        Cell::plain(line.cloned().unwrap_or_default())
+    }
+
+    fn cell(&self, row: usize) -> Cell {
+        self.cells.get(row).cloned().unwrap_or_default()
+    }
+
     fn width(&self) -> usize {
         let heads = self.head.iter().map(|head| head.chars().count());
         heads
@@ -136,31 +146,29 @@ pub(super) fn set_in_parts(mut columns: Vec<GridColumn>, width: usize) -> String
     text + &set(&shown, width)
 }
 
+/// Formats the columns side by side.
 pub(super) fn set(columns: &[GridColumn], width: usize) -> String {
     let Some((last, before)) = columns.split_last() else {
         return String::new();
     };
     let widths: Vec<usize> = before.iter().map(GridColumn::width).collect();
     let start = INDENT + widths.iter().map(|width| width + BETWEEN).sum::<usize>();
+
     let mut text = String::new();
     let heads = columns.iter().map(|column| column.head.len()).max();
     for line in (0..heads.unwrap_or_default()).rev() {
-        let head = |column: &GridColumn| {
-            let place = column.head.len().checked_sub(line + 1);
-            let head = place.and_then(|place| column.head.get(place));
-            Cell::plain(head.cloned().unwrap_or_default())
-        };
-        let row: Vec<Cell> = before.iter().map(head).collect();
-        text.push_str(&beginning(&row, &widths));
-        text.push_str(&head(last).text());
-        end(&mut text);
+        let row: Vec<Cell> = before.iter().map(|column| column.head_line(line)).collect();
+        text.push_str(&leading_cells(&row, &widths));
+        text.push_str(&last.head_line(line).text());
+        end_line(&mut text);
     }
+
     let rows = columns.iter().map(|column| column.cells.len()).max();
     for row in 0..rows.unwrap_or_default() {
-        let cell = |column: &GridColumn| column.cells.get(row).cloned().unwrap_or_default();
-        let cells: Vec<Cell> = before.iter().map(cell).collect();
-        text.push_str(&beginning(&cells, &widths));
-        let last = cell(last);
+        let cells: Vec<Cell> = before.iter().map(|column| column.cell(row)).collect();
+        text.push_str(&leading_cells(&cells, &widths));
+
+        let last = last.cell(row);
         if start + last.width() <= width {
             text.push_str(&last.coloured());
         } else {
@@ -169,12 +177,12 @@ pub(super) fn set(columns: &[GridColumn], width: usize) -> String {
             let style = last.style();
             let _ = write!(text, "{style}{}{style:#}", wrapped.trim());
         }
-        end(&mut text);
+        end_line(&mut text);
     }
     text
 }
 
-fn beginning(cells: &[Cell], widths: &[usize]) -> String {
+fn leading_cells(cells: &[Cell], widths: &[usize]) -> String {
     let mut text = " ".repeat(INDENT);
     for (cell, width) in cells.iter().zip(widths) {
         text.push_str(&cell.coloured());
@@ -184,7 +192,7 @@ fn beginning(cells: &[Cell], widths: &[usize]) -> String {
 }
 
 /// Ends a line without trailing spaces, which would end up in copied text.
-fn end(text: &mut String) {
+fn end_line(text: &mut String) {
     text.truncate(text.trim_end_matches(' ').len());
     text.push('\n');
 }

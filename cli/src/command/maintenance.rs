@@ -5,11 +5,11 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 use facts::shell;
-use facts::shell_command::ShellCommand;
 use jiff::SignedDuration;
 use judge::kind::ReasonKind;
 use judge::thing::Kind;
 use proto::v1::{self, ThingKind};
+use views::convert::VerdictExt;
 
 use super::action::ActionArg;
 use super::{guard, targets};
@@ -120,55 +120,58 @@ pub(crate) fn seconds(text: &str) -> Result<u32, String> {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let client = || Client::new(&args.client_args);
-    let cluster = &args.cluster.name;
+    let is_json = args.output.json;
     match &args.what {
         MaintenanceCommand::Run(run) => guard::run(run),
-        MaintenanceCommand::List => answer::give(
-            client().and_then(|client| list(args, &client)),
-            args.output.json,
-        ),
-        MaintenanceCommand::Begin(begin) => {
-            let response =
-                client().and_then(|client| client.begin(begin_request(&client, cluster, begin)?));
-            let output = |response| {
-                let text = if args.output.json {
-                    answer::to_line(&response)
-                } else {
-                    render_begin(&response, begin.action, terminal::width())
-                };
-                (begin_code(&response), text)
-            };
-            answer::give_coded(response.map(output), args.output.json)
-        }
+        MaintenanceCommand::List => answer::give(list(args), is_json),
+        MaintenanceCommand::Begin(begin) => answer::give_coded(begin_lease(args, begin), is_json),
         MaintenanceCommand::End {
             target,
             not_rebooted,
-        } => {
-            let response = client().and_then(|client| {
-                let (node, switch) = node_or_switch(&client, cluster, target)?;
-                client.end(&v1::EndRequest {
-                    cluster: cluster.clone(),
-                    node,
-                    switch,
-                    not_rebooted: *not_rebooted,
-                })
-            });
-            outcome::give(response, args.output.json)
-        }
+        } => outcome::give(end_lease(args, target, *not_rebooted), is_json),
         MaintenanceCommand::Break { target, reason } => {
-            let response = client().and_then(|client| {
-                let (node, switch) = node_or_switch(&client, cluster, target)?;
-                client.break_lease(&v1::BreakRequest {
-                    cluster: cluster.clone(),
-                    node,
-                    switch,
-                    reason: reason.clone(),
-                })
-            });
-            outcome::give(response, args.output.json)
+            outcome::give(break_lease(args, target, reason), is_json)
         }
     }
+}
+
+/// Asks for a lease, and returns the exit code and the output.
+fn begin_lease(args: &Args, begin: &BeginArgs) -> Result<(u8, String), ClientError> {
+    let client = Client::new(&args.client_args)?;
+    let response = client.begin(begin_request(&client, &args.cluster.name, begin)?)?;
+
+    let text = args.output.format(&response, || {
+        render_begin(&response, begin.action, terminal::width())
+    });
+    Ok((begin_code(&response), text))
+}
+
+fn end_lease(
+    args: &Args,
+    name: &str,
+    not_rebooted: bool,
+) -> Result<v1::LeaseResponse, ClientError> {
+    let client = Client::new(&args.client_args)?;
+    let (node, switch) = node_or_switch(&client, &args.cluster.name, name)?;
+
+    client.end(&v1::EndRequest {
+        cluster: args.cluster.name.clone(),
+        node,
+        switch,
+        not_rebooted,
+    })
+}
+
+fn break_lease(args: &Args, name: &str, reason: &str) -> Result<v1::LeaseResponse, ClientError> {
+    let client = Client::new(&args.client_args)?;
+    let (node, switch) = node_or_switch(&client, &args.cluster.name, name)?;
+
+    client.break_lease(&v1::BreakRequest {
+        cluster: args.cluster.name.clone(),
+        node,
+        switch,
+        reason: reason.to_owned(),
+    })
 }
 
 /// Returns the `node` and `switch` fields of a request. One of them is empty.
@@ -222,6 +225,7 @@ fn render_begin(response: &v1::LeaseResponse, action: ActionArg, width: Option<u
         valid_ms: 0,
         ..response.verdict.clone().unwrap_or_default()
     };
+
     let mut text = verdict_output::render(&verdict, width) + "\n";
     text += &outcome::render(&response.outcome.clone().unwrap_or_default(), width);
     if let Some(lease) = response.lease.as_ref().filter(|_| response.is_done()) {
@@ -236,16 +240,18 @@ fn render_begin(response: &v1::LeaseResponse, action: ActionArg, width: Option<u
 /// maintenance ends.
 fn next_steps(lease: &v1::Lease, action: ActionArg, verdict: &v1::Verdict) -> Vec<String> {
     let mut lines = Vec::new();
-    if matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn) {
+    if verdict_output::allows_action(verdict) {
         lines.push("Until you finish, all other maintenance gets NO-GO.".to_owned());
         lines.push("Now do these steps yourself:".to_owned());
-        let mut reasons = verdict.reasons.iter();
-        let stops_ceph = reasons.any(|it| it.kind == ReasonKind::CephOk.name());
-        let steps = (1..).zip(work_steps(lease, action, stops_ceph));
-        lines.extend(steps.map(|(number, step)| format!("  {number}. {step}")));
+
+        let stops_ceph = verdict.has_reason(ReasonKind::CephOk);
+        for (number, step) in (1..).zip(work_steps(lease, action, stops_ceph)) {
+            lines.push(format!("  {number}. {step}"));
+        }
     } else {
         lines.push("If you go on, you risk an outage.".to_owned());
     }
+
     let end = match lease.nodes.first() {
         Some(node) => shell!("quorate maintenance end {} --not-rebooted", node),
         None => shell!("quorate maintenance end {} --not-rebooted", lease.switch()),
@@ -261,11 +267,13 @@ fn next_steps(lease: &v1::Lease, action: ActionArg, verdict: &v1::Verdict) -> Ve
 }
 
 fn work_steps(lease: &v1::Lease, action: ActionArg, stops_ceph: bool) -> Vec<String> {
-    let check = |command: ShellCommand| format!("Check again right before you start: `{command}`");
+    const CHECK_AGAIN: &str = "Check again right before you start";
+
     let node = match lease.nodes.as_slice() {
         [] => {
+            let check = shell!("quorate check {}", lease.switch());
             return vec![
-                check(shell!("quorate check {}", lease.switch())),
+                format!("{CHECK_AGAIN}: `{check}`"),
                 "Work on the switch.".to_owned(),
             ];
         }
@@ -278,41 +286,40 @@ fn work_steps(lease: &v1::Lease, action: ActionArg, stops_ceph: bool) -> Vec<Str
         ActionArg::Upgrade => ("Upgrade", "--action upgrade"),
         ActionArg::Network => ("Change the network of", "--action network"),
     };
-    let with_ceph = |step: &str| stops_ceph.then(|| step.to_owned());
-    let steps = [
-        Some(format!(
-            "Migrate the guests that must keep running. With HA: `{}`",
-            shell!("ha-manager crm-command node-maintenance enable {}", node)
-        )),
-        with_ceph("Keep Ceph from moving data meanwhile: `ceph osd set noout`"),
-        Some(check(
-            shell!("quorate check").args(&lease.nodes).words(option),
-        )),
-        Some(format!("{verb} {}.", lease.target())),
-        with_ceph("When the OSDs are up again, or if you cancel: `ceph osd unset noout`"),
-        Some(format!(
-            "With HA, afterwards: `{}`",
-            shell!("ha-manager crm-command node-maintenance disable {}", node)
-        )),
-    ];
-    steps.into_iter().flatten().collect()
+    let check = shell!("quorate check").args(&lease.nodes).words(option);
+    let enable = shell!("ha-manager crm-command node-maintenance enable {}", node);
+    let disable = shell!("ha-manager crm-command node-maintenance disable {}", node);
+
+    let mut steps = vec![format!(
+        "Migrate the guests that must keep running. With HA: `{enable}`"
+    )];
+    if stops_ceph {
+        steps.push("Keep Ceph from moving data meanwhile: `ceph osd set noout`".into());
+    }
+    steps.push(format!("{CHECK_AGAIN}: `{check}`"));
+    steps.push(format!("{verb} {}.", lease.target()));
+    if stops_ceph {
+        steps.push("When the OSDs are up again, or if you cancel: `ceph osd unset noout`".into());
+    }
+    steps.push(format!("With HA, afterwards: `{disable}`"));
+    steps
 }
 
-fn list(args: &Args, client: &Client) -> Result<String, ClientError> {
-    let list = client.leases(&args.cluster.name)?;
+fn list(args: &Args) -> Result<String, ClientError> {
+    let list = Client::new(&args.client_args)?.leases(&args.cluster.name)?;
     if args.output.json {
         return Ok(answer::to_line(&list));
     }
+
     let width = terminal::width();
     let mut text = String::new();
     if !list.leases.iter().any(v1::Lease::is_held) {
         text.push_str("nothing is in maintenance\n");
     }
     for shutdown in &list.unplanned_shutdowns {
-        let sentence = terminal::wrap(&terminal::foreign(&shutdown.sentence), 2, width);
-        // Writing to a String cannot fail.
-        let _ = writeln!(text, "{DOUBTFUL}{}{DOUBTFUL:#}", sentence.trim_end());
+        text += &terminal::styled(DOUBTFUL, &shutdown.sentence, 2, width);
     }
+
     let (held, past): (Vec<_>, Vec<_>) = list.leases.iter().partition(|lease| lease.is_held());
     text.extend(held.iter().map(|lease| render(lease, width)));
     if !past.is_empty() {
@@ -330,25 +337,26 @@ fn render(lease: &v1::Lease, width: Option<usize>) -> String {
         _ if lease.is_held() => (GOOD, ""),
         _ => (PLAIN, ""),
     };
-    let wrapped = terminal::wrap(&(terminal::foreign(&lease.sentence) + overdue), 4, width);
-    let mut text = format!("{style}{}{style:#}\n", wrapped.trim_end());
+
+    let mut text = terminal::styled(style, &format!("{}{overdue}", lease.sentence), 4, width);
     let progress = format!("  {}.", terminal::foreign(&lease.progress()));
     text.push_str(&terminal::wrap(&progress, 4, width));
     text.push_str(&outcome::differences(lease, width));
     if !lease.is_held() {
         return text;
     }
+
     for pending in &lease.waiting_for {
         let line = format!("  not finished: {}", terminal::foreign(&pending.sentence));
         text.push_str(&terminal::wrap(&line, 4, width));
     }
-    if let Some(well_ms) = lease.healthy_for_ms {
-        let (well_s, settles_s) = (well_ms / 1_000, lease.settles_ms / 1_000);
+    if let Some(healthy_ms) = lease.healthy_for_ms {
+        let (healthy_s, settles_s) = (healthy_ms / 1_000, lease.settles_ms / 1_000);
         // Writing to a String cannot fail.
         let _ = writeln!(
             text,
             "  healthy again for {} of {settles_s} s",
-            well_s.min(settles_s)
+            healthy_s.min(settles_s)
         );
     }
     text

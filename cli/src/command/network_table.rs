@@ -17,6 +17,7 @@ pub(super) fn table(table: &Table, width: Option<usize>) -> String {
         heading = format!("{heading}: {}", coloured(state));
     }
     let mut text = format!("\n{}", terminal::wrap(&heading, 2, width));
+
     let room = width.unwrap_or(usize::MAX);
     let table = &with_wrapped_cells(table, room);
     let mut shown: Vec<usize> = Vec::new();
@@ -31,6 +32,7 @@ pub(super) fn table(table: &Table, width: Option<usize>) -> String {
     if !table.rows.is_empty() {
         text += &grid::set(&columns(table, &shown, room), room);
     }
+
     for note in &table.notes {
         text += &line(note, "  - ", width);
     }
@@ -78,26 +80,26 @@ pub(super) fn line(line: &Line, prefix: &str, width: Option<usize>) -> String {
 
 /// Builds these columns. Each row takes as many lines as its tallest cell among them.
 fn columns(table: &Table, shown: &[usize], room: usize) -> Vec<GridColumn> {
-    let column = |index: &usize| {
+    let head_width = room.saturating_sub(6) / 2;
+
+    let mut columns = Vec::new();
+    for &index in shown {
         let mut cells: Vec<Cell> = Vec::new();
         for row in &table.rows {
-            let heights = shown.iter().filter_map(|it| row.cells.get(*it));
-            let end = cells.len() + heights.map(Vec::len).max().unwrap_or_default();
-            cells.extend(row.cells.get(*index).into_iter().flatten().map(cell));
+            let shown_cells = shown.iter().filter_map(|other| row.cells.get(*other));
+            let end = cells.len() + shown_cells.map(Vec::len).max().unwrap_or_default();
+            cells.extend(row.cells.get(index).into_iter().flatten().map(cell));
             cells.resize(end, Cell::default());
         }
-        let head = table.heads.get(*index).map_or("", String::as_str);
-        let head = terminal::wrap(
-            &terminal::foreign(head),
-            0,
-            Some(room.saturating_sub(6) / 2),
-        );
-        GridColumn {
+
+        let head = table.heads.get(index).map_or("", String::as_str);
+        let head = terminal::wrap(&terminal::foreign(head), 0, Some(head_width));
+        columns.push(GridColumn {
             head: head.lines().map(str::to_owned).collect(),
             cells,
-        }
-    };
-    shown.iter().map(column).collect()
+        });
+    }
+    columns
 }
 
 fn cell(line: &Line) -> Cell {

@@ -62,7 +62,7 @@ struct Replay {
 /// Replays the verdict with this id. An empty id lists the latest.
 pub(super) fn run(args: &Args, id: &str) -> ExitCode {
     if !id.is_empty() {
-        return answer::give_coded(again(args, id), args.output.json);
+        return answer::give_coded(judge_again(args, id), args.output.json);
     }
     if args.save.is_some() {
         terminal::print_error(
@@ -81,70 +81,73 @@ fn list(args: &Args) -> Result<String, ReplayError> {
     if list.verdicts.is_empty() {
         return Ok("no verdicts are saved\n".to_owned());
     }
-    let line = |given: &v1::VerdictSummary| {
-        let at = at(given.at_unix_ms);
+
+    let mut text = String::new();
+    for verdict in &list.verdicts {
+        let time = utc_time(verdict.at_unix_ms);
         let line = format!(
-            "{} {at} {}: {}",
-            given.id, given.requested_by, given.sentence
+            "{} {time} {}: {}",
+            verdict.id, verdict.requested_by, verdict.sentence
         );
-        terminal::wrap(&terminal::foreign(&line), 2, terminal::width())
-    };
-    Ok(list.verdicts.iter().map(line).collect())
+        text += &terminal::wrap(&terminal::foreign(&line), 2, terminal::width());
+    }
+    Ok(text)
 }
 
-fn at(unix_ms: i64) -> String {
-    let at = Timestamp::from_millisecond(unix_ms);
-    at.map_or_else(
-        |_| "at an unknown time".to_owned(),
-        |at| at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string(),
-    )
+fn utc_time(unix_ms: i64) -> String {
+    match Timestamp::from_millisecond(unix_ms) {
+        Ok(time) => time.strftime("%Y-%m-%d %H:%M:%S UTC").to_string(),
+        Err(_) => "at an unknown time".to_owned(),
+    }
 }
 
-fn again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
-    let text = if id.contains('/') {
+/// Returns the JSON of a saved verdict. An id with a `/` is a file.
+fn load(args: &Args, id: &str) -> Result<String, ReplayError> {
+    if id.contains('/') {
         let path = PathBuf::from(id);
-        fs::read_to_string(&path).map_err(|source| ReplayError::Read { path, source })?
-    } else {
-        Client::new(&args.client_args)?
-            .verdict(&args.cluster.name, id)?
-            .record_json
-    };
+        return fs::read_to_string(&path).map_err(|source| ReplayError::Read { path, source });
+    }
+
+    let client = Client::new(&args.client_args)?;
+    Ok(client.verdict(&args.cluster.name, id)?.record_json)
+}
+
+fn judge_again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
+    let json = load(args, id)?;
     if let Some(path) = &args.save {
-        save(path, &text).map_err(|source| ReplayError::Write {
+        save(path, &json).map_err(|source| ReplayError::Write {
             path: path.clone(),
             source,
         })?;
     }
-    let mut stored: StoredVerdict = serde_json::from_str(&text).map_err(ReplayError::NoVerdict)?;
+
+    let mut stored: StoredVerdict = serde_json::from_str(&json).map_err(ReplayError::NoVerdict)?;
     let basis = Basis::from_json(stored.basis.take()).map_err(ReplayError::NoVerdict)?;
     let again = v1::Verdict::from_model(basis.with_current_rules().judge());
     let is_same =
         serde_json::to_value(&again).is_ok_and(|now| judgement(&now) == judgement(&stored.verdict));
+
     let replay = Replay {
         stored,
         again,
         is_same,
     };
-    let text = if args.output.json {
-        answer::to_line(&replay)
-    } else {
-        render(&replay)
-    };
+    let text = args.output.format(&replay, || render(&replay));
     Ok((if is_same { ANSWERED } else { OTHERWISE }, text))
 }
 
 /// Extracts the parts of a verdict that a replay compares: the answer, and each reason's kind,
 /// answer and subject. The wording is left out.
 fn judgement(verdict: &Value) -> (&Value, Vec<[String; 3]>) {
-    let key = |reason: &Value| {
+    let mut reasons = Vec::new();
+    for reason in verdict["reasons"].as_array().into_iter().flatten() {
         let mut subject = reason["subject"].clone();
         if let Some(fields) = subject.as_object_mut() {
             fields.remove("label");
         }
-        [&reason["kind"], &reason["answer"], &subject].map(ToString::to_string)
-    };
-    let reasons = verdict["reasons"].as_array().into_iter().flatten();
-    let mut reasons: Vec<_> = reasons.map(key).collect();
+        reasons.push([&reason["kind"], &reason["answer"], &subject].map(ToString::to_string));
+    }
+
     reasons.sort_unstable();
     (&verdict["answer"], reasons)
 }
@@ -162,39 +165,43 @@ fn save(path: &PathBuf, text: &str) -> io::Result<()> {
 }
 
 fn render(replay: &Replay) -> String {
-    let (kept, width) = (&replay.stored, terminal::width());
+    let (stored, width) = (&replay.stored, terminal::width());
     let version = env!("CARGO_PKG_VERSION");
     let heading = format!(
         "{} to {} ({}), by version {}, revision {}, epoch {}",
-        at(kept.at_unix_ms),
-        kept.asker,
-        kept.asked,
-        kept.version,
-        kept.revision,
-        kept.epoch
+        utc_time(stored.at_unix_ms),
+        stored.asker,
+        stored.asked,
+        stored.version,
+        stored.revision,
+        stored.epoch
     );
+
     let mut text = terminal::wrap(&terminal::foreign(&heading), 2, width);
     if replay.is_same {
         text.push_str(&format!("version {version} says the same:\n"));
     } else {
         text.push_str("it said:\n");
-        text.push_str(&then(&kept.verdict, width));
+        text.push_str(&render_stored(&stored.verdict, width));
         text.push_str(&format!("version {version} says otherwise:\n"));
     }
     text + &verdict_output::render_replayed(&replay.again, width)
 }
 
 /// Formats the saved verdict, which can come from another version.
-fn then(given: &Value, width: Option<usize>) -> String {
-    let of = |value: &Value, key: &str| value[key].as_str().unwrap_or_default().to_owned();
-    let reasons = given["reasons"].as_array().into_iter().flatten();
-    let reasons = reasons.map(|reason| {
-        let text = Text::new(of(reason, "headline"), of(reason, "detail"));
-        format!("  {}: {text}", of(reason, "answer"))
-    });
-    let lines = std::iter::once(of(given, "sentence")).chain(reasons);
-    let lines = lines.map(|line| terminal::wrap(&terminal::foreign(&line), 4, width));
-    lines.collect()
+fn render_stored(verdict: &Value, width: Option<usize>) -> String {
+    let mut text = terminal::wrap(&terminal::foreign(&field(verdict, "sentence")), 4, width);
+    for reason in verdict["reasons"].as_array().into_iter().flatten() {
+        let words = Text::new(field(reason, "headline"), field(reason, "detail"));
+        let line = format!("  {}: {words}", field(reason, "answer"));
+        text += &terminal::wrap(&terminal::foreign(&line), 4, width);
+    }
+    text
+}
+
+/// Returns a string field of a JSON object. Empty if it is missing.
+fn field(object: &Value, key: &str) -> String {
+    object[key].as_str().unwrap_or_default().to_owned()
 }
 
 #[cfg(test)]

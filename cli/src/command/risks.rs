@@ -1,7 +1,5 @@
 //! `quorate what-if` without names: simulates every failure and lists the worst first.
 
-use std::fmt::Write as _;
-
 use facts::text::counted;
 use proto::v1;
 
@@ -23,17 +21,12 @@ pub(super) fn ask(args: &Args) -> Result<String, ClientError> {
 
 fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> String {
     let margin = found.margin.clone().unwrap_or_default();
-    let mut text = terminal::wrap(&terminal::foreign(&margin.summary), 2, width);
+    let mut text = String::new();
     if margin.failures > Some(1) && found.risks.iter().all(is_harmless) {
-        text.insert_str(
-            0,
-            &terminal::wrap(
-                "Good: the cluster keeps quorum and its networks after any single failure.",
-                2,
-                width,
-            ),
-        );
+        let line = "Good: the cluster keeps quorum and its networks after any single failure.";
+        text += &terminal::wrap(line, 2, width);
     }
+    text += &terminal::wrap(&terminal::foreign(&margin.summary), 2, width);
 
     let mut shown = Vec::from_iter(&found.risks);
     if !all {
@@ -51,12 +44,8 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
         if risk.guests > 0 {
             head = format!("{} affected: {head}", counted(risk.guests, "guest"));
         }
-        let style = rank::style(risk.worst());
-        let _ = writeln!(
-            text,
-            "\n{style}{}{style:#}",
-            terminal::wrap(&head, 2, width).trim_end()
-        );
+        text.push('\n');
+        text += &terminal::styled(rank::style(risk.worst()), &head, 2, width);
 
         let line = format!("  - {}", terminal::foreign(&risk.sentence));
         text.push_str(&terminal::wrap(&line, 4, width));

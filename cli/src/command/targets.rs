@@ -15,7 +15,7 @@ pub(super) fn parts(
 ) -> Result<Vec<Part>, ClientError> {
     let mut parts = Vec::new();
     for (target, typed) in client.resolve_all(cluster, names, kinds)?.iter().zip(names) {
-        parts.push(part(target, typed).ok_or_else(|| unfit(&target.label))?);
+        parts.push(part(target, typed).ok_or_else(|| unsupported(&target.label))?);
     }
     Ok(parts)
 }
@@ -36,7 +36,7 @@ pub(super) fn check_request(
             Part::Node(node) => request.nodes.push(node),
             Part::Switch(switch) => request.switches.push(switch),
             Part::Network(link) => request.networks.push(link),
-            other => return Err(unfit(&v1::Failure::from(other).to_string())),
+            other => return Err(unsupported(&v1::Failure::from(other).to_string())),
         }
     }
     Ok(request)
@@ -61,7 +61,7 @@ fn part(target: &v1::Thing, typed: &str) -> Option<Part> {
     })
 }
 
-fn unfit(label: &str) -> ClientError {
+fn unsupported(label: &str) -> ClientError {
     let message = format!("this command does not take {label}");
     ClientError::NotFound { message }
 }

@@ -1,6 +1,5 @@
 //! `quorate what-if`: simulates a failure.
 
-use std::fmt::Write as _;
 use std::process::ExitCode;
 
 use proto::v1::failure::Part;
@@ -94,34 +93,18 @@ fn ask(args: &Args) -> Result<String, ClientError> {
 }
 
 fn render(simulation: &v1::WhatIfResponse, width: Option<usize>) -> String {
-    let style = rank::style(simulation.worst());
-    let mut text = terminal::wrap(
-        &format!("Simulation: {}", terminal::foreign(&simulation.premise)),
-        2,
-        width,
-    );
-    let result = format!(
-        "Result: {}",
-        simulation.rank().label_with_worst(simulation.worst())
-    );
-    let _ = writeln!(
-        text,
-        "{style}{}{style:#}",
-        terminal::wrap(&result, 2, width).trim_end()
-    );
+    let premise = format!("Simulation: {}", terminal::foreign(&simulation.premise));
+    let mut text = terminal::wrap(&premise, 2, width);
+
+    let worst = simulation.worst();
+    let result = format!("Result: {}", simulation.rank().label_with_worst(worst));
+    text += &terminal::styled(rank::style(worst), &result, 2, width);
+
     for line in &simulation.explanation {
-        text.push_str(&terminal::wrap(
-            &format!("  - {}", terminal::foreign(line)),
-            4,
-            width,
-        ));
+        text += &terminal::wrap(&format!("  - {}", terminal::foreign(line)), 4, width);
     }
     for line in &simulation.unknowns {
-        text.push_str(&terminal::wrap(
-            &format!("  ? {}", terminal::foreign(line)),
-            4,
-            width,
-        ));
+        text += &terminal::wrap(&format!("  ? {}", terminal::foreign(line)), 4, width);
     }
     text + &rank::not_checked(&simulation.not_checked, width)
 }

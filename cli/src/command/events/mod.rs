@@ -65,20 +65,19 @@ impl Args {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    match read(args) {
-        Ok(written) => match written {
-            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-                terminal::print_error(&format!("cannot write the output: {error}"));
-                ExitCode::from(exit::UNKNOWN)
-            }
-            // A reader that closes the pipe (`| head`) is not a failure.
-            _ => ExitCode::SUCCESS,
-        },
+    match print_events(args) {
+        Ok(Err(error)) if error.kind() != io::ErrorKind::BrokenPipe => {
+            terminal::print_error(&format!("cannot write the output: {error}"));
+            ExitCode::from(exit::UNKNOWN)
+        }
+        // A reader that closes the pipe (`| head`) is not a failure.
+        Ok(_) => ExitCode::SUCCESS,
         Err(error) => answer::give(Err(error), args.output.json),
     }
 }
 
-fn read(args: &Args) -> Result<io::Result<()>, ClientError> {
+/// Reads and prints the events. The inner result is that of writing them.
+fn print_events(args: &Args) -> Result<io::Result<()>, ClientError> {
     let width = terminal::width();
     let mut written = Ok(());
     let mut distinct = DistinctLines::default();
@@ -99,6 +98,7 @@ fn read(args: &Args) -> Result<io::Result<()>, ClientError> {
             Err(_) => ControlFlow::Break(()),
         }
     };
+
     if args.follow {
         let _ = writeln!(anstream::stderr(), "waiting for events; Ctrl-C ends it");
     }
@@ -113,6 +113,7 @@ fn read(args: &Args) -> Result<io::Result<()>, ClientError> {
         None => String::new(),
     };
     client.history(args.request(node), &mut reader)?;
+
     let limit = if args.is_latest() {
         DEFAULT_LINES
     } else {
@@ -155,46 +156,62 @@ impl DistinctLines {
     }
 
     /// Formats the newest `limit` lines, oldest first.
-    fn text(mut self, limit: usize, width: Option<usize>) -> String {
-        let mut all: Vec<RepeatedLine> = std::mem::take(&mut self.lines).into_values().collect();
-        all.sort_by_key(|one| one.place);
-        let mut all = across_nodes(all);
-        let newest = all.split_off(all.len().saturating_sub(limit)).into_iter();
-        let line = |(mut one, nodes): (RepeatedLine, BTreeSet<String>)| {
-            one.entry.node = Some(listed(&nodes)).filter(|_| !nodes.is_empty());
-            if one.times > 1 {
-                let _ = write!(one.entry.sentence, " ({} times)", one.times);
+    fn text(self, limit: usize, width: Option<usize>) -> String {
+        let mut lines: Vec<RepeatedLine> = self.lines.into_values().collect();
+        lines.sort_by_key(|repeated| repeated.place);
+        let merged = merge_across_nodes(lines);
+        let older = merged.len().saturating_sub(limit);
+
+        let mut text = String::new();
+        for (
+            RepeatedLine {
+                mut entry, times, ..
+            },
+            nodes,
+        ) in merged.into_iter().skip(older)
+        {
+            entry.node = (!nodes.is_empty()).then(|| listed(&nodes));
+            if times > 1 {
+                let _ = write!(entry.sentence, " ({times} times)");
             }
-            line::plain(&one.entry, width)
-        };
-        newest.map(line).collect()
+            text += &line::plain(&entry, width);
+        }
+        text
     }
 }
 
 /// Merges the lines that several nodes reported at about the same time. Returns the first of each,
 /// with all its nodes.
-fn across_nodes(lines: Vec<RepeatedLine>) -> Vec<(RepeatedLine, BTreeSet<String>)> {
-    let is_near = |one: &v1::HistoryEntry, other: &v1::HistoryEntry| {
-        let at = |entry: &v1::HistoryEntry| entry.at_unix_ms.unwrap_or(entry.stored_unix_ms);
-        let stored_apart_ms = one.stored_unix_ms.abs_diff(other.stored_unix_ms);
-        stored_apart_ms.max(at(one).abs_diff(at(other))) <= SAME_CHANGE_MS
-    };
+fn merge_across_nodes(lines: Vec<RepeatedLine>) -> Vec<(RepeatedLine, BTreeSet<String>)> {
     let mut merged: Vec<(RepeatedLine, BTreeSet<String>)> = Vec::new();
     let mut latest: BTreeMap<(String, String, u64), usize> = BTreeMap::new();
     for line in lines {
         let entry = &line.entry;
         let key = (entry.source.clone(), entry.sentence.clone(), line.times);
-        let earlier = latest.get(&key).and_then(|place| merged.get_mut(*place));
-        let earlier = earlier.filter(|it| entry.incident.is_none() && is_near(&it.0.entry, entry));
         let node = entry.node.clone();
-        if let Some((_, nodes)) = earlier {
+
+        if entry.incident.is_none()
+            && let Some(place) = latest.get(&key)
+            && let Some((earlier, nodes)) = merged.get_mut(*place)
+            && is_simultaneous(&earlier.entry, entry)
+        {
             nodes.extend(node);
-        } else {
-            latest.insert(key, merged.len());
-            merged.push((line, node.into_iter().collect()));
+            continue;
         }
+
+        latest.insert(key, merged.len());
+        merged.push((line, node.into_iter().collect()));
     }
     merged
+}
+
+/// Whether two entries happened, and were stored, at about the same time.
+fn is_simultaneous(first: &v1::HistoryEntry, second: &v1::HistoryEntry) -> bool {
+    let first_ms = first.at_unix_ms.unwrap_or(first.stored_unix_ms);
+    let second_ms = second.at_unix_ms.unwrap_or(second.stored_unix_ms);
+
+    first_ms.abs_diff(second_ms) <= SAME_CHANGE_MS
+        && first.stored_unix_ms.abs_diff(second.stored_unix_ms) <= SAME_CHANGE_MS
 }
 
 /// Drops long numbers, such as times and process ids, which differ between repeats. Short ones,

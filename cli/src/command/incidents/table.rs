@@ -29,84 +29,93 @@ pub(super) fn render_incidents(answered: &v1::GetStatusResponse, width: Option<u
 }
 
 fn render_cluster(status: &v1::ClusterStatus, width: Option<usize>, text: &mut String) {
-    let name = status.name.as_str();
-    let count = match open(status).count() {
+    let open = status
+        .incidents
+        .iter()
+        .filter(|incident| incident.closed_unix_ms.is_none());
+    let count = match open.count() {
         0 => "no open incident".to_owned(),
-        1 => "1 open incident".to_owned(),
-        many => format!("{many} open incidents"),
+        count => counted(count, "open incident"),
     };
-    let _ = writeln!(text, "{HEAD}{}{HEAD:#}: {count}", terminal::foreign(name));
-    waiting(status, width, text);
-    let mut shown: Vec<&v1::Incident> = status.incidents.iter().collect();
+    let name = terminal::foreign(&status.name);
+    let _ = writeln!(text, "{HEAD}{name}{HEAD:#}: {count}");
+    add_unsaved_note(status, width, text);
+
     // Closed incidents keep their order, most recently closed first.
-    shown.sort_by_key(|one| match one.closed_unix_ms {
-        None => severity::order(one),
+    let mut shown: Vec<&v1::Incident> = status.incidents.iter().collect();
+    shown.sort_by_key(|incident| match incident.closed_unix_ms {
+        None => severity::order(incident),
         Some(_) => (true, false, std::cmp::Reverse(0), 0),
     });
-    for one in shown {
-        let line = headline(one, 2);
-        text.push_str(&styled(&terminal::wrap(&line, 4, width), style(one)));
-        let mut add_line = |line: &str| {
-            text.push_str(&terminal::wrap(&format!("    {line}"), INDENT, width));
-        };
-        add_line(&format!(
-            "{}; background: `{}`",
-            since(one),
-            shell!("quorate explain {}", one.rule)
-        ));
-        notes(one).iter().for_each(|line| add_line(line));
-        if !one.effects().is_empty() {
-            add_line(&format!(
-                "with {}: see {}",
-                counted(one.effects().len(), "more finding"),
-                shell!("quorate status incident:{}", one.number)
-            ));
-        }
-        evidence(one).for_each(|line| add_line(&format!("seen on {line}")));
-        text.push_str(&terminal::remedy(&one.remedy, width));
-        text.push_str(&terminal::undo(&one.undo, width));
+    for incident in shown {
+        text.push_str(&list_entry(incident, width));
     }
+}
+
+/// Formats one incident for the list, where its effects are only counted.
+fn list_entry(incident: &v1::Incident, width: Option<usize>) -> String {
+    let explain = shell!("quorate explain {}", incident.rule);
+    let mut lines = vec![format!("{}; background: `{explain}`", since(incident))];
+    lines.extend(notes(incident));
+    if !incident.effects().is_empty() {
+        lines.push(format!(
+            "with {}: see {}",
+            counted(incident.effects().len(), "more finding"),
+            shell!("quorate status incident:{}", incident.number)
+        ));
+    }
+    lines.extend(evidence(incident).map(|line| format!("seen on {line}")));
+
+    let first = terminal::wrap(&headline(incident, 2), 4, width);
+    let mut text = styled(&first, style(incident));
+    for line in lines {
+        text += &terminal::wrap(&format!("    {line}"), INDENT, width);
+    }
+    text + &terminal::remedy(&incident.remedy, width) + &terminal::undo(&incident.undo, width)
 }
 
 /// Formats one incident in full.
 pub(in crate::command) fn render_incident(
     status: &v1::ClusterStatus,
-    one: &v1::Incident,
+    incident: &v1::Incident,
     width: Option<usize>,
 ) -> String {
-    let mut text = styled(&terminal::wrap(&headline(one, 0), 2, width), style(one));
-    let mut add_line = |line: &str| text.push_str(&terminal::wrap(&format!("  {line}"), 4, width));
-    add_line(&since(one));
-    notes(one).iter().for_each(|line| add_line(line));
-    add_line(&format!(
+    let mut lines = vec![since(incident)];
+    lines.extend(notes(incident));
+    lines.push(format!(
         "found by the rule {}: `{}` says what it means",
-        terminal::foreign(&one.rule),
-        shell!("quorate explain {}", one.rule)
+        terminal::foreign(&incident.rule),
+        shell!("quorate explain {}", incident.rule)
     ));
-    waiting(status, width, &mut text);
-    let guests = one
+
+    let first = terminal::wrap(&headline(incident, 0), 2, width);
+    let mut text = styled(&first, style(incident));
+    for line in lines {
+        text += &terminal::wrap(&format!("  {line}"), 4, width);
+    }
+    add_unsaved_note(status, width, &mut text);
+
+    let guests = incident
         .guests
         .iter()
         .map(|guest| terminal::foreign(&guest.to_string()));
+    let remedy = terminal::remedy_steps(&incident.remedy);
+    let undo = (!incident.undo.is_empty()).then(|| terminal::foreign(&incident.undo));
+    let history = incident.history.iter().map(|line| {
+        let time = terminal::moment(line.at_unix_ms);
+        format!("{time}  {}", terminal::foreign(&line.sentence))
+    });
+
     section("Guests", guests, width, &mut text);
-    section("Evidence", evidence(one), width, &mut text);
-    let line = |line: &str| Some(terminal::foreign(line)).filter(|line| !line.is_empty());
+    section("Evidence", evidence(incident), width, &mut text);
+    section("What to do", remedy, width, &mut text);
+    section("To undo", undo, width, &mut text);
     section(
-        "What to do",
-        terminal::remedy_steps(&one.remedy),
+        "Also",
+        incident.effects().iter().map(effect),
         width,
         &mut text,
     );
-    section("To undo", line(&one.undo), width, &mut text);
-    section("Also", one.effects().iter().map(effect), width, &mut text);
-    let history = one.history.iter();
-    let history = history.map(|line| {
-        format!(
-            "{}  {}",
-            terminal::moment(line.at_unix_ms),
-            terminal::foreign(&line.sentence)
-        )
-    });
     section("What happened", history, width, &mut text);
     text
 }
@@ -126,16 +135,11 @@ fn section(
     }
 }
 
-fn waiting(status: &v1::ClusterStatus, width: Option<usize>, text: &mut String) {
+fn add_unsaved_note(status: &v1::ClusterStatus, width: Option<usize>, text: &mut String) {
     if status.unsaved_incident_updates > 0 {
         let line = "  newer changes are not shown: the collector has not saved them yet";
         text.push_str(&styled(&terminal::wrap(line, 4, width), DOUBTFUL));
     }
-}
-
-fn open(status: &v1::ClusterStatus) -> impl Iterator<Item = &v1::Incident> {
-    let incidents = status.incidents.iter();
-    incidents.filter(|one| one.closed_unix_ms.is_none())
 }
 
 /// Formats a further finding: `14:00:03  warning: bond0 of pve-01..08 runs on 1 of 2 ports`.
@@ -153,27 +157,27 @@ fn effect(finding: &v1::IncidentFinding) -> String {
 }
 
 /// Formats an incident's first line: `#7 critical: switch sw-a is gone`.
-fn headline(one: &v1::Incident, indent: usize) -> String {
+fn headline(incident: &v1::Incident, indent: usize) -> String {
     format!(
         "{}#{} {}: {}",
         " ".repeat(indent),
-        one.number,
-        severity::word(one.severity()),
-        terminal::foreign(&one.text().attributed())
+        incident.number,
+        severity::word(incident.severity()),
+        terminal::foreign(&incident.text().attributed())
     )
 }
 
-fn style(one: &v1::Incident) -> Style {
-    match one.closed_unix_ms {
+fn style(incident: &v1::Incident) -> Style {
+    match incident.closed_unix_ms {
         Some(_) => GOOD,
-        None => severity::style(one.severity()),
+        None => severity::style(incident.severity()),
     }
 }
 
 /// Formats an incident's evidence as lines like `pve-01..03: eth1: no carrier (2 s ago)`. The age
 /// is that of the oldest reading in the line.
-fn evidence(one: &v1::Incident) -> impl Iterator<Item = String> {
-    let groups = group_by_words(&one.evidence, |seen| (&seen.node, &seen.text));
+fn evidence(incident: &v1::Incident) -> impl Iterator<Item = String> {
+    let groups = group_by_words(&incident.evidence, |seen| (&seen.node, &seen.text));
     groups.into_iter().map(|seen| {
         let oldest_ms = seen
             .lines
@@ -187,33 +191,33 @@ fn evidence(one: &v1::Incident) -> impl Iterator<Item = String> {
 }
 
 /// Formats when an incident was open: `since 2026-11-21 14:00:00, came back 2 times`.
-fn since(one: &v1::Incident) -> String {
-    let opened = terminal::moment(one.opened_unix_ms);
-    let mut line = match one.closed_unix_ms {
-        None => format!("since {}", terminal::moment(one.since_unix_ms())),
+fn since(incident: &v1::Incident) -> String {
+    let opened = terminal::moment(incident.opened_unix_ms);
+    let mut line = match incident.closed_unix_ms {
+        None => format!("since {}", terminal::moment(incident.since_unix_ms())),
         Some(_) => format!(
             "over: began {opened}, lasted {}",
-            terminal::age(one.lasted_ms)
+            terminal::age(incident.lasted_ms)
         ),
     };
-    match one.recurrences {
+    match incident.recurrences {
         0 => {}
         1 => line.push_str(", came back once"),
         many => {
             let _ = write!(line, ", came back {many} times");
         }
     }
-    if !one.cost.is_empty() {
-        let _ = write!(line, "; {}", terminal::foreign(&one.cost));
+    if !incident.cost.is_empty() {
+        let _ = write!(line, "; {}", terminal::foreign(&incident.cost));
     }
 
     line
 }
 
 /// The notes on an incident: recovering or unconfirmed, and muted.
-fn notes(one: &v1::Incident) -> Vec<String> {
-    let muted = one.mute.as_ref().map(mute::describe);
-    let lines = [one.why_not_found(), muted].into_iter().flatten();
+fn notes(incident: &v1::Incident) -> Vec<String> {
+    let muted = incident.mute.as_ref().map(mute::describe);
+    let lines = [incident.why_not_found(), muted].into_iter().flatten();
     lines.map(|line| terminal::foreign(&line)).collect()
 }
 

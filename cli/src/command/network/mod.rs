@@ -123,9 +123,10 @@ fn render(network: &v1::GetNetworkResponse, width: Option<usize>) -> String {
         let words = format!("{} does not report its network{shown}", node.node);
         text += &line(&Line::new(words, Tone::Unknown), "", width);
     }
+
     let tables = network_layout::networks(network);
-    for one in tables.iter().chain(&network_layout::guest_vlans(network)) {
-        text += &table(one, width);
+    for shown in tables.iter().chain(&network_layout::guest_vlans(network)) {
+        text += &table(shown, width);
     }
     if let [node] = network.nodes.as_slice()
         && let Some(unused) = network_layout::unused_ports(node)

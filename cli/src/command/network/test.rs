@@ -84,7 +84,8 @@ fn conclusion(results: &v1::TestNetworkResponse) -> (u8, Style, &'static str, St
         counted(results.frame_paths_passed, "frame path")
     );
     let mut states = results.ports.iter().map(v1::FrameTestPort::state);
-    let is_unfinished = !results.stops.is_empty() || states.any(|it| it == FrameTestState::Untried);
+    let is_unfinished =
+        !results.stops.is_empty() || states.any(|state| state == FrameTestState::Untried);
     if !results.faults.is_empty() {
         let faults = counted(results.faults.len(), "fault");
         (FAILED, BAD, "FAILED", format!("{faults}; {passed}"))

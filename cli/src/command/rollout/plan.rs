@@ -21,8 +21,38 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
     } else if !rollout.previous.is_empty() {
         text += &styled(PLAIN, &rollout.previous, 2, width);
     }
+
     text += "\n";
     text += &nodes(&rollout.nodes, width.or(Some(terminal::table_width())));
+    text += &later_obstacles(rollout, width);
+
+    if let Some(verdict) = &rollout.verdict {
+        // The commands below check again.
+        let verdict = v1::Verdict {
+            valid_ms: 0,
+            ..verdict.clone()
+        };
+        text += "\n";
+        text += &verdict_output::render(&verdict, width);
+    }
+
+    if let Some(next) = rollout.next_node()
+        && !next.guests.is_empty()
+    {
+        let heading = format!("Guests of {}, if nobody moves them:", next.name);
+        text += "\n";
+        text += &styled(PLAIN, &heading, 2, width);
+        for guest in &next.guests {
+            let line = format!("  {} {}", guest.id, guest.sentence);
+            text += &styled(PLAIN, &line, 4, width);
+        }
+    }
+
+    text + &commands(rollout)
+}
+
+fn later_obstacles(rollout: &v1::Rollout, width: Option<usize>) -> String {
+    let mut text = String::new();
     let obstacles = rollout.later_obstacles();
     if !obstacles.is_empty() {
         text += "\nIn the way of later nodes:\n";
@@ -37,41 +67,16 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
         text += &styled(style, &words, 4, width);
         text += &terminal::remedy(&reason.remedy, width);
     }
-    if let Some(verdict) = &rollout.verdict {
-        // The commands below check again.
-        let verdict = v1::Verdict {
-            valid_ms: 0,
-            ..verdict.clone()
-        };
-        text += "\n";
-        text += &verdict_output::render(&verdict, width);
-    }
-    if let Some(next) = rollout.next_node().filter(|it| !it.guests.is_empty()) {
-        text += "\n";
-        text += &styled(
-            PLAIN,
-            &format!("Guests of {}, if nobody moves them:", next.name),
-            2,
-            width,
-        );
-        for guest in &next.guests {
-            text += &styled(
-                PLAIN,
-                &format!("  {} {}", guest.id, guest.sentence),
-                4,
-                width,
-            );
-        }
-    }
-    text + &commands(rollout)
+    text
 }
 
 fn nodes(nodes: &[v1::RolloutNode], width: Option<usize>) -> String {
-    let widest = |of: fn(&v1::RolloutNode) -> usize| nodes.iter().map(of).max().unwrap_or_default();
-    let (names, states) = (
-        widest(|it| it.name.len()),
-        widest(|it| it.state().word().len()),
-    );
+    let (mut name_width, mut state_width) = (0_usize, 0_usize);
+    for node in nodes {
+        name_width = name_width.max(node.name.len());
+        state_width = state_width.max(node.state().word().len());
+    }
+
     let mut text = String::new();
     for node in nodes {
         let style = match node.state() {
@@ -80,7 +85,10 @@ fn nodes(nodes: &[v1::RolloutNode], width: Option<usize>) -> String {
             _ => PLAIN,
         };
         let (name, state) = (&node.name, node.state().word());
-        let row = format!("  {name:names$}  {state:states$}  {}", node.remark());
+        let row = format!(
+            "  {name:name_width$}  {state:state_width$}  {}",
+            node.remark()
+        );
         text += &styled(style, &row, 6, width);
         for difference in &node.differences {
             let style = if difference.is_loss { BAD } else { PLAIN };
@@ -95,32 +103,35 @@ fn commands(rollout: &v1::Rollout) -> String {
     if rollout.commands.is_empty() {
         return String::new();
     }
+
     let is_held_back = rollout
         .verdict
         .as_ref()
-        .is_some_and(|it| !matches!(it.answer(), v1::Answer::Go | v1::Answer::Warn));
+        .is_some_and(|verdict| !verdict_output::allows_action(verdict));
     let when = if is_held_back {
         ", once the verdict allows it"
     } else {
         ""
     };
+
     let mut lines = vec![
         String::new(),
         format!("To update {}{when}:", rollout.next()),
     ];
-    for (number, it) in (1..).zip(&rollout.commands) {
-        match &it.node {
-            Some(node) => lines.push(format!("  {number}. On {node}: {}", it.purpose)),
-            None => lines.push(format!("  {number}. {}", it.purpose)),
+    for (number, step) in (1..).zip(&rollout.commands) {
+        match &step.node {
+            Some(node) => lines.push(format!("  {number}. On {node}: {}", step.purpose)),
+            None => lines.push(format!("  {number}. {}", step.purpose)),
         }
-        lines.push(format!("       {}", it.command));
-        if !it.undo.is_empty() {
-            lines.push(format!("       # to undo: {}", it.undo));
+        lines.push(format!("       {}", step.command));
+        if !step.undo.is_empty() {
+            lines.push(format!("       # to undo: {}", step.undo));
         }
     }
+
     lines
         .iter()
-        .map(|it| terminal::foreign(it) + "\n")
+        .map(|line| terminal::foreign(line) + "\n")
         .collect()
 }
 

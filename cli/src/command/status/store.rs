@@ -13,27 +13,30 @@ pub(super) fn lines(store: &v1::StoreStatus, width: usize) -> String {
             cluster.name
         ));
     }
-    let member = |member: &v1::StoreMember| match (member.is_alive, member.clusters) {
-        (false, _) => format!("{} (DOWN)", member.name),
-        (true, 1) => format!("{} (1 cluster)", member.name),
-        (true, many) => format!("{} ({many} clusters)", member.name),
-    };
+
     if let Some(why) = &store.error {
         lines.push(format!(
             "! PostgreSQL does not answer, so every verdict is UNKNOWN: {why}"
         ));
     } else {
-        lines.push(format!(
-            "members: {}",
-            Vec::from_iter(store.members.iter().map(member)).join(", ")
-        ));
+        let members = Vec::from_iter(store.members.iter().map(describe_member));
+        lines.push(format!("members: {}", members.join(", ")));
         lines.push(match store.synchronous_standbys.as_deref() {
             None => "! PostgreSQL waits for no standby: a failover can lose a maintenance. Set synchronous_standby_names".to_owned(),
             Some(standbys) => format!("store: PostgreSQL answers, and waits for {standbys}"),
         });
     }
+
     lines
         .iter()
         .map(|line| terminal::wrap(&terminal::foreign(line), 2, Some(width)))
         .collect()
+}
+
+fn describe_member(member: &v1::StoreMember) -> String {
+    match (member.is_alive, member.clusters) {
+        (false, _) => format!("{} (DOWN)", member.name),
+        (true, 1) => format!("{} (1 cluster)", member.name),
+        (true, many) => format!("{} ({many} clusters)", member.name),
+    }
 }

@@ -77,7 +77,7 @@ impl StatusText<'_> {
             text += &self.problem(incident);
         }
         for incident in &summary.muted {
-            text += &self.short("muted", incident);
+            text += &self.brief_incident("muted", incident);
         }
 
         if let Some(first) = summary.problems.first() {
@@ -92,7 +92,7 @@ impl StatusText<'_> {
             text.push('\n');
         }
         for incident in &summary.advice {
-            text += &self.short("advice", incident);
+            text += &self.brief_incident("advice", incident);
         }
         text
     }
@@ -125,7 +125,7 @@ impl StatusText<'_> {
 
         table.add_day(&status.incidents, self.now);
         if let Some(reboots) = &self.reboots {
-            table.add_reboot(|node| reboot(reboots, node));
+            table.add_reboot(|node| reboot_preview(reboots, node));
         }
         format!("\n{}", node_table::table(&table, self.width))
     }
@@ -158,7 +158,7 @@ impl StatusText<'_> {
         }
     }
 
-    fn short(&self, label: &str, incident: &v1::Incident) -> String {
+    fn brief_incident(&self, label: &str, incident: &v1::Incident) -> String {
         let line = format!("  #{} {label}: {}", incident.number, incident.headline);
         self.line(PLAIN, &line)
     }
@@ -180,7 +180,7 @@ pub(super) fn pending_resets(answer: &v1::GetStatusResponse, width: usize) -> St
     text
 }
 
-fn reboot(reboots: &v1::PreviewResponse, node: &str) -> Item {
+fn reboot_preview(reboots: &v1::PreviewResponse, node: &str) -> Item {
     match reboots.nodes.iter().find(|preview| preview.node == node) {
         Some(preview) => Item::verdict(preview.answer.is_some().then(|| preview.answer())),
         None => Item::verdict(Some(v1::Answer::Unknown)),
