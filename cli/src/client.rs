@@ -83,10 +83,10 @@ pub(crate) struct ClusterArg {
 }
 
 fn host_port(text: &str) -> Result<String, &'static str> {
-    let is_one = text
+    let is_valid = text
         .rsplit_once(':')
         .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
-    if is_one {
+    if is_valid {
         Ok(text.to_owned())
     } else {
         Err("an address is HOST:PORT, as in 192.0.2.10:7460")
@@ -150,7 +150,7 @@ pub(crate) enum ClientError {
     Runtime(#[source] io::Error),
     #[error(
         "cannot reach the quorate-collector service: {}. Check the address, and run `systemctl status quorate-collector` on that machine",
-        because(tried)
+        describe_attempts(tried)
     )]
     Unreachable { tried: Vec<AddressError> },
     #[error("the collector at {address} says: {}", terminal::foreign(status.message()))]
@@ -177,7 +177,7 @@ impl ClientError {
     }
 
     /// Whether the request might have arrived although the answer was lost.
-    fn is_broken_off(&self) -> bool {
+    fn may_have_arrived(&self) -> bool {
         let is_lost = |missed: &AddressError| {
             matches!(
                 missed,
@@ -213,7 +213,7 @@ fn listed(paths: &[PathBuf]) -> String {
     paths.join(" and no ")
 }
 
-fn because(tried: &[AddressError]) -> String {
+fn describe_attempts(tried: &[AddressError]) -> String {
     let each: Vec<String> = tried
         .iter()
         .map(|missed| terminal::foreign(&error_chain(missed)))
@@ -240,7 +240,7 @@ struct OperatorsFile {
 /// A client for the collector's API. Tries its servers in order until one answers.
 #[derive(Debug)]
 pub(crate) struct Client {
-    ways: Vec<Server>,
+    servers: Vec<Server>,
     /// The operator's file, if the servers come from it.
     file: Option<PathBuf>,
 }
@@ -255,6 +255,7 @@ impl Client {
             },
             Err(error) => return Err(error),
         };
+
         let tls = Arc::new(file.tls(&path)?);
         let addresses = match &client_args.collector {
             Some(address) => vec![address.clone()],
@@ -263,20 +264,24 @@ impl Client {
         if addresses.is_empty() {
             return Err(ClientError::NoAddress { path });
         }
-        let way = |address| Server::Collector {
-            address,
-            tls: Arc::clone(&tls),
-        };
-        let ways = addresses.into_iter().map(way).collect();
+
+        let mut servers = Vec::new();
+        for address in addresses {
+            let tls = Arc::clone(&tls);
+            servers.push(Server::Collector { address, tls });
+        }
         let file = (is_saved && client_args.collector.is_none()).then_some(path);
-        Ok(Self { ways, file })
+        Ok(Self { servers, file })
     }
 
     /// Creates a client that sends its requests through this node's agent.
     pub(crate) fn through_agent() -> Self {
         let socket = PathBuf::from(SOCKET);
-        let ways = vec![Server::Agent { socket }];
-        Self { ways, file: None }
+        let servers = vec![Server::Agent { socket }];
+        Self {
+            servers,
+            file: None,
+        }
     }
 
     /// Fetches the status of one cluster, or of all if `cluster` is `None`.
@@ -300,7 +305,7 @@ impl Client {
         self.query_all_members(|member| {
             let (address, answer) =
                 member.ask(&async |line| query(line).get_status(request.clone()).await)?;
-            judged(address, cluster, answer)
+            status_or_error(address, cluster, answer)
         })
     }
 
@@ -321,7 +326,7 @@ impl Client {
 
     /// Whether requests go through this node's agent, for lack of an operator's file.
     pub(crate) fn is_via_agent(&self) -> bool {
-        matches!(self.ways.first(), Some(Server::Agent { .. }))
+        matches!(self.servers.first(), Some(Server::Agent { .. }))
     }
 
     pub(crate) fn report(
@@ -431,14 +436,16 @@ fn via_agent(client_args: &ClientArgs, tried: Vec<PathBuf>) -> Result<Client, Cl
 /// Asks one server, and returns its address and result. Fails only if another server is worth
 /// trying.
 async fn ask_one<T>(
-    way: &Server,
+    server: &Server,
     question: &impl AsyncFn(Line) -> Result<Response<T>, Status>,
 ) -> Result<(String, Result<T, Status>), AddressError> {
-    let server::ServerConnection { address, line } = way.open().await?;
+    let server::ServerConnection { address, line } = server.open().await?;
     match tokio::time::timeout(DEADLINE, question(line)).await {
         Err(_) => Err(AddressError::Late { address }),
         Ok(Ok(answer)) => Ok((address, Ok(answer.into_inner()))),
-        Ok(Err(source)) if is_of_the_way(&source) => Err(AddressError::Broken { address, source }),
+        Ok(Err(source)) if is_transport_error(&source) => {
+            Err(AddressError::Broken { address, source })
+        }
         Ok(Err(refused)) => Ok((address, Err(refused))),
     }
 }
@@ -449,14 +456,15 @@ fn query(line: Line) -> QueryClient<Line> {
 
 /// Whether this gRPC error comes from a failed connection rather than from the request. That
 /// includes a rejected client certificate, which ends the connection after the handshake.
-fn is_of_the_way(status: &Status) -> bool {
+fn is_transport_error(status: &Status) -> bool {
     matches!(
         status.code(),
         Code::Unavailable | Code::Cancelled | Code::DeadlineExceeded
     ) || std::error::Error::source(status).is_some()
 }
 
-fn judged(
+/// Adds the address to a status, and turns a missing cluster or a refusal into an error.
+fn status_or_error(
     address: String,
     cluster: Option<&str>,
     answer: Result<v1::GetStatusResponse, Status>,
@@ -485,9 +493,11 @@ fn judged(
 /// Reads the operator's identity file. An explicitly given file must exist; without one, the first
 /// default path that exists is used.
 fn operators_file(named: Option<&Path>) -> Result<(PathBuf, OperatorsFile), ClientError> {
-    let variable = || std::env::var_os(VARIABLE).filter(|value| !value.is_empty());
-    let named = named.map(Path::to_owned);
-    if let Some(path) = named.or_else(|| variable().map(PathBuf::from)) {
+    let from_variable = std::env::var_os(VARIABLE).filter(|value| !value.is_empty());
+    if let Some(path) = named
+        .map(Path::to_owned)
+        .or(from_variable.map(PathBuf::from))
+    {
         return match read(&path) {
             Err(ClientError::Read { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
                 Err(ClientError::NotThere { path })
@@ -495,11 +505,9 @@ fn operators_file(named: Option<&Path>) -> Result<(PathBuf, OperatorsFile), Clie
             read => read.map(|file| (path, file)),
         };
     }
-    let own = std::env::home_dir().map(|home| home.join(OWN));
-    let places: Vec<PathBuf> = own
-        .into_iter()
-        .chain([PathBuf::from(SYSTEM_IDENTITY)])
-        .collect();
+
+    let mut places = Vec::from_iter(std::env::home_dir().map(|home| home.join(OWN)));
+    places.push(PathBuf::from(SYSTEM_IDENTITY));
     for path in &places {
         match read(path) {
             Err(ClientError::Read { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
@@ -514,17 +522,19 @@ fn read(path: &Path) -> Result<OperatorsFile, ClientError> {
     use io::Read as _;
     let path = path.to_owned();
     let opened = std::fs::File::open(&path).and_then(|file| Ok((file.metadata()?, file)));
-    let (about, file) = match opened {
+    let (metadata, file) = match opened {
         Ok(opened) => opened,
         Err(source) => return Err(ClientError::Read { path, source }),
     };
-    let mode = about.permissions().mode() & 0o7777;
+
+    let mode = metadata.permissions().mode() & 0o7777;
     if mode & OTHERS != 0 {
         return Err(ClientError::OthersMayRead { path, mode });
     }
-    if about.len() > MAX_BYTES {
+    if metadata.len() > MAX_BYTES {
         return Err(ClientError::TooLong { path });
     }
+
     let mut text = Vec::new();
     if let Err(source) = file.take(MAX_BYTES).read_to_end(&mut text) {
         return Err(ClientError::Read { path, source });

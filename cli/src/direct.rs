@@ -111,11 +111,12 @@ impl Survey {
         let running = own_node::own_report();
         let is_stopped = running.as_ref().is_err_and(OwnNodeError::is_stopped);
         let report = if is_stopped && is_node() {
-            need_root()?;
+            require_root()?;
             snapshot(&Shell::Local, &own_agent_script(None)?, &[])?
         } else {
             running?
         };
+
         let mut survey = Self::at(Timestamp::now());
         survey.cluster = Cluster::of_one(&name, &report, survey.now);
         survey.background.is_local = true;
@@ -127,32 +128,27 @@ impl Survey {
         if !is_node() {
             return Err(DirectError::NoNode);
         }
-        need_root()?;
+        require_root()?;
+
         let (nodes, path) = (ssh::nodes()?, agent_path()?);
         let agent =
             std::fs::read(&path).map_err(|source| DirectError::ReadAgent { path, source })?;
-        let agent = agent.as_slice();
-        let visits: Vec<_> = std::thread::scope(|scope| {
-            let threads = nodes
-                .iter()
-                .map(|node| scope.spawn(move || visit(node, agent)));
-            let threads: Vec<_> = threads.collect();
-            let joined = threads.into_iter().map(|thread| thread.join());
-            joined
-                .map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-                .collect()
-        });
+        let visits = visit_all(&nodes, &agent);
+
         let mut survey = Self::at(Timestamp::now());
         let mut unexplained = Vec::new();
         for (node, visit) in nodes.iter().zip(visits) {
             match visit {
                 Ok(visit) => {
-                    unexplained.extend(visit.restart.is_none().then_some(&node.name));
+                    if visit.restart.is_none() {
+                        unexplained.push(&node.name);
+                    }
                     survey.add(&node.name, visit);
                 }
                 Err(error) => survey.background.unread.push(unread(node, &error)),
             }
         }
+
         if !unexplained.is_empty() {
             let nodes = facts::name_list::listed(unexplained);
             let note = format!("the last restart of {nodes} (not found in the journal)");
@@ -163,8 +159,12 @@ impl Survey {
 
     /// Reads trees that `quorate-agent capture` wrote, as of the time of the newest.
     pub(crate) fn of_captures(roots: &[PathBuf]) -> Result<Self, DirectError> {
-        let read = |root: &PathBuf| snapshot(&Shell::Local, &own_agent_script(Some(root))?, &[]);
-        let reports: Vec<NodeReport> = roots.iter().map(read).collect::<Result<_, _>>()?;
+        let mut reports = Vec::new();
+        for root in roots {
+            let script = own_agent_script(Some(root))?;
+            reports.push(snapshot(&Shell::Local, &script, &[])?);
+        }
+
         let newest = reports.iter().flat_map(read_times).max();
         let mut survey = Self::at(newest.unwrap_or_else(Timestamp::now));
         for (root, report) in roots.iter().zip(reports) {
@@ -179,6 +179,7 @@ impl Survey {
             };
             survey.add(&name, visit);
         }
+
         let note = "restarts, and whatever the captures lack".to_owned();
         survey.background.not_checked.push(note);
         Ok(survey)
@@ -208,10 +209,11 @@ pub(crate) fn is_node() -> bool {
     entries.flatten().any(|entry| entry.file_name() == "pve")
 }
 
-fn need_root() -> Result<(), DirectError> {
-    own_node::is_root()
-        .then_some(())
-        .ok_or(DirectError::NotRoot)
+fn require_root() -> Result<(), DirectError> {
+    if !own_node::is_root() {
+        return Err(DirectError::NotRoot);
+    }
+    Ok(())
 }
 
 /// Prefers the agent from the same archive or package, whose report this program understands.
@@ -220,7 +222,9 @@ fn agent_path() -> Result<PathBuf, DirectError> {
     let mut places = beside
         .into_iter()
         .chain([Path::new("/usr/bin").join(AGENT)]);
-    places.find(|it| it.is_file()).ok_or(DirectError::NoAgent)
+    places
+        .find(|path| path.is_file())
+        .ok_or(DirectError::NoAgent)
 }
 
 fn own_agent_script(root: Option<&PathBuf>) -> Result<String, DirectError> {
@@ -245,10 +249,30 @@ fn snapshot(shell: &Shell, script: &str, input: &[u8]) -> Result<NodeReport, Dir
         let why = last.map_or_else(|| output.status.to_string(), escape_unprintable);
         return Err(DirectError::AgentFailed(why));
     }
+
     // A login script on the node can print lines of its own first.
     let answer = output.stdout.trim_ascii_end();
     let last = answer.rsplit(|byte| *byte == b'\n').next();
     Ok(own_node::parse_report(last.unwrap_or_default())?)
+}
+
+/// Reads each node in its own thread. The results are in the order of `nodes`.
+fn visit_all(nodes: &[Node], agent: &[u8]) -> Vec<Result<Visit, DirectError>> {
+    std::thread::scope(|scope| {
+        let mut threads = Vec::new();
+        for node in nodes {
+            threads.push(scope.spawn(move || visit(node, agent)));
+        }
+
+        threads
+            .into_iter()
+            .map(|thread| {
+                thread
+                    .join()
+                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+            })
+            .collect()
+    })
 }
 
 fn visit(node: &Node, agent: &[u8]) -> Result<Visit, DirectError> {
@@ -280,12 +304,10 @@ pub(crate) fn least_skew_ms(
     ended: Timestamp,
 ) -> Option<i64> {
     let last_ms = times.iter().max()?.as_millisecond();
-    Some(
-        last_ms
-            - last_ms
-                .min(ended.as_millisecond())
-                .max(began.as_millisecond()),
-    )
+    let nearest_ms = last_ms
+        .min(ended.as_millisecond())
+        .max(began.as_millisecond());
+    Some(last_ms - nearest_ms)
 }
 
 fn unread(node: &Node, error: &DirectError) -> UnreadNode {
@@ -310,14 +332,8 @@ fn captured_name(root: &Path, report: &NodeReport) -> Result<NodeName, DirectErr
     if let Some(name) = members.and_then(|members| members.node_name.clone()) {
         return Ok(name);
     }
-    let id = report.corosync.known().and_then(|it| it.node_id);
-    let conf = report
-        .corosync_conf
-        .known()
-        .and_then(|it| it.local.as_ref());
-    let mut entries = conf.into_iter().flat_map(|conf| &conf.nodes);
-    let entry = entries.find(|entry| id.is_some() && entry.node_id == id);
-    let name = entry.and_then(|entry| entry.name.clone()).or_else(|| {
+
+    let name = name_in_corosync_conf(report).or_else(|| {
         let full = root.canonicalize().ok()?;
         Some(full.file_name()?.to_string_lossy().into_owned())
     });
@@ -325,6 +341,14 @@ fn captured_name(root: &Path, report: &NodeReport) -> Result<NodeName, DirectErr
         root: root.to_owned(),
         source,
     })
+}
+
+/// Returns the name that corosync.conf has for the node's own id.
+fn name_in_corosync_conf(report: &NodeReport) -> Option<String> {
+    let id = report.corosync.known()?.node_id?;
+    let conf = report.corosync_conf.known()?.local.as_ref()?;
+    let entry = conf.nodes.iter().find(|entry| entry.node_id == Some(id))?;
+    entry.name.clone()
 }
 
 /// Reads the end of the previous boot and the start of this one, so that a long uptime costs nothing.

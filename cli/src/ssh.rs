@@ -72,21 +72,29 @@ pub(crate) struct Node {
 pub(crate) fn nodes() -> Result<Vec<Node>, SshError> {
     let conf = corosync_conf();
     let members = Shell::Local.run("exec cat /etc/pve/.members", &[], PMXCFS_TIMEOUT);
-    let hangs = matches!(members, Err(SshError::Timeout(_)));
+    let pmxcfs_hangs = matches!(members, Err(SshError::Timeout(_)));
     let members = members
         .ok()
         .and_then(|text| parse::members::parse(&text).ok());
     let members = members.map(|parsed| parsed.value);
+
     let conf = match conf {
-        Err(_) if members.as_ref().is_some_and(|it| !it.nodes.is_empty()) => {
+        Err(_)
+            if members
+                .as_ref()
+                .is_some_and(|members| !members.nodes.is_empty()) =>
+        {
             CorosyncConf::default()
         }
         conf => conf?,
     };
+
     let mut nodes = list(&own_node::name()?, members.as_ref(), &conf);
-    for node in nodes.iter_mut().filter(|_| !hangs) {
-        let file = format!("/etc/pve/nodes/{}/ssh_known_hosts", node.name);
-        node.known_hosts = Some(PathBuf::from(file)).filter(|file| file.is_file());
+    if !pmxcfs_hangs {
+        for node in &mut nodes {
+            let file = format!("/etc/pve/nodes/{}/ssh_known_hosts", node.name);
+            node.known_hosts = Some(PathBuf::from(file)).filter(|file| file.is_file());
+        }
     }
     Ok(nodes)
 }
@@ -109,20 +117,31 @@ fn list(own: &NodeName, members: Option<&Members>, conf: &CorosyncConf) -> Vec<N
     names.extend(configured.iter().chain([own]));
     names.sort();
     names.dedup();
-    let node = |name: &NodeName| {
+
+    let mut nodes = Vec::new();
+    for name in names {
         let member = members.iter().find(|member| member.name == *name);
-        let first = member.and_then(|member| member.ip).map(|ip| ip.to_string());
-        let entry = configured.iter().zip(&conf.nodes).find(|it| it.0 == name);
-        let links = entry.into_iter().flat_map(|it| it.1.addresses.values());
-        let links = links.filter(|address| Some(*address) != first.as_ref());
-        Node {
+        let main_address = member.and_then(|member| member.ip).map(|ip| ip.to_string());
+
+        let mut addresses = Vec::from_iter(main_address.clone());
+        if let Some(index) = configured.iter().position(|other| other == name)
+            && let Some(entry) = conf.nodes.get(index)
+        {
+            let links = entry
+                .addresses
+                .values()
+                .filter(|address| Some(*address) != main_address.as_ref());
+            addresses.extend(links.cloned());
+        }
+
+        nodes.push(Node {
             name: name.clone(),
             is_local: name == own,
-            addresses: first.iter().chain(links).cloned().collect(),
+            addresses,
             known_hosts: None,
-        }
-    };
-    names.into_iter().map(node).collect()
+        });
+    }
+    nodes
 }
 
 impl Node {
@@ -136,6 +155,7 @@ impl Node {
         if self.is_local {
             return Ok(Shell::Local);
         }
+
         let mut first_error = None;
         for address in &self.addresses {
             let shell = Shell::Remote(self.ssh_args(address));
@@ -206,6 +226,7 @@ impl Shell {
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
+
         let errors = String::from_utf8_lossy(&output.stderr);
         let last = errors.lines().map(str::trim).rfind(|line| !line.is_empty());
         let why = last.map_or_else(|| output.status.to_string(), escape_unprintable);
@@ -226,6 +247,7 @@ impl Shell {
         let mut command = tokio::process::Command::from(command);
         command.stdin(Stdio::piped()).kill_on_drop(true);
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
+
         let exchange = async {
             let mut child = command.spawn()?;
             let stdin = child.stdin.take();
@@ -246,6 +268,7 @@ impl Shell {
                 stderr,
             })
         };
+
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build();

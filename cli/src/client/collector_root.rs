@@ -59,7 +59,8 @@ fn find() -> Result<Option<(PathBuf, OperatorsFile)>, ClientError> {
     let has_agent = Path::new(SOCKET).exists();
     let file = ask(&program).map_err(|why| ClientError::NoRootKey { why })?;
     let enrolment = std::fs::read(ENROLMENT).ok();
-    let enrolment: Option<Enrolment> = enrolment.and_then(|it| serde_json::from_slice(&it).ok());
+    let enrolment: Option<Enrolment> =
+        enrolment.and_then(|json| serde_json::from_slice(&json).ok());
     let file = file.filter(|file| applies(&file.collector, enrolment.as_ref(), has_agent));
     Ok(file.map(|file| (program, file)))
 }

@@ -46,11 +46,11 @@ impl Client {
                 self.answered(&async |line| GateClient::new(line).begin(request.clone()).await);
             let is_definite = match &answer {
                 Ok(answer) => {
-                    may_be_taken |= is_open(answer);
+                    may_be_taken |= may_be_saved(answer);
                     answer.is_done() || verdict_of(answer) != v1::Answer::Unknown
                 }
                 Err(error) => {
-                    may_be_taken |= error.is_broken_off();
+                    may_be_taken |= error.may_have_arrived();
                     matches!(
                         error,
                         ClientError::Refused { .. } | ClientError::NotFound { .. }
@@ -142,7 +142,7 @@ fn verdict_of(answer: &v1::LeaseResponse) -> v1::Answer {
 }
 
 /// Whether the collector itself cannot tell if the lease was saved.
-fn is_open(answer: &v1::LeaseResponse) -> bool {
+fn may_be_saved(answer: &v1::LeaseResponse) -> bool {
     let verdict = answer.verdict.as_ref();
     verdict.is_some_and(|verdict| verdict.has_reason(ReasonKind::NotRecorded))
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use proto::v1;
 use tonic::{Status, Streaming};
 
-use super::{AddressError, Client, ClientError, DEADLINE, is_of_the_way, query};
+use super::{AddressError, Client, ClientError, DEADLINE, is_transport_error, query};
 use crate::terminal;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
@@ -86,8 +86,9 @@ impl Client {
             if !request.follow {
                 return Err(ClientError::Unreachable { tried: missed });
             }
-            let why = || super::because(&missed);
-            if !is_lost && reader(HistoryUpdate::Lost { why: why() }).is_break() {
+
+            let why = super::describe_attempts(&missed);
+            if !is_lost && reader(HistoryUpdate::Lost { why }).is_break() {
                 return Ok(());
             }
             is_lost = true;
@@ -143,7 +144,7 @@ async fn read(
                 });
             }
             Ok(None) => return HistoryEnd::All,
-            Err(source) if is_of_the_way(&source) => {
+            Err(source) if is_transport_error(&source) => {
                 return HistoryEnd::Lost(AddressError::Broken {
                     address: address.to_owned(),
                     source,

@@ -29,8 +29,9 @@ fn save(path: &Path, addresses: &str) -> io::Result<()> {
         .split_whitespace()
         .take(MAX_ADDRESSES)
         .map(Value::from);
-    let members =
-        Value::from_iter(members.filter(|it| first.is_none_or(|first| !first.contains(it))));
+    let members = Value::from_iter(
+        members.filter(|address| first.is_none_or(|first| !first.contains(address))),
+    );
     let before = fields.insert("members".to_owned(), members.clone());
     let about = path.metadata()?;
     if before.unwrap_or_else(|| Value::Array(Vec::new())) == members

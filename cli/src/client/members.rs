@@ -12,16 +12,18 @@ use super::{AddressError, Client, ClientError, ask_one, member_addresses};
 impl Client {
     /// Returns a client with the same identity for other addresses. A client that goes through the
     /// local agent gets no servers, because the agent picks the right member itself.
-    fn at(&self, addresses: &[String]) -> Self {
-        let way = |address: &String| match self.ways.first()? {
-            Server::Collector { tls, .. } => Some(Server::Collector {
-                address: address.clone(),
-                tls: Arc::clone(tls),
-            }),
-            Server::Agent { .. } => None,
-        };
+    fn with_addresses(&self, addresses: &[String]) -> Self {
+        let mut servers = Vec::new();
+        if let Some(Server::Collector { tls, .. }) = self.servers.first() {
+            for address in addresses {
+                servers.push(Server::Collector {
+                    address: address.clone(),
+                    tls: Arc::clone(tls),
+                });
+            }
+        }
         Self {
-            ways: addresses.iter().filter_map(way).collect(),
+            servers,
             file: None,
         }
     }
@@ -39,25 +41,28 @@ impl Client {
             }
             answer
         };
+
         let (mut tried, mut followed) = (Vec::new(), Vec::new());
-        for way in &self.ways {
-            let missed = match ask_one(way, question).await {
+        for server in &self.servers {
+            let missed = match ask_one(server, question).await {
                 Ok(answered) => return Ok(answered),
                 Err(missed) => missed,
             };
-            let mut named = match &missed {
+
+            let mut redirects = match &missed {
                 AddressError::Broken { source, .. } => proto::redirect::addresses(source),
                 _ => Vec::new(),
             };
             tried.push(missed);
-            named.retain(|address| !followed.contains(address));
-            for way in &self.at(&named).ways {
-                match ask_one(way, question).await {
+
+            redirects.retain(|address| !followed.contains(address));
+            for server in &self.with_addresses(&redirects).servers {
+                match ask_one(server, question).await {
                     Ok(answered) => return Ok(answered),
                     Err(missed) => tried.push(missed),
                 }
             }
-            followed.extend(named);
+            followed.extend(redirects);
         }
         Err(tried)
     }
@@ -72,12 +77,13 @@ impl Client {
         let Some(store) = &mut all.store else {
             return Ok(all);
         };
+
         for member in &store.members {
             if store
                 .remote_clusters
                 .iter()
                 .any(|cluster| cluster.member.as_ref() == Some(&member.name))
-                && let Ok(more) = ask(&self.at(&member.addresses))
+                && let Ok(more) = ask(&self.with_addresses(&member.addresses))
             {
                 for incident in more.collector_incidents {
                     let mut known = all.collector_incidents.iter();
@@ -98,7 +104,9 @@ impl Client {
                 }
             }
         }
-        all.clusters.sort_by(|one, other| one.id.cmp(&other.id));
+
+        all.clusters
+            .sort_by(|first, second| first.id.cmp(&second.id));
         Ok(all)
     }
 }

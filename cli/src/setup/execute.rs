@@ -225,8 +225,9 @@ fn configure(machine: &Machine, settings: &CollectorSettings) -> Result<String, 
 /// Waits until the collector hears from `node`, and returns the cluster's id. Asks through this
 /// node's agent, which is the first to join.
 fn wait_for_report(node: &str) -> Result<String, SetupError> {
-    let is_connected =
-        |one: &v1::NodeStatus| one.node == node && one.agent_state() == v1::AgentState::Connected;
+    let is_connected = |status: &v1::NodeStatus| {
+        status.node == node && status.agent_state() == v1::AgentState::Connected
+    };
     let client = Client::through_agent();
     let reported = retry(REPORT_TIMEOUT, || {
         let status = client.status(None, false);

@@ -114,6 +114,7 @@ impl<'a> Plan<'a> {
             actions.push(Action::Start);
             plan.add(collector, actions);
         }
+
         for node in &site.nodes {
             let mut actions = if site.is_collector(node) {
                 let mut actions = packages(node, &[AGENT], source)?;
@@ -125,6 +126,7 @@ impl<'a> Plan<'a> {
             actions.push(join_or_check(site, node));
             plan.add(node, actions);
         }
+
         plan.notes = install_notes(site, source, settings);
         Ok(plan)
     }
@@ -158,17 +160,20 @@ impl<'a> Plan<'a> {
                 plan.add(collector, vec![Action::Stop]);
             }
         }
+
         // Purging can take minutes. An agent without a collector would send an alert after two, and
         // would write to /etc/pve again.
         for node in site.nodes.iter().filter(|node| node.has(AGENT)) {
             plan.add(node, vec![Action::StopAgent]);
         }
+
         for node in others {
             plan.add(node, removal(node, site.is_collector(node), true));
         }
         if let Some(CollectorPlace::Outside(host)) = &site.collector {
             plan.add(host, removal(host, true, false));
         }
+
         let mut actions = removal(own, site.is_collector(own), true);
         if own.survey.has_shared_dir {
             actions.insert(0, Action::RemoveSharedDir);
@@ -190,17 +195,20 @@ impl<'a> Plan<'a> {
 
     /// Formats the plan. Consecutive machines with the same steps share their lines.
     pub(super) fn render(&self, width: Option<usize>) -> String {
-        let steps = |actions: &[Action]| -> String {
-            let each = actions.iter().map(|action| format!("    {action}\n"));
-            each.collect()
-        };
-        let stages = self.stages.iter();
-        let stages: Vec<(&str, String)> = stages.map(|it| (it.0.name(), steps(&it.1))).collect();
-        let mut text = "The plan, one machine after the other:\n".to_owned();
-        for group in stages.chunk_by(|one, next| one.1 == next.1) {
-            text += &format!("  {}\n", listed(group.iter().map(|stage| stage.0)));
-            text.extend(group.first().map(|stage| stage.1.as_str()));
+        let mut stages: Vec<(&str, String)> = Vec::new();
+        for (host, actions) in &self.stages {
+            let steps = actions.iter().map(|action| format!("    {action}\n"));
+            stages.push((host.name(), steps.collect()));
         }
+
+        let mut text = "The plan, one machine after the other:\n".to_owned();
+        for group in stages.chunk_by(|(_, steps), (_, next)| steps == next) {
+            text += &format!("  {}\n", listed(group.iter().map(|(name, _)| *name)));
+            if let Some((_, steps)) = group.first() {
+                text += steps;
+            }
+        }
+
         for note in &self.notes {
             text += "\n";
             text += &terminal::wrap(note, 0, width);
@@ -270,6 +278,7 @@ fn check_clusters(site: &Site, host: &Host) -> Result<(), SetupError> {
         }
         return Ok(());
     };
+
     let own = site.cluster();
     let mut clusters = known.iter().map(|node| &node.cluster);
     match clusters.find(|cluster| Some(cluster.id.as_str()) != own) {
@@ -292,6 +301,7 @@ fn packages(
     if missing.is_empty() {
         return Ok(Vec::new());
     }
+
     let files = source.files_of(&missing, &host.survey.architecture)?;
     let repository = source.repository.clone();
     let repository = repository.filter(|_| !host.survey.has_repository);
@@ -303,14 +313,21 @@ fn packages(
 /// Returns the actions that remove our collector and our agent from `host`. If a collector or an
 /// agent stays there, so do `quorate` and the repository.
 fn removal(host: &Host, is_collector: bool, is_node: bool) -> Vec<Action> {
-    let is_present = |package: &str| host.survey.present.iter().any(|name| name == package);
-    let services = [(COLLECTOR, is_collector), (AGENT, is_node)];
-    let is_all = services.iter().all(|it| it.1 || !host.has(it.0));
-    let packages = services.into_iter().chain([(CLI, is_all)]);
-    let packages = packages.filter(|(package, goes)| *goes && is_present(package));
-    let packages: Vec<&'static str> = packages.map(|(package, _)| package).collect();
+    let service_stays = (!is_collector && host.has(COLLECTOR)) || (!is_node && host.has(AGENT));
+
+    let mut packages = Vec::new();
+    for (package, is_unwanted) in [
+        (COLLECTOR, is_collector),
+        (AGENT, is_node),
+        (CLI, !service_stays),
+    ] {
+        if is_unwanted && host.survey.present.iter().any(|name| name == package) {
+            packages.push(package);
+        }
+    }
+
     let mut actions = Vec::new();
-    if is_all && host.survey.has_repository {
+    if !service_stays && host.survey.has_repository {
         actions.push(Action::RemoveRepository);
     }
     if !packages.is_empty() {

@@ -136,40 +136,35 @@ impl Site {
         if !is_root() {
             return Err(SetupError::NotRoot);
         }
-        let mut all = ssh::nodes()?;
-        all.sort_by_key(|node| !node.is_local);
-        let is_target = |node: &ssh::Node| target.is_some_and(|it| it.host == node.name.as_str());
-        let can_skip = |name: &NodeName| {
-            let mut others = all.iter().filter(|it| !it.is_local && !is_target(it));
-            others.any(|node| node.name == *name)
-        };
-        if let Some(node) = skipped.iter().find(|name| !can_skip(name)) {
-            let node = node.to_string();
-            return Err(SetupError::CannotSkip { node });
-        }
-        all.retain(|node| !skipped.contains(&node.name));
+
+        let cluster_nodes = select_nodes(target, skipped)?;
+        let inside = cluster_nodes
+            .iter()
+            .position(|node| is_target(node, target));
 
         // Proxmox VE's nodes usually cannot resolve each other's names.
-        let node_address = all.iter().find(|it| is_target(it));
-        let node_address = node_address.and_then(ssh::Node::address);
-        let host = node_address.or(target.map(|it| it.host.as_str()));
-        let host = host.unwrap_or_default();
+        let node_address = inside.and_then(|index| cluster_nodes.get(index)?.address());
+        let host = node_address
+            .or(target.map(|target| target.host.as_str()))
+            .unwrap_or_default();
         let address = address.unwrap_or(host).to_owned();
-        let name = name_in(&address);
-        let examine = |node: &ssh::Node| match node.connect() {
-            Ok(shell) => Host::examine(Machine::new(node.name.to_string(), shell), name),
-            Err(source) => {
-                let node = node.name.to_string();
-                Err(SetupError::Unreachable { node, source })
-            }
-        };
-        let nodes = all.iter().map(examine).collect::<Result<Vec<_>, _>>()?;
-        let collector = match (all.iter().position(is_target), target) {
+
+        let mut nodes = Vec::new();
+        for node in &cluster_nodes {
+            let shell = node.connect().map_err(|source| SetupError::Unreachable {
+                node: node.name.to_string(),
+                source,
+            })?;
+            let machine = Machine::new(node.name.to_string(), shell);
+            nodes.push(Host::examine(machine, name_in(&address))?);
+        }
+
+        let collector = match (inside, target) {
             (Some(index), _) => Some(CollectorPlace::Inside(index)),
             (None, Some(target)) => Some(locate(target, &nodes)?),
             (None, None) => None,
         };
-        let user = target.map_or("root", |it| it.user.as_str());
+        let user = target.map_or("root", |target| target.user.as_str());
         Ok(Self {
             nodes,
             skipped: skipped.to_vec(),
@@ -191,7 +186,8 @@ impl Site {
     }
 
     pub(super) fn is_collector(&self, host: &Host) -> bool {
-        self.collector().is_some_and(|it| std::ptr::eq(it, host))
+        self.collector()
+            .is_some_and(|collector| std::ptr::eq(collector, host))
     }
 
     /// What the collector knows about this node of this cluster.
@@ -212,6 +208,33 @@ impl Site {
         let enrolment = nodes.find_map(|node| node.survey.enrolment.as_ref())?;
         Some(&enrolment.cluster)
     }
+}
+
+/// Returns the cluster's nodes without the skipped ones, this node first.
+fn select_nodes(
+    target: Option<&CollectorTarget>,
+    skipped: &[NodeName],
+) -> Result<Vec<ssh::Node>, SetupError> {
+    let mut nodes = ssh::nodes()?;
+    nodes.sort_by_key(|node| !node.is_local);
+
+    for name in skipped {
+        let can_skip = nodes
+            .iter()
+            .any(|node| node.name == *name && !node.is_local && !is_target(node, target));
+        if !can_skip {
+            let node = name.to_string();
+            return Err(SetupError::CannotSkip { node });
+        }
+    }
+
+    nodes.retain(|node| !skipped.contains(&node.name));
+    Ok(nodes)
+}
+
+/// Whether `--collector` names this node.
+fn is_target(node: &ssh::Node, target: Option<&CollectorTarget>) -> bool {
+    target.is_some_and(|target| target.host == node.name.as_str())
 }
 
 /// Logs in to the collector's machine, which can turn out to be a node under another name.

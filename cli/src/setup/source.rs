@@ -48,23 +48,35 @@ impl Source {
             let has_repository = self.repository.is_some();
             return has_repository.then_some(None).ok_or(SetupError::NoSource);
         };
-        let file = |package: &&str| {
-            let (start, end) = (format!("{package}_"), format!("_{architecture}.deb"));
-            let own = format!("{start}{}{end}", env!("CARGO_PKG_VERSION"));
-            let mut found: Vec<&String> = names.iter().collect();
-            found.retain(|name| name.starts_with(&start) && name.ends_with(&end));
-            match found.as_slice() {
-                [only] => Ok(dir.join(only)),
-                _ if names.contains(&own) => Ok(dir.join(own)),
-                _ => Err(SetupError::NoPackage {
-                    dir: dir.clone(),
-                    pattern: format!("{start}*{end}"),
-                    found: found.len(),
-                }),
-            }
-        };
-        let files: Result<Vec<PathBuf>, SetupError> = packages.iter().map(file).collect();
-        files.map(Some)
+
+        let mut files = Vec::new();
+        for package in packages {
+            files.push(find_package(dir, names, package, architecture)?);
+        }
+        Ok(Some(files))
+    }
+}
+
+/// Picks a package's file from the `names` in `dir`. Of several, it takes that of this version.
+fn find_package(
+    dir: &Path,
+    names: &[String],
+    package: &str,
+    architecture: &str,
+) -> Result<PathBuf, SetupError> {
+    let (start, end) = (format!("{package}_"), format!("_{architecture}.deb"));
+    let own = format!("{start}{}{end}", env!("CARGO_PKG_VERSION"));
+
+    let mut found: Vec<&String> = names.iter().collect();
+    found.retain(|name| name.starts_with(&start) && name.ends_with(&end));
+    match found.as_slice() {
+        [only] => Ok(dir.join(only)),
+        _ if names.contains(&own) => Ok(dir.join(own)),
+        _ => Err(SetupError::NoPackage {
+            dir: dir.to_owned(),
+            pattern: format!("{start}*{end}"),
+            found: found.len(),
+        }),
     }
 }
 
