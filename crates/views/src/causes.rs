@@ -5,11 +5,11 @@ use proto::v1::{ClusterStatus, Incident, Severity};
 
 pub(crate) fn open(status: &ClusterStatus) -> impl Iterator<Item = &Incident> {
     let incidents = status.incidents.iter();
-    incidents.filter(|one| one.closed_unix_ms.is_none())
+    incidents.filter(|incident| incident.closed_unix_ms.is_none())
 }
 
-pub(crate) fn is_weak_point(one: &Incident) -> bool {
-    rule::named(&one.rule).is_some_and(|rule| rule.urgency == Urgency::WeakPoint)
+pub(crate) fn is_weak_point(incident: &Incident) -> bool {
+    rule::named(&incident.rule).is_some_and(|rule| rule.urgency == Urgency::WeakPoint)
 }
 
 /// A sort key: larger is worse. An unknown severity counts as high.

@@ -53,13 +53,15 @@ impl LinkMeasures {
     /// Describes the median latency, and the slowest pair if notable:
     /// `latency 0.4 ms; slowest 3.1 ms, pve-03 to pve-05`.
     fn latency(&self, link: u32) -> Option<String> {
-        let mut all = Vec::from_iter(self.latencies.iter().filter(|it| it.link == link));
-        all.sort_by_key(|it| it.value);
+        let mut all = Vec::from_iter(self.latencies.iter().filter(|pair| pair.link == link));
+        all.sort_by_key(|pair| pair.value);
         let (median, worst) = (all.get(all.len() / 2)?.value, *all.last()?);
+
         let latency = format!("latency {}", ms(median));
         if worst.value <= median.saturating_mul(2) || worst.value < NOTABLE_LATENCY_US {
             return Some(latency);
         }
+
         let (slowest, node, peer) = (ms(worst.value), &worst.node, &worst.peer);
         Some(format!("{latency}; slowest {slowest}, {node} to {peer}"))
     }
@@ -68,17 +70,19 @@ impl LinkMeasures {
     /// hours, 2 other pairs less often`.
     fn worst_losses(&self, link: u32) -> Option<String> {
         let mut pairs: BTreeMap<[&str; 2], u64> = BTreeMap::new();
-        for loss in self.losses.iter().filter(|it| it.link == link) {
+        for loss in self.losses.iter().filter(|loss| loss.link == link) {
             let mut pair = [loss.node.as_str(), loss.peer.as_str()];
             pair.sort_unstable();
             let highest = pairs.entry(pair).or_default();
             *highest = loss.value.max(*highest);
         }
+
         let highest = *pairs.values().max()?;
         let worst = pairs.iter().filter(|(_, times)| **times == highest);
         let worst: Vec<String> = worst
-            .map(|([one, other], _)| format!("{one} to {other}"))
+            .map(|([node, peer], _)| format!("{node} to {peer}"))
             .collect();
+
         let who = match worst.len() {
             0..=MAX_PAIRS => worst.join(", "),
             many => format!("{many} pairs"),

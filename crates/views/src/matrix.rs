@@ -79,17 +79,18 @@ impl<'a> LinkPicture<'a> {
 
     /// The overall state of the link.
     pub(crate) fn symbol(&self) -> Symbol {
-        let (mut is_down, mut is_unknown, mut is_any) = (false, false, false);
+        let (mut is_down, mut is_unknown, mut is_connected) = (false, false, false);
         for mark in &self.marks {
-            is_any |= *mark == LinkMark::Connected;
+            is_connected |= *mark == LinkMark::Connected;
             is_down |= matches!(
                 mark,
                 LinkMark::Disconnected | LinkMark::OnlyReceives | LinkMark::OnlySends
             );
             is_unknown |= *mark == LinkMark::Unknown;
         }
+
         match (is_down, is_unknown) {
-            (true, _) if !is_any => Symbol::Bad,
+            (true, _) if !is_connected => Symbol::Bad,
             (true, _) => Symbol::Doubtful,
             (false, true) => Symbol::Unknown,
             (false, false) => Symbol::Good,
@@ -115,55 +116,54 @@ impl<'a> LinkPicture<'a> {
     /// report are left out, because the top of the page names them.
     pub fn troubles(&self) -> Vec<(Symbol, String)> {
         let count = self.matrix.nodes.len();
-        let marks_of = |node: usize| {
-            let others = (0..count).filter(move |other| *other != node);
-            others.map(move |other| self.mark(node, other))
-        };
-        let reaches_nobody = |node: &usize| {
-            marks_of(*node).any(|mark| mark == LinkMark::Disconnected)
-                && marks_of(*node)
-                    .all(|mark| matches!(mark, LinkMark::Disconnected | LinkMark::Unknown))
-        };
-        let is_silent = |node: &usize| marks_of(*node).all(|mark| mark == LinkMark::Unknown);
-        let cut_off: Vec<usize> = (0..count).filter(reaches_nobody).collect();
-        let silent: Vec<usize> = (0..count).filter(is_silent).collect();
+        let cut_off = Vec::from_iter((0..count).filter(|node| self.reaches_nobody(*node)));
+        let silent = Vec::from_iter((0..count).filter(|node| self.is_silent(*node)));
+
         let mut lines = Vec::new();
-        if !cut_off.is_empty() && cut_off.len() + silent.len() == count {
-            lines.push((Symbol::Bad, "no node reaches another one".to_owned()));
-        } else if !cut_off.is_empty() {
-            let verb = if cut_off.len() == 1 {
-                "reaches"
-            } else {
-                "reach"
+        if !cut_off.is_empty() {
+            let text = match cut_off.len() {
+                nodes if nodes + silent.len() == count => "no node reaches another one".to_owned(),
+                1 => format!("{} reaches nobody on this link", self.names(&cut_off)),
+                _ => format!("{} reach nobody on this link", self.names(&cut_off)),
             };
-            lines.push((
-                Symbol::Bad,
-                format!("{} {verb} nobody on this link", self.names(&cut_off)),
-            ));
+            lines.push((Symbol::Bad, text));
         }
-        let is_explained = |node: &usize| cut_off.contains(node) || silent.contains(node);
-        let name = |node: usize| self.matrix.nodes.get(node).map_or("", String::as_str);
-        let rest = self
-            .pairs()
-            .filter(|(from, to, _)| !is_explained(from) && !is_explained(to));
-        lines.extend(rest.filter_map(|(from, to, mark)| {
-            let (from, to) = (name(from), name(to));
-            match mark {
-                LinkMark::Disconnected => {
-                    Some((Symbol::Bad, format!("{from} and {to} are not connected")))
-                }
-                LinkMark::OnlyReceives => Some((Symbol::Doubtful, one_way(from, to))),
-                LinkMark::OnlySends => Some((Symbol::Doubtful, one_way(to, from))),
-                LinkMark::Unknown => Some((Symbol::Unknown, format!("{from} to {to} is unknown"))),
-                LinkMark::Connected | LinkMark::NotConfigured | LinkMark::SameNode => None,
+
+        let explained = [cut_off, silent].concat();
+        for (from, to, mark) in self.pairs() {
+            if !explained.contains(&from) && !explained.contains(&to) {
+                lines.extend(pair_trouble(self.name(from), self.name(to), mark));
             }
-        }));
+        }
+
         if lines.len() > MAX_LINES {
             let more = lines.len() - MAX_LINES;
             lines.truncate(MAX_LINES);
             lines.push((Symbol::Plain, format!("and {more} more")));
         }
         lines
+    }
+
+    /// The marks from `node` to each other node.
+    fn marks_from(&self, node: usize) -> impl Iterator<Item = LinkMark> {
+        let others = (0..self.matrix.nodes.len()).filter(move |other| *other != node);
+        others.map(move |other| self.mark(node, other))
+    }
+
+    fn reaches_nobody(&self, node: usize) -> bool {
+        self.marks_from(node)
+            .any(|mark| mark == LinkMark::Disconnected)
+            && self
+                .marks_from(node)
+                .all(|mark| matches!(mark, LinkMark::Disconnected | LinkMark::Unknown))
+    }
+
+    fn is_silent(&self, node: usize) -> bool {
+        self.marks_from(node).all(|mark| mark == LinkMark::Unknown)
+    }
+
+    fn name(&self, node: usize) -> &str {
+        self.matrix.nodes.get(node).map_or("", String::as_str)
     }
 
     fn names(&self, nodes: &[usize]) -> String {
@@ -191,6 +191,7 @@ impl<'a> LinkPicture<'a> {
         let longest = u32::try_from(longest.unwrap_or_default()).unwrap_or_default();
         let left = longest * if cell > SMALL { 7 } else { 5 } + 8;
         let middle = |index: u32| index * cell + cell / 2;
+
         let mut paths = Paths::default();
         let mut unknown = Vec::new();
         let places = (0..nodes).flat_map(|row| (0..nodes).map(move |column| (row, column)));
@@ -201,6 +202,7 @@ impl<'a> LinkPicture<'a> {
                 mark => paths.add(*mark, x, y, cell),
             }
         }
+
         MatrixDrawing {
             title: format!("Corosync link {}: {}", self.link, self.summary()),
             width: left + nodes * cell,
@@ -219,6 +221,17 @@ impl<'a> LinkPicture<'a> {
 const SMALL: u32 = 11;
 /// The height of the column labels.
 const TOP: u32 = 18;
+
+/// Describes the problem between two nodes, if there is one.
+fn pair_trouble(from: &str, to: &str, mark: LinkMark) -> Option<(Symbol, String)> {
+    match mark {
+        LinkMark::Disconnected => Some((Symbol::Bad, format!("{from} and {to} are not connected"))),
+        LinkMark::OnlyReceives => Some((Symbol::Doubtful, one_way(from, to))),
+        LinkMark::OnlySends => Some((Symbol::Doubtful, one_way(to, from))),
+        LinkMark::Unknown => Some((Symbol::Unknown, format!("{from} to {to} is unknown"))),
+        LinkMark::Connected | LinkMark::NotConfigured | LinkMark::SameNode => None,
+    }
+}
 
 fn one_way(from: &str, to: &str) -> String {
     format!("{from} hears {to}, but not the other way round")

@@ -28,10 +28,10 @@ impl Page for SearchPage<'_> {
     }
 }
 
-/// Returns the address of the page that shows a thing.
-pub fn address(thing: &Thing, links: &Links) -> String {
-    let id = thing.id.as_str();
-    match thing.kind() {
+/// Returns the address of the page that shows a search result.
+pub fn address(found: &Thing, links: &Links) -> String {
+    let id = found.id.as_str();
+    match found.kind() {
         ThingKind::Node => links.node(id),
         ThingKind::Port => links.node(id.split_once('/').map_or(id, |(node, _)| node)),
         ThingKind::Switch => links.switch(id),

@@ -3,6 +3,9 @@
 use judge::kind::ReasonKind;
 use proto::v1::{Answer, Promise, PromiseLine, Reason, Verdict, Visibility};
 
+/// The place of a section in which nothing speaks against the action.
+const LAST_PLACE: usize = usize::MAX;
+
 /// A promise with its reasons, or reasons that belong to no promise.
 #[derive(Debug)]
 pub struct Section<'a> {
@@ -30,6 +33,15 @@ impl<'a> Row<'a> {
             text: &reason.headline,
             reason: Some(reason),
             shows_remedy: true,
+        }
+    }
+
+    fn of_promise(line: &'a PromiseLine) -> Self {
+        Self {
+            answer: line.answer.is_some().then(|| line.answer()),
+            text: &line.text,
+            reason: None,
+            shows_remedy: false,
         }
     }
 
@@ -62,27 +74,30 @@ pub trait VerdictLayout {
 
 impl VerdictLayout for Verdict {
     fn sections(&self) -> Vec<Section<'_>> {
-        let is_of = |reason: &Reason, line: &PromiseLine| reason.promise == Some(line.promise);
-        let mut sections = Vec::from_iter(self.promises.iter().map(|line| {
-            let (place, mut rows) = rows(self, |reason| is_of(reason, line));
-            if place == usize::MAX {
-                let own = Row {
-                    answer: line.answer.is_some().then(|| line.answer()),
-                    text: &line.text,
-                    reason: None,
-                    shows_remedy: false,
-                };
-                rows.insert(0, own);
+        let mut placed = Vec::new();
+        for line in &self.promises {
+            let (place, mut rows) = select_rows(self, |reason| belongs_to(reason, line));
+            if place == LAST_PLACE {
+                rows.insert(0, Row::of_promise(line));
             }
-            let name = Some(name(line.promise()));
-            (place, Section { name, rows })
-        }));
-        let (place, rows) = rows(self, |it| !self.promises.iter().any(|line| is_of(it, line)));
-        sections.extend((!rows.is_empty()).then_some((place, Section { name: None, rows })));
-        sections.sort_by_key(|(place, _)| *place);
-        let mut sections = Vec::from_iter(sections.into_iter().map(|(_, section)| section));
+            let name = Some(promise_name(line.promise()));
+            placed.push((place, Section { name, rows }));
+        }
+
+        let (place, rows) = select_rows(self, |reason| {
+            !self.promises.iter().any(|line| belongs_to(reason, line))
+        });
+        if !rows.is_empty() {
+            placed.push((place, Section { name: None, rows }));
+        }
+
+        placed.sort_by_key(|(place, _)| *place);
+        let mut sections = Vec::from_iter(placed.into_iter().map(|(_, section)| section));
         show_remedies_once(&mut sections);
-        sections.splice(0..0, effect(self));
+
+        if let Some(section) = effect(self) {
+            sections.insert(0, section);
+        }
         sections
     }
 
@@ -90,7 +105,7 @@ impl VerdictLayout for Verdict {
         let details = self
             .reasons
             .iter()
-            .filter(|it| is_note(it, Visibility::Detail));
+            .filter(|reason| is_note(reason, Visibility::Detail));
         Section {
             name: None,
             rows: details.map(Row::of_reason).collect(),
@@ -111,26 +126,41 @@ fn effect(verdict: &Verdict) -> Option<Section<'_>> {
     (verdict.answer() == Answer::Warn && !rows.is_empty()).then_some(Section { name, rows })
 }
 
-/// Returns the place of the first selected reason that is no note, or `usize::MAX`, and the
+/// Returns the place of the first selected reason that is no note, or `LAST_PLACE`, and the
 /// rows of the selected reasons.
-fn rows(verdict: &Verdict, select: impl Fn(&Reason) -> bool) -> (usize, Vec<Row<'_>>) {
-    let mut reasons = verdict.reasons.iter();
-    let place = reasons.position(|it| select(it) && it.answer() != Answer::Go);
-    let shown = verdict.reasons.iter().filter(|it| {
-        let is_left_out = it.visibility() == Visibility::Merged
-            || is_note(it, Visibility::Detail)
-            || is_note(it, Visibility::Covered);
-        select(it) && !is_left_out
-    });
-    let rows = shown.map(Row::of_reason).collect();
-    (place.unwrap_or(usize::MAX), rows)
+fn select_rows(verdict: &Verdict, select: impl Fn(&Reason) -> bool) -> (usize, Vec<Row<'_>>) {
+    let mut place = LAST_PLACE;
+    let mut rows = Vec::new();
+    for (index, reason) in verdict.reasons.iter().enumerate() {
+        if !select(reason) {
+            continue;
+        }
+
+        if reason.answer() != Answer::Go {
+            place = place.min(index);
+        }
+        if !is_hidden(reason) {
+            rows.push(Row::of_reason(reason));
+        }
+    }
+    (place, rows)
+}
+
+fn belongs_to(reason: &Reason, line: &PromiseLine) -> bool {
+    reason.promise == Some(line.promise)
+}
+
+fn is_hidden(reason: &Reason) -> bool {
+    reason.visibility() == Visibility::Merged
+        || is_note(reason, Visibility::Detail)
+        || is_note(reason, Visibility::Covered)
 }
 
 fn is_note(reason: &Reason, visibility: Visibility) -> bool {
     reason.answer() == Answer::Go && reason.visibility() == visibility
 }
 
-fn name(promise: Promise) -> &'static str {
+fn promise_name(promise: Promise) -> &'static str {
     match promise {
         Promise::Quorum => "quorum",
         Promise::Network => "network",
@@ -149,7 +179,9 @@ fn show_remedies_once(sections: &mut [Section<'_>]) {
             let remedy = row.remedy();
             let follows = rows.peek().is_some_and(|next| next.remedy() == remedy);
             row.shows_remedy = !follows && !shown.contains(&remedy);
-            shown.extend(row.shows_remedy.then_some(remedy));
+            if row.shows_remedy {
+                shown.push(remedy);
+            }
         }
     }
 }

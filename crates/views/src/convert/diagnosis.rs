@@ -72,7 +72,7 @@ impl DiagnosisExt for v1::Diagnosis {
     fn sections(&self) -> Vec<(&'static str, &[v1::DiagnosisEntry])> {
         let chunks = self
             .entries
-            .chunk_by(|one, next| one.section == next.section);
+            .chunk_by(|entry, next| entry.section == next.section);
         chunks
             .filter_map(|entries| Some((title(entries.first()?.section()), entries)))
             .collect()
@@ -92,10 +92,11 @@ impl DiagnosisEntryExt for v1::DiagnosisEntry {
     }
 
     fn evidence_lines(&self) -> Vec<String> {
-        let groups = facts::name_list::group_by_words(&self.evidence, |it| (&it.node, &it.text));
-        let lines = groups.into_iter();
-        lines
-            .map(|it| format!("{}: {}", it.nodes, it.words))
+        let groups =
+            facts::name_list::group_by_words(&self.evidence, |seen| (&seen.node, &seen.text));
+        groups
+            .into_iter()
+            .map(|group| format!("{}: {}", group.nodes, group.words))
             .collect()
     }
 }

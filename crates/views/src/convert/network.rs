@@ -168,30 +168,40 @@ fn network(network: &Network) -> v1::Network {
         name: network.name(),
         purposes: network.purposes.iter().map(v1::Purpose::from).collect(),
         state: state(network.state),
-        attachments: attachments.map(|(node, it)| attachment(node, it)).collect(),
+        attachments: attachments
+            .map(|(node, attached)| attachment(node, attached))
+            .collect(),
     }
 }
 
 fn guest_vlan(vlan: &GuestVlan) -> v1::GuestVlan {
-    let node = |(node, (it, guests)): (&NodeName, &(Attachment, usize))| v1::GuestVlanNode {
-        node: node.to_string(),
-        state: state(it.state),
-        guests: count(*guests),
-        problems: it.problems.clone(),
-        findings: findings(it),
-    };
+    let mut nodes = Vec::new();
+    for (node, (attached, guests)) in &vlan.nodes {
+        nodes.push(v1::GuestVlanNode {
+            node: node.to_string(),
+            state: state(attached.state),
+            guests: count(*guests),
+            problems: attached.problems.clone(),
+            findings: findings(attached),
+        });
+    }
+
     v1::GuestVlan {
         bridge: vlan.bridge.to_string(),
         tag: vlan.tag.map(u32::from),
         cable_vlan: vlan.cable_vlan().map(u32::from),
         state: state(vlan.state),
-        nodes: vlan.nodes.iter().map(node).collect(),
+        nodes,
     }
 }
 
 fn path(route: &Route) -> v1::NetworkPath {
-    let end = |index: usize| route.ends.get(index).map(|(node, it)| attachment(node, it));
-    let subjects = |things: &[Element]| Vec::from_iter(things.iter().map(v1::Subject::from));
+    let end = |index: usize| {
+        route
+            .ends
+            .get(index)
+            .map(|(node, attached)| attachment(node, attached))
+    };
     let narrowest = route.narrowest.as_ref();
     v1::NetworkPath {
         name: route.name(),
@@ -202,7 +212,7 @@ fn path(route: &Route) -> v1::NetworkPath {
         destination: end(1),
         servers: route.servers.iter().map(ToString::to_string).collect(),
         mtu_bytes: narrowest.map(|(_, mtu)| *mtu),
-        narrowest: narrowest.map(|(thing, _)| v1::Subject::from(thing)),
+        narrowest: narrowest.map(|(element, _)| v1::Subject::from(element)),
         redundant: subjects(&route.redundant),
         single_points: subjects(&route.single_points),
         unknown_switches: subjects(&route.unknown_switches),
@@ -210,35 +220,43 @@ fn path(route: &Route) -> v1::NetworkPath {
     }
 }
 
-fn attachment(node: &NodeName, it: &Attachment) -> v1::Attachment {
-    let interfaces = it.interfaces.iter();
+fn subjects(elements: &[Element]) -> Vec<v1::Subject> {
+    elements.iter().map(v1::Subject::from).collect()
+}
+
+fn attachment(node: &NodeName, attached: &Attachment) -> v1::Attachment {
+    let interfaces = attached.interfaces.iter();
     let interfaces = interfaces.map(|(name, mtu_bytes)| v1::AttachedInterface {
         name: name.to_string(),
         mtu_bytes: *mtu_bytes,
     });
-    let allowed = it.allowed_vlans.iter().map(|(first, last)| v1::VlanRange {
-        first: u32::from(*first),
-        last: u32::from(*last),
-    });
+    let allowed = attached
+        .allowed_vlans
+        .iter()
+        .map(|(first, last)| v1::VlanRange {
+            first: u32::from(*first),
+            last: u32::from(*last),
+        });
+
     v1::Attachment {
         node: node.to_string(),
-        state: state(it.state),
-        address: it.address.map(|address| address.to_string()),
-        subnet: it.subnet.map(|subnet| subnet.to_string()),
+        state: state(attached.state),
+        address: attached.address.map(|address| address.to_string()),
+        subnet: attached.subnet.map(|subnet| subnet.to_string()),
         interfaces: interfaces.collect(),
-        vlans: it.vlans.iter().copied().map(u32::from).collect(),
+        vlans: attached.vlans.iter().copied().map(u32::from).collect(),
         allowed_vlans: allowed.collect(),
-        mtu_bytes: it.narrowest.as_ref().map(|(_, mtu)| *mtu),
-        bond: it.bond.as_ref().map(|bond| v1::AttachedBond {
+        mtu_bytes: attached.narrowest.as_ref().map(|(_, mtu)| *mtu),
+        bond: attached.bond.as_ref().map(|bond| v1::AttachedBond {
             name: bond.name.to_string(),
             mode: bond.mode.clone(),
             lacp_rate: bond.lacp_rate.as_ref().map(ToString::to_string),
             has_lacp_partner: bond.has_lacp_partner,
         }),
-        ports: it.ports.iter().map(port).collect(),
-        is_internal: it.is_internal,
-        problems: it.problems.clone(),
-        findings: findings(it),
+        ports: attached.ports.iter().map(port).collect(),
+        is_internal: attached.is_internal,
+        problems: attached.problems.clone(),
+        findings: findings(attached),
     }
 }
 

@@ -21,14 +21,22 @@ impl RolloutNodeExt for RolloutNode {
             (RolloutNodeState::UpToDate, "") => "up to date",
             (_, detail) => detail,
         };
-        let collector = self.hosts_collector.then_some("runs the collector");
-        let is_unasked = self
+
+        let mut parts = Vec::new();
+        if !detail.is_empty() {
+            parts.push(detail);
+        }
+        if self.hosts_collector {
+            parts.push("runs the collector");
+        }
+        if self
             .obstacles
             .iter()
-            .any(|it| it.is(ReasonKind::CephNotAsked));
-        let ceph = is_unasked.then_some("Ceph not asked yet");
-        let parts = [Some(detail).filter(|it| !it.is_empty()), collector, ceph];
-        Vec::from_iter(parts.into_iter().flatten()).join("; ")
+            .any(|reason| reason.is(ReasonKind::CephNotAsked))
+        {
+            parts.push("Ceph not asked yet");
+        }
+        parts.join("; ")
     }
 }
 

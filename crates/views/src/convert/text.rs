@@ -33,19 +33,20 @@ impl HasText for v1::Reason {
 
 /// Converts the people that a text mentions, and their actions, to protobuf messages.
 pub fn people(text: &Text) -> Vec<v1::Attribution> {
-    let message = |one: &Attribution| {
-        let action = match one.action {
+    let mut people = Vec::new();
+    for person in &text.people {
+        let action = match person.action {
             PersonAction::Began => v1::PersonAction::Began,
             PersonAction::Broke => v1::PersonAction::Broke,
             PersonAction::Accepted => v1::PersonAction::Accepted,
         };
-        v1::Attribution {
+        people.push(v1::Attribution {
             action: action.into(),
-            name: one.name.clone(),
-            reason: one.reason.clone(),
-        }
-    };
-    text.people.iter().map(message).collect()
+            name: person.name.clone(),
+            reason: person.reason.clone(),
+        });
+    }
+    people
 }
 
 /// Converts the guests that a text reports as hurt, the worst first.
@@ -76,18 +77,19 @@ pub(super) fn harm(harm: Harm) -> v1::Harm {
 
 /// Builds a `Text` from message fields. Omits any person whose action this version does not know.
 fn text(headline: &str, detail: &str, people: &[v1::Attribution]) -> Text {
-    let person = |one: &v1::Attribution| {
-        let action = match one.action() {
-            v1::PersonAction::Began => PersonAction::Began,
-            v1::PersonAction::Broke => PersonAction::Broke,
-            v1::PersonAction::Accepted => PersonAction::Accepted,
-            v1::PersonAction::Unspecified => return None,
-        };
-        Some(Attribution {
-            action,
-            name: one.name.clone(),
-            reason: one.reason.clone(),
-        })
+    Text::new(headline, detail).by(people.iter().filter_map(attribution))
+}
+
+fn attribution(person: &v1::Attribution) -> Option<Attribution> {
+    let action = match person.action() {
+        v1::PersonAction::Began => PersonAction::Began,
+        v1::PersonAction::Broke => PersonAction::Broke,
+        v1::PersonAction::Accepted => PersonAction::Accepted,
+        v1::PersonAction::Unspecified => return None,
     };
-    Text::new(headline, detail).by(people.iter().filter_map(person))
+    Some(Attribution {
+        action,
+        name: person.name.clone(),
+        reason: person.reason.clone(),
+    })
 }

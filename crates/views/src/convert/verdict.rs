@@ -66,7 +66,10 @@ fn targets(request: &Request) -> Vec<v1::Subject> {
         // A `CheckRequest` can name only nodes, switches and networks.
         _ => None,
     });
-    nodes.chain(others).map(|thing| (&thing).into()).collect()
+    nodes
+        .chain(others)
+        .map(|element| (&element).into())
+        .collect()
 }
 
 impl FromModel<RequestOutcome> for v1::Outcome {
@@ -121,7 +124,7 @@ impl FromModel<Reason> for v1::Reason {
         Self {
             promise: reason
                 .promise()
-                .map(|it| v1::Promise::from_model(it).into()),
+                .map(|promise| v1::Promise::from_model(promise).into()),
             visibility: visibility.into(),
             kind: reason.kind.name().to_owned(),
             subject: Some((&reason.subject).into()),

@@ -13,40 +13,58 @@ const VLANS_PER_LINE: usize = 10;
 /// Lays out where a guest in each VLAN has its network. `None` if there are no guests.
 pub fn guest_vlans(response: &GetNetworkResponse) -> Option<Table> {
     let vlans = &response.guest_vlans;
-    vlans.first()?;
-    let nodes = response.nodes.iter().enumerate();
-    let columns = grouped(nodes, |(index, _)| {
-        let states = vlans
-            .iter()
-            .map(|it| it.nodes.get(*index).map(|it| it.state()));
-        Vec::from_iter(states.map(Option::unwrap_or_default))
+    if vlans.is_empty() {
+        return None;
+    }
+
+    let columns = grouped(response.nodes.iter().enumerate(), |(index, _)| {
+        Vec::from_iter(vlans.iter().map(|vlan| state_on_node(vlan, *index)))
     });
-    let rows = grouped(vlans.iter().enumerate(), |(index, vlan)| {
+    let groups = grouped(vlans.iter().enumerate(), |(index, vlan)| {
         let states = columns.iter().filter_map(|(states, _)| states.get(*index));
-        let own = (vlans.len() <= MAX_SEPARATE_ROWS).then_some(*index);
-        (vlan.bridge.clone(), Vec::from_iter(states.copied()), own)
+        let own_row = (vlans.len() <= MAX_SEPARATE_ROWS).then_some(*index);
+        (
+            vlan.bridge.clone(),
+            Vec::from_iter(states.copied()),
+            own_row,
+        )
     });
-    let rows = rows.into_iter().map(|((bridge, states, _), group)| {
+
+    let mut rows = Vec::new();
+    for ((bridge, states, _), group) in groups {
         let ids = Vec::from_iter(group.iter().map(|(_, vlan)| id(vlan)));
-        let ids = ids.chunks(VLANS_PER_LINE).map(listed).map(Line::plain);
+        let id_lines = ids.chunks(VLANS_PER_LINE).map(listed).map(Line::plain);
         let nodes = group.iter().flat_map(|(_, vlan)| &vlan.nodes);
-        let guests: u64 = nodes.map(|it| u64::from(it.guests)).sum();
-        let guests = Line::plain(guests.to_string());
-        let mut cells = vec![vec![Line::plain(bridge)], ids.collect(), vec![guests]];
+        let guests: u64 = nodes.map(|node| u64::from(node.guests)).sum();
+
+        let mut cells = vec![
+            vec![Line::plain(bridge)],
+            id_lines.collect(),
+            vec![Line::plain(guests.to_string())],
+        ];
         cells.extend(states.into_iter().map(|state| vec![answer(state)]));
-        Row { node: None, cells }
-    });
+        rows.push(Row { node: None, cells });
+    }
+
     let mut heads = Vec::from(["Bridge", "VLAN", "Guests"].map(str::to_owned));
     for (_, nodes) in &columns {
-        heads.push(listed(nodes.iter().map(|(_, it)| &it.node)));
+        heads.push(listed(nodes.iter().map(|(_, node)| &node.node)));
     }
+
     Some(Table {
         title: "Where a guest can run".to_owned(),
         state: None,
         heads,
-        rows: rows.collect(),
+        rows,
         notes: notes(response),
     })
+}
+
+fn state_on_node(vlan: &GuestVlan, node_index: usize) -> State {
+    match vlan.nodes.get(node_index) {
+        Some(node) => node.state(),
+        None => State::default(),
+    }
 }
 
 /// Returns the notes that the tables of the networks do not have.

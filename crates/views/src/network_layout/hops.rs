@@ -4,14 +4,14 @@ use super::table::{self, Line, Notes, Row, Table, Tone, capitalized, number};
 use proto::v1::{Attachment, NetworkPath, Subject};
 
 pub fn paths(paths: &[NetworkPath]) -> Vec<Table> {
-    let mut of_ends = Notes::default();
+    let mut end_notes = Notes::default();
     paths
         .iter()
-        .map(|shown| path(shown, &mut of_ends))
+        .map(|shown| path(shown, &mut end_notes))
         .collect()
 }
 
-fn path<'a>(path: &'a NetworkPath, of_ends: &mut Notes<'a>) -> Table {
+fn path<'a>(path: &'a NetworkPath, end_notes: &mut Notes<'a>) -> Table {
     let mut rows = Vec::from_iter(path.source.iter().flat_map(hops));
     for hop in &path.via {
         rows.push(row("network", Line::plain(&hop.label), None, &[]));
@@ -22,22 +22,30 @@ fn path<'a>(path: &'a NetworkPath, of_ends: &mut Notes<'a>) -> Table {
     }
 
     for end in path.source.iter().chain(&path.destination) {
-        of_ends.add_attachment(end);
+        end_notes.add_attachment(end);
     }
     let state = table::state(path.state());
-    let mut notes = Vec::from_iter(path.problems.iter().map(|it| Line::new(it, state.tone)));
-    notes.extend(of_ends.take_lines());
+    let mut notes = Vec::from_iter(
+        path.problems
+            .iter()
+            .map(|problem| Line::new(problem, state.tone)),
+    );
+    notes.extend(end_notes.take_lines());
     if path.source.is_none() && path.problems.is_empty() {
         notes.push(Line::plain("it is local, and needs no network"));
     }
-    if let Some((mtu, at)) = path.mtu_bytes.zip(path.narrowest.as_ref()) {
+    if let Some(mtu) = path.mtu_bytes
+        && let Some(at) = &path.narrowest
+    {
         notes.push(Line::plain(format!("smallest MTU: {mtu} at {}", at.label)));
     }
+
     notes.extend(list("redundant:", &path.redundant, Tone::Plain));
     let single = "not redundant:";
     notes.extend(list(single, &path.single_points, Tone::Doubtful));
     let unknown = "the switch is not identified for";
     notes.extend(list(unknown, &path.unknown_switches, Tone::Plain));
+
     Table {
         title: capitalized(&path.name),
         state: Some(state),
@@ -52,22 +60,27 @@ fn hops(end: &Attachment) -> Vec<Row> {
     // The topmost hops have the address and the VLAN. Without other interfaces, those are the ports.
     let mut top = Vec::from_iter(end.address.clone());
     top.extend(end.vlans.iter().map(|id| format!("VLAN {id}")));
+
     let mut rows = Vec::new();
     for interface in &end.interfaces {
         let mut details = std::mem::take(&mut top);
-        let bond = end.bond.iter().filter(|it| it.name == interface.name);
+        let bond = end.bond.iter().filter(|bond| bond.name == interface.name);
         details.extend(bond.flat_map(table::bond).map(|line| line.text));
         let hop = Line::plain(&interface.name);
         rows.push(row(&end.node, hop, interface.mtu_bytes, &details));
     }
+
     for port in &end.ports {
         let mut details = top.clone();
-        details.extend(Some(table::speed(port)).filter(|it| !it.is_empty()));
+        if port.speed_mbps.is_some() {
+            details.push(table::speed(port));
+        }
         if port.switch.is_some() || port.peer.is_some() {
             details.push(format!("to {}", table::far_port(port)));
         }
         rows.push(row(&end.node, table::port(port), port.mtu_bytes, &details));
     }
+
     if end.is_internal {
         rows.push(row(&end.node, Line::plain("(internal)"), None, &[]));
     }
@@ -88,6 +101,6 @@ fn row(place: &str, hop: Line, mtu_bytes: Option<u32>, details: &[String]) -> Ro
 }
 
 fn list(words: &str, subjects: &[Subject], tone: Tone) -> Option<Line> {
-    let labels = Vec::from_iter(subjects.iter().map(|it| it.label.as_str()));
+    let labels = Vec::from_iter(subjects.iter().map(|subject| subject.label.as_str()));
     (!labels.is_empty()).then(|| Line::new(format!("{words} {}", labels.join(", ")), tone))
 }

@@ -40,15 +40,21 @@ impl Column {
 const COLUMNS: [Column; 7] = [
     Column::new("Interface", false, interfaces),
     Column::new("VLAN", true, vlans),
-    Column::new("MTU", true, |it| vec![Line::plain(number(it.mtu_bytes))]),
-    Column::new("Bond", true, |it| {
-        it.bond.iter().flat_map(table::bond).collect()
+    Column::new("MTU", true, |attachment| {
+        vec![Line::plain(number(attachment.mtu_bytes))]
     }),
-    Column::new("Port", false, |it| {
-        it.ports.iter().map(table::port).collect()
+    Column::new("Bond", true, |attachment| {
+        attachment.bond.iter().flat_map(table::bond).collect()
     }),
-    Column::new("Speed", true, |it| per_port(&it.ports, table::speed)),
-    Column::new("Switch", false, |it| per_port(&it.ports, table::far_end)),
+    Column::new("Port", false, |attachment| {
+        attachment.ports.iter().map(table::port).collect()
+    }),
+    Column::new("Speed", true, |attachment| {
+        per_port(&attachment.ports, table::speed)
+    }),
+    Column::new("Switch", false, |attachment| {
+        per_port(&attachment.ports, table::far_end)
+    }),
 ];
 
 /// Says in one line how many networks and guest VLANs work, with the worst news first.
@@ -213,72 +219,93 @@ fn overall_state(network: &Network, states: &States<'_>) -> Line {
 
 /// Lists the ports that belong to no network. It is no fault if they are down.
 pub fn unused_ports(node: &NetworkNode) -> Option<Table> {
-    let row = |port: &NetworkPort| {
+    if node.unused_ports.is_empty() {
+        return None;
+    }
+
+    let mut rows = Vec::new();
+    for port in &node.unused_ports {
         let texts = [
             table::port(port).text,
             number(port.mtu_bytes),
             table::speed(port),
             table::far_port(port),
         ];
-        Row {
+        rows.push(Row {
             node: None,
             cells: texts.map(|text| vec![Line::plain(text)]).into(),
-        }
-    };
-    (!node.unused_ports.is_empty()).then(|| Table {
+        });
+    }
+
+    Some(Table {
         title: "Other ports".to_owned(),
         state: None,
         heads: ["Port", "MTU", "Speed", "Switch"].map(str::to_owned).into(),
-        rows: node.unused_ports.iter().map(row).collect(),
+        rows,
         notes: Vec::new(),
     })
 }
 
 /// Lays out the rows of a network. With `states`, they get a column.
 fn network(network: &Network, is_one_node: bool, states: Option<&States<'_>>) -> Table {
-    let all = &network.attachments;
-    let values = |it: &Attachment| COLUMNS.map(|column| (column.cell)(it));
-    let usual = COLUMNS.map(|column| usual(&column, all));
-    let mut rows = Vec::new();
-    for ((values, state), group) in grouped(all, |attachment| {
+    let usual_cells = COLUMNS.map(|column| usual_cell(&column, &network.attachments));
+    let groups = grouped(&network.attachments, |attachment| {
         let state = states.and_then(|states| states.get(attachment.node.as_str()));
-        (values(attachment), state)
-    }) {
+        (COLUMNS.map(|column| (column.cell)(attachment)), state)
+    });
+
+    let mut rows = Vec::new();
+    for ((values, state), group) in groups {
         let mut cells = Vec::from(values);
-        let has_ports = group.iter().all(|it| !it.ports.is_empty());
-        for (cell, usual) in cells.iter_mut().zip(&usual).filter(|_| has_ports) {
-            if let Some(usual) = usual {
-                mark(cell, usual);
+        if group.iter().all(|attachment| !attachment.ports.is_empty()) {
+            for (cell, usual) in cells.iter_mut().zip(&usual_cells) {
+                if let Some(usual) = usual {
+                    mark_differences(cell, usual);
+                }
             }
         }
         if let Some(switches) = cells.last_mut() {
             add_switch_ports(switches, &group);
         }
-        let mut nodes = vec![Line::plain(listed(group.iter().map(|it| &it.node)))];
-        let only = group.first().filter(|_| group.len() == 1);
-        if is_one_node {
-            let address = only.and_then(|it| it.address.as_ref());
-            nodes.extend(address.map(Line::plain));
-        }
+
         // The state comes early, so that a narrow screen shows it.
         if let Some(state) = state {
             cells.insert(0, vec![state.clone()]);
         }
-        cells.insert(0, nodes);
-        let node = only.filter(|_| !is_one_node).map(|it| it.node.clone());
-        rows.push(Row { node, cells });
+        rows.push(row_of_nodes(&group, cells, is_one_node));
     }
-    let heads = ["Nodes"].into_iter().chain(states.map(|_| "State"));
+
+    let mut heads = vec!["Nodes".to_owned()];
+    if states.is_some() {
+        heads.push("State".to_owned());
+    }
+    heads.extend(COLUMNS.map(|column| column.head.to_owned()));
+
     Table {
         title: title(network),
         state: None,
-        heads: heads
-            .chain(COLUMNS.map(|it| it.head))
-            .map(str::to_owned)
-            .collect(),
+        heads,
         rows,
         notes: Vec::new(),
     }
+}
+
+/// Puts the names of the group's nodes before their cells.
+fn row_of_nodes(group: &[&Attachment], mut cells: Vec<Vec<Line>>, is_one_node: bool) -> Row {
+    let names = listed(group.iter().map(|attachment| &attachment.node));
+    let mut first_cell = vec![Line::plain(names)];
+
+    let mut node = None;
+    if let [only] = group {
+        if is_one_node {
+            first_cell.extend(only.address.as_ref().map(Line::plain));
+        } else {
+            node = Some(only.node.clone());
+        }
+    }
+
+    cells.insert(0, first_cell);
+    Row { node, cells }
 }
 
 /// Names a network with its subnets: `Storage nas in 10.30.0.0/24`.
@@ -296,11 +323,16 @@ fn title(network: &Network) -> String {
 
 /// Returns the cell that most nodes have. After a tie it is `None`, or else empty if nodes must
 /// agree, so that every value differs from it.
-fn usual(column: &Column, all: &[Attachment]) -> Option<Vec<Line>> {
-    // An empty value is an unknown one, or belongs to a port that is down. Neither is a setting.
-    let is_whole = |cell: &Vec<Line>| cell.iter().all(|line| !line.text.is_empty());
-    let present = all.iter().filter(|it| !it.ports.is_empty());
-    let cells = present.map(column.cell).filter(is_whole);
+fn usual_cell(column: &Column, attachments: &[Attachment]) -> Option<Vec<Line>> {
+    let mut cells = Vec::new();
+    for attachment in attachments {
+        let cell = (column.cell)(attachment);
+        // An empty value is an unknown one, or belongs to a port that is down. Neither is a setting.
+        if !attachment.ports.is_empty() && cell.iter().all(|line| !line.text.is_empty()) {
+            cells.push(cell);
+        }
+    }
+
     let mut groups = grouped(cells, Clone::clone);
     groups.sort_by_key(|(_, nodes)| std::cmp::Reverse(nodes.len()));
     match groups.as_slice() {
@@ -310,13 +342,14 @@ fn usual(column: &Column, all: &[Attachment]) -> Option<Vec<Line>> {
     }
 }
 
-fn mark(cell: &mut Vec<Line>, usual: &[Line]) {
+fn mark_differences(cell: &mut Vec<Line>, usual: &[Line]) {
     // A missing port or bond needs a line that can be marked.
     if cell.len() < usual.len() {
         cell.push(Line::plain("-"));
     }
+
     for (index, line) in cell.iter_mut().enumerate() {
-        let differs = usual.get(index).is_none_or(|it| it.text != line.text);
+        let differs = usual.get(index).is_none_or(|usual| usual.text != line.text);
         if differs && line.tone == Tone::Plain && !line.text.is_empty() {
             line.tone = Tone::Differs;
         }
@@ -326,11 +359,16 @@ fn mark(cell: &mut Vec<Line>, usual: &[Line]) {
 /// Appends the switch ports of the row's nodes, in their order: `sw-a Ethernet1..7`.
 fn add_switch_ports(switches: &mut [Line], group: &[&Attachment]) {
     for (index, line) in switches.iter_mut().enumerate() {
-        let names = group.iter();
-        let names = names.map(|it| it.ports.get(index)?.switch_port.as_ref());
-        let names = names.collect::<Option<Vec<_>>>().map(listed);
-        let fits = |names: &String| group.len() == 1 || names.len() <= MAX_SWITCH_PORT_CHARS;
-        if let Some(names) = names.filter(fits) {
+        let names: Option<Vec<&String>> = group
+            .iter()
+            .map(|attachment| attachment.ports.get(index)?.switch_port.as_ref())
+            .collect();
+        let Some(names) = names else {
+            continue;
+        };
+
+        let names = listed(names);
+        if group.len() == 1 || names.len() <= MAX_SWITCH_PORT_CHARS {
             line.text = format!("{} {names}", line.text);
         }
     }
@@ -342,26 +380,34 @@ fn interfaces(attachment: &Attachment) -> Vec<Line> {
         return per_port(&attachment.ports, |port| port.name.clone());
     }
 
-    let names = attachment.interfaces.iter().map(|it| Line::plain(&it.name));
+    let names = attachment
+        .interfaces
+        .iter()
+        .map(|interface| Line::plain(&interface.name));
     let internal = attachment.is_internal.then(|| Line::plain("(internal)"));
     names.chain(internal).collect()
 }
 
 /// Lists the tags on the cable, or else the VLANs that a bridge allows.
 fn vlans(attachment: &Attachment) -> Vec<Line> {
-    let range = |range: &VlanRange| match range.first == range.last {
-        true => range.first.to_string(),
-        false => format!("{}..{}", range.first, range.last),
-    };
     let mut ids = Vec::from_iter(attachment.vlans.iter().map(u32::to_string));
     if ids.is_empty() {
-        ids.extend(attachment.allowed_vlans.iter().map(range));
+        ids.extend(attachment.allowed_vlans.iter().map(vlan_range));
     }
     if ids.is_empty() && !attachment.ports.is_empty() {
         ids.push("-".to_owned());
     }
+
     let lines = ids.chunks(RANGES_PER_LINE);
     lines.map(|ids| Line::plain(ids.join(", "))).collect()
+}
+
+fn vlan_range(range: &VlanRange) -> String {
+    if range.first == range.last {
+        range.first.to_string()
+    } else {
+        format!("{}..{}", range.first, range.last)
+    }
 }
 
 fn per_port(ports: &[NetworkPort], text: fn(&NetworkPort) -> String) -> Vec<Line> {

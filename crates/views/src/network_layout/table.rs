@@ -198,29 +198,33 @@ impl<'a> Notes<'a> {
 
     /// Returns the notes that were added since the last call, the worst first.
     pub(super) fn take_lines(&mut self) -> Vec<Line> {
-        let nodes = |mut nodes: Vec<&str>| {
-            nodes.sort_unstable();
-            nodes.dedup();
-            listed(nodes)
-        };
         let mut lines = Vec::new();
         for (line, group) in grouped(take(&mut self.problems), |(_, line)| line.clone()) {
-            let nodes = nodes(group.iter().map(|(node, _)| *node).collect());
+            let nodes = list_nodes(&group);
             lines.push(Line::new(format!("{nodes}: {}", line.text), line.tone));
         }
-        for (rule, group) in grouped(take(&mut self.findings), |(_, it)| it.rule.clone()) {
-            let headlines = grouped(&group, |(_, it)| it.headline.clone());
+
+        for (rule, group) in grouped(take(&mut self.findings), |(_, finding)| {
+            finding.rule.clone()
+        }) {
+            let headlines = grouped(&group, |(_, finding)| finding.headline.clone());
             let text = match headlines.as_slice() {
                 [] => continue,
                 [(only, _)] => format!("{only} ({rule})"),
                 [(first, _), ..] => {
-                    let nodes = nodes(group.iter().map(|(node, _)| *node).collect());
+                    let nodes = list_nodes(&group);
                     format!("{nodes}: {rule}, for example {first}")
                 }
             };
             lines.push(Line::new(text, Tone::Doubtful));
         }
+
         lines.sort_by_key(|line| std::cmp::Reverse(line.tone));
         lines
     }
+}
+
+/// Lists the nodes that have these notes, each once.
+fn list_nodes<T>(notes: &[(&str, T)]) -> String {
+    listed(BTreeSet::from_iter(notes.iter().map(|(node, _)| *node)))
 }

@@ -168,9 +168,13 @@ impl Plot {
     /// Returns `None` if the metric was never measured.
     pub(super) fn new(trends: &GetTrendsResponse, row: &MetricRow) -> Option<Self> {
         let first = &trends.series.first()?.node;
-        let is_one_node = trends.series.iter().all(|it| it.node == *first);
+        let is_one_node = trends.series.iter().all(|series| series.node == *first);
         let mut groups: BTreeMap<String, Group<'_>> = BTreeMap::new();
-        for series in trends.series.iter().filter(|it| it.metric() == row.metric) {
+        for series in trends
+            .series
+            .iter()
+            .filter(|series| series.metric() == row.metric)
+        {
             let label = match &series.origin {
                 Some(Origin::Link(link)) => format!("link {link}"),
                 Some(Origin::Port(port)) if is_one_node => port.clone(),
@@ -190,12 +194,12 @@ impl Plot {
             levels.push((y, format!("{} {unit}", scaled(level * interval, divisor))));
         }
 
-        let mut shown = Vec::from_iter(groups.iter().filter(|it| it.1.peak() > 0));
+        let mut shown = Vec::from_iter(groups.iter().filter(|(_, group)| group.peak() > 0));
         shown.sort_by_cached_key(|(_, group)| Reverse(group.peak()));
         let more = shown.len().saturating_sub(MAX_LINES);
         shown.truncate(MAX_LINES);
         // In the order of their names, lines keep their colours when another one leads.
-        shown.sort_by_key(|it| it.0);
+        shown.sort_by_key(|(label, _)| *label);
 
         Some(Self {
             title: row.title,
@@ -215,7 +219,9 @@ impl Plot {
 fn round_up(value: u64) -> u64 {
     let power = 10_u64.pow(value.max(1).ilog10());
     let mut round = [1, 2, 5].into_iter().map(|factor: u64| factor * power);
-    round.find(|it| *it >= value).unwrap_or(10 * power)
+    round
+        .find(|rounded| *rounded >= value)
+        .unwrap_or(10 * power)
 }
 
 #[cfg(test)]
