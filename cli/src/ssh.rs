@@ -78,14 +78,11 @@ pub(crate) fn nodes() -> Result<Vec<Node>, SshError> {
         .and_then(|text| parse::members::parse(&text).ok());
     let members = members.map(|parsed| parsed.value);
 
+    let has_members = members
+        .as_ref()
+        .is_some_and(|members| !members.nodes.is_empty());
     let conf = match conf {
-        Err(_)
-            if members
-                .as_ref()
-                .is_some_and(|members| !members.nodes.is_empty()) =>
-        {
-            CorosyncConf::default()
-        }
+        Err(_) if has_members => CorosyncConf::default(),
         conf => conf?,
     };
 

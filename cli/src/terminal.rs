@@ -3,7 +3,7 @@
 use std::io::{self, Write as _};
 
 use anstyle::{AnsiColor, Style};
-use facts::text::is_unprintable;
+use facts::text::escape_unprintable;
 use judge::text::numbered;
 
 pub(crate) const PLAIN: Style = Style::new();
@@ -48,15 +48,7 @@ pub(crate) fn table_width() -> usize {
 
 /// Escapes untrusted text, so that it cannot move the cursor or change colours.
 pub(crate) fn foreign(text: &str) -> String {
-    let mut escaped = String::new();
-    for ch in text.chars() {
-        if is_unprintable(ch) {
-            escaped.extend(ch.escape_default());
-        } else {
-            escaped.push(ch);
-        }
-    }
-    escaped
+    escape_unprintable(text)
 }
 
 /// Formats an age in a single unit.

@@ -42,14 +42,9 @@ struct LoginLink<'a> {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     let link = Client::new(&args.client_args).and_then(|client| client.login());
-    let text = link.map(|link| {
-        if args.output.json {
-            json(&link)
-        } else {
-            text(&link)
-        }
-    });
-    answer::give(text, args.output.json)
+    let is_json = args.output.json;
+    let text = link.map(|link| if is_json { json(&link) } else { text(&link) });
+    answer::give(text, is_json)
 }
 
 fn json(link: &v1::LoginLink) -> String {

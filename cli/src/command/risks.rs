@@ -14,9 +14,10 @@ pub(super) fn ask(args: &Args) -> Result<String, ClientError> {
         with_pairs: args.depth > 1,
     };
     let found = Client::new(&args.client_args)?.risks(&request)?;
+    let width = terminal::width();
     Ok(args
         .output
-        .format(&found, || render(&found, args.all, terminal::width())))
+        .format(&found, || render(&found, args.all, width)))
 }
 
 fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> String {

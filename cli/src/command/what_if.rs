@@ -87,9 +87,10 @@ fn ask(args: &Args) -> Result<String, ClientError> {
         failures,
     };
     let simulation = client.what_if(&request)?;
+    let width = terminal::width();
     Ok(args
         .output
-        .format(&simulation, || render(&simulation, terminal::width())))
+        .format(&simulation, || render(&simulation, width)))
 }
 
 fn render(simulation: &v1::WhatIfResponse, width: Option<usize>) -> String {

@@ -163,13 +163,8 @@ impl DistinctLines {
         let older = merged.len().saturating_sub(limit);
 
         let mut text = String::new();
-        for (
-            RepeatedLine {
-                mut entry, times, ..
-            },
-            nodes,
-        ) in merged.into_iter().skip(older)
-        {
+        for (repeated, nodes) in merged.into_iter().skip(older) {
+            let (mut entry, times) = (repeated.entry, repeated.times);
             entry.node = (!nodes.is_empty()).then(|| listed(&nodes));
             if times > 1 {
                 let _ = write!(entry.sentence, " ({times} times)");

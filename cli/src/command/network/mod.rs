@@ -109,9 +109,8 @@ fn ask(args: &Args) -> Result<String, ClientError> {
         }
     }
 
-    Ok(args
-        .output
-        .format(&network, || render(&network, Some(terminal::table_width()))))
+    let width = Some(terminal::table_width());
+    Ok(args.output.format(&network, || render(&network, width)))
 }
 
 fn render(network: &v1::GetNetworkResponse, width: Option<usize>) -> String {

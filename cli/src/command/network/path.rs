@@ -28,9 +28,8 @@ pub(super) fn ask(args: &Args, client: &Client, from: &v1::Thing) -> Result<Stri
     }
 
     let traced = client.path(&request)?;
-    Ok(args
-        .output
-        .format(&traced, || render(&traced, Some(terminal::table_width()))))
+    let width = Some(terminal::table_width());
+    Ok(args.output.format(&traced, || render(&traced, width)))
 }
 
 fn render(traced: &v1::GetPathResponse, width: Option<usize>) -> String {
