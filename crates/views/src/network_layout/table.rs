@@ -204,9 +204,8 @@ impl<'a> Notes<'a> {
             lines.push(Line::new(format!("{nodes}: {}", line.text), line.tone));
         }
 
-        for (rule, group) in grouped(take(&mut self.findings), |(_, finding)| {
-            finding.rule.clone()
-        }) {
+        let findings = take(&mut self.findings);
+        for (rule, group) in grouped(findings, |(_, finding)| finding.rule.clone()) {
             let headlines = grouped(&group, |(_, finding)| finding.headline.clone());
             let text = match headlines.as_slice() {
                 [] => continue,

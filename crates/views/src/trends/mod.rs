@@ -52,7 +52,7 @@ impl TrendRange {
     /// Parses the value in a URL. Anything unknown is a day.
     pub fn from_word(word: &str) -> Self {
         let mut all = Self::ALL.into_iter();
-        all.find(|period| period.word == word).unwrap_or(Self::DAY)
+        all.find(|range| range.word == word).unwrap_or(Self::DAY)
     }
 
     pub fn length_ms(self) -> i64 {

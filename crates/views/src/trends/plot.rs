@@ -170,11 +170,11 @@ impl Plot {
         let first = &trends.series.first()?.node;
         let is_one_node = trends.series.iter().all(|series| series.node == *first);
         let mut groups: BTreeMap<String, Group<'_>> = BTreeMap::new();
-        for series in trends
-            .series
-            .iter()
-            .filter(|series| series.metric() == row.metric)
-        {
+        for series in &trends.series {
+            if series.metric() != row.metric {
+                continue;
+            }
+
             let label = match &series.origin {
                 Some(Origin::Link(link)) => format!("link {link}"),
                 Some(Origin::Port(port)) if is_one_node => port.clone(),
