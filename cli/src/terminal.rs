@@ -3,7 +3,7 @@
 use std::io::{self, Write as _};
 
 use anstyle::{AnsiColor, Style};
-use facts::text::is_unprintable;
+use facts::text::escape_unprintable;
 use judge::text::numbered;
 
 pub(crate) const PLAIN: Style = Style::new();
@@ -48,14 +48,7 @@ pub(crate) fn table_width() -> usize {
 
 /// Escapes untrusted text, so that it cannot move the cursor or change colours.
 pub(crate) fn foreign(text: &str) -> String {
-    let escaped = |ch: char| {
-        if is_unprintable(ch) {
-            ch.escape_default().to_string()
-        } else {
-            ch.to_string()
-        }
-    };
-    text.chars().map(escaped).collect()
+    escape_unprintable(text)
 }
 
 /// Formats an age in a single unit.
@@ -101,12 +94,14 @@ pub(crate) fn styled(style: Style, line: &str, indent: usize, width: Option<usiz
 pub(crate) fn remedy(remedy: &[String], width: Option<usize>) -> String {
     match remedy_steps(remedy).as_slice() {
         [] => String::new(),
-        [one] => wrap(&format!("    What to do: {one}"), 6, width),
-        steps => steps
-            .iter()
-            .fold("    What to do:\n".to_owned(), |text, step| {
-                text + &wrap(&format!("      {step}"), 9, width)
-            }),
+        [step] => wrap(&format!("    What to do: {step}"), 6, width),
+        steps => {
+            let mut text = "    What to do:\n".to_owned();
+            for step in steps {
+                text += &wrap(&format!("      {step}"), 9, width);
+            }
+            text
+        }
     }
 }
 

@@ -10,6 +10,7 @@ use views::convert::IntoMessage;
 
 use super::action::ActionArg;
 use super::{replay, targets};
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg, own_node};
 use crate::direct::{DirectError, Survey};
 use crate::{answer, exit, terminal, verdict_output};
@@ -46,67 +47,81 @@ Exit codes (like Nagios plugins):
 pub(crate) struct Args {
     /// Nodes, switches or corosync links (link1) [default: this node]
     #[arg(value_name = "THING")]
-    things: Vec<String>,
+    targets: Vec<String>,
     /// Ask only this node, for when the collector is down. The answer is WARN at best
-    #[arg(long, conflicts_with_all = ["things", "cluster", "identity", "collector"])]
+    #[arg(long, conflicts_with_all = ["targets", "cluster", "identity", "collector"])]
     local: bool,
     /// What you want to do with the nodes
     #[arg(long, value_enum, default_value_t = ActionArg::Reboot)]
     action: ActionArg,
     /// Judge a saved verdict again: its id, or a file with a / in its name. Without ID, list the latest
-    #[arg(long, value_name = "ID", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["things", "local", "action"])]
+    #[arg(long, value_name = "ID", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["targets", "local", "action"])]
     replay: Option<String>,
     /// Also write that verdict and its data to a new FILE. It holds guest names, addresses and journal lines
-    #[arg(long, value_name = "FILE", requires = "replay", conflicts_with_all = ["things", "local", "action"])]
+    #[arg(long, value_name = "FILE", requires = "replay", conflicts_with_all = ["targets", "local", "action"])]
     pub(super) save: Option<PathBuf>,
     #[command(flatten)]
     pub(super) cluster: ClusterArg,
     #[command(flatten)]
     pub(super) client_args: ClientArgs,
-    /// Print one JSON object
-    #[arg(long)]
-    pub(super) json: bool,
+    #[command(flatten)]
+    pub(super) output: OutputArgs,
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     if let Some(id) = &args.replay {
         return replay::run(args, id);
     }
-    if !args.local && args.things.is_empty() && own_node::here().is_none() {
+    if !args.local && args.targets.is_empty() && own_node::here().is_none() {
         terminal::print_error("this machine is not a node: name one, as in `quorate check pve-03`");
         return ExitCode::from(exit::USAGE);
     }
 
-    let output = |verdict: v1::Verdict| {
-        let text = if args.json {
-            answer::to_line(&verdict)
-        } else {
-            verdict_output::render(&verdict, terminal::width())
-        };
-        (verdict_output::code(&verdict), text)
-    };
+    let is_json = args.output.json;
     if args.local {
-        return answer::give_coded(check_own_node(args.action).map(output), args.json);
+        let verdict = check_own_node(args.action);
+        return answer::give_coded(
+            verdict.map(|verdict| code_and_text(args, &verdict)),
+            is_json,
+        );
     }
-    match ask(args) {
-        Err(error @ ClientError::Unreachable { .. }) if !args.json => {
-            let advice = terminal::wrap(NOT_CHECKED, 2, terminal::width());
-            answer::give_with(exit::UNKNOWN, &(answer::unknown(&error, false) + &advice))
+
+    match ask_collector(args) {
+        Ok(verdict) => {
+            let (code, text) = code_and_text(args, &verdict);
+            answer::give_with(code, &text)
         }
-        verdict => answer::give_coded(verdict.map(output), args.json),
+        Err(error) => {
+            let mut text = answer::unknown(&error, is_json);
+            if !is_json && matches!(error, ClientError::Unreachable { .. }) {
+                text += &terminal::wrap(NOT_CHECKED, 2, terminal::width());
+            }
+            answer::give_with(exit::UNKNOWN, &text)
+        }
     }
+}
+
+fn code_and_text(args: &Args, verdict: &v1::Verdict) -> (u8, String) {
+    let text = args.output.format(verdict, || {
+        verdict_output::render(verdict, terminal::width())
+    });
+    (verdict_output::code(verdict), text)
 }
 
 fn check_own_node(action: ActionArg) -> Result<v1::Verdict, DirectError> {
-    let (name, survey) = (own_node::name()?, Survey::of_own_node()?);
+    let name = own_node::name()?;
+    let survey = Survey::of_own_node()?;
+
     let scene = survey.scene();
-    let found = rule::findings(&scene);
-    Ok(gate::check_local(&scene, &found, &name, action.into()).into_message())
+    let findings = rule::findings(&scene);
+    Ok(gate::check_local(&scene, &findings, &name, action.into()).into_message())
 }
 
-fn ask(args: &Args) -> Result<v1::Verdict, ClientError> {
-    let (client, cluster) = (Client::new(&args.client_args)?, &args.cluster.name);
-    let mut request = if args.things.is_empty() {
+fn ask_collector(args: &Args) -> Result<v1::Verdict, ClientError> {
+    let client = Client::new(&args.client_args)?;
+    let cluster = &args.cluster.name;
+
+    let mut request = if args.targets.is_empty() {
         v1::CheckRequest {
             cluster: cluster.clone(),
             nodes: Vec::from_iter(own_node::here().map(|node| node.to_string())),
@@ -114,7 +129,7 @@ fn ask(args: &Args) -> Result<v1::Verdict, ClientError> {
         }
     } else {
         let kinds = [ThingKind::Node, ThingKind::Switch, ThingKind::Link];
-        targets::check_request(&client, cluster, &args.things, &kinds)?
+        targets::check_request(&client, cluster, &args.targets, &kinds)?
     };
 
     request.action = args.action.on_the_wire();

@@ -1,14 +1,12 @@
 //! `quorate what-if` without names: simulates every failure and lists the worst first.
 
-use std::fmt::Write as _;
-
 use facts::text::counted;
 use proto::v1;
 
 use super::what_if::Args;
 use crate::client::{Client, ClientError};
 use crate::command::rank;
-use crate::{answer, terminal};
+use crate::terminal;
 
 pub(super) fn ask(args: &Args) -> Result<String, ClientError> {
     let request = v1::ListRisksRequest {
@@ -16,26 +14,20 @@ pub(super) fn ask(args: &Args) -> Result<String, ClientError> {
         with_pairs: args.depth > 1,
     };
     let found = Client::new(&args.client_args)?.risks(&request)?;
-    Ok(if args.json {
-        answer::to_line(&found)
-    } else {
-        render(&found, args.all, terminal::width())
-    })
+    let width = terminal::width();
+    Ok(args
+        .output
+        .format(&found, || render(&found, args.all, width)))
 }
 
 fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> String {
     let margin = found.margin.clone().unwrap_or_default();
-    let mut text = terminal::wrap(&terminal::foreign(&margin.summary), 2, width);
+    let mut text = String::new();
     if margin.failures > Some(1) && found.risks.iter().all(is_harmless) {
-        text.insert_str(
-            0,
-            &terminal::wrap(
-                "Good: the cluster keeps quorum and its networks after any single failure.",
-                2,
-                width,
-            ),
-        );
+        let line = "Good: the cluster keeps quorum and its networks after any single failure.";
+        text += &terminal::wrap(line, 2, width);
     }
+    text += &terminal::wrap(&terminal::foreign(&margin.summary), 2, width);
 
     let mut shown = Vec::from_iter(&found.risks);
     if !all {
@@ -53,12 +45,8 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
         if risk.guests > 0 {
             head = format!("{} affected: {head}", counted(risk.guests, "guest"));
         }
-        let style = rank::style(risk.worst());
-        let _ = writeln!(
-            text,
-            "\n{style}{}{style:#}",
-            terminal::wrap(&head, 2, width).trim_end()
-        );
+        text.push('\n');
+        text += &terminal::styled(rank::style(risk.worst()), &head, 2, width);
 
         let line = format!("  - {}", terminal::foreign(&risk.sentence));
         text.push_str(&terminal::wrap(&line, 4, width));

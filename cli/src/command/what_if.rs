@@ -1,16 +1,16 @@
 //! `quorate what-if`: simulates a failure.
 
-use std::fmt::Write as _;
 use std::process::ExitCode;
 
 use proto::v1::failure::Part;
 use proto::v1::{self, ThingKind};
 
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::command::{rank, risks, targets};
 use crate::{answer, terminal};
 
-/// The kinds of things whose failure can be simulated.
+/// The kinds of targets whose failure can be simulated.
 const KINDS: [ThingKind; 8] = [
     ThingKind::Node,
     ThingKind::Switch,
@@ -46,37 +46,36 @@ Exit codes:
 pub(crate) struct Args {
     /// Nodes, switches, ports (pve-03/eno1), storages, VLANs, corosync links (link1), qdevice, or the link between two switches (sw-a/sw-b)
     #[arg(value_name = "THING")]
-    things: Vec<String>,
+    targets: Vec<String>,
     /// The switches and ports hang: links stay up, but no traffic passes
-    #[arg(long, requires = "things", conflicts_with_all = ["depth", "all"])]
+    #[arg(long, requires = "targets", conflicts_with_all = ["depth", "all"])]
     hang: bool,
     /// With 2, also rank pairs that are worse than either failure alone
-    #[arg(long, value_name = "1|2", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=2), conflicts_with = "things")]
+    #[arg(long, value_name = "1|2", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=2), conflicts_with = "targets")]
     pub(super) depth: u8,
     /// List all failures, not only the worst
-    #[arg(long, conflicts_with = "things")]
+    #[arg(long, conflicts_with = "targets")]
     pub(super) all: bool,
     #[command(flatten)]
     pub(super) cluster: ClusterArg,
     #[command(flatten)]
     pub(super) client_args: ClientArgs,
-    /// Print one JSON object
-    #[arg(long)]
-    pub(super) json: bool,
+    #[command(flatten)]
+    pub(super) output: OutputArgs,
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    answer::give(ask(args), args.json)
+    answer::give(ask(args), args.output.json)
 }
 
 fn ask(args: &Args) -> Result<String, ClientError> {
-    if args.things.is_empty() {
+    if args.targets.is_empty() {
         return risks::ask(args);
     }
 
     let client = Client::new(&args.client_args)?;
     let mut failures = Vec::new();
-    for part in targets::parts(&client, &args.cluster.name, &args.things, &KINDS)? {
+    for part in targets::parts(&client, &args.cluster.name, &args.targets, &KINDS)? {
         failures.push(v1::Failure {
             is_mute: args.hang && matches!(part, Part::Switch(_) | Part::Interface(_)),
             part: Some(part),
@@ -88,42 +87,25 @@ fn ask(args: &Args) -> Result<String, ClientError> {
         failures,
     };
     let simulation = client.what_if(&request)?;
-    Ok(if args.json {
-        answer::to_line(&simulation)
-    } else {
-        render(&simulation, terminal::width())
-    })
+    let width = terminal::width();
+    Ok(args
+        .output
+        .format(&simulation, || render(&simulation, width)))
 }
 
 fn render(simulation: &v1::WhatIfResponse, width: Option<usize>) -> String {
-    let style = rank::style(simulation.worst());
-    let mut text = terminal::wrap(
-        &format!("Simulation: {}", terminal::foreign(&simulation.premise)),
-        2,
-        width,
-    );
-    let result = format!(
-        "Result: {}",
-        simulation.rank().label_with_worst(simulation.worst())
-    );
-    let _ = writeln!(
-        text,
-        "{style}{}{style:#}",
-        terminal::wrap(&result, 2, width).trim_end()
-    );
+    let premise = format!("Simulation: {}", terminal::foreign(&simulation.premise));
+    let mut text = terminal::wrap(&premise, 2, width);
+
+    let worst = simulation.worst();
+    let result = format!("Result: {}", simulation.rank().label_with_worst(worst));
+    text += &terminal::styled(rank::style(worst), &result, 2, width);
+
     for line in &simulation.explanation {
-        text.push_str(&terminal::wrap(
-            &format!("  - {}", terminal::foreign(line)),
-            4,
-            width,
-        ));
+        text += &terminal::wrap(&format!("  - {}", terminal::foreign(line)), 4, width);
     }
     for line in &simulation.unknowns {
-        text.push_str(&terminal::wrap(
-            &format!("  ? {}", terminal::foreign(line)),
-            4,
-            width,
-        ));
+        text += &terminal::wrap(&format!("  ? {}", terminal::foreign(line)), 4, width);
     }
     text + &rank::not_checked(&simulation.not_checked, width)
 }

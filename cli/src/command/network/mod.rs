@@ -11,6 +11,7 @@ use std::process::ExitCode;
 use proto::v1::{self, ThingKind};
 use views::network_layout::{self, Line, Tone};
 
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::command::network_table::{line, table};
 use crate::{answer, terminal};
@@ -41,11 +42,13 @@ Exit codes:
       cluster or thing
   64  wrong usage"
 )]
+#[command(mut_arg("json", |arg| arg.global(true)))]
 pub(crate) struct Args {
     #[command(subcommand)]
     what: Option<NetworkCommand>,
     /// Only the networks of this node, switch, port, VLAN, storage or corosync link. For a guest, its storages and networks
-    thing: Option<String>,
+    #[arg(value_name = "THING")]
+    target: Option<String>,
     /// Trace the path to this node or storage
     #[arg(value_name = "THING")]
     to: Option<String>,
@@ -53,9 +56,8 @@ pub(crate) struct Args {
     cluster: ClusterArg,
     #[command(flatten)]
     client_args: ClientArgs,
-    /// Print one JSON object
-    #[arg(long, global = true)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -66,10 +68,10 @@ enum NetworkCommand {
 pub(crate) fn run(args: &Args) -> ExitCode {
     match &args.what {
         Some(NetworkCommand::Test(own)) => {
-            let answer = test::ask(own, &args.client_args, &args.cluster.name, args.json);
-            answer::give_coded(answer, args.json)
+            let answer = test::ask(own, &args.client_args, &args.cluster.name, args.output.json);
+            answer::give_coded(answer, args.output.json)
         }
-        None => answer::give(ask(args), args.json),
+        None => answer::give(ask(args), args.output.json),
     }
 }
 
@@ -81,37 +83,34 @@ fn ask(args: &Args) -> Result<String, ClientError> {
     };
 
     let mut only = None;
-    if let Some(name) = &args.thing {
+    if let Some(name) = &args.target {
         let mut kinds = vec![ThingKind::Node, ThingKind::Guest];
         if args.to.is_none() {
             kinds.extend(filter::KINDS);
         }
 
-        let thing = client.thing(&request.cluster, name, &kinds)?;
-        match thing.kind() {
-            ThingKind::Node if args.to.is_none() => request.node = thing.id,
-            ThingKind::Node | ThingKind::Guest => return path::ask(args, &client, &thing),
-            _ => only = Some(thing),
+        let target = client.resolve(&request.cluster, name, &kinds)?;
+        match target.kind() {
+            ThingKind::Node if args.to.is_none() => request.node = target.id,
+            ThingKind::Node | ThingKind::Guest => return path::ask(args, &client, &target),
+            _ => only = Some(target),
         }
     }
 
     let mut network = client.network(&request)?;
-    if let Some(thing) = only {
-        filter::retain(&mut network, &thing);
-        if network.networks.is_empty() && !args.json {
+    if let Some(target) = only {
+        filter::retain(&mut network, &target);
+        if network.networks.is_empty() && !args.output.json {
             let words = format!(
                 "No network lists {}. `quorate network NODE` shows all ports, and `quorate network NODE STORAGE` a storage's path.",
-                thing.label
+                target.label
             );
             return Ok(line(&Line::plain(words), "", terminal::width()));
         }
     }
 
-    Ok(if args.json {
-        answer::to_line(&network)
-    } else {
-        render(&network, Some(terminal::table_width()))
-    })
+    let width = Some(terminal::table_width());
+    Ok(args.output.format(&network, || render(&network, width)))
 }
 
 fn render(network: &v1::GetNetworkResponse, width: Option<usize>) -> String {
@@ -123,9 +122,10 @@ fn render(network: &v1::GetNetworkResponse, width: Option<usize>) -> String {
         let words = format!("{} does not report its network{shown}", node.node);
         text += &line(&Line::new(words, Tone::Unknown), "", width);
     }
+
     let tables = network_layout::networks(network);
-    for one in tables.iter().chain(&network_layout::guest_vlans(network)) {
-        text += &table(one, width);
+    for shown in tables.iter().chain(&network_layout::guest_vlans(network)) {
+        text += &table(shown, width);
     }
     if let [node] = network.nodes.as_slice()
         && let Some(unused) = network_layout::unused_ports(node)

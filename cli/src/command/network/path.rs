@@ -6,7 +6,7 @@ use views::network_layout::{self, Line, Tone};
 use super::Args;
 use crate::client::{Client, ClientError};
 use crate::command::network_table::{line, table};
-use crate::{answer, terminal};
+use crate::terminal;
 
 pub(super) fn ask(args: &Args, client: &Client, from: &v1::Thing) -> Result<String, ClientError> {
     let mut request = v1::GetPathRequest {
@@ -19,7 +19,7 @@ pub(super) fn ask(args: &Args, client: &Client, from: &v1::Thing) -> Result<Stri
             ThingKind::Guest => &[ThingKind::Storage],
             _ => &[ThingKind::Node, ThingKind::Storage],
         };
-        let to = client.thing(&request.cluster, name, kinds)?;
+        let to = client.resolve(&request.cluster, name, kinds)?;
         request.destination = if to.kind() == ThingKind::Node {
             to.id
         } else {
@@ -28,11 +28,8 @@ pub(super) fn ask(args: &Args, client: &Client, from: &v1::Thing) -> Result<Stri
     }
 
     let traced = client.path(&request)?;
-    Ok(if args.json {
-        answer::to_line(&traced)
-    } else {
-        render(&traced, Some(terminal::table_width()))
-    })
+    let width = Some(terminal::table_width());
+    Ok(args.output.format(&traced, || render(&traced, width)))
 }
 
 fn render(traced: &v1::GetPathResponse, width: Option<usize>) -> String {

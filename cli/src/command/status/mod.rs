@@ -1,4 +1,4 @@
-//! `quorate status`: the problems and the node table of a cluster, or the health of one thing.
+//! `quorate status`: the problems and the node table of a cluster, or the health of one target.
 
 mod links;
 mod names;
@@ -12,6 +12,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use proto::{json, v1};
 
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError};
 use crate::command::doctor;
 use crate::{answer, direct, exit, terminal};
@@ -37,20 +38,21 @@ Exit codes:
    3  no answer: no operator's file, no collector that answers, an unknown
       cluster, an unknown or ambiguous name
   64  wrong usage")]
+#[command(mut_arg("json", |arg| arg.help("Print one JSON object instead of a table")))]
 pub(crate) struct Args {
     /// An incident to show in full, or a node, guest, switch, port, storage or VLAN to show with its problems
-    pub(super) thing: Option<String>,
+    #[arg(value_name = "THING")]
+    pub(super) target: Option<String>,
     /// Print the names of nodes and switches for shell completion, or nothing after one second
-    #[arg(long, conflicts_with_all = ["thing", "json"])]
+    #[arg(long, conflicts_with_all = ["target", "json"])]
     names: bool,
     /// Only this cluster, by name or id
     #[arg(long, value_name = "CLUSTER")]
     cluster: Option<String>,
     #[command(flatten)]
     client_args: ClientArgs,
-    /// Print one JSON object instead of a table
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
@@ -58,8 +60,8 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     if args.names {
         return names::run(args.client_args.clone(), cluster.to_owned());
     }
-    if let Some(name) = &args.thing {
-        return answer::give(thing::ask(args, cluster, name), args.json);
+    if let Some(name) = &args.target {
+        return answer::give(thing::ask(args, cluster, name), args.output.json);
     }
 
     let answer = ask(args);
@@ -68,7 +70,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         Err(ClientError::Unreachable { .. } | ClientError::NoIdentity { .. })
     );
     if is_unanswered
-        && !args.json
+        && !args.output.json
         && direct::is_node()
         && let Ok(faults) = doctor::own_faults()
     {
@@ -78,7 +80,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
             return code;
         }
     }
-    answer::give(answer, args.json)
+    answer::give(answer, args.output.json)
 }
 
 /// How long the table waits for its verdicts. They are slow when a node hangs, and the table is urgent then.
@@ -89,10 +91,10 @@ fn ask(args: &Args) -> Result<String, ClientError> {
     let answer = client.get_status(&v1::GetStatusRequest {
         cluster: args.cluster.clone().unwrap_or_default(),
         // The table shows the last 24 hours.
-        with_closed_incidents: !args.json,
+        with_closed_incidents: !args.output.json,
         with_overview: true,
     })?;
-    if args.json {
+    if args.output.json {
         return Ok(json::to_line(&answer));
     }
 
