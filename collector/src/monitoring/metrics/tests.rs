@@ -1,6 +1,5 @@
 use std::collections::BTreeMap;
 
-use expect_test::expect;
 use facts::corosync::Corosync;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
