@@ -21,7 +21,14 @@ const TOKEN_MS: u32 = 2_000;
 /// The exit code of curl when it cannot connect.
 const NOBODY_LISTENS: i32 = 7;
 /// The panels that need guests, or minutes of measurements. Their queries only have to be valid.
-const LATE_PANELS: [&str; 4] = ["Guests", "Latency", "Loss", "Missed frames per minute"];
+const LATE_PANELS: [&str; 6] = [
+    "Guests",
+    "Latency",
+    "Loss",
+    "Round trip of tests",
+    "Lost tests",
+    "Missed frames per minute",
+];
 
 /// Returns the YAML block of docs/reference/metrics.md that begins with this text.
 fn block(begins: &str) -> &'static str {

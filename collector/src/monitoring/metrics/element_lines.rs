@@ -60,10 +60,10 @@ pub(super) fn guests(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
 }
 
 /// Adds one line for each port and bond whose value is known.
-fn each_interface(
+fn each_interface<T: Display>(
     picture: &MetricsSnapshot,
     lines: &mut MetricLines<'_>,
-    value: impl Fn(&Measures) -> Option<u64>,
+    value: impl Fn(&Measures) -> Option<T>,
 ) {
     for cluster in &picture.clusters {
         let (title, id) = (cluster.view.name.as_str(), cluster.view.cluster.as_str());
@@ -99,6 +99,22 @@ fn each_link<T: Display>(
     }
 }
 
+fn latency_seconds(measures: &Measures) -> Option<f64> {
+    measures.latency_us.map(|us| us as f64 / 1e6)
+}
+
+fn loss_ratio(measures: &Measures) -> Option<f64> {
+    measures.loss_permille.map(|permille| permille as f64 / 1e3)
+}
+
+pub(super) fn interface_latency(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_interface(picture, lines, latency_seconds);
+}
+
+pub(super) fn interface_loss(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_interface(picture, lines, loss_ratio);
+}
+
 pub(super) fn receive_errors(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     each_interface(picture, lines, |measures| measures.receive_errors);
 }
@@ -116,15 +132,11 @@ pub(super) fn carrier_changes(picture: &MetricsSnapshot, lines: &mut MetricLines
 }
 
 pub(super) fn link_latency(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_link(picture, lines, |measures| {
-        measures.latency_us.map(|us| us as f64 / 1e6)
-    });
+    each_link(picture, lines, latency_seconds);
 }
 
 pub(super) fn link_loss(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_link(picture, lines, |measures| {
-        measures.loss_permille.map(|permille| permille as f64 / 1e3)
-    });
+    each_link(picture, lines, loss_ratio);
 }
 
 pub(super) fn link_errors(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {

@@ -86,6 +86,10 @@ families! {
         "Frames that a port lost because its buffers were full.";
     "quorate_interface_carrier_changes_total" "counter" of_cluster!("node", "kind", "name"), element_lines::carrier_changes:
         "Times that a port or bond lost or gained its link.";
+    "quorate_interface_latency_seconds" "gauge" of_cluster!("node", "kind", "name"), element_lines::interface_latency:
+        "Round-trip time of the echo tests from a port or bond to the slowest other node.";
+    "quorate_interface_loss_ratio" "gauge" of_cluster!("node", "kind", "name"), element_lines::interface_loss:
+        "Share of lost echo tests from a port or bond to the worst other node.";
     "quorate_corosync_link_latency_seconds" "gauge" of_cluster!("node", "link", "peer"), element_lines::link_latency:
         "Recent round-trip time; only while the link works.";
     "quorate_corosync_link_loss_ratio" "gauge" of_cluster!("node", "link", "peer"), element_lines::link_loss:

@@ -6,14 +6,14 @@ use facts::report::Facts as _;
 
 use super::Health;
 use super::knet::statistic;
-use crate::cluster::FreshNode;
 use crate::element::Element;
 
 /// The measurements of one element. A value is `None` if it is unknown, stale or does not apply.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Measures {
     pub latency_us: Option<u64>,
-    /// The share of unanswered pings. A loss that does not last counts as 0.
+    /// The share of unanswered pings or echo tests. On a corosync link, a loss that does not last
+    /// counts as 0.
     pub loss_permille: Option<u64>,
     pub receive_errors: Option<u64>,
     pub transmit_errors: Option<u64>,
@@ -28,13 +28,31 @@ impl Health<'_> {
     /// Returns the measurements of an element. A silent node has none.
     pub fn measures(&self, element: &Element) -> Measures {
         let measures = match element {
-            Element::Iface(name, interface) => self
-                .node(name)
-                .and_then(|node| interface_measures(node, interface)),
+            Element::Iface(name, interface) => self.interface_measures(name, interface),
             Element::Knet { from, to, link } => self.knet_measures(from, to, *link),
             _ => None,
         };
         measures.unwrap_or_default()
+    }
+
+    fn interface_measures(&self, owner: &NodeName, name: &IfaceName) -> Option<Measures> {
+        let node = self.node(owner)?;
+        let counters = node.link(name)?.statistics.as_ref()?;
+        let traffic = node
+            .host()
+            .and_then(|host| host.traffic.iter().find(|port| port.name == *name));
+        let echo = self.graph.tested.worst.get(&(owner.clone(), name.clone()));
+        let echo = echo.copied().unwrap_or_default();
+
+        Some(Measures {
+            latency_us: echo.latency_us.map(u64::from),
+            loss_permille: echo.loss_permille.map(u64::from),
+            receive_errors: counters.rx_errors,
+            transmit_errors: counters.tx_errors,
+            missed_frames: traffic.map(|port| port.rx_missed),
+            carrier_changes: counters.carrier_changes,
+            disconnects: None,
+        })
     }
 
     fn knet_measures(&self, from: &NodeName, to: &NodeName, link: LinkNumber) -> Option<Measures> {
@@ -54,19 +72,4 @@ impl Health<'_> {
         }
         Some(measures)
     }
-}
-
-fn interface_measures(node: &FreshNode<'_>, name: &IfaceName) -> Option<Measures> {
-    let counters = node.link(name)?.statistics.as_ref()?;
-    let traffic = node
-        .host()
-        .and_then(|host| host.traffic.iter().find(|port| port.name == *name));
-
-    Some(Measures {
-        receive_errors: counters.rx_errors,
-        transmit_errors: counters.tx_errors,
-        missed_frames: traffic.map(|port| port.rx_missed),
-        carrier_changes: counters.carrier_changes,
-        ..Measures::default()
-    })
 }

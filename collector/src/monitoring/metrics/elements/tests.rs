@@ -132,6 +132,24 @@ fn count(values: &BTreeMap<String, String>, part: &str) -> usize {
 }
 
 #[test]
+fn port_has_the_worst_results_of_its_echo_tests() {
+    let mut fixture = Fixture::new();
+    for (number, echo) in (1..).zip(&mut value(&mut fixture.reports[0].tests).echoes) {
+        let is_worst = echo
+            .peer
+            .as_ref()
+            .is_some_and(|peer| peer.as_str() == "pve-03");
+        echo.loss_permille = Some(if is_worst { 40 } else { 0 });
+        echo.latency_us = Some(if is_worst { 3_000 } else { number });
+    }
+
+    let values = fixture.scrape();
+    let port = r#"{node="pve-01",kind="port",name="eno3"}"#;
+    assert_eq!(values[&format!("interface_loss_ratio{port}")], "0.04");
+    assert_eq!(values[&format!("interface_latency_seconds{port}")], "0.003");
+}
+
+#[test]
 fn healthy_cluster_has_states_and_measures() {
     let values = Fixture::new().scrape();
 

@@ -93,6 +93,13 @@ impl Tested {
             None => Station::Server(echo.destination),
         };
 
+        if echo.peer.is_some() {
+            let total = (delivery == Delivery::Lost).then_some(1_000);
+            let worst = self.worst.entry(here.end.port_id()).or_default();
+            worst.loss_permille = worst.loss_permille.max(total.or(echo.loss_permille));
+            worst.latency_us = worst.latency_us.max(echo.latency_us);
+        }
+
         let mut bytes = echo.bytes;
         if delivery == Delivery::SmallOnly && !fits {
             (delivery, bytes) = (Delivery::Passed, 0);

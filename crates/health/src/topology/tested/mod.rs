@@ -160,6 +160,8 @@ pub struct Tested {
     pub server_faults: BTreeMap<IpAddr, ServerFault>,
     /// The detours that tests take, by the port that they leave by.
     pub detours: BTreeMap<PortId, Detour>,
+    /// The worst results of the echo tests with other nodes, by the port or bond that sends them.
+    pub worst: BTreeMap<PortId, WorstEcho>,
     /// The result of each node's own test with a server, once it is certain.
     server_answers: BTreeMap<(NodeName, IpAddr), Delivery>,
     figures: BTreeMap<Station, Figures>,
@@ -172,6 +174,12 @@ pub struct Tested {
     aggregates: BTreeMap<PortId, IfaceName>,
     /// The bonds that spread echo tests over several ports.
     spread: BTreeSet<PortId>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct WorstEcho {
+    pub loss_permille: Option<u32>,
+    pub latency_us: Option<u32>,
 }
 
 /// A reporting node with test results.
