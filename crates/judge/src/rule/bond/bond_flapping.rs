@@ -73,9 +73,13 @@ fn flapping_link(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) 
         .is_loss_of(symptoms)
         .takes(impact::of_interface(node, &bond.name))
         .takes(ports)
-        .seen_in(name, Family::Links, format!("{}: carrier changed {times} times", bond.name))
+        .seen_in(
+            name,
+            Family::Links,
+            format!("{}: carrier changed {times} times", bond.name),
+        )
         .remedy(format!(
-            "All ports of {} fail together: check the switch that they share, and at its log at these \
+            "All ports of {} fail together: check the switch that they share, and its log at these \
              times. `{}` on {name} has them.",
             bond.name,
             shell!("journalctl -k | grep {}", bond.name)

@@ -84,7 +84,7 @@ fn finding(subject: Element, text: Text, pairs: &[NodePair], nodes: &[FreshNode<
     let mut found = Finding::new(Severity::Warning, subject, text)
         .is_loss_of(pairs.iter().map(NodePair::element))
         .remedy(
-            "Check the ports under it (`ethtool -S`, carrier changes), at the switch's log, and for two machines with \
+            "Check the ports under it (`ethtool -S`, carrier changes) and the switch's log. Look for two machines with \
              one address. Do not restart corosync for it.",
         );
 
