@@ -693,7 +693,8 @@ mod tests {
         assert_eq!(entry.unwrap().severity(), Severity::Warning);
         expect![[r#"
             no node can fail without an outage: all 2 votes are needed. If node pve-01 fails, quorum is lost everywhere: 1 of 2 votes, 2 needed; pve-02 will keep running with a read-only /etc/pve. Likewise for 1 similar failure. | Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.
-            quorum might depend on one switch: If switch sw-b drops all traffic with its links up, pve-01 and pve-02 might lose corosync link 0, the management network and the collector; pve-01 and pve-02 lose corosync link 1; quorum is uncertain: the links that pve-01 and pve-02 would keep are unknown. | Connect the nodes to a second, independent switch."#]].assert_eq(&lines(&diagnosis, Section::WeakPoint));
+            quorum might depend on one switch: If switch sw-b drops all traffic with its links up, pve-01 and pve-02 might lose corosync link 0, the management network and the collector; pve-01 and pve-02 lose corosync link 1; quorum is uncertain: the links that pve-01 and pve-02 would keep are unknown. | Connect the nodes to a second, independent switch.
+            migrations use the ports of the link that corosync prefers: on pve-01, pve-02; a migration can fill them and delay corosync | Choose another network with `migration: secure,network=CIDR` in /etc/pve/datacenter.cfg, or give another link the highest `knet_link_priority`."#]].assert_eq(&lines(&diagnosis, Section::WeakPoint));
         assert_eq!(diagnosis.severity(), Severity::Info);
     }
 }

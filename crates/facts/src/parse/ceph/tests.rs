@@ -235,3 +235,12 @@ fn only_groups_without_enough_osds_are_blocked() {
     assert_eq!(blocked(reef!("two-osds-down-status.json")), Some(8));
     assert_eq!(blocked(reef!("cephfs-recovering-status.json")), Some(0));
 }
+
+#[test]
+fn pools_are_no_list_of_osds() {
+    let ceph = parse(reef!("osd_pool_ls_detail.json")).unwrap();
+
+    let pool = &ceph.pools.unwrap()[0];
+    assert_eq!((pool.pool_name.as_str(), pool.min_size), ("rbd", 1));
+    assert_eq!(ceph.osds_down, None);
+}

@@ -250,7 +250,7 @@ fn proof_survives_the_reboot_of_a_node_but_not_a_pulled_cable() {
         );
         let not_checked = reboot(&fixture, "pve-01").not_checked;
         assert_eq!(
-            not_checked.contains("last had traffic on"),
+            not_checked.ends_with("last had traffic on pve-02..04"),
             is_proven,
             "{not_checked}"
         );
