@@ -54,6 +54,15 @@ pub fn is_unanswered(port: &BondPort) -> bool {
         || (lacks_partner(port) && !has_churn(port, &Churn::Monitoring))
 }
 
+/// Whether the switch asks for an LACP frame every second. `None` for a port without a partner, which
+/// shows default values.
+pub fn has_fast_partner(port: &BondPort) -> Option<bool> {
+    const SHORT_TIMEOUT: u32 = 2;
+
+    let state = port.partner_port_state?;
+    is_passing(state).then_some(state & SHORT_TIMEOUT != 0)
+}
+
 /// Returns the ports that are up and get no LACP answer.
 pub fn unanswered(bond: &Bond) -> Vec<&BondPort> {
     if !is_lacp(bond) {

@@ -3,7 +3,6 @@
 use core::net::IpAddr;
 use std::collections::BTreeMap;
 
-use facts::bond::is_passing;
 use facts::corosync_conf::CorosyncConf;
 use facts::logins::{FailureKind, Login};
 use facts::name::NodeName;
@@ -12,13 +11,12 @@ use facts::report::Facts as _;
 use facts::text::counted;
 use health::cluster::FreshNode;
 use health::purpose::Purpose;
+use health::state::lacp;
 use health::topology::{Failover, Graph, GraphNode, Need, Stack};
 
 use super::{Outcome, preferred_link};
 use crate::text::Text;
 
-/// The bit of an LACP port state by which a side asks for a frame every second.
-const LACP_SHORT_TIMEOUT: u32 = 2;
 const MIN_CEPH_MBPS: u32 = 10_000;
 
 /// The input of the checks.
@@ -285,11 +283,7 @@ fn has_fast_switch(node: &FreshNode<'_>, stack: &Stack) -> Option<bool> {
     }
 
     let bond = node.bonds()?.iter().find(|bond| bond.name == used.bond)?;
-    all(bond.slaves.iter().map(|port| {
-        // A port without a partner shows default values.
-        let state = port.partner_port_state?;
-        is_passing(state).then_some(state & LACP_SHORT_TIMEOUT != 0)
-    }))
+    all(bond.slaves.iter().map(lacp::has_fast_partner))
 }
 
 pub(super) fn active_backup(setup: &Setup<'_>) -> Option<Outcome> {
