@@ -154,13 +154,17 @@ fn check_state(name: &str, check: &HealthCheck) -> State {
         && check
             .flags()
             .is_some_and(|flags| flags.iter().all(|flag| USUAL_FLAGS.contains(flag)));
-    let is_usual =
-        check.severity == HealthStatus::Warn && (has_usual_flags || USUAL.contains(&name));
+    let is_usual = is_warning(check) && (has_usual_flags || USUAL.contains(&name));
 
     if check.muted || is_usual {
         return State::Working;
     }
     severity_state(&check.severity).max(State::Degraded)
+}
+
+/// Whether Ceph itself takes a health check for no more than a warning.
+pub fn is_warning(check: &HealthCheck) -> bool {
+    check.severity == HealthStatus::Warn
 }
 
 fn severity_state(status: &HealthStatus) -> State {

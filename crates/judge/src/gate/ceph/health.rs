@@ -8,13 +8,13 @@ use crate::gate::verdict::Reason;
 use crate::gate::witnesses::worst;
 use crate::kind::ReasonKind;
 use crate::text::Text;
-use facts::ceph::{HealthCheck, HealthStatus};
+use facts::ceph::HealthCheck;
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
 use health::state::State;
-use health::state::ceph::Complaints;
+use health::state::ceph::{Complaints, is_warning};
 
 pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
     let witnesses = witness::of_ceph(&case.fresh_nodes, |ceph| Complaints::of(ceph).is_some());
@@ -40,7 +40,7 @@ pub(in crate::gate) fn acceptable_checks(case: &Case<'_>) -> BTreeSet<Element> {
         };
         for (name, check, _) in complaints.checks {
             let subject = Element::Ceph(name.to_owned());
-            if check.severity == HealthStatus::Warn {
+            if is_warning(check) {
                 warnings.insert(subject);
             } else {
                 errors.insert(subject);
@@ -88,7 +88,7 @@ fn complaint(name: &str, check: &HealthCheck, state: State) -> Reason {
     }
     let remedy = "If your work can wait, fix that first (`ceph health detail`): it can get worse while a node is down.";
     let mut steps = vec![remedy.to_owned()];
-    if check.severity == HealthStatus::Warn {
+    if is_warning(check) {
         let accept = shell!("quorate mute {} --accept=ceph-health --for 30d", name);
         steps.push(format!("If it does not matter for a reboot: `{accept}`."));
     }
