@@ -14,7 +14,8 @@ use health::purpose::Purpose;
 use health::state::lacp;
 use health::topology::{Failover, Graph, GraphNode, Need, Stack};
 
-use super::{Outcome, preferred_link};
+use super::Outcome;
+use crate::rule::corosync::corosync_shared_path::preferred_link;
 use crate::text::Text;
 
 const MIN_CEPH_MBPS: u32 = 10_000;

@@ -7,8 +7,6 @@ mod checks;
 #[cfg(test)]
 mod tests;
 
-use facts::corosync_conf::CorosyncConf;
-use facts::name::LinkNumber;
 use facts::report::Family;
 use health::cluster::{FreshNode, witness};
 use health::state::membership::names;
@@ -285,23 +283,4 @@ impl Recommendation {
 pub fn source_of(rule: RuleId) -> Option<String> {
     let row = RECOMMENDATIONS.iter().find(|row| row.rule == Some(rule))?;
     Some(row.source())
-}
-
-/// Returns the link that carries corosync's traffic while all links work: the one with the highest
-/// priority, and among those the lowest number. `None` in a mode that uses all links at once.
-pub(crate) fn preferred_link(conf: &CorosyncConf) -> Option<LinkNumber> {
-    if conf.totem.link_mode.as_deref().unwrap_or("passive") != "passive" {
-        return None;
-    }
-
-    let links = conf.nodes.first()?.addresses.keys().copied();
-    links.min_by_key(|link| std::cmp::Reverse(priority(conf, *link)))
-}
-
-fn priority(conf: &CorosyncConf, link: LinkNumber) -> u32 {
-    const DEFAULT: u32 = 1;
-
-    let sections = conf.totem.interfaces.iter().rev();
-    let mut own = sections.filter(|section| section.link.unwrap_or(0) == link);
-    own.find_map(|section| section.priority).unwrap_or(DEFAULT)
 }

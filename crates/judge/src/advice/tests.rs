@@ -1,6 +1,7 @@
 //! The recommendations, on simulated sites.
 
 use expect_test::expect;
+use facts::corosync_conf::CorosyncConf;
 use facts::corosync_conf::DeviceSection;
 use facts::logins::{FailureKind, Login, LoginFailure};
 use facts::read_error::ReadError;

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::advice::preferred_link;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
 use crate::text::Text;
+use facts::corosync_conf::CorosyncConf;
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 use facts::storage::StorageKind;
@@ -149,6 +149,25 @@ fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Find
         found = found.seen_in(node, Family::Links, "the same ports under both addresses");
     }
     found.undo("Put the former addresses or limits back.")
+}
+
+/// Returns the link that carries corosync's traffic while all links work: the one with the highest
+/// priority, and among those the lowest number. `None` in a mode that uses all links at once.
+pub(crate) fn preferred_link(conf: &CorosyncConf) -> Option<LinkNumber> {
+    if conf.totem.link_mode.as_deref().unwrap_or("passive") != "passive" {
+        return None;
+    }
+
+    let links = conf.nodes.first()?.addresses.keys().copied();
+    links.min_by_key(|link| std::cmp::Reverse(priority(conf, *link)))
+}
+
+fn priority(conf: &CorosyncConf, link: LinkNumber) -> u32 {
+    const DEFAULT: u32 = 1;
+
+    let sections = conf.totem.interfaces.iter().rev();
+    let mut own = sections.filter(|section| section.link.unwrap_or(0) == link);
+    own.find_map(|section| section.priority).unwrap_or(DEFAULT)
 }
 
 #[cfg(test)]
