@@ -58,6 +58,8 @@ pub(crate) enum EvacuationError {
         to: NodeName,
         state: String,
     },
+    #[error("{guest} is stopped on {node}, and ran before its move; start it, and run this again")]
+    Stopped { guest: GuestId, node: NodeName },
     #[error(
         "HA failed to move {id} away from {node}; see the task log. It keeps trying while that node is in maintenance mode"
     )]
@@ -119,6 +121,13 @@ impl Evacuation {
         record.as_ref().map(|record| record.node.clone())
     }
 
+    pub(crate) fn is_of_rollout(&self, number: u64) -> bool {
+        let record = self.record.borrow();
+        record
+            .as_ref()
+            .is_some_and(|record| record.rollout == number)
+    }
+
     /// Whether the run that evacuated this node has ended, perhaps without a chance to say so.
     pub(crate) fn is_orphaned(&self, node: &NodeName) -> bool {
         let record = self.record.borrow().clone();
@@ -142,8 +151,8 @@ impl Evacuation {
     }
 
     /// Records that this process works on the node.
-    pub(crate) fn begin(&self, node: &NodeName) -> Result<(), EvacuationError> {
-        self.update(node, |_| ())
+    pub(crate) fn begin(&self, node: &NodeName, rollout: u64) -> Result<(), EvacuationError> {
+        self.update(node, |record| record.rollout = rollout)
     }
 
     pub(crate) fn perform(&self, node: &NodeName, step: &Step) -> Result<(), EvacuationError> {
@@ -165,7 +174,7 @@ impl Evacuation {
             self.update(node, |record| {
                 record.has_set_maintenance = true;
                 for guest in &guests {
-                    record.add_move(*guest, None);
+                    record.add_move(*guest, None, false);
                 }
             })?;
 
@@ -191,11 +200,12 @@ impl Evacuation {
         to: &NodeName,
     ) -> Result<(), EvacuationError> {
         if self.proxmox.guests(node)?.node_of(guest) != Some(node) {
-            return Ok(());
+            return self.ensure_running(node, guest);
         }
 
         // HA chooses its own destinations, so it can have used the memory that the plan counted on.
-        let wanted_mib = self.proxmox.status(node, guest)?.memory_mib;
+        let status = self.proxmox.status(node, guest)?;
+        let wanted_mib = status.memory_mib;
         let free_mib = self.proxmox.free_mib(to)?;
         if free_mib < wanted_mib {
             return Err(EvacuationError::NoMemory {
@@ -206,8 +216,35 @@ impl Evacuation {
             });
         }
 
-        self.update(node, |record| record.add_move(guest, Some(to)))?;
+        self.ensure_running(node, guest)?;
+        self.update(node, |record| {
+            record.add_move(guest, Some(to), !status.is_stopped());
+        })?;
         self.move_guest(guest, node, to)
+    }
+
+    /// Fails if a guest is down that ran before an earlier move, which perhaps nobody watched. It does
+    /// so only once, because somebody can have stopped the guest on purpose.
+    fn ensure_running(&self, node: &NodeName, guest: GuestId) -> Result<(), EvacuationError> {
+        let record = self.record.borrow().clone();
+        let mut moves = record.iter().flat_map(|record| &record.moves);
+        if !moves.any(|moved| moved.guest == guest && moved.should_run) {
+            return Ok(());
+        }
+
+        let Some(host) = self.proxmox.guests(node)?.node_of(guest).cloned() else {
+            return Ok(());
+        };
+        if !self.proxmox.status(&host, guest)?.is_stopped() {
+            return Ok(());
+        }
+
+        self.update(node, |record| {
+            for moved in &mut record.moves {
+                moved.should_run &= moved.guest != guest;
+            }
+        })?;
+        Err(EvacuationError::Stopped { guest, node: host })
     }
 
     fn set_noout(&self, node: &NodeName) -> Result<(), EvacuationError> {
@@ -246,6 +283,7 @@ impl Evacuation {
 
         for moved in &left.moves {
             self.fetch(node, moved.guest)?;
+            self.ensure_running(node, moved.guest)?;
             self.update(node, |record| {
                 record.moves.retain(|known| known.guest != moved.guest);
             })?;
@@ -306,10 +344,16 @@ impl Evacuation {
 
         let to = to.clone();
         if self.proxmox.guests(&to)?.node_of(guest) != Some(&to) {
-            let why = match failure {
+            let mut why = match failure {
                 Some(error) => error_chain(&error),
                 None => "see the task log".to_owned(),
             };
+            // Proxmox VE does not start a container again if its move fails early.
+            if let Ok(now) = self.proxmox.status(from, guest)
+                && now.state != before
+            {
+                why += &format!("; it is {} now", now.state);
+            }
             return Err(EvacuationError::NotMoved { guest, to, why });
         }
 

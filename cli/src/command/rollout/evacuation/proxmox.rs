@@ -103,6 +103,12 @@ pub(super) struct GuestStatus {
     pub(super) memory_mib: u64,
 }
 
+impl GuestStatus {
+    pub(super) fn is_stopped(&self) -> bool {
+        self.state == "stopped"
+    }
+}
+
 /// `/etc/pve/.vmlist`
 #[derive(Default, Deserialize)]
 pub(crate) struct GuestList {

@@ -18,6 +18,7 @@ pub(super) const UNSET_NOOUT: &str = "ceph osd unset noout";
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Record {
     pub(super) node: NodeName,
+    pub(super) rollout: u64,
     pub(super) process: Process,
     pub(super) has_set_noout: bool,
     pub(super) has_set_maintenance: bool,
@@ -29,6 +30,8 @@ pub(super) struct Move {
     pub(super) guest: GuestId,
     /// `None` if HA chooses the node.
     pub(super) to: Option<NodeName>,
+    /// Whether it ran before it left, and nobody has been told otherwise. HA watches its own guests.
+    pub(super) should_run: bool,
 }
 
 /// The process that last wrote a record.
@@ -62,6 +65,7 @@ impl Record {
     pub(super) fn new(node: &NodeName) -> Self {
         Self {
             node: node.clone(),
+            rollout: 0,
             process: Process::own(),
             has_set_noout: false,
             has_set_maintenance: false,
@@ -69,10 +73,14 @@ impl Record {
         }
     }
 
-    pub(super) fn add_move(&mut self, guest: GuestId, to: Option<&NodeName>) {
+    pub(super) fn add_move(&mut self, guest: GuestId, to: Option<&NodeName>, should_run: bool) {
         self.moves.retain(|known| known.guest != guest);
         let to = to.cloned();
-        self.moves.push(Move { guest, to });
+        self.moves.push(Move {
+            guest,
+            to,
+            should_run,
+        });
     }
 
     /// Says what is left, with the commands that undo it.
@@ -88,7 +96,7 @@ impl Record {
             lines.push(format!("  on {node}: {}", disable_maintenance(node)));
         }
 
-        for Move { guest, to } in &self.moves {
+        for Move { guest, to, .. } in &self.moves {
             lines.push(match to {
                 Some(to) => format!("  on {to}, if {guest} is there: {}", guest.migration(node)),
                 None => {

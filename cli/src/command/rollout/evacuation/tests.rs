@@ -160,7 +160,7 @@ fn evacuate(run: &Evacuation) -> Result<(), EvacuationError> {
     let node = name("a");
     run.load(&[name("b")])?;
     run.catch_up(&node)?;
-    run.begin(&node)?;
+    run.begin(&node, 1)?;
 
     run.perform(&node, &Step::HaMaintenance)?;
     for guest in [GuestId::Vm(201), GuestId::Container(202)] {
@@ -258,6 +258,26 @@ fn guest_must_run_at_its_destination() {
         matches!(error, EvacuationError::ChangedState { .. }),
         "{error}"
     );
+}
+
+#[test]
+fn guest_that_stopped_unwatched_is_reported_once() {
+    for (stopped_on, resume) in [("b", evacuate as fn(&Evacuation) -> _), ("a", restore)] {
+        let cluster = Cluster::new();
+        evacuate(&cluster.run()).unwrap();
+        cluster.write(&format!("stops-on-{stopped_on}"), "");
+        if stopped_on == "a" {
+            cluster.write("at/201", "a");
+            cluster.write("at/202", "a");
+        }
+
+        for guest in ["vm:201", "ct:202"] {
+            let error = resume(&cluster.run()).unwrap_err().to_string();
+            let expected = format!("{guest} is stopped on {stopped_on}");
+            assert!(error.starts_with(&expected), "{error}");
+        }
+        resume(&cluster.run()).unwrap();
+    }
 }
 
 #[test]

@@ -41,16 +41,27 @@ impl Runner<'_> {
         };
         print_status(&format!("an earlier run has not restored {node}"));
         let has_work = pending(plan).next().is_some();
-        if has_work && plan.state() == v1::RolloutState::Open {
+        let is_open = plan.state() == v1::RolloutState::Open;
+        let mut nodes = plan.nodes.iter();
+        let is_skipped =
+            nodes.any(|own| own.name == node.as_str() && own.state() == State::Skipped);
+        if has_work && is_open && evacuation.is_of_rollout(plan.number) && !is_skipped {
             return Ok(None);
         }
 
-        let question = "Undo its settings, and move its guests back? Containers restart.";
-        if !self.options.yes && !terminal::confirm(question) {
+        // The record can be weeks old, so `--yes` is not enough.
+        print_lines(&self.session.leftovers.get());
+        let question = format!(
+            "Is {node} healthy, and is all of that to be undone now? Containers restart when they move."
+        );
+        if !terminal::confirm(&question) {
             return Err(Stop::new(DECLINED, "it was not confirmed"));
         }
-        self.restore(plan)?;
+        self.move_back(evacuation, plan, node.as_str())?;
 
+        if has_work && is_open {
+            return Ok(None);
+        }
         if has_work {
             let why =
                 format!("{node} is restored, and no rollout is open; run this again for a new one");
@@ -102,7 +113,7 @@ impl Runner<'_> {
         let steps = steps(&planned)?;
         self.confirm_stops(node, planned.guests.iter().filter(|guest| !guest.can_move))?;
 
-        evacuation.begin(node)?;
+        evacuation.begin(node, number)?;
         for step in &steps {
             self.ensure_pending(number, node)?;
             self.ensure_reserved(number, node)?;
@@ -181,6 +192,16 @@ impl Runner<'_> {
             return Ok(false);
         }
 
+        self.move_back(evacuation, rollout, &name)?;
+        Ok(true)
+    }
+
+    fn move_back(
+        &self,
+        evacuation: &Evacuation,
+        rollout: &v1::Rollout,
+        name: &str,
+    ) -> Result<(), Stop> {
         let leases = self.client.leases(&self.args.cluster.name)?.leases;
         if let Some(lease) = leases.iter().find(|lease| lease.is_held()) {
             let why = format!("a maintenance is still open: {}", lease.sentence);
@@ -190,7 +211,9 @@ impl Runner<'_> {
         // A maintenance ends in the normal way only when its node is healthy.
         let mut nodes = rollout.nodes.iter();
         let is_done = nodes.any(|node| node.name == name && node.state() == State::Done);
-        let last = leases.iter().find(|lease| lease.nodes.contains(&name));
+        let last = leases
+            .iter()
+            .find(|lease| lease.nodes.iter().any(|node| node == name));
         if !is_done && last.is_some_and(|lease| lease.state() == v1::LeaseState::Broken) {
             let why = format!(
                 "{name} might not be healthy, because its maintenance was ended by force; restore it by hand"
@@ -202,7 +225,7 @@ impl Runner<'_> {
         evacuation.restore()?;
         self.session.is("");
         print_status(&format!("{name} is restored"));
-        Ok(true)
+        Ok(())
     }
 }
 
