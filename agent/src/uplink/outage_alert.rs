@@ -53,8 +53,11 @@ pub(super) async fn watch(shared: UplinkContext) {
         }
 
         let (host, corosync) = (shared.host(), corosync(&shared));
-        let voted =
-            spawn_blocking(move || (vote(&host, &corosync, state, Timestamp::now()), corosync));
+        let gone_for = reached.elapsed();
+        let voted = spawn_blocking(move || {
+            let is_own_turn = vote(&host, &corosync, state, gone_for, Timestamp::now());
+            (is_own_turn, corosync)
+        });
         if let Ok((true, corosync)) = voted.await
             && state != AlertState::Sent
             && Instant::now() >= due
@@ -117,7 +120,10 @@ async fn alert(title: &str, text: &str) -> AlertState {
     let result = match notify::send(&notification).await {
         Ok(NotificationOutcome::Delivered { .. }) => "sent a notification",
         Ok(NotificationOutcome::Unmatched) => "no matcher of Proxmox VE sends this to a target",
-        Ok(NotificationOutcome::Unsupported) => "notifications need Proxmox VE 8.2.3 or newer",
+        Ok(NotificationOutcome::Unsupported) => {
+            tracing::warn!("{title}; notifications need Proxmox VE 8.2.3 or newer");
+            return AlertState::Failed;
+        }
         Err(error) => {
             let why = error_chain(&error);
             tracing::warn!("{title}; cannot send a notification: {why}");

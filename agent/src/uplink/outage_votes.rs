@@ -3,6 +3,8 @@
 //! Each agent that has lost it maintains a file in `/etc/pve`. When more than half of the members
 //! have one, the lowest id among them sends the alert. If it fails, the next one does.
 
+use std::time::Duration;
+
 use facts::corosync::Corosync;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -12,6 +14,9 @@ use crate::host::Host;
 /// How many seconds a vote file stays valid. An older file is from a dead agent. The value allows
 /// for small clock differences.
 const COUNTS_FOR_S: u64 = 90;
+/// Without votes, no node knows whether another has sent the alert. Each waits this long for the one
+/// before it.
+const TURN: Duration = Duration::from_secs(900);
 
 /// What a node has done about the outage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +29,13 @@ pub(super) enum AlertState {
 
 /// Records that this node cannot reach the collector, and returns whether this node should send the
 /// outage alert. Performs blocking I/O.
-pub(super) fn vote(host: &Host, corosync: &Corosync, state: AlertState, now: Timestamp) -> bool {
+pub(super) fn vote(
+    host: &Host,
+    corosync: &Corosync,
+    state: AlertState,
+    gone_for: Duration,
+    now: Timestamp,
+) -> bool {
     let Some(own) = own_id(corosync) else {
         return true;
     };
@@ -37,9 +48,9 @@ pub(super) fn vote(host: &Host, corosync: &Corosync, state: AlertState, now: Tim
     );
     let text = serde_json::json!([now.as_second(), state]).to_string();
     if host.write(&path(own), text).is_err() {
-        // The vote cannot be written (no quorum, or no Proxmox VE), so the member with the lowest
-        // id sends the alert.
-        return members.iter().min() == Some(&own);
+        // There is no quorum, or no Proxmox VE.
+        let before = members.iter().filter(|id| **id < own).count();
+        return gone_for.as_secs() / TURN.as_secs() >= before as u64;
     }
     let vote_of = |id: &u32| {
         let text = host.read(&path(*id)).ok()??.text;
@@ -84,11 +95,8 @@ mod tests {
         use AlertState::{Failed, Pending, Sent};
 
         let root = tempfile::tempdir().unwrap();
-        let host = Host::live_below(
-            root.path(),
-            &Timeouts::new(std::time::Duration::from_secs(60)),
-        );
-        let speaks = |own, state, second| {
+        let host = Host::live_below(root.path(), &Timeouts::new(Duration::from_secs(60)));
+        let speaks = |own, state, second: i64| {
             let member = |node_id| Member {
                 node_id,
                 local: Some(node_id == own),
@@ -102,6 +110,7 @@ mod tests {
                 &host,
                 &corosync,
                 state,
+                Duration::from_secs(second.unsigned_abs()),
                 Timestamp::from_second(second).unwrap(),
             )
         };
@@ -109,6 +118,7 @@ mod tests {
             speaks(1, Pending, 0) && !speaks(2, Pending, 0),
             "without /etc/pve"
         );
+        assert!(speaks(2, Pending, 900) && !speaks(3, Pending, 900));
         std::fs::create_dir_all(root.path().join("etc/pve/priv")).unwrap();
         assert!(!speaks(1, Pending, 0), "only its own way is broken");
         assert!(

@@ -72,9 +72,13 @@ impl Chat for Proxmox {
         }))
     }
 
-    fn read(&self, _sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
+    fn read(&self, sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
         let why = answer.body.clone();
+        let is_test = sending.message.cluster_id == sample::CLUSTER_ID;
         match answer.status {
+            DELIVERED if is_test && !why.is_empty() => DeliveryOutcome::Refused {
+                why: format!("it reached only some targets: {why}"),
+            },
             DELIVERED => DeliveryOutcome::Delivered { receipt: None },
             UNWANTED => DeliveryOutcome::Unwanted { why },
             _ => DeliveryOutcome::Later {
@@ -132,6 +136,22 @@ mod tests {
 
         message.cluster_id = "c".to_owned();
         assert_eq!(call(&message).cluster_id.as_deref(), Some("c"));
+    }
+
+    #[test]
+    fn one_failing_target_fails_a_test_but_repeats_no_alert() {
+        let answer = ChatAnswer {
+            status: DELIVERED,
+            body: "could not notify via target `hook`".to_owned(),
+            ..ChatAnswer::default()
+        };
+        let mut message = message(MessageKind::Opened);
+        let outcome = Proxmox.read(&sending(&message, None), &answer);
+        assert!(matches!(outcome, DeliveryOutcome::Refused { .. }));
+
+        message.cluster_id = "c".to_owned();
+        let outcome = Proxmox.read(&sending(&message, None), &answer);
+        assert_eq!(outcome, DeliveryOutcome::Delivered { receipt: None });
     }
 
     #[test]

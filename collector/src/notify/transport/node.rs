@@ -55,11 +55,11 @@ async fn send(clusters: &[Keeper], notification: &Notification) -> Result<ChatAn
         match candidate.notify(notification).await {
             Ok(NotificationOutcome::Delivered { failures }) => {
                 // A retry would repeat the alert at the targets that work.
-                if !failures.is_empty() {
-                    let why = printable(&failures.join("; "));
+                let why = printable(&failures.join("; "));
+                if !why.is_empty() {
                     tracing::warn!(%node, "an alert missed a target of Proxmox VE: {why}");
                 }
-                return Ok(answer(DELIVERED, ""));
+                return Ok(answer(DELIVERED, &why));
             }
             Ok(NotificationOutcome::Unmatched) => {
                 let why = "no matcher in Datacenter → Notifications sends it to a target";
