@@ -223,7 +223,10 @@ fn silent_node_is_unknown_and_has_no_measures() {
     assert_eq!(count(&values, r#"_total{node="pve-01""#), 0);
     assert_eq!(count(&values, r#"_seconds{node="pve-01""#), 0);
     assert_eq!(count(&values, r#"_ratio{node="pve-01""#), 0);
-    assert_eq!(count(&values, r#"_seconds{node="pve-02""#), 4);
+    for (kind, series) in [("link", 4), ("interface", 2)] {
+        let name = format!(r#"{kind}_latency_seconds{{node="pve-02""#);
+        assert_eq!(count(&values, &name), series);
+    }
 }
 
 #[test]
