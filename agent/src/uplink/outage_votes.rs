@@ -18,7 +18,7 @@ const COUNTS_FOR_S: u64 = 90;
 /// before it.
 const TURN: Duration = Duration::from_secs(900);
 
-/// What a node has done about the outage.
+/// The state of a node's own alert about the outage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum AlertState {

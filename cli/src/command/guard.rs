@@ -138,7 +138,7 @@ pub(super) struct GuardOutcome {
     verify_code: Option<u8>,
     /// The answer to the request that began the maintenance.
     begin: Option<v1::LeaseResponse>,
-    /// What an evacuation has changed and not undone, as lines for display.
+    /// The changes of an evacuation that are not undone, as lines for display.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) leftovers: Vec<String>,
     /// Whether the node is back and verified, and the lease has ended.

@@ -90,7 +90,7 @@ struct ClusterPass<'a, 'h> {
     cluster: &'a ClusterId,
     last_exported: &'a mut BTreeMap<Group, BTreeMap<Labels, Instant>>,
     now: Instant,
-    /// What is left of [`MAX_ELEMENTS`].
+    /// The unused part of [`MAX_ELEMENTS`].
     remaining: usize,
     found: ClusterElements,
 }

@@ -1,4 +1,4 @@
-//! The list of what an evacuation has changed and not yet undone.
+//! The record of an evacuation's changes that are not yet undone.
 
 use std::path::Path;
 
