@@ -2,8 +2,15 @@
 # shellcheck shell=bash disable=SC2034 # failed: used by the sourcing script
 
 failed=0
+failures=
 
 log() { echo "[$(cut -d' ' -f1 /proc/uptime)] $*"; }
+
+record_failure() { # MESSAGE
+  log "$1"
+  failed=1
+  failures+="; $1"
+}
 
 # A timeout fails the run, but the script continues.
 poll() { # SECONDS WHAT COMMAND...: runs the command until it succeeds
@@ -11,8 +18,7 @@ poll() { # SECONDS WHAT COMMAND...: runs the command until it succeeds
   shift 2
   until "$@" >/dev/null 2>&1; do
     if [ "$SECONDS" -ge "$end" ]; then
-      log "TIMED OUT: $what"
-      failed=1
+      record_failure "TIMED OUT: $what"
       return 0
     fi
     sleep 0.3

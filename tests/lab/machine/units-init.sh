@@ -20,8 +20,7 @@ check() { # WHAT COMMAND...: checks once
   if "$@" >/dev/null 2>&1; then
     log "ok: $what"
   else
-    log "FAILED: $what"
-    failed=1
+    record_failure "FAILED: $what"
   fi
 }
 
@@ -80,12 +79,15 @@ missing_inside() {
 nothing_is_missing() { [ "$(missing_inside)" = "[]" ]; }
 is_missing() { missing_inside | jq -e "any(.[]; $1)"; }
 inside_matches() { reports && jq -e "$1" "$results/inside.json"; }
+outside_matches() { reports && jq -e "$1" "$results/outside.json"; }
 
 agent_pid() { systemctl show -P MainPID quorate-agent.service; }
 within() { nsenter --mount --target "$(agent_pid)" "$@"; }
 mount_pve() { # STORAGE
   mount -t tmpfs pve /etc/pve
   printf 'dir: %s\n\tpath /var/lib/vz\n' "$1" > /etc/pve/storage.cfg
+  # As with pmxcfs, this file tells an agent that the others have appeared.
+  echo '{"starttime":1,"clinfo":1,"vmlist":1,"kvstore":{}}' > /etc/pve/.version
 }
 # Retry, because the agent can have a file open.
 unmount_pve() { poll 10 'unmounting /etc/pve' umount /etc/pve; }
@@ -179,7 +181,9 @@ rm -r /etc/systemd/system/lab.service.d
 poll 100 'the end of that cycle' inside_matches '.boot.known.units.cycles == []'
 poll 100 'the journal, seen inside the sandbox' inside_matches '.journal.known.events | length > 0'
 poll 100 'routes and forwarding, seen inside the sandbox' inside_matches '.routes.known.forwards != null'
-poll 300 'the sandbox hides no value' nothing_is_missing
+poll 100 'the storage, seen inside the sandbox' inside_matches '.storage.known.configured[0].id == "first"'
+poll 100 'the storage, seen outside' outside_matches '.storage.known.configured[0].id == "first"'
+poll 400 'the sandbox hides no value' nothing_is_missing
 log "missing inside: $(missing_inside)"
 log "known values outside: $(jq -c '[paths(type != "object" and type != "array" and . != null)] | length' "$results/outside.json"), inside: $(jq -c '[paths(type != "object" and type != "array" and . != null)] | length' "$results/inside.json")"
 log "failed outside: $(jq -c '[to_entries[] | select(.value.failed?) | .key]' "$results/outside.json"), inside: $(jq -c '[to_entries[] | select(.value.failed?) | .key]' "$results/inside.json")"
@@ -265,5 +269,6 @@ check 'lines of the collector have their level' level quorate-collector.service 
 log "$(journalctl -u quorate-agent.service -u quorate-collector.service --no-pager -o short-precise | tail -n 40)"
 systemctl stop quorate-collector.service quorate-agent.service
 
-log "end, failed=$failed"
+# The test runner shows only the end of the log.
+log "end, failed=$failed$failures"
 exit "$failed"
