@@ -71,6 +71,14 @@ pub fn cargo() -> Command {
     cargo
 }
 
+pub(crate) fn cargo_home() -> Result<PathBuf> {
+    if let Some(home) = std::env::var_os("CARGO_HOME") {
+        return Ok(PathBuf::from(home));
+    }
+    let home = std::env::var_os("HOME").context("neither CARGO_HOME nor HOME is set")?;
+    Ok(PathBuf::from(home).join(".cargo"))
+}
+
 /// Returns a command that runs `program` as root, through sudo if necessary.
 pub(crate) fn as_root(program: impl AsRef<OsStr>) -> Command {
     if is_root() {

@@ -139,7 +139,7 @@ pub(super) fn build_arm64(
 fn cargo_build(target: &Path, profile: &str, packages: &[&str]) -> Result<Command> {
     let remap = [
         (std::env::current_dir()?, "/usr/src/quorate"),
-        (cargo_home()?, "/usr/src/cargo"),
+        (shell::cargo_home()?, "/usr/src/cargo"),
     ];
     let flags = |option: &str| {
         let flag = |(from, to): &(PathBuf, &str)| format!("{option}={}={to}", from.display());
@@ -168,14 +168,6 @@ fn copy_programs(from: &Path, names: &[&str], to: &Path) -> Result<()> {
             .with_context(|| format!("cannot find {}", built.display()))?;
     }
     Ok(())
-}
-
-fn cargo_home() -> Result<PathBuf> {
-    if let Some(home) = std::env::var_os("CARGO_HOME") {
-        return Ok(PathBuf::from(home));
-    }
-    let home = std::env::var_os("HOME").context("neither CARGO_HOME nor HOME is set")?;
-    Ok(PathBuf::from(home).join(".cargo"))
 }
 
 /// Writes the manual pages and completions with the generator in `programs`, and returns their

@@ -3,6 +3,7 @@
 mod binaries;
 mod needs;
 mod runner;
+mod sudo;
 
 use std::path::Path;
 use std::process::Command;
@@ -18,10 +19,10 @@ use runner::{Job, Kind};
 /// Runs the tests that need no root, and installs their build dependencies
 #[derive(Debug, clap::Args)]
 pub struct Test {
-    /// Also run the lints, and the tests on real clusters, packages and a virtual machine. Needs root on Debian
+    /// Also run the lints, and the tests on real clusters, packages and a virtual machine. Needs root or sudo on Debian
     #[arg(long)]
     all: bool,
-    /// Run everything, which takes hours, or only these parts of it. Needs root on Debian 12
+    /// Run everything, which takes hours, or only these parts of it. Needs root or sudo on Debian 12
     #[arg(long, value_name = "PART", num_args = 0.., conflicts_with = "all")]
     long: Option<Vec<LongPart>>,
     /// Run --all in a minimal Debian, to check that it installs everything it needs
@@ -65,11 +66,10 @@ pub(crate) fn run(args: &Test) -> Result<()> {
     if !args.all && args.long.is_none() {
         return run_tier(Tier::Quick);
     }
+    if !shell::is_root() {
+        return sudo::restart_as_root();
+    }
 
-    ensure!(
-        shell::is_root(),
-        "these tests create clusters on this machine and must run as root, best in a virtual machine or a privileged container"
-    );
     match args.long.as_deref() {
         None => run_tier(Tier::All),
         Some([]) => run_long(LongPart::value_variants()),
