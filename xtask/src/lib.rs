@@ -20,6 +20,7 @@ mod fuzz;
 mod gather;
 mod hand_over;
 mod lint;
+mod rule_index;
 mod test;
 mod tidy;
 
@@ -32,7 +33,10 @@ pub fn run(command: &Command) -> Result<()> {
     match command {
         Command::Test(args) => test::run(args),
         Command::Lint => lint::run(),
-        Command::Gen => programs::generate(&[]),
+        Command::Gen => {
+            rule_index::write()?;
+            programs::generate(&[])
+        }
         Command::Fuzz(args) => fuzz::run(args),
         Command::Deb(args) => deb::run(args),
         Command::Release(args) => deb::publish::run(args),

@@ -5,11 +5,12 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::{docs, programs, shell, tidy};
+use crate::{docs, programs, rule_index, shell, tidy};
 
 /// Runs the checks that need no build and take seconds.
 pub(crate) fn quick() -> Result<()> {
     tidy::check()?;
+    rule_index::check()?;
     docs::check()
 }
 
