@@ -11,7 +11,7 @@ use facts::text::counted;
 
 use super::cause::{self, Cause};
 use super::changes::{self, RECENT_DAYS};
-use super::clock::{MINUTE, Ms, SECOND, timestamp};
+use super::clock::{Ms, SECOND, timestamp};
 use super::outage::{Case, Fate, Outage, PAUSE, was_running};
 use super::report::{Account, Line, sections};
 use super::timeline::What;
@@ -52,7 +52,7 @@ impl Writer<'_> {
                 ("Inferred, not seen", self.inferences(&cause)),
                 ("Unknown", self.unknowns(&cause)),
                 ("What had changed", self.changes()),
-                ("Has it happened before?", self.earlier()),
+                ("Has it happened before?", self.earlier_outages()),
                 ("What to do", self.remedy(&cause)),
             ])
         };
@@ -87,12 +87,10 @@ impl Writer<'_> {
         let at = line
             .time
             .map_or(self.outage.at, |time| time.as_millisecond());
-        Line {
-            is_quote: true,
-            ..self
-                .timed(at, format!("{node} {sender}: {text}{repeats}"))
-                .foreign()
-        }
+
+        let mut quote = self.timed(at, format!("{node} {sender}: {text}{repeats}"));
+        quote.is_quote = true;
+        quote.foreign()
     }
 
     fn first_failure(&self) -> Vec<Line> {
@@ -102,6 +100,7 @@ impl Writer<'_> {
                 "Unknown: no journal shows a failure before the end.",
             )];
         };
+
         let same = timeline.between(first.at, first.at + 3 * SECOND);
         let steps = words::steps(same.filter(|moment| moment.what == first.what));
         Vec::from_iter(steps.into_iter().map(|(at, text)| self.timed(at, text)))
@@ -121,14 +120,19 @@ impl Writer<'_> {
                 shown.push(moment);
             }
         }
+
         let mut steps = words::steps(shown.into_iter());
         for case in &outage.cases {
-            let ends = case.end.iter().map(|end| end.last_line_at);
-            steps.extend(ends.map(|at| (at, format!("the journal of {} ends", case.node))));
+            if let Some(end) = &case.end {
+                steps.push((
+                    end.last_line_at,
+                    format!("the journal of {} ends", case.node),
+                ));
+            }
         }
         steps.sort_by_key(|(at, _)| *at);
 
-        let mut lines = self.fold(steps);
+        let mut lines = self.fold_repeats(steps);
         if lines.len() > MAX_STEPS {
             let left_out = lines.len() - MAX_STEPS + 1;
             let middle = MAX_STEPS / 2..MAX_STEPS / 2 + left_out;
@@ -137,15 +141,15 @@ impl Writer<'_> {
 
         for (at, text) in analysis.recorded {
             let at = at.as_millisecond();
-            if is_told_with(outage, at) {
+            if outage.shows_record_at(at) {
                 lines.push(self.timed(at, format!("collector: {text}")).foreign());
             }
         }
         lines
     }
 
-    /// Tells a step that repeats only once.
-    fn fold(&self, steps: Vec<(Ms, String)>) -> Vec<Line> {
+    /// Shows a step that comes more than twice as one line, with its count.
+    fn fold_repeats(&self, steps: Vec<(Ms, String)>) -> Vec<Line> {
         let mut times: BTreeMap<String, Vec<Ms>> = BTreeMap::new();
         for (at, text) in &steps {
             times.entry(text.clone()).or_default().push(*at);
@@ -170,31 +174,38 @@ impl Writer<'_> {
         let fates = self.outage.fates();
         let mut by_fate = Vec::from_iter(fates.chunk_by(|case, next| case.fate == next.fate));
         by_fate.sort_by_key(|cases| cases.iter().map(|case| case.at).min());
+
         for same in by_fate {
             let mut by_time = same.to_vec();
             by_time.sort_by_key(|case| case.at);
-            for group in cause::groups(&by_time) {
-                lines.extend(self.fate_of(group));
+            for group in cause::simultaneous_groups(&by_time) {
+                lines.extend(self.describe_fate(group));
             }
         }
 
-        let affected = self.outage.nodes();
-        let mut others = Vec::from_iter(self.analysis.past.nodes.keys());
-        others.retain(|node| {
-            !affected.contains(node)
-                && was_running(&self.analysis.past, node, self.outage.last_case_at())
-                && self.analysis.timeline.keeps_quorum(node, self.outage.at)
-        });
-        if !others.is_empty() {
-            lines.push(Line::new(format!(
-                "{} kept running, with quorum.",
-                listed(others)
-            )));
+        let unaffected = self.unaffected_nodes();
+        if !unaffected.is_empty() {
+            let nodes = listed(unaffected);
+            lines.push(Line::new(format!("{nodes} kept running, with quorum.")));
         }
         lines
     }
 
-    fn fate_of(&self, group: &[&Case]) -> Vec<Line> {
+    /// Returns the nodes that are known to have kept running, with quorum.
+    fn unaffected_nodes(&self) -> Vec<&NodeName> {
+        let (analysis, outage) = (self.analysis, self.outage);
+        let affected = outage.nodes();
+
+        let mut nodes = Vec::from_iter(analysis.past.nodes.keys());
+        nodes.retain(|node| {
+            !affected.contains(node)
+                && was_running(&analysis.past, node, outage.last_case_at())
+                && analysis.timeline.keeps_quorum(node, outage.at)
+        });
+        nodes
+    }
+
+    fn describe_fate(&self, group: &[&Case]) -> Vec<Line> {
         let Some(first) = group.first() else {
             return Vec::new();
         };
@@ -204,15 +215,10 @@ impl Writer<'_> {
             text.push_str(", at the same time");
         }
 
-        // The last case of a flapping node shows whether it is back.
-        let last_of = |case: &&Case| {
-            let mut all = self.outage.cases.iter();
-            let last = all.rfind(|other| other.node == case.node && other.fate == case.fate);
-            last.filter(|_| !case.fate.is_restart())
-                .unwrap_or(case)
-                .until
-        };
-        let ends: Option<Vec<Ms>> = group.iter().map(last_of).collect();
+        let ends: Option<Vec<Ms>> = group
+            .iter()
+            .map(|case| self.outage.final_end_of(case))
+            .collect();
         let outcome = match (first.fate, ends.and_then(|ends| ends.into_iter().max())) {
             (Fate::Troubled, Some(until)) => format!("Last logged at {}", self.time(until)),
             (fate, Some(until)) => {
@@ -247,18 +253,21 @@ impl Writer<'_> {
         }
         lines.sort_by_key(|line| line.at);
 
-        let mut read = affected
-            .iter()
-            .filter_map(|name| analysis.past.nodes.get(*name));
-        let has_lines = read.any(|node| {
-            node.boots
-                .iter()
-                .any(|boot| boot.first < timestamp(self.outage.at))
-        });
-        if lines.is_empty() && has_lines && !self.outage.is_planned() {
+        if lines.is_empty() && !self.outage.is_planned() && self.has_journal_from_before() {
             lines.push(Line::new("None was found."));
         }
         lines
+    }
+
+    /// Whether the journal of an affected node reaches back before the outage.
+    fn has_journal_from_before(&self) -> bool {
+        let began = timestamp(self.outage.at);
+        self.outage
+            .nodes()
+            .into_iter()
+            .filter_map(|name| self.analysis.past.nodes.get(name))
+            .flat_map(|node| &node.boots)
+            .any(|boot| boot.first < began)
     }
 
     fn inferences(&self, cause: &Cause) -> Vec<Line> {
@@ -269,7 +278,7 @@ impl Writer<'_> {
         for case in &self.outage.cases {
             match case.fate {
                 Fate::Ended(Ending::ProbablyFenced(_)) => drop(fenced.insert(&case.node)),
-                Fate::Ended(Ending::NoTrace) => found.extend(self.links_in_turn(case)),
+                Fate::Ended(Ending::NoTrace) => found.extend(self.staggered_link_losses(case)),
                 _ => {}
             }
         }
@@ -284,11 +293,13 @@ impl Writer<'_> {
     }
 
     /// The peers can show that a node ran on after the end of its journal.
-    fn links_in_turn(&self, case: &Case) -> Option<String> {
+    fn staggered_link_losses(&self, case: &Case) -> Option<String> {
         let mut first_loss = BTreeMap::new();
         for moment in self.analysis.timeline.between(case.at - PAUSE, case.at) {
+            if moment.peer.as_ref() != Some(&case.node) {
+                continue;
+            }
             match moment.what {
-                _ if moment.peer.as_ref() != Some(&case.node) => {}
                 What::LinkDown(link) => drop(first_loss.entry(link).or_insert(moment.at)),
                 What::LinkUp(link) => drop(first_loss.remove(&link)),
                 _ => {}
@@ -308,29 +319,7 @@ impl Writer<'_> {
 
     fn unknowns(&self, cause: &Cause) -> Vec<Line> {
         let outage = self.outage;
-        let mut found = Vec::new();
-
-        let silent = outage.with_fate(Fate::Ended(Ending::NoTrace));
-        if !silent.is_empty() {
-            let cases = outage
-                .cases
-                .iter()
-                .filter(|case| silent.contains(&case.node));
-            let ends = Vec::from_iter(cases.filter_map(|case| case.end.as_ref()));
-            let mut text = format!(
-                "Why {} went down. A power cut, a reset, a frozen kernel and a dead system disk \
-                 all leave no line.",
-                listed(silent)
-            );
-            if ends.iter().any(|end| end.was_armed) {
-                text += " HA was armed, so it can also be a fence whose last lines were lost.";
-            }
-            found.push(text);
-            if ends.iter().all(|end| end.missed_at.is_none()) {
-                let text = "The exact time: it lies between the last line and the boot.";
-                found.push(text.to_owned());
-            }
-        }
+        let mut found = self.unknowns_of_silent_ends();
 
         if let Cause::HaStuck(nodes) = cause {
             let nodes = listed(nodes);
@@ -348,6 +337,40 @@ impl Writer<'_> {
             ));
         }
         found.into_iter().map(Line::new).collect()
+    }
+
+    /// Says what stays unknown about the nodes that ended without a trace.
+    fn unknowns_of_silent_ends(&self) -> Vec<String> {
+        let silent = self.outage.with_fate(Fate::Ended(Ending::NoTrace));
+        if silent.is_empty() {
+            return Vec::new();
+        }
+
+        let (mut was_armed, mut was_missed) = (false, false);
+        for case in &self.outage.cases {
+            if silent.contains(&case.node)
+                && let Some(end) = &case.end
+            {
+                was_armed |= end.was_armed;
+                was_missed |= end.missed_at.is_some();
+            }
+        }
+
+        let mut why = format!(
+            "Why {} went down. A power cut, a reset, a frozen kernel and a dead system disk all \
+             leave no line.",
+            listed(silent)
+        );
+        if was_armed {
+            why += " HA was armed, so it can also be a fence whose last lines were lost.";
+        }
+
+        let mut unknowns = vec![why];
+        if !was_missed {
+            let when = "The exact time: it lies between the last line and the boot.";
+            unknowns.push(when.to_owned());
+        }
+        unknowns
     }
 
     fn changes(&self) -> Vec<Line> {
@@ -376,7 +399,7 @@ impl Writer<'_> {
         lines
     }
 
-    fn earlier(&self) -> Vec<Line> {
+    fn earlier_outages(&self) -> Vec<Line> {
         let (analysis, outage) = (self.analysis, self.outage);
         let mut fates = outage.fates();
         let has_restart = fates.first().is_some_and(|case| case.fate.is_restart());
@@ -385,30 +408,28 @@ impl Writer<'_> {
 
         let mut earlier = Vec::from_iter(&analysis.outages);
         earlier.retain(|other| {
-            let mut cases = other.fates().into_iter();
             other.at < outage.at
                 && other.is_only_trouble() == outage.is_only_trouble()
-                && cases.any(|case| !case.fate.is_planned() && nodes.contains(&&case.node))
+                && other.has_failure_of(&nodes)
         });
 
         let who = listed(&nodes);
-        let since = analysis.known_since(&nodes);
-        let mut lines = vec![Line::new(
-            match (earlier.len(), analysis.format(since, DATE)) {
-                (0, _) if since >= outage.at => "Unknown: no earlier journal was read.".to_owned(),
-                (0, since) => format!("Not to {who} in the journals since {since}."),
-                (count, since) => {
-                    format!(
-                        "{} involved {who} since {since}:",
-                        counted(count, "earlier failure")
-                    )
-                }
-            },
-        )];
-        let newest = earlier
-            .iter()
-            .skip(earlier.len().saturating_sub(MAX_EARLIER));
-        lines.extend(newest.map(|other| analysis.brief(other)));
+        let known_since = analysis.known_since(&nodes);
+        let since = analysis.format(known_since, DATE);
+        let answer = if !earlier.is_empty() {
+            let failures = counted(earlier.len(), "earlier failure");
+            format!("{failures} involved {who} since {since}:")
+        } else if known_since >= outage.at {
+            "Unknown: no earlier journal was read.".to_owned()
+        } else {
+            format!("Not to {who} in the journals since {since}.")
+        };
+
+        let mut lines = vec![Line::new(answer)];
+        let left_out = earlier.len().saturating_sub(MAX_EARLIER);
+        for other in earlier.into_iter().skip(left_out) {
+            lines.push(analysis.brief(other));
+        }
         lines
     }
 
@@ -416,13 +437,7 @@ impl Writer<'_> {
         let outage = self.outage;
         let mut steps = Vec::from_iter(cause.remedy());
 
-        let mut links = BTreeSet::new();
-        for moment in self.analysis.timeline.all() {
-            if let What::LinkDown(link) | What::LinkUp(link) = moment.what {
-                links.insert(link);
-            }
-        }
-        if cause.is_of_the_network() && links.len() == 1 {
+        if cause.is_of_the_network() && self.analysis.timeline.count_links() == 1 {
             let step = "The journals show only one corosync link. Add one on another switch.";
             steps.push(step.to_owned());
         }
@@ -435,6 +450,7 @@ impl Writer<'_> {
                 listed(silent)
             ));
         }
+
         for node in outage.with_fate(Fate::Unknown) {
             let past = self.analysis.past.nodes.get(node);
             if past.is_some_and(|past| past.error.is_some()) {
@@ -445,15 +461,10 @@ impl Writer<'_> {
                 ));
             }
         }
+
         if steps.is_empty() {
             steps.push("Run `quorate doctor` to see what is still wrong.".to_owned());
         }
         steps.into_iter().map(Line::new).collect()
     }
-}
-
-/// Whether what a collector recorded at this time is shown in the outage's timeline.
-pub(super) fn is_told_with(outage: &Outage, at: Ms) -> bool {
-    let window = outage.at - 2 * MINUTE..=outage.last_case_at() + PAUSE;
-    !outage.is_planned() && window.contains(&at)
 }

@@ -8,13 +8,13 @@ use facts::name_list::listed;
 use facts::past::Past;
 use facts::shell;
 
-use super::clock::{MINUTE, SECOND};
+use super::clock::{MINUTE, Ms, SECOND};
 use super::outage::{Case, Fate, Outage, was_running};
 use super::timeline::{LEAVING, Moment, Timeline, What};
 use super::words;
 
 /// Nodes that went within this time of each other went together.
-const TOGETHER: i64 = 15 * SECOND;
+const TOGETHER: Ms = 15 * SECOND;
 
 type Nodes = BTreeSet<NodeName>;
 
@@ -57,36 +57,36 @@ pub(super) fn first_failure<'a>(timeline: &'a Timeline, outage: &Outage) -> Opti
 
 impl Cause {
     pub(super) fn of(past: &Past, timeline: &Timeline, outage: &Outage) -> Self {
-        let fenced = |cause| {
-            let endings = [Ending::Fenced(cause), Ending::ProbablyFenced(cause)];
-            let nodes = endings.map(|ending| outage.with_fate(Fate::Ended(ending)));
-            Nodes::from_iter(nodes.into_iter().flatten().cloned())
-        };
-        let stopped = fenced(FenceCause::CorosyncStopped);
+        let stopped = fenced_nodes(outage, FenceCause::CorosyncStopped);
         if !stopped.is_empty() {
             return Self::CorosyncStopped(stopped);
         }
 
-        let first = first_failure(timeline, outage);
-        let crashed = outage.with_fate(Fate::Ended(Ending::Crashed));
-        let (stuck, together) = (fenced(FenceCause::HaStuck), went_together(outage));
-        if let Some(cause) = first.and_then(|first| Self::of_first(timeline, first)) {
-            cause
-        } else if !crashed.is_empty() {
-            Self::KernelCrash
-        } else if let Some(cause) = Self::of_split(past, timeline, outage) {
-            cause
-        } else if !stuck.is_empty() {
-            Self::HaStuck(stuck)
-        } else if together.len() > 1 {
-            Self::Together(together)
-        } else {
-            Self::Unknown
+        if let Some(first) = first_failure(timeline, outage)
+            && let Some(cause) = Self::of_first_failure(timeline, first)
+        {
+            return cause;
         }
+        if !outage.with_fate(Fate::Ended(Ending::Crashed)).is_empty() {
+            return Self::KernelCrash;
+        }
+        if let Some(cause) = Self::of_split(past, timeline, outage) {
+            return cause;
+        }
+
+        let stuck = fenced_nodes(outage, FenceCause::HaStuck);
+        if !stuck.is_empty() {
+            return Self::HaStuck(stuck);
+        }
+
+        let together = went_together(outage);
+        if together.len() > 1 {
+            return Self::Together(together);
+        }
+        Self::Unknown
     }
 
-    fn of_first(timeline: &Timeline, first: &Moment) -> Option<Self> {
-        let mut next = timeline.between(first.at, first.at + LEAVING);
+    fn of_first_failure(timeline: &Timeline, first: &Moment) -> Option<Self> {
         match &first.what {
             What::Symptom(Meaning::WatchdogNear | Meaning::HaLoopSlow, _) => {
                 Some(Self::HaStuck(Nodes::from([first.node.clone()])))
@@ -94,53 +94,73 @@ impl Cause {
             What::Symptom(Meaning::PmxcfsRetries, _) => None,
             What::Symptom(..) => Some(Self::Symptom(first.clone())),
             What::CorosyncPaused => Some(Self::Stalled(Nodes::from([first.node.clone()]))),
-            What::CardDown(_) => {
-                let cards = next
-                    .clone()
-                    .filter(|next| matches!(next.what, What::CardDown(_)));
-                let nodes = cards.map(|card| card.node.clone()).collect();
-                let is_felt = next.any(|next| matches!(next.what, What::LinkDown(_) | What::Lost));
-                is_felt.then_some(Self::Cards(nodes))
-            }
+            What::CardDown(_) => Self::of_lost_cards(timeline, first.at),
             What::Left | What::ShutdownAsked | What::PowerButton => {
-                let mut later = timeline.between(first.at, first.at + 10 * MINUTE);
-                let loss = later.find(|later| later.what == What::QuorumLost)?;
-                let before = timeline.between(loss.at - TOGETHER, loss.at + SECOND);
-                let left = before.filter(|moment| moment.what == What::Left);
-                let nodes = Nodes::from_iter(left.map(|moment| moment.node.clone()));
-                (!nodes.is_empty()).then_some(Self::TooFewVotes(nodes))
+                Self::of_planned_stop(timeline, first.at)
             }
             _ => None,
         }
     }
 
-    /// Explains the loss of nodes that kept running.
-    fn of_split(past: &Past, timeline: &Timeline, outage: &Outage) -> Option<Self> {
-        let moments = timeline.between(outage.at - MINUTE, outage.last_case_at() + MINUTE);
-        let (mut cut_off, mut is_split) = (Nodes::new(), false);
-        for loss in moments.clone().filter(|moment| moment.what == What::Lost) {
-            let peer = loss.peer.as_ref();
-            if let Some(peer) = peer.filter(|peer| was_running(past, peer, loss.at)) {
-                is_split = true;
-                cut_off.extend(
-                    timeline
-                        .keeps_quorum(&loss.node, loss.at)
-                        .then(|| peer.clone()),
-                );
+    /// Blames the cards that went down at about this time, if corosync noticed it.
+    fn of_lost_cards(timeline: &Timeline, at: Ms) -> Option<Self> {
+        let (mut nodes, mut is_noticed) = (Nodes::new(), false);
+        for moment in timeline.between(at, at + LEAVING) {
+            match moment.what {
+                What::CardDown(_) => {
+                    nodes.insert(moment.node.clone());
+                }
+                What::LinkDown(_) | What::Lost => is_noticed = true,
+                _ => {}
             }
         }
+        is_noticed.then_some(Self::Cards(nodes))
+    }
 
-        let mut noticed = moments.filter(|moment| cut_off.contains(&moment.node));
-        let has_noticed = noticed.any(|moment| {
-            matches!(
-                moment.what,
-                What::LinkDown(_) | What::Lost | What::QuorumLost
-            )
+    /// Blames the nodes that left on purpose just before quorum was lost.
+    fn of_planned_stop(timeline: &Timeline, at: Ms) -> Option<Self> {
+        let mut later = timeline.between(at, at + 10 * MINUTE);
+        let loss = later.find(|moment| moment.what == What::QuorumLost)?;
+
+        let nodes: Nodes = timeline
+            .between(loss.at - TOGETHER, loss.at + SECOND)
+            .filter(|moment| moment.what == What::Left)
+            .map(|moment| moment.node.clone())
+            .collect();
+        (!nodes.is_empty()).then_some(Self::TooFewVotes(nodes))
+    }
+
+    /// Explains the loss of nodes that kept running.
+    fn of_split(past: &Past, timeline: &Timeline, outage: &Outage) -> Option<Self> {
+        let mut moments = timeline.between(outage.at - MINUTE, outage.last_case_at() + MINUTE);
+
+        let (mut cut_off, mut is_split) = (Nodes::new(), false);
+        for moment in moments.clone() {
+            if moment.what == What::Lost
+                && let Some(peer) = &moment.peer
+                && was_running(past, peer, moment.at)
+            {
+                is_split = true;
+                if timeline.keeps_quorum(&moment.node, moment.at) {
+                    cut_off.insert(peer.clone());
+                }
+            }
+        }
+        if cut_off.is_empty() {
+            return is_split.then_some(Self::SharedNetwork);
+        }
+
+        let has_noticed = moments.any(|moment| {
+            cut_off.contains(&moment.node)
+                && matches!(
+                    moment.what,
+                    What::LinkDown(_) | What::Lost | What::QuorumLost
+                )
         });
-        match (cut_off.is_empty(), has_noticed) {
-            (true, _) => is_split.then_some(Self::SharedNetwork),
-            (false, true) => Some(Self::CutOff(cut_off)),
-            (false, false) => Some(Self::Stalled(cut_off)),
+        if has_noticed {
+            Some(Self::CutOff(cut_off))
+        } else {
+            Some(Self::Stalled(cut_off))
         }
     }
 
@@ -259,16 +279,25 @@ fn symptom_remedy(symptom: &Moment) -> Option<String> {
     Some(format!("On {}: {remedy}", symptom.node))
 }
 
+/// Returns the nodes that were fenced for this cause, certainly or probably.
+fn fenced_nodes(outage: &Outage, cause: FenceCause) -> Nodes {
+    let mut nodes = outage.with_fate(Fate::Ended(Ending::Fenced(cause)));
+    nodes.extend(outage.with_fate(Fate::Ended(Ending::ProbablyFenced(cause))));
+    nodes.into_iter().cloned().collect()
+}
+
 /// Returns the largest group of nodes that ended without a trace at the same time.
 fn went_together(outage: &Outage) -> Nodes {
     let cases = outage.cases.iter();
     let silent = Vec::from_iter(cases.filter(|case| case.fate == Fate::Ended(Ending::NoTrace)));
-    let largest = groups(&silent).max_by_key(|group| group.len());
+    let largest = simultaneous_groups(&silent).max_by_key(|group| group.len());
     let cases = largest.unwrap_or_default().iter();
     cases.map(|case| case.node.clone()).collect()
 }
 
 /// Splits cases, oldest first, into those that happened together.
-pub(super) fn groups<'a>(cases: &'a [&'a Case]) -> impl Iterator<Item = &'a [&'a Case]> {
+pub(super) fn simultaneous_groups<'a>(
+    cases: &'a [&'a Case],
+) -> impl Iterator<Item = &'a [&'a Case]> {
     cases.chunk_by(|case, next| next.at - case.at <= TOGETHER)
 }

@@ -38,18 +38,24 @@ pub(super) fn before(past: &Past, timeline: &Timeline, outage: &Outage) -> Vec<(
     let affected = outage.nodes();
     let mut by_text: BTreeMap<String, (Ms, Vec<&NodeName>)> = BTreeMap::new();
     for (name, node) in &past.nodes {
-        let mut found = tasks(node, outage);
+        let mut found = running_tasks(node, outage);
         if affected.contains(name) {
-            found.extend(packages(node, outage.at - RECENT_DAYS * DAY, outage.at));
-            found.extend(kernels(node, outage));
+            found.extend(package_changes(
+                node,
+                outage.at - RECENT_DAYS * DAY,
+                outage.at,
+            ));
+            found.extend(kernel_changes(node, outage));
         } else if !outage.is_planned() {
             // An upgrade restarts daemons, which the other nodes can feel.
-            found.extend(packages(node, outage.at - HOUR, outage.at));
+            found.extend(package_changes(node, outage.at - HOUR, outage.at));
         }
 
         for (at, text) in found {
             let (_, nodes) = by_text.entry(text).or_insert((at, Vec::new()));
-            nodes.extend((!nodes.contains(&name)).then_some(name));
+            if !nodes.contains(&name) {
+                nodes.push(name);
+            }
         }
     }
 
@@ -61,7 +67,7 @@ pub(super) fn before(past: &Past, timeline: &Timeline, outage: &Outage) -> Vec<(
     changes
 }
 
-fn packages(node: &NodePast, from: Ms, to: Ms) -> Vec<(Ms, String)> {
+fn package_changes(node: &NodePast, from: Ms, to: Ms) -> Vec<(Ms, String)> {
     let mut recent = Vec::from_iter(&node.packages);
     recent.retain(|change| (from..=to).contains(&change.at.as_millisecond()));
     recent.sort_by_key(|change| change.at);
@@ -70,25 +76,31 @@ fn packages(node: &NodePast, from: Ms, to: Ms) -> Vec<(Ms, String)> {
     let runs = recent.chunk_by(|change, next| next.at.duration_since(change.at).as_mins() < 30);
     for run in runs.rev().take(MAX_RUNS) {
         let at = run.first().map_or(to, |change| change.at.as_millisecond());
-        let mut run = run.to_vec();
-        run.sort_by_key(|change| {
-            let mut vital = VITAL_PACKAGES.iter();
-            let rank = vital.position(|name| change.package.starts_with(name));
-            rank.unwrap_or(usize::MAX)
-        });
-
-        let named = run.iter().take(MAX_NAMED_PACKAGES);
-        let mut text = Vec::from_iter(named.map(|change| package(change))).join(", ");
-        if run.len() > MAX_NAMED_PACKAGES {
-            let more = counted(run.len() - MAX_NAMED_PACKAGES, "more package");
-            text = format!("{text}, and {more}");
-        }
-        found.push((at, text));
+        found.push((at, describe_run(run)));
     }
     found
 }
 
-fn package(change: &PackageChange) -> String {
+/// Names the most important packages of one run of dpkg, and counts the others.
+fn describe_run(run: &[&PackageChange]) -> String {
+    let mut changes = run.to_vec();
+    changes.sort_by_key(|change| {
+        let mut vital = VITAL_PACKAGES.iter();
+        let rank = vital.position(|name| change.package.starts_with(name));
+        rank.unwrap_or(usize::MAX)
+    });
+
+    let named = changes.into_iter().take(MAX_NAMED_PACKAGES);
+    let text = Vec::from_iter(named.map(describe_package)).join(", ");
+    if run.len() <= MAX_NAMED_PACKAGES {
+        return text;
+    }
+
+    let more = counted(run.len() - MAX_NAMED_PACKAGES, "more package");
+    format!("{text}, and {more}")
+}
+
+fn describe_package(change: &PackageChange) -> String {
     let name = &change.package;
     match (&change.from, &change.to) {
         (Some(from), Some(to)) => format!("{name} {from} -> {to}"),
@@ -97,11 +109,11 @@ fn package(change: &PackageChange) -> String {
     }
 }
 
-fn kernels(node: &NodePast, outage: &Outage) -> Vec<(Ms, String)> {
+fn kernel_changes(node: &NodePast, outage: &Outage) -> Vec<(Ms, String)> {
     let mut found = Vec::new();
     for (boot, next) in node.boots.iter().zip(node.boots.iter().skip(1)) {
         let at = next.first.as_millisecond();
-        if let (Some(old), Some(new)) = (release(boot), release(next))
+        if let (Some(old), Some(new)) = (kernel_release(boot), kernel_release(next))
             && old != new
             && (outage.at - RECENT_DAYS * DAY..=outage.until()).contains(&at)
         {
@@ -115,14 +127,14 @@ fn kernels(node: &NodePast, outage: &Outage) -> Vec<(Ms, String)> {
     found
 }
 
-fn release(boot: &Boot) -> Option<&str> {
+fn kernel_release(boot: &Boot) -> Option<&str> {
     boot.lines.iter().find_map(|line| match detail(line)? {
         Detail::Kernel { release } => Some(release),
         _ => None,
     })
 }
 
-fn tasks(node: &NodePast, outage: &Outage) -> Vec<(Ms, String)> {
+fn running_tasks(node: &NodePast, outage: &Outage) -> Vec<(Ms, String)> {
     let mut found = Vec::new();
     for entry in &node.tasks {
         let kind = match &entry.task.kind {
@@ -130,6 +142,7 @@ fn tasks(node: &NodePast, outage: &Outage) -> Vec<(Ms, String)> {
             TaskKind::MigrateVm | TaskKind::MigrateContainer => "migration",
             _ => continue,
         };
+
         // No task outlives its boot.
         let mut later_boots = node.boots.iter().map(|boot| boot.first);
         let ended = entry

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use facts::name::NodeName;
 use facts::parse::past::detail;
-use facts::past::{Boot, Detail, Past};
+use facts::past::{Boot, Detail, NodePast, Past};
 use jiff::Timestamp;
 
 /// Milliseconds since 1970, or a difference of two such times.
@@ -41,7 +41,7 @@ pub(super) struct Clocks {
 impl Clocks {
     /// Corrects all times in `past`.
     pub(super) fn align(past: &mut Past) -> Self {
-        let Some((reference_skew, reference)) = middle_clock(past) else {
+        let Some((reference_skew, reference)) = reference_clock(past) else {
             return Self::default();
         };
         let boots = past.nodes.get(&reference).map(|node| &node.boots);
@@ -49,33 +49,10 @@ impl Clocks {
 
         let mut all = BTreeMap::new();
         for (name, node) in &mut past.nodes {
-            if *name == reference {
-                continue;
+            if *name != reference {
+                let offsets = correct_node(node, &rings, reference_skew);
+                all.insert(name.clone(), offsets);
             }
-
-            let mut of_node = Vec::new();
-            for boot in &mut node.boots {
-                let offsets = offsets_of(boot, &rings, node.skew_ms - reference_skew);
-                let times = boot.lines.iter_mut().filter_map(|line| line.time.as_mut());
-                for time in times.chain([&mut boot.first, &mut boot.last]) {
-                    correct(time, &offsets);
-                }
-                of_node.extend(offsets);
-            }
-
-            of_node.sort_by_key(|offset| offset.at);
-            for change in &mut node.packages {
-                correct(&mut change.at, &of_node);
-            }
-            for entry in &mut node.tasks {
-                for time in entry.ended.iter_mut().chain([&mut entry.task.started]) {
-                    correct(time, &of_node);
-                }
-            }
-            if let Some(time) = &mut node.volatile_since {
-                correct(time, &of_node);
-            }
-            all.insert(name.clone(), of_node);
         }
         Self {
             reference: Some(reference),
@@ -91,9 +68,43 @@ impl Clocks {
     }
 }
 
+/// Corrects all times of a node, and returns its offsets, oldest first. `rings` has the time of each
+/// membership by the reference clock.
+fn correct_node(
+    node: &mut NodePast,
+    rings: &BTreeMap<String, Ms>,
+    reference_skew: Ms,
+) -> Vec<Offset> {
+    let mut all = Vec::new();
+    for boot in &mut node.boots {
+        let offsets = offsets_of(boot, rings, node.skew_ms - reference_skew);
+        for time in boot.lines.iter_mut().filter_map(|line| line.time.as_mut()) {
+            correct(time, &offsets);
+        }
+        correct(&mut boot.first, &offsets);
+        correct(&mut boot.last, &offsets);
+        all.extend(offsets);
+    }
+    all.sort_by_key(|offset| offset.at);
+
+    for change in &mut node.packages {
+        correct(&mut change.at, &all);
+    }
+    for entry in &mut node.tasks {
+        correct(&mut entry.task.started, &all);
+        if let Some(time) = &mut entry.ended {
+            correct(time, &all);
+        }
+    }
+    if let Some(time) = &mut node.volatile_since {
+        correct(time, &all);
+    }
+    all
+}
+
 /// Chooses the median of the present clocks, so that a single wrong one does not count. Among equal
 /// ones, the longest journal shares the most memberships.
-fn middle_clock(past: &Past) -> Option<(Ms, NodeName)> {
+fn reference_clock(past: &Past) -> Option<(Ms, NodeName)> {
     let nodes = Vec::from_iter(past.nodes.iter().filter(|(_, node)| !node.boots.is_empty()));
     let (name, node) = nodes.iter().min_by_key(|(_, node)| {
         let others = nodes.iter().map(|(_, other)| other.skew_ms);

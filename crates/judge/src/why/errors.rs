@@ -26,7 +26,7 @@ impl Analysis<'_> {
 
             let mut symptoms = Vec::new();
             for boot in node.boots.iter().rev() {
-                symptoms.extend(untold_symptoms(name, boot, explained));
+                symptoms.extend(symptoms_outside_outages(name, boot, explained));
             }
             // This also drops the dead daemons: the lines about their start were not read.
             symptoms.retain(|symptom| symptom.until >= Some(self.question.begins()));
@@ -40,18 +40,18 @@ impl Analysis<'_> {
     }
 }
 
-fn untold_symptoms(name: &NodeName, boot: &Boot, explained: &[&Outage]) -> Vec<Symptom> {
-    let mut told = Vec::new();
+fn symptoms_outside_outages(name: &NodeName, boot: &Boot, explained: &[&Outage]) -> Vec<Symptom> {
+    let mut periods = Vec::new();
     for outage in explained {
         if outage.nodes().contains(name) {
-            told.push(outage.at - LEAD..=outage.until() + MINUTE);
+            periods.push(outage.at - LEAD..=outage.until() + MINUTE);
         }
     }
 
     let mut digest = Digest::default();
     for line in &boot.lines {
         let at = line.time.unwrap_or(boot.first).as_millisecond();
-        if !told.iter().any(|span| span.contains(&at)) {
+        if !periods.iter().any(|period| period.contains(&at)) {
             digest.add(line);
         }
     }

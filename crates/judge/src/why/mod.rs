@@ -27,7 +27,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use crate::text::lasting;
-use account::{Writer, is_told_with};
+use account::Writer;
 use clock::{Clocks, DAY, MINUTE, Ms, timestamp};
 use outage::{Outage, PAUSE};
 use timeline::{BOOTING, Moment, Timeline, What};
@@ -123,32 +123,24 @@ impl<'a> Analysis<'a> {
     /// `notes` are added to those about the sources.
     pub fn report(&self, notes: Vec<Line>) -> PostMortem {
         let explained = self.explained();
-        let mut others = self.asked();
-        others.retain(|outage| explained.iter().all(|other| other.at != outage.at));
-        let mut briefs = Vec::from_iter(others.iter().map(|outage| self.brief(outage)));
-        if briefs.len() > MAX_BRIEFS {
-            let older = briefs.len() - MAX_BRIEFS;
-            briefs.splice(..older, [Line::new(format!("({older} older ones)"))]);
+        let mut accounts = Vec::new();
+        for &outage in &explained {
+            let writer = Writer {
+                analysis: self,
+                outage,
+            };
+            accounts.push(writer.account());
         }
 
-        let mut recorded = Vec::new();
-        for (at, text) in self.recorded {
-            let at = at.as_millisecond();
-            if !explained.iter().any(|outage| is_told_with(outage, at)) {
-                recorded.push(self.dated(at, text.clone()).foreign());
-            }
-        }
-
-        let accounts = explained.iter().map(|outage| {
-            let analysis = self;
-            Writer { analysis, outage }.account()
-        });
         PostMortem {
             summary: self.summary(),
-            outages: accounts.collect(),
+            outages: accounts,
             sections: report::sections([
-                ("What the collector recorded", recorded),
-                ("Other outages and restarts", briefs),
+                (
+                    "What the collector recorded",
+                    self.other_records(&explained),
+                ),
+                ("Other outages and restarts", self.other_outages(&explained)),
                 ("Errors without an outage", self.other_errors(&explained)),
                 (
                     "About this report",
@@ -158,15 +150,45 @@ impl<'a> Analysis<'a> {
         }
     }
 
-    fn asked(&self) -> Vec<&Outage> {
-        let node = self.question.node.as_ref();
+    /// Returns what the collector recorded outside the explained outages.
+    fn other_records(&self, explained: &[&Outage]) -> Vec<Line> {
+        let mut lines = Vec::new();
+        for (at, text) in self.recorded {
+            let at = at.as_millisecond();
+            if !explained.iter().any(|outage| outage.shows_record_at(at)) {
+                lines.push(self.dated(at, text.clone()).foreign());
+            }
+        }
+        lines
+    }
+
+    /// Returns one line for each outage that is not explained.
+    fn other_outages(&self, explained: &[&Outage]) -> Vec<Line> {
+        let mut lines = Vec::new();
+        for outage in self.outages_of_node() {
+            if explained.iter().all(|other| other.at != outage.at) {
+                lines.push(self.brief(outage));
+            }
+        }
+
+        if lines.len() > MAX_BRIEFS {
+            let older = lines.len() - MAX_BRIEFS;
+            lines.splice(..older, [Line::new(format!("({older} older ones)"))]);
+        }
+        lines
+    }
+
+    /// Returns all outages if the question names no node.
+    fn outages_of_node(&self) -> Vec<&Outage> {
         let mut outages = Vec::from_iter(&self.outages);
-        outages.retain(|outage| node.is_none_or(|node| outage.nodes().contains(node)));
+        if let Some(node) = &self.question.node {
+            outages.retain(|outage| outage.nodes().contains(node));
+        }
         outages
     }
 
-    fn in_period(&self) -> Vec<&Outage> {
-        let mut outages = self.asked();
+    fn outages_in_period(&self) -> Vec<&Outage> {
+        let mut outages = self.outages_of_node();
         outages.retain(|outage| {
             // A node that was removed from the cluster never returns.
             let mut open = outage.cases.iter().filter(|case| case.until.is_none());
@@ -178,9 +200,9 @@ impl<'a> Analysis<'a> {
 
     /// Prefers failures to planned work, and recent ones to old ones.
     fn explained(&self) -> Vec<&Outage> {
-        let mut outages = self.in_period();
+        let mut outages = self.outages_in_period();
         if outages.is_empty() && self.recorded.is_empty() && self.question.since.is_none() {
-            let mut all = self.asked().into_iter();
+            let mut all = self.outages_of_node().into_iter();
             return Vec::from_iter(all.rfind(|outage| !outage.is_planned()));
         }
 
@@ -192,41 +214,40 @@ impl<'a> Analysis<'a> {
 
     fn summary(&self) -> String {
         let mut counts = BTreeMap::new();
-        for outage in self.in_period() {
-            let noun = match (outage.is_planned(), outage.is_only_trouble()) {
-                (true, _) => "planned stop",
-                (_, true) => "fault",
-                _ => "outage",
+        for outage in self.outages_in_period() {
+            let noun = if outage.is_planned() {
+                "planned stop"
+            } else if outage.is_only_trouble() {
+                "fault"
+            } else {
+                "outage"
             };
             *counts.entry(noun).or_insert(0_usize) += 1;
         }
-
         let found = Vec::from_iter(counts.iter().map(|(noun, count)| counted(*count, noun)));
-        let of = self
-            .question
-            .node
-            .as_ref()
-            .map(|node| format!(" of {node}"));
+
         let since = self.format(self.question.begins().as_millisecond(), DATE);
-        let period = format!("{} since {since}", of.unwrap_or_default());
-        match (found.is_empty(), self.explained().is_empty()) {
-            (false, _) => format!("{}{period}.", enumerated(found)),
-            _ if !self.recorded.is_empty() => format!("The collector recorded this{period}."),
-            _ if self.past.nodes.is_empty() => format!("The collector recorded nothing{period}."),
-            (true, true) => format!("The journals show no outage{period}."),
-            (true, false) => format!("The journals show no outage{period}. This was the last one."),
+        let period = match &self.question.node {
+            Some(node) => format!(" of {node} since {since}"),
+            None => format!(" since {since}"),
+        };
+
+        if !found.is_empty() {
+            format!("{}{period}.", enumerated(found))
+        } else if !self.recorded.is_empty() {
+            format!("The collector recorded this{period}.")
+        } else if self.past.nodes.is_empty() {
+            format!("The collector recorded nothing{period}.")
+        } else if self.explained().is_empty() {
+            format!("The journals show no outage{period}.")
+        } else {
+            format!("The journals show no outage{period}. This was the last one.")
         }
     }
 
     /// Names what limits the report: unread nodes, short journals and clocks that differ.
     fn notes(&self, explained: &[&Outage]) -> Vec<Line> {
-        let mut notes = Vec::new();
-        let read = Vec::from_iter(self.past.nodes.iter().filter(|(_, node)| node.is_read));
-        let zone = self.format(self.question.now.as_millisecond(), "%Z");
-        notes.push(Line::new(match listed(read.iter().map(|(name, _)| name)) {
-            nodes if nodes.is_empty() => format!("Times are {zone}."),
-            nodes => format!("Read the journals of {nodes}. Times are {zone}."),
-        }));
+        let mut notes = vec![self.sources_note()];
 
         let mut short: BTreeMap<String, Vec<&NodeName>> = BTreeMap::new();
         for (name, node) in &self.past.nodes {
@@ -248,18 +269,7 @@ impl<'a> Analysis<'a> {
                     .push(name);
             }
 
-            let times = explained.iter().map(|outage| outage.at);
-            let offsets = times.map(|at| self.clocks.ahead(name, at));
-            let ahead = offsets
-                .max_by_key(|ahead| ahead.abs())
-                .filter(|ahead| *ahead != 0);
-            if let (Some(ahead), Some(reference)) = (ahead, &self.clocks.reference) {
-                let side = if ahead > 0 { "ahead of" } else { "behind" };
-                notes.push(Line::new(format!(
-                    "The clock of {name} was {} {side} that of {reference}. Its times are corrected.",
-                    lasting(ahead.abs() + 500)
-                )));
-            }
+            notes.extend(self.clock_note(name, explained));
         }
 
         for (since, nodes) in short {
@@ -271,6 +281,35 @@ impl<'a> Analysis<'a> {
         notes
     }
 
+    fn sources_note(&self) -> Line {
+        let zone = self.format(self.question.now.as_millisecond(), "%Z");
+        let read = self.past.nodes.iter().filter(|(_, node)| node.is_read);
+        let nodes = listed(read.map(|(name, _)| name));
+
+        if nodes.is_empty() {
+            return Line::new(format!("Times are {zone}."));
+        }
+        Line::new(format!("Read the journals of {nodes}. Times are {zone}."))
+    }
+
+    /// Names the largest error of the node's clock at any of the explained outages.
+    fn clock_note(&self, name: &NodeName, explained: &[&Outage]) -> Option<Line> {
+        let reference = self.clocks.reference.as_ref()?;
+        let ahead = explained
+            .iter()
+            .map(|outage| self.clocks.ahead(name, outage.at))
+            .max_by_key(|ahead| ahead.abs())?;
+        if ahead == 0 {
+            return None;
+        }
+
+        let side = if ahead > 0 { "ahead of" } else { "behind" };
+        Some(Line::new(format!(
+            "The clock of {name} was {} {side} that of {reference}. Its times are corrected.",
+            lasting(ahead.abs() + 500)
+        )))
+    }
+
     /// Returns the time from which the journals of all these nodes were read.
     fn known_since(&self, nodes: &[&NodeName]) -> Ms {
         let mut since = self.question.read_since();
@@ -279,11 +318,12 @@ impl<'a> Analysis<'a> {
             let Some(node) = self.past.nodes.get(*name) else {
                 continue;
             };
-            let first = node.boots.first().map(|boot| boot.first);
-            since = first
-                .into_iter()
-                .chain(node.cut_before)
-                .fold(since, Timestamp::max);
+            if let Some(boot) = node.boots.first() {
+                since = since.max(boot.first);
+            }
+            if let Some(cut) = node.cut_before {
+                since = since.max(cut);
+            }
         }
         since.as_millisecond()
     }
@@ -294,14 +334,18 @@ impl<'a> Analysis<'a> {
             moment.what,
             What::Booted | What::Joined | What::QuorumGained
         );
-        let begun = self.outages.iter().rev();
-        let mut begun = begun.filter(|outage| outage.at - 2 * MINUTE <= moment.at);
-        let found = begun.find(|outage| {
-            let mut ends = outage.cases.iter().filter_map(|case| case.until);
-            moment.at <= outage.last_case_at() + PAUSE
-                || (is_recovery && ends.any(|until| (until..until + PAUSE).contains(&moment.at)))
-        });
-        found.map(|outage| outage.at)
+
+        for outage in self.outages.iter().rev() {
+            if moment.at < outage.at - 2 * MINUTE {
+                continue;
+            }
+            if moment.at <= outage.last_case_at() + PAUSE
+                || (is_recovery && outage.has_case_just_ended(moment.at))
+            {
+                return Some(outage.at);
+            }
+        }
+        None
     }
 
     fn brief(&self, outage: &Outage) -> Line {

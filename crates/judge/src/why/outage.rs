@@ -92,6 +92,22 @@ impl Case {
         let until = self.until.unwrap_or(Ms::MAX);
         self.node == *node && (self.at - 2 * SECOND..until).contains(&at)
     }
+
+    /// Whether this restart explains why the node was lost at this time.
+    fn explains_loss(&self, node: &NodeName, at: Ms) -> bool {
+        if self.is_down(node, at) {
+            return true;
+        }
+
+        let missed_at = self.end.as_ref().and_then(|end| end.missed_at);
+        self.node == *node && missed_at.is_some_and(|missed_at| (missed_at - at).abs() < LEAVING)
+    }
+
+    /// Whether a boot ended without a trace, and no other node saw it go.
+    fn is_unseen_end(&self) -> bool {
+        self.fate == Fate::Ended(Ending::NoTrace)
+            && self.end.as_ref().is_some_and(|end| end.missed_at.is_none())
+    }
 }
 
 #[derive(Debug)]
@@ -104,13 +120,17 @@ pub(super) struct Outage {
 impl Outage {
     /// If a whole cluster is shut down, the last nodes lose quorum first.
     pub(super) fn is_planned(&self) -> bool {
+        let first = self.cases.first();
+        let begins_as_planned = first.is_some_and(|case| case.fate.is_planned());
+        if !begins_as_planned {
+            return false;
+        }
+
         let shutdowns = self.with_fate(Fate::Ended(Ending::ShutDown));
-        let is_harmless = |case: &Case| match case.fate {
+        self.cases.iter().all(|case| match case.fate {
             Fate::LostQuorum => shutdowns.contains(&case.node),
             fate => fate.is_planned() || fate == Fate::Troubled,
-        };
-        let first = self.cases.first();
-        first.is_some_and(|case| case.fate.is_planned()) && self.cases.iter().all(is_harmless)
+        })
     }
 
     pub(super) fn with_fate(&self, fate: Fate) -> BTreeSet<&NodeName> {
@@ -136,6 +156,35 @@ impl Outage {
         ends.max().unwrap_or(self.at)
     }
 
+    /// Whether one of the cases ended shortly before this time.
+    pub(super) fn has_case_just_ended(&self, at: Ms) -> bool {
+        let mut ends = self.cases.iter().filter_map(|case| case.until);
+        ends.any(|until| (until..until + PAUSE).contains(&at))
+    }
+
+    /// Returns the end of a case. The last case of a flapping node shows whether it is back.
+    pub(super) fn final_end_of(&self, case: &Case) -> Option<Ms> {
+        if case.fate.is_restart() {
+            return case.until;
+        }
+
+        let mut cases = self.cases.iter();
+        let last = cases.rfind(|other| other.node == case.node && other.fate == case.fate);
+        last.unwrap_or(case).until
+    }
+
+    /// Whether something unplanned happened to one of these nodes.
+    pub(super) fn has_failure_of(&self, nodes: &[&NodeName]) -> bool {
+        let mut cases = self.fates().into_iter();
+        cases.any(|case| !case.fate.is_planned() && nodes.contains(&&case.node))
+    }
+
+    /// Whether what a collector recorded at this time is shown in the outage's timeline.
+    pub(super) fn shows_record_at(&self, at: Ms) -> bool {
+        let window = self.at - 2 * MINUTE..=self.last_case_at() + PAUSE;
+        !self.is_planned() && window.contains(&at)
+    }
+
     /// Returns all restarts, and the worst other case of each node that did not fail outright. The
     /// worst come first.
     pub(super) fn fates(&self) -> Vec<&Case> {
@@ -144,8 +193,8 @@ impl Outage {
         sorted.retain(|case| !is_planned || case.fate.is_planned());
         sorted.sort_by_key(|case| (case.fate.is_planned(), case.fate, &case.node));
 
-        let mut told = BTreeSet::new();
-        sorted.retain(|case| told.insert(&case.node) || case.fate.is_restart());
+        let mut seen = BTreeSet::new();
+        sorted.retain(|case| seen.insert(&case.node) || case.fate.is_restart());
         sorted
     }
 }
@@ -155,20 +204,24 @@ impl Outage {
 pub(super) fn find(past: &Past, timeline: &mut Timeline) -> Vec<Outage> {
     let mut cases = Vec::new();
     for (name, node) in &past.nodes {
-        cases.extend(restarts(name, node, timeline));
+        cases.extend(find_restarts(name, node, timeline));
     }
     timeline.remove(|timeline, moment| is_orderly(timeline, moment, &cases));
     timeline.extend(cases.iter().flat_map(moments_of));
     date_unseen_ends(&mut cases);
 
-    let others = timeline.all();
-    let others = others.filter_map(|moment| case_of(past, timeline, &cases, moment));
-    let mut all = Vec::from_iter(others);
+    let mut all = Vec::new();
+    for moment in timeline.all() {
+        all.extend(case_of(past, timeline, &cases, moment));
+    }
     all.extend(cases);
     all.sort_by_key(|case| case.at);
+    group_into_outages(all)
+}
 
+fn group_into_outages(oldest_first: Vec<Case>) -> Vec<Outage> {
     let mut outages: Vec<Outage> = Vec::new();
-    for case in all {
+    for case in oldest_first {
         let mut candidates = outages.iter_mut().rev();
         match candidates.find(|outage| belongs_to(&case, outage)) {
             Some(outage) => outage.cases.push(case),
@@ -195,36 +248,81 @@ fn belongs_to(case: &Case, outage: &Outage) -> bool {
     false
 }
 
-fn restarts(name: &NodeName, node: &NodePast, timeline: &Timeline) -> Vec<Case> {
+fn find_restarts(name: &NodeName, node: &NodePast, timeline: &Timeline) -> Vec<Case> {
     let mut cases = Vec::new();
     for (index, boot) in node.boots.iter().enumerate() {
         let next = node.boots.get(index + 1);
         if next.is_some() || !node.is_read {
-            cases.extend(ended(name, boot, next, timeline));
+            cases.extend(end_of_boot(name, boot, next, timeline));
         }
     }
 
     if let (Some(booted), [_]) = (node.volatile_since, node.boots.as_slice()) {
-        let up_at = booted.as_millisecond();
-        let before = timeline.between(Ms::MIN, up_at).rev();
-        let mut absence = before.take_while(|moment| !moment.shows_return_of(name));
-        let gone = absence.find(|moment| moment.is_about(name, &What::Lost));
-        let at = gone.map_or(up_at, |moment| moment.at);
-
-        let has_left = timeline.has_just_left(name, at);
-        let fate = if has_left {
-            Fate::Left
-        } else {
-            Fate::Restarted
-        };
-        cases.push(Case::new(name, fate, at, Some(up_at)));
+        cases.push(restart_without_journal(
+            name,
+            booted.as_millisecond(),
+            timeline,
+        ));
     }
     cases
 }
 
+/// Dates a restart by the time at which the other nodes lost the node, or else by its boot.
+fn restart_without_journal(name: &NodeName, up_at: Ms, timeline: &Timeline) -> Case {
+    let lost = timeline
+        .between(Ms::MIN, up_at)
+        .rev()
+        .take_while(|moment| !moment.shows_return_of(name))
+        .find(|moment| moment.is_about(name, &What::Lost));
+    let at = lost.map_or(up_at, |moment| moment.at);
+
+    let fate = if timeline.has_just_left(name, at) {
+        Fate::Left
+    } else {
+        Fate::Restarted
+    };
+    Case::new(name, fate, at, Some(up_at))
+}
+
+/// What the timeline shows of a node around the end of one of its boots.
+#[derive(Default)]
+struct Absence {
+    /// When it lost the cluster before its last line, unless it was back by then.
+    cut_off_at: Option<Ms>,
+    /// When other nodes first lost it after its last line.
+    missed_at: Option<Ms>,
+    /// Whether HA took over its lock.
+    is_taken_over: bool,
+}
+
+impl Absence {
+    fn find(name: &NodeName, last_line_at: Ms, up_at: Option<Ms>, timeline: &Timeline) -> Self {
+        let until = up_at.map_or(Ms::MAX, |up_at| up_at + LEAVING);
+
+        let mut absence = Self::default();
+        for moment in timeline.between(last_line_at - UNTIL_THE_RESET, until) {
+            let is_lost = moment.is_about(name, &What::Lost);
+            if moment.at >= last_line_at {
+                absence.missed_at = absence.missed_at.or(is_lost.then_some(moment.at));
+            } else if is_lost || moment.is(name, &What::QuorumLost) {
+                absence.cut_off_at = Some(moment.at);
+            } else if moment.shows_return_of(name) {
+                absence.cut_off_at = None;
+            }
+            absence.is_taken_over |= moment.is_about(name, &What::LockTaken);
+        }
+        absence
+    }
+}
+
 /// Describes the end of a boot. Without a `next` one, the node can also be running unheard, so only
 /// its own last words and the loss of it together show an end.
-fn ended(name: &NodeName, boot: &Boot, next: Option<&Boot>, timeline: &Timeline) -> Option<Case> {
+fn end_of_boot(
+    name: &NodeName,
+    boot: &Boot,
+    next: Option<&Boot>,
+    timeline: &Timeline,
+) -> Option<Case> {
     let last_line_at = boot.last.as_millisecond();
     // A clock can be wrong until it is synchronised.
     let up_at = next.map(|next| next.first.as_millisecond().max(last_line_at));
@@ -234,20 +332,11 @@ fn ended(name: &NodeName, boot: &Boot, next: Option<&Boot>, timeline: &Timeline)
         evidence,
     } = boot_end(&boot.lines, Some(boot.last), next_lines);
 
-    let since = timeline.between(last_line_at - UNTIL_THE_RESET, Ms::MAX);
-    let until = up_at.map_or(Ms::MAX, |up_at| up_at + LEAVING);
-    let (mut cut_off_at, mut missed_at, mut is_taken_over) = (None, None, false);
-    for moment in since.take_while(|moment| moment.at <= until) {
-        let is_lost = moment.is_about(name, &What::Lost);
-        if moment.at >= last_line_at {
-            missed_at = missed_at.or(is_lost.then_some(moment.at));
-        } else if is_lost || moment.is(name, &What::QuorumLost) {
-            cut_off_at = Some(moment.at);
-        } else if moment.shows_return_of(name) {
-            cut_off_at = None;
-        }
-        is_taken_over |= moment.is_about(name, &What::LockTaken);
-    }
+    let Absence {
+        cut_off_at,
+        missed_at,
+        is_taken_over,
+    } = Absence::find(name, last_line_at, up_at, timeline);
     if next.is_none() && (ending == Ending::NoTrace || cut_off_at.or(missed_at).is_none()) {
         return None;
     }
@@ -256,6 +345,7 @@ fn ended(name: &NodeName, boot: &Boot, next: Option<&Boot>, timeline: &Timeline)
     if ending == Ending::NoTrace && was_armed && cut_off_at.is_some() {
         ending = Ending::ProbablyFenced(FenceCause::NoQuorum);
     }
+
     let at = match (ending, evidence.and_then(|line| line.time)) {
         (Ending::ShutDown, Some(asked)) => asked.as_millisecond(),
         _ => missed_at.unwrap_or(last_line_at),
@@ -307,25 +397,21 @@ fn is_orderly(timeline: &Timeline, moment: &Moment, restarts: &[Case]) -> bool {
 fn moments_of(restart: &Case) -> Vec<Moment> {
     let mut moments = Vec::new();
     if restart.fate == Fate::Ended(Ending::ShutDown) {
-        moments.push((restart.at, What::ShutdownAsked));
+        moments.push(Moment::new(restart.at, &restart.node, What::ShutdownAsked));
     }
-    moments.extend(restart.until.map(|up_at| (up_at, What::Booted)));
-
-    let moments = moments.into_iter();
-    Vec::from_iter(moments.map(|(at, what)| Moment::new(at, &restart.node, what)))
+    if let Some(up_at) = restart.until {
+        moments.push(Moment::new(up_at, &restart.node, What::Booted));
+    }
+    moments
 }
 
 /// A journal can be quiet for an hour. If nodes were down at the same time and nobody saw them go,
 /// then none outlived the others, and the latest of their last lines is the best time for all.
 fn date_unseen_ends(restarts: &mut [Case]) {
-    let is_unseen = |case: &Case| {
-        case.fate == Fate::Ended(Ending::NoTrace)
-            && case.end.as_ref().is_some_and(|end| end.missed_at.is_none())
-    };
-    let unseen = restarts.iter().filter(|case| is_unseen(case));
+    let unseen = restarts.iter().filter(|case| case.is_unseen_end());
     let times = Vec::from_iter(unseen.map(|case| case.at));
 
-    for case in restarts.iter_mut().filter(|case| is_unseen(case)) {
+    for case in restarts.iter_mut().filter(|case| case.is_unseen_end()) {
         let down = case.at..case.until.unwrap_or(case.at);
         let latest = times.iter().filter(|at| down.contains(at)).max();
         case.at = latest.copied().unwrap_or(case.at);
@@ -343,26 +429,32 @@ fn case_of(past: &Past, timeline: &Timeline, restarts: &[Case], moment: &Moment)
         (What::Lost, Some(peer)) => (peer, fate_of_lost(past, timeline, moment, peer)?),
         _ => return None,
     };
-    let is_covered = |restart: &Case| {
-        let missed_at = restart.end.as_ref().and_then(|end| end.missed_at);
-        restart.is_down(node, moment.at)
-            || (restart.node == *node
-                && missed_at.is_some_and(|at| (at - moment.at).abs() < LEAVING))
-    };
+
     if fate == Fate::Troubled {
         return Some(Case::new(node, fate, moment.at, Some(moment.until)));
     }
-    if restarts.iter().any(is_covered) {
+    if restarts
+        .iter()
+        .any(|restart| restart.explains_loss(node, moment.at))
+    {
         return None;
     }
 
     let mut later = timeline.between(moment.at + 1, Ms::MAX);
-    let back = later.find(|later| match fate {
-        _ if later.is(node, &What::Booted) => true,
-        Fate::LostQuorum => later.is(node, &What::QuorumGained),
-        _ => later.shows_return_of(node),
-    });
+    let back = later.find(|later| is_return(later, node, fate));
     Some(Case::new(node, fate, moment.at, back.map(|back| back.at)))
+}
+
+/// Whether the moment ends this fate of the node.
+fn is_return(moment: &Moment, node: &NodeName, fate: Fate) -> bool {
+    if moment.is(node, &What::Booted) {
+        return true;
+    }
+
+    match fate {
+        Fate::LostQuorum => moment.is(node, &What::QuorumGained),
+        _ => moment.shows_return_of(node),
+    }
 }
 
 /// A node that is cut off loses all others, but they have not dropped out.
@@ -380,10 +472,10 @@ fn fate_of_lost(past: &Past, timeline: &Timeline, loss: &Moment, peer: &NodeName
 
 /// Whether one boot of the node has lines before and after this time.
 pub(super) fn was_running(past: &Past, node: &NodeName, at: Ms) -> bool {
-    let mut boots = past
-        .nodes
-        .get(node)
-        .into_iter()
-        .flat_map(|node| &node.boots);
+    let Some(node) = past.nodes.get(node) else {
+        return false;
+    };
+
+    let mut boots = node.boots.iter();
     boots.any(|boot| (boot.first.as_millisecond()..=boot.last.as_millisecond()).contains(&at))
 }

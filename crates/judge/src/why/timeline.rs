@@ -1,6 +1,6 @@
 //! Merges the lines of all nodes into one list of typed moments.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use facts::journal::{Daemon, JournalEvent, Meaning};
 use facts::name::{IfaceName, NodeName, is_guest_interface};
@@ -98,9 +98,9 @@ impl Timeline {
         for (node, node_past) in &past.nodes {
             for boot in &node_past.boots {
                 for line in &boot.lines {
-                    moments.extend(of_line(past, node, line));
+                    moments.extend(moments_of_line(past, node, line));
                 }
-                moments.extend(symptoms(node, boot));
+                moments.extend(symptom_series(node, boot));
             }
         }
 
@@ -138,10 +138,24 @@ impl Timeline {
 
     /// Whether the node still had quorum after the change of membership at this time.
     pub(super) fn keeps_quorum(&self, node: &NodeName, at: Ms) -> bool {
-        let changes = self.quorum.get(node).map_or(&[][..], Vec::as_slice);
-        let (before, _) =
-            changes.split_at(changes.partition_point(|(time, _)| *time <= at + SECOND));
+        let Some(changes) = self.quorum.get(node) else {
+            return true;
+        };
+
+        let count = changes.partition_point(|(time, _)| *time <= at + SECOND);
+        let (before, _) = changes.split_at(count);
         before.last().is_none_or(|(_, is_quorate)| *is_quorate)
+    }
+
+    /// Counts the corosync links that were ever logged.
+    pub(super) fn count_links(&self) -> usize {
+        let mut links = BTreeSet::new();
+        for moment in &self.moments {
+            if let What::LinkDown(link) | What::LinkUp(link) = moment.what {
+                links.insert(link);
+            }
+        }
+        links.len()
     }
 
     pub(super) fn has_just_left(&self, node: &NodeName, at: Ms) -> bool {
@@ -151,11 +165,11 @@ impl Timeline {
 }
 
 /// Whether the line is part of the timeline, other than as a symptom.
-pub(super) fn is_told(line: &JournalEvent) -> bool {
-    of_meaning(line).is_some()
+pub(super) fn is_in_timeline(line: &JournalEvent) -> bool {
+    plain_event(line).is_some()
 }
 
-fn of_line(past: &Past, node: &NodeName, line: &JournalEvent) -> Vec<Moment> {
+fn moments_of_line(past: &Past, node: &NodeName, line: &JournalEvent) -> Vec<Moment> {
     let Some(at) = line.time.map(|time| time.as_millisecond()) else {
         return Vec::new();
     };
@@ -163,24 +177,24 @@ fn of_line(past: &Past, node: &NodeName, line: &JournalEvent) -> Vec<Moment> {
     let mut about = Vec::new();
     match detail(line) {
         Some(Detail::Membership { joined, left, .. }) => {
-            about.extend(left.iter().map(|id| (What::Lost, name(past, *id))));
-            about.extend(joined.iter().map(|id| (What::Joined, name(past, *id))));
+            about.extend(left.iter().map(|id| (What::Lost, node_name(past, *id))));
+            about.extend(joined.iter().map(|id| (What::Joined, node_name(past, *id))));
             about.retain(|(_, peer)| peer.as_ref() != Some(node));
         }
         Some(Detail::Leaves(id)) => {
-            let left = name(past, id).map(|leaver| Moment::new(at, &leaver, What::Left));
+            let left = node_name(past, id).map(|leaver| Moment::new(at, &leaver, What::Left));
             return Vec::from_iter(left);
         }
         Some(Detail::Link { peer, link, is_up }) => {
             let what = if is_up { What::LinkUp } else { What::LinkDown };
-            about.push((what(link), name(past, peer)));
+            about.push((what(link), node_name(past, peer)));
         }
         Some(Detail::LockTaken(peer)) => about.push((What::LockTaken, Some(peer))),
         Some(Detail::Recovered { service, to }) => {
             about.push((What::Recovered(service.to_owned()), Some(to)));
         }
         Some(Detail::Armed(_) | Detail::Kernel { .. } | Detail::Retransmits | Detail::Trace) => {}
-        None => about.extend(of_meaning(line).map(|what| (what, None))),
+        None => about.extend(plain_event(line).map(|what| (what, None))),
     }
 
     let moments = about.into_iter().map(|(what, peer)| Moment {
@@ -191,12 +205,13 @@ fn of_line(past: &Past, node: &NodeName, line: &JournalEvent) -> Vec<Moment> {
 }
 
 /// A node that has been removed from the cluster has only its id.
-fn name(past: &Past, id: u32) -> Option<NodeName> {
+fn node_name(past: &Past, id: u32) -> Option<NodeName> {
     let known = past.ids.get(&id).cloned();
     known.or_else(|| NodeName::new(format!("nodeid-{id}")).ok())
 }
 
-fn of_meaning(line: &JournalEvent) -> Option<What> {
+/// Returns the event of a line that names no peer and is no symptom.
+fn plain_event(line: &JournalEvent) -> Option<What> {
     Some(match line.meaning.as_ref()? {
         Meaning::CarrierLost => {
             let card = line.card.clone();
@@ -245,7 +260,7 @@ fn symptom(line: &JournalEvent) -> Option<What> {
 }
 
 /// Folds the lines that show a fault into one moment for each series.
-fn symptoms(node: &NodeName, boot: &Boot) -> Vec<Moment> {
+fn symptom_series(node: &NodeName, boot: &Boot) -> Vec<Moment> {
     let mut series: Vec<(Moment, usize)> = Vec::new();
     for line in &boot.lines {
         let (Some(what), Some(time)) = (symptom(line), line.time) else {
@@ -278,11 +293,16 @@ fn is_harmless(boot: &Boot, series: &Moment, count: usize) -> bool {
         What::Symptom(Meaning::MachineCheck | Meaning::CardError, _) => is_boot_noise,
         What::Symptom(Meaning::StorageError, _) if count < MIN_DISK_ERRORS || is_boot_noise => true,
         What::Symptom(Meaning::StorageError | Meaning::StorageFailure, _) => {
-            let lines = boot.lines.iter();
-            let unplugged = lines.filter(|line| line.means(&Meaning::UsbRemoved));
-            let mut times = unplugged.filter_map(|line| line.time);
-            times.any(|time| (time.as_millisecond() - series.at).abs() < LEAVING)
+            was_usb_unplugged(boot, series.at)
         }
         _ => false,
     }
+}
+
+fn was_usb_unplugged(boot: &Boot, around: Ms) -> bool {
+    boot.lines
+        .iter()
+        .filter(|line| line.means(&Meaning::UsbRemoved))
+        .filter_map(|line| line.time)
+        .any(|time| (time.as_millisecond() - around).abs() < LEAVING)
 }

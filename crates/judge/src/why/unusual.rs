@@ -8,7 +8,7 @@ use facts::past::{Detail, NodePast};
 
 use super::clock::{DAY, MINUTE, Ms};
 use super::outage::{Outage, PAUSE};
-use super::timeline::{BOOTING, LEAVING, is_told};
+use super::timeline::{BOOTING, LEAVING, is_in_timeline};
 
 /// How long before an outage a line can be related to it.
 pub(super) const LEAD: Ms = 30 * MINUTE;
@@ -76,7 +76,7 @@ pub(super) fn quotes<'a>(
     }
 
     by_shape.retain(|shape, quote| is_grave(quote.line) || !ordinary.contains(shape));
-    most_telling(by_shape.into_values().collect(), outage, limit)
+    most_relevant(by_shape.into_values().collect(), outage, limit)
 }
 
 fn is_near(outage: &Outage, at: Ms) -> bool {
@@ -93,26 +93,33 @@ fn is_grave(line: &JournalEvent) -> bool {
 }
 
 fn is_quotable(line: &JournalEvent) -> bool {
+    if is_grave(line) {
+        return true;
+    }
+    if let Some(detail) = detail(line) {
+        return detail == Detail::Retransmits;
+    }
+
     let is_warning = line.priority.is_some_and(|level| level <= WARNING);
     let is_notable = matches!(line.meaning, Some(Meaning::UsbRemoved | Meaning::PortLost));
-    match detail(line) {
-        _ if is_grave(line) => true,
-        Some(detail) => detail == Detail::Retransmits,
-        None => (is_warning || is_notable) && !is_told(line),
-    }
+    (is_warning || is_notable) && !is_in_timeline(line)
 }
 
 /// The cluster's daemons complain whenever they start, and throughout every outage.
 fn is_routine_complaint(line: &JournalEvent, at: Ms, booted: Ms, all: &[Outage]) -> bool {
     let sender = line.identifier.as_deref().unwrap_or_default();
-    let is_during =
-        |outage: &Outage| (outage.at - LEAVING..outage.last_case_at() + PAUSE).contains(&at);
-    let is_expected = at < booted + BOOTING || line.meaning.is_some() || all.iter().any(is_during);
-    CLUSTER_DAEMONS.contains(&sender) && is_expected && detail(line).is_none()
+    if !CLUSTER_DAEMONS.contains(&sender) || detail(line).is_some() {
+        return false;
+    }
+
+    let is_during_outage = all
+        .iter()
+        .any(|outage| (outage.at - LEAVING..outage.last_case_at() + PAUSE).contains(&at));
+    at < booted + BOOTING || line.meaning.is_some() || is_during_outage
 }
 
 /// Prefers faults, then the kernel's errors, then what is nearest to the outage.
-fn most_telling<'a>(mut quotes: Vec<Quote<'a>>, outage: &Outage, limit: usize) -> Vec<Quote<'a>> {
+fn most_relevant<'a>(mut quotes: Vec<Quote<'a>>, outage: &Outage, limit: usize) -> Vec<Quote<'a>> {
     quotes.sort_by_key(|quote| {
         let line = quote.line;
         let distance = (quote.at - outage.at).abs() / PAUSE;

@@ -23,9 +23,9 @@ pub fn ending<'a>(nodes: impl IntoIterator<Item = &'a NodeName>, ending: Ending)
 pub(super) fn fate(nodes: &Nodes<'_>, fate: Fate) -> String {
     let was = if nodes.len() == 1 { "was" } else { "were" };
     let what = match fate {
-        Fate::Ended(Ending::Fenced(cause)) => &format!("{was} fenced {}", fence(cause)),
+        Fate::Ended(Ending::Fenced(cause)) => &format!("{was} fenced {}", fence_words(cause)),
         Fate::Ended(Ending::ProbablyFenced(cause)) => {
-            &format!("{was} probably fenced {}", fence(cause))
+            &format!("{was} probably fenced {}", fence_words(cause))
         }
         Fate::Ended(Ending::Crashed) => "crashed",
         Fate::Ended(Ending::ShutDown) => &format!("{was} shut down on purpose"),
@@ -40,7 +40,7 @@ pub(super) fn fate(nodes: &Nodes<'_>, fate: Fate) -> String {
     format!("{} {what}", listed(nodes))
 }
 
-fn fence(cause: FenceCause) -> &'static str {
+fn fence_words(cause: FenceCause) -> &'static str {
     match cause {
         FenceCause::NoQuorum => "after losing quorum",
         FenceCause::CorosyncCrashed => "after corosync died",
@@ -57,44 +57,44 @@ pub(super) fn headline(timeline: &Timeline, outage: &Outage) -> String {
 
     let mut clauses = Vec::new();
     for cases in groups {
+        let Some(first) = cases.first() else {
+            continue;
+        };
         let nodes = cases.iter().map(|case| &case.node).collect();
-        clauses.extend(
-            cases
-                .first()
-                .map(|first| match symptom_of(timeline, first) {
-                    Some(symptom) => moment(symptom),
-                    None => fate(&nodes, first.fate),
-                }),
-        );
+        clauses.push(match symptom_of(timeline, first) {
+            Some(symptom) => moment(symptom),
+            None => fate(&nodes, first.fate),
+        });
     }
 
-    let first = outage
-        .cases
-        .first()
-        .and_then(|first| symptom_of(timeline, first));
-    // The fate already says this much.
-    let is_implied = |symptom: &Moment| {
-        matches!(
-            symptom.what,
-            What::Symptom(
-                Meaning::WatchdogNear | Meaning::KernelFault | Meaning::DaemonFailed,
-                _
-            )
-        )
-    };
-    if let Some(symptom) = first.filter(|symptom| !is_implied(symptom))
-        && clauses.len() == 1
+    if clauses.len() == 1
         && !outage.is_only_trouble()
+        && let Some(first) = outage.cases.first()
+        && let Some(symptom) = symptom_of(timeline, first)
+        && !is_implied_by_fate(symptom)
     {
         clauses.insert(0, moment(symptom));
     }
     clauses.join("; ")
 }
 
+fn is_implied_by_fate(symptom: &Moment) -> bool {
+    matches!(
+        symptom.what,
+        What::Symptom(
+            Meaning::WatchdogNear | Meaning::KernelFault | Meaning::DaemonFailed,
+            _
+        )
+    )
+}
+
 fn symptom_of<'a>(timeline: &'a Timeline, case: &Case) -> Option<&'a Moment> {
-    let mut then = timeline.between(case.at, case.at);
-    let symptom = then.find(|moment| matches!(moment.what, What::Symptom(..)));
-    symptom.filter(|_| case.fate == Fate::Troubled)
+    if case.fate != Fate::Troubled {
+        return None;
+    }
+
+    let mut moments = timeline.between(case.at, case.at);
+    moments.find(|moment| matches!(moment.what, What::Symptom(..)))
 }
 
 pub(super) fn moment(moment: &Moment) -> String {
@@ -120,12 +120,12 @@ fn sentence(what: &What, who: &str, peers: &str) -> String {
         What::Recovered(services) => format!("HA moved {services} to {peers}"),
         What::PowerButton => format!("the power button of {who} was pressed"),
         What::ShutdownAsked => format!("{who} began to shut down"),
-        What::Symptom(meaning, subject) => symptom(meaning, subject.as_deref(), who),
+        What::Symptom(meaning, subject) => symptom_sentence(meaning, subject.as_deref(), who),
         What::Booted => format!("{who} booted"),
     }
 }
 
-fn symptom(meaning: &Meaning, subject: Option<&str>, who: &str) -> String {
+fn symptom_sentence(meaning: &Meaning, subject: Option<&str>, who: &str) -> String {
     match meaning {
         Meaning::CardHung => format!("{} of {who} hung", subject.unwrap_or("a network card")),
         Meaning::CardError => format!(
@@ -150,9 +150,12 @@ fn symptom(meaning: &Meaning, subject: Option<&str>, who: &str) -> String {
 pub(super) fn steps<'a>(moments: impl Iterator<Item = &'a Moment>) -> Vec<(Ms, String)> {
     let mut groups: Vec<(&Moment, Vec<&Moment>)> = Vec::new();
     for moment in moments {
-        let recent = groups.iter_mut().rev();
-        let mut recent = recent.take_while(|(first, _)| moment.at - first.at <= SAME_STEP);
-        match recent.find(|(first, _)| is_same_step(first, moment)) {
+        let same_step = groups
+            .iter_mut()
+            .rev()
+            .take_while(|(first, _)| moment.at - first.at <= SAME_STEP)
+            .find(|(first, _)| is_same_step(first, moment));
+        match same_step {
             Some((_, group)) => group.push(moment),
             None => groups.push((moment, vec![moment])),
         }
@@ -160,11 +163,9 @@ pub(super) fn steps<'a>(moments: impl Iterator<Item = &'a Moment>) -> Vec<(Ms, S
 
     let mut steps = Vec::new();
     for (first, group) in groups {
-        steps.extend(
-            sentences(first, &group)
-                .into_iter()
-                .map(|text| (first.at, text)),
-        );
+        for text in describe_step(first, &group) {
+            steps.push((first.at, text));
+        }
     }
     steps
 }
@@ -176,7 +177,8 @@ fn is_same_step(first: &Moment, other: &Moment) -> bool {
     }
 }
 
-fn sentences(first: &Moment, group: &[&Moment]) -> Vec<String> {
+/// Returns one sentence for each set of nodes that logged the step about the same peers.
+fn describe_step(first: &Moment, group: &[&Moment]) -> Vec<String> {
     let mut peers_by_node: BTreeMap<&NodeName, Nodes<'_>> = BTreeMap::new();
     let (mut all, mut services) = (Nodes::new(), Vec::new());
     for moment in group {
@@ -204,8 +206,8 @@ fn sentences(first: &Moment, group: &[&Moment]) -> Vec<String> {
     for (node, peers) in peers_by_node {
         nodes_by_peers.entry(peers).or_default().insert(node);
     }
-    let views = nodes_by_peers.into_iter();
-    Vec::from_iter(
-        views.map(|(peers, nodes)| sentence(&first.what, &listed(nodes), &listed(peers))),
-    )
+    nodes_by_peers
+        .into_iter()
+        .map(|(peers, nodes)| sentence(&first.what, &listed(nodes), &listed(peers)))
+        .collect()
 }
