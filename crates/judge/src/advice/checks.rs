@@ -31,7 +31,10 @@ pub(super) struct Setup<'a> {
 
 impl Setup<'_> {
     /// Returns the nodes that fail a test. `None` if none does, but some cannot be tested.
-    fn failing(&self, test: impl Fn(&FreshNode<'_>) -> Option<bool>) -> Option<Vec<NodeName>> {
+    fn nodes_failing(
+        &self,
+        test: impl Fn(&FreshNode<'_>) -> Option<bool>,
+    ) -> Option<Vec<NodeName>> {
         let (mut failing, mut is_known) = (Vec::new(), true);
         for node in self.nodes {
             match test(node) {
@@ -62,7 +65,7 @@ impl Setup<'_> {
         Some(links)
     }
 
-    fn preferred(&self, node: &FreshNode<'_>) -> Option<&Need> {
+    fn preferred_link(&self, node: &FreshNode<'_>) -> Option<&Need> {
         let purpose = Purpose::Corosync(preferred_link(self.conf)?);
         let links = self.links(node)?;
         links.into_iter().find(|link| link.purpose == purpose)
@@ -71,11 +74,8 @@ impl Setup<'_> {
     /// Whether neither guests nor storages use the ports of a link.
     fn is_quiet(&self, node: &FreshNode<'_>, link: &Need) -> Option<bool> {
         let needs = self.paths(node)?.needs.iter();
-        let heavy = needs.filter(|need| {
-            let purpose = &need.purpose;
-            purpose.is_guest_network() || purpose.is_storage() || *purpose == Purpose::CephCluster
-        });
-        all(heavy.map(|need| avoids(need, link)))
+        let heavy = needs.filter(|need| is_heavy_traffic(&need.purpose));
+        all_yes(heavy.map(|need| avoids_ports_of(need, link)))
     }
 
     fn has_ceph(&self) -> bool {
@@ -83,8 +83,12 @@ impl Setup<'_> {
     }
 }
 
+fn is_heavy_traffic(purpose: &Purpose) -> bool {
+    purpose.is_guest_network() || purpose.is_storage() || *purpose == Purpose::CephCluster
+}
+
 /// Returns whether all answers are yes. One no is enough, even if others are unknown.
-fn all(answers: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+fn all_yes(answers: impl Iterator<Item = Option<bool>>) -> Option<bool> {
     let mut result = Some(true);
     for answer in answers {
         match answer {
@@ -97,13 +101,13 @@ fn all(answers: impl Iterator<Item = Option<bool>>) -> Option<bool> {
 }
 
 /// Returns whether some answer is yes. One yes is enough, even if others are unknown.
-fn any(answers: impl Iterator<Item = Option<bool>>) -> Option<bool> {
-    let none = all(answers.map(|answer| answer.map(|yes| !yes)))?;
+fn any_yes(answers: impl Iterator<Item = Option<bool>>) -> Option<bool> {
+    let none = all_yes(answers.map(|answer| answer.map(|yes| !yes)))?;
     Some(!none)
 }
 
 /// Whether a need uses none of the ports of a link.
-fn avoids(need: &Need, link: &Need) -> Option<bool> {
+fn avoids_ports_of(need: &Need, link: &Need) -> Option<bool> {
     for stack in need.stacks() {
         if link.stacks().any(|own| own.shares_a_port_with(stack)) {
             return Some(false);
@@ -195,18 +199,18 @@ pub(super) fn second_link(setup: &Setup<'_>) -> Option<Outcome> {
 }
 
 pub(super) fn separate_ports(setup: &Setup<'_>) -> Option<Outcome> {
-    let failing = setup.failing(|node| {
+    let failing = setup.nodes_failing(|node| {
         let links = setup.links(node)?;
         let (first, others) = links.split_first()?;
-        any(others.iter().map(|other| avoids(other, first)))
+        any_yes(others.iter().map(|other| avoids_ports_of(other, first)))
     })?;
     pass_if(failing.is_empty())
 }
 
 pub(super) fn quiet_link(setup: &Setup<'_>) -> Option<Outcome> {
-    let failing = setup.failing(|node| {
+    let failing = setup.nodes_failing(|node| {
         let links = setup.links(node)?;
-        any(links.iter().map(|link| setup.is_quiet(node, link)))
+        any_yes(links.iter().map(|link| setup.is_quiet(node, link)))
     })?;
     Some(advise(
         &failing,
@@ -219,7 +223,7 @@ pub(super) fn quiet_link(setup: &Setup<'_>) -> Option<Outcome> {
 
 /// Returns the nodes on which the preferred link shares its ports with guests or storage.
 fn with_busy_preferred_link(setup: &Setup<'_>) -> Option<Vec<NodeName>> {
-    setup.failing(|node| setup.is_quiet(node, setup.preferred(node)?))
+    setup.nodes_failing(|node| setup.is_quiet(node, setup.preferred_link(node)?))
 }
 
 pub(super) fn link_priority(setup: &Setup<'_>) -> Option<Outcome> {
@@ -242,11 +246,11 @@ pub(super) fn migration_network(setup: &Setup<'_>) -> Option<Outcome> {
         return Some(Outcome::Skipped);
     }
 
-    let failing = setup.failing(|node| {
+    let failing = setup.nodes_failing(|node| {
         let paths = setup.paths(node)?;
         let own_network = paths.need(&Purpose::Migration);
         let migration = own_network.or_else(|| paths.need(&Purpose::Management))?;
-        avoids(migration, setup.preferred(node)?)
+        avoids_ports_of(migration, setup.preferred_link(node)?)
     })?;
     Some(advise(
         &failing,
@@ -258,10 +262,10 @@ pub(super) fn migration_network(setup: &Setup<'_>) -> Option<Outcome> {
 }
 
 pub(super) fn fast_lacp(setup: &Setup<'_>) -> Option<Outcome> {
-    let failing = setup.failing(|node| {
+    let failing = setup.nodes_failing(|node| {
         let links = setup.links(node)?;
         let stacks = links.iter().flat_map(|link| link.stacks());
-        all(stacks.map(|stack| has_fast_switch(node, stack)))
+        all_yes(stacks.map(|stack| has_fast_switch(node, stack)))
     })?;
     Some(advise(
         &failing,
@@ -284,11 +288,11 @@ fn has_fast_switch(node: &FreshNode<'_>, stack: &Stack) -> Option<bool> {
     }
 
     let bond = node.bonds()?.iter().find(|bond| bond.name == used.bond)?;
-    all(bond.slaves.iter().map(lacp::has_fast_partner))
+    all_yes(bond.slaves.iter().map(lacp::has_fast_partner))
 }
 
 pub(super) fn active_backup(setup: &Setup<'_>) -> Option<Outcome> {
-    let failing = setup.failing(|node| {
+    let failing = setup.nodes_failing(|node| {
         let links = setup.links(node)?;
         let mut stacks = links.iter().flat_map(|link| link.stacks());
         Some(stacks.any(|stack| {
@@ -315,7 +319,7 @@ pub(super) fn timeouts_known(setup: &Setup<'_>) -> Option<Outcome> {
 
 pub(super) fn static_addresses(setup: &Setup<'_>) -> Option<Outcome> {
     Some(advise(
-        &setup.failing(has_static_address)?,
+        &setup.nodes_failing(has_static_address)?,
         "a node gets its own address dynamically",
         "the other nodes lose it if the address changes",
         "Enter the address in /etc/network/interfaces, with `static` instead of `dhcp` or `auto`.",
@@ -325,6 +329,7 @@ pub(super) fn static_addresses(setup: &Setup<'_>) -> Option<Outcome> {
 fn has_static_address(node: &FreshNode<'_>) -> Option<bool> {
     let mut members = node.members()?.nodes.iter();
     let address = members.find(|member| member.name == *node.name())?.ip?;
+
     let files = node.interfaces()?.current.as_ref()?;
     let mut configured = files.interfaces.iter();
     if configured.any(|interface| interface.addresses.contains(&address)) {
@@ -344,10 +349,10 @@ fn has_static_address(node: &FreshNode<'_>) -> Option<bool> {
 }
 
 pub(super) fn ssh(setup: &Setup<'_>) -> Option<Outcome> {
-    let failing = setup.failing(|node| {
+    let failing = setup.nodes_failing(|node| {
         let logins = node.logins()?;
         let peers = setup.nodes.iter().filter(|peer| peer.name() != node.name());
-        all(peers.map(|peer| match logins.get(peer.name())? {
+        all_yes(peers.map(|peer| match logins.get(peer.name())? {
             Login::Works => Some(true),
             Login::Fails(failure) => (failure.kind != FailureKind::Inconclusive).then_some(false),
         }))
@@ -407,14 +412,11 @@ pub(super) fn ceph_speed(setup: &Setup<'_>) -> Option<Outcome> {
         return Some(Outcome::Skipped);
     }
 
-    let failing = setup.failing(|node| {
+    let failing = setup.nodes_failing(|node| {
         let paths = setup.paths(node)?;
-        let public = paths.need(&Purpose::CephPublic)?;
-        let networks = paths
-            .need(&Purpose::CephCluster)
-            .into_iter()
-            .chain([public]);
-        all(networks.map(|need| has_fast_port(node, need)))
+        let mut networks = vec![paths.need(&Purpose::CephPublic)?];
+        networks.extend(paths.need(&Purpose::CephCluster));
+        all_yes(networks.into_iter().map(|need| has_fast_port(node, need)))
     })?;
     Some(advise(
         &failing,
@@ -431,7 +433,7 @@ fn has_fast_port(node: &FreshNode<'_>, need: &Need) -> Option<bool> {
     }
 
     let speeds = ports.iter().map(|port| node.link(&port.name)?.speed_mbps);
-    any(speeds.map(|speed| speed.map(|mbps| mbps >= MIN_CEPH_MBPS)))
+    any_yes(speeds.map(|speed| speed.map(|mbps| mbps >= MIN_CEPH_MBPS)))
 }
 
 pub(super) fn min_size(setup: &Setup<'_>) -> Option<Outcome> {
