@@ -154,13 +154,14 @@ impl<'a> Forecaster<'a> {
     }
 
     pub fn forecast(&mut self, mut outcome: Outcome) -> Forecast {
+        let mut affected = self.on_running_nodes(&outcome);
+        if let Some(crash) = Crash::of(&outcome) {
+            affected.extend(self.after(&crash));
+        }
+
         // A later entry for the same guest replaces an earlier one.
         let mut guests = BTreeMap::new();
-        for forecast in self
-            .on_running_nodes(&outcome)
-            .into_iter()
-            .chain(self.on_lost_nodes(&outcome))
-        {
+        for forecast in affected {
             guests.insert(forecast.guest.id, forecast);
         }
         let guests = Vec::from_iter(guests.into_values());
@@ -212,50 +213,6 @@ impl<'a> Forecaster<'a> {
         forecasts
     }
 
-    /// Returns the guests of the nodes that fail, or are certain to be fenced.
-    fn on_lost_nodes(&mut self, outcome: &Outcome) -> Vec<GuestForecast> {
-        let mut crash = Crash {
-            nodes: outcome.gone.iter().cloned().collect(),
-            survivors: BTreeSet::new(),
-            quorum: outcome.is_quorum_kept(),
-            lost: BTreeSet::new(),
-            at_risk: BTreeSet::new(),
-        };
-        let resets = outcome.fencing.iter().filter(|reset| reset.is_certain);
-        crash.nodes.extend(resets.map(|reset| reset.node.clone()));
-        if crash.nodes.is_empty() {
-            return Vec::new();
-        }
-
-        for partition in &outcome.camps {
-            if partition.quorate != Certainty::No {
-                crash.survivors.extend(&partition.nodes);
-            }
-        }
-        crash
-            .at_risk
-            .extend(outcome.fencing.iter().map(|reset| &reset.node));
-        for loss in &outcome.needs {
-            if loss.is_certain {
-                let nodes = loss.nodes.iter().cloned();
-                crash
-                    .lost
-                    .extend(nodes.map(|node| (node, loss.purpose.clone())));
-            }
-
-            // The placement knows storages and guest networks, but not who needs Ceph's networks.
-            let is_at_risk = match loss.purpose {
-                Purpose::Storage(_) | Purpose::Guests { .. } => !loss.is_certain && loss.is_traced,
-                Purpose::CephPublic | Purpose::CephCluster => loss.is_traced,
-                _ => false,
-            };
-            if is_at_risk {
-                crash.at_risk.extend(&loss.nodes);
-            }
-        }
-        self.after(&crash)
-    }
-
     /// Returns the fate of each running guest of the crashed nodes.
     pub(crate) fn after(&mut self, crash: &Crash<'_>) -> Vec<GuestForecast> {
         let Some(placement) = &mut self.placement else {
@@ -299,6 +256,7 @@ impl<'a> Forecaster<'a> {
         if !matches!(outcome.fate, Fate::Moves(_)) {
             return Effect::StaysDown(obstacle.unwrap_or(Hindrance::Suspended));
         }
+
         // The master looks for a node at once, so a service that stays in this state has found none.
         let service = self.ha().and_then(|ha| ha.service(&outcome.id));
         if service.is_some_and(|service| service.state == Some(ServiceState::Recovery)) {
@@ -334,16 +292,20 @@ impl<'a> Forecaster<'a> {
             return Some(Hindrance::HaUnknown);
         }
 
-        let keeps_master = ha
-            .master()
-            .is_some_and(|name| crash.survivors.contains(name));
-        let mut managers = crash
-            .survivors
+        self.is_ha_stalled(ha, &crash.survivors)
+            .then_some(Hindrance::HaStalled)
+    }
+
+    /// Whether the master or the LRM of a surviving node has stopped.
+    fn is_ha_stalled(&self, ha: &Ha, survivors: &BTreeSet<&NodeName>) -> bool {
+        let keeps_master = ha.master().is_some_and(|name| survivors.contains(name));
+        if keeps_master && lacks_master(self.nodes, ha) {
+            return true;
+        }
+
+        survivors
             .iter()
-            .map(|&name| Element::Lrm(name.clone()));
-        let is_stalled = (keeps_master && lacks_master(self.nodes, ha))
-            || managers.any(|lrm| self.health.state(&lrm) == State::Broken);
-        is_stalled.then_some(Hindrance::HaStalled)
+            .any(|&name| self.health.state(&Element::Lrm(name.clone())) == State::Broken)
     }
 
     fn ha(&self) -> Option<&'a Ha> {
@@ -389,4 +351,51 @@ pub(crate) struct Crash<'a> {
     pub(crate) lost: BTreeSet<(NodeName, Purpose)>,
     /// The nodes that might be fenced too, or might lose something that guests need.
     pub(crate) at_risk: BTreeSet<&'a NodeName>,
+}
+
+impl<'a> Crash<'a> {
+    /// Returns `None` if no node fails or is certain to be fenced.
+    fn of(outcome: &'a Outcome) -> Option<Self> {
+        let mut crash = Self {
+            nodes: outcome.gone.iter().cloned().collect(),
+            survivors: BTreeSet::new(),
+            quorum: outcome.is_quorum_kept(),
+            lost: BTreeSet::new(),
+            at_risk: BTreeSet::new(),
+        };
+        for reset in &outcome.fencing {
+            crash.at_risk.insert(&reset.node);
+            if reset.is_certain {
+                crash.nodes.insert(reset.node.clone());
+            }
+        }
+        if crash.nodes.is_empty() {
+            return None;
+        }
+
+        for partition in &outcome.camps {
+            if partition.quorate != Certainty::No {
+                crash.survivors.extend(&partition.nodes);
+            }
+        }
+
+        for loss in &outcome.needs {
+            if loss.is_certain {
+                for node in &loss.nodes {
+                    crash.lost.insert((node.clone(), loss.purpose.clone()));
+                }
+            }
+
+            // The placement knows storages and guest networks, but not who needs Ceph's networks.
+            let is_at_risk = match loss.purpose {
+                Purpose::Storage(_) | Purpose::Guests { .. } => !loss.is_certain && loss.is_traced,
+                Purpose::CephPublic | Purpose::CephCluster => loss.is_traced,
+                _ => false,
+            };
+            if is_at_risk {
+                crash.at_risk.extend(&loss.nodes);
+            }
+        }
+        Some(crash)
+    }
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use super::{Effect, GuestForecast, Hindrance};
 use crate::merge;
 use crate::text::lasting;
-use facts::name::{NodeName, enumerated};
+use facts::name::enumerated;
 use health::state::Guest;
 
 /// The maximum number of clauses about guests in one sentence.
@@ -29,7 +29,7 @@ impl fmt::Display for Hindrance {
 
 /// Summarises the guests that stop, the worst first: `VM 110 "mail" stays down (not managed by HA)`.
 pub(crate) fn clauses(guests: &[GuestForecast]) -> Vec<String> {
-    let groups = merge::group(stopping(guests), |first, other| {
+    let groups = merge::group(stopping_guests(guests), |first, other| {
         first.effect == other.effect || (first.restarts() && other.restarts())
     });
 
@@ -48,7 +48,7 @@ pub(crate) fn clauses(guests: &[GuestForecast]) -> Vec<String> {
 
 /// Names every guest that stops, with one sentence for those that share a fate.
 pub(super) fn sentences(guests: &[GuestForecast]) -> Vec<String> {
-    let groups = merge::group(stopping(guests), |first, other| {
+    let groups = merge::group(stopping_guests(guests), |first, other| {
         first.effect == other.effect && first.lost_data() == other.lost_data()
     });
 
@@ -61,7 +61,7 @@ pub(super) fn sentences(guests: &[GuestForecast]) -> Vec<String> {
 }
 
 /// The guests that are only cut off are left out, because the clause about their loss names them.
-fn stopping(guests: &[GuestForecast]) -> Vec<&GuestForecast> {
+fn stopping_guests(guests: &[GuestForecast]) -> Vec<&GuestForecast> {
     let mut stopping = Vec::from_iter(guests);
     stopping.retain(|guest| !matches!(guest.effect, Effect::CutOff { .. }));
     stopping.sort_by_key(|guest| {
@@ -91,10 +91,10 @@ fn describe(names: &str, group: &[&GuestForecast]) -> Option<String> {
     let fate = match &first.effect {
         Effect::Restarts { on, within_s } => {
             let is_shared = others.iter().all(|other| other.effect == first.effect);
-            let place = on
-                .as_ref()
-                .filter(|_| is_shared)
-                .map_or(elsewhere, NodeName::as_str);
+            let place = match on {
+                Some(node) if is_shared => node.as_str(),
+                _ => elsewhere,
+            };
             format!("restart{s} on {place} within {} min", within_s / 60)
         }
         Effect::StaysDown(why) => format!("stay{s} down ({each}{why})"),
