@@ -43,11 +43,12 @@ pub struct CephQuestion {
 impl fmt::Display for CephQuestion {
     /// Names the daemons: `OSDs 3 and 4`, `monitor pve-03`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (one, several) = match self.what {
+        let (singular, plural) = match self.what {
             CephDaemons::Mon => ("monitor", "monitors"),
             CephDaemons::Osd => ("OSD", "OSDs"),
             CephDaemons::Mds => ("MDS", "MDS"),
         };
+
         let mut names = sorted(&self.ids);
         let more = names.len().saturating_sub(FEW);
         names.truncate(FEW);
@@ -55,7 +56,12 @@ impl fmt::Display for CephQuestion {
         if more > 0 {
             names.push(format!("{more} more"));
         }
-        let word = if self.ids.len() == 1 { one } else { several };
+
+        let word = if self.ids.len() == 1 {
+            singular
+        } else {
+            plural
+        };
         write!(f, "{word} {}", enumerated(names))
     }
 }

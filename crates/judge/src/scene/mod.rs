@@ -6,6 +6,8 @@ mod ceph;
 use crate::kind::ReasonKind;
 use crate::lease::Leases;
 use facts::name::{IfaceName, NodeName};
+use facts::power::PowerState;
+use facts::report::Facts as _;
 use health::cluster::{Cluster, FreshNode, Now};
 use health::element::Element;
 use health::state::Health;
@@ -96,4 +98,10 @@ impl<'a> Scene<'a> {
     pub fn tuned(&self, node: &'a NodeName) -> NodeThresholds<'a> {
         self.thresholds.for_node(node)
     }
+}
+
+/// Whether the node reports that it has finished booting, and is not about to shut down.
+pub(crate) fn is_running(node: &FreshNode<'_>) -> bool {
+    node.power()
+        .is_some_and(|power| power.state == PowerState::Running)
 }
