@@ -79,6 +79,12 @@ impl AcceptedFinding {
 }
 
 impl Acceptance {
+    pub(crate) fn covers(&self, finding: &Finding) -> bool {
+        self.findings
+            .iter()
+            .any(|accepted| accepted.covers(finding))
+    }
+
     /// Extends `text` to say that the problem is accepted, until when and by whom.
     pub fn annotate(&self, text: Text) -> Text {
         let until = format!("accepted until {}", clock(self.until_unix_ms));
@@ -131,12 +137,8 @@ impl Acceptances {
 
     /// The acceptance in force for a finding.
     pub fn covering_finding(&self, finding: &Finding, now_unix_ms: i64) -> Option<&Acceptance> {
-        self.at(now_unix_ms).find(|acceptance| {
-            acceptance
-                .findings
-                .iter()
-                .any(|accepted| accepted.covers(finding))
-        })
+        self.at(now_unix_ms)
+            .find(|acceptance| acceptance.covers(finding))
     }
 
     /// The acceptances that have not expired.

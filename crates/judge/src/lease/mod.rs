@@ -255,12 +255,12 @@ impl Lease {
     /// Whether the lease allows this kind of shutdown of `node`. A reboot lease does not allow a
     /// power-off.
     pub fn covers(&self, node: &NodeName, kind: ShutdownKind) -> bool {
-        let may = match self.grant.action {
+        let is_allowed = match self.grant.action {
             Action::Shutdown => true,
             Action::Reboot | Action::Upgrade => kind != ShutdownKind::Shutdown,
             Action::Network => false,
         };
-        may && self.holds(node)
+        is_allowed && self.holds(node)
     }
 
     /// Whether the lease covers this node, or this switch by any of its names.
@@ -304,11 +304,11 @@ impl Lease {
     /// Whether the nodes are expected to be down or degraded. This ends when the lease is overdue
     /// or has settled.
     pub fn excuses(&self) -> bool {
-        let may_be = matches!(
+        let is_at_work = matches!(
             self.state,
             LeaseState::Granted | LeaseState::Departed | LeaseState::Back
         );
-        may_be && !self.is_overdue
+        is_at_work && !self.is_overdue
     }
 
     /// Applies a step. A step that is invalid in the current state changes nothing.
@@ -529,27 +529,8 @@ impl Leases {
     /// nothing.
     pub fn fold(&mut self, transition: &LeaseTransition) {
         let (number, at) = (transition.number, transition.at_unix_ms);
-        if let LeaseStep::Granted(grant) = &transition.step {
-            if self.current.is_none() && number > self.last {
-                self.last = number;
-                self.current = Some(Lease {
-                    number,
-                    grant: Grant::clone(grant),
-                    began_unix_ms: at,
-                    state: LeaseState::Granted,
-                    since_unix_ms: at,
-                    is_overdue: false,
-                    words: String::new(),
-                    withdrawn_because: String::new(),
-                    broken_by: None,
-                    notes: 0,
-                    differences: Vec::new(),
-                });
-            }
-            return;
-        }
-
         match &transition.step {
+            LeaseStep::Granted(grant) => self.begin(number, grant, at),
             LeaseStep::Accepted(acceptance) => self.accepted.insert(acceptance, at),
             LeaseStep::AcceptanceRevoked { kind, subject, .. } => {
                 self.accepted.revoke(*kind, subject)
@@ -563,6 +544,27 @@ impl Leases {
             LeaseStep::Rollout(step) => Rollout::fold(&mut self.rollout, step, at),
             _ => self.apply_to_current(transition),
         }
+    }
+
+    fn begin(&mut self, number: Number, grant: &Grant, at_unix_ms: i64) {
+        if self.current.is_some() || number <= self.last {
+            return;
+        }
+
+        self.last = number;
+        self.current = Some(Lease {
+            number,
+            grant: grant.clone(),
+            began_unix_ms: at_unix_ms,
+            state: LeaseState::Granted,
+            since_unix_ms: at_unix_ms,
+            is_overdue: false,
+            words: String::new(),
+            withdrawn_because: String::new(),
+            broken_by: None,
+            notes: 0,
+            differences: Vec::new(),
+        });
     }
 
     fn add_regression(&mut self, new: &Regression) {
@@ -582,10 +584,13 @@ impl Leases {
     }
 
     fn apply_to_current(&mut self, transition: &LeaseTransition) {
-        let is_meant = |lease: &&mut Lease| lease.number == transition.number;
-        let Some(lease) = self.current.as_mut().filter(is_meant) else {
+        let Some(lease) = &mut self.current else {
             return;
         };
+        if lease.number != transition.number {
+            return;
+        }
+
         lease.apply(&transition.step, transition.at_unix_ms);
         if lease.state.is_over() {
             self.over.extend(self.current.take());
