@@ -5,10 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::lease::canary::{Damage, MAX_DAMAGES, Regression};
 use crate::lease::{Lease, LeaseState, LeaseStep, LeaseTransition, Leases, Number};
 use crate::recovery::{altname_of, differences, is_accepted, regression};
-use crate::scene::Scene;
+use crate::scene::{Scene, is_running};
 use facts::name::NodeName;
-use facts::power::PowerState;
-use facts::report::Facts as _;
 
 /// The time for which a loss must last on a booted node. Links and storages need a moment.
 const LASTS_MS: u64 = 30_000;
@@ -35,11 +33,10 @@ struct Timers {
 impl CanaryWatch {
     pub(super) fn update(&mut self, leases: &Leases, scene: &Scene<'_>) -> Vec<LeaseTransition> {
         if !self.has_started {
-            for lease in leases
-                .over()
-                .filter(|lease| is_uncompared(leases, lease, scene))
-            {
-                self.leases.entry(lease.number).or_default();
+            for lease in leases.over() {
+                if is_uncompared(leases, lease, scene) {
+                    self.leases.entry(lease.number).or_default();
+                }
             }
             self.has_started = true;
         }
@@ -52,18 +49,24 @@ impl CanaryWatch {
             let Some(lease) = leases.numbered(*number) else {
                 return false;
             };
+
             let mut steps = timers.regressions(leases, lease, scene);
             let is_final = lease.state.is_over()
                 && (is_superseded(leases, lease) || timers.is_final(lease, scene));
             if is_final {
                 let found = differences(scene, lease);
-                steps.extend((!found.is_empty()).then_some(LeaseStep::Compared(found)));
+                if !found.is_empty() {
+                    steps.push(LeaseStep::Compared(found));
+                }
             }
-            transitions.extend(steps.into_iter().map(|step| LeaseTransition {
-                number: lease.number,
-                at_unix_ms: scene.now.unix_ms,
-                step,
-            }));
+
+            for step in steps {
+                transitions.push(LeaseTransition {
+                    number: lease.number,
+                    at_unix_ms: scene.now.unix_ms,
+                    step,
+                });
+            }
             !is_final
         });
         transitions
@@ -75,35 +78,49 @@ impl Timers {
     /// down, and what they come back with matters most.
     fn is_final(&mut self, lease: &Lease, scene: &Scene<'_>) -> bool {
         let now_ms = scene.now.mono_ms;
-        let are_running = lease.grant.nodes.iter().all(|name| is_running(scene, name));
+        let are_running = lease
+            .grant
+            .nodes
+            .iter()
+            .all(|name| reports_running(scene, name));
         self.running_ms = are_running.then(|| self.running_ms.unwrap_or(now_ms));
-        let has_lasted = |since: u64| now_ms.saturating_sub(since) >= LASTS_MS;
-        lease.state == LeaseState::Ended || self.running_ms.is_some_and(has_lasted)
+
+        lease.state == LeaseState::Ended
+            || self
+                .running_ms
+                .is_some_and(|since| now_ms.saturating_sub(since) >= LASTS_MS)
     }
 
     fn regressions(&mut self, leases: &Leases, lease: &Lease, scene: &Scene<'_>) -> Vec<LeaseStep> {
         let (now_ms, earlier) = (scene.now.mono_ms, std::mem::take(&mut self.seen_ms));
+
         let mut steps = Vec::new();
         for name in &lease.grant.nodes {
             let Some(mut found) = regression(scene, lease, name) else {
                 continue;
             };
 
-            let is_running = is_running(scene, name);
-            let mut seen = std::mem::take(&mut found.damages);
-            seen.retain(|damage| {
-                let key = (name.clone(), damage.clone());
-                let since = earlier.get(&key).copied().unwrap_or(now_ms);
+            let is_up = reports_running(scene, name);
+            let mut confirmed = BTreeSet::new();
+            for damage in std::mem::take(&mut found.damages) {
                 let (counts, lasts_ms) = match damage {
                     Damage::StayedDown => (true, longest_absence_ms(lease)),
-                    _ => (is_running, LASTS_MS),
+                    _ => (is_up, LASTS_MS),
                 };
-                self.seen_ms.extend(counts.then_some((key, since)));
-                let has_lasted = counts && now_ms.saturating_sub(since) >= lasts_ms;
-                has_lasted || is_certain(scene, &found, damage)
-            });
 
-            if let Some(merged) = with_new_damages(leases, found, &seen) {
+                let mut has_lasted = false;
+                if counts {
+                    let key = (name.clone(), damage.clone());
+                    let since = earlier.get(&key).copied().unwrap_or(now_ms);
+                    self.seen_ms.insert(key, since);
+                    has_lasted = now_ms.saturating_sub(since) >= lasts_ms;
+                }
+                if has_lasted || is_certain(scene, &found, &damage) {
+                    confirmed.insert(damage);
+                }
+            }
+
+            if let Some(merged) = with_new_damages(leases, found, &confirmed) {
                 steps.push(LeaseStep::Regressed(Box::new(merged)));
             }
         }
@@ -172,15 +189,12 @@ fn is_uncompared(leases: &Leases, lease: &Lease, scene: &Scene<'_>) -> bool {
 
 /// Whether a later lease has found all the lease's nodes reporting. Changes since then belong to it.
 fn is_superseded(leases: &Leases, lease: &Lease) -> bool {
-    let mut all = leases.over().chain(leases.current());
-    all.any(|later| {
-        later.number > lease.number
-            && lease
-                .grant
-                .nodes
-                .iter()
-                .all(|name| has_inventory(later, name))
-    })
+    let nodes = &lease.grant.nodes;
+    leases
+        .over()
+        .chain(leases.current())
+        .filter(|later| later.number > lease.number)
+        .any(|later| nodes.iter().all(|name| has_inventory(later, name)))
 }
 
 fn has_inventory(lease: &Lease, name: &NodeName) -> bool {
@@ -188,10 +202,6 @@ fn has_inventory(lease: &Lease, name: &NodeName) -> bool {
     before.is_some_and(|before| before.inventory.is_some())
 }
 
-fn is_running(scene: &Scene<'_>, name: &NodeName) -> bool {
-    let node = scene.node(name);
-    node.is_some_and(|node| {
-        node.power()
-            .is_some_and(|power| power.state == PowerState::Running)
-    })
+fn reports_running(scene: &Scene<'_>, name: &NodeName) -> bool {
+    scene.node(name).is_some_and(|node| is_running(&node))
 }

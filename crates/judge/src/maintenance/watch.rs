@@ -48,12 +48,13 @@ impl LeaseWatch {
         scene: &Scene<'_>,
     ) -> Vec<LeaseTransition> {
         let mut others = self.revoke_ended_acceptances(leases, found, scene);
-        let rollout = self.rollout.update(leases, found, scene);
-        others.extend(rollout.map(|step| LeaseTransition {
-            number: 0,
-            at_unix_ms: scene.now.unix_ms,
-            step: LeaseStep::Rollout(step),
-        }));
+        if let Some(step) = self.rollout.update(leases, found, scene) {
+            others.push(LeaseTransition {
+                number: 0,
+                at_unix_ms: scene.now.unix_ms,
+                step: LeaseStep::Rollout(step),
+            });
+        }
         // A regression comes last, because it outdates the rollout's news.
         others.extend(self.canary.update(leases, scene));
 
@@ -71,13 +72,17 @@ impl LeaseWatch {
             steps.push(LeaseStep::Overdue);
         }
         steps.extend(self.next_steps(lease, found, scene));
-        let at_unix_ms = scene.now.unix_ms;
-        let transition = |step| LeaseTransition {
-            number: lease.number,
-            at_unix_ms,
-            step,
-        };
-        steps.into_iter().map(transition).chain(others).collect()
+
+        let mut transitions = Vec::new();
+        for step in steps {
+            transitions.push(LeaseTransition {
+                number: lease.number,
+                at_unix_ms: scene.now.unix_ms,
+                step,
+            });
+        }
+        transitions.extend(others);
+        transitions
     }
 
     /// Resets the timers of the current lease.
@@ -95,6 +100,7 @@ impl LeaseWatch {
     ) -> Vec<LeaseTransition> {
         let (at_unix_ms, now_ms) = (scene.now.unix_ms, scene.now.mono_ms);
         let mut before = std::mem::take(&mut self.absent_since_ms);
+
         let mut over = Vec::new();
         for acceptance in leases.accepted().at(at_unix_ms) {
             let key = (acceptance.kind, acceptance.subject.clone());
@@ -107,6 +113,7 @@ impl LeaseWatch {
                 Some(persists) => !persists,
                 None => false,
             };
+
             if is_over {
                 let (kind, subject) = key;
                 let by = None;
@@ -144,12 +151,12 @@ impl LeaseWatch {
             .well_for_ms(now_ms)
             .is_some_and(|ms| ms >= lease.settles_ms());
 
-        let LeasedPlace {
+        let TargetState {
             is_away,
             has_left,
             is_back,
             is_done,
-        } = LeasedPlace::from_lease(lease, scene);
+        } = TargetState::from_lease(lease, scene);
         if has_left || !is_unused(scene, lease) {
             self.against_ms = None;
         } else if let Some(withdrawn) = self.recheck(lease, found, scene) {
@@ -160,7 +167,7 @@ impl LeaseWatch {
             LeaseState::Granted | LeaseState::Withdrawn if has_left => vec![LeaseStep::Departed],
             LeaseState::Departed if is_back => vec![LeaseStep::Back],
             LeaseState::Back | LeaseState::Settled if is_away => vec![LeaseStep::Departed],
-            LeaseState::Back if has_settled => settled(lease, is_done),
+            LeaseState::Back if has_settled => settling_steps(lease, is_done),
             LeaseState::Settled if !is_well => vec![LeaseStep::Back],
             LeaseState::Granted
             | LeaseState::Withdrawn
@@ -180,20 +187,20 @@ impl LeaseWatch {
         found: &[Finding],
         scene: &Scene<'_>,
     ) -> Option<LeaseStep> {
-        let request = lease.request();
         let now_ms = scene.now.mono_ms;
-        let is_soon = |at_ms: u64| now_ms < at_ms.saturating_add(RECHECK_EVERY_MS);
-        if self.judged_ms.is_some_and(is_soon) {
+        if let Some(judged_ms) = self.judged_ms
+            && now_ms < judged_ms.saturating_add(RECHECK_EVERY_MS)
+        {
             return None;
         }
         self.judged_ms = Some(now_ms);
 
+        let request = lease.request();
         let verdict = gate::check_as_holder(scene, found, &request);
-        let mut reasons = verdict.reasons.iter();
-        let other = reasons.find(|reason| {
+        let objection = verdict.reasons.iter().find(|reason| {
             reason.is_about_others(&request) && !lease.grant.stood_against.contains(&reason.key())
         });
-        let Some(why) = other.map(|reason| reason.text.to_string()) else {
+        let Some(why) = objection.map(|reason| reason.text.to_string()) else {
             self.against_ms = None;
             return None;
         };
@@ -205,7 +212,7 @@ impl LeaseWatch {
 }
 
 /// The observed state of the leased nodes or switch.
-struct LeasedPlace {
+struct TargetState {
     is_away: bool,
     /// Whether a leased node or the leased switch is down, or a node has rebooted.
     has_left: bool,
@@ -215,7 +222,7 @@ struct LeasedPlace {
     is_done: bool,
 }
 
-impl LeasedPlace {
+impl TargetState {
     fn from_lease(lease: &Lease, scene: &Scene<'_>) -> Self {
         if let Some(switch) = &lease.grant.switch {
             let (up, down) = switch.links(scene);
@@ -228,26 +235,30 @@ impl LeasedPlace {
             };
         }
 
-        let nodes = &lease.grant.nodes;
-        let is_away = nodes
-            .iter()
-            .any(|node| is_member(scene, node) == Some(false));
-        let has_rebooted = |node| has_rebooted(scene, lease, node);
-        let is_back = |node| scene.node(node).is_some() && is_member(scene, node) == Some(true);
-        Self {
-            is_away,
-            has_left: is_away || nodes.iter().any(has_rebooted),
-            is_back: nodes
-                .iter()
-                .all(|node| is_back(node) || is_removed(scene, node)),
-            is_done: nodes.iter().all(has_rebooted),
+        let mut state = Self {
+            is_away: false,
+            has_left: false,
+            is_back: true,
+            is_done: true,
+        };
+        for node in &lease.grant.nodes {
+            let membership = is_member(scene, node);
+            let is_away = membership == Some(false);
+            let is_back = membership == Some(true) && scene.node(node).is_some();
+            let has_rebooted = has_rebooted(scene, lease, node);
+
+            state.is_away |= is_away;
+            state.has_left |= is_away || has_rebooted;
+            state.is_back &= is_back || is_removed(scene, node);
+            state.is_done &= has_rebooted;
         }
+        state
     }
 }
 
 /// Returns the step that marks the lease as healthy again. Adds a step that ends it if the work is
 /// done and no explicit end is required.
-fn settled(lease: &Lease, is_done: bool) -> Vec<LeaseStep> {
+fn settling_steps(lease: &Lease, is_done: bool) -> Vec<LeaseStep> {
     let mut steps = vec![LeaseStep::Settled];
     if is_done && !lease.grant.waits_for_end {
         let words = format!("{} is back and healthy", lease.names());
@@ -268,13 +279,9 @@ fn problem_persists(acceptance: &Acceptance, found: &[Finding], scene: &Scene<'_
                 .nodes()
                 .into_iter()
                 .all(|node| scene.node(node).is_some());
-            let mut own = found.iter().filter(|found| found.subject == *subject);
-            let is_found = own.any(|found| {
-                acceptance
-                    .findings
-                    .iter()
-                    .any(|accepted| accepted.covers(found))
-            });
+            let is_found = found
+                .iter()
+                .any(|finding| finding.subject == *subject && acceptance.covers(finding));
             (is_seen || is_found).then_some(is_found)
         }
         _ => None,
