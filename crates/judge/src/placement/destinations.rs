@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::scheduler::{DEFAULT_MEMORY_MIB, candidates, positions};
 use super::{Cause, Impact, Obstacle, Placement, Transfer};
+use crate::scene::is_running;
 use facts::guests::Guest;
 use facts::name::NodeName;
-use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 
@@ -20,6 +20,28 @@ pub struct Destinations {
     pub obstacle: Option<Obstacle>,
 }
 
+impl Destinations {
+    /// Keeps the nodes without an obstacle. If there are none, keeps those that might work.
+    fn best_of(mut candidates: Vec<(&NodeName, Option<Obstacle>)>) -> Self {
+        candidates.sort_by_key(|(_, obstacle)| {
+            let is_retry = obstacle.as_ref().is_some_and(Obstacle::is_earlier_failure);
+            (impact_of(obstacle.as_ref()), !is_retry)
+        });
+        let obstacle = candidates
+            .first()
+            .and_then(|(_, obstacle)| obstacle.clone());
+        let limit = impact_of(obstacle.as_ref()).min(Some(Impact::Possible));
+
+        let mut nodes = Vec::new();
+        for (node, own_obstacle) in candidates {
+            if impact_of(own_obstacle.as_ref()) <= limit {
+                nodes.push(node.clone());
+            }
+        }
+        Self { nodes, obstacle }
+    }
+}
+
 impl<'a> Placement<'a> {
     /// Returns the destinations of each running guest of `from`, by its id in HA's form. Each guest
     /// takes memory from its best node. Nodes in `preferred` come first, then idle and roomy ones.
@@ -28,16 +50,16 @@ impl<'a> Placement<'a> {
         from: &FreshNode<'_>,
         preferred: &BTreeSet<NodeName>,
     ) -> BTreeMap<String, Destinations> {
-        let is_running = |node: &FreshNode<'_>| {
-            node.power()
-                .is_some_and(|it| it.state == PowerState::Running)
-        };
-        let others = self.nodes.iter().filter(|it| it.name() != from.name());
-        let mut others = Vec::from_iter(others.filter(|it| is_running(it)));
+        let mut others = Vec::from_iter(self.nodes);
+        others.retain(|node| node.name() != from.name() && is_running(node));
         let mut free_mib = self.free_mib();
-        let guests = from.guests().into_iter().flat_map(|it| &it.here);
+
         let mut all = BTreeMap::new();
-        for guest in guests.filter(|it| it.running != Some(false)) {
+        for guest in from.guests().into_iter().flat_map(|guests| &guests.here) {
+            if guest.running == Some(false) {
+                continue;
+            }
+
             others.sort_by_key(|node| {
                 let (name, is_busy) = (node.name(), is_busy(node));
                 let free = free_mib.get(name).copied();
@@ -45,7 +67,10 @@ impl<'a> Placement<'a> {
             });
             let names = Vec::from_iter(others.iter().map(|node| node.name()));
             let found = self.destinations_of(from, guest, names, &free_mib);
-            if let Some(free) = found.nodes.first().and_then(|it| free_mib.get_mut(it)) {
+
+            if let Some(best) = found.nodes.first()
+                && let Some(free) = free_mib.get_mut(best)
+            {
                 *free = free.saturating_sub(memory_mib(guest));
             }
             all.insert(guest.service_id(), found);
@@ -68,6 +93,7 @@ impl<'a> Placement<'a> {
                 return Destinations { nodes, obstacle };
             }
         };
+
         let obstacle = |to: &NodeName| {
             let wanted_mib = memory_mib(guest);
             let memory = match free_mib.get(to).copied() {
@@ -94,17 +120,8 @@ impl<'a> Placement<'a> {
             let memory = memory.map(|cause| cause.on(to, Impact::Possible));
             unproven.or(memory).or(other)
         };
-        let impact = |it: &Option<Obstacle>| it.as_ref().map(|it| it.impact);
-        let mut all = Vec::from_iter(allowed.into_iter().map(|to| (to, obstacle(to))));
-        all.sort_by_key(|(_, obstacle)| {
-            let is_retry = obstacle.as_ref().is_some_and(Obstacle::is_earlier_failure);
-            (impact(obstacle), !is_retry)
-        });
-        let obstacle = all.first().and_then(|(_, it)| it.clone());
-        let limit = impact(&obstacle).min(Some(Impact::Possible));
-        let fitting = all.iter().filter(|(_, it)| impact(it) <= limit);
-        let nodes = fitting.map(|(to, _)| NodeName::clone(to)).collect();
-        Destinations { nodes, obstacle }
+
+        Destinations::best_of(allowed.into_iter().map(|to| (to, obstacle(to))).collect())
     }
 
     /// Returns those of `nodes` that HA's rules allow. They do not bind a guest without HA.
@@ -123,8 +140,12 @@ impl<'a> Placement<'a> {
     }
 }
 
+fn impact_of(obstacle: Option<&Obstacle>) -> Option<Impact> {
+    Some(obstacle?.impact)
+}
+
 fn memory_mib(guest: &Guest) -> u64 {
-    let configured = guest.config.as_ref().and_then(|it| it.memory_mib);
+    let configured = guest.config.as_ref().and_then(|config| config.memory_mib);
     configured.unwrap_or(DEFAULT_MEMORY_MIB)
 }
 
@@ -132,6 +153,6 @@ fn memory_mib(guest: &Guest) -> u64 {
 fn is_busy(node: &FreshNode<'_>) -> bool {
     node.host().is_some_and(|host| {
         let threads = host.cpu_threads;
-        threads.is_some_and(|it| host.load.over_5_min > f64::from(it))
+        threads.is_some_and(|threads| host.load.over_5_min > f64::from(threads))
     })
 }

@@ -163,11 +163,8 @@ impl Treatment {
             service.state,
             Some(Stopped | RequestStop | Freeze | Fence | Recovery)
         ) {
-            match ha
-                .config
-                .resource(id)
-                .and_then(|resource| resource.state.as_ref())
-            {
+            let resource = ha.config.resource(id);
+            match resource.and_then(|resource| resource.state.as_ref()) {
                 Some(RequestedState::Stopped) if policy == Policy::Recover => {
                     return Some(Self::LeavesStopped);
                 }

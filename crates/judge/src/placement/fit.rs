@@ -19,6 +19,7 @@ use health::cluster::FreshNode;
 use health::purpose::Purpose;
 use health::topology::PathState;
 
+/// The result of one check: an obstacle that does not name its node yet, or nothing.
 type Found = Option<(Cause, Impact)>;
 
 impl Transfer {
@@ -62,9 +63,9 @@ impl Placement<'_> {
         };
 
         let found = [
-            fit.migration(),
-            fit.arrival(),
-            self.way(from, guest, to, transfer),
+            fit.check_migration(),
+            fit.check_arrival(),
+            self.check_way(from, guest, to, transfer),
         ];
         worst(found).map(|(cause, impact)| cause.on(to, impact))
     }
@@ -105,12 +106,12 @@ fn worst(found: impl IntoIterator<Item = Found>) -> Found {
     found.min_by_key(|(_, impact)| Reverse(*impact))
 }
 
-fn refusal(found: Found) -> Found {
+fn only_if_refused(found: Found) -> Found {
     found.filter(|(_, impact)| *impact == Refused)
 }
 
 /// Returns the guest that a volume belongs to: 100 for `100/data.raw` or `vm-100-disk-0`.
-fn owner(volume: &str) -> Option<u32> {
+fn volume_owner(volume: &str) -> Option<u32> {
     let mut parts = volume.rsplit('/');
     let name = parts.next()?;
     let directory = parts.next().and_then(|dir| dir.parse().ok());
@@ -131,58 +132,58 @@ struct Fit<'a> {
 impl Fit<'_> {
     /// Checks what a migration demands before the guest leaves. That includes unused and pending
     /// disks, and those that a pending change removes.
-    fn migration(&self) -> Found {
+    fn check_migration(&self) -> Found {
         if self.transfer == Transfer::Recovery {
             return None;
         }
 
         let current = self.current;
-        let mut found = vec![self.clipboard()];
+        let mut found = vec![self.check_clipboard()];
         for device in &current.passthrough {
-            found.push(refusal(self.device(device)));
+            found.push(only_if_refused(self.check_device(device)));
         }
         for disk in &current.disks {
-            found.push(self.disk(current, disk));
-            found.push(self.copy(current, disk));
+            found.push(self.check_disk(current, disk));
+            found.push(self.check_copy(current, disk));
         }
         for disk in &current.snapshot_disks {
-            found.push(self.snapshot(disk));
+            found.push(self.check_snapshot(disk));
         }
         if let Some(pending) = &current.pending {
             for disk in &pending.disks {
-                found.push(refusal(self.disk(pending, disk)));
-                found.push(self.copy(pending, disk));
+                found.push(only_if_refused(self.check_disk(pending, disk)));
+                found.push(self.check_copy(pending, disk));
             }
         }
         worst(found)
     }
 
     /// Checks the start on the destination, and tells whether a pending change is at fault.
-    fn arrival(&self) -> Found {
+    fn check_arrival(&self) -> Found {
         let config = self.transfer.config(self.current);
-        let found = worst(self.start(config));
-        if std::ptr::eq(config, self.current) || self.start(self.current).contains(&found) {
+        let found = worst(self.check_start(config));
+        if std::ptr::eq(config, self.current) || self.check_start(self.current).contains(&found) {
             return found;
         }
         found.map(|(cause, impact)| (Cause::Pending(Box::new(cause)), impact))
     }
 
     /// Checks whether this configuration can start on the destination.
-    fn start(&self, config: &GuestConfig) -> Vec<Found> {
+    fn check_start(&self, config: &GuestConfig) -> Vec<Found> {
         let mut found = Vec::new();
         for device in &config.passthrough {
-            found.push(self.device(device));
+            found.push(self.check_device(device));
         }
         for disk in config.disks.iter().filter(|disk| disk.is_attached()) {
-            found.push(self.disk(config, disk));
+            found.push(self.check_disk(config, disk));
         }
         for file in config.files.iter().filter(|file| file.is_attached()) {
-            found.extend([self.file(file), self.bound_path(file)]);
+            found.extend([self.check_file(file), self.check_bound_path(file)]);
         }
         for card in &config.nets {
-            found.push(self.card(card));
+            found.push(self.check_card(card));
         }
-        found.push(self.machine(config));
+        found.push(self.check_machine(config));
         found
     }
 
@@ -204,14 +205,14 @@ impl Fit<'_> {
     }
 
     /// The impact of something that a migration refuses, but that can exist on the destination too.
-    fn unless_recovered(&self) -> Impact {
+    fn impact_unless_recovered(&self) -> Impact {
         match self.transfer {
             Transfer::Recovery => Possible,
             Transfer::Live | Transfer::Offline => Refused,
         }
     }
 
-    fn device(&self, device: &Passthrough) -> Found {
+    fn check_device(&self, device: &Passthrough) -> Found {
         let (kind, is_live) = (device.kind(), self.transfer == Transfer::Live);
         let tied = Cause::HostDevice(device.slot.clone());
         let Some(id) = &device.mapping else {
@@ -244,26 +245,26 @@ impl Fit<'_> {
     }
 
     /// Returns the job that copies this disk to the destination.
-    fn replication(&self, disk: &GuestDisk) -> Option<&ReplicationJob> {
-        let is_copied =
-            self.local_storage(disk)?.kind == StorageKind::Zfs && !disk.skips_replication;
+    fn replication_job(&self, disk: &GuestDisk) -> Option<&ReplicationJob> {
+        if self.local_storage(disk)?.kind != StorageKind::Zfs || disk.skips_replication {
+            return None;
+        }
+
         let mut jobs = self.from.storage()?.replication.iter().flatten();
-        jobs.find(|job| {
-            is_copied && job.guest == Some(self.guest.id) && job.target.as_ref() == Some(self.to)
-        })
+        jobs.find(|job| job.guest == Some(self.guest.id) && job.target.as_ref() == Some(self.to))
     }
 
-    fn disk(&self, config: &GuestConfig, disk: &GuestDisk) -> Found {
-        let content = self.content_type(config, disk);
+    fn check_disk(&self, config: &GuestConfig, disk: &GuestDisk) -> Found {
+        let content = self.check_content_type(config, disk);
         if self.stays() {
-            return worst([self.storage_after_boot(disk), content]);
+            return worst([self.check_storage_after_boot(disk), content]);
         }
-        worst([self.volume(disk), self.storage(disk), content])
+        worst([self.check_volume(disk), self.check_storage(disk), content])
     }
 
     /// A boot can bring back an inactive storage. One with ISO images is often gone for good,
     /// because no running guest misses it.
-    fn storage_after_boot(&self, disk: &GuestDisk) -> Found {
+    fn check_storage_after_boot(&self, disk: &GuestDisk) -> Found {
         let id = disk.storage.as_ref()?;
         let purpose = Purpose::Storage(id.clone());
         if self.placement.lacks_storage(self.from, id, self.to) {
@@ -280,7 +281,7 @@ impl Fit<'_> {
     }
 
     /// Checks that the disk's storage still allows its type of content.
-    fn content_type(&self, config: &GuestConfig, disk: &GuestDisk) -> Found {
+    fn check_content_type(&self, config: &GuestConfig, disk: &GuestDisk) -> Found {
         let id = disk.storage.as_ref()?;
         let name = config.volume_name(disk).unwrap_or_default();
         let is_migration = self.transfer != Transfer::Recovery;
@@ -292,13 +293,11 @@ impl Fit<'_> {
             _ => "images",
         };
 
-        if !self
-            .placement
-            .storage_config(self.from, id)?
-            .forbids(content)
-        {
+        let settings = self.placement.storage_config(self.from, id)?;
+        if !settings.forbids(content) {
             return None;
         }
+
         let storage = id.clone();
         Some((
             Cause::ContentType { storage, content },
@@ -307,28 +306,31 @@ impl Fit<'_> {
     }
 
     /// Checks that a migration can copy a local volume.
-    fn copy(&self, config: &GuestConfig, disk: &GuestDisk) -> Found {
-        self.local_storage(disk).filter(|_| !disk.cdrom)?;
-        let owner = owner(config.volume_name(disk)?)?;
+    fn check_copy(&self, config: &GuestConfig, disk: &GuestDisk) -> Found {
+        if disk.cdrom || self.local_storage(disk).is_none() {
+            return None;
+        }
+
+        let owner = volume_owner(config.volume_name(disk)?)?;
         if owner != self.guest.id {
             let slot = disk.slot.clone();
             return Some((Cause::ForeignDisk { slot, owner }, Refused));
         }
 
         let file = config.files.iter().find(|file| file.slot == disk.slot)?;
-        let (cause, impact) = self.missing(file)?;
+        let (cause, impact) = self.check_missing_file(file)?;
         Some((cause, if impact == NoStart { Refused } else { impact }))
     }
 
     /// Checks that the content of the disk gets to the destination.
-    fn volume(&self, disk: &GuestDisk) -> Found {
+    fn check_volume(&self, disk: &GuestDisk) -> Found {
         let (slot, is_recovery) = (disk.slot.clone(), self.transfer == Transfer::Recovery);
         if disk.origin == Some(DiskOrigin::Host) {
             // A container's migration overlooks a pending bind mount.
             let is_seen =
                 self.guest.kind != GuestKind::Container || self.current.disks.contains(disk);
             let impact = if is_seen {
-                self.unless_recovered()
+                self.impact_unless_recovered()
             } else {
                 Possible
             };
@@ -336,13 +338,13 @@ impl Fit<'_> {
         }
 
         self.local_storage(disk)?;
-        match (&disk.origin, self.replication(disk)) {
+        match (&disk.origin, self.replication_job(disk)) {
             (Some(DiskOrigin::CloudInit), _) => None,
-            _ if disk.cdrom => Some((Cause::LocalIso(slot), self.unless_recovered())),
+            _ if disk.cdrom => Some((Cause::LocalIso(slot), self.impact_unless_recovered())),
             (Some(DiskOrigin::LinkedClone), _) if !is_recovery => {
                 Some((Cause::LinkedClone(slot), Refused))
             }
-            (_, Some(job)) => self.replica(job).map(|cause| (cause, Possible)),
+            (_, Some(job)) => self.check_replica(job).map(|cause| (cause, Possible)),
             (_, None) if !is_recovery => None,
             (_, None) if !self.are_jobs_known() => {
                 Some((Cause::Unknown(Family::Storage), Possible))
@@ -358,7 +360,7 @@ impl Fit<'_> {
     }
 
     /// A migration runs the job once more. A recovery starts from whatever it last copied.
-    fn replica(&self, job: &ReplicationJob) -> Option<Cause> {
+    fn check_replica(&self, job: &ReplicationJob) -> Option<Cause> {
         let is_recovery = self.transfer == Transfer::Recovery;
         if job.removed || (is_recovery && job.disabled) {
             return Some(Cause::ReplicationOff);
@@ -377,7 +379,7 @@ impl Fit<'_> {
 
     /// Checks a file on the guest's own node. A boot can mount a host path or an inactive storage,
     /// and activate a volume of LVM or ZFS.
-    fn missing(&self, file: &StartFile) -> Found {
+    fn check_missing_file(&self, file: &StartFile) -> Found {
         if !file.is_missing || file.is_optional {
             return None;
         }
@@ -396,12 +398,12 @@ impl Fit<'_> {
         Some((cause, if can_return { Possible } else { NoStart }))
     }
 
-    fn file(&self, file: &StartFile) -> Found {
+    fn check_file(&self, file: &StartFile) -> Found {
         // A live migration reuses the cloud-init image.
         if self.transfer == Transfer::Live && file.is_for_cloud_init() {
             return None;
         }
-        let (cause, impact) = self.missing(file)?;
+        let (cause, impact) = self.check_missing_file(file)?;
 
         // On other storage, the destination can have its own copy.
         let is_shared = self.storage_of(file).and_then(StorageConfig::is_shared) == Some(true);
@@ -410,7 +412,7 @@ impl Fit<'_> {
     }
 
     /// Checks a path that LXC binds. A container loses nothing if it already runs without it.
-    fn bound_path(&self, file: &StartFile) -> Found {
+    fn check_bound_path(&self, file: &StartFile) -> Found {
         if file.slot != StartFile::MOUNT_ENTRY || file.is_missing || self.stays() {
             return None;
         }
@@ -420,7 +422,7 @@ impl Fit<'_> {
                 && Path::new(&file.name).starts_with(dir)
                 && storage.is_shared() == Some(true)
             {
-                let (cause, _) = self.storage(&GuestDisk {
+                let (cause, _) = self.check_storage(&GuestDisk {
                     storage: Some(storage.id.clone()),
                     ..GuestDisk::default()
                 })?;
@@ -430,7 +432,7 @@ impl Fit<'_> {
         Some((Cause::BoundPath(file.name.clone()), Possible))
     }
 
-    fn snapshot(&self, disk: &GuestDisk) -> Found {
+    fn check_snapshot(&self, disk: &GuestDisk) -> Found {
         let is_generated = disk.origin == Some(DiskOrigin::CloudInit);
         if self.transfer == Transfer::Recovery || is_generated {
             return None;
@@ -455,7 +457,7 @@ impl Fit<'_> {
         );
         let impact = match self.transfer {
             _ if disk.cdrom => Refused,
-            Transfer::Live if self.replication(disk).is_some() => return None,
+            Transfer::Live if self.replication_job(disk).is_some() => return None,
             Transfer::Offline if sends_snapshots => return None,
             // A qcow2 file carries its snapshots, and the format is unknown.
             Transfer::Offline if is_machine => Possible,
@@ -465,7 +467,7 @@ impl Fit<'_> {
     }
 
     /// Checks that the disk's storage works on the destination.
-    fn storage(&self, disk: &GuestDisk) -> Found {
+    fn check_storage(&self, disk: &GuestDisk) -> Found {
         let id = disk.storage.as_ref()?;
         let purpose = Purpose::Storage(id.clone());
         if self.placement.lacks_storage(self.from, id, self.to) {
@@ -499,14 +501,21 @@ impl Fit<'_> {
             return Some((Cause::Broken(purpose), CutOff));
         }
 
-        let mut seen = self
-            .from
-            .storage()
-            .into_iter()
-            .flat_map(|storage| storage.seen.iter().flatten());
-        let is_active =
-            inactive.is_some() || seen.any(|entry| entry.node == *self.to && entry.storage == *id);
-        unknown.filter(|_| !is_active || storage.is_shared().is_none())
+        let is_active = inactive.is_some() || self.is_seen_on_destination(id);
+        if is_active && storage.is_shared().is_some() {
+            return None;
+        }
+        unknown
+    }
+
+    /// Whether the guest's own node knows of this storage on the destination.
+    fn is_seen_on_destination(&self, id: &str) -> bool {
+        let Some(storage) = self.from.storage() else {
+            return false;
+        };
+
+        let mut seen = storage.seen.iter().flatten();
+        seen.any(|entry| entry.node == *self.to && entry.storage == id)
     }
 
     fn is_down(&self, node: &NodeName, purpose: &Purpose) -> bool {

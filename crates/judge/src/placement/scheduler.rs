@@ -166,10 +166,12 @@ impl<'p, 'a> Scheduler<'p, 'a> {
         let counts_all = master.and_then(|node| node.packages()?.ha_counts_all_guests());
 
         let mut loads = BTreeMap::new();
-        for &name in self.online.iter().filter(|_| counts_all != Some(false)) {
-            let node = self.placement.node(name)?;
-            node.guests()?;
-            loads.insert(name, self.placement.unmanaged(node).count());
+        if counts_all != Some(false) {
+            for &name in &self.online {
+                let node = self.placement.node(name)?;
+                node.guests()?;
+                loads.insert(name, self.placement.unmanaged(node).count());
+            }
         }
         if counts_all.is_none() && loads.values().min() != loads.values().max() {
             return None;
@@ -254,7 +256,7 @@ impl<'p, 'a> Scheduler<'p, 'a> {
 
         let nodes = Vec::from_iter(choices.iter().map(|choice| choice.node));
         let mut risks = Vec::from_iter(choices.iter().filter_map(|choice| choice.obstacle.clone()));
-        risks.extend(self.crowding(leaving, &nodes));
+        risks.extend(self.obstacle_from_rivals(leaving, &nodes));
         risks.extend(match predicted {
             Some(_) => self.take_memory(leaving, &[chosen.node]),
             None => self.take_memory(leaving, &nodes),
@@ -358,7 +360,11 @@ impl<'p, 'a> Scheduler<'p, 'a> {
     }
 
     /// Returns an obstacle if rivals that leave earlier can occupy all of these nodes.
-    fn crowding(&self, leaving: Leaving<'a>, nodes: &[&'a NodeName]) -> Option<Obstacle> {
+    fn obstacle_from_rivals(
+        &self,
+        leaving: Leaving<'a>,
+        nodes: &[&'a NodeName],
+    ) -> Option<Obstacle> {
         let rules = &self.placement.rules;
 
         let mut contenders = BTreeMap::new();
@@ -401,16 +407,15 @@ impl<'p, 'a> Scheduler<'p, 'a> {
             let Some(free) = self.free_mib.get_mut(to) else {
                 continue;
             };
-            let free_mib =
-                std::mem::replace(free, free.saturating_sub(wanted_mib.div_ceil(shares)));
+            let free_mib = *free;
+            *free = free_mib.saturating_sub(wanted_mib.div_ceil(shares));
+
             if free_mib < wanted_mib && lack.is_none() {
-                lack = Some(
-                    Cause::Memory {
-                        wanted_mib,
-                        free_mib,
-                    }
-                    .on(to, Impact::Possible),
-                );
+                let cause = Cause::Memory {
+                    wanted_mib,
+                    free_mib,
+                };
+                lack = Some(cause.on(to, Impact::Possible));
             }
         }
         lack

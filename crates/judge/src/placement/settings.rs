@@ -49,7 +49,7 @@ pub fn unknown_settings<'a>(
             .as_ref()
             .is_none_or(|node| nodes.contains(node));
         if is_here && service.state != Some(ServiceState::Stopped) {
-            for setting in of_service(&ha.config, &rules, id) {
+            for setting in unknown_settings_of_service(&ha.config, &rules, id) {
                 settings.entry(setting).or_default().push(id);
             }
         }
@@ -57,7 +57,7 @@ pub fn unknown_settings<'a>(
     settings
 }
 
-fn of_service<'a>(
+fn unknown_settings_of_service<'a>(
     config: &'a HaConfig,
     rules: &HaRules<'a>,
     service: &'a str,

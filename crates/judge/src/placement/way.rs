@@ -14,7 +14,7 @@ use health::purpose::Purpose;
 const DOUBT_MS: i64 = 3_600_000;
 
 impl Placement<'_> {
-    pub(super) fn way(
+    pub(super) fn check_way(
         &self,
         from: &FreshNode<'_>,
         guest: &Guest,
@@ -33,15 +33,16 @@ impl Placement<'_> {
 
         match from.logins().and_then(|logins| logins.get(to)) {
             None => Some((Cause::LoginUntested, Possible)),
-            Some(Login::Fails(failure)) => {
-                Some((Cause::Login(failure.clone()), impact(failure, transfer)))
-            }
+            Some(Login::Fails(failure)) => Some((
+                Cause::Login(failure.clone()),
+                login_impact(failure, transfer),
+            )),
             Some(Login::Works) => earlier_failures(from, guest),
         }
     }
 }
 
-fn impact(failure: &LoginFailure, transfer: Transfer) -> Impact {
+fn login_impact(failure: &LoginFailure, transfer: Transfer) -> Impact {
     match failure.kind {
         FailureKind::Inconclusive => Possible,
         // Only a live migration always opens a tunnel.

@@ -13,16 +13,16 @@ use health::state::State;
 use health::topology::{Defect, Stack, network_of};
 
 impl Fit<'_> {
-    pub(super) fn card(&self, card: &GuestNet) -> Found {
+    pub(super) fn check_card(&self, card: &GuestNet) -> Found {
         if self.stays() {
-            return self.card_after_boot(card);
+            return self.check_card_after_boot(card);
         }
-        worst([self.attachment(card), self.trunks(card)])
+        worst([self.check_attachment(card), self.check_trunks(card)])
     }
 
     /// What the boot does to the networks in use has its own check. That leaves a bridge that is
     /// gone for good, and the networks of pending cards.
-    fn card_after_boot(&self, card: &GuestNet) -> Found {
+    fn check_card_after_boot(&self, card: &GuestNet) -> Found {
         let bridge = card.bridge.as_deref()?;
         let files = self.from.interfaces()?;
         let next = files.pending.as_ref().or(files.current.as_ref())?;
@@ -36,13 +36,13 @@ impl Fit<'_> {
             return None;
         }
 
-        let (cause, impact) = self.attachment(card)?;
+        let (cause, impact) = self.check_attachment(card)?;
         let is_certain = impact == NoStart && files.pending.is_none() && !next.is_edited();
         Some((cause, if is_certain { NoStart } else { Possible }))
     }
 
     /// Checks the card's own network, as it runs on the destination now.
-    fn attachment(&self, card: &GuestNet) -> Found {
+    fn check_attachment(&self, card: &GuestNet) -> Found {
         let purpose = network_of(card)?;
         let Some(need) = self
             .destination()
@@ -60,20 +60,11 @@ impl Fit<'_> {
             return Some((Cause::Absent(purpose), NoStart));
         }
 
-        let too_small = |wanted: Option<u32>| {
-            let (wanted, available) = wanted.zip(stack.mtu_bytes())?;
-            let purpose = purpose.clone();
-            (available < wanted).then_some(Cause::Mtu {
-                purpose,
-                wanted,
-                available,
-            })
-        };
         if stack
             .narrowest
             .as_ref()
             .is_some_and(|(interface, _)| is_bridge(interface))
-            && let Some(cause) = too_small(card.mtu_bytes)
+            && let Some(cause) = mtu_too_small(stack, &purpose, card.mtu_bytes)
         {
             return Some((cause, NoStart));
         }
@@ -90,21 +81,22 @@ impl Fit<'_> {
         if stack.is_internal && !at_home.ports.is_empty() {
             return Some((Cause::Broken(purpose), Possible));
         }
+
         let in_use = at_home
             .mtu_bytes()
             .map(|mtu| mtu.min(card.mtu_bytes.unwrap_or(mtu)));
-        too_small(in_use).map(|cause| (cause, Possible))
+        mtu_too_small(stack, &purpose, in_use).map(|cause| (cause, Possible))
     }
 
     /// Finds a VLAN of the card's trunks that the guest has now, and would lose.
-    fn trunks(&self, card: &GuestNet) -> Found {
+    fn check_trunks(&self, card: &GuestNet) -> Found {
         let bridge = IfaceName::new(card.bridge.clone()?).ok()?;
         let destination = self.destination()?;
 
         let mut found = Vec::new();
         for Trunked { purpose, is_named } in self.placement.trunked(self.from, card) {
-            if self.drops(destination, &bridge, &purpose)
-                && !self.drops(self.from, &bridge, &purpose)
+            if self.drops_tagged_frames(destination, &bridge, &purpose)
+                && !self.drops_tagged_frames(self.from, &bridge, &purpose)
             {
                 let impact = if is_named { CutOff } else { Possible };
                 found.push(Some((Cause::Broken(purpose), impact)));
@@ -114,7 +106,12 @@ impl Fit<'_> {
     }
 
     /// Whether a node loses the frames that a guest has tagged itself.
-    fn drops(&self, node: &FreshNode<'_>, bridge: &IfaceName, purpose: &Purpose) -> bool {
+    fn drops_tagged_frames(
+        &self,
+        node: &FreshNode<'_>,
+        bridge: &IfaceName,
+        purpose: &Purpose,
+    ) -> bool {
         let Some(need) = self.placement.need(node, purpose) else {
             return false;
         };
@@ -130,4 +127,13 @@ impl Fit<'_> {
         let status = self.placement.health.traced_need_status(node.name(), &need);
         status.state == State::Broken
     }
+}
+
+fn mtu_too_small(stack: &Stack, purpose: &Purpose, wanted: Option<u32>) -> Option<Cause> {
+    let (wanted, available) = (wanted?, stack.mtu_bytes()?);
+    (available < wanted).then_some(Cause::Mtu {
+        purpose: purpose.clone(),
+        wanted,
+        available,
+    })
 }

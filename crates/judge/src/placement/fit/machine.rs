@@ -15,7 +15,7 @@ fn installed_qemu(node: &FreshNode<'_>) -> Option<QemuVersion> {
 }
 
 impl Fit<'_> {
-    pub(super) fn machine(&self, config: &GuestConfig) -> Found {
+    pub(super) fn check_machine(&self, config: &GuestConfig) -> Found {
         if self.guest.kind == GuestKind::Container {
             return None;
         }
@@ -24,15 +24,15 @@ impl Fit<'_> {
         }
 
         worst([
-            self.threads(config),
-            self.processor(config),
-            self.kvm(config),
-            self.qemu(config),
-            self.added_memory(config),
+            self.check_threads(config),
+            self.check_processor(config),
+            self.check_kvm(config),
+            self.check_qemu(config),
+            self.check_added_memory(config),
         ])
     }
 
-    fn threads(&self, config: &GuestConfig) -> Found {
+    fn check_threads(&self, config: &GuestConfig) -> Found {
         let (wanted, pinned) = (config.total_cores(), config.first_pinned_cpu);
         let there = self.destination().and_then(|node| node.host());
         let Some(available) = there.and_then(|host| host.cpu_threads) else {
@@ -51,7 +51,7 @@ impl Fit<'_> {
         (pinned? >= available).then_some((Cause::PinnedCpus, NoStart))
     }
 
-    fn processor(&self, config: &GuestConfig) -> Found {
+    fn check_processor(&self, config: &GuestConfig) -> Found {
         if !config.has_host_cpu || self.transfer != Transfer::Live {
             return None;
         }
@@ -65,7 +65,7 @@ impl Fit<'_> {
         (!is_same).then_some((Cause::Processor, Possible))
     }
 
-    fn kvm(&self, config: &GuestConfig) -> Found {
+    fn check_kvm(&self, config: &GuestConfig) -> Found {
         if config.is_emulated || self.destination()?.host()?.has_kvm {
             return None;
         }
@@ -77,7 +77,7 @@ impl Fit<'_> {
 
     /// Without a pin, the version is that of the QEMU which first started the VM. The installed one
     /// says nothing about it: in a rolling upgrade it is newer.
-    fn qemu(&self, config: &GuestConfig) -> Found {
+    fn check_qemu(&self, config: &GuestConfig) -> Found {
         let wanted = config.machine_version?;
         let node = self.destination()?;
         if node.packages().is_none() && !self.stays() {
@@ -89,7 +89,7 @@ impl Fit<'_> {
     }
 
     /// Checks memory that a pending change adds. Memory can be overcommitted, so this is never certain.
-    fn added_memory(&self, config: &GuestConfig) -> Found {
+    fn check_added_memory(&self, config: &GuestConfig) -> Found {
         let wanted_mib = config.memory_mib?;
         let current_mib = self.current.memory_mib.unwrap_or(0);
 
@@ -111,7 +111,7 @@ impl Fit<'_> {
         ))
     }
 
-    pub(super) fn clipboard(&self) -> Found {
+    pub(super) fn check_clipboard(&self) -> Found {
         if !self.current.has_vnc_clipboard || self.transfer != Transfer::Live {
             return None;
         }
