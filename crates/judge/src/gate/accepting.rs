@@ -24,6 +24,7 @@ use health::topology::{SharedService, claims};
 
 /// Downgrades the warnings and blockers that an operator has accepted to notes.
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut [Reason]) {
+    let mut ceph_warnings: Option<BTreeSet<Element>> = None;
     for reason in reasons {
         if reason.answer != Answer::Warn && reason.answer != Answer::NoGo {
             continue;
@@ -33,11 +34,13 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut [Reason]) {
         };
 
         // An accepted warning of Ceph can have become an error.
-        if reason.kind != ReasonKind::CephHealth
-            || acceptable_checks(case).contains(&reason.subject)
-        {
-            apply(acceptance, reason);
+        if reason.kind == ReasonKind::CephHealth {
+            let warnings = ceph_warnings.get_or_insert_with(|| acceptable_checks(case));
+            if !warnings.contains(&reason.subject) {
+                continue;
+            }
         }
+        apply(acceptance, reason);
     }
 }
 
@@ -69,9 +72,11 @@ pub fn accept(
 ) -> Result<Acceptance, RequestOutcome> {
     let now_unix_ms = scene.now.unix_ms;
     let kind = acceptable_kind(&asked.kind)?;
-    let standing = standing(scene, found, kind);
-    let named = |(subject, _): &(&Element, _)| is_called(subject, &asked.subject);
-    let Some((subject, findings)) = standing.iter().find(named) else {
+    let problems = current_problems(scene, found, kind);
+    let named = problems
+        .iter()
+        .find(|(subject, _)| is_called(subject, &asked.subject));
+    let Some((subject, findings)) = named else {
         let problem = format!(
             "nothing to accept: {:?} has no {} now",
             asked.subject,
@@ -79,7 +84,7 @@ pub fn accept(
         );
         return Err(RequestOutcome::refused(with_suggestions(
             &problem,
-            standing.keys(),
+            problems.keys(),
         )));
     };
 
@@ -125,7 +130,7 @@ pub fn acceptable(
 
         if let Some(kind) = kind
             && !covered.iter().any(|accepted| accepted.covers(finding))
-            && let Some(findings) = standing(scene, found, kind).remove(&finding.subject)
+            && let Some(findings) = current_problems(scene, found, kind).remove(&finding.subject)
         {
             keys.insert((kind, finding.subject.clone()));
             covered.extend(findings);
@@ -142,7 +147,7 @@ pub fn covered_by(
 ) -> Vec<AcceptedFinding> {
     let mut covered = Vec::new();
     for (kind, subject) in warnings {
-        let findings = standing(scene, found, *kind).remove(subject);
+        let findings = current_problems(scene, found, *kind).remove(subject);
         covered.extend(findings.unwrap_or_default());
     }
     covered
@@ -178,17 +183,15 @@ pub fn revoke_acceptance<'a>(
 fn acceptable_kind(named: &str) -> Result<ReasonKind, RequestOutcome> {
     let of_rules = rule::ALL.iter().copied().filter_map(acceptable_as);
     let kinds: BTreeSet<ReasonKind> = of_rules.chain(CONDITIONS).collect();
-    kinds
-        .iter()
-        .copied()
-        .find(|kind| kind.name() == named)
-        .ok_or_else(|| {
-            let names: Vec<&str> = kinds.iter().map(|kind| kind.name()).collect();
-            RequestOutcome::refused(format!(
-                "{named:?} cannot be accepted; choose from {}",
-                names.join(", ")
-            ))
-        })
+    if let Some(&kind) = kinds.iter().find(|kind| kind.name() == named) {
+        return Ok(kind);
+    }
+
+    let names: Vec<&str> = kinds.iter().map(|kind| kind.name()).collect();
+    Err(RequestOutcome::refused(format!(
+        "{named:?} cannot be accepted; choose from {}",
+        names.join(", ")
+    )))
 }
 
 /// Returns the reason kind under which an operator can accept this rule's findings, or `None` if
@@ -212,61 +215,75 @@ fn with_suggestions<'a>(problem: &str, subjects: impl Iterator<Item = &'a Elemen
 }
 
 /// The subjects that have this kind of problem now, each with the findings that accepting it would cover.
-fn standing(
+fn current_problems(
     scene: &Scene<'_>,
     found: &[Finding],
     kind: ReasonKind,
 ) -> BTreeMap<Element, Vec<AcceptedFinding>> {
     let nobody = Request::of_nodes([], Action::Upgrade);
     let case = Case::new(scene, &nobody, false);
-    let mut standing: BTreeMap<Element, Vec<AcceptedFinding>> = BTreeMap::new();
-    match kind {
-        ReasonKind::NodeDown => {
-            let names = case.names.iter().cloned();
-            let down = names.filter(|(id, _)| case.is_member(*id) == Some(false));
-            standing.extend(down.map(|(_, name)| (Element::Node(name), Vec::new())));
-        }
-        ReasonKind::CanaryFailed => {
-            let regressions = scene
-                .leases
-                .into_iter()
-                .flat_map(|leases| leases.regressions());
-            standing.extend(
-                regressions.map(|regression| (Element::Node(regression.node.clone()), Vec::new())),
-            );
-        }
-        ReasonKind::NoBackupSeen => {
-            let guests = case.fresh_nodes.iter().filter_map(|node| node.guests());
-            let numbers = guests.flat_map(|guests| guests.here.iter().map(|guest| guest.id));
-            standing.extend(numbers.map(|number| (Element::Guest(number), Vec::new())));
-        }
-        ReasonKind::CephHealth => {
-            let checks = acceptable_checks(&case).into_iter();
-            standing.extend(checks.map(|check| (check, Vec::new())));
-        }
+
+    let subjects: Vec<Element> = match kind {
+        ReasonKind::NodeDown => case
+            .names
+            .iter()
+            .filter(|(id, _)| case.is_member(*id) == Some(false))
+            .map(|(_, name)| Element::Node(name.clone()))
+            .collect(),
+        ReasonKind::CanaryFailed => scene
+            .leases
+            .into_iter()
+            .flat_map(|leases| leases.regressions())
+            .map(|regression| Element::Node(regression.node.clone()))
+            .collect(),
+        ReasonKind::NoBackupSeen => case
+            .fresh_nodes
+            .iter()
+            .filter_map(|node| node.guests())
+            .flat_map(|guests| &guests.here)
+            .map(|guest| Element::Guest(guest.id))
+            .collect(),
+        ReasonKind::CephHealth => acceptable_checks(&case).into_iter().collect(),
         ReasonKind::CollectorHere => {
-            let service = SharedService::Collector;
-            let hosts = claims(scene.cluster, scene.now, scene.site, service).into_iter();
-            standing.extend(hosts.map(|name| (Element::Node(name), Vec::new())));
+            let hosts = claims(
+                scene.cluster,
+                scene.now,
+                scene.site,
+                SharedService::Collector,
+            );
+            hosts.into_iter().map(Element::Node).collect()
         }
-        _ => {
-            let acceptable = || found.iter().filter(|finding| finding.rule.acceptable);
-            let causes = Causes::among(acceptable());
-            for finding in acceptable().filter(|finding| acceptable_as(finding.rule) == Some(kind))
+        _ => return problems_found_by_rules(found, kind),
+    };
+    subjects
+        .into_iter()
+        .map(|subject| (subject, Vec::new()))
+        .collect()
+}
+
+fn problems_found_by_rules(
+    found: &[Finding],
+    kind: ReasonKind,
+) -> BTreeMap<Element, Vec<AcceptedFinding>> {
+    let acceptable = Vec::from_iter(found.iter().filter(|finding| finding.rule.acceptable));
+    let causes = Causes::among(acceptable.iter().copied());
+
+    let mut problems: BTreeMap<Element, Vec<AcceptedFinding>> = BTreeMap::new();
+    for &finding in &acceptable {
+        if acceptable_as(finding.rule) != Some(kind) {
+            continue;
+        }
+
+        // Accepting a dead switch includes the bonds that it has degraded.
+        let covered = problems.entry(finding.subject.clone()).or_default();
+        for &other in &acceptable {
+            if other == finding
+                || finding.explains(other)
+                || causes.cause_of(other) == Some(finding)
             {
-                // Accepting a dead switch includes the bonds that it has degraded.
-                let is_covered = |other: &&Finding| {
-                    *other == finding
-                        || finding.explains(other)
-                        || causes.cause_of(other) == Some(finding)
-                };
-                let covered = acceptable().filter(is_covered).map(AcceptedFinding::from);
-                standing
-                    .entry(finding.subject.clone())
-                    .or_default()
-                    .extend(covered);
+                covered.push(AcceptedFinding::from(other));
             }
         }
     }
-    standing
+    problems
 }

@@ -8,6 +8,7 @@ use crate::request::Action;
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
+use health::cluster::FreshNode;
 use health::element::Element;
 
 /// The maximum age of a backup that counts as recent. Long enough for a weekly job.
@@ -32,47 +33,47 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
                 continue;
             }
 
-            if case.accepted(&key(guest.id)).is_some() {
-                reasons.push(needs_none(name, guest.id));
+            if case.accepted(&acceptance_key(guest.id)).is_some() {
+                reasons.push(accepted_without_backup(name, guest.id));
             } else {
                 without.push(guest.id.to_string());
             }
         }
-        if without.is_empty() {
-            continue;
+        if !without.is_empty() {
+            reasons.push(no_backups(case, node, &without));
         }
-
-        let text = Text::new(
-            format!(
-                "no recent backup of {} on {name}",
-                if without.len() == 1 {
-                    "one guest"
-                } else {
-                    "guests"
-                }
-            ),
-            format!(
-                "no vzdump of {} was seen in the last {RECENT_DAYS} days",
-                without.join(", ")
-            ),
-        );
-        reasons.push(
-            Reason::warning(ReasonKind::NoBackupSeen, Element::Node(name.clone()), text)
-                .seen(case.evidence(node, Family::Tasks, "list of tasks"))
-                .remedy("Back up first: `vzdump ID --mode snapshot --storage STORAGE`. Quorate does not see backups made by other tools."),
-        );
     }
 }
 
+fn no_backups(case: &Case<'_>, node: &FreshNode<'_>, ids: &[String]) -> Reason {
+    let name = node.name();
+    let guests = if ids.len() == 1 {
+        "one guest"
+    } else {
+        "guests"
+    };
+    let text = Text::new(
+        format!("no recent backup of {guests} on {name}"),
+        format!(
+            "no vzdump of {} was seen in the last {RECENT_DAYS} days",
+            ids.join(", ")
+        ),
+    );
+
+    Reason::warning(ReasonKind::NoBackupSeen, Element::Node(name.clone()), text)
+        .seen(case.evidence(node, Family::Tasks, "list of tasks"))
+        .remedy("Back up first: `vzdump ID --mode snapshot --storage STORAGE`. Quorate does not see backups made by other tools.")
+}
+
 /// Returns the key under which an operator accepts that this guest has no backup.
-fn key(id: u32) -> (ReasonKind, Element) {
+fn acceptance_key(id: u32) -> (ReasonKind, Element) {
     (ReasonKind::NoBackupSeen, Element::Guest(id))
 }
 
 /// Builds the reason for a guest whose missing backup was accepted. The `accepting` module later
 /// adds who accepted it and why.
-fn needs_none(node: &NodeName, id: u32) -> Reason {
-    let (kind, subject) = key(id);
+fn accepted_without_backup(node: &NodeName, id: u32) -> Reason {
+    let (kind, subject) = acceptance_key(id);
     let text = Text::new(
         format!("no recent backup of {subject} on {node}"),
         format!("no vzdump was seen in the last {RECENT_DAYS} days"),

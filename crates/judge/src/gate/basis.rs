@@ -19,8 +19,7 @@ use crate::scene::{Scene, Thresholds};
 use facts::name::NodeName;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
-use health::cluster::ConnectionState;
-use health::cluster::{Cluster, HeldFact, Node, NodeFacts, NodePast, Now};
+use health::cluster::{Cluster, ConnectionState, HeldFact, Node, NodeFacts, NodePast, Now};
 use health::topology::Site;
 
 /// All inputs of a verdict: the cluster at one moment, and the request.
@@ -128,6 +127,7 @@ impl Basis {
             request,
             is_holder,
         } = self;
+
         let mut json = Map::new();
         let mut put = |key: &str, value| drop(json.insert(key.to_owned(), value));
         put("now", serde_json::to_value(now)?);
@@ -141,9 +141,11 @@ impl Basis {
             .map(|leases| piece(BasisPiece::Leases(leases)));
         put("leases", leases.transpose()?.unwrap_or_default());
         put("found", piece(BasisPiece::Found(found))?);
+
         put("name", Value::String(cluster.name.clone()));
         put("gone", serde_json::to_value(&cluster.gone)?);
         put("recalled", serde_json::to_value(&cluster.recalled)?);
+
         let mut nodes = Map::new();
         for (name, node) in &cluster.nodes {
             nodes.insert(name.to_string(), node_to_json(node, &mut piece)?);
@@ -155,35 +157,36 @@ impl Basis {
     /// Parses the output of [`Self::to_json`], with the content of all pieces filled in.
     pub fn from_json(mut json: Value) -> Result<Self, Error> {
         let mut nodes = BTreeMap::new();
-        for (name, node) in field::<BTreeMap<NodeName, Value>>(&mut json, "nodes")? {
+        for (name, node) in take_field::<BTreeMap<NodeName, Value>>(&mut json, "nodes")? {
             let node = Arc::new(node_from_json(name.clone(), node)?);
             nodes.insert(name, node);
         }
+
         let cluster = Cluster {
-            name: field(&mut json, "name")?,
+            name: take_field(&mut json, "name")?,
             nodes,
-            gone: field(&mut json, "gone")?,
+            gone: take_field(&mut json, "gone")?,
             identities: health::cluster::NodeIdentities::default(),
             monitoring: health::cluster::Monitoring::default(),
             nodes_not_kept: 0,
             cache: health::cluster::Cache::default(),
-            recalled: field(&mut json, "recalled")?,
+            recalled: take_field(&mut json, "recalled")?,
         };
         Ok(Self {
             cluster,
-            now: field(&mut json, "now")?,
-            thresholds: Arc::new(field(&mut json, "thresholds")?),
-            site: Arc::new(field(&mut json, "site")?),
-            leases: field::<Option<Leases>>(&mut json, "leases")?.map(Arc::new),
-            ceph_answers: field(&mut json, "ceph_answers")?,
-            found: Arc::new(field(&mut json, "found")?),
-            request: field(&mut json, "request")?,
-            is_holder: field(&mut json, "is_holder")?,
+            now: take_field(&mut json, "now")?,
+            thresholds: Arc::new(take_field(&mut json, "thresholds")?),
+            site: Arc::new(take_field(&mut json, "site")?),
+            leases: take_field::<Option<Leases>>(&mut json, "leases")?.map(Arc::new),
+            ceph_answers: take_field(&mut json, "ceph_answers")?,
+            found: Arc::new(take_field(&mut json, "found")?),
+            request: take_field(&mut json, "request")?,
+            is_holder: take_field(&mut json, "is_holder")?,
         })
     }
 }
 
-fn field<T: DeserializeOwned>(json: &mut Value, name: &str) -> Result<T, Error> {
+fn take_field<T: DeserializeOwned>(json: &mut Value, name: &str) -> Result<T, Error> {
     let value = json.get_mut(name).map(Value::take);
     let value = value.ok_or_else(|| Error::custom(format!("it has no {name:?}")))?;
     serde_json::from_value(value).map_err(|error| Error::custom(format!("{name}: {error}")))
@@ -200,12 +203,14 @@ fn node_to_json(
         skew_ms,
         facts,
     } = &node.seen;
+
     let mut held_facts = BTreeMap::new();
     for (family, held) in facts.iter() {
         let fact = piece(BasisPiece::Fact(&held.fact))?;
         let read_at_ms = held.read_at_ms;
         held_facts.insert(*family, HeldJson { read_at_ms, fact });
     }
+
     serde_json::to_value(NodeJson {
         hearing: *hearing,
         heard_at_ms: *heard_at_ms,
@@ -225,6 +230,7 @@ fn node_from_json(name: NodeName, json: Value) -> Result<Node, Error> {
         let fact = Arc::new(fact);
         facts.insert(family, HeldFact { fact, read_at_ms });
     }
+
     let seen = NodeFacts {
         hearing: json.hearing,
         heard_at_ms: json.heard_at_ms,

@@ -34,8 +34,8 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
 
     for regression in leases.regressions() {
         for node in case.targets() {
-            if let Some(damage) = threat(case, regression, node) {
-                reasons.push(reason(case, regression, damage, node));
+            if let Some(damage) = repeatable_damage(case, regression, node) {
+                reasons.push(refusal(case, regression, damage, node));
                 break;
             }
         }
@@ -43,7 +43,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
 }
 
 /// Returns a damage that the node's next upgrade or boot would repeat.
-fn threat<'a>(
+fn repeatable_damage<'a>(
     case: &Case<'_>,
     regression: &'a Regression,
     node: &FreshNode<'_>,
@@ -83,6 +83,7 @@ fn gets_kernel(case: &Case<'_>, node: &FreshNode<'_>, kernel: &str) -> bool {
     if !is_older(&kernels.running, kernel) {
         return kernels.running != kernel && next == Some(kernel);
     }
+
     let is_waiting = can_install(case, node, is_kernel);
     next.is_none_or(|next| !is_older(next, kernel)) || (is_waiting && kernels.pinned.is_none())
 }
@@ -125,23 +126,26 @@ fn is_exposed(
     node: &FreshNode<'_>,
     cards: &[CardState],
 ) -> bool {
-    let like = |damaged: &IfaceName, card: &CardState| {
-        // The canary's other cards have shown that they are not affected.
-        let is_other_slot = card.driver.is_some() && !regression.drivers.contains_key(&card.name);
-        card.is_used
-            && regression.drivers.get(damaged) == Some(&card.driver)
-            && (card.name == *damaged || is_other_slot)
-    };
-
     match damage {
         Damage::Renamed { card: old, to } => cards.iter().any(|card| {
             let has_new_name = card.name == *old && is_configured(node, to.as_str());
-            like(old, card) && !card.is_pinned && !has_new_name
+            is_like_damaged(regression, old, card) && !card.is_pinned && !has_new_name
         }),
-        Damage::CardLost(lost) => cards.iter().any(|card| like(lost, card)),
-        Damage::Broken(purpose) => has_same_drivers(regression, cards) && needs(node, purpose),
+        Damage::CardLost(lost) => cards
+            .iter()
+            .any(|card| is_like_damaged(regression, lost, card)),
+        Damage::Broken(purpose) => has_same_drivers(regression, cards) && has_need(node, purpose),
         Damage::StayedDown => has_same_drivers(regression, cards),
     }
+}
+
+/// Whether a card is in use, and corresponds to the canary's damaged one.
+fn is_like_damaged(regression: &Regression, damaged: &IfaceName, card: &CardState) -> bool {
+    // The canary's other cards have shown that they are not affected.
+    let is_other_slot = card.driver.is_some() && !regression.drivers.contains_key(&card.name);
+    card.is_used
+        && regression.drivers.get(damaged) == Some(&card.driver)
+        && (card.name == *damaged || is_other_slot)
 }
 
 fn has_same_drivers(regression: &Regression, cards: &[CardState]) -> bool {
@@ -159,7 +163,7 @@ fn has_same_drivers(regression: &Regression, cards: &[CardState]) -> bool {
     own.is_subset(&of_canary) || of_canary.is_subset(&own)
 }
 
-fn needs(node: &FreshNode<'_>, purpose: &Purpose) -> bool {
+fn has_need(node: &FreshNode<'_>, purpose: &Purpose) -> bool {
     let graph = node.cluster.graph(node.now);
     let Some(own) = graph.nodes.get(node.name()).filter(|own| own.is_complete) else {
         return true;
@@ -171,28 +175,21 @@ fn needs(node: &FreshNode<'_>, purpose: &Purpose) -> bool {
     }
 }
 
-fn reason(
+fn refusal(
     case: &Case<'_>,
     regression: &Regression,
     damage: &Damage,
     target: &FreshNode<'_>,
 ) -> Reason {
     let nodes = case.fresh_nodes.iter();
-    let exposed = nodes.filter(|node| threat(case, regression, node).is_some());
+    let exposed = nodes.filter(|node| repeatable_damage(case, regression, node).is_some());
     let exposed = Vec::from_iter(exposed.map(FreshNode::name));
     let have = if exposed.len() == 1 { "has" } else { "have" };
     let same = damage.card().map_or("hardware", |_| "card");
-
-    let kernel = regression
-        .kernel
-        .iter()
-        .map(|version| format!("kernel {version}"));
-    let packages = regression.suspects(damage).take(3);
-    let update = kernel.chain(packages.map(|(name, version)| format!("{name} {version}")));
     let detail = format!(
         "{} {have} the same {same} and the same update ({})",
         listed(exposed),
-        Vec::from_iter(update).join(", ")
+        describe_update(regression, damage)
     );
 
     let mut steps = Vec::new();
@@ -215,6 +212,18 @@ fn reason(
 
     let text = Text::new(regression.headline(damage), detail);
     Reason::blocker(kind, Element::Node(regression.node.clone()), text).remedy_in_steps(steps)
+}
+
+/// Names the kernel and the first packages that can have caused the damage.
+fn describe_update(regression: &Regression, damage: &Damage) -> String {
+    let mut parts = Vec::new();
+    if let Some(version) = &regression.kernel {
+        parts.push(format!("kernel {version}"));
+    }
+    for (name, version) in regression.suspects(damage).take(3) {
+        parts.push(format!("{name} {version}"));
+    }
+    parts.join(", ")
 }
 
 fn steps_to_avoid_update(

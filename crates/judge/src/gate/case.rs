@@ -138,11 +138,13 @@ impl<'a> Case<'a> {
     /// Copies a finding's rule, evidence and remedy into a reason, so that the web page, chat
     /// alerts and the terminal show the same.
     pub(super) fn reason_from(&self, reason: Reason, found: &Finding) -> Reason {
-        let seen = found.evidence.iter().filter_map(|seen| {
-            let node = self.node(&seen.node)?;
-            self.evidence(node, seen.family, seen.words.clone())
-        });
-        let seen: Vec<ReasonEvidence> = seen.collect();
+        let mut seen = Vec::new();
+        for evidence in &found.evidence {
+            if let Some(node) = self.node(&evidence.node) {
+                seen.extend(self.evidence(node, evidence.family, evidence.words.clone()));
+            }
+        }
+
         reason
             .found_by(found.rule)
             .seen(seen)

@@ -60,13 +60,13 @@ impl Claims {
             claims.quorum = Claim::Checked(None);
         }
         if all_report && proven.ceph {
-            claims.network = network(case, reasons);
+            claims.network = network_claim(case, reasons);
         }
         if all_report && proven.guests {
-            claims.guests = guests(case, reasons);
+            claims.guests = guests_claim(case, reasons);
         }
         if all_report && proven.next_boot {
-            claims.next_boot = next_boot(case);
+            claims.next_boot = next_boot_claim(case);
         }
         claims.unknowable = unknowable(case, reasons);
         claims
@@ -114,7 +114,7 @@ fn unread_of_guests(reasons: &[Reason]) -> &'static str {
     unread
 }
 
-fn network(case: &Case<'_>, reasons: &[Reason]) -> Claim {
+fn network_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     let has = |kind: ReasonKind| reasons.iter().any(|reason| reason.kind == kind);
     let graph = case.scene.cluster.graph(case.scene.now);
     // A target's addresses and guests show whether it serves the other nodes.
@@ -129,20 +129,25 @@ fn network(case: &Case<'_>, reasons: &[Reason]) -> Claim {
         return Claim::Unchecked("the paths of some nodes are not known".to_owned());
     }
 
-    let daemons = |question: &CephQuestion| {
-        let noun = match question.what {
-            CephDaemons::Mon => "monitor",
-            CephDaemons::Osd => "OSD",
-            CephDaemons::Mds => "metadata server",
-        };
-        counted(question.ids.len(), noun)
-    };
-    let asked = ceph_asking(case.scene, case.request).filter(|_| has(ReasonKind::CephOk));
-    let spared = asked.map(|asked| enumerated(asked.questions.iter().map(daemons)));
-    Claim::Checked(spared.map(|daemons| format!("Ceph can spare {daemons}")))
+    if has(ReasonKind::CephOk)
+        && let Some(asked) = ceph_asking(case.scene, case.request)
+    {
+        let daemons = enumerated(asked.questions.iter().map(count_daemons));
+        return Claim::Checked(Some(format!("Ceph can spare {daemons}")));
+    }
+    Claim::Checked(None)
 }
 
-fn guests(case: &Case<'_>, reasons: &[Reason]) -> Claim {
+fn count_daemons(question: &CephQuestion) -> String {
+    let noun = match question.what {
+        CephDaemons::Mon => "monitor",
+        CephDaemons::Osd => "OSD",
+        CephDaemons::Mds => "metadata server",
+    };
+    counted(question.ids.len(), noun)
+}
+
+fn guests_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     let request = case.request;
     let is_lost =
         |reason: &Reason| reason.kind == ReasonKind::NetworkLost && reason.answer == Answer::NoGo;
@@ -154,11 +159,10 @@ fn guests(case: &Case<'_>, reasons: &[Reason]) -> Claim {
         return Claim::Checked(Some("no guest is stopped or moved".to_owned()));
     }
 
-    let all = case.targets().filter_map(|node| node.guests());
-    let running = Vec::from_iter(
-        all.flat_map(|guests| &guests.here)
-            .map(|guest| guest.running),
-    );
+    let mut running = Vec::new();
+    for guests in case.targets().filter_map(|node| node.guests()) {
+        running.extend(guests.here.iter().map(|guest| guest.running));
+    }
     if running.contains(&None) {
         return Claim::Unchecked("it is not known which guests run".to_owned());
     }
@@ -174,7 +178,7 @@ fn guests(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     })
 }
 
-fn next_boot(case: &Case<'_>) -> Claim {
+fn next_boot_claim(case: &Case<'_>) -> Claim {
     if case.request.nodes.is_empty() {
         return Claim::Checked(Some("no node restarts".to_owned()));
     }

@@ -11,14 +11,14 @@ use health::purpose::Purpose;
 use health::topology::{ServicePlace, SharedService, claims, place};
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
-    reasons.extend(collector(case));
+    reasons.extend(collector_on_target(case));
     evaluate_local(case, reasons);
 }
 
 /// The check for a node that judges itself without a collector: only whether it hosts the qdevice.
 pub(super) fn evaluate_local(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     let (place, claims) = locate(case, SharedService::Qdevice);
-    if let Some(name) = target_of(case, &claims) {
+    if let Some(name) = first_target_among(case, &claims) {
         let subject = Element::Qdevice;
         let runs = if place.is_some() { "runs" } else { "may run" };
         let text = Text::new(
@@ -48,11 +48,11 @@ fn is_qnetd_only_inferred(case: &Case<'_>) -> bool {
         && paths.any(|path| !path.is_backup && path.gateway.is_some())
 }
 
-fn collector(case: &Case<'_>) -> Option<Reason> {
+fn collector_on_target(case: &Case<'_>) -> Option<Reason> {
     let (place, claims) = locate(case, SharedService::Collector);
     let declare = "To have this checked, add to collector.toml: `[[dependency]]`, `service = \"collector\"`, and \
                    `on = \"external\"` (or `\"guest ID\"`, or a node's name).";
-    match (target_of(case, &claims), place) {
+    match (first_target_among(case, &claims), place) {
         (Some(name), Some(_)) => {
             let text = Text::new(
                 format!("this collector runs on {name}"),
@@ -75,15 +75,12 @@ fn collector(case: &Case<'_>) -> Option<Reason> {
         }
         (None, Some(_)) => None,
         (None, None) => {
-            let detail = format!(
-                "whether quorate-collector {} {}",
-                if case.request.things.is_empty() {
-                    "runs on"
-                } else {
-                    "depends on"
-                },
-                case.request.names()
-            );
+            let verb = if case.request.things.is_empty() {
+                "runs on"
+            } else {
+                "depends on"
+            };
+            let detail = format!("whether quorate-collector {verb} {}", case.request.names());
             let text = Text::new("not checked", detail);
             Some(
                 Reason::note(ReasonKind::CollectorPlaceUnknown, Element::Cluster, text)
@@ -102,6 +99,6 @@ fn locate(case: &Case<'_>, service: SharedService) -> (Option<ServicePlace>, Vec
     )
 }
 
-fn target_of<'a>(case: &Case<'_>, claims: &'a [NodeName]) -> Option<&'a NodeName> {
+fn first_target_among<'a>(case: &Case<'_>, claims: &'a [NodeName]) -> Option<&'a NodeName> {
     claims.iter().find(|name| case.is_target(name))
 }

@@ -154,10 +154,15 @@ fn may_run_guests(case: &Case<'_>, name: &NodeName) -> bool {
 /// The `members` check already judges those nodes, and an operator may have accepted that one is
 /// off.
 fn is_absence_of_nodes(case: &Case<'_>, finding: &Finding) -> bool {
-    let is_absent = |thing: &Element| {
-        let is_connection = matches!(thing, Element::Knet { .. });
-        let mut nodes = thing.nodes().into_iter();
-        nodes.any(|node| (is_connection || case.node(node).is_none()) && case.is_out(node))
-    };
-    !finding.symptoms.is_empty() && finding.symptoms.iter().all(is_absent)
+    !finding.symptoms.is_empty()
+        && finding
+            .symptoms
+            .iter()
+            .all(|element| is_of_absent_node(case, element))
+}
+
+fn is_of_absent_node(case: &Case<'_>, element: &Element) -> bool {
+    let is_connection = matches!(element, Element::Knet { .. });
+    let mut nodes = element.nodes().into_iter();
+    nodes.any(|node| (is_connection || case.node(node).is_none()) && case.is_out(node))
 }

@@ -50,8 +50,8 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         let mut placement = Placement::new(case.scene, &case.fresh_nodes, witness);
         let outcomes = placement.evacuate(case.request, |node| case.is_out(node));
         if rank == 0 {
-            reasons.extend(summary(case, &outcomes));
-            reasons.extend(tied(case, &placement));
+            reasons.extend(fate_notes(case, &outcomes));
+            reasons.extend(unmovable_guests(case, &placement));
         }
 
         let mut found = problems(case, &outcomes);
@@ -139,52 +139,65 @@ fn wording(fate: Fate, action: Action) -> Option<(ReasonKind, &'static str, &'st
 }
 
 /// Returns a note for each fate, which counts the guests that nothing stands in the way of.
-fn summary(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
-    use ReasonKind::{GuestsFrozen, GuestsMove, GuestsStop};
+fn fate_notes(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
     let mut groups: BTreeMap<_, BTreeMap<Option<&NodeName>, Vec<&str>>> = BTreeMap::new();
     for outcome in outcomes.iter().filter(|outcome| outcome.obstacle.is_none()) {
-        let Some((kind, one, many)) = wording(outcome.fate, case.request.action) else {
+        let Some(words) = wording(outcome.fate, case.request.action) else {
             continue;
         };
-        let group = groups.entry((kind, one, many)).or_default();
-        group
+        let by_node = groups.entry(words).or_default();
+        by_node
             .entry(outcome.destination.as_ref())
             .or_default()
             .push(&outcome.id);
     }
 
-    let mut notes = Vec::new();
-    for ((kind, one, many), by_node) in groups {
-        let all = Vec::from_iter(by_node.values().flatten().copied());
-        let what = format!("{} {}", all.len(), if all.len() == 1 { one } else { many });
-        let lists = by_node.iter().map(|(to, ids)| {
-            let ids = listed(ids.iter().copied(), MAX_LISTED);
-            to.map_or_else(|| ids.clone(), |to| format!("{ids} to {to}"))
+    groups
+        .into_iter()
+        .map(|(words, by_node)| fate_note(case, words, &by_node))
+        .collect()
+}
+
+/// Builds the note for the guests of one fate, which are grouped by their destination.
+fn fate_note(
+    case: &Case<'_>,
+    (kind, singular, plural): (ReasonKind, &str, &str),
+    by_node: &BTreeMap<Option<&NodeName>, Vec<&str>>,
+) -> Reason {
+    let mut lists = Vec::new();
+    for (destination, ids) in by_node {
+        let ids = listed(ids.iter().copied(), MAX_LISTED);
+        lists.push(match destination {
+            Some(to) => format!("{ids} to {to}"),
+            None => ids,
         });
-        let lists = Vec::from_iter(lists).join("; ");
-        let text: Text = match kind {
-            GuestsMove => what.into(),
-            // Somebody has to start each of these.
-            GuestsStop if all.len() > MAX_IN_HEADLINE => Text::new(what, lists.as_str()),
-            _ => format!("{what} ({})", listed(all.into_iter(), MAX_IN_HEADLINE)).into(),
-        };
-        let remedy = (kind == GuestsFrozen).then(|| {
-            "HA does not move them. To keep them running, first run `ha-manager crm-command node-maintenance enable NODE`.".to_owned()
-        });
-        let seen = case
-            .targets()
-            .find_map(|node| case.evidence(node, Family::Guests, lists.as_str()));
-        notes.push(
-            Reason::note(kind, case.subject(), text)
-                .seen(seen)
-                .remedy_in_steps(remedy),
-        );
     }
-    notes
+    let lists = lists.join("; ");
+
+    let all = Vec::from_iter(by_node.values().flatten().copied());
+    let verb = if all.len() == 1 { singular } else { plural };
+    let what = format!("{} {verb}", all.len());
+    let text: Text = match kind {
+        ReasonKind::GuestsMove => what.into(),
+        // Somebody has to start each of these.
+        ReasonKind::GuestsStop if all.len() > MAX_IN_HEADLINE => Text::new(what, lists.as_str()),
+        _ => format!("{what} ({})", listed(all.into_iter(), MAX_IN_HEADLINE)).into(),
+    };
+
+    let seen = case
+        .targets()
+        .find_map(|node| case.evidence(node, Family::Guests, lists.as_str()));
+    let note = Reason::note(kind, case.subject(), text).seen(seen);
+    if kind != ReasonKind::GuestsFrozen {
+        return note;
+    }
+    note.remedy(
+        "HA does not move them. To keep them running, first run `ha-manager crm-command node-maintenance enable NODE`.",
+    )
 }
 
 /// Before a node is switched off, names the guests without HA that no migration can move.
-fn tied<'a>(case: &'a Case<'_>, placement: &Placement<'a>) -> Option<Reason> {
+fn unmovable_guests<'a>(case: &'a Case<'_>, placement: &Placement<'a>) -> Option<Reason> {
     if case.request.action != Action::Shutdown {
         return None;
     }
@@ -203,7 +216,7 @@ fn tied<'a>(case: &'a Case<'_>, placement: &Placement<'a>) -> Option<Reason> {
         format!("{} cannot migrate to any other node", tied.len()),
         format!("{id}, because {obstacle}"),
     );
-    let text = also(text, others.iter().map(|(id, _)| id.as_str()));
+    let text = with_others(text, others.iter().map(|(id, _)| id.as_str()));
     Some(Reason::note(ReasonKind::GuestsTied, case.subject(), text))
 }
 
@@ -225,7 +238,7 @@ fn obstacle_on_all_others(
     first
 }
 
-fn also<'a>(text: Text, others: impl ExactSizeIterator<Item = &'a str>) -> Text {
+fn with_others<'a>(text: Text, others: impl ExactSizeIterator<Item = &'a str>) -> Text {
     match others.len() {
         0 => text,
         _ => text.and(&format!("likewise {}", listed(others, MAX_LISTED))),
@@ -247,20 +260,22 @@ fn problems(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
             None => groups.push((key, problem(case, outcome, obstacle), Vec::new())),
         }
     }
-    let reasons = groups.into_iter().map(|(_, reason, others)| Reason {
-        text: also(reason.text.clone(), others.iter().map(String::as_str)),
-        ..reason
-    });
-    reasons.collect()
+
+    let mut reasons = Vec::new();
+    for (_, mut reason, others) in groups {
+        reason.text = with_others(reason.text, others.iter().map(String::as_str));
+        reasons.push(reason);
+    }
+    reasons
 }
 
-fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reason {
-    let GuestOutcome {
-        id, guest, fate, ..
-    } = outcome;
+/// Returns the answer and the headline for a guest with an obstacle.
+fn judge_obstacle(action: Action, outcome: &GuestOutcome, obstacle: &Obstacle) -> (Answer, String) {
+    let guest = &outcome.guest;
     let (node, destination) = (&guest.node, outcome.destination_name());
     let (to, purpose) = (&obstacle.node, obstacle.cause.purpose());
-    let (answer, headline) = match fate {
+
+    match outcome.fate {
         Fate::Stuck => (
             Answer::NoGo,
             format!("the shutdown would hang, because {guest} cannot leave {node}"),
@@ -271,7 +286,7 @@ fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reas
             format!("HA would move {guest} to {destination}"),
         ),
         // A node that reboots can be back before HA takes its services over.
-        Fate::Fails(Some(Transfer::Recovery)) if case.request.action != Action::Shutdown => (
+        Fate::Fails(Some(Transfer::Recovery)) if action != Action::Shutdown => (
             Answer::Warn,
             format!("{guest} would not start on {destination}"),
         ),
@@ -284,7 +299,15 @@ fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reas
         }
         Fate::Moves(_) => (Answer::Warn, format!("{guest} might not work on {to}")),
         _ => (Answer::Warn, format!("{guest} might not start again")),
-    };
+    }
+}
+
+fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reason {
+    let GuestOutcome {
+        id, guest, fate, ..
+    } = outcome;
+    let (node, to, purpose) = (&guest.node, &obstacle.node, obstacle.cause.purpose());
+    let (answer, headline) = judge_obstacle(case.request.action, outcome, obstacle);
 
     let (kind, subject) = match (purpose, fate) {
         (Some(purpose), _) => (
@@ -310,6 +333,7 @@ fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reas
     if stays || matches!(obstacle.cause, Cause::MissingFile { .. }) {
         return reason.remedy(obstacle.remedy(guest));
     }
+
     let stop = format!(
         "Or stop the guest meanwhile: `{}`.",
         shell!("ha-manager set {} --state stopped", id)

@@ -42,7 +42,7 @@ pub(super) fn evaluate(
     witnesses.sort_by_key(|(witness, _)| !case.is_target(witness.name()));
     let mut results = worst(witnesses.iter().map(|&(witness, ha)| {
         let report = HaReport { witness, ha };
-        (witness.name(), according_to(case, report, found))
+        (witness.name(), check_report(case, report, found))
     }));
 
     for node in case.targets() {
@@ -52,19 +52,19 @@ pub(super) fn evaluate(
                 && (witness.name() == node.name() || case.is_out(node.name()))
         });
         if !is_reported && !case.is_absent(node, Family::Ha) {
-            results.push(unknown(case, node));
+            results.push(unknown_state(case, node));
         }
     }
 
     let is_clear = results.iter().all(|reason| reason.answer < Answer::Unknown);
     reasons.extend(results);
-    reasons.extend(disarming(case));
+    reasons.extend(disarm_note(case));
     is_clear.then_some(NothingStuck(()))
 }
 
 /// Mentions that HA can be disarmed for network work, if a watchdog is armed and every node has the
 /// command. It is not for a reboot: a disarmed HA would not move the guests.
-fn disarming(case: &Case<'_>) -> Option<Reason> {
+fn disarm_note(case: &Case<'_>) -> Option<Reason> {
     let request = case.request;
     let is_network_work = match request.nodes.is_empty() {
         true => !request.things.is_empty(),
@@ -92,7 +92,7 @@ fn disarming(case: &Case<'_>) -> Option<Reason> {
     Some(Reason::note(ReasonKind::WatchdogArmed, Element::Ha, text))
 }
 
-fn unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
+fn unknown_state(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
     let name = node.name();
     let text = if !is_quorate(node) {
         format!("{name} reports no quorum, so its HA state can be outdated").into()
@@ -106,12 +106,12 @@ fn unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
 }
 
 /// Runs all checks on one report. The gaps in an incomplete report are no cause for a warning.
-fn according_to(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec<Reason> {
+fn check_report(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec<Reason> {
     let mut reasons = Vec::new();
     for node in case.targets() {
-        services(case, node.name(), report, &mut reasons);
+        check_services(case, node.name(), report, &mut reasons);
     }
-    reasons.extend(in_maintenance(case, report));
+    reasons.extend(others_in_maintenance(case, report));
     for name in case.remaining_members() {
         reasons.extend(stalled_lrm(case, name, report, found));
     }
@@ -158,42 +158,57 @@ fn stalled_lrm(
 }
 
 /// Adds reasons about the node's services.
-fn services(case: &Case<'_>, name: &NodeName, report: HaReport<'_>, reasons: &mut Vec<Reason>) {
+fn check_services(
+    case: &Case<'_>,
+    name: &NodeName,
+    report: HaReport<'_>,
+    reasons: &mut Vec<Reason>,
+) {
     if case.request.action == Action::Network {
-        reasons.extend(watchdog(case, name, report));
+        reasons.extend(armed_watchdog(case, name, report));
         return;
     }
 
-    let HaReport { witness, ha } = report;
-    let here: Vec<(&String, &HaService)> = ha
-        .services()
-        // A service whose node is unknown counts as being on every node. A migrating one counts on
-        // its source and its destination.
-        .filter(|(_, service)| {
-            let comes = is_in_transit(service) && service.target.as_ref() == Some(name);
-            comes || service.node.as_ref().is_none_or(|on| on == name)
-        })
-        .collect();
+    let mut here: Vec<(&String, &HaService)> = report.ha.services().collect();
+    here.retain(|(_, service)| counts_on(service, name));
 
     reasons.extend(would_hang(case, name, report));
     reasons.extend(queued_command(case, name, report, &here));
-    for (id, service) in &here {
-        let subject = Element::Service((*id).clone());
+    for (id, service) in here {
         if is_in_transit(service) {
-            let way = match (&service.node, &service.target) {
-                (Some(from), Some(to)) => format!(" from {from} to {to}"),
-                _ => String::new(),
-            };
-            let text = Text::new(format!("HA is moving {id}{way}"), "wait about a minute");
-            reasons.push(
-                Reason::blocker(ReasonKind::ServiceStuck, subject, text)
-                    .seen(case.evidence(witness, Family::Ha, "manager_status"))
-                    .remedy("`ha-manager status` shows when it is done."),
-            );
-            continue;
+            reasons.push(moving_service(case, report.witness, id, service));
+        } else {
+            reasons.extend(unmoved_service(case, name, report, id, service));
         }
-        reasons.extend(unmoved_service(case, name, report, id, service));
     }
+}
+
+/// A service whose node is unknown counts as being on every node. A migrating one counts on its
+/// source and its destination.
+fn counts_on(service: &HaService, name: &NodeName) -> bool {
+    let is_arriving = is_in_transit(service) && service.target.as_ref() == Some(name);
+    is_arriving || service.node.as_ref().is_none_or(|node| node == name)
+}
+
+fn moving_service(
+    case: &Case<'_>,
+    witness: &FreshNode<'_>,
+    id: &str,
+    service: &HaService,
+) -> Reason {
+    let way = match (&service.node, &service.target) {
+        (Some(from), Some(to)) => format!(" from {from} to {to}"),
+        _ => String::new(),
+    };
+    let text = Text::new(format!("HA is moving {id}{way}"), "wait about a minute");
+
+    Reason::blocker(
+        ReasonKind::ServiceStuck,
+        Element::Service(id.to_owned()),
+        text,
+    )
+    .seen(case.evidence(witness, Family::Ha, "manager_status"))
+    .remedy("`ha-manager status` shows when it is done.")
 }
 
 /// Returns a reason if HA does nothing for this service when its node goes down.
@@ -217,36 +232,33 @@ fn unmoved_service(
                 .undo("`ha-manager crm-command disarm-ha freeze`"),
         );
     }
+
     let text = Text::new(format!("{id} is in state error"), "HA does not move it");
     (service.state == Some(ServiceState::Error))
         .then(|| Reason::note(ReasonKind::ServiceMoves, subject, text))
 }
 
 /// Warns of other nodes in HA maintenance. Somebody could take them down at any moment.
-fn in_maintenance<'a>(
-    case: &'a Case<'_>,
-    report: HaReport<'a>,
-) -> impl Iterator<Item = Reason> + 'a {
-    let all = report
-        .ha
-        .manager
-        .iter()
-        .flat_map(|manager| &manager.node_status);
-    let others =
-        all.filter(|(node, state)| **state == HaNodeState::Maintenance && !case.is_target(node));
-    others.map(move |(node, _)| {
+fn others_in_maintenance(case: &Case<'_>, HaReport { witness, ha }: HaReport<'_>) -> Vec<Reason> {
+    let mut reasons = Vec::new();
+    for (node, state) in ha.manager.iter().flat_map(|manager| &manager.node_status) {
+        if *state != HaNodeState::Maintenance || case.is_target(node) {
+            continue;
+        }
+
         let text = Text::new(
             format!("{node} is in HA maintenance"),
             "somebody could take it down at any moment",
         );
-        let seen = case.evidence(report.witness, Family::Ha, format!("{node}: maintenance"));
-        Reason::warning(ReasonKind::NodeGoing, Element::Node(node.clone()), text)
-            .seen(seen)
+        let reason = Reason::warning(ReasonKind::NodeGoing, Element::Node(node.clone()), text)
+            .seen(case.evidence(witness, Family::Ha, format!("{node}: maintenance")))
             .remedy(format!(
                 "Ask who works on {node}. `{}` ends it.",
                 shell!("ha-manager crm-command node-maintenance disable {}", node)
-            ))
-    })
+            ));
+        reasons.push(reason);
+    }
+    reasons
 }
 
 fn is_in_transit(service: &HaService) -> bool {
@@ -271,6 +283,7 @@ fn would_hang(
     if ha.manager.as_ref()?.active_services(name) == Some(0) {
         return None;
     }
+
     let (why, seen, remedy) = if ha.is_disarmed() || ha.is_disarming() {
         (
             "HA is disarmed and ignores its services",
@@ -287,6 +300,7 @@ fn would_hang(
     } else {
         return None;
     };
+
     let text = Text::new(why, format!("the shutdown of {name} would hang"));
     Some(
         Reason::blocker(ReasonKind::HaMaster, Element::Node(name.clone()), text)
@@ -330,7 +344,7 @@ fn affects(command: &str, name: &NodeName, here: &[(&String, &HaService)]) -> bo
 }
 
 /// Warns of an armed watchdog. A network change moves no service, and can cut the node off.
-fn watchdog(
+fn armed_watchdog(
     case: &Case<'_>,
     name: &NodeName,
     HaReport { witness, ha }: HaReport<'_>,

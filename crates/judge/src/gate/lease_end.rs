@@ -32,8 +32,10 @@ pub fn end(
         Ok(None) => return RequestOutcome::done(not_in_maintenance(part)),
         Err(refused) => return refused,
     };
+
     let mut reasons = reasons_not_to_end(scene, lease, ending.reboot, ending.well_for_ms);
     reasons.splice(0..0, not_its_owner(lease, ending.by));
+
     let names = lease.names();
     if reasons.is_empty() {
         return RequestOutcome::done(format!("the maintenance of {names} is over"));
@@ -92,6 +94,7 @@ fn held_lease<'a>(
         let summary = format!("the collector knows no node {node} in this cluster");
         return Err(RequestOutcome::unknown(summary));
     }
+
     match leases.current() {
         Some(lease) if !lease.is_of(part) => {
             let text = lease.describe(format!("the open maintenance is for {}", lease.names()), "");

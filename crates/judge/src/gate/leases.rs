@@ -21,6 +21,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Nob
         );
         return None;
     };
+
     match leases.current() {
         None => Some(NobodyElse(())),
         Some(lease) if lease.state == LeaseState::Withdrawn => {

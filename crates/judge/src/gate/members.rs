@@ -57,7 +57,9 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
                 reasons.push(unreachable(case, name))
             }
             Some(true) if has_lost_corosync(case, name) => reasons.push(leaving(case, name)),
-            Some(true) if case.node(name).is_none() && !has_gone(case, name) => silent.push(name),
+            Some(true) if case.node(name).is_none() && !has_shut_down(case, name) => {
+                silent.push(name)
+            }
             Some(true) => {}
             Some(false) => reasons.push(down(case, name)),
             None => {
@@ -66,7 +68,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
             }
         }
         // A node outside the membership is already reported as down.
-        if case.is_member(*id) != Some(false) && has_gone(case, name) {
+        if case.is_member(*id) != Some(false) && has_shut_down(case, name) {
             reasons.push(gone(case, name));
         }
     }
@@ -83,41 +85,37 @@ fn silent_agents(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason> {
     let port = silent.iter().find_map(|name| case.cause_of_silence(name));
     let (reason, remedy) = match silent {
         [] => return None,
-        [name] => {
-            let text = Text::new(
-                format!("the agent on {name} does not report"),
-                format!("{name} is up, but Quorate cannot check its health"),
-            );
-            (
-                Reason::warning(
-                    ReasonKind::AgentSilent,
-                    Element::Node((*name).clone()),
-                    text,
-                ),
-                format!("Run `systemctl restart quorate-agent` on {name}, then check again."),
-            )
-        }
-        several => {
-            let names: Vec<&str> = several.iter().map(|name| name.as_str()).collect();
-            // This reason outweighs the warning about the port, so it names the port itself.
-            let cause = port
-                .as_ref()
-                .map(|port| format!("{} is unreachable, and ", port.subject));
-            let text = Text::new(
-                format!(
-                    "{}{} agents are silent",
-                    cause.unwrap_or_default(),
-                    several.len()
-                ),
-                names.join(", "),
-            );
-            (
-                Reason::missing(ReasonKind::AgentsSilent, Element::Cluster, text),
-                "Run `systemctl status quorate-agent` on each of them.".to_owned(),
-            )
-        }
+        [name] => (
+            one_silent_agent(name),
+            format!("Run `systemctl restart quorate-agent` on {name}, then check again."),
+        ),
+        several => (
+            several_silent_agents(several, port.as_ref().map(|port| &port.subject)),
+            "Run `systemctl status quorate-agent` on each of them.".to_owned(),
+        ),
     };
     Some(reason.remedy(port.map_or(remedy, |port| port.remedy.join(" "))))
+}
+
+fn one_silent_agent(name: &NodeName) -> Reason {
+    let text = Text::new(
+        format!("the agent on {name} does not report"),
+        format!("{name} is up, but Quorate cannot check its health"),
+    );
+    Reason::warning(ReasonKind::AgentSilent, Element::Node(name.clone()), text)
+}
+
+/// This reason outweighs the warning about a failed port, so it names the port itself.
+fn several_silent_agents(silent: &[&NodeName], port: Option<&Element>) -> Reason {
+    let count = silent.len();
+    let headline = match port {
+        Some(port) => format!("{port} is unreachable, and {count} agents are silent"),
+        None => format!("{count} agents are silent"),
+    };
+
+    let names: Vec<&str> = silent.iter().map(|name| name.as_str()).collect();
+    let text = Text::new(headline, names.join(", "));
+    Reason::missing(ReasonKind::AgentsSilent, Element::Cluster, text)
 }
 
 /// A reason if no two witnesses agree on the nodelist, or if one of them lists an additional node.
@@ -131,6 +129,7 @@ fn other_nodelist(case: &Case<'_>) -> Option<Reason> {
     if dispute.dissenter().is_some_and(|node| !lists_more(node)) {
         return None;
     }
+
     let text = "the nodes have different nodelists".to_owned();
     let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Element::Cluster, text)
         .remedy("If corosync.conf was just changed, wait a few seconds and try again.");
@@ -177,7 +176,7 @@ fn leaving(case: &Case<'_>, name: &NodeName) -> Reason {
 
 /// Whether a silent node last reported that it was going down. In a shutdown the agent stops long
 /// before corosync, which waits for the guests.
-fn has_gone(case: &Case<'_>, name: &NodeName) -> bool {
+fn has_shut_down(case: &Case<'_>, name: &NodeName) -> bool {
     let known = case.scene.cluster.nodes.get(name);
     case.node(name).is_none() && known.is_some_and(|node| node.going_down().is_some())
 }
@@ -211,7 +210,7 @@ fn down(case: &Case<'_>, name: &NodeName) -> Reason {
         (false, _) => (Answer::NoGo, "this would be the second node down"),
         // The simulation covers its guests, and the switch can be what needs the repair.
         (true, Some(_)) => (Answer::Warn, "this would be a second fault at once"),
-        (true, None) if is_spared(case, name) => (
+        (true, None) if uses_only_other_switches(case, name) => (
             Answer::Warn,
             "this would be a second fault at once, but its guests last used other switches",
         ),
@@ -220,6 +219,7 @@ fn down(case: &Case<'_>, name: &NodeName) -> Reason {
             "guests that still run there could lose their network",
         ),
     };
+
     let text = Text::new(format!("{name} is already down or cut off"), detail);
     let reported = case.fresh_nodes.iter().filter_map(|node| {
         let words = format!("{name} is not among the members");
@@ -240,40 +240,12 @@ fn down(case: &Case<'_>, name: &NodeName) -> Reason {
 
 /// Whether the request takes down only switches that a silent node last used for nothing but
 /// corosync. Its last known paths can show that nothing gets worse, but never that they work.
-fn is_spared(case: &Case<'_>, name: &NodeName) -> bool {
+fn uses_only_other_switches(case: &Case<'_>, name: &NodeName) -> bool {
     let scene = case.scene;
     let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
-    let mut switches = topology.switches;
-    // An LACP system can stand for several switches.
-    switches.retain(|_, switch| switch.basis != SwitchBasis::Lacp);
-
-    let mut requested = Vec::new();
-    for element in &case.request.things {
-        let Element::Switch(asked) = element else {
-            return false;
-        };
-        let before = requested.len();
-        requested.extend(
-            switches
-                .iter()
-                .filter(|(id, switch)| id.0 == *asked || switch.label == *asked),
-        );
-        if requested.len() == before {
-            return false;
-        }
-    }
-
-    // A declared switch and a chassis from LLDP can be the same device.
-    let mut spared = Vec::new();
-    for (id, switch) in &switches {
-        if requested
-            .iter()
-            .all(|(other_id, other)| *other_id != id && other.basis == switch.basis)
-        {
-            spared.push(&id.0);
-        }
-    }
-
+    let Some(spared) = spared_switches(case, &topology) else {
+        return false;
+    };
     let Some(node) = topology
         .graph
         .nodes
@@ -282,6 +254,7 @@ fn is_spared(case: &Case<'_>, name: &NodeName) -> bool {
     else {
         return false;
     };
+
     for need in &node.needs {
         if matches!(need.purpose, Purpose::Corosync(_)) {
             continue;
@@ -297,6 +270,42 @@ fn is_spared(case: &Case<'_>, name: &NodeName) -> bool {
         }
     }
     true
+}
+
+/// Returns the ids of the switches that certainly stay up. `None` unless the request takes down
+/// nothing but known switches.
+fn spared_switches<'a>(case: &Case<'_>, topology: &'a Topology) -> Option<Vec<&'a String>> {
+    // An LACP system can stand for several switches.
+    let mut switches = Vec::from_iter(&topology.switches);
+    switches.retain(|(_, switch)| switch.basis != SwitchBasis::Lacp);
+
+    let mut requested = Vec::new();
+    for element in &case.request.things {
+        let Element::Switch(asked) = element else {
+            return None;
+        };
+        let before = requested.len();
+        for &(id, switch) in &switches {
+            if id.0 == *asked || switch.label == *asked {
+                requested.push((id, switch));
+            }
+        }
+        if requested.len() == before {
+            return None;
+        }
+    }
+
+    // A declared switch and a chassis from LLDP can be the same device.
+    let mut spared = Vec::new();
+    for (id, switch) in switches {
+        if requested
+            .iter()
+            .all(|(other_id, other)| *other_id != id && other.basis == switch.basis)
+        {
+            spared.push(&id.0);
+        }
+    }
+    Some(spared)
 }
 
 /// Objects to a remaining node that boots or shuts down, or does not report whether it does.

@@ -43,7 +43,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     let is_clear = reasons.len() == before;
 
     for node in case.targets() {
-        reasons.extend(early_reload(case, node).or_else(|| network(case, node)));
+        reasons.extend(early_reload(case, node).or_else(|| network_changes(case, node)));
         reasons.extend(unseen_edits(node));
         reasons.extend(stopped_firewall(case, node));
     }
@@ -156,7 +156,7 @@ fn early_reload(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
 }
 
 /// Describes what applying the node's network files does. Fatal harm is a separate, blocking finding.
-fn network(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+fn network_changes(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let (name, files) = (node.name(), node.interfaces()?);
     let graph = case.scene.cluster.graph(case.scene.now);
     let change = graph.nodes.get(name)?.change.as_ref();

@@ -32,7 +32,7 @@ pub(super) fn evaluate(
     reasons: &mut Vec<Reason>,
 ) {
     let groups = LossGroup::of(&dark.needs, |loss| {
-        (answer(case, loss), loss.servers.clone())
+        (answer_for_loss(case, loss), loss.servers.clone())
     });
     reasons.extend(
         groups
@@ -68,7 +68,7 @@ pub(super) fn evaluate(
 
 /// Returns the note that the network promise rests on, unless a loss counts against the request.
 fn kept_note(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
-    let is_harmless = |group: &LossGroup<'_>| answer(case, group.first) == Answer::Go;
+    let is_harmless = |group: &LossGroup<'_>| answer_for_loss(case, group.first) == Answer::Go;
     let text = match losses {
         [] if case.request.things.is_empty() => {
             format!("no other node depends on {}", case.request.names())
@@ -113,30 +113,24 @@ fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Optio
         .partition(|name| graph.nodes.get(*name).is_some_and(|node| node.is_current));
     let (purpose, nodes, is_certain) = match broken_migration_need(case, target) {
         Some(purpose) => (purpose, vec![target], true),
-        None if others
-            .iter()
-            .all(|name| broken_migration_need(case, name).is_some()) =>
-        {
-            (
-                broken_migration_need(case, others.first()?)?,
-                others,
-                silent.is_empty(),
-            )
+        None => {
+            if others
+                .iter()
+                .any(|name| broken_migration_need(case, name).is_none())
+            {
+                return None;
+            }
+            let purpose = broken_migration_need(case, others.first()?)?;
+            (purpose, others, silent.is_empty())
         }
-        None => return None,
     };
 
-    let (answer, verb, outlook) = match is_certain {
-        true => (
-            Answer::NoGo,
-            "cannot",
-            "so the shutdown would wait forever".to_owned(),
-        ),
-        false => (
-            Answer::Unknown,
-            "might fail to",
-            format!("and unknown on {}", listed(&silent)),
-        ),
+    let (answer, verb, outlook) = if is_certain {
+        let outlook = "so the shutdown would wait forever".to_owned();
+        (Answer::NoGo, "cannot", outlook)
+    } else {
+        let outlook = format!("and unknown on {}", listed(&silent));
+        (Answer::Unknown, "might fail to", outlook)
     };
     let text = Text::new(
         format!("HA {verb} migrate the guests of {target}"),
@@ -157,7 +151,7 @@ fn broken_migration_need(case: &Case<'_>, name: &NodeName) -> Option<Purpose> {
         })
 }
 
-fn answer(case: &Case<'_>, loss: &NeedLoss) -> Answer {
+fn answer_for_loss(case: &Case<'_>, loss: &NeedLoss) -> Answer {
     let is_of_nodes = case.request.things.is_empty();
     let guest = loss.host.as_ref().and_then(|host| host.guest.as_ref());
     let is_of_ceph = matches!(loss.purpose, Purpose::CephPublic | Purpose::CephCluster);
@@ -237,13 +231,35 @@ fn loss_reason(
     group: &LossGroup<'_>,
     outcome: &Outcome,
 ) -> Reason {
-    let (first, names) = (group.first, case.request.names());
+    let first = group.first;
     let mut text = loss_text(what_if, group, &outcome.needs);
     if first.has_job {
         text = text.and("a running job writes to it");
     }
 
-    let (why, remedy) = match &first.host {
+    let (why, remedy) = cause_and_remedy(case, first, outcome);
+
+    let kind = if first.is_certain {
+        ReasonKind::NetworkLost
+    } else {
+        ReasonKind::NetworkUnknown
+    };
+    let subject = match (&first.purpose, first.nodes.first()) {
+        (Purpose::Storage(id), _) => Element::Storage(id.clone()),
+        (purpose, Some(node)) => Element::Need(node.clone(), purpose.clone()),
+        (_, None) => Element::Cluster,
+    };
+    Reason::new(answer_for_loss(case, first), kind, subject, text.and(&why)).remedy_in_steps(remedy)
+}
+
+/// Says why the request causes this loss, and how to avoid that.
+fn cause_and_remedy(
+    case: &Case<'_>,
+    loss: &NeedLoss,
+    outcome: &Outcome,
+) -> (String, Option<String>) {
+    let names = case.request.names();
+    match &loss.host {
         Some(Host { node, guest: Some((id, _)) }) if is_migrated_first(case, *id) => (
             format!("only for a moment, while HA moves guest {id} away from {node}"),
             None,
@@ -256,12 +272,12 @@ fn loss_reason(
             format!("{node} provides it"),
             Some("Stop or move what depends on it first.".to_owned()),
         ),
-        None if !first.is_certain => (
+        None if !loss.is_certain => (
             "its path is not known well enough".to_owned(),
             Some(outcome.unknown.join(" ")).filter(|advice| !advice.is_empty()),
         ),
-        None if !first.servers.is_empty() => (
-            format!("the only way to {} is through {names}", enumerated(&first.servers)),
+        None if !loss.servers.is_empty() => (
+            format!("the only way to {} is through {names}", enumerated(&loss.servers)),
             Some("Connect that machine to a second switch first, and declare it there in collector.toml. Or stop what depends on it.".to_owned()),
         ),
         None if case.request.things.is_empty() => (
@@ -272,19 +288,7 @@ fn loss_reason(
             format!("there is no path without {names}"),
             Some("Add a second path first, such as a bond with a port on another switch. Or stop what depends on it.".to_owned()),
         ),
-    };
-
-    let kind = if first.is_certain {
-        ReasonKind::NetworkLost
-    } else {
-        ReasonKind::NetworkUnknown
-    };
-    let subject = match (&first.purpose, first.nodes.first()) {
-        (Purpose::Storage(id), _) => Element::Storage(id.clone()),
-        (purpose, Some(node)) => Element::Need(node.clone(), purpose.clone()),
-        (_, None) => Element::Cluster,
-    };
-    Reason::new(answer(case, first), kind, subject, text.and(&why)).remedy_in_steps(remedy)
+    }
 }
 
 /// Warns of each storage in use, and of the gateway, that might be plugged only into a requested switch.

@@ -76,8 +76,8 @@ impl Reason {
             },
             Scope::Return => Some(Promise::Return),
             Scope::NoPromise => None,
-            Scope::BySubject => of_subject(&self.subject),
-            Scope::BySubjectOrQuorum => of_subject(&self.subject).or(Some(Promise::Quorum)),
+            Scope::BySubject => promise_of_subject(&self.subject),
+            Scope::BySubjectOrQuorum => promise_of_subject(&self.subject).or(Some(Promise::Quorum)),
         }
     }
 
@@ -100,14 +100,14 @@ impl Reason {
 
     /// Whether an earlier reason already says what this note says.
     fn repeats(&self, earlier: &Self) -> bool {
-        let says_it = earlier.text == self.text
-            || (self.text.detail.is_empty()
-                && [&earlier.text.headline, &earlier.text.detail].contains(&&self.text.headline));
-        self.answer == Answer::Go && says_it
+        let (own, other) = (&self.text, &earlier.text);
+        let is_part_of_other = own.detail.is_empty()
+            && (own.headline == other.headline || own.headline == other.detail);
+        self.answer == Answer::Go && (own == other || is_part_of_other)
     }
 }
 
-fn of_subject(subject: &Element) -> Option<Promise> {
+fn promise_of_subject(subject: &Element) -> Option<Promise> {
     match subject {
         Element::Cluster
         | Element::Node(_)
@@ -159,14 +159,14 @@ pub(super) fn summarize(claims: &Claims, reasons: &mut [Reason]) -> Vec<PromiseL
     super::merging::merge_nodes(reasons);
 
     vec![
-        line(Promise::Quorum, &claims.quorum, reasons),
-        line(Promise::Network, &claims.network, reasons),
-        line(Promise::Guests, &claims.guests, reasons),
-        line(Promise::Return, &claims.next_boot, reasons),
+        promise_line(Promise::Quorum, &claims.quorum, reasons),
+        promise_line(Promise::Network, &claims.network, reasons),
+        promise_line(Promise::Guests, &claims.guests, reasons),
+        promise_line(Promise::Return, &claims.next_boot, reasons),
     ]
 }
 
-fn line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> PromiseLine {
+fn promise_line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> PromiseLine {
     let is_own = |reason: &Reason| {
         reason.promise() == Some(promise) && reason.visibility == Visibility::Shown
     };
@@ -205,12 +205,11 @@ fn line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> PromiseLine 
 
 /// Returns the text of the "not checked" line.
 pub(super) fn not_checked(claims: &Claims, reasons: &[Reason]) -> String {
-    let notes = reasons.iter().filter(|reason| {
-        reason.is_note_of(NoteStyle::NotChecked) && reason.visibility != Visibility::Merged
-    });
-    let parts = claims
-        .unknowable
-        .iter()
-        .chain(notes.map(|note| &note.as_shown().text.detail));
-    Vec::from_iter(parts.map(String::as_str)).join("; ")
+    let mut parts: Vec<&str> = Vec::from_iter(claims.unknowable.as_deref());
+    for reason in reasons {
+        if reason.is_note_of(NoteStyle::NotChecked) && reason.visibility != Visibility::Merged {
+            parts.push(&reason.as_shown().text.detail);
+        }
+    }
+    parts.join("; ")
 }

@@ -266,12 +266,14 @@ fn remaining_partition<'a>(
     outcome: &'a Outcome,
     reasons: &mut Vec<Reason>,
 ) -> Option<&'a Partition> {
-    let stay: Vec<_> = outcome
+    let staying: Vec<_> = outcome
         .camps
         .iter()
-        .filter(|camp| !camp.nodes.iter().all(|node| case.is_target(node)))
+        .filter(|partition| !partition.nodes.iter().all(|node| case.is_target(node)))
         .collect();
-    let largest = stay.iter().max_by_key(|camp| (camp.quorate, camp.votes))?;
+    let largest = staying
+        .iter()
+        .max_by_key(|partition| (partition.quorate, partition.votes))?;
 
     match largest.quorate {
         Certainty::Yes => {}
@@ -291,22 +293,21 @@ fn remaining_partition<'a>(
             let are_all_there = before.is_some_and(|before| before >= largest.expected);
             reasons.push(
                 Reason::blocker(ReasonKind::VotesShort, Element::Cluster, text)
-                    .remedy(more_votes(case, are_all_there)),
+                    .remedy(remedy_for_few_votes(case, are_all_there)),
             );
             return None;
         }
     }
 
     let mut is_kept = true;
-    for camp in stay.iter().filter(|camp| camp.quorate != Certainty::Yes) {
+    for partition in &staying {
         // Another check reports the nodes that already have no quorum.
-        if camp
-            .nodes
-            .iter()
-            .any(|name| case.node(name).is_some_and(is_quorate))
+        let mut nodes = partition.nodes.iter();
+        if partition.quorate != Certainty::Yes
+            && nodes.any(|name| case.node(name).is_some_and(is_quorate))
         {
             is_kept = false;
-            reasons.push(partition_loses_quorum(case, camp));
+            reasons.push(partition_loses_quorum(case, partition));
         }
     }
     is_kept.then_some(*largest)
@@ -332,7 +333,7 @@ fn partition_loses_quorum(case: &Case<'_>, partition: &Partition) -> Reason {
 }
 
 /// The remedy for too few remaining votes.
-fn more_votes(case: &Case<'_>, are_all_there: bool) -> &'static str {
+fn remedy_for_few_votes(case: &Case<'_>, are_all_there: bool) -> &'static str {
     if !are_all_there {
         "First bring back the missing votes: `pvecm status` shows who votes now."
     } else if !case.request.things.is_empty() {

@@ -56,11 +56,11 @@ pub(super) fn latest_answers<'a>(
     question: &CephQuestion,
 ) -> Vec<&'a CephAnswer> {
     let mut by_node: BTreeMap<&NodeName, &CephAnswer> = BTreeMap::new();
-    for answer in scene
-        .ceph_answers
-        .iter()
-        .filter(|answer| answer.question == *question)
-    {
+    for answer in scene.ceph_answers {
+        if answer.question != *question {
+            continue;
+        }
+
         let node = scene.cluster.nodes.get(&answer.node);
         let is_revoked = node.is_some_and(|node| node.seen.hearing == ConnectionState::Revoked);
         let known = by_node.get(&answer.node);
@@ -81,10 +81,12 @@ pub(super) fn state<'a>(scene: &Scene<'_>, answer: &'a CephAnswer) -> AnswerStat
             OLDEST_ANSWER_MS / 1_000
         ));
     }
+
     let reply = match &answer.said {
         Ok(reply) => reply,
         Err(why) => return AnswerState::None(why.clone()),
     };
+
     let ids: BTreeSet<String> = reply.ids.iter().cloned().collect();
     let is_other = reply.what != question.what.kind();
     match reply.ok {

@@ -28,8 +28,9 @@ impl<'a> DaemonList<'a> {
         for node in &case.fresh_nodes {
             let Some(ceph) = node.ceph() else { continue };
             listing.daemons.extend(ceph.daemons.iter().flatten());
+
             let gap = if case.is_whole(node, Family::Ceph) {
-                gap(ceph)
+                gap_in_list(ceph)
             } else {
                 Some("a part of Ceph's state could not be read".to_owned())
             };
@@ -44,6 +45,7 @@ impl<'a> DaemonList<'a> {
                 Some(_) => {}
             }
         }
+
         if let Some(gap) = listing.gap_in_union(case) {
             listing.is_whole = false;
             listing.gap = Some(gap);
@@ -76,7 +78,7 @@ impl<'a> DaemonList<'a> {
         let maps = reports().filter_map(|ceph| ceph.monmap.as_ref()?.mons.as_ref());
         let mut names = maps.flatten().map(|mon| mon.name.as_str());
         if let Some(name) = names.find(|name| !mons.contains(name)) {
-            return Some(nowhere(name));
+            return Some(unplaced_monitor(name));
         }
 
         let mds = reports().filter_map(|ceph| ceph.fsmap.as_ref()?.num_daemons());
@@ -133,7 +135,7 @@ impl<'a> DaemonList<'a> {
 }
 
 /// Why one node's list is incomplete: a daemon is in Ceph's maps but not in the list, or a map is missing.
-fn gap(ceph: &Ceph) -> Option<String> {
+fn gap_in_list(ceph: &Ceph) -> Option<String> {
     let Some(daemons) = &ceph.daemons else {
         return Some("Ceph's list of daemons is missing".to_owned());
     };
@@ -156,7 +158,7 @@ fn gap(ceph: &Ceph) -> Option<String> {
     let listed: BTreeSet<&str> = of_kind(DaemonKind::Mon).collect();
     let mut names = mons.iter().map(|mon| mon.name.as_str());
     if let Some(name) = names.find(|name| !listed.contains(name)) {
-        return Some(nowhere(name));
+        return Some(unplaced_monitor(name));
     }
 
     let Some(total) = ceph.fsmap.as_ref().and_then(FsMap::num_daemons) else {
@@ -177,6 +179,6 @@ fn too_few<'a>(listed: impl Iterator<Item = &'a str>, total: u64, kind: &str) ->
     is_few.then(|| format!("the monitors know the nodes of only {listed} of {total} {kind}"))
 }
 
-fn nowhere(monitor: &str) -> String {
+fn unplaced_monitor(monitor: &str) -> String {
     format!("the node of monitor {monitor} is unknown")
 }

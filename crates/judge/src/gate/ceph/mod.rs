@@ -49,8 +49,8 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
 
     let listing = DaemonList::from_case(case);
     let questions = listing.questions(&case.request.nodes);
-    let mut found = unread(case, &listing);
-    found.extend(unlisted(case, &listing));
+    let mut found = unread_targets(case, &listing);
+    found.extend(incomplete_list(case, &listing));
     for question in &questions {
         found.extend(judge_question(case, question));
     }
@@ -80,7 +80,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
 
 /// Reasons for reporting targets whose Ceph state is neither known nor known to be absent.
 /// Two complete lists from other nodes make up for that.
-fn unread(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason> {
+fn unread_targets(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason> {
     if listing.is_whole && listing.whole_lists >= witness::NEEDED {
         return Vec::new();
     }
@@ -101,7 +101,7 @@ fn unread(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason> {
 ///
 /// A node that reports no Ceph has no daemons unless the monitors list some. For a silent node the
 /// other nodes must supply the list, unless they have no Ceph either.
-fn unlisted(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
+fn incomplete_list(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     if listing.is_whole {
         return None;
     }
@@ -138,7 +138,7 @@ fn judge_question(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
             format!("{count} daemons are too many for one check; the limit is {MAX_DAEMONS}"),
         );
         let reason = Reason::missing(ReasonKind::CephNotAsked, case.subject(), text);
-        return vec![reason.remedy(by_hand(question))];
+        return vec![reason.remedy(remedy_ask_by_hand(question))];
     }
 
     let answers = latest_answers(case.scene, question);
@@ -195,7 +195,7 @@ fn unconfirmed(case: &Case<'_>, question: &CephQuestion, kind: ReasonKind, why: 
         format!("Ceph has not confirmed that {question} can stop"),
         why,
     );
-    Reason::missing(kind, case.subject(), text).remedy(by_hand(question))
+    Reason::missing(kind, case.subject(), text).remedy(remedy_ask_by_hand(question))
 }
 
 /// Judges one node's answer. A yes is a note; anything else prevents a GO.
@@ -217,7 +217,7 @@ fn judge_answer(case: &Case<'_>, answer: &CephAnswer) -> Reason {
                 format!("Ceph says that {daemons} cannot stop now"),
                 explanation(reply),
             );
-            let (remedy, undo) = way_out(question.what);
+            let (remedy, undo) = remedy_for_refusal(question.what);
             let reason = Reason::blocker(ReasonKind::CephNotOk, case.subject(), sentence);
             let reason = reason.seen([evidence(case, answer, "not ok to stop")]);
             reason.remedy(remedy).undo(undo)
@@ -274,7 +274,7 @@ fn explanation(reply: &OkToStop) -> String {
 }
 
 /// Returns advice with the read-only command that lets the operator ask Ceph the same question.
-fn by_hand(question: &CephQuestion) -> String {
+fn remedy_ask_by_hand(question: &CephQuestion) -> String {
     let daemons = match question.what {
         CephDaemons::Mon => "mon",
         CephDaemons::Osd => "osd",
@@ -288,7 +288,7 @@ fn by_hand(question: &CephQuestion) -> String {
 }
 
 /// Returns what the operator can do when Ceph refuses to stop these daemons, and how to undo it.
-fn way_out(what: CephDaemons) -> (&'static str, &'static str) {
+fn remedy_for_refusal(what: CephDaemons) -> (&'static str, &'static str) {
     match what {
         CephDaemons::Mon => (
             "Bring the other monitors into the quorum (`ceph quorum_status`), or create one more on another node: `pveceph mon create`.",

@@ -39,7 +39,8 @@ pub(super) fn evaluate(
         }
 
         let lost = lost_quorum(case, &reports, question, &stopped);
-        reasons.extend(lost.or_else(|| unnoticed(case, &reports, question, &stopped, &cut_off)));
+        reasons
+            .extend(lost.or_else(|| unnoticed_loss(case, &reports, question, &stopped, &cut_off)));
     }
     reasons
 }
@@ -93,32 +94,13 @@ fn lost_quorum(
 
 /// Returns a reason if Ceph still counts on a daemon of a remaining node that is stopped or cut off.
 /// Ceph takes up to half a minute to notice that, and its yes means nothing until then.
-fn unnoticed(
+fn unnoticed_loss(
     case: &Case<'_>,
     reports: &[&Ceph],
     question: &CephQuestion,
     stopped: &BTreeSet<String>,
     cut_off: &BTreeSet<String>,
 ) -> Option<Reason> {
-    let is_counted = |ceph: &&Ceph| match question.what {
-        CephDaemons::Mon => {
-            let down = ceph.monitors_down().unwrap_or_default();
-            stopped
-                .iter()
-                .any(|id| is_in_quorum(ceph, id) == Some(true))
-                || cut_off.iter().any(|id| !down.contains(id))
-        }
-        CephDaemons::Osd => {
-            let down = osds_down(ceph).unwrap_or_default();
-            // An OSD that was taken out is in no list of those that are down, so compare the numbers.
-            let stopped = u64::try_from(stopped.len()).unwrap_or(u64::MAX);
-            count_osds_not_up(ceph).is_some_and(|count| count < stopped)
-                || (cut_off.iter()).any(|id| !id.parse::<u32>().is_ok_and(|id| down.contains(&id)))
-        }
-        // Ceph lists an MDS only while it counts on it.
-        CephDaemons::Mds => true,
-    };
-
     let lost = stopped
         .union(cut_off)
         .filter(|id| !question.ids.contains(*id));
@@ -126,7 +108,11 @@ fn unnoticed(
         what: question.what,
         ids: lost.cloned().collect(),
     };
-    if others.ids.is_empty() || !reports.iter().any(is_counted) {
+    if others.ids.is_empty()
+        || !reports
+            .iter()
+            .any(|ceph| still_counts_on(ceph, question.what, stopped, cut_off))
+    {
         return None;
     }
 
@@ -139,6 +125,35 @@ fn unnoticed(
     );
     let reason = Reason::missing(ReasonKind::CephNoAnswer, case.subject(), text);
     Some(reason.remedy("Check `ceph -s` and `quorate status`, and try again in a minute."))
+}
+
+/// Whether Ceph takes one of the stopped or cut-off daemons for working.
+fn still_counts_on(
+    ceph: &Ceph,
+    kind: CephDaemons,
+    stopped: &BTreeSet<String>,
+    cut_off: &BTreeSet<String>,
+) -> bool {
+    match kind {
+        CephDaemons::Mon => {
+            let down = ceph.monitors_down().unwrap_or_default();
+            stopped
+                .iter()
+                .any(|id| is_in_quorum(ceph, id) == Some(true))
+                || cut_off.iter().any(|id| !down.contains(id))
+        }
+        CephDaemons::Osd => {
+            let down = osds_down(ceph).unwrap_or_default();
+            // An OSD that was taken out is in no list of those that are down, so compare the numbers.
+            let stopped = u64::try_from(stopped.len()).unwrap_or(u64::MAX);
+            count_osds_not_up(ceph).is_some_and(|count| count < stopped)
+                || cut_off
+                    .iter()
+                    .any(|id| !id.parse::<u32>().is_ok_and(|id| down.contains(&id)))
+        }
+        // Ceph lists an MDS only while it counts on it.
+        CephDaemons::Mds => true,
+    }
 }
 
 /// Whether the daemon's own node reports it as stopped.
