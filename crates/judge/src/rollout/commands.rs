@@ -27,6 +27,7 @@ pub struct PlannedGuest {
     pub destinations: Destinations,
     /// What HA's node maintenance does to it. `None` without HA.
     pub drained: Option<GuestOutcome>,
+    move_obstacle: Option<Obstacle>,
 }
 
 impl PlannedGuest {
@@ -37,11 +38,15 @@ impl PlannedGuest {
             Some(drained) => matches!(drained.fate, Fate::Moves(_)),
             None => !self.outcome.has_ha && !self.destinations.nodes.is_empty(),
         };
-        has_destination && self.move_obstacle().is_none()
+        has_destination && self.move_obstacle.is_none()
     }
 
     /// Returns what speaks against such a move.
-    pub fn move_obstacle(&self) -> Option<Obstacle> {
+    pub fn move_obstacle(&self) -> Option<&Obstacle> {
+        self.move_obstacle.as_ref()
+    }
+
+    fn find_move_obstacle(&self) -> Option<Obstacle> {
         let Some(drained) = &self.drained else {
             let obstacle = self.destinations.obstacle.clone();
             return obstacle.filter(|obstacle| !obstacle.is_earlier_failure());
@@ -76,7 +81,10 @@ impl PlannedGuest {
             Fate::Stuck => "holds up the shutdown".to_owned(),
             Fate::Fails(_) => "would not work again".to_owned(),
         };
-        fate.extend(self.outcome.obstacle.iter().map(|it| format!(" ({it})")));
+        if let Some(obstacle) = &self.outcome.obstacle {
+            fate = format!("{fate} ({obstacle})");
+        }
+
         let nodes = listed(BTreeSet::from_iter(&self.destinations.nodes));
         match (nodes.is_empty(), &self.destinations.obstacle) {
             // No other node runs, or HA has yet to start the guest.
@@ -94,17 +102,25 @@ pub fn guests(scene: &Scene<'_>, progress: &Progress<'_>, name: &NodeName) -> Ve
     let Some(node) = nodes.iter().find(|node| node.name() == name) else {
         return Vec::new();
     };
+
     let mut placement = Placement::new(scene, &nodes, node);
     let request = Request::of_nodes([name.clone()], Action::Upgrade);
-    let outcomes = placement.evacuate(&request, |it| is_member(scene, it) == Some(false));
+    let outcomes = placement.evacuate(&request, |node| is_member(scene, node) == Some(false));
     let mut destinations = placement.destinations(node, &progress.updated());
     let drained = placement.drain(name, |node| is_member(scene, node) == Some(false));
-    let planned = outcomes.into_iter().map(|outcome| PlannedGuest {
-        drained: drained.iter().find(|other| other.id == outcome.id).cloned(),
-        destinations: destinations.remove(&outcome.id).unwrap_or_default(),
-        outcome,
-    });
-    planned.collect()
+
+    let mut planned = Vec::new();
+    for outcome in outcomes {
+        let mut guest = PlannedGuest {
+            drained: drained.iter().find(|other| other.id == outcome.id).cloned(),
+            destinations: destinations.remove(&outcome.id).unwrap_or_default(),
+            outcome,
+            move_obstacle: None,
+        };
+        guest.move_obstacle = guest.find_move_obstacle();
+        planned.push(guest);
+    }
+    planned
 }
 
 /// Whether the node is known to have OSDs of Ceph.
@@ -145,10 +161,16 @@ impl Command {
 
 /// Returns the commands that update the next node, in order.
 pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
-    let next = progress.next().filter(|it| it.status != Status::Recovering);
-    let Some((next, node)) = next.and_then(|it| Some((it, scene.node(&it.name)?))) else {
+    let Some(next) = progress
+        .next()
+        .filter(|next| next.status != Status::Recovering)
+    else {
         return Vec::new();
     };
+    let Some(node) = scene.node(&next.name) else {
+        return Vec::new();
+    };
+
     let name = &next.name;
     let mut all = Vec::new();
     if progress.rollout.is_none() {
@@ -170,14 +192,28 @@ pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
             shell!("quorate maintenance end {} --not-rebooted", name),
         ));
     }
+
     // These stay in the list after the guests have left, so that their ends are not forgotten.
+    let settings = temporary_settings(&node);
+    all.extend(settings.iter().map(|(command, _)| command.clone()));
+    all.extend(guests(scene, progress, name).iter().filter_map(migration));
+    all.extend(upgrade(next, &node));
+    for (setting, purpose) in settings.into_iter().rev() {
+        all.push(Command::new(purpose, setting.undo, setting.command).on(name));
+    }
+    all
+}
+
+/// Returns the commands whose effect must end after the update, each with the purpose of its end.
+fn temporary_settings(node: &FreshNode<'_>) -> Vec<(Command, &'static str)> {
+    let name = node.name();
     let mut settings = Vec::new();
     if node.ha().is_some_and(|ha| ha.has_services()) {
         let ha = |verb: &str| shell!("ha-manager crm-command node-maintenance {} {}", verb, name);
         let command = Command::new("Move the HA guests away", ha("enable"), ha("disable"));
         settings.push((command.on(name), "Let the HA guests return"));
     }
-    if has_osds(&node) {
+    if has_osds(node) {
         let (set, unset) = (shell!("ceph osd set noout"), shell!("ceph osd unset noout"));
         let command = Command::new("Keep Ceph from moving data", set, unset);
         settings.push((
@@ -185,38 +221,38 @@ pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
             "When the OSDs are up, let Ceph repair again",
         ));
     }
-    all.extend(settings.iter().map(|(command, _)| command.clone()));
-    all.extend(guests(scene, progress, name).iter().filter_map(migration));
-    all.extend(upgrade(next, &node));
-    let ends = settings.into_iter().rev();
-    all.extend(ends.map(|(it, purpose)| Command::new(purpose, it.undo, it.command).on(name)));
-    all
+    settings
 }
 
 /// Returns the command without which the collector's node gets NO-GO, unless it was already run.
 fn accept_collector(scene: &Scene<'_>, next: &NodeProgress) -> Option<Command> {
     let (kind, name) = (ReasonKind::CollectorHere, &next.name);
     let is_accepted = scene.is_accepted(kind, Element::Node(name.clone()));
+    if !next.hosts_collector || is_accepted {
+        return None;
+    }
+
     let accept = shell!("quorate mute {} --accept={}", name, kind.name());
-    (next.hosts_collector && !is_accepted).then(|| {
-        Command::new(
-            "Unless you move the collector, do without alerts during the reboot",
-            accept.clone().words("--for 1d --reason updates"),
-            accept.words("--end"),
-        )
-    })
+    Some(Command::new(
+        "Unless you move the collector, do without alerts during the reboot",
+        accept.clone().words("--for 1d --reason updates"),
+        accept.words("--end"),
+    ))
 }
 
 /// Returns the command that moves a guest without HA to a node where it certainly fits.
 fn migration(guest: &PlannedGuest) -> Option<Command> {
     let Destinations { nodes, obstacle } = &guest.destinations;
-    let to = nodes
-        .first()
-        .filter(|_| !guest.outcome.has_ha && obstacle.is_none())?;
+    if guest.outcome.has_ha || obstacle.is_some() {
+        return None;
+    }
+
+    let to = nodes.first()?;
     let (id, from) = (&guest.outcome.id, &guest.outcome.guest.node);
     let (kind, number) = id.split_once(':')?;
     // The undo passes through two shells, so one level of quotes would not be enough.
     let number: u32 = number.parse().ok()?;
+
     let (purpose, program, options) = match kind {
         "ct" => (
             format!("Migrate CT {number} to {to}, which restarts it"),
@@ -229,6 +265,7 @@ fn migration(guest: &PlannedGuest) -> Option<Command> {
             "--online --with-local-disks",
         ),
     };
+
     let command = Command::new(
         &purpose,
         program.clone().arg(to).words(options),
@@ -251,6 +288,7 @@ fn upgrade(next: &NodeProgress, node: &FreshNode<'_>) -> Vec<Command> {
         );
         all.push(command.on(name));
     }
+
     let undo = kernels(node)
         .map(|kernels| shell!("proxmox-boot-tool kernel pin {} && reboot", kernels.running));
     let check = shell!("quorate check {} --action upgrade", name);

@@ -9,11 +9,10 @@ use crate::lease::rollout::{Decision, Finish, Rollout, RolloutNode};
 use crate::lease::{LeaseState, Leases};
 use crate::recovery::{Reboot, is_member, missing};
 use crate::rule_spec::GateEffect;
-use crate::scene::Scene;
+use crate::scene::{Scene, is_running};
 use facts::identity::short_name;
 use facts::name::NodeName;
 use facts::name_list::listed;
-use facts::power::PowerState;
 use facts::report::Facts as _;
 use facts::text::counted;
 use health::cluster::FreshNode;
@@ -114,7 +113,7 @@ impl<'a> Progress<'a> {
             .iter()
             .filter(|node| node.status != Status::UpToDate);
         let count = match self.rollout {
-            Some(rollout) => count(rollout),
+            Some(rollout) => describe_count(rollout),
             None => format!("{} to update", counted(taking_part.count(), "node")),
         };
         let Some(NodeProgress { name, status, .. }) = self.next() else {
@@ -143,7 +142,7 @@ pub(super) fn lacks_only_ceph(verdict: &Verdict) -> bool {
 }
 
 /// `3 of 8 done, pve-02 skipped`
-fn count(rollout: &Rollout) -> String {
+fn describe_count(rollout: &Rollout) -> String {
     let (mut done, mut skipped) = (0_usize, BTreeSet::new());
     for node in &rollout.nodes {
         match node.finish {
@@ -168,7 +167,7 @@ pub fn ending(rollout: &Rollout) -> String {
         .cancelled
         .as_ref()
         .map_or("finished", |_| "cancelled");
-    format!("{how}, {}", count(rollout))
+    format!("{how}, {}", describe_count(rollout))
 }
 
 fn hosts(scene: &Scene<'_>, service: SharedService) -> Vec<NodeName> {
@@ -182,20 +181,22 @@ fn order(scene: &Scene<'_>) -> Vec<NodeName> {
         [SharedService::Collector, SharedService::Qdevice].map(|service| hosts(scene, service));
     let mut names = Vec::from_iter(scene.cluster.nodes.keys().cloned());
     names.sort_by_cached_key(|name| {
-        let load = scene.node(name).map(|node| {
-            let manager = node.ha().and_then(|ha| ha.manager.as_ref());
-            let is_master =
-                manager.is_some_and(|manager| manager.master_node.as_ref() == Some(name));
-            let guests = node.guests().into_iter().flat_map(|guests| &guests.here);
-            (
-                is_master,
-                guests.filter(|guest| guest.running != Some(false)).count(),
-            )
-        });
+        let node = scene.node(name);
+        let load = node.map(|node| (is_ha_master(&node), count_running_guests(&node)));
         let hosts = shared.each_ref().map(|hosts| hosts.contains(name));
         (hosts, load.is_none(), load)
     });
     names
+}
+
+fn is_ha_master(node: &FreshNode<'_>) -> bool {
+    let manager = node.ha().and_then(|ha| ha.manager.as_ref());
+    manager.is_some_and(|manager| manager.master_node.as_ref() == Some(node.name()))
+}
+
+fn count_running_guests(node: &FreshNode<'_>) -> usize {
+    let guests = node.guests().into_iter().flat_map(|guests| &guests.here);
+    guests.filter(|guest| guest.running != Some(false)).count()
 }
 
 fn status(
@@ -290,10 +291,7 @@ fn health_problem(
     node: &FreshNode<'_>,
 ) -> Option<String> {
     let name = node.name();
-    if node
-        .power()
-        .is_none_or(|power| power.state != PowerState::Running)
-    {
+    if !is_running(node) {
         return Some("it is booting or shutting down".to_owned());
     }
     if is_member(scene, name) != Some(true) {

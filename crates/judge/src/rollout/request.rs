@@ -77,18 +77,18 @@ fn start(
         return Err("all nodes are up to date; name nodes to reboot them anyway".to_owned());
     }
 
-    let nodes = Vec::from_iter(chosen.into_iter().map(|node| {
+    let mut nodes = Vec::new();
+    for node in chosen {
         let known = scene.cluster.nodes.get(&node.name);
-        RolloutNode {
+        let boot_id = known.map(|known| known.seen.boot_id.clone());
+        nodes.push(RolloutNode {
             name: node.name.clone(),
-            boot_id: known
-                .map(|known| known.seen.boot_id.clone())
-                .unwrap_or_default(),
+            boot_id: boot_id.unwrap_or_default(),
             must_reboot: request.must_reboot || !node.work.is_left(),
             lists_updates: node.work.updates.is_some(),
             finish: None,
-        }
-    }));
+        });
+    }
 
     let order = listed(nodes.iter().map(|node| &node.name));
     let rollout = Rollout {

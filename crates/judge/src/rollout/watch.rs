@@ -56,8 +56,10 @@ impl RolloutWatch {
             let finish = Finish::Done;
             return Some(RolloutStep::Finished { nodes, finish });
         }
-        let announce = || RolloutStep::Announced(news(scene, found, leases, rollout));
-        rollout.news.is_none().then(announce)
+        if rollout.news.is_some() {
+            return None;
+        }
+        Some(RolloutStep::Announced(news(scene, found, leases, rollout)))
     }
 }
 

@@ -75,10 +75,10 @@ impl Work {
 
 /// Whether the package is worth naming in the plan: a series of kernels, or a main component.
 fn is_notable(package: &str) -> bool {
-    let series = package.strip_prefix("proxmox-kernel-");
-    series.is_some_and(|series| {
-        series
+    match package.strip_prefix("proxmox-kernel-") {
+        Some(series) => series
             .bytes()
-            .all(|byte| byte.is_ascii_digit() || byte == b'.')
-    }) || ["pve-manager", "corosync", "ceph-osd"].contains(&package)
+            .all(|byte| byte.is_ascii_digit() || byte == b'.'),
+        None => ["pve-manager", "corosync", "ceph-osd"].contains(&package),
+    }
 }
