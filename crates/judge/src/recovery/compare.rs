@@ -373,7 +373,7 @@ impl<'a> Comparison<'a> {
                 notes.push(format!("{bond} has mode {new} instead of {old}"));
             }
         }
-        losses.extend(self.broken_needs().iter().map(loss));
+        losses.extend(self.broken_needs().iter().map(describe_loss));
         notes.extend(self.upgrade_note());
 
         let mut differences = Vec::new();
@@ -431,12 +431,12 @@ impl<'a> Comparison<'a> {
             _ => {}
         }
         if new.master != old.master {
-            parts.extend(old.master.iter().map(|master| format!("has left {master}")));
-            parts.extend(
-                new.master
-                    .iter()
-                    .map(|master| format!("has joined {master}")),
-            );
+            if let Some(master) = &old.master {
+                parts.push(format!("has left {master}"));
+            }
+            if let Some(master) = &new.master {
+                parts.push(format!("has joined {master}"));
+            }
         }
 
         // A boot resets the counters.
@@ -468,7 +468,7 @@ fn serves(old: &CardState, new: &CardState) -> bool {
     new.is_up && (old.master.is_none() || new.master.is_some())
 }
 
-fn loss(purpose: &Purpose) -> String {
+fn describe_loss(purpose: &Purpose) -> String {
     match purpose {
         Purpose::Storage(id) => format!("storage {id} is not active"),
         purpose => format!("{purpose} has no path"),

@@ -236,11 +236,10 @@ fn with_present_name(element: &Element, renamed: &BTreeMap<String, IfaceName>) -
     // A VLAN interface is named after its card.
     let name = interface.as_str();
     let (card, tag) = name.split_at(name.find('.').unwrap_or(name.len()));
-    match renamed
-        .get(card)
-        .map(|new| IfaceName::new(format!("{new}{tag}")))
+    if let Some(new_card) = renamed.get(card)
+        && let Ok(new_name) = IfaceName::new(format!("{new_card}{tag}"))
     {
-        Some(Ok(new)) => Element::Iface(node.clone(), new),
-        _ => element.clone(),
+        return Element::Iface(node.clone(), new_name);
     }
+    element.clone()
 }

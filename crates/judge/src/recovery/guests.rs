@@ -45,22 +45,24 @@ pub(super) fn starts_by_itself(node: &FreshNode<'_>, id: u32) -> bool {
 /// Returns the node's storages that a guest on any node uses. Guests move here during a rollout, and
 /// an update that breaks a storage here would break it on their nodes too.
 fn wanted_storages(scene: &Scene<'_>, node: &FreshNode<'_>) -> BTreeSet<String> {
-    let configured = node
-        .storage()
-        .and_then(|storage| storage.configured.as_ref());
-    let mut wanted = BTreeSet::new();
+    let mut wanted: BTreeSet<String> = BTreeSet::new();
     for other in scene.nodes() {
-        let counts = |guest: &&Guest| guest.running == Some(true) || is_meant_to_run(&other, guest);
-        let used = BTreeSet::from_iter(guests(&other).filter(counts).flat_map(storages));
-        wanted.extend(used.into_iter().map(str::to_owned));
+        for guest in guests(&other) {
+            if guest.running == Some(true) || is_meant_to_run(&other, guest) {
+                wanted.extend(storages(guest).map(str::to_owned));
+            }
+        }
     }
 
-    wanted.retain(|id| {
-        configured.is_none_or(|all| {
-            all.iter()
-                .any(|storage| storage.id == *id && storage.is_for(node.name()))
-        })
-    });
+    if let Some(configured) = node
+        .storage()
+        .and_then(|storage| storage.configured.as_ref())
+    {
+        wanted.retain(|id| {
+            let mut all = configured.iter();
+            all.any(|storage| storage.id == *id && storage.is_for(node.name()))
+        });
+    }
     wanted
 }
 

@@ -103,12 +103,16 @@ pub(super) fn matched<'a>(
         |old, new| old.driver == new.driver && (old.mac.is_none() || new.mac.is_none()),
     ];
 
-    let (mut found, mut taken) = (BTreeMap::new(), BTreeSet::new());
+    let mut found: BTreeMap<&IfaceName, &CardState> = BTreeMap::new();
+    let mut taken: BTreeSet<IfaceName> = BTreeSet::new();
     for is_same in tests {
         for old in before {
+            if found.contains_key(&old.name) {
+                continue;
+            }
+
             let mut free = now.iter().filter(|new| !taken.contains(&new.name));
-            let new = free.find(|new| is_same(old, new));
-            if let Some(new) = new.filter(|_| !found.contains_key(&old.name)) {
+            if let Some(new) = free.find(|new| is_same(old, new)) {
                 taken.insert(new.name.clone());
                 found.insert(&old.name, new);
             }

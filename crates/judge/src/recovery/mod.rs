@@ -166,7 +166,7 @@ fn missing_on_node(
         && matches!(lease.state, LeaseState::Granted | LeaseState::Withdrawn)
         && !compare::has_upgraded(lease, &node);
     if !is_untouched {
-        sentences.extend(not_as_before(scene, lease, &node, reboot));
+        sentences.extend(worse_than_before(scene, lease, &node, reboot));
     }
     sentences
 }
@@ -202,7 +202,7 @@ fn missing_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<P
     all
 }
 
-fn not_as_before(
+fn worse_than_before(
     scene: &Scene<'_>,
     lease: &Lease,
     node: &FreshNode<'_>,
