@@ -216,25 +216,31 @@ fn address(node: &Reporter<'_>, interface: &IfaceName) -> Option<IpAddr> {
 
 /// Returns the VLANs of the first uplink that is limited to a list of them.
 fn allowed_vlans(node: &Reporter<'_>, attachment: &Attachment) -> Vec<(u16, u16)> {
-    let bridges = node.bridges().into_iter().flatten();
-    let aware = bridges.filter(|bridge| bridge.vlan_filtering == Some(true));
-    let ports = aware.flat_map(|bridge| &bridge.ports);
-    let mut uplinks = ports.filter(|port| attachment.uses(&port.name));
-    if let Some(ranges) = uplinks.find_map(|port| port.vlans.as_ref()) {
-        return Vec::from_iter(
-            ranges
-                .iter()
-                .map(|range| (range.first.get(), range.last.get())),
-        );
+    for bridge in node.bridges().into_iter().flatten() {
+        for port in &bridge.ports {
+            if bridge.vlan_filtering == Some(true)
+                && attachment.uses(&port.name)
+                && let Some(ranges) = &port.vlans
+            {
+                return ranges
+                    .iter()
+                    .map(|range| (range.first.get(), range.last.get()))
+                    .collect();
+            }
+        }
     }
 
-    let is_used = |name: &String| IfaceName::new(name).is_ok_and(|name| attachment.uses(&name));
-    let bridges = node.ovs().into_iter().flat_map(|ovs| &ovs.bridges);
-    let ports = bridges.flat_map(|bridge| &bridge.ports);
-    let mut trunks = ports.filter(|port| !port.trunks.is_empty());
-    let uplink = trunks.find(|port| port.name.as_ref().is_some_and(is_used));
-    let ids = uplink.into_iter().flat_map(|port| &port.trunks);
-    ids.map(|id| (*id, *id)).collect()
+    for bridge in node.ovs().into_iter().flat_map(|ovs| &ovs.bridges) {
+        for port in &bridge.ports {
+            if !port.trunks.is_empty()
+                && let Some(name) = &port.name
+                && IfaceName::new(name).is_ok_and(|name| attachment.uses(&name))
+            {
+                return port.trunks.iter().map(|id| (*id, *id)).collect();
+            }
+        }
+    }
+    Vec::new()
 }
 
 pub(super) fn add_once<T: PartialEq>(list: &mut Vec<T>, item: T) {

@@ -33,16 +33,7 @@ pub(super) fn concerns(
         return found.takes.contains(&need);
     }
 
-    let uses = |node: &NodeName, interface: &IfaceName| node == name && attachment.uses(interface);
-    let things = std::iter::once(&found.subject).chain(&found.symptoms);
-    let named = things.chain(&found.takes).filter_map(|thing| match thing {
-        Element::Need(node, lost) if node == name => Some(lost == purpose),
-        Element::Vlan(node, interface, id) if node == name => {
-            Some(uses(node, interface) && attachment.vlans.contains(id))
-        }
-        _ => None,
-    });
-    match named.max() {
+    match names_need(found, name, purpose, attachment) {
         Some(true) => return true,
         // A fault in one VLAN of a bond does not concern the bond's other networks.
         Some(false) if !found.takes.contains(&found.subject) => return false,
@@ -50,7 +41,7 @@ pub(super) fn concerns(
     }
 
     match (&found.subject, purpose) {
-        (Element::Iface(node, interface), _) => uses(node, interface),
+        (Element::Iface(node, interface), _) => node == name && attachment.uses(interface),
         (Element::Network(link) | Element::Knet { link, .. }, Purpose::Corosync(own)) => {
             link == own
         }
@@ -58,11 +49,45 @@ pub(super) fn concerns(
     }
 }
 
+/// Whether the finding names this need, or one of its VLANs. `None` if it names no need or VLAN of
+/// the node at all.
+fn names_need(
+    found: &Finding,
+    name: &NodeName,
+    purpose: &Purpose,
+    attachment: &Attachment,
+) -> Option<bool> {
+    let elements = std::iter::once(&found.subject)
+        .chain(&found.symptoms)
+        .chain(&found.takes);
+
+    let mut is_named = None;
+    for element in elements {
+        let is_own = match element {
+            Element::Need(node, lost) if node == name => lost == purpose,
+            Element::Vlan(node, interface, id) if node == name => {
+                attachment.uses(interface) && attachment.vlans.contains(id)
+            }
+            _ => continue,
+        };
+        if is_own {
+            return Some(true);
+        }
+        is_named = Some(false);
+    }
+    is_named
+}
+
 fn is_shown_by_ports(found: &Finding, name: &NodeName, attachment: &Attachment) -> bool {
-    let is_shown = |thing: &Element| {
+    if found.symptoms.is_empty() {
+        return false;
+    }
+
+    found.symptoms.iter().all(|symptom| {
+        let Element::Iface(node, port) = symptom else {
+            return false;
+        };
         let mut ports = attachment.ports.iter();
-        matches!(thing, Element::Iface(node, port)
-            if node == name && ports.any(|own| own.name == *port && own.has_problem()))
-    };
-    !found.symptoms.is_empty() && found.symptoms.iter().all(is_shown)
+        node == name && ports.any(|own| own.name == *port && own.has_problem())
+    })
 }

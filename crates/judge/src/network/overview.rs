@@ -79,7 +79,7 @@ impl Overview {
         let wanted = Vec::from_iter(wanted.into_iter().take(MAX_GUEST_VLANS));
 
         let mut networks = node_networks(survey, nodes);
-        for bridge in guest_vlans(survey, nodes, &bridges(survey, &wanted)) {
+        for bridge in guest_vlans(survey, nodes, &untagged_networks(survey, &wanted)) {
             // An SDN vnet gets no table if it only repeats the ports of another network.
             let is_new = bridge.nodes.iter().any(|(node, (attachment, _))| {
                 let mut ports = attachment.ports.iter();
@@ -108,10 +108,15 @@ impl Network {
 
     /// Whether these attachments are the same as this network's, on all nodes that have both.
     fn has_same_ways(&self, attachments: &BTreeMap<NodeName, Attachment>) -> bool {
-        let pairs = attachments.iter();
-        let same =
-            pairs.filter_map(|(node, attachment)| Some(self.attachments.get(node)? == attachment));
-        same.min() == Some(true)
+        let mut has_common_node = false;
+        for (node, attachment) in attachments {
+            match self.attachments.get(node) {
+                Some(own) if own != attachment => return false,
+                Some(_) => has_common_node = true,
+                None => {}
+            }
+        }
+        has_common_node
     }
 }
 
@@ -211,12 +216,12 @@ fn node_networks(survey: &Survey<'_>, nodes: &[Reporter<'_>]) -> Vec<Network> {
     }
 
     for network in &mut networks {
-        network.state = worst(survey, network.attachments.iter());
+        network.state = worst_state(survey, network.attachments.iter());
     }
     networks
 }
 
-fn worst<'a>(
+fn worst_state<'a>(
     survey: &Survey<'_>,
     attachments: impl Iterator<Item = (&'a NodeName, &'a Attachment)>,
 ) -> Option<State> {
@@ -250,7 +255,7 @@ fn guest_purposes(survey: &Survey<'_>) -> BTreeSet<Purpose> {
 }
 
 /// Returns the untagged network of each bridge that guests use or can be expected to use.
-fn bridges(survey: &Survey<'_>, used: &[Purpose]) -> Vec<Purpose> {
+fn untagged_networks(survey: &Survey<'_>, used: &[Purpose]) -> Vec<Purpose> {
     let links = survey.nodes.iter().filter_map(|node| node.links());
     let names = links.flatten().map(|link| &link.name);
     let mut names: BTreeSet<&IfaceName> = names.filter(|name| is_numbered_bridge(name)).collect();
@@ -316,7 +321,7 @@ fn guest_vlans(survey: &Survey<'_>, nodes: &[Reporter<'_>], wanted: &[Purpose]) 
         rows.push(GuestVlan {
             bridge: bridge.clone(),
             tag: *vlan,
-            state: worst(
+            state: worst_state(
                 survey,
                 cells
                     .iter()

@@ -62,7 +62,7 @@ impl Trace {
         to: Option<&str>,
     ) -> Result<Self, UnknownName> {
         let survey = Survey::new(scene, found);
-        let (node, guest) = source(&survey, from)?;
+        let (node, guest) = find_source(&survey, from)?;
         let peer = to.filter(|name| guest.is_none() && *name != from);
         if let Some(peer) = peer.and_then(|name| survey.node(name)) {
             return Ok(Self {
@@ -99,14 +99,14 @@ impl Trace {
             }
         };
 
-        let route = |id: &str| {
+        let mut routes = Vec::new();
+        for id in ids.into_iter().take(MAX_STORAGES) {
             let storage = configured.iter().find(|storage| storage.id == id);
-            Route {
+            routes.push(Route {
                 purposes: vec![Purpose::Storage(id.to_owned())],
                 ..to_storage(&survey, node, id, storage)
-            }
-        };
-        let mut routes = Vec::from_iter(ids.into_iter().take(MAX_STORAGES).map(route));
+            });
+        }
 
         let target = match (to, guest) {
             (Some(id), _) => format!("storage {id}"),
@@ -153,7 +153,7 @@ impl Route {
         }
     }
 
-    fn narrow(&mut self, node: &NodeName, narrowest: Option<&(IfaceName, u32)>) {
+    fn record_narrowest(&mut self, node: &NodeName, narrowest: Option<&(IfaceName, u32)>) {
         if let Some((interface, mtu)) = narrowest
             && self.narrowest.as_ref().is_none_or(|(_, known)| mtu < known)
         {
@@ -163,7 +163,7 @@ impl Route {
 }
 
 /// Finds the node with this name, or else the guest and its node.
-fn source<'s, 'a>(
+fn find_source<'s, 'a>(
     survey: &'s Survey<'a>,
     typed: &str,
 ) -> Result<(&'s Reporter<'a>, Option<&'s Guest>), UnknownName> {
@@ -296,7 +296,7 @@ fn to_storage(
     for name in graph.nodes.keys().filter(|_| is_ceph) {
         let need = graph.need(name, &Purpose::CephPublic);
         for stack in need.into_iter().flat_map(Need::stacks) {
-            route.narrow(name, stack.narrowest.as_ref());
+            route.record_narrowest(name, stack.narrowest.as_ref());
         }
     }
 
@@ -344,7 +344,7 @@ impl Way<'_> {
         };
         route.include(&status);
         for (name, attachment) in &ends {
-            route.narrow(name, attachment.narrowest.as_ref());
+            route.record_narrowest(name, attachment.narrowest.as_ref());
         }
 
         let present = self.state(&Failures::default())?;
@@ -357,15 +357,9 @@ impl Way<'_> {
 
     /// Adds what lies between the ends, and the servers.
     fn add_hops(&self, route: &mut Route, ends: &[(NodeName, Attachment)], state: PathState) {
-        let switches = |end: usize| {
-            let ports = ends
-                .get(end)
-                .into_iter()
-                .flat_map(|(_, attachment)| usable(attachment));
-            ports.filter_map(|port| port.switch.clone().map(Element::Switch))
-        };
         let (node, need) = self.source;
-        let mut via = Vec::from_iter(switches(0));
+        let mut via = switches_of(ends.first());
+
         let peer = self.peer.map(|(peer, _)| peer.name());
         let paths = need.paths.iter().filter(|path| !path.is_backup);
         for path in paths.filter(|path| peer.is_none_or(|peer| path.next_nodes.contains(peer))) {
@@ -396,7 +390,7 @@ impl Way<'_> {
             }
         }
 
-        for hop in via.into_iter().chain(switches(1)) {
+        for hop in via.into_iter().chain(switches_of(ends.get(1))) {
             add_once(&mut route.via, hop);
         }
     }
@@ -413,7 +407,7 @@ impl Way<'_> {
         let mut switches: BTreeSet<&SwitchId> = BTreeSet::new();
         let mut unplaced = Failures::default();
         for (node, attachment) in ends {
-            for port in usable(attachment) {
+            for port in usable_ports(attachment) {
                 let element = Element::Iface(node.clone(), port.name.clone());
                 cases.push((element.clone(), Failures::dark(node, [&port.name])));
                 match topology.switch_of(node, &port.name) {
@@ -473,7 +467,17 @@ impl Way<'_> {
     }
 }
 
-fn usable(attachment: &Attachment) -> impl Iterator<Item = &Port> {
+/// Returns the known switches at the working ports of one end of a route.
+fn switches_of(end: Option<&(NodeName, Attachment)>) -> Vec<Element> {
+    let Some((_, attachment)) = end else {
+        return Vec::new();
+    };
+
+    let names = usable_ports(attachment).filter_map(|port| port.switch.clone());
+    names.map(Element::Switch).collect()
+}
+
+fn usable_ports(attachment: &Attachment) -> impl Iterator<Item = &Port> {
     let ports = attachment.ports.iter();
     ports.filter(|port| !port.is_broken())
 }
