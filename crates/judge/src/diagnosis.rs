@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
+use facts::corosync_conf::CorosyncConf;
 use facts::journal::Ending;
 use facts::name::NodeName;
 use facts::name_list::listed;
@@ -107,20 +108,22 @@ impl Diagnosis {
         found.retain(|finding| !finding.is_settling);
         let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
         let conf = witness::nodelist(&nodes).map(|(_, conf)| conf);
+
         let mut not_checked = NEVER_CHECKED.map(str::to_owned).to_vec();
         not_checked.extend(background.not_checked);
         not_checked.extend(partly_read(&nodes));
         not_checked.extend(NewerVersion::find(scene).map(|newer| newer.not_checked()));
         not_checked.extend(review.not_checked);
 
-        let mut entries = by_cause(&found);
+        let mut entries = entries_by_cause(&found);
         entries.extend(background.unread.iter().map(unread_node));
         entries.extend(nodes.iter().filter_map(unread_sources));
         if let Some(conf) = conf {
             // Without the others' cabling, every link would look like the last one.
-            let points = match background.is_local && conf.nodes.len() > 1 {
-                true => Err("only this node was read".to_owned()),
-                false => single_points(scene, &nodes, &mut not_checked),
+            let points = if background.is_local && conf.nodes.len() > 1 {
+                Err("only this node was read".to_owned())
+            } else {
+                single_points(scene, &nodes, &mut not_checked)
             };
             match points {
                 Ok(groups) => {
@@ -132,28 +135,26 @@ impl Diagnosis {
             }
         }
         entries.extend(review.advice.into_iter().map(Entry::of_advice));
-        entries.extend(restarts(background.restarts));
+        entries.extend(restart_entries(background.restarts));
 
         let read = Vec::from_iter(nodes.iter().map(|node| node.name().clone()));
-        let mut all = BTreeSet::from_iter(read.iter().cloned());
-        all.extend(background.unread.into_iter().map(|node| node.name));
-        let configured = conf.into_iter().flat_map(health::state::membership::names);
-        let mut others = BTreeSet::from_iter(configured.map(|it| it.1));
-        let members = nodes.iter().filter_map(|node| node.members());
-        others.extend(members.flat_map(|it| &it.nodes).map(|it| it.name.clone()));
-        others.retain(|name| !all.contains(name));
+        let mut asked = BTreeSet::from_iter(read.iter().cloned());
+        asked.extend(background.unread.into_iter().map(|node| node.name));
+        let mut others = cluster_members(&nodes, conf);
+        others.retain(|name| !asked.contains(name));
         if !background.is_local {
             entries.extend(others.iter().map(missing_node));
         } else if !others.is_empty() {
-            let others = listed(Vec::from_iter(&others));
-            not_checked.push(format!("the state of {others}"));
+            not_checked.push(format!("the state of {}", listed(&others)));
         }
+
         let mut entries = merge_nodes(entries);
         entries.sort_by_key(|entry| (entry.section, Reverse(entry.severity())));
+        let cluster = conf.and_then(|conf| conf.totem.cluster_name.clone());
         Self {
-            cluster: (conf.and_then(|conf| conf.totem.cluster_name.clone())).unwrap_or_default(),
+            cluster: cluster.unwrap_or_default(),
             read,
-            nodes: all.len() + others.len(),
+            nodes: asked.len() + others.len(),
             entries,
             network: Overview::new(scene, &found),
             found,
@@ -173,33 +174,34 @@ impl Diagnosis {
 
     /// Whether all nodes and their sources could be read.
     pub fn is_complete(&self) -> bool {
-        !self.read.is_empty()
-            && self
-                .entries
-                .iter()
-                .all(|entry| entry.section != Section::Unread)
+        !self.read.is_empty() && self.count(Section::Unread) == 0
     }
 
     /// `1 fault, 2 weak points; read 7 of 8 nodes`
     pub fn summary(&self) -> String {
-        let count = |section| {
-            self.entries
-                .iter()
-                .filter(|it| it.section == section)
-                .count()
-        };
-        let mut parts = vec![match count(Section::Broken) {
+        let mut parts = vec![match self.count(Section::Broken) {
             0 => "no fault found".to_owned(),
             faults => counted(faults, "fault"),
         }];
-        let others = [
+        for (section, noun) in [
             (Section::NextBoot, "boot problem"),
             (Section::WeakPoint, "weak point"),
-        ];
-        let others = others.into_iter().filter(|it| count(it.0) > 0);
-        parts.extend(others.map(|(section, noun)| counted(count(section), noun)));
+        ] {
+            let count = self.count(section);
+            if count > 0 {
+                parts.push(counted(count, noun));
+            }
+        }
+
         let (read, all) = (self.read.len(), counted(self.nodes, "node"));
         format!("{}; read {read} of {all}", parts.join(", "))
+    }
+
+    fn count(&self, section: Section) -> usize {
+        self.entries
+            .iter()
+            .filter(|entry| entry.section == section)
+            .count()
     }
 }
 
@@ -230,8 +232,20 @@ impl Entry {
     }
 }
 
+/// Returns the nodes that corosync.conf or the pmxcfs of any node lists.
+fn cluster_members(nodes: &[FreshNode<'_>], conf: Option<&CorosyncConf>) -> BTreeSet<NodeName> {
+    let mut names = BTreeSet::new();
+    if let Some(conf) = conf {
+        names.extend(health::state::membership::names(conf).map(|(_, name)| name));
+    }
+    for members in nodes.iter().filter_map(|node| node.members()) {
+        names.extend(members.nodes.iter().map(|member| member.name.clone()));
+    }
+    names
+}
+
 /// Returns an entry for each finding that no other one explains.
-fn by_cause(found: &[Finding]) -> Vec<Entry> {
+fn entries_by_cause(found: &[Finding]) -> Vec<Entry> {
     let causes = Causes::among(found);
     let mut effects = BTreeMap::<_, Vec<Finding>>::new();
     let mut roots = Vec::new();
@@ -244,11 +258,15 @@ fn by_cause(found: &[Finding]) -> Vec<Entry> {
             None => roots.push(finding),
         }
     }
+
     let mut entries = Vec::new();
     for root in roots {
         let mut effects = effects.remove(&root.key()).unwrap_or_default();
         effects.sort_by_key(|effect| Reverse((effect.severity, effect.rule.urgency)));
-        let section = effects.iter().map(section).fold(section(root), Ord::min);
+        let section = effects
+            .iter()
+            .map(section_of)
+            .fold(section_of(root), Ord::min);
         entries.push(Entry {
             effects,
             ..Entry::new(section, root.clone())
@@ -284,7 +302,7 @@ fn merge_nodes(entries: Vec<Entry>) -> Vec<Entry> {
     merged
 }
 
-fn section(finding: &Finding) -> Section {
+fn section_of(finding: &Finding) -> Section {
     match finding.rule.gate {
         _ if finding.rule.urgency == Urgency::WeakPoint => Section::WeakPoint,
         GateEffect::Counts { kind, .. } if kind.scope() == Scope::Return => Section::NextBoot,
@@ -293,19 +311,19 @@ fn section(finding: &Finding) -> Section {
     }
 }
 
-fn unread(name: &NodeName, text: Text, remedy: &str) -> Entry {
+fn unread_entry(name: &NodeName, text: Text, remedy: &str) -> Entry {
     let finding = Finding::new(Severity::Warning, Element::Node(name.clone()), text);
     Entry::new(Section::Unread, finding.affects([name]).remedy(remedy))
 }
 
 fn unread_node(node: &UnreadNode) -> Entry {
     let text = Text::new(format!("cannot read {}", node.name), &node.why);
-    unread(&node.name, text, &node.remedy)
+    unread_entry(&node.name, text, &node.remedy)
 }
 
 fn missing_node(name: &NodeName) -> Entry {
     let remedy = format!("Run `quorate-agent capture` on {name}, and add its tree to --root.");
-    unread(name, format!("no capture of {name}").into(), &remedy)
+    unread_entry(name, format!("no capture of {name}").into(), &remedy)
 }
 
 /// Returns an entry if sources of the node are stale, or if they or whole files of them could not be
@@ -327,21 +345,33 @@ fn unread_sources(node: &FreshNode<'_>) -> Option<Entry> {
     let name = node.name();
     let headline = format!("cannot read {} on {name}", sources.join(", "));
     let remedy = format!("`quorate-agent snapshot` on {name} shows the error of each source.");
-    Some(unread(name, Text::new(headline, reasons.first()?), &remedy))
+    Some(unread_entry(
+        name,
+        Text::new(headline, reasons.first()?),
+        &remedy,
+    ))
 }
 
 /// Names the sources of which only a part could be read.
 fn partly_read(nodes: &[FreshNode<'_>]) -> Vec<String> {
-    let of_family = |family: &Family| {
-        let is_partial = |node: &&FreshNode<'_>| {
-            let fact = node.fact(*family);
-            fact.is_some_and(|fact| !fact.standing().problems.is_empty())
-        };
-        let names = Vec::from_iter(nodes.iter().filter(is_partial).map(FreshNode::name));
-        let (source, nodes) = (family.key(), listed(&names));
-        (!names.is_empty()).then(|| format!("unreadable parts of {source} on {nodes}"))
-    };
-    Family::ALL.iter().filter_map(of_family).collect()
+    let mut phrases = Vec::new();
+    for &family in Family::ALL {
+        let mut names = Vec::new();
+        for node in nodes {
+            if node
+                .fact(family)
+                .is_some_and(|fact| !fact.standing().problems.is_empty())
+            {
+                names.push(node.name());
+            }
+        }
+
+        if !names.is_empty() {
+            let (source, names) = (family.key(), listed(names));
+            phrases.push(format!("unreadable parts of {source} on {names}"));
+        }
+    }
+    phrases
 }
 
 /// Simulates every single failure. Returns those that can cost a network or quorum, grouped by weakness.
@@ -402,10 +432,11 @@ fn add_single_point(entries: &mut Vec<Entry>, group: &[Outcome]) {
         Some(Element::Iface(..)) if !risk.networks.is_empty() => Some(corosync_single_link::RULE),
         _ => None,
     };
-    match entries
+
+    let of_rule = entries
         .iter_mut()
-        .find(|entry| entry.section == Section::WeakPoint && Some(entry.finding.rule) == rule)
-    {
+        .find(|entry| entry.section == Section::WeakPoint && Some(entry.finding.rule) == rule);
+    match of_rule {
         Some(Entry { finding, .. }) => {
             let stated = finding.text.detail.trim_end_matches('.');
             finding.text.detail = format!("{stated}. {}", point.finding.text.detail);
@@ -469,7 +500,7 @@ pub struct Restart {
 }
 
 /// Returns the newest restart first. Nodes that booted together for one reason share an entry.
-fn restarts(mut all: Vec<Restart>) -> Vec<Entry> {
+fn restart_entries(mut all: Vec<Restart>) -> Vec<Entry> {
     all.sort_by_key(|restart| (restart.ending, restart.booted));
     let groups = all.chunk_by(|restart, next| {
         restart.ending == next.ending && next.booted.duration_since(restart.booted).as_mins() < 2

@@ -260,18 +260,18 @@ impl Finding {
         if let Element::Service(_) = self.subject {
             losses.push(self.subject.clone());
         }
-        losses.extend(
-            self.takes
-                .iter()
-                .filter(|lost| Harm::can_come_from(lost))
-                .cloned(),
-        );
+        for lost in &self.takes {
+            if Harm::can_come_from(lost) {
+                losses.push(lost.clone());
+            }
+        }
 
         for lost in self.takes.iter().chain([&self.subject]) {
-            if let Element::Storage(id) = lost {
-                let need =
-                    |node: &NodeName| Element::Need(node.clone(), Purpose::Storage(id.clone()));
-                losses.extend(self.nodes.iter().map(need));
+            let Element::Storage(id) = lost else {
+                continue;
+            };
+            for node in &self.nodes {
+                losses.push(Element::Need(node.clone(), Purpose::Storage(id.clone())));
             }
         }
         losses

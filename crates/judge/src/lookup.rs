@@ -44,6 +44,7 @@ fn check_node(scene: &Scene<'_>, node: &NodeName) -> Result<(), UnknownName> {
     if scene.cluster.nodes.contains_key(node) {
         return Ok(());
     }
+
     let known = node_names(scene);
     if known.is_empty() || known.contains(node) {
         return Ok(());
@@ -64,6 +65,7 @@ fn check_switch(scene: &Scene<'_>, name: &str) -> Result<(), UnknownName> {
     if all.any(|(id, switch)| id.0 == name || switch.label == name) {
         return Ok(());
     }
+
     let labels = switches.values().map(|switch| &switch.label);
     Err(UnknownName::new("switch", name, labels))
 }

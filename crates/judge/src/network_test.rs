@@ -64,9 +64,12 @@ pub struct Summary {
 }
 
 fn frame_tests(scene: &Scene<'_>) -> Vec<(NodeName, FrameTests)> {
-    let nodes = scene.nodes();
-    let enabled = nodes.filter_map(|node| {
-        let frames = node.tests()?.frames.as_ref()?;
+    let mut enabled = Vec::new();
+    for node in scene.nodes() {
+        let Some(frames) = node.tests().and_then(|tests| tests.frames.as_ref()) else {
+            continue;
+        };
+
         // The arrivals are the bulk, and no caller needs them.
         let settings = FrameTests {
             every_s: frames.every_s,
@@ -74,18 +77,19 @@ fn frame_tests(scene: &Scene<'_>) -> Vec<(NodeName, FrameTests)> {
             stopped: frames.stopped.clone(),
             arrivals: Vec::new(),
         };
-        Some((node.name().clone(), settings))
-    });
-    enabled.collect()
+        enabled.push((node.name().clone(), settings));
+    }
+    enabled
 }
 
 /// Returns the interval of periodic frame tests: the longest one, if every node that has frame tests
 /// allows them.
 pub fn period_s(scene: &Scene<'_>) -> Option<u32> {
-    let periods = frame_tests(scene)
-        .into_iter()
-        .map(|(_, frames)| frames.every_s);
-    periods.collect::<Option<Vec<u32>>>()?.into_iter().max()
+    let mut longest = None;
+    for (_, frames) in frame_tests(scene) {
+        longest = longest.max(Some(frames.every_s?));
+    }
+    longest
 }
 
 /// Whether frame tests are on, and could prove a path that HA would move a guest onto.

@@ -50,12 +50,11 @@ impl<'a> NodeFaults<'a> {
         }
 
         // A bad record sends no alert, but must be seen.
-        for record in found
-            .iter()
-            .filter(|finding| finding.rule == node_unreliable::RULE)
-        {
-            if let Some(node) = record.subject.node() {
-                faults.mark(node, State::Degraded, record);
+        for finding in found {
+            if finding.rule == node_unreliable::RULE
+                && let Some(node) = finding.subject.node()
+            {
+                faults.mark(node, State::Degraded, finding);
             }
         }
         faults

@@ -195,16 +195,17 @@ impl Things {
             }
         }
         for name in nodes {
-            things
-                .add(Kind::Node, &name, Element::Node(name.clone()))
-                .label = format!("node {name}");
+            let thing = things.add(Kind::Node, &name, Element::Node(name.clone()));
+            thing.label = format!("node {name}");
         }
 
         // The guests of a silent node can run elsewhere by now, so reporting nodes have the last word.
         let mut nodes = Vec::from_iter(scene.cluster.nodes.values());
         nodes.sort_by_cached_key(|node| scene.node(&node.name).is_some());
         for node in nodes {
-            things.add_report(node);
+            things.add_ports(node);
+            things.add_storages(node);
+            things.add_guests(node);
         }
 
         if let Some((_, conf)) = nodelist(&Vec::from_iter(scene.nodes()))
@@ -238,7 +239,7 @@ impl Things {
         typed: &str,
         is_wanted: &dyn Fn(Kind) -> bool,
     ) -> Result<Thing, LookupError> {
-        let mut choices = self.best(|thing| thing.exact_fit(typed));
+        let mut choices = self.best_matches(|thing| thing.exact_fit(typed));
         if choices.is_empty() {
             choices.extend(self.switch_link(typed));
         }
@@ -258,14 +259,14 @@ impl Things {
     pub fn search(&self, typed: &str) -> Vec<Thing> {
         let typed = typed.trim();
         let lowercase = typed.to_lowercase();
-        self.best(|thing| {
+        self.best_matches(|thing| {
             thing
                 .exact_fit(typed)
                 .or_else(|| thing.loose_fit(&lowercase))
         })
     }
 
-    fn best(&self, fit_of: impl Fn(&Thing) -> Option<Fit>) -> Vec<Thing> {
+    fn best_matches(&self, fit_of: impl Fn(&Thing) -> Option<Fit>) -> Vec<Thing> {
         let mut by_fit: BTreeMap<Fit, Vec<&Thing>> = BTreeMap::new();
         for thing in self.0.values() {
             if let Some(fit) = fit_of(thing) {
@@ -280,8 +281,8 @@ impl Things {
         let pair = Kind::SwitchLink.strip(typed);
         let (first, second) = pair.split_once('/')?;
         for name in [first, second] {
-            let switches =
-                self.best(|thing| thing.exact_fit(name).filter(|_| thing.kind == Kind::Switch));
+            let switches = self
+                .best_matches(|thing| thing.exact_fit(name).filter(|_| thing.kind == Kind::Switch));
             if switches.len() != 1 {
                 return None;
             }
@@ -346,7 +347,7 @@ impl Things {
         }
     }
 
-    fn add_report(&mut self, node: &Node) {
+    fn add_ports(&mut self, node: &Node) {
         for link in node.seen.links().into_iter().flatten() {
             if is_guest_interface(link.name.as_str()) {
                 continue;
@@ -357,28 +358,27 @@ impl Things {
                 self.add_vlan(vlan).elements.push(port);
             }
         }
+    }
 
+    fn add_storages(&mut self, node: &Node) {
         let storages = node
             .seen
             .storage()
             .and_then(|storage| storage.configured.as_ref());
         for storage in storages.into_iter().flatten() {
-            let need = Element::Need(node.name.clone(), Purpose::Storage(storage.id.clone()));
-            self.add(
-                Kind::Storage,
-                &storage.id,
-                Element::Storage(storage.id.clone()),
-            )
-            .elements
-            .push(need);
+            let id = &storage.id;
+            let need = Element::Need(node.name.clone(), Purpose::Storage(id.clone()));
+            let thing = self.add(Kind::Storage, id, Element::Storage(id.clone()));
+            thing.elements.push(need);
         }
+    }
 
-        for reported in node
-            .seen
-            .guests()
-            .into_iter()
-            .flat_map(|guests| &guests.here)
-        {
+    fn add_guests(&mut self, node: &Node) {
+        let Some(guests) = node.seen.guests() else {
+            return;
+        };
+
+        for reported in &guests.here {
             let guest = Guest::new(&node.name, reported);
             let thing = self.add(Kind::Guest, &guest.id, Element::Guest(guest.id));
             thing.label = format!("{guest} on {}", node.name);
@@ -387,12 +387,9 @@ impl Things {
 
             // The displayed name is shortened.
             thing.aliases = vec![reported.service_id()];
-            thing.aliases.extend(
-                reported
-                    .config
-                    .as_ref()
-                    .and_then(|config| config.name.clone()),
-            );
+            if let Some(config) = &reported.config {
+                thing.aliases.extend(config.name.clone());
+            }
         }
     }
 
