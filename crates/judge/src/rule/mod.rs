@@ -5,6 +5,7 @@
 //! missing finding does not prove that a fault is over: `alerts::incident` decides that.
 
 mod outage;
+mod tasks;
 
 // The rules, by subject.
 pub mod bond;
@@ -49,8 +50,8 @@ pub fn named(name: &str) -> Option<RuleId> {
 
 /// Evaluates every rule.
 pub fn findings(scene: &Scene<'_>) -> Vec<Finding> {
-    let rules = FUNCTIONS.iter();
-    rules
+    FUNCTIONS
+        .iter()
         .flat_map(|(rule, function)| evaluate(*rule, *function, scene))
         .collect()
 }
@@ -78,6 +79,7 @@ pub fn may_persist(
     if rule == storage::replication_failing::RULE {
         return storage::replication_failing::may_persist(scene, subject);
     }
+
     let is_certain = rule == corosync::corosync_would_not_rejoin::RULE;
     (is_certain || rule == corosync::corosync_rejoin_risk::RULE)
         && corosync::rejoin::may_persist(scene, is_certain, subject, nodes)
@@ -85,12 +87,13 @@ pub fn may_persist(
 
 fn evaluate(rule: RuleId, function: RuleFn, scene: &Scene<'_>) -> Vec<Finding> {
     let found = match function {
-        RuleFn::Node(evaluate) => {
-            let of_node = |node: FreshNode<'_>| evaluate(&node, &scene.tuned(node.name()));
-            scene.nodes().flat_map(of_node).collect()
-        }
+        RuleFn::Node(evaluate) => scene
+            .nodes()
+            .flat_map(|node| evaluate(&node, &scene.tuned(node.name())))
+            .collect(),
         RuleFn::Cluster(evaluate) => evaluate(scene),
     };
+
     limited(found)
         .into_iter()
         .map(|finding| with_hurt_guests(complete(rule, finding), scene))

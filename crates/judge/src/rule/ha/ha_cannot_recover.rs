@@ -82,10 +82,11 @@ fn simulate(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Survey> {
 
     let (mut found, mut is_conclusive) = (Vec::new(), true);
     for node in nodes {
-        let Ok(outcome) = what_if.play(&Hypothesis::dark([Element::Node(node.name().clone())]))
-        else {
+        let crash = Hypothesis::dark([Element::Node(node.name().clone())]);
+        let Ok(outcome) = what_if.play(&crash) else {
             continue;
         };
+
         let mut guests = forecaster.forecast(outcome).guests;
         guests.retain(|forecast| forecast.guest.node == *node.name());
 
@@ -100,6 +101,7 @@ fn simulate(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Survey> {
             }
         }
     }
+
     Some(Survey {
         finding: finding(&found),
         is_conclusive,
@@ -149,7 +151,7 @@ fn finding(guests: &[GuestForecast]) -> Option<Finding> {
         .is_loss_of([])
         .remedy(format!("{fix} `{command}` lists the guests of that node."));
 
-    for of_node in guests.chunk_by(|one, other| one.guest.node == other.guest.node) {
+    for of_node in guests.chunk_by(|first, next| first.guest.node == next.guest.node) {
         let node = &of_node.first()?.guest.node;
         found = found.seen_in(node, Family::Guests, words::clauses(of_node).join("; "));
         found.other_inputs.push((node.clone(), Family::Storage));

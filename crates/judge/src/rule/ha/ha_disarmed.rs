@@ -27,6 +27,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(reader) = fault(&nodes, |ha| ha.has_services() && ha.is_disarmed()) else {
         return Vec::new();
     };
+
     let text = Text::new("HA is disarmed", "no guest is recovered when a node fails");
     let found = Finding::new(Severity::Warning, Element::Cluster, text)
         .affects(scene.cluster.nodes.keys())

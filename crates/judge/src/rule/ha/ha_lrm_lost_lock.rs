@@ -32,6 +32,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     if state != Some(&LrmState::LostAgentLock) {
         return Vec::new();
     }
+
     let text = format!("the HA manager on {name} has lost its lock");
     let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .ends_with(Element::Lrm(name.clone()))
@@ -40,6 +41,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             "`pvecm status` on {name}: without quorum nobody gets a lock. Bring the network back at once; \
              `journalctl -u pve-ha-lrm -u pve-cluster` says what the lock waits for."
         ));
+
     let reset = (node.node.past.lost_lock_unix_ms, 60);
     let detail = "its HA manager must get its lock back before that";
     let found = with_countdown(found, node, reset, detail);

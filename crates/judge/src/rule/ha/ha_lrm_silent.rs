@@ -36,14 +36,16 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let Some(ha) = node.ha().filter(|ha| ha.has_services()) else {
         return Vec::new();
     };
+
     let is_old = ha.lrm.get(name).and_then(|lrm| lrm.is_old) == Some(true);
     // No LRM writes without quorum, and after a boot the old status remains until the LRM starts.
-    let boots = node
+    let is_booting = node
         .power()
         .is_some_and(|power| power.state == PowerState::Booting);
-    if !is_old || boots || !is_quorate(node) {
+    if !is_old || is_booting || !is_quorate(node) {
         return Vec::new();
     }
+
     let is_disarmed = armed(ha, node) == Armed::No;
     let detail = if is_disarmed {
         "its guests are not watched"
@@ -51,6 +53,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         "the watchdog is armed"
     };
     let text = Text::new(format!("the HA manager on {name} has stopped"), detail);
+
     let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .ends_with(Element::Lrm(name.clone()))
         .seen_in(name, Family::Ha, "lrm_status is more than 30 s old")

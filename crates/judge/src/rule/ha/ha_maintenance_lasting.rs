@@ -5,9 +5,10 @@ use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
 use crate::text::Text;
+use facts::name::NodeName;
 use facts::report::Family;
 use facts::shell;
-use health::cluster::FreshNode;
+use health::cluster::{FreshNode, Node};
 use health::element::Element;
 use health::state::ha::best;
 
@@ -24,78 +25,77 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    // If the collector did not see the state begin, its duration counts from when it was first
-    // seen.
-    let Some((reader, _)) = best(&nodes) else {
+    let Some(witness) = witness(scene) else {
         return Vec::new();
     };
-    let Some(past) = nodes
-        .iter()
-        .find(|node| node.name() == reader)
-        .map(|node| &node.node.past)
-    else {
-        return Vec::new();
-    };
-    let limit_ms = u64::from(scene.thresholds.maintenance_without_lease_s) * 1_000;
-    let lasts = |since_ms: &u64| {
-        let ms = scene.now.mono_ms.saturating_sub(*since_ms);
-        (ms > limit_ms).then_some(ms / 60_000)
-    };
-    let disarmed = past
-        .disarmed_since_ms
-        .as_ref()
-        .and_then(lasts)
-        .map(|minutes| {
-            let text = Text::new(
-                format!("HA has been disarmed in the whole cluster for {minutes} min"),
-                "no guest is recovered if its node dies",
-            );
-            Finding::new(Severity::Warning, Element::Cluster, text)
-                .affects(scene.cluster.nodes.keys())
-                .seen_in(reader, Family::Ha, "manager_status: disarm")
-                .remedy("When the work is done, run `ha-manager crm-command arm-ha`.")
-                .undo("`ha-manager crm-command disarm-ha freeze`")
-        });
-    let in_maintenance = past
-        .maintenance_since_ms
-        .iter()
-        .filter_map(|(name, since_ms)| {
-            let text = Text::new(
-                format!(
-                    "{name} has been in HA maintenance for {} min",
-                    lasts(since_ms)?
-                ),
-                "it takes no HA services",
-            );
-            let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
-                .seen_in(
-                    reader,
-                    Family::Ha,
-                    format!("manager_status: {name} maintenance"),
-                )
-                .remedy(format!(
-                    "When the work is done, run `{}`. A reboot does not end it.",
-                    shell!("ha-manager crm-command node-maintenance disable {}", name)
-                ))
-                .undo(format!(
-                    "`{}`",
-                    shell!("ha-manager crm-command node-maintenance enable {}", name)
-                ));
-            Some(found)
-        });
-    disarmed.into_iter().chain(in_maintenance).collect()
+
+    let mut found = Vec::new();
+    if let Some(since_ms) = witness.past.disarmed_since_ms
+        && let Some(minutes) = minutes_if_too_long(scene, since_ms)
+    {
+        found.push(disarmed(scene, &witness.name, minutes));
+    }
+    for (name, since_ms) in &witness.past.maintenance_since_ms {
+        if let Some(minutes) = minutes_if_too_long(scene, *since_ms) {
+            found.push(in_maintenance(name, &witness.name, minutes));
+        }
+    }
+    found
 }
 
 /// Whether the state is still there. Its duration starts again when the collector restarts, or when
 /// another node becomes the witness.
 pub(crate) fn may_persist(scene: &Scene<'_>, subject: &Element) -> bool {
-    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let reader = best(&nodes).and_then(|(name, _)| scene.cluster.nodes.get(name));
-    reader.is_some_and(|node| match subject {
+    witness(scene).is_some_and(|node| match subject {
         Element::Node(name) => node.past.maintenance_since_ms.contains_key(name),
         _ => node.past.disarmed_since_ms.is_some(),
     })
+}
+
+/// Returns the node whose report of HA counts.
+fn witness<'a>(scene: &Scene<'a>) -> Option<&'a Node> {
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let (name, _) = best(&nodes)?;
+    Some(scene.node(name)?.node)
+}
+
+/// If the collector did not see the state begin, `since_ms` is when it first saw it.
+fn minutes_if_too_long(scene: &Scene<'_>, since_ms: u64) -> Option<u64> {
+    let limit_ms = u64::from(scene.thresholds.maintenance_without_lease_s) * 1_000;
+    let duration_ms = scene.now.mono_ms.saturating_sub(since_ms);
+    (duration_ms > limit_ms).then_some(duration_ms / 60_000)
+}
+
+fn disarmed(scene: &Scene<'_>, witness: &NodeName, minutes: u64) -> Finding {
+    let text = Text::new(
+        format!("HA has been disarmed in the whole cluster for {minutes} min"),
+        "no guest is recovered if its node dies",
+    );
+
+    Finding::new(Severity::Warning, Element::Cluster, text)
+        .affects(scene.cluster.nodes.keys())
+        .seen_in(witness, Family::Ha, "manager_status: disarm")
+        .remedy("When the work is done, run `ha-manager crm-command arm-ha`.")
+        .undo("`ha-manager crm-command disarm-ha freeze`")
+}
+
+fn in_maintenance(name: &NodeName, witness: &NodeName, minutes: u64) -> Finding {
+    let text = Text::new(
+        format!("{name} has been in HA maintenance for {minutes} min"),
+        "it takes no HA services",
+    );
+    let words = format!("manager_status: {name} maintenance");
+
+    Finding::new(Severity::Warning, Element::Node(name.clone()), text)
+        .seen_in(witness, Family::Ha, words)
+        .remedy(format!(
+            "When the work is done, run `{}`. A reboot does not end it.",
+            shell!("ha-manager crm-command node-maintenance disable {}", name)
+        ))
+        .undo(format!(
+            "`{}`",
+            shell!("ha-manager crm-command node-maintenance enable {}", name)
+        ))
 }
 
 #[cfg(test)]

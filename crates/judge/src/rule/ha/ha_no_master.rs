@@ -31,6 +31,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(reader) = fault(&nodes, |ha| ha.has_services() && lacks_master(&nodes, ha)) else {
         return Vec::new();
     };
+
     let text = Text::new(
         "no HA manager leads the cluster",
         "guests are not recovered when a node fails",

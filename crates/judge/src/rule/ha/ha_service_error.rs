@@ -34,30 +34,36 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         // One report stands for all.
         witnesses.truncate(1);
     }
+
     let mut in_error = BTreeMap::new();
     for (node, ha) in &witnesses {
-        let services = ha.services();
-        for (id, service) in services.filter(|(_, it)| it.state == Some(ServiceState::Error)) {
-            let (_, _, reporting) = in_error.entry(id).or_insert((node.name(), service, 0));
-            *reporting += 1;
+        for (id, service) in ha.services() {
+            if service.state == Some(ServiceState::Error) {
+                let (_, _, count) = in_error.entry(id).or_insert((node.name(), service, 0));
+                *count += 1;
+            }
         }
     }
-    in_error.retain(|_, (_, _, count)| witness::is_fault(*count, witnesses.len() - *count));
-    let all = in_error.into_iter();
-    all.map(|(id, (reader, service, _))| finding(reader, id, service))
-        .collect()
+
+    let mut found = Vec::new();
+    for (id, (reader, service, count)) in in_error {
+        if witness::is_fault(count, witnesses.len() - count) {
+            found.push(finding(reader, id, service));
+        }
+    }
+    found
 }
 
 fn finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
-    let on = service
-        .node
-        .as_ref()
-        .map(|node| format!(" on {node}"))
-        .unwrap_or_default();
+    let on = match &service.node {
+        Some(node) => format!(" on {node}"),
+        None => String::new(),
+    };
     let text = Text::new(
         format!("HA has given up on {id}{on}"),
         "it is in state error, and is not restarted or moved any more",
     );
+
     Finding::new(Severity::Critical, Element::Service(id.to_owned()), text).affects(&service.node)
         .seen_in(reader, Family::Ha, format!("manager_status: {id} error"))
         .remedy(format!(

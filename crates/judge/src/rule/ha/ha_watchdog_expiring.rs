@@ -35,12 +35,14 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let Some(journal) = node.journal() else {
         return Vec::new();
     };
+
     // Another finding already reports why and when the watchdog expires.
     let has_lost_quorum = node.corosync().is_some() && node.node.past.lost_quorum_ms.is_some();
     let has_lost_corosync = lacks_corosync(node) && is_armed(node);
     if has_lost_quorum || has_lost_corosync || pmxcfs_failure(node).is_some() {
         return Vec::new();
     }
+
     let standing = journal.standing();
     let Some(last) = standing.into_iter().rfind(|event| event.is_alarm()) else {
         return Vec::new();
@@ -58,12 +60,9 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         let found = with_countdown(found, node, (since_ms, 20), detail);
         return vec![after_lrm_resumed(found, node)];
     }
-    vec![with_countdown(
-        found,
-        node,
-        (since_ms, 10),
-        "its watchdog has expired",
-    )]
+
+    let detail = "its watchdog has expired";
+    vec![with_countdown(found, node, (since_ms, 10), detail)]
 }
 
 fn finding(node: &FreshNode<'_>, last: &JournalEvent) -> Finding {

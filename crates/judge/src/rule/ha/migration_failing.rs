@@ -2,13 +2,14 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
+use crate::rule::tasks::running_tasks;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::guests::Guest;
-use facts::ha::ServiceState;
+use facts::ha::{Ha, ServiceState};
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
-use facts::tasks::{FailedMigration, MAX_RETRY_PAUSE_MS};
+use facts::tasks::{FailedMigration, MAX_RETRY_PAUSE_MS, Tasks};
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::state;
@@ -32,10 +33,10 @@ const MIN_ATTEMPTS_BY_HAND: u32 = 3;
 const HA_ROUND_MS: i64 = 10_000;
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    Vec::from_iter(finding(node).or_else(|| rejected(node)))
+    Vec::from_iter(failing_tasks(node).or_else(|| rejected_moves(node)))
 }
 
-fn finding(node: &FreshNode<'_>) -> Option<Finding> {
+fn failing_tasks(node: &FreshNode<'_>) -> Option<Finding> {
     let name = node.name();
     let mut failing = Vec::new();
     for guest in &node.guests()?.here {
@@ -72,48 +73,18 @@ fn finding(node: &FreshNode<'_>) -> Option<Finding> {
 
 /// Finds guests that HA is moving without any task. Proxmox VE rejects some migrations before it
 /// starts one, such as that to a node without the guest's storage.
-fn rejected(node: &FreshNode<'_>) -> Option<Finding> {
+fn rejected_moves(node: &FreshNode<'_>) -> Option<Finding> {
     let (name, ha, tasks) = (node.name(), node.ha()?, node.tasks()?);
     if !is_quorate(node) || ha.lrm.get(name)?.is_old == Some(true) {
         return None;
     }
 
-    let mut moving = Vec::new();
-    for (id, service) in ha.services() {
-        let is_moving = matches!(
-            service.state,
-            Some(ServiceState::Migrate | ServiceState::Relocate)
-        );
-        if is_moving && service.node.as_ref() == Some(name) {
-            let guest = node
-                .guests()?
-                .here
-                .iter()
-                .find(|guest| guest.service_id() == *id);
-            moving.extend(guest.map(|guest| state::Guest::new(name, guest)));
-        }
-    }
-
-    // HA moves a few guests at a time, and the others wait for those.
-    let running = tasks
-        .running
-        .iter()
-        .filter(|running| running.alive != Some(false));
-    let recent = tasks
-        .ended
-        .iter()
-        .filter(|task| task.ended.is_some_and(|at| node.age_ms(at) < HA_ROUND_MS));
-    for task in running
-        .map(|running| &running.task)
-        .chain(recent.map(|ended| &ended.task))
-    {
-        let is_own = moving.iter().any(|guest| Some(guest.id) == task.guest());
-        if task.migrated_guest().is_some() || (is_own && task.kind.minds_a_reboot()) {
-            return None;
-        }
-    }
-
+    let moving = moving_guests(node, ha);
     let first = moving.first()?;
+    if has_task_to_wait_for(node, tasks, &moving) {
+        return None;
+    }
+
     let guests = state::Guest::name_some(&moving, moving.len());
     let text = Text::new(
         format!("{guests} cannot migrate from {name}"),
@@ -138,24 +109,58 @@ fn rejected(node: &FreshNode<'_>) -> Option<Finding> {
     })
 }
 
+/// Returns the guests that HA wants to move away from the node.
+fn moving_guests(node: &FreshNode<'_>, ha: &Ha) -> Vec<state::Guest> {
+    let Some(guests) = node.guests() else {
+        return Vec::new();
+    };
+
+    let mut moving = Vec::new();
+    for (id, service) in ha.services() {
+        let is_moving = matches!(
+            service.state,
+            Some(ServiceState::Migrate | ServiceState::Relocate)
+        );
+        if is_moving
+            && service.node.as_ref() == Some(node.name())
+            && let Some(guest) = guests.here.iter().find(|guest| guest.service_id() == *id)
+        {
+            moving.push(state::Guest::new(node.name(), guest));
+        }
+    }
+    moving
+}
+
+/// Whether any migration, or a task of a moving guest, runs or has just ended. HA moves a few guests
+/// at a time, and the others wait for those.
+fn has_task_to_wait_for(node: &FreshNode<'_>, tasks: &Tasks, moving: &[state::Guest]) -> bool {
+    let mut current = Vec::from_iter(running_tasks(node));
+    for past in &tasks.ended {
+        if past.ended.is_some_and(|at| node.age_ms(at) < HA_ROUND_MS) {
+            current.push(&past.task);
+        }
+    }
+
+    current.iter().any(|task| {
+        let is_own = moving.iter().any(|guest| Some(guest.id) == task.guest());
+        task.migrated_guest().is_some() || (is_own && task.kind.minds_a_reboot())
+    })
+}
+
 fn keeps_failing<'a>(node: &'a FreshNode<'_>, guest: &Guest) -> Option<&'a FailedMigration> {
-    let tasks = node.tasks()?;
-    let failed = tasks.failed_migrations.get(&guest.id)?;
-    if failed.attempts < MIN_ATTEMPTS_BY_HAND && !has_ha(node, guest) {
+    let failed = node.tasks()?.failed_migrations.get(&guest.id)?;
+    if failed.attempts < MIN_ATTEMPTS_BY_HAND && !is_ha_guest(node, guest) {
         return None;
     }
 
     // One attempt can take long, and is no good news until it ends.
-    let is_retrying = tasks.running.iter().any(|running| {
-        running.alive != Some(false)
-            && running.task.migrated_guest() == Some(guest.id)
-            && running.task.is_retry_after(failed.ended)
-    });
+    let is_retrying = running_tasks(node)
+        .any(|task| task.migrated_guest() == Some(guest.id) && task.is_retry_after(failed.ended));
     let is_recent = node.age_ms(failed.ended).saturating_abs() <= MAX_RETRY_PAUSE_MS;
     (is_retrying || is_recent).then_some(failed)
 }
 
-fn has_ha(node: &FreshNode<'_>, guest: &Guest) -> bool {
+fn is_ha_guest(node: &FreshNode<'_>, guest: &Guest) -> bool {
     let service = guest.service_id();
     node.ha().is_some_and(|ha| ha.service(&service).is_some())
 }
