@@ -70,7 +70,7 @@ fn fewer_than_configured(node: &FreshNode<'_>, bond: &Bond, wanted: &[&str]) -> 
     let mut missing = wanted.to_vec();
     missing.retain(|port| !has_port(bond, links, port));
     let first = *missing.first()?;
-    let first_exists = configured::called(links, first).is_some();
+    let first_exists = configured::find_link(links, first).is_some();
 
     let name = node.name();
     let (count, left) = (wanted.len(), wanted.len() - missing.len());
@@ -92,7 +92,7 @@ fn fewer_than_configured(node: &FreshNode<'_>, bond: &Bond, wanted: &[&str]) -> 
 
     let mut symptoms = Vec::new();
     for port in missing {
-        let iface = match configured::called(links, port) {
+        let iface = match configured::find_link(links, port) {
             Some(link) => Some(link.name.clone()),
             None => IfaceName::new(port).ok(),
         };
@@ -106,7 +106,7 @@ fn fewer_than_configured(node: &FreshNode<'_>, bond: &Bond, wanted: &[&str]) -> 
 
 /// Whether the bond has a port with this name or alternative name.
 fn has_port(bond: &Bond, links: &[Link], name: &str) -> bool {
-    let link = configured::called(links, name);
+    let link = configured::find_link(links, name);
     bond.slaves
         .iter()
         .any(|port| port.name.as_str() == name || link.is_some_and(|link| link.name == port.name))

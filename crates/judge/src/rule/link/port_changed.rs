@@ -98,7 +98,7 @@ fn change<'a>(
         .find(|link| has_mac(link) == Some(true))
         .map(|link| &link.name);
 
-    let is_changed = match configured::called(links, card.name.as_str()) {
+    let is_changed = match configured::find_link(links, card.name.as_str()) {
         // Another card has the name. That is in order if it replaces this one, or if it works.
         Some(link) => {
             let is_cut_off = lacks_quorum(node);
@@ -124,7 +124,7 @@ fn emptied<'a>(
 ) -> Vec<&'a IfaceName> {
     let mut masters = Vec::new();
     for interface in configured::interfaces(node) {
-        let Some(master) = configured::called(links, &interface.name) else {
+        let Some(master) = configured::find_link(links, &interface.name) else {
             continue;
         };
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, Severity};
 use crate::lease::LeasedSwitch;
 use crate::rule::Scene;
-use crate::rule::network::switch_down::taken_at;
+use crate::rule::network::switch_down::lost_with_ports;
 use crate::rule_spec::*;
 use health::element::Element;
 
@@ -29,6 +29,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(switch) = &lease.grant.switch else {
         return Vec::new();
     };
+
     let text = lease.describe(format!("{} is in maintenance", lease.names()), "");
     let found = Finding::new(Severity::Info, lease.subject(), text)
         .is_loss_of([])
@@ -43,15 +44,15 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 /// Returns the switch, its ports, and everything that depends only on them. Nodes are not included:
 /// a silent node is never part of the plan.
 pub(crate) fn losses(scene: &Scene<'_>, switch: &LeasedSwitch) -> BTreeSet<Element> {
-    let mut things = BTreeSet::from([Element::Switch(switch.name.clone())]);
+    let mut lost = BTreeSet::from([Element::Switch(switch.name.clone())]);
     for name in switch.nodes() {
         let Some(node) = scene.node(name) else {
             continue;
         };
-        let ports = switch.ports.iter().filter(|(of, _)| of == name);
-        things.extend(taken_at(&node, ports.map(|(_, iface)| iface)));
+        let ports = switch.ports.iter().filter(|(owner, _)| owner == name);
+        lost.extend(lost_with_ports(&node, ports.map(|(_, iface)| iface)));
     }
-    things
+    lost
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
+use crate::rule::network::stack::needs_of;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::hardware_address::HardwareAddress;
@@ -37,6 +38,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "only one machine uses the address",
 });
 
+/// The hardware addresses that answer for one IP address, and the nodes that saw them.
 #[derive(Default)]
 struct Claims<'a> {
     macs: BTreeSet<&'a HardwareAddress>,
@@ -60,7 +62,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     let mut by_subject = BTreeMap::new();
     for (address, claims) in &claims {
-        let found = of_node(scene, *address, claims).or_else(|| of_server(scene, *address, claims));
+        let found = node_conflict(scene, *address, claims)
+            .or_else(|| server_conflict(scene, *address, claims));
         let Some(mut found) = found else {
             continue;
         };
@@ -72,14 +75,14 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         by_subject.insert(found.subject.clone(), found);
     }
 
-    for finding in of_macs(scene) {
+    for finding in shared_macs(scene) {
         by_subject.insert(finding.subject.clone(), finding);
     }
     by_subject.into_values().collect()
 }
 
 /// Reports each set of machines once. A cloned node shares all its addresses with the original.
-fn of_macs(scene: &Scene<'_>) -> Vec<Finding> {
+fn shared_macs(scene: &Scene<'_>) -> Vec<Finding> {
     let mut by_owners: BTreeMap<_, (Vec<HardwareAddress>, MacConflict)> = BTreeMap::new();
     for (mac, conflict) in scene.health().mac_conflicts() {
         let nodes = BTreeSet::from_iter(conflict.interfaces.iter().map(|(node, _)| node.clone()));
@@ -91,13 +94,17 @@ fn of_macs(scene: &Scene<'_>) -> Vec<Finding> {
         all.guests = conflict.guests;
     }
 
-    let conflicts = by_owners.values();
-    conflicts
-        .filter_map(|(macs, conflict)| of_mac(scene, macs, conflict))
+    by_owners
+        .values()
+        .filter_map(|(macs, conflict)| shared_mac(scene, macs, conflict))
         .collect()
 }
 
-fn of_mac(scene: &Scene<'_>, macs: &[HardwareAddress], conflict: &MacConflict) -> Option<Finding> {
+fn shared_mac(
+    scene: &Scene<'_>,
+    macs: &[HardwareAddress],
+    conflict: &MacConflict,
+) -> Option<Finding> {
     let (first_node, first_interface) = conflict.interfaces.first()?;
     let nodes = BTreeSet::from_iter(conflict.interfaces.iter().map(|(node, _)| node));
     let owners = match (conflict.guests.first(), nodes.len()) {
@@ -133,11 +140,13 @@ fn of_mac(scene: &Scene<'_>, macs: &[HardwareAddress], conflict: &MacConflict) -
         .affects(nodes)
         .remedy(remedy);
     for (node, interface) in &conflict.interfaces {
-        found = found.takes(disturbed(&graph, node, interface)).seen_in(
-            node,
-            Family::Links,
-            format!("{interface}: MAC address in use elsewhere"),
-        );
+        found = found
+            .takes(disturbed_elements(&graph, node, interface))
+            .seen_in(
+                node,
+                Family::Links,
+                format!("{interface}: MAC address in use elsewhere"),
+            );
     }
     for guest in &conflict.guests {
         found = found.seen_in(
@@ -148,28 +157,26 @@ fn of_mac(scene: &Scene<'_>, macs: &[HardwareAddress], conflict: &MacConflict) -
     }
 
     // The nodes that remain would have to carry the guests and the quorum over those interfaces.
-    let is_vital = |element: &Element| match element {
-        Element::Need(_, purpose) => purpose.is_storage(),
-        other => matches!(other, Element::Node(_)),
-    };
-    if found.takes.iter().any(is_vital) {
+    if found.takes.iter().any(is_node_or_storage) {
         found = found.counts_elsewhere(GatePolicy::Block(When::Always));
     }
     Some(found)
 }
 
+fn is_node_or_storage(element: &Element) -> bool {
+    match element {
+        Element::Need(_, purpose) => purpose.is_storage(),
+        other => matches!(other, Element::Node(_)),
+    }
+}
+
 /// Returns what can fail while the traffic for an interface goes astray. The other nodes of its
 /// networks miss answers too.
-fn disturbed(graph: &Graph, name: &NodeName, interface: &IfaceName) -> Vec<Element> {
+fn disturbed_elements(graph: &Graph, name: &NodeName, interface: &IfaceName) -> Vec<Element> {
     let mut elements = vec![Element::Iface(name.clone(), interface.clone())];
     let (mut loses_a_link, mut keeps_a_link) = (false, false);
 
-    for need in graph
-        .nodes
-        .get(name)
-        .into_iter()
-        .flat_map(|node| &node.needs)
-    {
+    for need in needs_of(graph, name) {
         let stack = need.stacks().find(|stack| stack.top() == Some(interface));
         let Some(stack) = stack.filter(|_| !need.purpose.is_guest_network()) else {
             keeps_a_link |= matches!(need.purpose, Purpose::Corosync(_));
@@ -198,7 +205,7 @@ fn disturbed(graph: &Graph, name: &NodeName, interface: &IfaceName) -> Vec<Eleme
 }
 
 /// Returns the node's last known interfaces. The conflict can have silenced its agent.
-fn links(node: &Node) -> &[Link] {
+fn last_known_links(node: &Node) -> &[Link] {
     match node.held(Family::Links).map(|held| &*held.fact) {
         Some(Fact::Links(links)) => links.known().map_or(&[], Vec::as_slice),
         _ => &[],
@@ -212,12 +219,13 @@ fn guest_with(scene: &Scene<'_>, mac: &HardwareAddress) -> Option<u32> {
 
 /// Finds one guest that competes with a machine outside the cluster. A server can answer from
 /// several cards, and guests can share a floating address, so neither counts.
-fn of_server(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Finding> {
+fn server_conflict(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Finding> {
     let guests = claims.macs.iter().filter_map(|mac| guest_with(scene, mac));
     let guests = Vec::from_iter(guests);
     let ([guest], 2..) = (guests.as_slice(), claims.macs.len()) else {
         return None;
     };
+
     let text = Text::new(
         format!("guest {guest} and another machine both use {address}"),
         format!(
@@ -232,7 +240,7 @@ fn of_server(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<
 }
 
 fn link_with(node: &Node, address: IpAddr) -> Option<&Link> {
-    links(node).iter().find(|link| {
+    last_known_links(node).iter().find(|link| {
         link.addresses
             .iter()
             .flatten()
@@ -241,13 +249,13 @@ fn link_with(node: &Node, address: IpAddr) -> Option<&Link> {
 }
 
 fn has_mac(node: &Node, mac: &HardwareAddress) -> bool {
-    links(node)
+    last_known_links(node)
         .iter()
         .any(|link| link.mac.as_ref() == Some(mac))
 }
 
 /// Finds another machine that answers for a node's address.
-fn of_node(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Finding> {
+fn node_conflict(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Finding> {
     let nodes = &scene.cluster.nodes;
     let mut owners = nodes
         .values()

@@ -28,9 +28,9 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    let missing = configured::not_there(node, is_bridge);
-    missing
-        .map(|bridge| finding(node.name(), &bridge))
+    configured::missing_interfaces(node, is_bridge)
+        .iter()
+        .map(|bridge| finding(node.name(), bridge))
         .collect()
 }
 

@@ -8,6 +8,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bridge::Bridge;
 use facts::interfaces::ConfBridge;
+use facts::link::Link;
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
@@ -35,14 +36,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 const MAX_SPARE: usize = 6;
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    let links = node.links().map_or(&[][..], Vec::as_slice);
     let bridges = node.bridges().into_iter().flatten();
-    let found = bridges.filter_map(|bridge| {
-        let name = bridge.name.as_ref()?;
-        let conf = conf_of(node, name)?;
-        missing(node, name, bridge, conf, !uplinks(links, bridge).is_empty())
-    });
-    found.collect()
+    bridges.filter_map(|bridge| finding(node, bridge)).collect()
 }
 
 /// Returns the bridge's entry in the node's network configuration, if there is one.
@@ -54,100 +49,85 @@ fn conf_of<'a>(node: &'a FreshNode<'_>, bridge: &IfaceName) -> Option<&'a ConfBr
         .as_ref()
 }
 
-fn missing(
-    node: &FreshNode<'_>,
-    name: &IfaceName,
-    bridge: &Bridge,
-    conf: &ConfBridge,
-    has_way_out: bool,
-) -> Option<Finding> {
-    let links = node.links()?;
-    let has = |named: &&String| {
-        let iface = configured::called(links, named).map(|link| &link.name);
-        bridge
-            .ports
-            .iter()
-            .any(|port| port.name.as_str() == *named || Some(&port.name) == iface)
-    };
-    let missing: Vec<&str> = conf
+/// Whether the bridge has a port with this name or alternative name.
+fn has_port(bridge: &Bridge, links: &[Link], name: &str) -> bool {
+    let link = configured::find_link(links, name);
+    bridge
         .ports
         .iter()
-        .filter(|named| !has(named))
-        .map(String::as_str)
-        .collect();
+        .any(|port| port.name.as_str() == name || link.is_some_and(|link| link.name == port.name))
+}
+
+fn finding(node: &FreshNode<'_>, bridge: &Bridge) -> Option<Finding> {
+    let (owner, name) = (node.name(), bridge.name.as_ref()?);
+    let (conf, links) = (conf_of(node, name)?, node.links()?);
+
+    let mut missing = Vec::from_iter(conf.ports.iter().map(String::as_str));
+    missing.retain(|port| !has_port(bridge, links, port));
     if missing.is_empty() {
         return None;
     }
-    let owner = node.name();
-    let is_there = |named: &&str| configured::called(links, named).is_some();
-    let why = if missing.iter().any(is_there) {
+
+    let has_uplink = !uplinks(links, bridge).is_empty();
+    let (severity, state, result) = if has_uplink {
+        (Severity::Warning, "a port is missing", "")
+    } else {
+        let result = ", so the bridge has no uplink";
+        (Severity::Critical, "no uplink port", result)
+    };
+
+    let exists = missing
+        .iter()
+        .any(|port| configured::find_link(links, port).is_some());
+    let why = if exists {
         "not in the bridge"
     } else {
         "not there"
-    };
-    let result = if has_way_out {
-        ""
-    } else {
-        ", so the bridge has no uplink"
     };
     let text = Text::new(
         format!("{name} of {owner} lacks a configured port"),
         format!("{} is {why}{result}", missing.join(", ")),
     );
-    let found = finding(node, name, text, has_way_out).seen_in(
-        owner,
-        Family::Interfaces,
-        format!("{name}: bridge-ports {}", conf.ports.join(" ")),
-    );
+
+    let subject = Element::Iface(owner.clone(), name.clone());
+    let setting = format!("{name}: bridge-ports {}", conf.ports.join(" "));
+    let mut found = Finding::new(severity, subject, text)
+        .seen_in(owner, Family::Bridges, format!("{name}: {state}"))
+        .seen_in(owner, Family::Links, "the interfaces that are there")
+        .seen_in(owner, Family::Interfaces, setting)
+        .remedy(remedy(node, links))
+        .undo("Restore the old `bridge-ports` line.");
+    if !has_uplink {
+        found = found.takes(impact::of_interface(node, name));
+    }
     Some(found)
 }
 
-fn finding(node: &FreshNode<'_>, bridge: &IfaceName, text: Text, has_way_out: bool) -> Finding {
+fn remedy(node: &FreshNode<'_>, links: &[Link]) -> String {
     let name = node.name();
-    let severity = if has_way_out {
-        Severity::Warning
-    } else {
-        Severity::Critical
-    };
-    let state = if has_way_out {
-        "a port is missing"
-    } else {
-        "no uplink port"
-    };
-    let spare = spare(node);
-    let spare = if spare.is_empty() {
+    let unused: Vec<&str> = links
+        .iter()
+        .filter(|link| is_unused_nic(link))
+        .take(MAX_SPARE)
+        .map(|link| link.name.as_str())
+        .collect();
+    let hint = if unused.is_empty() {
         String::new()
     } else {
-        format!(" {spare} on {name} is unused: is it the port under a new name?")
+        let unused = unused.join(", ");
+        format!(" {unused} on {name} is unused: is it the port under a new name?")
     };
-    let found = Finding::new(severity, Element::Iface(name.clone(), bridge.clone()), text)
-        .seen_in(name, Family::Bridges, format!("{bridge}: {state}"))
-        .seen_in(name, Family::Links, "the interfaces that are there")
-        .remedy(format!(
-            "Run `ip -br link` and `dmesg | grep renamed` on {name}.{spare} Correct `bridge-ports` in \
-             /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a \
-             -s`."
-        ))
-        .undo("Restore the old `bridge-ports` line.");
-    if has_way_out {
-        found
-    } else {
-        found.takes(impact::of_interface(node, bridge))
-    }
+
+    format!(
+        "Run `ip -br link` and `dmesg | grep renamed` on {name}.{hint} Correct `bridge-ports` in \
+         /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a \
+         -s`."
+    )
 }
 
-/// Lists the node's unused NICs: those that are in no bond or bridge and have no address.
-fn spare(node: &FreshNode<'_>) -> String {
-    let links = node.links().into_iter().flatten();
-    let is_spare = |link: &&facts::link::Link| {
-        let is_bare = link.addresses.as_ref().is_some_and(Vec::is_empty);
-        is_nic(link) && link.master.is_none() && is_bare
-    };
-    let names = links
-        .filter(is_spare)
-        .take(MAX_SPARE)
-        .map(|link| link.name.as_str());
-    names.collect::<Vec<_>>().join(", ")
+/// Whether the link is a NIC that is in no bond or bridge and has no address.
+fn is_unused_nic(link: &Link) -> bool {
+    is_nic(link) && link.master.is_none() && link.addresses.as_ref().is_some_and(Vec::is_empty)
 }
 
 #[cfg(test)]

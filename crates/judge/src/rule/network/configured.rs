@@ -11,10 +11,10 @@ use health::cluster::FreshNode;
 ///
 /// This ignores whether ifupdown2 resolves alternative names: a port that is in its bond works now.
 /// The prediction of the next boot covers the rest.
-pub(crate) fn called<'a>(links: &'a [Link], name: &str) -> Option<&'a Link> {
-    let is_called =
-        |link: &&Link| link.name.as_str() == name || link.altnames.iter().any(|alt| alt == name);
-    links.iter().find(is_called)
+pub(crate) fn find_link<'a>(links: &'a [Link], name: &str) -> Option<&'a Link> {
+    links
+        .iter()
+        .find(|link| link.name.as_str() == name || link.altnames.iter().any(|alt| alt == name))
 }
 
 /// Returns the interfaces of the current configuration, or none if it is unknown.
@@ -26,15 +26,23 @@ pub(crate) fn interfaces<'a>(node: &'a FreshNode<'_>) -> &'a [Interface] {
 }
 
 /// Returns the names of the configured `auto` interfaces that do not exist.
-pub(crate) fn not_there(
+pub(crate) fn missing_interfaces(
     node: &FreshNode<'_>,
     is_wanted: impl Fn(&Interface) -> bool,
-) -> impl Iterator<Item = IfaceName> {
-    let links = node.links().map(Vec::as_slice);
-    let is_missing = move |interface: &&Interface| {
-        let is_there = links.is_none_or(|links| called(links, &interface.name).is_some());
-        interface.auto && !is_there && is_wanted(interface)
+) -> Vec<IfaceName> {
+    let Some(links) = node.links() else {
+        return Vec::new();
     };
-    let missing = interfaces(node).iter().filter(is_missing);
-    missing.filter_map(|interface| IfaceName::new(interface.name.clone()).ok())
+
+    let mut missing = Vec::new();
+    for interface in interfaces(node) {
+        if interface.auto
+            && is_wanted(interface)
+            && find_link(links, &interface.name).is_none()
+            && let Ok(name) = IfaceName::new(interface.name.clone())
+        {
+            missing.push(name);
+        }
+    }
+    missing
 }

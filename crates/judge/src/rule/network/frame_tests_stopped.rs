@@ -26,6 +26,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let Some(stop) = frames.and_then(|frames| frames.stopped.as_ref()) else {
         return Vec::new();
     };
+
     let name = node.name();
     let text = Text::new(
         format!("{name} has stopped all frame tests"),

@@ -11,6 +11,7 @@ use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
+use facts::routes::Routes;
 use facts::shell;
 use health::element::Element;
 use health::purpose::Purpose;
@@ -31,82 +32,84 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the gateway answers again",
 });
 
-type Witness<'a> = (&'a NodeName, &'a IfaceName, &'a Need);
+/// A node that gets no answer from its gateway.
+struct Witness<'a> {
+    name: &'a NodeName,
+    interface: &'a IfaceName,
+    need: &'a Need,
+}
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
+
     let mut dead: BTreeMap<IpAddr, Vec<Witness<'_>>> = BTreeMap::new();
     for node in scene.nodes() {
-        let Some((need, routes)) = graph
-            .need(node.name(), &Purpose::Gateway)
-            .zip(node.routes())
-        else {
-            continue;
-        };
-        let active = need.paths.iter().filter(|path| !path.is_backup);
-        let mut failed = active.filter(|it| it.neighbour(routes).is_some_and(|it| it.has_failed));
-        if let Some((gateway, top)) = failed.find_map(|path| path.gateway.zip(path.stack.top())) {
-            dead.entry(gateway)
-                .or_default()
-                .push((node.name(), top, need));
+        let name = node.name();
+        if let Some(need) = graph.need(name, &Purpose::Gateway)
+            && let Some(routes) = node.routes()
+            && let Some((gateway, interface)) = failed_gateway(need, routes)
+        {
+            dead.entry(gateway).or_default().push(Witness {
+                name,
+                interface,
+                need,
+            });
         }
     }
+
     dead.iter()
-        .map(|(gateway, nodes)| finding(scene, *gateway, nodes))
+        .map(|(gateway, witnesses)| finding(scene, *gateway, witnesses))
         .collect()
 }
 
-fn finding(scene: &Scene<'_>, gateway: IpAddr, nodes: &[Witness<'_>]) -> Finding {
-    let names = listed(nodes.iter().map(|(name, ..)| name));
-    let found = match nodes {
-        [(name, interface, _)] => Finding::new(
-            Severity::Warning,
-            Element::Iface((*name).clone(), (*interface).clone()),
-            Text::new(
-                format!("{name} does not reach its gateway {gateway}"),
-                format!("it gets no answer on {interface}"),
-            ),
-        ),
-        _ => Finding::new(
-            Severity::Critical,
-            Element::Gateway(gateway.to_string()),
-            Text::new(
-                format!("gateway {gateway} does not answer"),
-                format!("{names} have no way out"),
-            ),
-        ),
+/// Returns the first gateway in use that does not answer, and the interface that leads to it.
+fn failed_gateway<'a>(need: &'a Need, routes: &Routes) -> Option<(IpAddr, &'a IfaceName)> {
+    need.paths
+        .iter()
+        .filter(|path| !path.is_backup)
+        .filter(|path| path.neighbour(routes).is_some_and(|entry| entry.has_failed))
+        .find_map(|path| path.gateway.zip(path.stack.top()))
+}
+
+fn finding(scene: &Scene<'_>, gateway: IpAddr, witnesses: &[Witness<'_>]) -> Finding {
+    let names = listed(witnesses.iter().map(|witness| witness.name));
+
+    // The kernel tries again several times. One node's warning is sent later anyway.
+    let found = if let [only] = witnesses {
+        let (name, interface) = (only.name, only.interface);
+        let text = Text::new(
+            format!("{name} does not reach its gateway {gateway}"),
+            format!("it gets no answer on {interface}"),
+        );
+        let subject = Element::Iface(name.clone(), interface.clone());
+        Finding::new(Severity::Warning, subject, text).delay(Delay::CONFIRM)
+    } else {
+        let text = Text::new(
+            format!("gateway {gateway} does not answer"),
+            format!("{names} have no way out"),
+        );
+        let subject = Element::Gateway(gateway.to_string());
+        Finding::new(Severity::Critical, subject, text).delay(Delay::LASTING)
     };
+
     let remedy = format!(
         "Check the router, then the VLAN and the switch ports of {names}. `{}` shows whether it \
          answers.",
         shell!("ip neigh show {}", gateway)
     );
-    let found = found
-        .is_loss_of(
-            nodes
-                .iter()
-                .map(|(name, _, need)| symptom(scene, name, need)),
-        )
-        // This explains the servers behind it, and the finding of the node that noticed first.
-        .takes(
-            nodes
-                .iter()
-                .map(|(name, ..)| Element::Need((*name).clone(), Purpose::Gateway)),
-        )
-        // The kernel tries again several times. One node's warning is sent later anyway.
-        .delay(if nodes.len() == 1 {
-            Delay::CONFIRM
-        } else {
-            Delay::LASTING
-        })
-        .remedy(remedy);
-    nodes.iter().fold(found, |found, (name, interface, _)| {
-        found.seen_in(
-            name,
-            Family::Routes,
-            format!("{gateway} on {interface}: FAILED"),
-        )
-    })
+    let symptoms = witnesses
+        .iter()
+        .map(|witness| symptom(scene, witness.name, witness.need));
+    let mut found = found.is_loss_of(symptoms).remedy(remedy);
+
+    for witness in witnesses {
+        let words = format!("{gateway} on {}: FAILED", witness.interface);
+        found = found
+            // This explains the servers behind it, and the finding of the node that noticed first.
+            .takes([Element::Need(witness.name.clone(), Purpose::Gateway)])
+            .seen_in(witness.name, Family::Routes, words);
+    }
+    found
 }
 
 #[cfg(test)]

@@ -48,9 +48,13 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 struct Faults(Vec<Finding>);
 
 impl Faults {
-    /// Adds a finding. If there is one with its subject, or one that `is_same_fault` accepts, it only
-    /// becomes more evidence for that.
-    fn add(&mut self, new: Finding, is_same_fault: impl Fn(&Finding) -> bool) {
+    /// Adds a finding. If there is one with its subject, it only becomes more evidence for that.
+    fn add(&mut self, new: Finding) {
+        self.add_or_merge(new, |_| false);
+    }
+
+    /// Like [`Self::add`], but also merges it into a finding that `is_same_fault` accepts.
+    fn add_or_merge(&mut self, new: Finding, is_same_fault: impl Fn(&Finding) -> bool) {
         let same_subject = self.0.iter().position(|known| known.subject == new.subject);
         let index = same_subject.or_else(|| self.0.iter().position(is_same_fault));
         let Some(known) = index.and_then(|index| self.0.get_mut(index)) else {
@@ -80,7 +84,7 @@ impl Faults {
 }
 
 /// Returns the headline for a place that drops frames of this size.
-fn drops(place: &str, bytes: u32) -> String {
+fn drops_headline(place: &str, bytes: u32) -> String {
     let size = if bytes > STANDARD_BYTES {
         "jumbo"
     } else {

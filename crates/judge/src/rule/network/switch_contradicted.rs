@@ -9,7 +9,7 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
 use health::element::Element;
-use health::topology::contradictions;
+use health::topology::{Contradiction, contradictions};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "switch-contradicted",
@@ -29,32 +29,37 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     // Build one finding per switch, so that it has a single identity.
-    let mut of_switch: BTreeMap<String, Vec<_>> = BTreeMap::new();
-    for found in contradictions(scene.cluster, scene.now, scene.site) {
-        of_switch
-            .entry(found.switch.clone())
-            .or_default()
-            .push(found);
+    let mut by_switch: BTreeMap<String, Vec<Contradiction>> = BTreeMap::new();
+    for conflict in contradictions(scene.cluster, scene.now, scene.site) {
+        let switch = conflict.switch.clone();
+        by_switch.entry(switch).or_default().push(conflict);
     }
-    let finding = |(switch, found): (String, Vec<health::topology::Contradiction>)| {
-        let sentences: Vec<String> = found.iter().map(|one| one.sentence.clone()).collect();
-        let remedy = if found.iter().all(|conflict| conflict.seen.is_empty()) {
-            "Correct [[switch]] in collector.toml, and restart the collector."
-        } else {
-            "Follow the cable of the port that sees a different switch than the others. If it is where it belongs, \
-             correct [[switch]] in collector.toml, and restart the collector."
-        };
-        let seen = found.into_iter().flat_map(|one| one.seen);
-        let headline = format!("the cabling of switch {switch} contradicts collector.toml");
-        let text = Text::new(headline, sentences.join("; "));
-        let finding = Finding::new(Severity::Warning, Element::Switch(switch), text);
-        seen.fold(finding, |finding, ((node, iface), chassis)| {
-            finding.seen_in(&node, Family::Lldp, format!("{iface}: chassis {chassis}"))
-        })
-        .remedy(remedy)
-        .undo("Put the former [[switch]] back.")
+
+    by_switch
+        .iter()
+        .map(|(switch, conflicts)| finding(switch, conflicts))
+        .collect()
+}
+
+fn finding(switch: &str, conflicts: &[Contradiction]) -> Finding {
+    let headline = format!("the cabling of switch {switch} contradicts collector.toml");
+    let sentences = Vec::from_iter(conflicts.iter().map(|conflict| conflict.sentence.as_str()));
+    let text = Text::new(headline, sentences.join("; "));
+
+    let remedy = if conflicts.iter().all(|conflict| conflict.seen.is_empty()) {
+        "Correct [[switch]] in collector.toml, and restart the collector."
+    } else {
+        "Follow the cable of the port that sees a different switch than the others. If it is where it belongs, \
+         correct [[switch]] in collector.toml, and restart the collector."
     };
-    of_switch.into_iter().map(finding).collect()
+
+    let mut found = Finding::new(Severity::Warning, Element::Switch(switch.to_owned()), text)
+        .remedy(remedy)
+        .undo("Put the former [[switch]] back.");
+    for ((node, iface), chassis) in conflicts.iter().flat_map(|conflict| &conflict.seen) {
+        found = found.seen_in(node, Family::Lldp, format!("{iface}: chassis {chassis}"));
+    }
+    found
 }
 
 #[cfg(test)]

@@ -291,12 +291,13 @@ impl<'a> Switch<'a> {
 /// Returns whether the ports were down before the collector started, and a node that may still have
 /// a link has not reported yet.
 fn lacks_first_reports(scene: &Scene<'_>, ports: &[SwitchPort<'_>]) -> bool {
-    let losses = ports.iter().filter_map(|port| match port.standing {
-        PortSignal::Dark(since) => Some(since),
-        PortSignal::Mute | PortSignal::Up | PortSignal::Silent => None,
-    });
+    let has_undated_loss = ports
+        .iter()
+        .any(|port| port.standing == PortSignal::Dark(None));
+    let has_dated_loss = ports.iter().any(|port| lost_carrier_ms(port).is_some());
+
     let mut nodes = scene.cluster.nodes.values();
-    losses.max() == Some(None) && nodes.any(|node| node.held(Family::Links).is_none())
+    has_undated_loss && !has_dated_loss && nodes.any(|node| node.held(Family::Links).is_none())
 }
 
 /// Returns whether several nodes lost these ports at once, unlike cables that fail over time. After
@@ -516,13 +517,13 @@ fn lost_elements(lost: &[SwitchPort<'_>]) -> BTreeSet<Element> {
             elements.insert(Element::Node(node.clone()));
             continue;
         };
-        elements.extend(taken_at(fresh, ports.iter().map(|port| port.iface)));
+        elements.extend(lost_with_ports(fresh, ports.iter().map(|port| port.iface)));
     }
     elements
 }
 
 /// Returns everything that a node loses with these ports.
-pub(crate) fn taken_at<'a>(
+pub(crate) fn lost_with_ports<'a>(
     node: &'a FreshNode<'_>,
     ports: impl IntoIterator<Item = &'a IfaceName>,
 ) -> BTreeSet<Element> {

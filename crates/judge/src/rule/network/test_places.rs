@@ -90,23 +90,26 @@ impl Place {
 
     /// Whether all tagged frames of some VLANs are lost, others pass, and nothing on the nodes explains it.
     pub(super) fn loses_only_vlans(&self, graph: &Graph) -> bool {
-        let is_vlan = |(loss, vlan, scope): &(Loss, Option<VlanId>, Scope)| {
+        let is_vlan_loss = self.losses().iter().all(|(loss, vlan, scope)| {
             *loss == Loss::All && vlan.is_some() && *scope == Scope::All
-        };
-        !self.is_silent(graph)
+        });
+        is_vlan_loss
             && self.server.is_none()
-            && self.losses().iter().all(is_vlan)
+            && !self.is_silent(graph)
             && self.blind_bond(graph).is_none()
     }
 
     /// Returns the bond, if the place is one that spreads its traffic without asking the switch.
     pub(super) fn blind_bond(&self, graph: &Graph) -> Option<&PortId> {
-        let needs = self.needs(graph);
-        let (id, need) = needs
-            .first()
-            .filter(|_| self.is_at_ports && self.ports.len() == 1)?;
-        let mut bonds = need.stacks().filter_map(Stack::bond);
-        let is_blind = bonds.any(|bond| bond.bond == id.1 && bond.failover == Failover::Blind);
+        if !self.is_at_ports || self.ports.len() != 1 {
+            return None;
+        }
+
+        let (id, need) = self.needs(graph).into_iter().next()?;
+        let is_blind = need
+            .stacks()
+            .filter_map(Stack::bond)
+            .any(|bond| bond.bond == id.1 && bond.failover == Failover::Blind);
         self.ports.keys().next().filter(|_| is_blind)
     }
 
@@ -242,6 +245,7 @@ impl Place {
 pub(super) fn find(scene: &Scene<'_>, selection: Selection) -> Vec<Place> {
     let graph = scene.cluster.graph(scene.now);
     let (ports, splits) = (bad_ports(&graph, selection), splits(&graph, selection));
+
     let mut places = Vec::new();
     for (address, fault) in &graph.tested.server_faults {
         if selection.is_needed && selection.has_size(fault.loss) {
@@ -252,6 +256,7 @@ pub(super) fn find(scene: &Scene<'_>, selection: Selection) -> Vec<Place> {
     if ports.is_empty() && splits.is_empty() {
         return places;
     }
+
     let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
 
     let mut by_subject: BTreeMap<Element, BTreeMap<PortId, Losses>> = BTreeMap::new();
@@ -333,7 +338,7 @@ fn subject(
     let tested = &topology.graph.tested;
     let (node, name) = match switch {
         Some(switch) if alike.len() > 1 => {
-            return Element::Switch(label(topology, switch).to_owned());
+            return Element::Switch(switch_label(topology, switch).to_owned());
         }
         // Without LLDP, ports that pass nothing any more count as one switch. The first stands for it.
         None if !tested.works(port) => {
@@ -356,10 +361,10 @@ fn at_ports(
         (port_name(scene, topology, first), String::new())
     } else {
         let name = match switch_of(topology, first) {
-            Some(switch) => format!("switch {}", label(topology, switch)),
+            Some(switch) => format!("switch {}", switch_label(topology, switch)),
             None => "an unknown switch".to_owned(),
         };
-        (name, format!("at {}", some_of(ports.keys())))
+        (name, format!("at {}", list_ports(ports.keys())))
     };
 
     Some(Place {
@@ -391,7 +396,7 @@ fn at_server(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Option<Plac
         }
     }
 
-    let (storage, nodes) = (*storages.first()?, some_of(ports.keys()));
+    let (storage, nodes) = (*storages.first()?, list_ports(ports.keys()));
     let detail = match fault.is_certain {
         true => format!("tests with {address} fail from {nodes}"),
         false => format!("the fault is at {address}, at {nodes}, or between them"),
@@ -467,29 +472,29 @@ fn between_ports(topology: &Topology, splits: &[&Split]) -> Option<Place> {
         }
     }
 
-    let (from, to) = (some_of(from.iter()), some_of(to.iter()));
-    let mut detail = format!("tests fail from {from} to {to}");
-    let is_everywhere = splits
+    let (from, to) = (list_ports(from.iter()), list_ports(to.iter()));
+    let has_only_pairs = splits
         .iter()
         .flat_map(|split| &split.sides)
         .all(|side| side.len() == 1);
-    if is_everywhere {
-        let all = some_of(ports.keys());
-        detail = match ports.len() {
-            2 => format!("the fault is at {from}, at {to}, or between them"),
-            _ => format!("tests fail between {all}"),
-        };
-    }
+    let detail = match (has_only_pairs, ports.len()) {
+        (false, _) => format!("tests fail from {from} to {to}"),
+        (true, 2) => format!("the fault is at {from}, at {to}, or between them"),
+        (true, _) => format!("tests fail between {}", list_ports(ports.keys())),
+    };
 
     let (subject, name) = match Vec::from_iter(switches).as_slice() {
         [Some(first), Some(second)] if is_by_switch && ports.len() > 2 => {
-            let (first, second) = (label(topology, first), label(topology, second));
+            let (first, second) = (
+                switch_label(topology, first),
+                switch_label(topology, second),
+            );
             let name = format!("the link between {first} and {second}");
             (Element::Switch(first.to_owned()), name)
         }
         // One switch is a smaller explanation than most of its ports.
         [Some(switch)] if ports.len() > 2 => {
-            let switch = label(topology, switch);
+            let switch = switch_label(topology, switch);
             (
                 Element::Switch(switch.to_owned()),
                 format!("switch {switch}"),
@@ -519,7 +524,7 @@ pub(super) fn switch_of<'a>(topology: &'a Topology, (node, port): &PortId) -> Op
     }
 }
 
-fn label<'a>(topology: &'a Topology, id: &'a SwitchId) -> &'a str {
+fn switch_label<'a>(topology: &'a Topology, id: &'a SwitchId) -> &'a str {
     let known = topology.switches.get(id);
     known.map_or(id.0.as_str(), |switch| switch.label.as_str())
 }
@@ -533,7 +538,7 @@ fn port_name(scene: &Scene<'_>, topology: &Topology, id: &PortId) -> String {
         return format!("the switch at {node} {port}{role}");
     };
 
-    let switch = label(topology, switch);
+    let switch = switch_label(topology, switch);
     let role = if is_standby { ", standby" } else { "" };
     match switch_port(scene, id) {
         Some(switch_port) => format!("{switch} port {switch_port} ({node} {port}{role})"),
@@ -553,7 +558,7 @@ fn switch_port(scene: &Scene<'_>, (node, port): &PortId) -> Option<String> {
 }
 
 /// Returns `pve-01 eno2, pve-02 eno2 and 4 more`.
-fn some_of<'a>(ports: impl ExactSizeIterator<Item = &'a PortId>) -> String {
+fn list_ports<'a>(ports: impl ExactSizeIterator<Item = &'a PortId>) -> String {
     let more = ports.len().saturating_sub(MAX_NAMED);
     let mut names = Vec::new();
     for (node, port) in ports.take(MAX_NAMED) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::network::configured;
-use crate::rule::network::stack::Damage;
+use crate::rule::network::stack::{Damage, needs_of};
 use crate::rule::network::test_places::{self, Place, Selection};
 use crate::rule::network::vlans::VlanSet;
 use crate::rule_spec::*;
@@ -50,11 +50,12 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             tested.extend(losses.iter().map(|(_, vlan, _)| (node.clone(), *vlan)));
         }
         if place.loses_only_vlans(&graph) {
-            found.push(by_tests(scene, &graph, &place));
+            found.push(from_tests(scene, &graph, &place));
         }
     }
 
-    for group in groups(scene, health.missing_vlans(), &tested) {
+    let missing = strongest_evidence(health.missing_vlans(), &tested);
+    for group in group_by_subject(scene, &missing) {
         if found.iter().all(|other| other.subject != group.subject) {
             found.push(group.finding(&health, &graph));
         }
@@ -67,21 +68,18 @@ pub(crate) fn unneeded(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     let mut places = failed_tests(scene, false);
     places.retain(|place| place.loses_only_vlans(&graph));
-    Vec::from_iter(places.iter().map(|place| by_tests(scene, &graph, place)))
+    Vec::from_iter(places.iter().map(|place| from_tests(scene, &graph, place)))
 }
 
 fn failed_tests(scene: &Scene<'_>, is_needed: bool) -> Vec<Place> {
-    let is_large = false;
-    test_places::find(
-        scene,
-        Selection {
-            is_large,
-            is_needed,
-        },
-    )
+    let selection = Selection {
+        is_large: false,
+        is_needed,
+    };
+    test_places::find(scene, selection)
 }
 
-fn by_tests(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
+fn from_tests(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     let (name, (vlans, count)) = (&place.name, place.traffic());
     let text = match count {
         1 => Text::new(format!("{vlans} is missing on {name}"), &place.detail),
@@ -105,9 +103,9 @@ fn by_tests(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
 fn missing_interfaces(node: &FreshNode<'_>) -> Vec<Finding> {
     let name = node.name();
     let mut found = Vec::new();
-    for interface in
-        configured::not_there(node, |conf| conf.vlan.is_some() && conf.bridge.is_none())
-    {
+    let missing =
+        configured::missing_interfaces(node, |conf| conf.vlan.is_some() && conf.bridge.is_none());
+    for interface in missing {
         let text = Text::new(
             format!("VLAN interface {interface} is missing on {name}"),
             "it is configured, and whatever uses it has no network",
@@ -134,14 +132,14 @@ struct Group<'a> {
     all: Vec<MissingVlan>,
 }
 
-/// Groups the VLANs by subject. A suspicion is left out if the same VLAN of the node has failed a test, or
-/// has stronger evidence.
-fn groups<'a>(
-    scene: &Scene<'a>,
+/// Drops each suspicion for which the same VLAN of the node has failed a test, or has stronger
+/// evidence. The strongest evidence comes first in the result.
+fn strongest_evidence(
     mut all: Vec<MissingVlan>,
     tested: &BTreeSet<(NodeName, Option<VlanId>)>,
-) -> Vec<Group<'a>> {
+) -> Vec<MissingVlan> {
     all.sort_by_key(|missing| missing.evidence.weakness());
+
     let mut kept: Vec<MissingVlan> = Vec::new();
     for missing in all {
         let weakness = missing.evidence.weakness();
@@ -154,13 +152,16 @@ fn groups<'a>(
             kept.push(missing);
         }
     }
+    kept
+}
 
+fn group_by_subject<'a>(scene: &Scene<'a>, all: &[MissingVlan]) -> Vec<Group<'a>> {
     let mut groups: Vec<Group<'a>> = Vec::new();
-    for missing in &kept {
+    for missing in all {
         let Some(node) = scene.node(&missing.node) else {
             continue;
         };
-        let subject = Element::Iface(missing.node.clone(), blamed(&node, missing, &kept));
+        let subject = Element::Iface(missing.node.clone(), blamed_interface(&node, missing, all));
 
         match groups.iter_mut().find(|group| group.subject == subject) {
             Some(group) if group.first.evidence.weakness() == missing.evidence.weakness() => {
@@ -179,7 +180,7 @@ fn groups<'a>(
 }
 
 /// Returns the bridge that lacks the VLAN, or else the port. A bond stands for its ports if all lack it.
-fn blamed(node: &FreshNode<'_>, missing: &MissingVlan, all: &[MissingVlan]) -> IfaceName {
+fn blamed_interface(node: &FreshNode<'_>, missing: &MissingVlan, all: &[MissingVlan]) -> IfaceName {
     let port = &missing.interface;
     match &missing.evidence {
         VlanEvidence::NotOnBridge { bridge, .. } | VlanEvidence::Taken { bridge, .. } => {
@@ -261,6 +262,18 @@ impl Group<'_> {
         Some(elements)
     }
 
+    /// Whether the lack of one of these VLANs breaks the need.
+    fn breaks(&self, health: &Health<'_>, need: &Need) -> bool {
+        let defect = health.harmful_defect(need);
+        let Some((interface, vlan)) = defect.and_then(|defect| defect.vlan()) else {
+            return false;
+        };
+
+        self.all
+            .iter()
+            .any(|missing| missing.interface == *interface && missing.vlan == Some(vlan))
+    }
+
     fn on_bridge(
         &self,
         health: &Health<'_>,
@@ -269,19 +282,8 @@ impl Group<'_> {
         why: &str,
     ) -> Finding {
         let name = self.node.name();
-        let is_broken = |need: &&Need| {
-            let defect = health.harmful_defect(need).and_then(|defect| defect.vlan());
-            defect.is_some_and(|(interface, vlan)| {
-                let mut all = self.all.iter();
-                all.any(|missing| missing.interface == *interface && missing.vlan == Some(vlan))
-            })
-        };
-        let needs = graph
-            .nodes
-            .get(name)
-            .into_iter()
-            .flat_map(|node| &node.needs);
-        let damage = Damage(needs.filter(is_broken).collect());
+        let needs = needs_of(graph, name).iter();
+        let damage = Damage(needs.filter(|need| self.breaks(health, need)).collect());
 
         let headline = format!("{} missing on {bridge} of {name}", self.vlans_are());
         let text = Text::new(headline, why).and(&match damage.0.is_empty() {

@@ -49,8 +49,8 @@ impl fmt::Display for VlanSet {
         f.write_str(if self.len() == 1 { "VLAN " } else { "VLANs " })?;
 
         let mut left = self.len();
-        for (place, (first, last)) in self.ranges().into_iter().take(MAX_NAMED).enumerate() {
-            f.write_str(if place == 0 { "" } else { ", " })?;
+        for (index, (first, last)) in self.ranges().into_iter().take(MAX_NAMED).enumerate() {
+            f.write_str(if index == 0 { "" } else { ", " })?;
             match first == last {
                 true => write!(f, "{first}")?,
                 false => write!(f, "{first}-{last}")?,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::settings::PING_HEADERS_BYTES;
-use super::{Faults, drops};
+use super::{Faults, drops_headline};
 use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
@@ -42,7 +42,7 @@ pub(super) fn check(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults) {
     let mut narrow = narrow_paths(scene, graph);
 
     for place in places(scene, true) {
-        faults.add(of_tests(scene, graph, &place), |_| false);
+        faults.add(from_tests(scene, graph, &place));
 
         let needs = place.needs(graph);
         for (link, paths) in &mut narrow {
@@ -56,15 +56,15 @@ pub(super) fn check(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults) {
             let explained = Vec::from_iter(paths.extract_if(.., |path| {
                 behind.contains(path.from) || path.to.is_some_and(|to| behind.contains(to))
             }));
-            if let Some(found) = of_corosync(place.subject.clone(), *link, &explained) {
-                faults.add(found, |_| false);
+            if let Some(found) = from_path_mtu(place.subject.clone(), *link, &explained) {
+                faults.add(found);
             }
         }
     }
 
     for (link, paths) in narrow {
-        if let Some(found) = of_corosync(Element::Network(link), link, &paths) {
-            faults.add(found, |_| false);
+        if let Some(found) = from_path_mtu(Element::Network(link), link, &paths) {
+            faults.add(found);
         }
     }
 }
@@ -73,7 +73,7 @@ pub(super) fn check(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults) {
 pub(crate) fn unneeded(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     let places = places(scene, false);
-    Vec::from_iter(places.iter().map(|place| of_tests(scene, &graph, place)))
+    Vec::from_iter(places.iter().map(|place| from_tests(scene, &graph, place)))
 }
 
 fn places(scene: &Scene<'_>, is_needed: bool) -> Vec<Place> {
@@ -84,7 +84,7 @@ fn places(scene: &Scene<'_>, is_needed: bool) -> Vec<Place> {
     test_places::find(scene, selection)
 }
 
-fn of_tests(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
+fn from_tests(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     let bytes = match place.losses().first() {
         Some((Loss::Large(bytes), ..)) => *bytes,
         _ => 0,
@@ -98,7 +98,7 @@ fn of_tests(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
         None => "small frames".to_owned(),
     };
 
-    let mut text = Text::new(drops(&place.name, bytes), &place.detail)
+    let mut text = Text::new(drops_headline(&place.name, bytes), &place.detail)
         .and(&format!("{small} pass in {traffic}, but not {bytes} bytes"));
     if place.is_standby(graph) {
         text = text.and("a failover would break that traffic");
@@ -181,14 +181,14 @@ fn link_mtu(graph: &Graph, node: &NodeName, link: LinkNumber) -> Option<u32> {
     need.stacks().filter_map(Stack::mtu_bytes).min()
 }
 
-fn of_corosync(subject: Element, link: LinkNumber, paths: &[NarrowPath<'_>]) -> Option<Finding> {
+fn from_path_mtu(subject: Element, link: LinkNumber, paths: &[NarrowPath<'_>]) -> Option<Finding> {
     let &NarrowPath {
         passes, allowed, ..
     } = paths.iter().min_by_key(|path| path.passes)?;
 
     let shared = shared_end(paths).map_or_else(String::new, |node| format!(" from or to {node}"));
     let text = Text::new(
-        drops(&format!("corosync network {link}"), allowed),
+        drops_headline(&format!("corosync network {link}"), allowed),
         format!(
             "corosync measures {passes} bytes{shared}, though the interfaces have MTU {allowed}"
         ),

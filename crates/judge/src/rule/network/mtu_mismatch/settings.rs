@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Faults, drops};
+use super::{Faults, drops_headline};
 use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
@@ -39,7 +39,7 @@ pub(super) fn check_stacks(scene: &Scene<'_>, faults: &mut Faults) {
                     && !reported.contains(&(None, Some(&lower.name)));
                 if is_new && let Some(found) = narrower_than_above(node.name(), upper, lower) {
                     reported.extend([(Some(&upper.name), None), (None, Some(&lower.name))]);
-                    faults.add(found, |_| false);
+                    faults.add(found);
                 }
             }
         }
@@ -83,7 +83,7 @@ fn narrower_than_above(node: &NodeName, upper: &Link, lower: &Link) -> Option<Fi
 
 fn too_narrow(node: &NodeName, name: &IfaceName, values: [u32; 2], detail: String) -> Finding {
     let [mtu, wanted] = values;
-    let text = Text::new(drops(&format!("{node} {name}"), wanted), detail);
+    let text = Text::new(drops_headline(&format!("{node} {name}"), wanted), detail);
     let subject = Element::Iface(node.clone(), name.clone());
 
     Finding::new(Severity::Warning, subject, text)
@@ -93,7 +93,7 @@ fn too_narrow(node: &NodeName, name: &IfaceName, values: [u32; 2], detail: Strin
 
 /// Whether the finding is about an interface that the stack's frames pass.
 fn is_on_stack(found: &Finding, node: &NodeName, stack: &Stack) -> bool {
-    matches!(&found.subject, Element::Iface(of, name) if of == node && stack.uses(name))
+    matches!(&found.subject, Element::Iface(owner, name) if owner == node && stack.uses(name))
 }
 
 /// Finds guests whose card has a larger MTU than the way out of the node.
@@ -108,7 +108,7 @@ pub(super) fn check_guests(graph: &Graph, faults: &mut Faults) {
             if let Some(found) = narrower_than_guest(node, need, stack)
                 && reported.insert(found.subject.clone())
             {
-                faults.add(found, |known| is_on_stack(known, node, stack));
+                faults.add_or_merge(found, |known| is_on_stack(known, node, stack));
             }
         }
     }
@@ -159,7 +159,7 @@ pub(super) fn check_peers(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults)
             continue;
         }
 
-        let sides = segment.sides();
+        let sides = segment.nodes_by_mtu();
         let Some((&usual, agreeing)) = sides.iter().max_by_key(|(_, nodes)| nodes.len()) else {
             continue;
         };
@@ -168,13 +168,14 @@ pub(super) fn check_peers(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults)
         if agreeing.len() > half {
             for ((node, top), peer) in &segment.peers {
                 if peer.is_live && peer.mtu != usual {
-                    let found = differs(scene, (node, top), peer, segment.purpose, usual);
+                    let found =
+                        differs_from_peers(scene, (node, top), peer, segment.purpose, usual);
                     let found = segment.complete(found);
-                    faults.add(found, |known| is_on_stack(known, node, peer.stack));
+                    faults.add_or_merge(found, |known| is_on_stack(known, node, peer.stack));
                 }
             }
         } else if agreeing.len() + awaited <= half {
-            faults.add(segment.complete(tie(&segment)), |_| false);
+            faults.add(segment.complete(without_majority(&segment)));
         }
     }
 }
@@ -287,7 +288,7 @@ impl<'a> Segment<'a> {
     }
 
     /// Returns the nodes that have each MTU.
-    fn sides(&self) -> BTreeMap<u32, Vec<&'a NodeName>> {
+    fn nodes_by_mtu(&self) -> BTreeMap<u32, Vec<&'a NodeName>> {
         let mut sides: BTreeMap<u32, Vec<&NodeName>> = BTreeMap::new();
         for (&(node, _), peer) in &self.peers {
             sides.entry(peer.mtu).or_default().push(node);
@@ -311,7 +312,7 @@ impl<'a> Segment<'a> {
     }
 }
 
-fn differs(
+fn differs_from_peers(
     scene: &Scene<'_>,
     (node, top): (&NodeName, &IfaceName),
     peer: &Peer<'_>,
@@ -354,9 +355,9 @@ fn differs(
 }
 
 /// The subject is the cluster, because it must not depend on which nodes differ.
-fn tie(segment: &Segment<'_>) -> Finding {
+fn without_majority(segment: &Segment<'_>) -> Finding {
     let mut sides = Vec::new();
-    for (mtu, nodes) in segment.sides() {
+    for (mtu, nodes) in segment.nodes_by_mtu() {
         sides.push(format!("{mtu} on {}", listed(nodes)));
     }
     let detail = format!("MTU {} for {}", sides.join(", but "), segment.purpose);
