@@ -14,8 +14,10 @@ use facts::name_list::listed;
 use facts::power::PowerState;
 use facts::read_error::ReadErrorKind;
 use facts::report::Facts as _;
+use health::cluster::witness::nodelist;
 use health::element::Element;
 use health::state::ha::best;
+use health::state::knet::between;
 use health::state::membership::{VoteMargin, corosync_failure, lacks_quorum};
 use health::whatif::Certainty;
 
@@ -38,9 +40,13 @@ pub(super) fn lacks_corosync(node: &FreshNode<'_>) -> bool {
 
 /// Quotes the reason why the daemon has exited. Returns an empty string if the journal has none.
 pub(super) fn exit_quote(node: &FreshNode<'_>, daemon: Daemon) -> String {
-    let reason = node.journal().and_then(|it| it.exit_reason(daemon));
-    let quote = |reason| format!("the journal of {} says \"{reason}\"", node.name());
-    reason.map(quote).unwrap_or_default()
+    match node
+        .journal()
+        .and_then(|journal| journal.exit_reason(daemon))
+    {
+        Some(reason) => format!("the journal of {} says \"{reason}\"", node.name()),
+        None => String::new(),
+    }
 }
 
 /// Whether corosync was stopped so recently that this can be a restart.
@@ -67,9 +73,11 @@ pub(super) fn armed(ha: &Ha, node: &FreshNode<'_>) -> Armed {
     let manager = ha.manager.as_ref();
     let services = manager.and_then(|manager| manager.active_services(name));
     let has_frozen_all = mode == Some(&LrmMode::Restart) && services == Some(0);
+
     // A shutdown stops the LRM before corosync.
     let has_shut_down =
         is_shutting_down(node) && corosync_failure(node) == Some(ReadErrorKind::Stopped);
+
     if has_frozen_all || has_shut_down {
         Armed::No
     } else {
@@ -90,6 +98,15 @@ pub(super) fn after_lrm_resumed(found: Finding, node: &FreshNode<'_>) -> Finding
         found.delay(Delay::LASTING)
     } else {
         found
+    }
+}
+
+/// Returns the corosync links between these nodes and all others. Empty without a nodelist.
+pub(super) fn corosync_links(scene: &Scene<'_>, nodes: &BTreeSet<NodeName>) -> BTreeSet<Element> {
+    let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
+    match nodelist(&reporting) {
+        Some((_, conf)) => between(conf, nodes),
+        None => BTreeSet::new(),
     }
 }
 

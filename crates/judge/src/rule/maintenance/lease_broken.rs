@@ -23,13 +23,14 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 const REPORTED_FOR_MS: i64 = 600_000;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let last = scene.leases.and_then(|leases| leases.over().next_back());
-    let is_young = |since_ms: i64| scene.now.unix_ms.saturating_sub(since_ms) < REPORTED_FOR_MS;
-    let broken =
-        last.filter(|lease| lease.state == LeaseState::Broken && is_young(lease.since_unix_ms));
-    let Some(lease) = broken else {
+    let Some(lease) = scene.leases.and_then(|leases| leases.over().next_back()) else {
         return Vec::new();
     };
+    let age_ms = scene.now.unix_ms.saturating_sub(lease.since_unix_ms);
+    if lease.state != LeaseState::Broken || age_ms >= REPORTED_FOR_MS {
+        return Vec::new();
+    }
+
     let text = lease.describe(
         format!("the maintenance of {} was ended by force", lease.names()),
         "",

@@ -23,6 +23,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(lease) = scene.leases.and_then(|leases| leases.current()) else {
         return Vec::new();
     };
+
     let revoked = scene
         .cluster
         .identities
@@ -30,6 +31,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if revoked.is_empty() {
         return Vec::new();
     }
+
     let text = lease.describe(
         format!("{} was revoked during its maintenance", enumerated(revoked)),
         "other maintenance stays blocked",

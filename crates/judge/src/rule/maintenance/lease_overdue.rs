@@ -3,11 +3,9 @@
 use crate::finding::{Finding, Severity};
 use crate::lease::LeaseState;
 use crate::rule::Scene;
+use crate::rule::outage::corosync_links;
 use crate::rule_spec::*;
-use health::cluster::FreshNode;
-use health::cluster::witness::nodelist;
 use health::element::Element;
-use health::state::knet::between;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "lease-overdue",
@@ -27,19 +25,19 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     else {
         return Vec::new();
     };
+
     let names = lease.names();
     let text = lease.describe(
         format!("the maintenance of {names} takes longer than planned"),
         "it blocks other maintenance",
     );
+
     // This finding also explains the absence of the nodes in maintenance, so that it is not
     // reported separately.
-    let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let links = nodelist(&fresh_nodes).map(|(_, conf)| between(conf, &lease.grant.nodes));
     let nodes = lease.grant.nodes.iter().cloned().map(Element::Node);
     let found = Finding::new(Severity::Warning, Element::Cluster, text).affects(&lease.grant.nodes)
         .is_loss_of([])
-        .takes(links.unwrap_or_default())
+        .takes(corosync_links(scene, &lease.grant.nodes))
         .takes(nodes)
         .delay(Delay::AT_ONCE)
         .remedy(format!(

@@ -19,12 +19,13 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let lease = scene.leases.and_then(|leases| leases.current());
-    let Some((lease, verdict)) =
-        lease.and_then(|lease| Some((lease, lease.grant.overrode.as_ref()?)))
-    else {
+    let Some(lease) = scene.leases.and_then(|leases| leases.current()) else {
         return Vec::new();
     };
+    let Some(verdict) = &lease.grant.overrode else {
+        return Vec::new();
+    };
+
     let text = lease.describe(
         format!(
             "maintenance of {} was forced against the verdict",

@@ -24,6 +24,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(lease) = lease.filter(|lease| lease.state == LeaseState::Withdrawn) else {
         return Vec::new();
     };
+
     let names = lease.names();
     let text = lease.describe(
         format!("it is no longer safe to take {names} down"),

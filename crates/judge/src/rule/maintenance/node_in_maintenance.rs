@@ -6,12 +6,10 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, Severity};
 use crate::lease::Lease;
 use crate::rule::Scene;
+use crate::rule::outage::corosync_links;
 use crate::rule_spec::*;
 use facts::name::NodeName;
-use health::cluster::FreshNode;
-use health::cluster::witness::nodelist;
 use health::element::Element;
-use health::state::knet::between;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "node-in-maintenance",
@@ -30,18 +28,18 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some(lease) = lease.filter(|lease| lease.excuses()) else {
         return Vec::new();
     };
+
     let nodes = lease.grant.nodes.iter();
-    nodes.map(|node| planned(scene, lease, node)).collect()
+    nodes.map(|node| finding(scene, lease, node)).collect()
 }
 
-fn planned(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
+fn finding(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
     let text = lease.describe(format!("{node} is in maintenance"), "");
-    let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let links =
-        nodelist(&fresh_nodes).map(|(_, conf)| between(conf, &BTreeSet::from([node.clone()])));
+    let links = corosync_links(scene, &BTreeSet::from([node.clone()]));
+
     Finding::new(Severity::Info, Element::Node(node.clone()), text)
         .is_loss_of([])
-        .takes(links.unwrap_or_default())
+        .takes(links)
         .takes([Element::Node(node.clone())])
         .delay(Delay::AT_ONCE)
         .remedy("Work on no other node meanwhile. `quorate maintenance list` shows the progress.")
