@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::storage::ceph_view::{
-    RESTARTS_MS, RETURNS_MS, has_returned, place, report_of, symptom,
+    RESTARTS_MS, RETURNS_MS, daemon_host, has_returned, report_of, symptom,
 };
 use crate::rule_spec::*;
 use crate::scene::{CephDaemons, CephQuestion};
@@ -42,48 +42,65 @@ struct Down<'a> {
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let monitors = faults(&nodes, Ceph::monitors_down).into_iter();
-    let monitors = monitors.map(|(id, by)| (DaemonKind::Mon, id, by));
-    let osds = faults(&nodes, osds_down).into_iter();
-    let osds = osds.map(|(id, by)| (DaemonKind::Osd, id.to_string(), by));
+
     let mut hosts: BTreeMap<Element, Down<'_>> = BTreeMap::new();
-    for (kind, id, witnesses) in monitors.chain(osds) {
-        let host = place(scene, report_of(&nodes, &witnesses), &kind, &id);
+    for (id, witnesses) in faults(&nodes, Ceph::monitors_down) {
+        let host = daemon_host(scene, report_of(&nodes, &witnesses), &DaemonKind::Mon, &id);
         let down = hosts.entry(host).or_default();
+        down.monitors.insert(id);
         down.witnesses.extend(witnesses);
-        match kind {
-            DaemonKind::Mon => down.monitors.insert(id),
-            _ => down.osds.insert(id),
-        };
     }
-    let found = |(host, down): (Element, Down<'_>)| {
-        finding(scene, &host, &down, report_of(&nodes, &down.witnesses))
-    };
-    hosts.into_iter().map(found).collect()
+    for (id, witnesses) in faults(&nodes, osds_down) {
+        let id = id.to_string();
+        let host = daemon_host(scene, report_of(&nodes, &witnesses), &DaemonKind::Osd, &id);
+        let down = hosts.entry(host).or_default();
+        down.osds.insert(id);
+        down.witnesses.extend(witnesses);
+    }
+
+    hosts
+        .iter()
+        .map(|(host, down)| finding(scene, host, down, report_of(&nodes, &down.witnesses)))
+        .collect()
+}
+
+impl Down<'_> {
+    fn names(&self) -> String {
+        let mut kinds = Vec::new();
+        for (what, ids) in [
+            (CephDaemons::Mon, &self.monitors),
+            (CephDaemons::Osd, &self.osds),
+        ] {
+            if !ids.is_empty() {
+                let ids = ids.clone();
+                kinds.push(CephQuestion { what, ids });
+            }
+        }
+        enumerated(kinds)
+    }
+
+    fn headline(&self, host: &Element) -> String {
+        let osds = counted(self.osds.len() as u64, "OSD");
+        match (self.monitors.is_empty(), self.osds.len()) {
+            (false, 0) => format!("Ceph lost its monitor on {host}"),
+            (false, _) => format!("Ceph lost its monitor and {osds} on {host}"),
+            (true, _) => format!("Ceph lost {osds} on {host}"),
+        }
+    }
 }
 
 fn finding(scene: &Scene<'_>, host: &Element, down: &Down<'_>, ceph: Option<&Ceph>) -> Finding {
-    let kinds = [
-        (CephDaemons::Mon, &down.monitors),
-        (CephDaemons::Osd, &down.osds),
-    ];
-    let kinds = kinds.into_iter().filter(|(_, ids)| !ids.is_empty());
-    let names = enumerated(kinds.map(|(what, ids)| CephQuestion {
-        what,
-        ids: ids.clone(),
-    }));
-    let osds = counted(down.osds.len() as u64, "OSD");
-    let headline = match (down.monitors.is_empty(), down.osds.len()) {
-        (false, 0) => format!("Ceph lost its monitor on {host}"),
-        (false, _) => format!("Ceph lost its monitor and {osds} on {host}"),
-        (true, _) => format!("Ceph lost {osds} on {host}"),
-    };
-    let mut text = Text::new(headline, format!("{names} down"));
+    let names = down.names();
+    let mut text = Text::new(down.headline(host), format!("{names} down"));
     if ceph.is_some_and(|ceph| down.osds.iter().any(|id| is_marked_out(ceph, id))) {
         text = text.and("Ceph has stopped waiting, and copies the data elsewhere if it can");
     }
-    let is_returning = |node: &&NodeName| has_returned(scene, node, RETURNS_MS);
-    let found = if host.nodes().iter().any(is_returning) {
+
+    let is_returning = host
+        .nodes()
+        .iter()
+        .any(|node| has_returned(scene, node, RETURNS_MS));
+    let found = if is_returning {
         let text = text.and("the node or its network has just come back");
         Finding::new(Severity::Info, host.clone(), text)
     } else {
@@ -96,20 +113,22 @@ fn finding(scene: &Scene<'_>, host: &Element, down: &Down<'_>, ceph: Option<&Cep
         };
         Finding::new(Severity::Warning, host.clone(), text).delay(Delay::timer(timer_ms))
     };
+
     let network = match down.monitors.is_empty() {
         true => Purpose::CephCluster,
         false => Purpose::CephPublic,
     };
-    let found = found
+    let mut found = found
         .is_loss_of([symptom(host, network)])
         .is_over_by_any()
         .remedy(format!(
             "On {host}, `systemctl status 'ceph-mon@*' 'ceph-osd@*'` says why a daemon stopped. If they run, check Ceph's network. \
              Reboot no other Ceph node meanwhile."
         ));
-    down.witnesses.iter().fold(found, |found, node| {
-        found.seen_in(node, Family::Ceph, format!("{names} down"))
-    })
+    for node in &down.witnesses {
+        found = found.seen_in(node, Family::Ceph, format!("{names} down"));
+    }
+    found
 }
 
 #[cfg(test)]

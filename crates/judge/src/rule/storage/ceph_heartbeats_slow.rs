@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::storage::ceph_view::{has_returned, place, report_of, symptom};
+use crate::rule::storage::ceph_view::{daemon_host, has_returned, report_of, symptom};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ceph::DaemonKind;
@@ -33,35 +33,55 @@ const SLOW_MINUTE_SHOWS_MS: u64 = 120_000;
 /// Ceph averages over 15 minutes, so the heartbeats during an outage show for that long after it.
 const AFTERMATH_MS: u64 = 1_200_000;
 
+/// The slow heartbeats that no recent outage explains.
+#[derive(Default)]
+struct SlowHeartbeats<'a> {
+    /// The hosts of the two OSDs of each heartbeat.
+    pairs: Vec<[Element; 2]>,
+    networks: BTreeSet<Purpose>,
+    witnesses: BTreeSet<&'a NodeName>,
+}
+
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let mut pairs: Vec<[Element; 2]> = Vec::new();
-    let mut networks: BTreeSet<Purpose> = BTreeSet::new();
-    let mut witnesses: BTreeSet<&NodeName> = BTreeSet::new();
-    for (slow, by) in faults(&nodes, |ceph| ceph.slow_heartbeats.clone()) {
-        let ceph = report_of(&nodes, &by);
-        let host = |id: u32| place(scene, ceph, &DaemonKind::Osd, &id.to_string());
-        let hosts = slow.osds.map(host);
-        let is_aftermath = |node: &NodeName| has_returned(scene, node, AFTERMATH_MS);
-        if !hosts.iter().flat_map(Element::nodes).any(is_aftermath) {
-            pairs.push(hosts);
-            networks.insert(match slow.is_back {
-                true => Purpose::CephCluster,
-                false => Purpose::CephPublic,
-            });
-            witnesses.extend(by);
+
+    let mut slow = SlowHeartbeats::default();
+    for (heartbeat, witnesses) in faults(&nodes, |ceph| ceph.slow_heartbeats.clone()) {
+        let ceph = report_of(&nodes, &witnesses);
+        let hosts = heartbeat
+            .osds
+            .map(|id| daemon_host(scene, ceph, &DaemonKind::Osd, &id.to_string()));
+        let is_aftermath = hosts
+            .iter()
+            .flat_map(Element::nodes)
+            .any(|node| has_returned(scene, node, AFTERMATH_MS));
+        if is_aftermath {
+            continue;
         }
+
+        slow.pairs.push(hosts);
+        slow.networks.insert(match heartbeat.is_back {
+            true => Purpose::CephCluster,
+            false => Purpose::CephPublic,
+        });
+        slow.witnesses.extend(witnesses);
     }
-    if pairs.is_empty() {
+
+    if slow.pairs.is_empty() {
         return Vec::new();
     }
-    let hosts: BTreeSet<&Element> = pairs.iter().flatten().collect();
-    let is_in_all = |host: &&Element| pairs.iter().all(|pair| pair.contains(*host));
-    let common = Vec::from_iter(hosts.iter().copied().filter(is_in_all));
+    vec![finding(scene, &slow)]
+}
+
+fn finding(scene: &Scene<'_>, slow: &SlowHeartbeats<'_>) -> Finding {
+    let hosts: BTreeSet<&Element> = slow.pairs.iter().flatten().collect();
+    let mut common = Vec::from_iter(hosts.iter().copied());
+    common.retain(|&host| slow.pairs.iter().all(|pair| pair.contains(host)));
+
     let (headline, suspects) = match common.as_slice() {
         [host] => (
             format!("Ceph's heartbeats with {host} are slow"),
-            common.clone(),
+            vec![*host],
         ),
         _ => (
             "Ceph's heartbeats are slow".to_owned(),
@@ -71,12 +91,18 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let detail = format!(
         "between the OSDs of {}, on {}",
         listed(&hosts),
-        enumerated(&networks)
+        enumerated(&slow.networks)
     );
-    let symptoms = suspects
-        .iter()
-        .flat_map(|host| networks.iter().map(move |it| card(scene, host, it)));
-    let found = Finding::new(Severity::Warning, Element::Cluster, Text::new(headline, detail))
+
+    let mut symptoms = Vec::new();
+    for host in &suspects {
+        for network in &slow.networks {
+            let card = card_in_network(scene, host, network);
+            symptoms.push(card.unwrap_or_else(|| symptom(host, network.clone())));
+        }
+    }
+
+    let mut found = Finding::new(Severity::Warning, Element::Cluster, Text::new(headline, detail))
         .is_loss_of(symptoms)
         .affects(suspects.iter().flat_map(|host| host.nodes()))
         .delay(Delay::LASTING.after_timer(SLOW_MINUTE_SHOWS_MS))
@@ -84,24 +110,24 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .remedy(
             "Check the cables, MTU and switch ports of that network, and the load of these nodes. `ceph health detail` lists the slowest OSDs.",
         );
-    vec![witnesses.iter().fold(found, |found, node| {
-        found.seen_in(node, Family::Ceph, "slow OSD heartbeats")
-    })]
+    for node in &slow.witnesses {
+        found = found.seen_in(node, Family::Ceph, "slow OSD heartbeats");
+    }
+    found
 }
 
 /// Returns the host's card in this network if it is known, so that a slow card can be the cause.
-fn card(scene: &Scene<'_>, host: &Element, network: &Purpose) -> Element {
+fn card_in_network(scene: &Scene<'_>, host: &Element, network: &Purpose) -> Option<Element> {
+    let node = host.nodes().into_iter().next()?;
     let graph = scene.cluster.graph(scene.now);
-    let card = host.nodes().first().and_then(|node| {
-        // Without a cluster network, all heartbeats use the public one.
-        let need = graph.need(node, network).filter(|need| need.is_traced());
-        let need = need.or_else(|| graph.need(node, &Purpose::CephPublic))?;
-        Some(Element::Iface(
-            (*node).clone(),
-            need.only_stack()?.card()?.clone(),
-        ))
-    });
-    card.unwrap_or_else(|| symptom(host, network.clone()))
+
+    // Without a cluster network, all heartbeats use the public one.
+    let need = graph
+        .need(node, network)
+        .filter(|need| need.is_traced())
+        .or_else(|| graph.need(node, &Purpose::CephPublic))?;
+    let card = need.only_stack()?.card()?;
+    Some(Element::Iface(node.clone(), card.clone()))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::storage::ceph_view::{
-    RESTARTS_MS, RETURNS_MS, has_returned, place, report_of, symptom,
+    RESTARTS_MS, RETURNS_MS, daemon_host, has_returned, report_of, symptom,
 };
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -38,15 +38,20 @@ const TURN_MS: u64 = 35_000;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let found = blocked(scene, &nodes).map(|it| (it, RESTARTS_MS));
-    let found = found.or_else(|| Some((silent(scene, &nodes)?, TURN_MS)));
-    let Some((mut found, timer_ms)) = found else {
+    let (mut found, timer_ms) = if let Some(found) = blocked_io(scene, &nodes) {
+        (found, RESTARTS_MS)
+    } else if let Some(found) = silent_monitors(scene, &nodes) {
+        (found, TURN_MS)
+    } else {
         return Vec::new();
     };
-    let places = found.symptoms.iter().flat_map(Element::nodes);
-    let places = Vec::from_iter(places.cloned());
+
     // An outage that has only partly ended, such as one of two lost nodes, is still an outage.
-    if !places.is_empty() && places.iter().all(|it| has_returned(scene, it, RETURNS_MS)) {
+    let affected = Vec::from_iter(found.symptoms.iter().flat_map(Element::nodes).cloned());
+    let have_all_returned = affected
+        .iter()
+        .all(|name| has_returned(scene, name, RETURNS_MS));
+    if !affected.is_empty() && have_all_returned {
         found.severity = Severity::Info;
         found.text = found
             .text
@@ -56,44 +61,53 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         found.takes.extend(found.symptoms.iter().cloned());
         found = found.delay(Delay::timer(timer_ms));
     }
+
     vec![
         found
-            .affects(&places)
+            .affects(&affected)
             .ends_with(Element::CephCluster)
             .is_over_by_any(),
     ]
 }
 
 /// Reports placement groups that have lost too many OSDs.
-fn blocked(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
-    let is_blocked = faults(nodes, |ceph| {
+fn blocked_io(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
+    // This fault has no id, so its key is `()`.
+    let reports = faults(nodes, |ceph| {
         Some(Vec::from_iter((ceph.blocked_pgs()? > 0).then_some(())))
     });
-    let witnesses = is_blocked.into_values().next()?;
+    let witnesses = reports.into_values().next()?;
     let ceph = report_of(nodes, &witnesses)?;
-    let osds = osds_down(ceph).unwrap_or_default();
-    let host = |id: &u32| place(scene, Some(ceph), &DaemonKind::Osd, &id.to_string());
-    let hosts: BTreeSet<Element> = osds.iter().map(host).collect();
+
+    let mut hosts = BTreeSet::new();
+    for id in osds_down(ceph).unwrap_or_default() {
+        let id = id.to_string();
+        hosts.insert(daemon_host(scene, Some(ceph), &DaemonKind::Osd, &id));
+    }
+
     let groups = counted(ceph.blocked_pgs()?, "placement group");
     let mut text = Text::new("Ceph blocks I/O", format!("too few OSDs for {groups}"));
     if !hosts.is_empty() {
         text = text.and(&format!("OSDs are down on {}", listed(&hosts)));
     }
-    let found = Finding::new(Severity::Critical, Element::Cluster, text)
-        .is_loss_of(hosts.iter().map(|it| symptom(it, Purpose::CephCluster)))
+
+    let mut found = Finding::new(Severity::Critical, Element::Cluster, text)
+        .is_loss_of(hosts.iter().map(|host| symptom(host, Purpose::CephCluster)))
         .remedy("Bring back the OSDs that `ceph osd tree down` lists, or their nodes or network. Do not lower `min_size`: that risks the data.");
-    Some(witnesses.iter().fold(found, |found, node| {
-        found.seen_in(node, Family::Ceph, "placement groups are inactive")
-    }))
+    for node in witnesses {
+        found = found.seen_in(node, Family::Ceph, "placement groups are inactive");
+    }
+    Some(found)
 }
 
 /// Reports monitors that do not answer. Without a quorum they cannot report that themselves.
-fn silent(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
+fn silent_monitors(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
     let timed_out = Vec::from_iter(nodes.iter().filter(|node| waits_for_ceph(node)));
     let answered = nodes.iter().filter(|node| node.ceph().is_some()).count();
     if !witness::is_fault(timed_out.len(), answered) {
         return None;
     }
+
     let names = Vec::from_iter(timed_out.iter().map(|node| node.name()));
     let (severity, detail) = match answered {
         0 => (
@@ -106,22 +120,28 @@ fn silent(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
         format!("Ceph does not answer on {}", listed(&names)),
         detail,
     );
-    let need = |name: &&NodeName| Element::Need((*name).clone(), Purpose::CephPublic);
+
+    // If half of the nodes are gone, they took the monitors' quorum with them.
     let all = scene.cluster.nodes.keys();
     let lost = Vec::from_iter(all.filter(|name| scene.node(name).is_none()));
-    // If half of the nodes are gone, they took the monitors' quorum with them.
     let causes = if lost.len() >= nodes.len() {
         &lost
     } else {
         &names
     };
-    let found = Finding::new(severity, Element::Cluster, text)
-        .is_loss_of(causes.iter().map(need))
-        .takes(names.iter().map(need))
+
+    let mut found = Finding::new(severity, Element::Cluster, text)
+        .is_loss_of(causes.iter().copied().map(public_network))
+        .takes(names.iter().copied().map(public_network))
         .remedy("Check Ceph's public network, and `systemctl status 'ceph-mon@*'` on each node. More than half of the monitors must run.");
-    Some(names.iter().fold(found, |found, name| {
-        found.seen_in(name, Family::Ceph, "the query timed out")
-    }))
+    for name in names {
+        found = found.seen_in(name, Family::Ceph, "the query timed out");
+    }
+    Some(found)
+}
+
+fn public_network(name: &NodeName) -> Element {
+    Element::Need(name.clone(), Purpose::CephPublic)
 }
 
 #[cfg(test)]

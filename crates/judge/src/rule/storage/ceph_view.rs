@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::scene::Scene;
 use facts::ceph::{Ceph, DaemonKind};
-use facts::name::NodeName;
+use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::element::Element;
@@ -17,17 +17,20 @@ pub(crate) const RETURNS_MS: u64 = 300_000;
 pub(crate) const RESTARTS_MS: u64 = 50_000;
 
 /// Returns the node of a daemon. For one outside the cluster it returns its host or its own name.
-pub(crate) fn place(
+pub(crate) fn daemon_host(
     scene: &Scene<'_>,
     ceph: Option<&Ceph>,
     kind: &DaemonKind,
     id: &str,
 ) -> Element {
-    let daemons = ceph.and_then(|ceph| ceph.daemons.as_ref());
-    let mut daemons = daemons.into_iter().flatten();
-    let Some(daemon) = daemons.find(|it| it.kind == *kind && it.id == id) else {
+    let daemon = ceph
+        .into_iter()
+        .flat_map(|ceph| ceph.daemons.iter().flatten())
+        .find(|daemon| daemon.kind == *kind && daemon.id == id);
+    let Some(daemon) = daemon else {
         return Element::Ceph(format!("{kind}.{id}"));
     };
+
     match scene.cluster.nodes.keys().find(|node| daemon.is_on(node)) {
         Some(node) => Element::Node(node.clone()),
         None => Element::Ceph(format!("host {}", daemon.host)),
@@ -39,15 +42,17 @@ pub(crate) fn report_of<'a>(
     nodes: &'a [FreshNode<'_>],
     witnesses: &BTreeSet<&NodeName>,
 ) -> Option<&'a Ceph> {
-    let nodes = nodes.iter().filter(|node| witnesses.contains(node.name()));
-    let mut reports = nodes.filter_map(|node| node.ceph());
-    reports.find(|ceph| ceph.daemons.is_some())
+    nodes
+        .iter()
+        .filter(|node| witnesses.contains(node.name()))
+        .filter_map(|node| node.ceph())
+        .find(|ceph| ceph.daemons.is_some())
 }
 
 /// Returns what a finding about a daemon reports as lost, so that a fault of its node or of this
 /// network explains it.
-pub(crate) fn symptom(place: &Element, network: Purpose) -> Element {
-    match place {
+pub(crate) fn symptom(host: &Element, network: Purpose) -> Element {
+    match host {
         Element::Node(node) => Element::Need(node.clone(), network),
         other => other.clone(),
     }
@@ -59,15 +64,29 @@ pub(crate) fn has_returned(scene: &Scene<'_>, name: &NodeName, window_ms: u64) -
     let Some(node) = scene.cluster.nodes.get(name) else {
         return false;
     };
-    let is_recent = |at_ms: Option<u64>| {
-        at_ms.is_some_and(|at| scene.now.mono_ms.saturating_sub(at) < window_ms)
-    };
+    if node.past.boots.within(window_ms, scene.now) > 0
+        || is_recent(scene, node.past.regained_quorum_ms, window_ms)
+    {
+        return true;
+    }
+
+    node.past.ports.iter().any(|(port, past)| {
+        is_recent(scene, past.got_carrier_ms, window_ms) && carries_ceph(scene, name, port)
+    })
+}
+
+fn is_recent(scene: &Scene<'_>, at_ms: Option<u64>, window_ms: u64) -> bool {
+    at_ms.is_some_and(|at_ms| scene.now.mono_ms.saturating_sub(at_ms) < window_ms)
+}
+
+fn carries_ceph(scene: &Scene<'_>, name: &NodeName, port: &IfaceName) -> bool {
     let graph = scene.cluster.graph(scene.now);
-    let needs = [Purpose::CephPublic, Purpose::CephCluster].map(|it| graph.need(name, &it));
-    let stacks = || needs.iter().flatten().flat_map(|need| need.stacks());
-    node.past.boots.within(window_ms, scene.now) > 0
-        || is_recent(node.past.regained_quorum_ms)
-        || node.past.ports.iter().any(|(port, past)| {
-            is_recent(past.got_carrier_ms) && stacks().any(|stack| stack.has_port(port))
-        })
+    for purpose in [Purpose::CephPublic, Purpose::CephCluster] {
+        if let Some(need) = graph.need(name, &purpose)
+            && need.stacks().any(|stack| stack.has_port(port))
+        {
+            return true;
+        }
+    }
+    false
 }

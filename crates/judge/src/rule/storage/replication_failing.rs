@@ -34,12 +34,11 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     };
 
     let mut failing = Vec::new();
-    for job in storage
-        .replication
-        .iter()
-        .flatten()
-        .filter(|job| job.keeps_failing() || has_stalled(node, job))
-    {
+    for job in storage.replication.iter().flatten() {
+        if !job.keeps_failing() && !has_stalled(node, job) {
+            continue;
+        }
+
         // The state of a guest that has moved away is out of date.
         if let Some(guest) = guests.here.iter().find(|guest| Some(guest.id) == job.guest) {
             failing.push((Guest::new(node.name(), guest), job));
@@ -76,6 +75,7 @@ fn finding(node: &FreshNode<'_>, failing: &[(Guest, &ReplicationJob)]) -> Option
         ),
         None => format!("job {} has never made a replica", oldest.id),
     };
+
     // After a long downtime, overdue jobs need a while to catch up.
     let (trouble, delay) = if failing.iter().any(|(_, job)| job.keeps_failing()) {
         ("keeps failing", Delay::CONFIRM)

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::symptom;
+use crate::rule::network::stack::{needs_of, symptom};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -47,34 +47,47 @@ struct Loss<'a> {
     lacks_neighbour: bool,
 }
 
+impl Loss<'_> {
+    fn symptom(&self, scene: &Scene<'_>, id: &str) -> Element {
+        let Some(need) = self.need else {
+            return Element::Need(self.node.clone(), Purpose::Storage(id.to_owned()));
+        };
+
+        let is_behind_router = need.paths.iter().all(|path| path.gateway.is_some());
+        if self.lacks_neighbour && is_behind_router {
+            Element::Need(self.node.clone(), Purpose::Gateway)
+        } else {
+            symptom(scene, self.node, need)
+        }
+    }
+}
+
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let (health, graph) = (scene.health(), scene.cluster.graph(scene.now));
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let mut losses: BTreeMap<&str, Vec<Loss<'_>>> = BTreeMap::new();
+
+    let mut by_storage: BTreeMap<&str, Vec<Loss<'_>>> = BTreeMap::new();
     for node in &nodes {
-        for id in failing(&health, &graph, node) {
-            losses
-                .entry(id)
-                .or_default()
-                .extend(loss(&health, &graph, node, id));
+        for id in failing_storages(&health, &graph, node) {
+            if let Some(loss) = loss_if_needed(&health, &graph, node, id) {
+                by_storage.entry(id).or_default().push(loss);
+            }
         }
     }
-    losses.retain(|_, losses| !losses.is_empty());
+
     let mut found: Vec<(Option<IpAddr>, Finding)> = Vec::new();
-    for (id, losses) in &losses {
+    for (id, losses) in &by_storage {
         let server = losses
             .iter()
             .find_map(|loss| loss.need?.paths.first()?.destination);
         let mut next = finding(scene, id, losses);
+
         // Storages on one server fail together. The first one stands for the others.
-        if let Some((_, first)) = found
-            .iter_mut()
-            .find(|(it, _)| server.is_some() && *it == server)
+        if server.is_some()
+            && let Some((_, first)) = found.iter_mut().find(|(other, _)| *other == server)
         {
-            first.text = first
-                .text
-                .clone()
-                .and(&format!("storage {id} on the same server is down too"));
+            let clause = format!("storage {id} on the same server is down too");
+            first.text = std::mem::take(&mut first.text).and(&clause);
             first.takes.insert(next.subject.clone());
             next.symptoms = [next.subject.clone()].into();
         }
@@ -83,46 +96,42 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found.into_iter().map(|(_, finding)| finding).collect()
 }
 
-fn failing<'a>(
+fn failing_storages<'a>(
     health: &Health<'_>,
     graph: &'a Graph,
     node: &'a FreshNode<'_>,
 ) -> BTreeSet<&'a str> {
     let inactive = node.storage().and_then(|storage| storage.inactive.as_ref());
-    let needs = graph
-        .nodes
-        .get(node.name())
-        .into_iter()
-        .flat_map(|it| &it.needs);
+    let mut ids = BTreeSet::from_iter(inactive.into_iter().flatten().map(String::as_str));
+
     // pvestatd can hang on a dead server, and then reports nothing at all.
-    let unreachable = needs.filter_map(|need| match &need.purpose {
-        Purpose::Storage(id) if health.is_unanswered(node, need) => Some(id),
-        _ => None,
-    });
-    inactive
-        .into_iter()
-        .flatten()
-        .chain(unreachable)
-        .map(String::as_str)
-        .collect()
+    for need in needs_of(graph, node.name()) {
+        if let Purpose::Storage(id) = &need.purpose
+            && health.is_unanswered(node, need)
+        {
+            ids.insert(id.as_str());
+        }
+    }
+    ids
 }
 
 /// Returns `None` if nothing on the node needs the storage.
-fn loss<'a>(
+fn loss_if_needed<'a>(
     health: &Health<'_>,
     graph: &'a Graph,
     node: &FreshNode<'a>,
     id: &str,
 ) -> Option<Loss<'a>> {
     let name = node.name();
-    let part = graph.nodes.get(name)?;
-    let own = part.storage(id).filter(|need| need.is_in_use())?;
-    let traced = part.need(&own.purpose);
-    let ceph = part.need(&Purpose::CephPublic);
-    let ceph = ceph.filter(|need| own.guests.iter().any(|guest| need.guests.contains(guest)));
+    let traced = graph.nodes.get(name)?;
+    let own = traced.storage(id).filter(|need| need.is_in_use())?;
+    let ceph = traced
+        .need(&Purpose::CephPublic)
+        .filter(|need| own.guests.iter().any(|guest| need.guests.contains(guest)));
+
     Some(Loss {
         node: name,
-        need: traced.or(ceph),
+        need: traced.need(&own.purpose).or(ceph),
         has_running_guests: !own.guests.is_empty(),
         is_unreachable: health.is_unanswered(node, own),
         lacks_neighbour: failed_neighbour(node, own).is_some(),
@@ -141,42 +150,43 @@ fn finding(scene: &Scene<'_>, id: &str, losses: &[Loss<'_>]) -> Finding {
             "an HA guest or a running job needs it",
         )
     };
+
     let mut text = Text::new(format!("storage {id} is down on {names}"), detail);
-    let unreachable = losses.iter().filter(|loss| loss.lacks_neighbour);
-    let first_hop = unreachable
-        .filter_map(|loss| loss.need?.paths.first())
-        .next();
-    if let Some((hop, card)) =
-        first_hop.and_then(|it| it.gateway.or(it.destination).zip(it.stack.top()))
-    {
-        text = text.and(&format!("{hop} does not answer on {card}"));
+    if let Some(clause) = describe_silent_hop(losses) {
+        text = text.and(&clause);
     }
-    let subject = Element::Storage(id.to_owned());
-    let symptom = |loss: &Loss<'_>| match loss.need {
-        Some(need) if loss.lacks_neighbour && need.paths.iter().all(|it| it.gateway.is_some()) => {
-            Element::Need(loss.node.clone(), Purpose::Gateway)
-        }
-        Some(need) => symptom(scene, loss.node, need),
-        None => Element::Need(loss.node.clone(), Purpose::Storage(id.to_owned())),
-    };
-    let found = Finding::new(severity, subject, text)
-        .is_loss_of(losses.iter().map(symptom))
+
+    let mut found = Finding::new(severity, Element::Storage(id.to_owned()), text)
+        .is_loss_of(losses.iter().map(|loss| loss.symptom(scene, id)))
         .affects(losses.iter().map(|loss| loss.node))
         .delay(delay)
         .remedy(format!(
             "Check the server of {id} and the path to it. `{}` on a node shows the error.",
             shell!("pvesm status --storage {}", id)
         ));
-    losses
-        .iter()
-        .fold(found, |found, loss| match loss.is_unreachable {
-            true => found.seen_in(
-                loss.node,
+    for loss in losses {
+        let (family, words) = match loss.is_unreachable {
+            true => (
                 Family::Routes,
                 format!("the server of {id} does not answer"),
             ),
-            false => found.seen_in(loss.node, Family::Storage, format!("{id} is inactive")),
-        })
+            false => (Family::Storage, format!("{id} is inactive")),
+        };
+        found = found.seen_in(loss.node, family, words);
+    }
+    found
+}
+
+/// Names the router or server that does not answer ARP, for the first node that lacks one.
+fn describe_silent_hop(losses: &[Loss<'_>]) -> Option<String> {
+    let path = losses
+        .iter()
+        .filter(|loss| loss.lacks_neighbour)
+        .find_map(|loss| loss.need?.paths.first())?;
+
+    let hop = path.gateway.or(path.destination)?;
+    let card = path.stack.top()?;
+    Some(format!("{hop} does not answer on {card}"))
 }
 
 #[cfg(test)]
