@@ -7,8 +7,7 @@ use crate::rule::node::node_silent::is_silent;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::Family;
-use health::cluster::ConnectionState;
-use health::cluster::Node;
+use health::cluster::{ConnectionState, Node};
 use health::element::Element;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -33,23 +32,26 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if is_alone || !expected.iter().all(|node| is_silent(scene, node)) {
         return Vec::new();
     }
+
     let text = Text::new(
         "Quorate sees no node",
         format!("none of {} agents reaches the collector", expected.len()),
     );
-    let found = Finding::new(Severity::Critical, Element::Cluster, text)
+    let mut found = Finding::new(Severity::Critical, Element::Cluster, text)
         .recovers_as("the cluster is watched again")
+        .delay(Delay::SPREAD)
+        // The incident ends as soon as any agent reports again.
+        .is_over_by_any()
         .takes(expected.iter().map(|node| Element::Node(node.name.clone())))
         .remedy(
             "Check the collector's own network first: does it reach any node? Then `pvecm status` on a node, which \
              does not need the collector.",
         );
-    let evidence = |found: Finding, node: &&Node| {
-        found.seen_in(&node.name, Family::Agent, "its agent stopped reporting")
-    };
-    // The incident ends as soon as any agent reports again.
-    let found = found.delay(Delay::SPREAD).is_over_by_any();
-    vec![expected.iter().fold(found, evidence)]
+
+    for node in expected {
+        found = found.seen_in(&node.name, Family::Agent, "its agent stopped reporting");
+    }
+    vec![found]
 }
 
 #[cfg(test)]

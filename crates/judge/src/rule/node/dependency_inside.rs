@@ -5,6 +5,7 @@ use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
 use crate::text::Text;
+use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use health::element::Element;
 use health::topology::{ServicePlace, SharedService, place};
@@ -21,40 +22,50 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let on = |service| match place(scene.cluster, scene.now, scene.site, service) {
-        // A node of another cluster counts as external.
-        Some(ServicePlace::Node(node)) => scene.node(&node).is_some().then_some(node),
-        _ => None,
-    };
     let has_device = scene.nodes().any(|node| {
         let conf = node.corosync_conf().and_then(|files| files.local.as_ref());
         conf.is_some_and(|conf| conf.quorum.device.is_some())
     });
+
     let mut found = Vec::new();
-    if has_device && let Some(node) = on(SharedService::Qdevice) {
-        let text = Text::new(
-            format!("the qdevice runs inside the cluster, on {node}"),
-            format!("if {node} fails, the qdevice's votes are lost too"),
-        );
-        found.push(
-            Finding::new(Severity::Warning, Element::Qdevice, text)
-                .seen_in(&node, Family::CorosyncConf, format!("the qdevice is on {node}"))
-                .remedy("Move qnetd to a machine outside the cluster: `pvecm qdevice remove`, then `pvecm qdevice setup ADDRESS`.")
-                .undo("`pvecm qdevice remove`, then `pvecm qdevice setup` with the former address."),
-        );
+    if has_device && let Some(node) = hosting_node(scene, SharedService::Qdevice) {
+        found.push(qdevice_inside(&node));
     }
-    if let Some(node) = on(SharedService::Collector) {
-        let text = Text::new(
-            format!("the collector runs on {node}, a node of this cluster"),
-            format!("if {node} fails, monitoring stops"),
-        );
-        found.push(
-            Finding::new(Severity::Info, Element::Service("collector".to_owned()), text)
-                .seen_in(&node, Family::Links, format!("the collector is on {node}"))
-                .remedy("Move the collector to a machine outside the cluster, by backup and restore. Or set `heartbeat_url` in collector.toml, so that a service outside notices when it stops."),
-        );
+    if let Some(node) = hosting_node(scene, SharedService::Collector) {
+        found.push(collector_inside(&node));
     }
     found
+}
+
+/// Returns the node that runs the service. A node of another cluster counts as external.
+fn hosting_node(scene: &Scene<'_>, service: SharedService) -> Option<NodeName> {
+    match place(scene.cluster, scene.now, scene.site, service) {
+        Some(ServicePlace::Node(node)) if scene.node(&node).is_some() => Some(node),
+        _ => None,
+    }
+}
+
+fn qdevice_inside(node: &NodeName) -> Finding {
+    let text = Text::new(
+        format!("the qdevice runs inside the cluster, on {node}"),
+        format!("if {node} fails, the qdevice's votes are lost too"),
+    );
+
+    Finding::new(Severity::Warning, Element::Qdevice, text)
+        .seen_in(node, Family::CorosyncConf, format!("the qdevice is on {node}"))
+        .remedy("Move qnetd to a machine outside the cluster: `pvecm qdevice remove`, then `pvecm qdevice setup ADDRESS`.")
+        .undo("`pvecm qdevice remove`, then `pvecm qdevice setup` with the former address.")
+}
+
+fn collector_inside(node: &NodeName) -> Finding {
+    let text = Text::new(
+        format!("the collector runs on {node}, a node of this cluster"),
+        format!("if {node} fails, monitoring stops"),
+    );
+
+    Finding::new(Severity::Info, Element::Service("collector".to_owned()), text)
+        .seen_in(node, Family::Links, format!("the collector is on {node}"))
+        .remedy("Move the collector to a machine outside the cluster, by backup and restore. Or set `heartbeat_url` in collector.toml, so that a service outside notices when it stops.")
 }
 
 #[cfg(test)]

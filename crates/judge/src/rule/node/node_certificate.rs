@@ -27,66 +27,64 @@ const AUTHORITY: &str = "pve-root-ca.pem";
 const DAY_S: i64 = 86_400;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let mut found = Vec::new();
-    let mut is_authority_told = false;
-    for node in &nodes {
-        let limit = i64::from(scene.tuned(node.name()).certificate_days());
-        let left = |certificate: &Certificate| {
-            let seconds = certificate.expires?.as_second() - scene.now.unix_ms / 1_000;
-            (seconds < limit * DAY_S).then(|| description(certificate, seconds))
-        };
-        let all = node.certificates().into_iter().flatten();
-        let (authority, own): (Vec<&Certificate>, Vec<&Certificate>) =
-            all.partition(|certificate| certificate.name == AUTHORITY);
-        if let Some(description) = authority
-            .into_iter()
-            .find_map(left)
-            .filter(|_| !is_authority_told)
-        {
-            is_authority_told = true;
-            found.push(finding(node, Element::Cluster, &[description]));
+    let mut is_authority_reported = false;
+    for node in scene.nodes() {
+        let limit_s = i64::from(scene.tuned(node.name()).certificate_days()) * DAY_S;
+
+        let mut own = Vec::new();
+        for certificate in node.certificates().into_iter().flatten() {
+            let Some(expiry) = describe_expiry(scene, certificate, limit_s) else {
+                continue;
+            };
+
+            if certificate.name != AUTHORITY {
+                own.push(expiry);
+            } else if !is_authority_reported {
+                is_authority_reported = true;
+                found.push(finding(&node, Element::Cluster, &[expiry]));
+            }
         }
-        let own: Vec<String> = own.into_iter().filter_map(left).collect();
+
         if !own.is_empty() {
-            found.push(finding(node, Element::Node(node.name().clone()), &own));
+            found.push(finding(&node, Element::Node(node.name().clone()), &own));
         }
     }
     found
 }
 
-fn description(certificate: &Certificate, seconds: i64) -> String {
-    let days = seconds.div_euclid(DAY_S);
-    if seconds < 0 {
-        format!("{} has expired", certificate.name)
-    } else {
-        format!(
-            "{} expires in {}",
-            certificate.name,
-            counted(days.unsigned_abs(), "day")
-        )
+/// Returns `None` if the certificate is valid for at least `limit_s` more seconds.
+fn describe_expiry(scene: &Scene<'_>, certificate: &Certificate, limit_s: i64) -> Option<String> {
+    let left_s = certificate.expires?.as_second() - scene.now.unix_ms / 1_000;
+    if left_s >= limit_s {
+        return None;
     }
+
+    let name = &certificate.name;
+    if left_s < 0 {
+        return Some(format!("{name} has expired"));
+    }
+    let days = counted((left_s / DAY_S).unsigned_abs(), "day");
+    Some(format!("{name} expires in {days}"))
 }
 
-fn finding(node: &FreshNode<'_>, subject: Element, description: &[String]) -> Finding {
+fn finding(node: &FreshNode<'_>, subject: Element, expiries: &[String]) -> Finding {
     let name = node.name();
     let whose = if subject == Element::Cluster {
         "the cluster".to_owned()
     } else {
         name.to_string()
     };
-    Finding::new(
-        Severity::Warning,
-        subject,
-        Text::new(
-            format!("a certificate of {whose} needs renewal"),
-            listed(description),
-        ),
-    )
-    .seen_in(name, Family::Certificates, listed(description))
-    .remedy(format!(
-        "`pvecm updatecerts` on {name} renews pve-ssl.pem; for ACME: `pvenode acme cert renew`."
-    ))
+    let text = Text::new(
+        format!("a certificate of {whose} needs renewal"),
+        listed(expiries),
+    );
+
+    Finding::new(Severity::Warning, subject, text)
+        .seen_in(name, Family::Certificates, listed(expiries))
+        .remedy(format!(
+            "`pvecm updatecerts` on {name} renews pve-ssl.pem; for ACME: `pvenode acme cert renew`."
+        ))
 }
 
 #[cfg(test)]

@@ -5,8 +5,8 @@ use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
 use crate::text::Text;
+use facts::name::NodeName;
 use facts::report::Family;
-use health::cluster::FreshNode;
 use health::element::Element;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -21,56 +21,63 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let mut skews: Vec<(i64, &FreshNode<'_>)> = nodes
-        .iter()
-        .filter_map(|node| Some((node.node.seen.skew_ms?, node)))
-        .collect();
-    skews.sort_by_key(|(skew, _)| *skew);
+    let mut skews: Vec<(i64, &NodeName)> = Vec::new();
+    for node in scene.nodes() {
+        if let Some(skew_ms) = node.node.seen.skew_ms {
+            skews.push((skew_ms, node.name()));
+        }
+    }
+    skews.sort_by_key(|(skew_ms, _)| *skew_ms);
+
     // With three or more nodes, their median is a better reference than the collector's clock.
-    let middle = skews.get(skews.len() / 2).map_or(0, |(skew, _)| *skew);
-    let truth = if skews.len() >= 3 { middle } else { 0 };
-    let mut found: Vec<Finding> = skews
-        .iter()
-        .filter(|(skew, node)| {
-            (skew - truth).unsigned_abs() > u64::from(scene.tuned(node.name()).clock_skew_ms())
-        })
-        .map(|(skew, node)| of_node(node, skew - truth, skews.len() >= 3))
-        .collect();
-    if truth.unsigned_abs() > u64::from(scene.thresholds.clock_skew_ms)
-        && let Some((_, node)) = skews.get(skews.len() / 2)
+    let median = skews.get(skews.len() / 2).filter(|_| skews.len() >= 3);
+    let (reference_ms, reference) = match median {
+        Some((median_ms, _)) => (*median_ms, "those of the other nodes"),
+        None => (0, "the collector's"),
+    };
+
+    let mut found = Vec::new();
+    for &(skew_ms, name) in &skews {
+        let offset_ms = skew_ms - reference_ms;
+        if offset_ms.unsigned_abs() > u64::from(scene.tuned(name).clock_skew_ms()) {
+            found.push(skewed_node(name, offset_ms, reference));
+        }
+    }
+
+    if let Some(&(median_ms, name)) = median
+        && median_ms.unsigned_abs() > u64::from(scene.thresholds.clock_skew_ms)
     {
-        let text = Text::new(
-            format!(
-                "the collector's clock is {} s {} the clocks of its {} nodes",
-                seconds(truth),
-                if truth > 0 { "behind" } else { "ahead of" },
-                skews.len()
-            ),
-            "they agree among themselves",
-        );
-        let skewed = Finding::new(Severity::Warning, Element::Cluster, text)
-            .seen_in(node.name(), Family::Agent, format!("skew {truth} ms"))
-            .remedy("Check the collector's own clock: `timedatectl`, `chronyc tracking`.");
-        found.push(skewed);
+        found.push(skewed_collector(name, median_ms, skews.len()));
     }
     found
 }
 
-fn of_node(node: &FreshNode<'_>, skew: i64, by_peers: bool) -> Finding {
-    let name = node.name();
-    let text = format!(
-        "the clock of {name} is {} s {} {}",
-        seconds(skew),
-        if skew > 0 { "ahead of" } else { "behind" },
-        if by_peers {
-            "those of the other nodes"
-        } else {
-            "the collector's"
-        },
+/// `witness` is the node that has the median skew.
+fn skewed_collector(witness: &NodeName, skew_ms: i64, node_count: usize) -> Finding {
+    let direction = if skew_ms > 0 { "behind" } else { "ahead of" };
+    let text = Text::new(
+        format!(
+            "the collector's clock is {} s {direction} the clocks of its {node_count} nodes",
+            seconds(skew_ms)
+        ),
+        "they agree among themselves",
     );
+
+    Finding::new(Severity::Warning, Element::Cluster, text)
+        .seen_in(witness, Family::Agent, format!("skew {skew_ms} ms"))
+        .remedy("Check the collector's own clock: `timedatectl`, `chronyc tracking`.")
+}
+
+/// `reference` names the clocks that the node's is compared with.
+fn skewed_node(name: &NodeName, skew_ms: i64, reference: &str) -> Finding {
+    let direction = if skew_ms > 0 { "ahead of" } else { "behind" };
+    let text = format!(
+        "the clock of {name} is {} s {direction} {reference}",
+        seconds(skew_ms)
+    );
+
     Finding::new(Severity::Warning, Element::Node(name.clone()), text)
-        .seen_in(name, Family::Agent, format!("skew {skew} ms"))
+        .seen_in(name, Family::Agent, format!("skew {skew_ms} ms"))
         .remedy(format!(
             "Run `chronyc tracking` and `chronyc sources` on {name}. HA and Ceph depend on the clock: do not let it \
              jump back while guests are moved."

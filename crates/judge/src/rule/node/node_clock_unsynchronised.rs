@@ -24,38 +24,38 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let is_off = |node: &FreshNode<'_>| {
-        node.time()
-            .is_some_and(|time| time.synchronised == Some(false))
-    };
-    let nodes: Vec<FreshNode<'_>> = scene.nodes().filter(is_off).collect();
+    let nodes: Vec<FreshNode<'_>> = scene.nodes().filter(is_unsynchronised).collect();
     let names: Vec<&NodeName> = nodes.iter().map(FreshNode::name).collect();
     let (clocks, first) = match names.as_slice() {
         [] => return Vec::new(),
-        [one] => (format!("the clock of {one} is"), one),
+        [only] => (format!("the clock of {only} is"), only),
         [first, ..] => (format!("the clocks of {} are", listed(&names)), first),
     };
-    let has_no_server = |node: &FreshNode<'_>| {
-        let chrony = node.time().and_then(|time| time.chrony.as_ref());
-        chrony.is_some_and(|chrony| chrony.server.is_none())
-    };
-    let server = match nodes.iter().all(has_no_server) {
-        true => "chrony follows no server",
-        false => "",
-    };
-    let found = Finding::new(
-        Severity::Warning,
-        Element::Cluster,
-        Text::new(format!("{clocks} not synchronised"), server),
-    )
-    // After a boot, chrony needs some seconds to choose a server.
-    .delay(Delay::LASTING)
-    .remedy(format!("`chronyc sources -v` on {first}: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active."));
-    let seen = |found: Finding, name: &&NodeName| {
+
+    let mut text = Text::from(format!("{clocks} not synchronised"));
+    if nodes.iter().all(has_no_time_server) {
+        text = text.and("chrony follows no server");
+    }
+
+    let mut found = Finding::new(Severity::Warning, Element::Cluster, text)
+        // After a boot, chrony needs some seconds to choose a server.
+        .delay(Delay::LASTING)
+        .remedy(format!("`chronyc sources -v` on {first}: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active."));
+    for name in &names {
         let words = "the kernel's clock state: not synchronised";
-        found.seen_in(name, Family::Time, words)
-    };
-    vec![names.iter().fold(found, seen)]
+        found = found.seen_in(name, Family::Time, words);
+    }
+    vec![found]
+}
+
+fn is_unsynchronised(node: &FreshNode<'_>) -> bool {
+    node.time()
+        .is_some_and(|time| time.synchronised == Some(false))
+}
+
+fn has_no_time_server(node: &FreshNode<'_>) -> bool {
+    let chrony = node.time().and_then(|time| time.chrony.as_ref());
+    chrony.is_some_and(|chrony| chrony.server.is_none())
 }
 
 #[cfg(test)]

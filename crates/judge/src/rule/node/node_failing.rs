@@ -31,14 +31,18 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let first = host::symptoms(&node).next();
         if let Some(symptom) = first.filter(|symptom| symptom.certainty == Certainty::Certain) {
             // systemd restarts a daemon, and the line about an unplugged disk can follow its errors.
-            found.push(quoting(&node, symptom, Severity::Warning).delay(Delay::LASTING));
+            found.push(symptom_finding(&node, symptom, Severity::Warning).delay(Delay::LASTING));
         }
     }
     found
 }
 
 /// Returns a finding that names the most telling symptom, and quotes all of them.
-pub(super) fn quoting(node: &FreshNode<'_>, first: &Symptom, severity: Severity) -> Finding {
+pub(super) fn symptom_finding(
+    node: &FreshNode<'_>,
+    first: &Symptom,
+    severity: Severity,
+) -> Finding {
     let name = node.name();
     let text = Text::new(host::describe(name, first), first.quote.as_str());
     let mut finding = Finding::new(severity, Element::Node(name.clone()), text)

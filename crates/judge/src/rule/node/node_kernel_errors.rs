@@ -1,6 +1,6 @@
 //! Shows recent kernel errors that are too few, or too easy to forge, for an alert.
 
-use super::node_failing::quoting;
+use super::node_failing::symptom_finding;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
@@ -32,9 +32,11 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         match symptom.certainty {
             // `node-failing` quotes all lines.
             Certainty::Certain => {}
-            Certainty::Unconfirmed => found.push(quoting(&node, symptom, Severity::Warning)),
+            Certainty::Unconfirmed => {
+                found.push(symptom_finding(&node, symptom, Severity::Warning));
+            }
             Certainty::Isolated => {
-                let finding = quoting(&node, symptom, Severity::Info);
+                let finding = symptom_finding(&node, symptom, Severity::Info);
                 found.push(finding.counts_elsewhere(GatePolicy::Note));
             }
         }

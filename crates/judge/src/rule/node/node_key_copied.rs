@@ -26,13 +26,20 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    scene.cluster.identities.cloned.iter().map(copied).collect()
+    scene
+        .cluster
+        .identities
+        .cloned
+        .iter()
+        .map(finding)
+        .collect()
 }
 
-fn copied(node: &NodeName) -> Finding {
+fn finding(node: &NodeName) -> Finding {
     let sign = "two agents with its certificate keep disconnecting each other";
     let text = Text::new(format!("the key of {node} was copied or stolen"), sign)
         .and("its reports can be forged");
+
     Finding::new(Severity::Critical, Element::Node(node.clone()), text)
         .is_loss_of([])
         .delay(Delay::AT_ONCE)

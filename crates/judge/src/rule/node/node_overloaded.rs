@@ -5,6 +5,7 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
+use crate::rule::tasks::running_tasks;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts as _, Family};
@@ -36,57 +37,66 @@ const IO_QUEUE: f64 = 8.0;
 const MEMORY_PARTS: u64 = 10;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     // A backup on any node can saturate a shared storage.
-    let mut tasks = nodes
-        .iter()
-        .filter_map(|it| it.tasks())
-        .flat_map(|it| &it.running);
-    let is_backup_time =
-        tasks.any(|it| it.task.kind == TaskKind::Backup && it.alive != Some(false));
-    let found = nodes.iter().filter_map(|node| {
-        let (name, detail) = (node.name(), shortage(scene, node, is_backup_time)?);
-        let text = Text::new(format!("{name} is overloaded"), &detail);
-        let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
-            // A verdict counts the finding at once, but only a longer overload is worth an alert.
-            .delay(Delay::TREND)
-            .seen_in(name, Family::Host, detail)
-            .remedy(format!(
-                "Wait, or stop or move guests: `top` on {name} shows the cause. An overloaded node can miss its HA \
-                 watchdog when another node leaves."
-            ));
-        Some(found)
-    });
-    found.collect()
+    let is_backup_running = scene.nodes().any(|node| runs_backup(&node));
+
+    let mut found = Vec::new();
+    for node in scene.nodes() {
+        if let Some(detail) = shortage(scene, &node, is_backup_running) {
+            found.push(finding(&node, &detail));
+        }
+    }
+    found
+}
+
+fn runs_backup(node: &FreshNode<'_>) -> bool {
+    running_tasks(node).any(|task| task.kind == TaskKind::Backup)
+}
+
+fn finding(node: &FreshNode<'_>, detail: &str) -> Finding {
+    let name = node.name();
+    let text = Text::new(format!("{name} is overloaded"), detail);
+
+    Finding::new(Severity::Warning, Element::Node(name.clone()), text)
+        // A verdict counts the finding at once, but only a longer overload is worth an alert.
+        .delay(Delay::TREND)
+        .seen_in(name, Family::Host, detail)
+        .remedy(format!(
+            "Wait, or stop or move guests: `top` on {name} shows the cause. An overloaded node can miss its HA \
+             watchdog when another node leaves."
+        ))
 }
 
 /// Describes what the node is short of.
-fn shortage(scene: &Scene<'_>, node: &FreshNode<'_>, is_backup_time: bool) -> Option<String> {
+fn shortage(scene: &Scene<'_>, node: &FreshNode<'_>, is_backup_running: bool) -> Option<String> {
     let (host, tuned) = (node.host()?, scene.tuned(node.name()));
     let (pressure, load) = (host.pressure.as_ref()?, host.load.over_5_min);
-    let waits = |what: &str, percent: f64, limit: u32| {
-        (percent >= f64::from(limit))
-            .then(|| format!("processes wait for {what} {percent:.0} % of the time"))
-    };
+
     let memory = host.memory.as_ref();
-    if memory.is_some_and(|it| it.available_bytes < it.total_bytes / MEMORY_PARTS)
-        && let Some(waits) = waits(
-            "memory",
-            pressure.memory_percent,
-            tuned.memory_pressure_percent(),
-        )
-    {
-        return Some(waits);
+    let lacks_memory = pressure.memory_percent >= f64::from(tuned.memory_pressure_percent())
+        && memory.is_some_and(|memory| memory.available_bytes < memory.total_bytes / MEMORY_PARTS);
+    if lacks_memory {
+        return Some(describe_wait("memory", pressure.memory_percent));
     }
+
     let threads = f64::from(host.cpu_threads?);
-    let cpu = waits("a CPU", pressure.cpu_percent, tuned.cpu_pressure_percent());
-    let io = waits("I/O", pressure.io_percent, tuned.io_pressure_percent());
-    let cpu = cpu.filter(|_| load >= threads * LOAD_PER_THREAD);
-    let io = io.filter(|_| load >= IO_QUEUE.max(threads / 2.0) && !is_backup_time);
-    Some(format!(
-        "{}, at load {load:.0} on {threads} threads",
-        cpu.or(io)?
-    ))
+    let lacks_cpu = pressure.cpu_percent >= f64::from(tuned.cpu_pressure_percent())
+        && load >= threads * LOAD_PER_THREAD;
+    let lacks_io = pressure.io_percent >= f64::from(tuned.io_pressure_percent())
+        && load >= IO_QUEUE.max(threads / 2.0);
+
+    let wait = if lacks_cpu {
+        describe_wait("a CPU", pressure.cpu_percent)
+    } else if lacks_io && !is_backup_running {
+        describe_wait("I/O", pressure.io_percent)
+    } else {
+        return None;
+    };
+    Some(format!("{wait}, at load {load:.0} on {threads} threads"))
+}
+
+fn describe_wait(resource: &str, percent: f64) -> String {
+    format!("processes wait for {resource} {percent:.0} % of the time")
 }
 
 #[cfg(test)]

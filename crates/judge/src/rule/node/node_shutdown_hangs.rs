@@ -4,12 +4,12 @@
 use crate::finding::{Finding, Severity};
 use crate::lease::clock;
 use crate::rule::NodeThresholds;
+use crate::rule::tasks::running_tasks;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name_list::listed;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
-use facts::tasks::Task;
 use health::cluster::{FreshNode, RememberedValue};
 use health::element::Element;
 
@@ -45,6 +45,7 @@ fn finding(node: &FreshNode<'_>) -> Option<Finding> {
     if power.state != PowerState::ShuttingDown || pause_ms < longest_pause_ms(node) {
         return None;
     }
+
     let name = node.name();
     let mut text = Text::new(
         format!("the shutdown of {name} hangs"),
@@ -55,6 +56,7 @@ fn finding(node: &FreshNode<'_>) -> Option<Finding> {
     if !units.is_empty() {
         text = text.and(&format!("it waits for {}", listed(units)));
     }
+
     let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         // The end of a long task can be reported before the progress that it made.
         .delay(Delay::LASTING)
@@ -71,23 +73,17 @@ fn finding(node: &FreshNode<'_>) -> Option<Finding> {
 }
 
 fn longest_pause_ms(node: &FreshNode<'_>) -> i64 {
-    let skew_ms = node.node.seen.skew_ms.unwrap_or_default();
-    let now_ms = node.now.unix_ms.saturating_add(skew_ms);
-    let is_at_work = |task: &&Task| {
-        task.kind.minds_a_reboot()
-            && now_ms.saturating_sub(task.started.as_millisecond()) >= WORKS_AFTER_MS
-    };
-    let running = node.tasks().into_iter().flat_map(|tasks| &tasks.running);
-    let alive = running.filter(|running| running.alive != Some(false));
-    let tasks = alive.map(|running| &running.task).filter(is_at_work);
-    let pauses = tasks.map(|task| {
-        if task.kind.is_migration() {
-            MIGRATION_MS
-        } else {
-            TASK_MS
+    let mut longest_ms = PAUSE_MS;
+    for task in running_tasks(node) {
+        if !task.kind.minds_a_reboot() || node.age_ms(task.started) < WORKS_AFTER_MS {
+            continue;
         }
-    });
-    pauses.max().unwrap_or(PAUSE_MS)
+        if task.kind.is_migration() {
+            return MIGRATION_MS;
+        }
+        longest_ms = TASK_MS;
+    }
+    longest_ms
 }
 
 #[cfg(test)]

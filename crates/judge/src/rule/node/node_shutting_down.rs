@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, Severity};
 use crate::lease::{Lease, clock};
 use crate::rule::Scene;
-use crate::rule::outage::votes_left;
+use crate::rule::outage::{corosync_links, votes_left};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -17,7 +17,6 @@ use health::cluster::ConnectionState;
 use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, Node, RememberedValue};
 use health::element::Element;
-use health::state::knet::between;
 use health::state::membership::{all_have, names};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -41,104 +40,114 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .nodes
         .values()
         .filter(|node| node.seen.hearing != ConnectionState::Revoked)
-        .filter_map(|node| going(scene, node))
+        .filter_map(|node| finding(scene, node))
         .collect()
 }
 
-fn going(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
+fn finding(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
     // For a node that is off, use its last report, or the shutdown that was persisted before the
     // collector restarted.
-    let power = power(node);
-    let down = node.going_down();
-    let state = match power {
+    let state = match last_power(node) {
         Some(power) => power.state,
-        None => down.map(|_| PowerState::ShuttingDown)?,
+        None => node.going_down().map(|_| PowerState::ShuttingDown)?,
     };
-    let (name, lease) = (&node.name, lease_of(scene, node));
-    let (severity, text) = match state {
-        PowerState::ShuttingDown => {
-            let text = text(scene, node)?;
-            let away = away(scene, node);
-            if away.is_empty() {
-                (Severity::Info, text)
-            } else {
-                let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-                let votes = votes_left(&fresh_nodes).unwrap_or_else(|| "no quorum".to_owned());
-                let text = Text::new(
-                    format!("{name} shuts down while {} is still down", listed(away)),
-                    votes,
-                );
-                (Severity::Critical, text)
-            }
-        }
-        PowerState::ShutdownScheduled if node.is_speaking(scene.now) => {
-            let scheduled = power.and_then(|power| power.scheduled.as_ref());
-            let at = scheduled.and_then(|scheduled| scheduled.at);
-            let at = at.map(|at| format!(" for {at:.0}")).unwrap_or_default();
-            (
-                Severity::Info,
-                format!("a shutdown of {name} is scheduled{at}").into(),
-            )
-        }
+    let found = match state {
+        PowerState::ShuttingDown => shutdown_in_progress(scene, node)?,
+        PowerState::ShutdownScheduled if node.is_speaking(scene.now) => scheduled_shutdown(node),
         PowerState::Running
         | PowerState::Booting
         | PowerState::Unknown
         | PowerState::ShutdownScheduled => return None,
     };
-    let mut found = Finding::new(severity, Element::Node(name.clone()), text)
+
+    let name = &node.name;
+    let mut found = found
         .seen_in(name, Family::Power, state.to_string())
         .remedy(format!("Touch no other node until {name} is back. `systemctl list-jobs` there shows what it waits for."))
         .undo("`shutdown -c` cancels a scheduled shutdown.");
-    if let Some(down) = down {
+    if let Some(down) = node.going_down() {
         found = found.recalls(name, RememberedValue::GoingDown(down.clone()));
     }
-    if state == PowerState::ShuttingDown {
-        // Report without delay: the shutdown is certain, and the node will soon stop reporting.
-        found = found.delay(Delay::AT_ONCE);
+    Some(found)
+}
 
+fn scheduled_shutdown(node: &Node) -> Finding {
+    let name = &node.name;
+    let at = match last_power(node).and_then(|power| power.scheduled.as_ref()?.at) {
+        Some(at) => format!(" for {at:.0}"),
+        None => String::new(),
+    };
+
+    let text = format!("a shutdown of {name} is scheduled{at}");
+    Finding::new(Severity::Info, Element::Node(name.clone()), text)
+}
+
+fn shutdown_in_progress(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
+    let name = &node.name;
+    let ordinary = describe(scene, node)?;
+
+    let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
+    let down = already_down(scene, &reporting, node);
+    let (severity, text) = if down.is_empty() {
+        (Severity::Info, ordinary)
+    } else {
+        let headline = format!("{name} shuts down while {} is still down", listed(down));
+        let votes = votes_left(&reporting).unwrap_or_else(|| "no quorum".to_owned());
+        (Severity::Critical, Text::new(headline, votes))
+    };
+
+    let mut found = Finding::new(severity, Element::Node(name.clone()), text)
+        // Report without delay: the shutdown is certain, and the node will soon stop reporting.
+        .delay(Delay::AT_ONCE)
         // The shutdown explains that the node leaves its peers and goes silent.
-        let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-        let links =
-            nodelist(&fresh_nodes).map(|(_, conf)| between(conf, &BTreeSet::from([name.clone()])));
-        // With a lease, the shutdown is a symptom of the maintenance. Otherwise it is a root cause.
-        if !lease.is_some_and(Lease::excuses) {
-            found = found.is_loss_of([]);
-        }
-        found = found
-            .takes(links.unwrap_or_default())
-            .takes([Element::Node(name.clone())]);
+        .takes(corosync_links(scene, &BTreeSet::from([name.clone()])))
+        .takes([Element::Node(name.clone())]);
+
+    // With a lease, the shutdown is a symptom of the maintenance. Otherwise it is a root cause.
+    if !lease_of(scene, node).is_some_and(Lease::excuses) {
+        found = found.is_loss_of([]);
     }
     Some(found)
 }
 
 /// Returns the nodes that the quorate partition had already lost before this shutdown.
-fn away(scene: &Scene<'_>, node: &Node) -> Vec<NodeName> {
-    let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let Some((_, conf)) = nodelist(&fresh_nodes) else {
+fn already_down(scene: &Scene<'_>, reporting: &[FreshNode<'_>], node: &Node) -> Vec<NodeName> {
+    let Some((_, conf)) = nodelist(reporting) else {
         return Vec::new();
     };
-    let since = |node: &Node| node.going_down().map(|down| down.since_unix_ms);
-    let is_away = |(id, name): &(u32, NodeName)| {
-        let other = scene.cluster.nodes.get(name).and_then(|other| since(other));
-        *name != node.name && other < since(node) && all_have(&fresh_nodes, *id) == Some(false)
-    };
-    names(conf).filter(is_away).map(|(_, name)| name).collect()
+
+    let mut down = Vec::new();
+    for (id, name) in names(conf) {
+        let other = scene.cluster.nodes.get(&name);
+        let went_first = other.and_then(|other| shutdown_unix_ms(other)) < shutdown_unix_ms(node);
+        if name != node.name && went_first && all_have(reporting, id) == Some(false) {
+            down.push(name);
+        }
+    }
+    down
+}
+
+fn shutdown_unix_ms(node: &Node) -> Option<i64> {
+    node.going_down().map(|down| down.since_unix_ms)
 }
 
 /// Describes the node's shutdown. Returns `None` once the node has been away longer than a shutdown
 /// and a boot take.
-fn text(scene: &Scene<'_>, node: &Node) -> Option<Text> {
+fn describe(scene: &Scene<'_>, node: &Node) -> Option<Text> {
     let (name, down) = (&node.name, node.going_down());
     let since_ms = down.map_or(scene.now.unix_ms, |down| down.since_unix_ms);
     let kind = down.map_or(ShutdownKind::Unknown, |down| down.kind);
+
     let has_lease = lease_of(scene, node).is_some_and(|lease| lease.covers(name, kind));
     // If the leases cannot be read, do not claim that the node has none.
     let is_unplanned = scene.leases.is_some() && !has_lease;
+
     let kind = match kind {
         ShutdownKind::Unknown => String::new(),
         kind => format!("{kind}, "),
     };
     let announced = format!("({kind}announced at {})", clock(since_ms));
+
     if node.is_speaking(scene.now) {
         let going = if is_unplanned {
             format!("{name} is going down outside maintenance {announced}")
@@ -147,6 +156,7 @@ fn text(scene: &Scene<'_>, node: &Node) -> Option<Text> {
         };
         return Some(Text::new(going, "its vote still counts"));
     }
+
     // If the node has not reported since the collector started, count from the recorded shutdown.
     let silent_ms = node.silent_for_ms(scene.now).unwrap_or_else(|| {
         u64::try_from(scene.now.unix_ms.saturating_sub(since_ms)).unwrap_or_default()
@@ -154,6 +164,7 @@ fn text(scene: &Scene<'_>, node: &Node) -> Option<Text> {
     if silent_ms >= RETURNS_WITHIN_MS {
         return None;
     }
+
     let went = if is_unplanned {
         format!("{name} went down outside maintenance {announced}")
     } else {
@@ -166,7 +177,7 @@ fn lease_of<'a>(scene: &Scene<'a>, node: &Node) -> Option<&'a Lease> {
     scene.leases?.lease_of(&node.name)
 }
 
-fn power(node: &Node) -> Option<&Power> {
+fn last_power(node: &Node) -> Option<&Power> {
     match &*node.held(Family::Power)?.fact {
         Fact::Power(power) => power.known(),
         _ => None,

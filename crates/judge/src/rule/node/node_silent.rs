@@ -36,13 +36,12 @@ const MISSED_MS: u64 = 5_000;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let fresh: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let silent = scene
+    scene
         .cluster
         .nodes
         .values()
-        .filter(|node| is_silent(scene, node));
-    silent
-        .filter_map(|node| silence(scene, node, &fresh))
+        .filter(|node| is_silent(scene, node))
+        .filter_map(|node| finding(scene, node, &fresh))
         .collect()
 }
 
@@ -54,7 +53,7 @@ pub(crate) fn is_silent(scene: &Scene<'_>, node: &Node) -> bool {
     }
 }
 
-fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Finding> {
+fn finding(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Finding> {
     let name = &node.name;
     let is_alone = scene.cluster.nodes.len() == 1;
     let (severity, text) = if is_alone {
@@ -63,27 +62,19 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
             "the node, its network or its agent is down",
         );
         (Severity::Critical, text)
-    } else {
-        let (_, conf) = nodelist(fresh)?;
-        // A peer's report shows that the node is alive only if it was read after corosync would
-        // have dropped a dead node.
-        let missed_ms = reforming_ms(fresh).max(REFORMS_MS) + MISSED_MS;
-        let heard_at_ms = node.seen.heard_at_ms;
-        let missed_at_ms = heard_at_ms.map_or(0, |heard_ms| heard_ms.saturating_add(missed_ms));
-        let peers = fresh.iter().copied();
-        let peers: Vec<_> = peers
-            .filter(|peer| has_reported_since(peer, missed_at_ms))
-            .collect();
-        if all_have(&peers, id_of(conf, name)?) != Some(true) {
-            return None;
-        }
-        let text = Text::new(
+    } else if is_still_member(node, fresh) == Some(true) {
+        let mut text = Text::new(
             format!("the agent on {name} stopped reporting"),
             "the node itself runs",
         );
-        let doubt = unwatched_card(scene, name)
-            .map(|card| format!("either the agent or its path over {card} has failed"));
-        (Severity::Warning, text.and(&doubt.unwrap_or_default()))
+        if let Some(card) = unwatched_card(scene, name) {
+            text = text.and(&format!(
+                "either the agent or its path over {card} has failed"
+            ));
+        }
+        (Severity::Warning, text)
+    } else {
+        return None;
     };
 
     let record = scene.cluster.monitoring.agents.get(name);
@@ -94,7 +85,7 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
 
     let found = Finding::new(severity, Element::Node(name.clone()), text)
         .is_loss_of([Element::Need(name.clone(), Purpose::Collector)])
-.recovers_as(format!("{name} reports again"))
+        .recovers_as(format!("{name} reports again"))
         .seen_in(name, Family::Agent, "its agent stopped reporting")
         .remedy(format!(
             "`systemctl status quorate-agent` and `journalctl -u quorate-agent` on {name}; from there, does the \
@@ -103,17 +94,34 @@ fn silence(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
     Some(found)
 }
 
+/// Whether the peers still have the silent node as a member.
+fn is_still_member(node: &Node, fresh: &[FreshNode<'_>]) -> Option<bool> {
+    let (_, conf) = nodelist(fresh)?;
+
+    // A peer's report shows that the node is alive only if it was read after corosync would have
+    // dropped a dead node.
+    let missed_ms = reforming_ms(fresh).max(REFORMS_MS) + MISSED_MS;
+    let heard_at_ms = node.seen.heard_at_ms;
+    let missed_at_ms = heard_at_ms.map_or(0, |heard_ms| heard_ms.saturating_add(missed_ms));
+
+    let mut peers = fresh.to_vec();
+    peers.retain(|peer| has_reported_since(peer, missed_at_ms));
+    all_have(&peers, id_of(conf, &node.name)?)
+}
+
 /// Returns the card over which the agent last reported, if it carries no corosync link. Only the
 /// peers' echo tests can then show its failure.
 fn unwatched_card(scene: &Scene<'_>, name: &NodeName) -> Option<IfaceName> {
     let graph = scene.cluster.graph(scene.now);
     let node = graph.nodes.get(name)?;
     let agent = node.need(&Purpose::Collector)?.only_stack()?;
-    let mut links = node
+
+    let is_watched = node
         .needs
         .iter()
-        .filter(|it| matches!(it.purpose, Purpose::Corosync(_)));
-    let is_watched = links.any(|link| link.stacks().any(|it| it.shares_a_port_with(agent)));
+        .filter(|need| matches!(need.purpose, Purpose::Corosync(_)))
+        .flat_map(|need| need.stacks())
+        .any(|stack| stack.shares_a_port_with(agent));
     agent.card().filter(|_| !is_watched).cloned()
 }
 

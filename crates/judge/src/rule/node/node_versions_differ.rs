@@ -27,6 +27,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+
     let mut majors: BTreeMap<u32, Vec<&NodeName>> = BTreeMap::new();
     for node in &nodes {
         if let Some(major) = node.packages().and_then(Packages::major_version) {
@@ -36,23 +37,24 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if majors.len() < 2 {
         return Vec::new();
     }
-    let part = |(major, names): (&u32, &Vec<&NodeName>)| format!("{major} on {}", listed(names));
-    let parts: Vec<String> = majors.iter().map(part).collect();
-    let text = Text::new("major versions of Proxmox VE differ", parts.join("; "));
-    let found = Finding::new(Severity::Info, Element::Cluster, text)
+
+    let mut clauses = Vec::new();
+    for (major, names) in majors {
+        clauses.push(format!("{major} on {}", listed(names)));
+    }
+    let text = Text::new("major versions of Proxmox VE differ", clauses.join("; "));
+
+    let mut found = Finding::new(Severity::Info, Element::Cluster, text)
         .remedy("Finish the upgrade, one node after the other. Guests move from the older to the newer version only.");
-    let words = |found: Finding, node: &FreshNode<'_>| match node.packages() {
-        Some(packages) if packages.manager_version.is_some() => {
-            let version = packages.manager_version.as_deref().unwrap_or_default();
-            found.seen_in(
-                node.name(),
-                Family::Packages,
-                format!("pve-manager {version}"),
-            )
+    for node in &nodes {
+        if let Some(packages) = node.packages()
+            && let Some(version) = &packages.manager_version
+        {
+            let words = format!("pve-manager {version}");
+            found = found.seen_in(node.name(), Family::Packages, words);
         }
-        _ => found,
-    };
-    vec![nodes.iter().fold(found, words)]
+    }
+    vec![found]
 }
 
 #[cfg(test)]

@@ -26,10 +26,16 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let dispute = |topic: Topic| Some((topic, topic.dispute(&nodes)?));
-    let mut disputes: Vec<_> = Topic::ALL.into_iter().filter_map(dispute).collect();
-    let dissenter = disputes.iter().find_map(|(_, it)| it.dissenter());
-    disputes.retain(|(_, it)| it.dissenter() == dissenter);
+
+    let mut disputes = Vec::new();
+    for topic in Topic::ALL {
+        if let Some(dispute) = topic.dispute(&nodes) {
+            disputes.push((topic, dispute));
+        }
+    }
+
+    let dissenter = disputes.iter().find_map(|(_, dispute)| dispute.dissenter());
+    disputes.retain(|(_, dispute)| dispute.dissenter() == dissenter);
     Vec::from_iter(finding(&disputes))
 }
 
@@ -41,9 +47,10 @@ fn finding(disputes: &[(Topic, Dispute<'_>)]) -> Option<Finding> {
         Some(node) => format!("{node} contradicts the other nodes"),
         None => "the nodes contradict each other".to_owned(),
     };
-    let topics = enumerated(disputes.iter().map(|(topic, _)| called(*topic)));
+    let topics = enumerated(disputes.iter().map(|(topic, _)| topic_name(*topic)));
     let sides: Vec<String> = first.sides.iter().map(listed).collect();
     let detail = format!("about {topics} ({})", sides.join(" against "));
+
     // No other finding explains it, and it closes without the node that was revoked.
     let mut found = Finding::new(
         Severity::Warning,
@@ -56,15 +63,16 @@ fn finding(disputes: &[(Topic, Dispute<'_>)]) -> Option<Finding> {
     // A reboot changes Ceph's state several times in a row, and each node polls it once a minute.
     .delay(Delay::timer(RETURNS_MS))
     .remedy(first.remedy());
+
     for (topic, dispute) in disputes {
         for node in dispute.sides.iter().filter_map(|side| side.first()) {
-            found = found.seen_in(node, topic.family(), called(*topic));
+            found = found.seen_in(node, topic.family(), topic_name(*topic));
         }
     }
     Some(found)
 }
 
-fn called(topic: Topic) -> &'static str {
+fn topic_name(topic: Topic) -> &'static str {
     match topic {
         Topic::Membership => "the membership",
         Topic::Nodelist => "the nodelist",
