@@ -1,8 +1,6 @@
 //! Finds nodes whose corosync.conf differs from the others. At its next restart, corosync on such a
 //! node splits off or exits.
 
-use std::collections::BTreeMap;
-
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::corosync::rejoin;
@@ -33,31 +31,39 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let search = || {
-        let differs = !witness::are_unanimous(&nodes, Family::CorosyncConf);
-        let shared = if differs { shared(&nodes) } else { None };
-        Vec::from_iter(nodes.iter().filter_map(|node| drift(node, shared)))
-    };
-    let (cache, inputs) = (
-        &scene.cluster.cache,
-        [Family::Corosync, Family::CorosyncConf],
-    );
-    let mut found = cache.search(RULE.name, &nodes, &inputs, (), search);
-    if !found.is_empty() {
-        // A bad file is the reason why corosync did not reload it, and has its own finding.
-        for outlook in rejoin::outlooks(scene).iter().filter(|it| it.is_certain) {
-            found.retain(|it| it.subject != Element::Node(outlook.node.clone()));
+    let inputs = [Family::Corosync, Family::CorosyncConf];
+    let cache = &scene.cluster.cache;
+    let mut found = cache.search(RULE.name, &nodes, &inputs, (), || search(&nodes));
+    if found.is_empty() {
+        return found;
+    }
+
+    // A bad file is the reason why corosync did not reload it, and has its own finding.
+    for outlook in rejoin::outlooks(scene) {
+        if outlook.is_certain {
+            let subject = Element::Node(outlook.node.clone());
+            found.retain(|finding| finding.subject != subject);
         }
     }
     found
 }
 
+fn search(nodes: &[FreshNode<'_>]) -> Vec<Finding> {
+    let majority = if witness::are_unanimous(nodes, Family::CorosyncConf) {
+        None
+    } else {
+        majority_conf(nodes)
+    };
+    Vec::from_iter(nodes.iter().filter_map(|node| drift(node, majority)))
+}
+
 /// Returns the corosync.conf that more than half of the nodes, and at least three, have.
-fn shared<'a>(nodes: &'a [FreshNode<'_>]) -> Option<&'a CorosyncConf> {
+fn majority_conf<'a>(nodes: &'a [FreshNode<'_>]) -> Option<&'a CorosyncConf> {
     let copies: Vec<&CorosyncConf> = nodes
         .iter()
         .filter_map(|node| node.corosync_conf()?.local.as_ref())
         .collect();
+
     let mut alike: Vec<(&CorosyncConf, usize)> = Vec::new();
     for copy in &copies {
         match alike.iter_mut().find(|(known, _)| known == copy) {
@@ -65,14 +71,16 @@ fn shared<'a>(nodes: &'a [FreshNode<'_>]) -> Option<&'a CorosyncConf> {
             None => alike.push((copy, 1)),
         }
     }
+
     let (commonest, count) = alike.into_iter().max_by_key(|(_, count)| *count)?;
     (count >= 3 && count * 2 > copies.len()).then_some(commonest)
 }
 
-fn drift(node: &FreshNode<'_>, shared: Option<&CorosyncConf>) -> Option<Finding> {
+fn drift(node: &FreshNode<'_>, majority: Option<&CorosyncConf>) -> Option<Finding> {
     let name = node.name();
     let files = node.corosync_conf()?;
     let local = files.local.as_ref()?;
+
     let mut reasons = Vec::new();
     if let Some(cluster) = files.cluster.as_ref().filter(|cluster| *cluster != local) {
         reasons.push(format!(
@@ -80,16 +88,15 @@ fn drift(node: &FreshNode<'_>, shared: Option<&CorosyncConf>) -> Option<Finding>
             differences(local, cluster)
         ));
     }
-    if let Some(shared) = shared.filter(|shared| *shared != local) {
+    if let Some(majority) = majority.filter(|majority| *majority != local) {
         reasons.push(format!(
             "the local copy differs from most nodes' ({})",
-            differences(local, shared)
+            differences(local, majority)
         ));
     }
-    let runs = node.corosync().and_then(|corosync| corosync.config_version);
-    if let Some((runs, file)) = runs
-        .zip(local.totem.config_version)
-        .filter(|(runs, file)| runs != file)
+    if let Some(runs) = node.corosync().and_then(|corosync| corosync.config_version)
+        && let Some(file) = local.totem.config_version
+        && runs != file
     {
         reasons.push(format!(
             "corosync runs with version {runs}, and the file has {file}"
@@ -98,6 +105,7 @@ fn drift(node: &FreshNode<'_>, shared: Option<&CorosyncConf>) -> Option<Finding>
     if reasons.is_empty() {
         return None;
     }
+
     let text = Text::new(
         format!("corosync.conf of {name} has drifted"),
         reasons.join("; "),
@@ -126,16 +134,18 @@ fn differences(own: &CorosyncConf, other: &CorosyncConf) -> String {
     if own.totem.config_version != other.totem.config_version {
         return format!("{} instead of {}", version(own), version(other));
     }
-    let mut parts = BTreeMap::new();
-    parts.insert("totem", own.totem != other.totem);
-    parts.insert("nodelist", own.nodes != other.nodes);
-    parts.insert("quorum", own.quorum != other.quorum);
-    parts.insert("other sections", own.other != other.other);
-    let differ = parts
+
+    let sections = [
+        ("nodelist", own.nodes != other.nodes),
+        ("other sections", own.other != other.other),
+        ("quorum", own.quorum != other.quorum),
+        ("totem", own.totem != other.totem),
+    ];
+    let differing = sections
         .into_iter()
-        .filter(|(_, differ)| *differ)
-        .map(|(part, _)| part);
-    format!("same version, different content: {}", listed(differ))
+        .filter(|(_, differs)| *differs)
+        .map(|(section, _)| section);
+    format!("same version, different content: {}", listed(differing))
 }
 
 #[cfg(test)]

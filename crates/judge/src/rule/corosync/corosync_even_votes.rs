@@ -25,6 +25,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some((node, conf)) = nodelist(&nodes) else {
         return Vec::new();
     };
+
     let quorum = &conf.quorum;
     let votes: u64 = conf
         .nodes
@@ -38,6 +39,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if is_decided || votes <= 2 || votes % 2 == 1 {
         return Vec::new();
     }
+
     let half = votes / 2;
     let text = Text::new(
         format!("{votes} votes and no qdevice"),

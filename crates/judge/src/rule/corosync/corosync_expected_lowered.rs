@@ -38,17 +38,19 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some((_, conf)) = nodelist(&nodes) else {
         return Vec::new();
     };
-    let reported = nodes
+
+    let lowest = nodes
         .iter()
-        .filter_map(|node| Some((node.corosync()?.expected_votes?, node)));
-    let lowest = reported.min_by_key(|(expected, _)| *expected);
-    let Some(((expected, lowered), listed)) = lowest.zip(listed_votes(conf)) else {
+        .filter_map(|node| Some((expected_votes(node)?, node)))
+        .min_by_key(|(expected, _)| *expected);
+    let (Some((expected, lowered)), Some(listed)) = (lowest, listed_votes(conf)) else {
         return Vec::new();
     };
-    let node = lowered.name();
     if expected >= listed {
         return Vec::new();
     }
+
+    let node = lowered.name();
     let text = Text::new(
         "expected votes were lowered by hand",
         format!(
@@ -78,42 +80,63 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     vec![found]
 }
 
+fn expected_votes(node: &FreshNode<'_>) -> Option<u32> {
+    node.corosync()?.expected_votes
+}
+
 /// Returns the nodes and links that the lowered votes do without. Returns nothing once the
 /// partition has lost another vote, so that a new failure is not hidden.
 fn given_up(scene: &Scene<'_>, lowered: &FreshNode<'_>, conf: &CorosyncConf) -> BTreeSet<Element> {
     let is_complete = lowered
         .corosync()
         .is_some_and(|corosync| VoteCount::of(corosync).is_complete());
-    let mut things = BTreeSet::new();
     if !is_complete && !is_just_forced(lowered, conf) {
-        return things;
+        return BTreeSet::new();
     }
+
     // A quorate node that expects more votes has not given up anything. Otherwise one false report
     // could hide every dead node and link.
-    let expected = lowered.corosync().and_then(|it| it.expected_votes);
-    let expects_more = |node: &FreshNode<'_>| {
-        is_quorate(node) && node.corosync().and_then(|corosync| corosync.expected_votes) > expected
-    };
-    let others: Vec<FreshNode<'_>> = scene.nodes().filter(expects_more).collect();
+    let others: Vec<FreshNode<'_>> = scene
+        .nodes()
+        .filter(|node| is_quorate(node) && expected_votes(node) > expected_votes(lowered))
+        .collect();
     if !others.is_empty() {
-        // In a real split, they confirm which nodes are cut off from them.
-        let is_cut_off = |(id, _): &(u32, _)| {
-            has_member(lowered, *id) == Some(true)
-                && others.iter().all(|it| has_member(it, *id) == Some(false))
-        };
-        let cut_off: BTreeSet<_> = names(conf).filter(is_cut_off).map(|it| it.1).collect();
-        if cut_off.contains(lowered.name()) {
-            things = between(conf, &cut_off);
-        }
-        return things;
+        return links_across_split(lowered, &others, conf);
     }
+
+    let mut lost = BTreeSet::new();
     for (_, name) in names(conf).filter(|(id, _)| has_member(lowered, *id) == Some(false)) {
-        things.extend(between(conf, &BTreeSet::from([name.clone()])));
+        lost.extend(between(conf, &BTreeSet::from([name.clone()])));
         if scene.node(&name).is_none() {
-            things.insert(Element::Node(name));
+            lost.insert(Element::Node(name));
         }
     }
-    things
+    lost
+}
+
+/// Returns the links that leave the partition of `lowered`, if the `others` confirm that it is cut off
+/// from them.
+fn links_across_split(
+    lowered: &FreshNode<'_>,
+    others: &[FreshNode<'_>],
+    conf: &CorosyncConf,
+) -> BTreeSet<Element> {
+    let mut cut_off = BTreeSet::new();
+    for (id, name) in names(conf) {
+        if has_member(lowered, id) == Some(true)
+            && others
+                .iter()
+                .all(|node| has_member(node, id) == Some(false))
+        {
+            cut_off.insert(name);
+        }
+    }
+
+    if cut_off.contains(lowered.name()) {
+        between(conf, &cut_off)
+    } else {
+        BTreeSet::new()
+    }
 }
 
 #[cfg(test)]

@@ -106,6 +106,7 @@ fn flapping(
     let Some((_, conf)) = nodelist(nodes) else {
         return (flapping, known);
     };
+
     for node in nodes {
         let tuned = scene.tuned(node.name());
         let window_ms = u64::from(tuned.flap_window_s()) * 1_000;
@@ -120,10 +121,12 @@ fn flapping(
             let boots: usize = boots
                 .map(|past| past.boots.within(window_ms, scene.now))
                 .sum();
+
             let pair = NodePair::new(number, node.name().clone(), name);
             let past = transitions(node, id, number);
             let changes = past.map_or(0, |past| past.within(window_ms, scene.now));
             let changes = changes.saturating_sub(2 * boots);
+
             if changes >= usize::try_from(tuned.flaps()).unwrap_or(usize::MAX) {
                 let max_changes = flapping.entry(pair.clone()).or_insert(changes);
                 *max_changes = changes.max(*max_changes);

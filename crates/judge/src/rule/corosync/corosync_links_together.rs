@@ -13,7 +13,7 @@ use facts::name_list::listed;
 use facts::report::Family;
 use health::element::Element;
 use health::purpose::Purpose;
-use health::topology::{FarEnd, GraphNode, Need, SwitchOf, Topology};
+use health::topology::{FarEnd, GraphNode, SwitchOf, Topology};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-links-together",
@@ -34,63 +34,70 @@ enum Common {
 }
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let mut of: BTreeMap<Common, Vec<NodeName>> = BTreeMap::new();
     let graph = scene.cluster.graph(scene.now);
     // Naming all switches is expensive, and most clusters never need it here.
     let topology = LazyCell::new(|| Topology::from_cluster(scene.cluster, scene.now, scene.site));
+
+    let mut by_hardware: BTreeMap<Common, Vec<NodeName>> = BTreeMap::new();
     for (name, node) in graph.current() {
-        let switch = |port: &IfaceName| match topology.switch_of(name, port) {
-            SwitchOf::Known(id) => Some(topology.switches.get(id)?.label.clone()),
-            _ => None,
+        let links = ports_of_each_link(node);
+        let [first, _, ..] = links.as_slice() else {
+            continue;
         };
-        if let Some(common) = common(scene, (name, node), switch) {
-            of.entry(common).or_default().push(name.clone());
+        // The path of such a link is unknown.
+        if links.iter().any(BTreeSet::is_empty) {
+            continue;
         }
+
+        let common = if links.iter().all(|ports| ports == first) {
+            Common::Ports
+        } else if is_on_one_switch(scene, name, node, &links)
+            && let Some(port) = first.first()
+            && let SwitchOf::Known(id) = topology.switch_of(name, port)
+            && let Some(switch) = topology.switches.get(id)
+        {
+            Common::Switch(switch.label.clone())
+        } else {
+            continue;
+        };
+        by_hardware.entry(common).or_default().push(name.clone());
     }
-    of.into_iter()
-        .map(|(common, nodes)| finding(&common, &nodes))
+
+    by_hardware
+        .iter()
+        .map(|(common, nodes)| finding(common, nodes))
         .collect()
 }
 
-/// Returns the hardware that all corosync links of the node share. `None` if they share nothing, or
-/// if the path of one link is unknown.
-/// `label` returns the name of the switch behind a port.
-fn common(
-    scene: &Scene<'_>,
-    (name, node): (&NodeName, &GraphNode),
-    label: impl Fn(&IfaceName) -> Option<String>,
-) -> Option<Common> {
-    let needs = node.needs.iter();
-    let links = Vec::from_iter(needs.filter(|need| matches!(need.purpose, Purpose::Corosync(_))));
-    let ports = |need: &Need| -> BTreeSet<_> {
-        let ports = need.stacks().flat_map(|stack| &stack.ports);
-        ports.map(|port| port.name.clone()).collect()
-    };
-    let ports = Vec::from_iter(links.into_iter().map(ports));
-    let [first, _, ..] = ports.as_slice() else {
-        return None;
-    };
-    if ports.iter().any(BTreeSet::is_empty) {
-        return None;
-    }
-    if ports.iter().all(|other| other == first) {
-        return Some(Common::Ports);
-    }
-    let mut switches = ports.iter().flatten().map(|port| {
-        match (
-            scene.site.switch_of(name, port),
-            &node.ports.get(port)?.far_end,
-        ) {
-            (Some(declared), _) => Some(&declared.name),
-            (None, FarEnd::Switch(id)) => Some(id),
-            (None, _) => None,
+fn ports_of_each_link(node: &GraphNode) -> Vec<BTreeSet<&IfaceName>> {
+    let mut links = Vec::new();
+    for need in &node.needs {
+        if matches!(need.purpose, Purpose::Corosync(_)) {
+            let ports = need.stacks().flat_map(|stack| &stack.ports);
+            links.push(BTreeSet::from_iter(ports.map(|port| &port.name)));
         }
-    });
-    let id = switches.next()??;
-    let port = first
-        .first()
-        .filter(|_| switches.all(|it| it == Some(id)))?;
-    label(port).map(Common::Switch)
+    }
+    links
+}
+
+/// Whether all these ports are known to lead to the same switch.
+fn is_on_one_switch(
+    scene: &Scene<'_>,
+    name: &NodeName,
+    node: &GraphNode,
+    links: &[BTreeSet<&IfaceName>],
+) -> bool {
+    let mut switches = BTreeSet::new();
+    for &port in links.iter().flatten() {
+        let far_end = node.ports.get(port).map(|port| &port.far_end);
+        let switch = match (scene.site.switch_of(name, port), far_end) {
+            (Some(declared), Some(_)) => &declared.name,
+            (None, Some(FarEnd::Switch(id))) => id,
+            _ => return false,
+        };
+        switches.insert(switch);
+    }
+    switches.len() == 1
 }
 
 fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
@@ -102,22 +109,17 @@ fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
         format!("all corosync links of {} go over {what}", listed(nodes)),
         "one failure there cuts them all",
     );
-    let found = Finding::new(Severity::Warning, subject, text).remedy(
+
+    let mut found = Finding::new(Severity::Warning, subject, text).remedy(
         "Give one corosync link a network of its own: a port that is not part of the others' bond, in another \
          switch. Add it to /etc/pve/corosync.conf as a new link, and remove the old one once it works; raise \
          config_version each time. Corosync cannot change the address of a running link.",
     );
-    let seen = |found: Finding, node: &NodeName| {
-        found.seen_in(
-            node,
-            Family::Corosync,
-            format!("every link goes over {what}"),
-        )
-    };
-    nodes
-        .iter()
-        .fold(found, seen)
-        .undo("Add the former link again, remove the new one, and raise config_version each time.")
+    for node in nodes {
+        let words = format!("every link goes over {what}");
+        found = found.seen_in(node, Family::Corosync, words);
+    }
+    found.undo("Add the former link again, remove the new one, and raise config_version each time.")
 }
 
 #[cfg(test)]

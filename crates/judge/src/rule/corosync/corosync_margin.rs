@@ -33,19 +33,21 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if votes.margin > 0 || votes.total < votes.expected || votes.expected <= 1 {
         return Vec::new();
     }
+
     let text = Text::new(
         "no node can fail without an outage",
         format!("all {} votes are needed", votes.total),
     );
-    let found = Finding::new(Severity::Info, Element::Cluster, text).affects(scene.cluster.nodes.keys())
+    let mut found = Finding::new(Severity::Info, Element::Cluster, text).affects(scene.cluster.nodes.keys())
         // While nodes join, they update their vote counts one after another.
         .delay(Delay::SPREAD)
         .remedy("Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.");
-    let words = |found: Finding, (of, node): &(VoteMargin, &FreshNode<'_>)| {
-        let words = format!("Total votes: {}, Quorum: {}", of.total, of.needed);
-        found.seen_in(node.name(), Family::Corosync, words)
-    };
-    vec![margins.iter().fold(found, words)]
+
+    for (own, node) in margins {
+        let words = format!("Total votes: {}, Quorum: {}", own.total, own.needed);
+        found = found.seen_in(node.name(), Family::Corosync, words);
+    }
+    vec![found]
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::journal::Meaning;
+use facts::journal::{JournalEvent, Meaning};
 use facts::name_list::listed;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
@@ -38,14 +38,16 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let has_device = nodelist(&nodes).is_some_and(|(_, conf)| conf.quorum.device.is_some());
     let limit_ms = COMPLETES_WITHIN_MS + if has_device { QDEVICE_WAIT_MS } else { 0 };
-    let stuck = Vec::from_iter(nodes.iter().filter_map(|node| {
-        let line = node.journal()?.failure(&Meaning::MembershipForming)?;
-        let has_exited = matches!(
-            corosync_failure(node),
-            Some(ReadErrorKind::Stopped | ReadErrorKind::Crashed)
-        );
-        (!has_exited && node.age_of_line_ms(line)? >= limit_ms).then_some((node.name(), line))
-    }));
+
+    let mut stuck = Vec::new();
+    for node in &nodes {
+        if let Some(line) = unfinished_membership(node)
+            && node.age_of_line_ms(line) >= Some(limit_ms)
+        {
+            stuck.push((node.name(), line));
+        }
+    }
+
     let severity = match stuck.len() {
         0 => return Vec::new(),
         // All members wait for each other. A single one is cut off, or its journal lost a line.
@@ -59,14 +61,25 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             listed(stuck.iter().map(|(name, _)| name))
         ),
     );
-    let found = Finding::new(severity, Element::Cluster, text).remedy_in_steps([
+
+    let mut found = Finding::new(severity, Element::Cluster, text).remedy_in_steps([
         "Run `journalctl -u corosync -n 50` on those nodes. Look for the node that joined last, and for `Retransmit List`.".to_owned(),
         "Stop corosync on the node that joined last: `systemctl stop corosync`. If it runs HA guests, it resets.".to_owned(),
         "Check its MTU, firewall and corosync links before you start corosync again.".to_owned(),
     ]);
-    vec![stuck.iter().fold(found, |found, (name, line)| {
-        found.seen_in(name, Family::Journal, &line.message)
-    })]
+    for (name, line) in stuck {
+        found = found.seen_in(name, Family::Journal, &line.message);
+    }
+    vec![found]
+}
+
+/// Returns the journal line with which corosync began a membership, unless corosync has exited.
+fn unfinished_membership<'a>(node: &'a FreshNode<'_>) -> Option<&'a JournalEvent> {
+    let line = node.journal()?.failure(&Meaning::MembershipForming)?;
+    match corosync_failure(node) {
+        Some(ReadErrorKind::Stopped | ReadErrorKind::Crashed) => None,
+        _ => Some(line),
+    }
 }
 
 #[cfg(test)]

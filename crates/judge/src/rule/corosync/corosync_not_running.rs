@@ -11,7 +11,7 @@ use crate::rule::outage::{
 };
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::ha::Armed;
+use facts::ha::{Armed, Ha};
 use facts::journal::Daemon;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
@@ -44,42 +44,34 @@ const SYSTEMD_RESTARTS_MS: u64 = 2_000;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
+
     // The reset silences the node, so its last report counts too.
-    let enrolled = scene.cluster.nodes.values();
-    let enrolled = enrolled.filter(|node| node.seen.hearing != ConnectionState::Revoked);
-    let all = enrolled.map(|node| FreshNode {
-        cluster: scene.cluster,
-        node,
-        now: scene.now,
-    });
-    all.filter_map(|node| finding(&node, &reporting)).collect()
+    let mut found = Vec::new();
+    for node in scene.cluster.nodes.values() {
+        if node.seen.hearing != ConnectionState::Revoked {
+            let node = FreshNode {
+                cluster: scene.cluster,
+                node,
+                now: scene.now,
+            };
+            found.extend(finding(&node, &reporting));
+        }
+    }
+    found
 }
 
 fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding> {
     let (name, failure) = (node.name(), corosync_failure(node)?);
     let conf = nodelist(reporting).map(|(_, conf)| conf);
     let is_member = conf.and_then(|conf| all_have(reporting, id_of(conf, name)?));
-    let start = "systemctl start corosync";
-    let (what, command) = match failure {
-        // On a busy node, only the agent's request may be slow.
-        ReadErrorKind::Timeout if is_member == Some(false) => (
-            "corosync hangs",
-            "systemctl kill -s KILL corosync; sleep 1; systemctl start corosync",
-        ),
-        _ if !lacks_corosync(node) => return None,
-        ReadErrorKind::Crashed => ("corosync crashed", start),
-        _ => ("corosync is stopped", start),
-    };
-    // Other nodes still have the status from before a boot, so use it only after a loss in this one.
-    let of_others = || {
-        node.node.past.lost_quorum_ms?;
-        Some(best(reporting)?.1)
-    };
-    let ha = node.ha().or_else(of_others)?;
+    let (what, command) = state_and_command(node, failure, is_member)?;
+
+    let ha = ha_status(node, reporting)?;
     let is_speaking = node.node.is_speaking(node.now);
     if armed(ha, node) != Armed::Yes || (!is_speaking && is_member == Some(true)) {
         return None;
     }
+
     let due_ms = reset_unix_ms(node, ha)?;
     let due = time_of_day(due_ms);
     let run = format!("{what}; run `{command}` there now");
@@ -96,16 +88,17 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
     } else {
         Text::new(format!("{name} runs without a vote"), run)
     };
+
     let text = text.and(&exit_quote(node, Daemon::Corosync));
     let links = conf.map(|conf| between(conf, &BTreeSet::from([name.clone()])));
+    let delay = if failure == ReadErrorKind::Stopped && may_be_restarting(node) {
+        Delay::timer(RESTARTS_WITHIN_MS)
+    } else {
+        Delay::timer(SYSTEMD_RESTARTS_MS)
+    };
+
     let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
-        .delay(
-            if failure == ReadErrorKind::Stopped && may_be_restarting(node) {
-                Delay::timer(RESTARTS_WITHIN_MS)
-            } else {
-                Delay::timer(SYSTEMD_RESTARTS_MS)
-            },
-        )
+        .delay(delay)
         .ends_with(Element::Membership(name.clone()))
         .is_loss_of([])
         .takes(links.unwrap_or_default())
@@ -122,6 +115,35 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
         prediction,
         ..found
     })
+}
+
+/// Returns the state of corosync and the command that brings it back, or `None` if it may be running.
+fn state_and_command(
+    node: &FreshNode<'_>,
+    failure: ReadErrorKind,
+    is_member: Option<bool>,
+) -> Option<(&'static str, &'static str)> {
+    let start = "systemctl start corosync";
+    match failure {
+        // On a busy node, only the agent's request may be slow.
+        ReadErrorKind::Timeout if is_member == Some(false) => Some((
+            "corosync hangs",
+            "systemctl kill -s KILL corosync; sleep 1; systemctl start corosync",
+        )),
+        _ if !lacks_corosync(node) => None,
+        ReadErrorKind::Crashed => Some(("corosync crashed", start)),
+        _ => Some(("corosync is stopped", start)),
+    }
+}
+
+/// Returns HA's status as the node reports it, or else as the other nodes do.
+fn ha_status<'a>(node: &'a FreshNode<'_>, reporting: &'a [FreshNode<'_>]) -> Option<&'a Ha> {
+    match node.ha() {
+        Some(ha) => Some(ha),
+        // Other nodes still have the status from before a boot, so use it only after a loss in this one.
+        None if node.node.past.lost_quorum_ms.is_some() => best(reporting).map(|(_, ha)| ha),
+        None => None,
+    }
 }
 
 #[cfg(test)]

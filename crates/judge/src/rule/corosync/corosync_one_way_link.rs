@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
+use crate::rule::network::stack::culprit;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{LinkNumber, NodeName};
@@ -45,6 +46,17 @@ impl OneWay {
         NodePair::new(self.link, self.from.clone(), self.to.clone())
     }
 
+    fn is_in(&self, group: &FaultGroup) -> bool {
+        match group {
+            FaultGroup::Network(link) => self.link == *link,
+            FaultGroup::Part(_, pairs) => pairs.contains(&self.pair()),
+            FaultGroup::Node(node, links) => {
+                (self.from == *node || self.to == *node) && links.contains_key(&self.link)
+            }
+            FaultGroup::Pair(pair) => self.pair() == *pair,
+        }
+    }
+
     fn element(&self) -> Element {
         Element::Knet {
             from: self.from.clone(),
@@ -59,6 +71,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if !is_any_down(&nodes) {
         return Vec::new();
     }
+
     let (mut ways, mut known) = (BTreeSet::new(), BTreeSet::new());
     for from in &nodes {
         for to in nodes.iter().filter(|to| to.name() != from.name()) {
@@ -82,6 +95,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             }
         }
     }
+
     let bad: BTreeSet<NodePair> = ways.iter().map(OneWay::pair).collect();
     groups(&bad, &known)
         .into_iter()
@@ -94,50 +108,15 @@ fn connected(from: &FreshNode<'_>, to: &FreshNode<'_>, link: LinkNumber) -> Opti
     is_connected(from, to.corosync()?.node_id?, link)
 }
 
-#[allow(clippy::too_many_lines, reason = "a sentence for each kind of group")]
-fn finding(scene: &Scene<'_>, group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Finding {
-    let is_of_it = |way: &&OneWay| match group {
-        FaultGroup::Network(link) => way.link == *link,
-        FaultGroup::Part(_, pairs) => pairs.contains(&way.pair()),
-        FaultGroup::Node(node, links) => {
-            (way.from == *node || way.to == *node) && links.contains_key(&way.link)
-        }
-        FaultGroup::Pair(pair) => way.pair() == *pair,
-    };
-    let ways: Vec<&OneWay> = ways.iter().filter(is_of_it).collect();
-    let (subject, text) = match (group, ways.as_slice()) {
+fn subject_and_text(scene: &Scene<'_>, group: &FaultGroup, ways: &[&OneWay]) -> (Element, Text) {
+    match (group, ways) {
         (FaultGroup::Node(node, links), _) => {
-            let deaf = ways.iter().filter(|way| way.from == *node).count() as u64;
-            let dumb = ways.len() as u64 - deaf;
-            let parts = [
-                (deaf, "it does not hear", "that hears it", "that hear it"),
-                (
-                    dumb,
-                    "it hears",
-                    "that does not hear it",
-                    "that do not hear it",
-                ),
-            ];
-            let part = |(count, what, singular, plural): &(u64, &str, &str, &str)| {
-                let who = if *count == 1 { singular } else { plural };
-                format!("{what} {} {who}", counted(*count, "peer"))
-            };
-            let parts: Vec<String> = parts
-                .iter()
-                .filter(|(count, ..)| *count > 0)
-                .map(part)
-                .collect();
+            let numbers = listed(links.keys());
             let text = Text::new(
-                format!(
-                    "corosync link {} of {node} is one-way",
-                    listed(links.keys())
-                ),
-                parts.join(", and "),
+                format!("corosync link {numbers} of {node} is one-way"),
+                describe_directions(node, ways),
             );
-            (
-                crate::rule::network::stack::culprit(scene, node, links.keys()),
-                text,
-            )
+            (culprit(scene, node, links.keys()), text)
         }
         (FaultGroup::Network(link) | FaultGroup::Part(link, _), _) => {
             let text = format!(
@@ -152,18 +131,41 @@ fn finding(scene: &Scene<'_>, group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Fi
                 format!("corosync link {link} is one-way"),
                 format!("{to} hears {from}, and {from} does not hear {to}"),
             );
-            (
-                Element::Knet {
-                    from: pair.one.clone(),
-                    to: pair.other.clone(),
-                    link: *link,
-                },
-                text,
-            )
+            let subject = Element::Knet {
+                from: pair.one.clone(),
+                to: pair.other.clone(),
+                link: *link,
+            };
+            (subject, text)
         }
         (FaultGroup::Pair(pair), []) => (pair.element(), "a corosync link is one-way".into()),
-    };
-    let found = Finding::new(Severity::Warning, subject, text)
+    }
+}
+
+/// Counts the peers that the node does not hear, and those that do not hear it.
+fn describe_directions(node: &NodeName, ways: &[&OneWay]) -> String {
+    let unheard = ways.iter().filter(|way| way.from == *node).count();
+    let deaf = ways.len() - unheard;
+
+    let mut clauses = Vec::new();
+    if unheard > 0 {
+        let hear = if unheard == 1 { "hears" } else { "hear" };
+        let peers = counted(unheard, "peer");
+        clauses.push(format!("it does not hear {peers} that {hear} it"));
+    }
+    if deaf > 0 {
+        let verb = if deaf == 1 { "does" } else { "do" };
+        let peers = counted(deaf, "peer");
+        clauses.push(format!("it hears {peers} that {verb} not hear it"));
+    }
+    clauses.join(", and ")
+}
+
+fn finding(scene: &Scene<'_>, group: &FaultGroup, all: &BTreeSet<OneWay>) -> Finding {
+    let ways: Vec<&OneWay> = all.iter().filter(|way| way.is_in(group)).collect();
+    let (subject, text) = subject_and_text(scene, group, &ways);
+
+    let mut found = Finding::new(Severity::Warning, subject, text)
         // The two ends of a link notice a change at different times.
         .delay(Delay::SPREAD)
         .is_loss_of(ways.iter().map(|way| way.element()))
@@ -171,21 +173,15 @@ fn finding(scene: &Scene<'_>, group: &FaultGroup, ways: &BTreeSet<OneWay>) -> Fi
             "Packets get through in one direction only. Check the firewall (UDP 5405 and up) on the node that does not \
              hear, then VLANs and cables. `corosync-cfgtool -s` shows the link.",
         );
-    let words = |found: Finding, way: &&OneWay| {
-        let OneWay { from, to, link } = way;
-        found
-            .seen_in(
-                from,
-                Family::Corosync,
-                format!("link {link} to {to}: disconnected"),
-            )
-            .seen_in(
-                to,
-                Family::Corosync,
-                format!("link {link} to {from}: connected"),
-            )
-    };
-    ways.iter().fold(found, words)
+
+    for OneWay { from, to, link } in ways {
+        let there = format!("link {link} to {to}: disconnected");
+        let back = format!("link {link} to {from}: connected");
+        found = found
+            .seen_in(from, Family::Corosync, there)
+            .seen_in(to, Family::Corosync, back);
+    }
+    found
 }
 
 #[cfg(test)]

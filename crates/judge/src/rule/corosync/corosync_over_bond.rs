@@ -1,6 +1,7 @@
 //! Finds corosync networks on risky bonds: slow-rate LACP needs 90 s to notice a hung switch, and
 //! the balance modes can send each direction over a different path.
 
+use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
@@ -8,6 +9,7 @@ use crate::rule::Scene;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondMode, LacpRate};
+use facts::corosync::LinkStatus;
 use facts::link::Link;
 use facts::name::{IfaceName, LinkNumber};
 use facts::name_list::listed;
@@ -27,7 +29,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum BondTrait {
+enum Weakness {
     SlowLacp,
     Balances,
 }
@@ -45,38 +47,39 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     {
         return Vec::new();
     }
-    let mut by_link: BTreeMap<LinkNumber, (BondTrait, Vec<Bonded<'_>>)> = BTreeMap::new();
-    let mut others: BTreeSet<LinkNumber> = BTreeSet::new();
+
+    let mut by_link: BTreeMap<LinkNumber, (Weakness, Vec<Bonded<'_>>)> = BTreeMap::new();
+    let mut sound: BTreeSet<LinkNumber> = BTreeSet::new();
     for node in &nodes {
         for (link, bond) in bonds_under(node) {
-            match bond.and_then(|bond| Some((weakness(bond)?, &bond.name))) {
-                Some((weak, bond)) => {
-                    let (worst, where_) = by_link.entry(link).or_insert((weak, Vec::new()));
-                    *worst = weak.max(*worst);
-                    where_.push((node, bond));
-                }
-                None => {
-                    others.insert(link);
-                }
+            if let Some(bond) = bond
+                && let Some(weak) = weakness(bond)
+            {
+                let (worst, bonds) = by_link.entry(link).or_insert((weak, Vec::new()));
+                *worst = weak.max(*worst);
+                bonds.push((node, &bond.name));
+            } else {
+                sound.insert(link);
             }
         }
     }
-    let has_other = others.iter().any(|link| !by_link.contains_key(link));
+
+    let has_other = sound.iter().any(|link| !by_link.contains_key(link));
     by_link
         .iter()
         .map(|(link, (weak, bonds))| finding(*link, *weak, bonds, has_other))
         .collect()
 }
 
-fn weakness(bond: &Bond) -> Option<BondTrait> {
+fn weakness(bond: &Bond) -> Option<Weakness> {
     match bond.mode.as_ref()? {
         BondMode::BalanceRr
         | BondMode::BalanceXor
         | BondMode::BalanceTlb
         | BondMode::BalanceAlb
-        | BondMode::Broadcast => Some(BondTrait::Balances),
+        | BondMode::Broadcast => Some(Weakness::Balances),
         BondMode::Ieee8023ad if bond.lacp.as_ref()?.rate == Some(LacpRate::Slow) => {
-            Some(BondTrait::SlowLacp)
+            Some(Weakness::SlowLacp)
         }
         BondMode::Ieee8023ad | BondMode::ActiveBackup | BondMode::Other(_) => None,
     }
@@ -88,63 +91,63 @@ fn bonds_under<'a>(node: &'a FreshNode<'_>) -> Vec<(LinkNumber, Option<&'a Bond>
     else {
         return Vec::new();
     };
-    let statuses = corosync.links.iter().flatten();
-    let of = |status: &facts::corosync::LinkStatus| {
-        let address: core::net::IpAddr = status.address.as_ref()?.parse().ok()?;
-        let has = |link: &&Link| {
-            link.addresses
-                .iter()
-                .flatten()
-                .any(|own| own.address == address)
-        };
-        let under = under(links, &links.iter().find(has)?.name);
-        Some((
-            status.link,
-            bonds.iter().find(|bond| under.contains(&bond.name)),
-        ))
-    };
-    statuses.filter_map(of).collect()
+
+    let mut found = Vec::new();
+    for status in corosync.links.iter().flatten() {
+        if let Some(top) = interface_of(status, links) {
+            let stack = with_lower_interfaces(links, top);
+            let bond = bonds.iter().find(|bond| stack.contains(&bond.name));
+            found.push((status.link, bond));
+        }
+    }
+    found
+}
+
+/// Returns the interface that has the node's address on this corosync link.
+fn interface_of<'a>(status: &LinkStatus, links: &'a [Link]) -> Option<&'a IfaceName> {
+    let address: IpAddr = status.address.as_ref()?.parse().ok()?;
+    let link = links.iter().find(|link| {
+        let mut addresses = link.addresses.iter().flatten();
+        addresses.any(|own| own.address == address)
+    })?;
+    Some(&link.name)
 }
 
 /// Returns the interface and all interfaces below it, such as bridge ports and VLAN parents.
-fn under<'a>(links: &'a [Link], top: &'a IfaceName) -> BTreeSet<&'a IfaceName> {
+fn with_lower_interfaces<'a>(links: &'a [Link], top: &'a IfaceName) -> BTreeSet<&'a IfaceName> {
     let mut all = BTreeSet::from([top]);
-    loop {
-        let carries = |link: &&Link| {
-            let is_port = link
-                .master
-                .as_ref()
-                .is_some_and(|master| all.contains(master));
-            let is_raw = links
-                .iter()
-                .any(|vlan| all.contains(&vlan.name) && vlan.link.as_ref() == Some(&link.name));
-            is_port || is_raw
-        };
-        let more: Vec<&IfaceName> = links
-            .iter()
-            .filter(carries)
-            .map(|link| &link.name)
-            .collect();
-        let before = all.len();
-        all.extend(more);
-        if all.len() == before {
-            return all;
+    let mut pending = vec![top];
+    while let Some(upper) = pending.pop() {
+        for link in links {
+            if is_directly_below(links, link, upper) && all.insert(&link.name) {
+                pending.push(&link.name);
+            }
         }
     }
+    all
 }
 
-fn finding(link: LinkNumber, weak: BondTrait, bonds: &[Bonded<'_>], has_other: bool) -> Finding {
-    let where_ = listed(
+/// Whether the link is a port or the parent of the interface `upper`.
+fn is_directly_below(links: &[Link], link: &Link, upper: &IfaceName) -> bool {
+    link.master.as_ref() == Some(upper)
+        || links
+            .iter()
+            .any(|vlan| vlan.name == *upper && vlan.link.as_ref() == Some(&link.name))
+}
+
+fn finding(link: LinkNumber, weak: Weakness, bonds: &[Bonded<'_>], has_other: bool) -> Finding {
+    let places = listed(
         bonds
             .iter()
             .map(|(node, bond)| format!("{}/{bond}", node.name())),
     );
+
     let (what, then) = match weak {
-        BondTrait::SlowLacp => (
+        Weakness::SlowLacp => (
             "bonds with LACP at the slow rate",
             "a hung switch is noticed only after 90 s, and HA resets nodes after 60 s",
         ),
-        BondTrait::Balances => (
+        Weakness::Balances => (
             "bonds in a balance mode",
             "when a switch hangs, links can work in one direction only",
         ),
@@ -156,23 +159,25 @@ fn finding(link: LinkNumber, weak: BondTrait, bonds: &[Bonded<'_>], has_other: b
     };
     let text = Text::new(
         format!("corosync network {link} runs over {what}"),
-        format!("{then} ({where_}){rest}"),
+        format!("{then} ({places}){rest}"),
     );
+
     let severity = if has_other {
         Severity::Info
     } else {
         Severity::Warning
     };
-    let found = Finding::new(severity, Element::Network(link), text)
+
+    let mut found = Finding::new(severity, Element::Network(link), text)
         .remedy(
             "Give corosync a link of its own on a port without a bond, or set `bond-lacp-rate fast` on the node and on \
              the switch. `ifreload -a -s` checks /etc/network/interfaces.",
         )
         .undo("Keep a copy of /etc/network/interfaces, put it back and apply it.");
-    let words = |found: Finding, (node, bond): &Bonded<'_>| {
-        found.seen_in(node.name(), Family::Bonds, format!("{bond}: {what}"))
-    };
-    bonds.iter().fold(found, words)
+    for (node, bond) in bonds {
+        found = found.seen_in(node.name(), Family::Bonds, format!("{bond}: {what}"));
+    }
+    found
 }
 
 #[cfg(test)]

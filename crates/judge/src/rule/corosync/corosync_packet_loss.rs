@@ -87,8 +87,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         by_subject.entry(subject).or_default().extend(lossy);
     }
 
-    let found = by_subject.into_iter();
-    found
+    by_subject
+        .into_iter()
         .map(|(subject, lossy)| finding(scene, subject, &lossy, &nodes))
         .collect()
 }

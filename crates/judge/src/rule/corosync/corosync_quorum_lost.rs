@@ -94,7 +94,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     }
 
     let rest = match other_nodes(&nodes, &partitions) {
-        OtherNodes::Nobody => return vec![of_all(scene, &nodes, &partitions)],
+        OtherNodes::Nobody => return vec![cluster_finding(scene, &nodes, &partitions)],
         OtherNodes::Quorate => "the others keep running".to_owned(),
         OtherNodes::Unknown(names) => format!(
             "cannot tell if the others keep running: corosync does not answer on {}",
@@ -104,14 +104,16 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     let mut found = Vec::new();
     for (partition, reporters) in &partitions {
-        found.extend(of_partition(scene, &nodes, partition, reporters, &rest));
+        found.extend(partition_finding(
+            scene, &nodes, partition, reporters, &rest,
+        ));
     }
     found
 }
 
 /// Returns the partitions that have no quorum or a forced one, each with the nodes that report it.
 fn without_quorum<'a>(nodes: &[FreshNode<'a>]) -> Partitions<'a> {
-    let forced = forced(nodes);
+    let forced = forced_nodes(nodes);
 
     let mut partitions = Partitions::new();
     for node in nodes {
@@ -127,7 +129,7 @@ fn without_quorum<'a>(nodes: &[FreshNode<'a>]) -> Partitions<'a> {
 }
 
 /// `rest` is the clause about the nodes outside the partition.
-fn of_partition(
+fn partition_finding(
     scene: &Scene<'_>,
     nodes: &[FreshNode<'_>],
     partition: &ReportedPartition,
@@ -165,7 +167,7 @@ fn of_partition(
         .delay(delay)
         .affects(reporters.iter().copied())
         .affects(silent.iter().flat_map(Element::nodes));
-    Some(because_of(found, &links).takes(links).takes(silent))
+    Some(as_symptom_of(found, &links).takes(links).takes(silent))
 }
 
 /// Returns the card or bond that carries all corosync links of a node, if none of them reaches a peer.
@@ -223,7 +225,11 @@ fn without_corosync(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Findin
     Some(found)
 }
 
-fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_>) -> Finding {
+fn cluster_finding(
+    scene: &Scene<'_>,
+    nodes: &[FreshNode<'_>],
+    partitions: &Partitions<'_>,
+) -> Finding {
     let largest = partitions.keys().max_by_key(|partition| partition.votes);
     let parts = match partitions.len() {
         1 => String::new(),
@@ -258,7 +264,7 @@ fn of_all(scene: &Scene<'_>, nodes: &[FreshNode<'_>], partitions: &Partitions<'_
 
     let resets = Resets::among(scene, nodes);
     let found = finding(Element::Cluster, text, resets, &reporters, nodes);
-    let found = because_of(found, &links).delay(delay);
+    let found = as_symptom_of(found, &links).delay(delay);
     found.takes(links).takes(silent_nodes(nodes))
 }
 
@@ -296,15 +302,15 @@ fn restart_delay(nodes: &[FreshNode<'_>]) -> Delay {
 ///
 /// Forcing quorum does not end the outage. Once no node reports a loss any more, the finding about
 /// the lowered votes has taken over, and a later loss is a new alarm.
-fn forced<'a>(nodes: &[FreshNode<'a>]) -> BTreeMap<&'a NodeName, u32> {
+fn forced_nodes<'a>(nodes: &[FreshNode<'a>]) -> BTreeMap<&'a NodeName, u32> {
     let Some((_, conf)) = nodelist(nodes) else {
         return BTreeMap::new();
     };
+
     let is_lost = nodes.iter().any(|node| has_quorum(node) == Some(false));
-    let counted = nodes
+    nodes
         .iter()
-        .filter(|node| is_lost || is_just_forced(node, conf));
-    counted
+        .filter(|node| is_lost || is_just_forced(node, conf))
         .filter_map(|node| Some((node.name(), forced_quorum(node, conf)?)))
         .collect()
 }
@@ -347,7 +353,7 @@ fn votes_of(nodes: &[FreshNode<'_>], name: &NodeName) -> u64 {
 }
 
 /// Marks the finding as a symptom of whatever took down all links between the partitions.
-fn because_of(found: Finding, links: &BTreeSet<Element>) -> Finding {
+fn as_symptom_of(found: Finding, links: &BTreeSet<Element>) -> Finding {
     if links.is_empty() {
         found
     } else {

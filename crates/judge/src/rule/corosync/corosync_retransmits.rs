@@ -30,15 +30,14 @@ const WINDOW_MS: u64 = 600_000;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let per_node = nodes.iter().filter_map(|node| {
-        node.cmap()?.count("stats.srp.mcast_retx")?;
-        let rose = node.node.past.retransmits.rose_within(WINDOW_MS, scene.now);
-        (rose >= u64::from(scene.tuned(node.name()).retransmits())).then_some((node, rose))
-    });
-    let per_node: Vec<(&FreshNode<'_>, u64)> = per_node.collect();
+    let per_node: Vec<(&FreshNode<'_>, u64)> = nodes
+        .iter()
+        .filter_map(|node| Some((node, excessive_retransmits(scene, node)?)))
+        .collect();
     if per_node.is_empty() {
         return Vec::new();
     }
+
     let counts = per_node
         .iter()
         .map(|(node, rose)| format!("{} {rose}", node.name()));
@@ -47,19 +46,26 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         listed(counts),
     )
     .and(&competing_task(scene, &nodes));
-    let found = Finding::new(Severity::Warning, Element::Cluster, text).remedy(
+
+    let mut found = Finding::new(Severity::Warning, Element::Cluster, text).remedy(
         "Something loses or delays packets: check errors and load of the ports under corosync's addresses, at \
          latency (`corosync-cmapctl -m stats | grep latency`), and whether backup, storage or migration shares the \
          network.",
     );
-    let words = |found: Finding, (node, rose): &(&FreshNode<'_>, u64)| {
-        found.seen_in(
-            node.name(),
-            Family::Cmap,
-            format!("stats.srp.mcast_retx rose by {rose}"),
-        )
-    };
-    vec![per_node.iter().fold(found, words)]
+    for (node, rose) in per_node {
+        let words = format!("stats.srp.mcast_retx rose by {rose}");
+        found = found.seen_in(node.name(), Family::Cmap, words);
+    }
+    vec![found]
+}
+
+/// Returns the node's retransmits within the window, if they reach its limit.
+fn excessive_retransmits(scene: &Scene<'_>, node: &FreshNode<'_>) -> Option<u64> {
+    // The history counts only while the node reports the counter.
+    node.cmap()?.count("stats.srp.mcast_retx")?;
+
+    let rose = node.node.past.retransmits.rose_within(WINDOW_MS, scene.now);
+    (rose >= u64::from(scene.tuned(node.name()).retransmits())).then_some(rose)
 }
 
 /// A message can be lost at any node. Unless it fails or has a lower priority, the first link carries

@@ -1,10 +1,11 @@
 //! Finds routes that lead corosync's traffic away from the interface that has its address, such as
 //! those of a VPN. Routes between the nodes of a mesh are no diversion.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
+use crate::rule::network::stack::needs_of;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::IfaceName;
@@ -35,11 +36,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     let mut found = Vec::new();
     for node in scene.nodes() {
-        let needs = graph
-            .nodes
-            .get(node.name())
-            .into_iter()
-            .flat_map(|it| &it.needs);
+        let needs = needs_of(&graph, node.name()).iter();
         let mut diverted: BTreeMap<&IfaceName, Vec<(&Need, &Path)>> = BTreeMap::new();
         for need in needs.filter(|need| matches!(need.purpose, Purpose::Corosync(_))) {
             for path in need.paths.iter().filter(|path| path.is_diverted) {
@@ -48,11 +45,10 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 }
             }
         }
-        found.extend(
-            diverted
-                .iter()
-                .map(|(top, paths)| finding(&node, top, paths)),
-        );
+
+        for (top, paths) in diverted {
+            found.push(finding(&node, top, &paths));
+        }
     }
     found
 }
@@ -61,16 +57,18 @@ fn finding(node: &FreshNode<'_>, interface: &IfaceName, paths: &[(&Need, &Path)]
     let name = node.name();
     let links = purpose::listed(paths.iter().map(|(need, _)| &need.purpose));
     let peers = paths.iter().flat_map(|(_, path)| &path.next_nodes);
-    let peers = listed(std::collections::BTreeSet::from_iter(peers));
+    let peers = listed(BTreeSet::from_iter(peers));
     let text = Text::new(
         format!("a route on {name} diverts corosync to {interface}"),
         format!("{links} reaches {peers} by {interface}, which does not have its address"),
     );
+
     let family = if node.routes().is_some() {
         Family::Routes
     } else {
         Family::Links
     };
+
     Finding::new(Severity::Warning, Element::Iface(name.clone(), interface.clone()), text)
         .takes(paths.iter().flat_map(|(need, _)| impact::of_need(node, name, need)))
         .seen_in(name, family, format!("{peers} by {interface}"))

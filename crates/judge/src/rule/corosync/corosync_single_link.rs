@@ -29,6 +29,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if conf.nodes.len() < 2 || max_links != Some(1) {
         return Vec::new();
     }
+
     let text = Text::new(
         "corosync has one link only",
         format!(

@@ -33,10 +33,12 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let Some((sum, token, consensus, node)) = times.max_by_key(|(sum, ..)| *sum) else {
         return Vec::new();
     };
+
     let limit = scene.tuned(node.name()).reforming_warning_ms();
     if sum <= u64::from(limit) {
         return Vec::new();
     }
+
     let text = Text::new(
         format!(
             "the cluster needs {}.{} s to regroup after a crash",

@@ -30,6 +30,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let Some((libraries, tool)) = tool_disagreement(node) else {
         return Vec::new();
     };
+
     let name = node.name();
     let text = Text::new(
         format!("corosync on {name} contradicts itself"),

@@ -28,9 +28,10 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let journal = node.journal();
-    let Some(line) = journal.and_then(|it| it.failure(&Meaning::PmxcfsFailed)) else {
+    let Some(line) = journal.and_then(|journal| journal.failure(&Meaning::PmxcfsFailed)) else {
         return Vec::new();
     };
+
     let name = node.name();
     let text = Text::new(
         format!("pmxcfs on {name} has failed, and accepts no changes"),

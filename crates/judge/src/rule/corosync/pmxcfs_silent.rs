@@ -38,18 +38,22 @@ const RESTARTS_WITHIN_MS: u64 = 8_000;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    // Read the node's last LRM status from the other nodes.
-    let armed = |node: &FreshNode<'_>| ha::armed(&nodes, node.name());
-    nodes
-        .iter()
-        .filter_map(|node| Some(finding(node, pmxcfs_failure(node)?, armed(node))))
-        .collect()
+
+    let mut found = Vec::new();
+    for node in &nodes {
+        if let Some(error) = pmxcfs_failure(node) {
+            // Read the node's last LRM status from the other nodes.
+            let armed = ha::armed(&nodes, node.name());
+            found.push(finding(node, error, armed));
+        }
+    }
+    found
 }
 
 /// Builds the finding for a caller whose probe of pmxcfs just failed. The node may not have
 /// reported the hang yet.
 pub fn pmxcfs_hangs_on(node: &NodeName, error: &ReadError) -> Finding {
-    from_probe(hangs(node, error))
+    from_probe(hang_finding(node, error))
 }
 
 /// Builds the finding for a caller that just probed the node and got no answer at all.
@@ -83,7 +87,7 @@ fn from_probe(mut found: Finding) -> Finding {
     crate::rule::complete(RULE, found)
 }
 
-fn hangs(name: &NodeName, error: &ReadError) -> Finding {
+fn hang_finding(name: &NodeName, error: &ReadError) -> Finding {
     // Seen on a real cluster: a node was rebooted while pmxcfs hung, and a minute later another
     // node reset itself.
     let text = Text::new(
@@ -91,11 +95,11 @@ fn hangs(name: &NodeName, error: &ReadError) -> Finding {
         "/etc/pve would block everywhere, and HA would fence every node where it is \
              active",
     );
-    described(name, error, Severity::Critical, text)
+    base_finding(name, error, Severity::Critical, text)
 }
 
 fn finding(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
-    let mut found = effect(node, error, armed);
+    let mut found = finding_by_watchdog(node, error, armed);
     found.text = found.text.and(&exit_quote(node, Daemon::Pmxcfs));
     if rejoin::lacks_host_address(node) {
         let name = node.name();
@@ -107,7 +111,7 @@ fn finding(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
     found
 }
 
-fn effect(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
+fn finding_by_watchdog(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
     let name = node.name();
     if armed == Armed::Yes {
         let text = Text::new(
@@ -115,36 +119,39 @@ fn effect(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
             "the HA watchdog is armed",
         );
         let found = with_countdown(
-            described(name, error, Severity::Critical, text),
+            base_finding(name, error, Severity::Critical, text),
             node,
             (node.node.past.lost_pmxcfs_unix_ms, 60),
             "pmxcfs does not answer, and the HA watchdog is armed",
         );
         return as_fencing(found, node);
     }
+
     if pmxcfs_hangs(node) {
-        return as_fencing(hangs(name, error), node);
+        return as_fencing(hang_finding(name, error), node);
     }
+
     let text = Text::new(
         format!("pmxcfs on {name} does not answer"),
         "guests keep running, but nothing can be changed there",
     );
-    described(name, error, Severity::Warning, text)
+    base_finding(name, error, Severity::Warning, text)
 }
 
-fn described(name: &NodeName, error: &ReadError, severity: Severity, text: Text) -> Finding {
+fn base_finding(name: &NodeName, error: &ReadError, severity: Severity, text: Text) -> Finding {
     // Use one wording for all timeouts, whichever file the agent tried to read.
     let why = if error.kind == ReadErrorKind::Timeout {
         "/etc/pve does not answer"
     } else {
         &error.detail
     };
+
     Finding::new(severity, Element::Node(name.clone()), text)
         .delay(Delay::timer(RESTARTS_WITHIN_MS))
         .ends_with(Element::Pmxcfs(name.clone()))
         .seen_in(name, Family::Members, why)
         .remedy_in_steps([
-        format!("On {name}, run `systemctl restart pve-cluster` now. Guests and corosync keep running."),
+            format!("On {name}, run `systemctl restart pve-cluster` now. Guests and corosync keep running."),
             "If that takes more than 15 s, press Ctrl-C and run: `systemctl kill -s KILL pve-cluster; umount -l /etc/pve; systemctl start pve-cluster`".to_owned(),
             "Run `ls /etc/pve/nodes`. If it lists the nodes, the danger is over.".to_owned(),
             "If it hangs or fails, find the cause in `journalctl -u pve-cluster` (a full or failing disk?), and repeat the restart. Do not restart corosync or HA services.".to_owned(),

@@ -352,7 +352,9 @@ impl<'a> Running<'a> {
     fn other_endpoint(&self, conf: &CorosyncConf, link: LinkNumber) -> Option<Problem> {
         let (transport, port) = link_endpoint(conf, link);
         let transports = self.transports.get(&link);
-        if let Some(running) = transports.and_then(|all| instead(&transport.to_owned(), all)) {
+        if let Some(running) =
+            transports.and_then(|all| differing_value(&transport.to_owned(), all))
+        {
             return Some(Problem::OtherLinkSetting(
                 link,
                 "knet_transport",
@@ -360,7 +362,7 @@ impl<'a> Running<'a> {
             ));
         }
 
-        let running = instead(&port, self.ports.get(&link)?)?;
+        let running = differing_value(&port, self.ports.get(&link)?)?;
         Some(Problem::OtherLinkSetting(
             link,
             "mcastport",
@@ -370,7 +372,7 @@ impl<'a> Running<'a> {
 
     fn other_setting(&self, conf: &CorosyncConf, key: &'static str) -> Option<Problem> {
         let file = setting(conf, key).map(str::to_owned);
-        let running = instead(&file, self.fixed.get(key)?)?;
+        let running = differing_value(&file, self.fixed.get(key)?)?;
         Some(Problem::OtherSetting(key, running.clone()))
     }
 
@@ -421,7 +423,7 @@ fn resolved_address(
 }
 
 /// Returns a value that the witnesses report instead of `file`, unless enough of them confirm `file`.
-fn instead<'a, T: PartialEq>(file: &T, reports: &'a [T]) -> Option<&'a T> {
+fn differing_value<'a, T: PartialEq>(file: &T, reports: &'a [T]) -> Option<&'a T> {
     let confirming = reports.iter().filter(|report| *report == file).count();
     if confirming >= witness::NEEDED {
         return None;
@@ -616,7 +618,7 @@ fn check_settings(node: &NodeName, conf: &CorosyncConf, running: &Running<'_>) -
     }
 
     let file = protocol(|key| setting(conf, key));
-    if let Some(running) = instead(&file, &running.protocols).cloned() {
+    if let Some(running) = differing_value(&file, &running.protocols).cloned() {
         problems.push(Problem::OtherProtocol { file, running });
     }
 
@@ -699,7 +701,7 @@ impl LinkCheck<'_> {
 
         if let Some(id) = entry.node_id
             && let Some(reports) = self.running.addresses.get(&(id, link))
-            && let Some(running) = instead(&file, reports)
+            && let Some(running) = differing_value(&file, reports)
         {
             return Some(Problem::Moved {
                 node: name_of(entry).cloned().unwrap_or_default(),
