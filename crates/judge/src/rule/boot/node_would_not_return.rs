@@ -38,9 +38,9 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let change = traced.and_then(|traced| traced.change.as_ref());
     let missing = traced.map(missing_ports).unwrap_or_default();
 
-    let mut reasons = Vec::from_iter(network(node, change, missing));
-    reasons.extend(packages(node));
-    reasons.extend(file_systems(node));
+    let mut reasons = Vec::from_iter(network_problem(node, change, missing));
+    reasons.extend(package_problem(node));
+    reasons.extend(file_system_problems(node));
     if reasons.is_empty() {
         return Vec::new();
     }
@@ -114,7 +114,7 @@ fn missing_ports(node: &GraphNode) -> &[(String, String)] {
 }
 
 /// Returns what the node's network files would break, or a pending change that cannot be read.
-fn network(
+fn network_problem(
     node: &FreshNode<'_>,
     change: Option<&Change>,
     missing: &[(String, String)],
@@ -145,7 +145,7 @@ fn network(
     Some((Family::Interfaces, description))
 }
 
-fn packages(node: &FreshNode<'_>) -> Option<Reason> {
+fn package_problem(node: &FreshNode<'_>) -> Option<Reason> {
     let unsettled = node
         .packages()?
         .unsettled
@@ -161,7 +161,7 @@ fn packages(node: &FreshNode<'_>) -> Option<Reason> {
     ))
 }
 
-fn file_systems(node: &FreshNode<'_>) -> Vec<Reason> {
+fn file_system_problems(node: &FreshNode<'_>) -> Vec<Reason> {
     let Some(boot) = node.boot() else {
         return Vec::new();
     };

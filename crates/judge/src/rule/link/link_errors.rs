@@ -32,11 +32,11 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().into_iter().flatten();
     let nics = links.filter(|link| is_nic(link));
-    nics.filter_map(|link| bad(node, link, &tuned.interface(&link.name)))
+    nics.filter_map(|link| finding(node, link, &tuned.interface(&link.name)))
         .collect()
 }
 
-fn bad(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
+fn finding(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
     // A flapping link also loses frames, and has its own rule.
     if port::flaps(node, &link.name, tuned).is_some() {
         return None;

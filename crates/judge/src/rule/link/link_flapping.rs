@@ -33,13 +33,14 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().into_iter().flatten();
     let nics = links.filter(|link| is_nic(link));
-    nics.filter_map(|link| flaps(node, link, &tuned.interface(&link.name)))
+    nics.filter_map(|link| finding(node, link, &tuned.interface(&link.name)))
         .collect()
 }
 
-fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
+fn finding(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
     let flaps = port::flaps(node, &link.name, tuned)?;
     let times = flaps.changes;
+
     let (name, port) = (node.name(), &link.name);
     let text = Text::new(
         format!("{port} of {name} flaps"),
@@ -48,8 +49,9 @@ fn flaps(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Optio
             flaps.within_minutes
         ),
     );
-    let thing = Element::Iface(name.clone(), port.clone());
-    let found = Finding::new(Severity::Warning, thing, text)
+
+    let subject = Element::Iface(name.clone(), port.clone());
+    let found = Finding::new(Severity::Warning, subject, text)
         .takes(impact::of_interface(node, port))
         .seen_in(
             name,

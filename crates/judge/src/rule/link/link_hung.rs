@@ -53,6 +53,7 @@ fn finding_for(
     };
     let minutes = tuned.nic_hang_window_s() / 60;
     let sentence = format!("{iface} of {name} hung {times} within {minutes} minutes");
+
     let (severity, text) = if hang.recovered_ago_ms.is_some() {
         (Severity::Warning, Text::new(sentence, "it was reset since"))
     } else {
@@ -61,6 +62,7 @@ fn finding_for(
             Text::new(sentence, "its link stays up, but it sends nothing"),
         )
     };
+
     let found = Finding::new(severity, Element::Iface(name.clone(), iface.clone()), text)
         .seen_in(name, Family::Journal, hang.last.message.clone())
         .remedy(format!(

@@ -31,31 +31,31 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().into_iter().flatten();
-    links.filter_map(|link| slower(node, link)).collect()
+    links.filter_map(|link| finding(node, link)).collect()
 }
 
-fn slower(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
-    let (is, was) = slowdown(node, link)?;
+fn finding(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
+    let (mbps, best_mbps) = slowdown(node, link)?;
 
     let (name, port) = (node.name(), &link.name);
     let text = Text::new(
-        format!("{port} of {name} runs at {is} Mbps"),
-        format!("it ran at {was} Mbps before"),
+        format!("{port} of {name} runs at {mbps} Mbps"),
+        format!("it ran at {best_mbps} Mbps before"),
     );
     let subject = Element::Iface(name.clone(), port.clone());
     // For a bond port, this finding explains two others: ports with different speeds, and a
     // separate LACP aggregator.
     let found = Finding::new(Severity::Warning, subject.clone(), text)
         .takes([subject])
-        .identified_by([is])
+        .identified_by([mbps])
         .recalls(
             name,
             RememberedValue::Speed {
                 port: port.clone(),
-                best_mbps: was,
+                best_mbps,
             },
         )
-        .seen_in(name, Family::Links, format!("{port}: {is} Mbps"))
+        .seen_in(name, Family::Links, format!("{port}: {mbps} Mbps"))
         .remedy(format!(
             "Replace the cable of {port} and check its switch port; `{}` on {name} shows what both \
              sides offer.",

@@ -40,7 +40,7 @@ const MIN_AGREE: usize = 3;
 
 /// The key that groups comparable ports across nodes: name, driver, and the bond or bridge that the
 /// port is in.
-type Kin<'a> = (&'a IfaceName, &'a str, Option<&'a IfaceName>);
+type PortKey<'a> = (&'a IfaceName, &'a str, Option<&'a IfaceName>);
 
 /// One node's port. It keeps its speed while it or its node is down, so that the result stays the same.
 struct Port<'a> {
@@ -58,7 +58,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .count();
 
     let mut found = Vec::new();
-    for ((name, ..), ports) in comparable(scene) {
+    for ((name, ..), ports) in comparable_ports(scene) {
         let mut counts: BTreeMap<u32, usize> = BTreeMap::new();
         for port in &ports {
             *counts.entry(port.best_mbps).or_default() += 1;
@@ -90,14 +90,13 @@ fn is_fallback(slow_mbps: u32, fast_mbps: u32) -> bool {
     slow_mbps <= 100 && fast_mbps >= 1_000
 }
 
-fn comparable<'a>(scene: &Scene<'a>) -> BTreeMap<Kin<'a>, Vec<Port<'a>>> {
-    let mut kin: BTreeMap<Kin<'a>, Vec<Port<'a>>> = BTreeMap::new();
+fn comparable_ports<'a>(scene: &Scene<'a>) -> BTreeMap<PortKey<'a>, Vec<Port<'a>>> {
+    let mut groups: BTreeMap<PortKey<'a>, Vec<Port<'a>>> = BTreeMap::new();
     for (name, node) in &scene.cluster.nodes {
-        let Some(links) = node
-            .seen
-            .links()
-            .filter(|_| node.seen.hearing != ConnectionState::Revoked)
-        else {
+        if node.seen.hearing == ConnectionState::Revoked {
+            continue;
+        }
+        let Some(links) = node.seen.links() else {
             continue;
         };
         let is_fresh = scene.node(name).is_some_and(|node| node.links().is_some());
@@ -115,14 +114,14 @@ fn comparable<'a>(scene: &Scene<'a>) -> BTreeMap<Kin<'a>, Vec<Port<'a>>> {
             };
 
             let key = (&link.name, driver, link.master.as_ref());
-            kin.entry(key).or_default().push(Port {
+            groups.entry(key).or_default().push(Port {
                 node: name,
                 best_mbps,
                 is_live: is_fresh && Signal::of(link).is_up() && link.speed_mbps == best,
             });
         }
     }
-    kin
+    groups
 }
 
 fn is_in_use(port: &Link, links: &[Link]) -> bool {

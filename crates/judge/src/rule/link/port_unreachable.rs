@@ -37,11 +37,10 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     let peers: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let silent = graph
+    graph
         .nodes
         .iter()
-        .filter(|(name, _)| scene.node(name).is_none());
-    silent
+        .filter(|(name, _)| scene.node(name).is_none())
         .filter_map(|(name, node)| finding(name, node, &peers))
         .collect()
 }

@@ -16,25 +16,28 @@ pub(super) fn problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Problem> 
     if !loader.is_uefi || loader.kind == LoaderKind::Other {
         return problems;
     }
+
     if loader.starts_empty_systemd_boot {
         problems.push(Fails.because(
             "the firmware starts systemd-boot, which has no kernel",
             "Run `bootctl remove` and `apt install --reinstall grub-efi-amd64`. Check that `efibootmgr` lists GRUB first.",
         ));
     }
+
     // The node has booted with this GRUB, unless it was upgraded since.
     let booted_at = node.power().and_then(|power| power.booted_at);
-    let grub = match loader.grub_installed_at.zip(booted_at) {
+    let grub_outlook = match loader.grub_installed_at.zip(booted_at) {
         Some((installed_at, booted_at)) if installed_at < booted_at => WeakPoint,
         _ => MightFail,
     };
     if loader.has_stale_fallback {
-        problems.push(grub.because(
+        problems.push(grub_outlook.because(
             "upgrades of GRUB do not replace /boot/efi/EFI/BOOT/BOOTX64.EFI",
             "Run `echo 'grub-efi-amd64 grub2/force_efi_extra_removable boolean true' | debconf-set-selections` \
              and `apt install --reinstall grub-efi-amd64`.",
         ));
     }
+
     let Some(packages) = node.packages() else {
         problems.push(MightFail.because(
             "the boot loader's packages are unknown",
@@ -42,13 +45,17 @@ pub(super) fn problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Problem> 
         ));
         return problems;
     };
-    let has = |name: &str| packages.versions.contains_key(name);
-    if loader.kind == LoaderKind::Grub && !has("grub-efi-amd64") && !has("grub-efi-arm64") {
-        problems.push(grub.because(
+
+    let has_efi_grub = ["grub-efi-amd64", "grub-efi-arm64"]
+        .into_iter()
+        .any(|name| packages.versions.contains_key(name));
+    if loader.kind == LoaderKind::Grub && !has_efi_grub {
+        problems.push(grub_outlook.because(
             "it boots by UEFI without grub-efi-amd64, so upgrades of GRUB do not reach the EFI partition",
             "Run `apt install grub-efi-amd64`.",
         ));
     }
+
     if let Some(version) = packages.versions.get("systemd-boot") {
         let remedy = "See https://pve.proxmox.com/wiki/Upgrade_from_8_to_9#sd-boot-warning, then run `apt remove systemd-boot`.";
         if version_numbers(version).next() >= Some(SELF_INSTALLING) {
@@ -71,6 +78,7 @@ fn missing_esps(loader: &Loader) -> Option<Problem> {
         let text = "none of the boot partitions of proxmox-boot-tool exists";
         return Some(MightFail.because(text, remedy));
     }
+
     let text = format!("proxmox-boot-tool cannot find {}", enumerated(&missing));
     (!missing.is_empty()).then(|| WeakPoint.because(text, remedy))
 }

@@ -56,50 +56,80 @@ impl Outlook {
 
 /// Returns one finding for the node's problems with this outlook. `news` follows the node's name.
 pub(crate) fn finding(node: &FreshNode<'_>, outlook: Outlook, news: &str) -> Option<Finding> {
-    let boot = node.boot()?;
+    let mut problems = all_problems(node);
+    problems.retain(|problem| problem.outlook == outlook);
+    if problems.is_empty() {
+        return None;
+    }
+
+    // An acceptance covers exactly these problems. The next kernel series must warn again.
+    let checksum = checksum(&problems);
+    let more = problems.len().saturating_sub(MAX_NAMED);
+    problems.truncate(MAX_NAMED);
+
+    let name = node.name();
+    let mut detail = Vec::from_iter(problems.iter().map(|problem| problem.text.clone()));
+    if more > 0 {
+        detail.push(format!("and {more} more"));
+    }
+    let text = Text::new(format!("{name} {news}"), detail.join("; "));
+
+    let mut remedy = Vec::from_iter(problems.iter().map(|problem| problem.remedy.clone()));
+    remedy.dedup();
+
+    let delay = if is_upgrading(node) {
+        Delay::timer(UPGRADE_MS)
+    } else {
+        Delay::SPREAD
+    };
+    let mut found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
+        .remedy_in_steps(remedy)
+        .identified_by([checksum])
+        .delay(delay);
+    for problem in problems {
+        found = found.seen_in(name, Family::Boot, problem.text);
+    }
+    Some(found)
+}
+
+fn all_problems(node: &FreshNode<'_>) -> Vec<Problem> {
+    let Some(boot) = node.boot() else {
+        return Vec::new();
+    };
+
     let mut problems = Vec::new();
     if let Some(kernels) = &boot.kernels {
         problems.extend(loader::problems(node, kernels));
         problems.extend(kernel::problems(boot, kernels));
         problems.extend(cards::problems(node, kernels));
     }
-    problems.extend(boot.units.iter().flat_map(|it| units::problems(node, it)));
+    if let Some(units) = &boot.units {
+        problems.extend(units::problems(node, units));
+    }
     problems.extend(ceph::problems(node));
-    problems.extend(boot.deviceless_mounts.iter().map(|mount| {
+
+    for mount in &boot.deviceless_mounts {
         let (place, device) = (&mount.mount_point, &mount.device);
         // The kernel's command line names the root device, but `/` can stay read-only.
-        Outlook::fails_if(place != "/").because(
+        problems.push(Outlook::fails_if(place != "/").because(
             format!("/etc/fstab needs /dev/{device} for {place}, and there is no such device"),
             "Correct or remove the line in /etc/fstab, or add `nofail`. `findmnt --verify` checks the file.",
-        )
-    }));
-    problems.retain(|problem| problem.outlook == outlook);
-    if problems.is_empty() {
-        return None;
+        ));
     }
-    // An acceptance covers exactly these problems. The next kernel series must warn again.
-    let bytes = problems.iter().flat_map(|problem| problem.text.bytes());
-    let checksum = bytes.fold(0_u32, |sum, it| sum.wrapping_mul(31) ^ u32::from(it));
-    let more = problems.len().saturating_sub(MAX_NAMED);
-    problems.truncate(MAX_NAMED);
-    let mut detail = Vec::from_iter(problems.iter().map(|it| it.text.clone()));
-    detail.extend((more > 0).then(|| format!("and {more} more")));
-    let mut remedy = Vec::from_iter(problems.iter().map(|it| it.remedy.clone()));
-    remedy.dedup();
-    let unsettled = node.packages().and_then(|it| it.unsettled.as_ref());
-    let is_upgrading = unsettled.is_some_and(|it| !it.is_empty());
-    let name = node.name();
-    let text = Text::new(format!("{name} {news}"), detail.join("; "));
-    let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
-        .remedy_in_steps(remedy)
-        .identified_by([checksum])
-        .delay(if is_upgrading {
-            Delay::timer(UPGRADE_MS)
-        } else {
-            Delay::SPREAD
-        });
-    let seen = |found: Finding, it: Problem| found.seen_in(name, Family::Boot, it.text);
-    Some(problems.into_iter().fold(found, seen))
+    problems
+}
+
+fn checksum(problems: &[Problem]) -> u32 {
+    problems
+        .iter()
+        .flat_map(|problem| problem.text.bytes())
+        .fold(0_u32, |sum, byte| sum.wrapping_mul(31) ^ u32::from(byte))
+}
+
+fn is_upgrading(node: &FreshNode<'_>) -> bool {
+    node.packages()
+        .and_then(|packages| packages.unsettled.as_ref())
+        .is_some_and(|unsettled| !unsettled.is_empty())
 }
 
 /// Returns the network configuration that the next boot applies.
