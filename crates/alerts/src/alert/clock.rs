@@ -11,27 +11,29 @@ pub const CLOCK_TOLERANCE_MS: i64 = 1_000;
 impl Alerts {
     /// Whether the time must be recorded: the clock was set back, or a mute has expired that a jump
     /// could otherwise bring back.
-    pub(super) fn needs_clock(&self, now: i64) -> bool {
+    pub(super) fn must_record_time(&self, now: i64) -> bool {
         self.set_back_ms(now).is_some() || self.mutes.iter().any(|mute| mute.until_unix_ms <= now)
     }
 
     fn set_back_ms(&self, now: i64) -> Option<i64> {
-        Some(self.clock_unix_ms.saturating_sub(now)).filter(|ms| *ms > CLOCK_TOLERANCE_MS)
+        let back_ms = self.clock_unix_ms.saturating_sub(now);
+        (back_ms > CLOCK_TOLERANCE_MS).then_some(back_ms)
     }
 
+    /// Records the time. Drops expired mutes, or moves the stored times back with the clock.
     pub(super) fn follow_clock(&mut self, now: i64) {
         let Some(back_ms) = self.set_back_ms(now) else {
             self.clock_unix_ms = self.clock_unix_ms.max(now);
             self.mutes.retain(|mute| now < mute.until_unix_ms);
             return;
         };
+
         self.clock_unix_ms = now;
-        let shift = |at: &mut i64| *at = at.saturating_sub(back_ms);
         for thread in self.threads.values_mut() {
-            shift(&mut thread.called_unix_ms);
+            thread.called_unix_ms = thread.called_unix_ms.saturating_sub(back_ms);
         }
         for mute in &mut self.mutes {
-            shift(&mut mute.until_unix_ms);
+            mute.until_unix_ms = mute.until_unix_ms.saturating_sub(back_ms);
         }
         if let Some(week) = &mut self.week {
             week.since_unix_ms = week.since_unix_ms.min(now);

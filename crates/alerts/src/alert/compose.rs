@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use super::Thread;
 use super::lead::Lead;
 use super::message::{
-    Alarm, MAX_OTHERS, Message, MessageKind, evidence_lines, first_of, one_line, printable,
-    quorum_line,
+    Alarm, MAX_OTHERS, Message, MessageKind, evidence_lines, one_line, printable, quorum_line,
+    with_limit,
 };
 use super::planner::AlertInput;
 use crate::incident::{CloseReason, Fault};
-use judge::finding::Finding;
+use health::element::Element;
+use judge::finding::{Finding, Severity};
 use judge::rule::RuleInput;
 use judge::text::Text;
 
@@ -76,9 +77,10 @@ impl Composer<'_> {
     }
 
     fn text(&self, fault: &Fault, findings: &[Finding]) -> Text {
-        let incident = self.input.incidents.incident(fault.place.incident);
-        let described = incident.map(|incident| incident.describe(fault, findings).0);
-        printable(described.as_ref().unwrap_or(&fault.said.text))
+        match self.input.incidents.incident(fault.place.incident) {
+            Some(incident) => printable(&incident.describe(fault, findings).0),
+            None => printable(&fault.said.text),
+        }
     }
 
     /// Describes what a message lists besides its headline: the other leads, and urgent effects.
@@ -95,11 +97,12 @@ impl Composer<'_> {
             }
             listed.push(fault);
 
-            let incident = self.input.incidents.incident(fault.place.incident);
-            let text = incident.map(|incident| incident.line_of(fault).text(&[]));
-            sentences.extend(text.map(|text| one_line(&text.attributed())));
+            if let Some(incident) = self.input.incidents.incident(fault.place.incident) {
+                let text = incident.line_of(fault).text(&[]);
+                sentences.push(one_line(&text.attributed()));
+            }
         }
-        first_of(sentences, MAX_OTHERS)
+        with_limit(sentences, MAX_OTHERS)
     }
 
     /// Builds the message that the faults of a thread are over:
@@ -166,6 +169,36 @@ impl Composer<'_> {
 }
 
 impl Message {
+    /// Creates a message about the cluster that belongs to no incident.
+    pub(super) fn about_cluster(
+        kind: MessageKind,
+        rule: &str,
+        text: Text,
+        input: &AlertInput<'_>,
+    ) -> Self {
+        Self {
+            kind,
+            cluster: input.cluster_name.to_owned(),
+            cluster_id: input.cluster_id.to_owned(),
+            incident: 0,
+            fault: 0,
+            severity: Severity::Info,
+            rule: rule.to_owned(),
+            subject: Element::Cluster.to_string(),
+            text,
+            began_unix_ms: input.unix_ms,
+            at_unix_ms: input.unix_ms,
+            quorum: quorum_line(input.votes),
+            evidence: Vec::new(),
+            explains: 0,
+            alarms: BTreeSet::new(),
+            cause: None,
+            others: Vec::new(),
+            remedy: Vec::new(),
+            link: String::new(),
+        }
+    }
+
     /// Takes the text, the evidence and the remedy from the present state of a fault.
     pub(super) fn describe(&mut self, fault: &Fault, input: &AlertInput<'_>) {
         let Some(incident) = input.incidents.incident(fault.place.incident) else {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::due::too_old;
+use super::due::give_up_overdue;
 use super::planner::{AlertInput, Update, updates};
 use super::policy::Policy;
 use super::progress::progress;
@@ -25,57 +25,65 @@ pub fn decide_without(
     policy: &Policy,
     input: &AlertInput<'_>,
 ) -> Vec<AlertTransition> {
-    if alerts.needs_clock(input.unix_ms) {
+    if alerts.must_record_time(input.unix_ms) {
         let (at_unix_ms, step) = (input.unix_ms, AlertStep::ClockRead);
         return vec![AlertTransition { at_unix_ms, step }];
     }
+
     let mut steps = Vec::new();
-    let mut pending: Vec<Owed> = Vec::new();
-    let groups = input.incidents.groups(input.findings);
-    for (receiver, routes) in policy.by_receiver() {
-        for word in updates(
-            alerts,
-            receiver,
-            &routes,
-            input,
-            &policy.page,
-            &groups,
-            muted,
-        ) {
-            add(&mut pending, receiver, word);
-        }
+    let mut messages = incident_messages(muted, alerts, policy, input);
+    if alerts.week.is_some() {
+        messages.extend(weekly(alerts, policy, input));
+    } else if policy.weekly.is_some() {
+        steps.push(AlertStep::WeekBegins);
     }
-    match alerts.week {
-        Some(_) => pending.extend(weekly(alerts, policy, input)),
-        None if policy.weekly.is_some() => steps.push(AlertStep::WeekBegins),
-        None => {}
+    messages.extend(progress(alerts, policy, input));
+
+    steps.extend(give_up_overdue(alerts, input.incidents, input.unix_ms));
+    for (message, id) in messages.into_iter().zip(alerts.next_message()..) {
+        steps.push(AlertStep::Owed(Box::new(Owed { id, ..message })));
     }
-    pending.extend(progress(alerts, policy, input));
-    steps.extend(too_old(alerts, input.incidents, input.unix_ms));
-    let pending = pending.into_iter().zip(alerts.next_message()..);
-    steps.extend(pending.map(|(pending, id)| AlertStep::Owed(Box::new(Owed { id, ..pending }))));
+
     let at_unix_ms = input.unix_ms;
-    let transition = |step| AlertTransition { at_unix_ms, step };
-    steps.into_iter().map(transition).collect()
+    steps
+        .into_iter()
+        .map(|step| AlertTransition { at_unix_ms, step })
+        .collect()
 }
 
-/// Adds `word` to the pending messages. Identical updates for several receivers become one message.
-fn add(pending: &mut Vec<Owed>, receiver: &str, word: Update) {
-    let is_same = |other: &&mut Owed| {
-        (other.head, &other.members, &other.group) == (word.head, &word.members, &word.group)
-            && other.ends_quietly == word.ends_quietly
-            && other.message == word.message
-    };
-    match pending.iter_mut().find(is_same) {
-        Some(same) => drop(same.to.insert(receiver.to_owned())),
-        None => pending.push(Owed {
-            id: 0,
-            to: BTreeSet::from([receiver.to_owned()]),
-            head: word.head,
-            members: word.members,
-            group: word.group,
-            ends_quietly: word.ends_quietly,
-            message: word.message,
-        }),
+/// Returns the new messages about incidents, for all receivers. They have no ids yet.
+fn incident_messages(
+    muted: &BTreeSet<FaultId>,
+    alerts: &Alerts,
+    policy: &Policy,
+    input: &AlertInput<'_>,
+) -> Vec<Owed> {
+    let groups = input.incidents.groups(input.findings);
+    let page = &policy.page;
+
+    let mut messages = Vec::new();
+    for (receiver, routes) in policy.by_receiver() {
+        for update in updates(alerts, receiver, &routes, input, page, &groups, muted) {
+            add_update(&mut messages, receiver, update);
+        }
     }
+    messages
+}
+
+/// Adds `update` to the messages. Identical updates for several receivers become one message.
+fn add_update(messages: &mut Vec<Owed>, receiver: &str, update: Update) {
+    if let Some(same) = messages.iter_mut().find(|owed| update.is_same_as(owed)) {
+        same.to.insert(receiver.to_owned());
+        return;
+    }
+
+    messages.push(Owed {
+        id: 0,
+        to: BTreeSet::from([receiver.to_owned()]),
+        head: update.head,
+        members: update.members,
+        group: update.group,
+        ends_quietly: update.ends_quietly,
+        message: update.message,
+    });
 }

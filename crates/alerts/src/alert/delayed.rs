@@ -17,10 +17,12 @@ impl Message {
         if age_ms < DELAYED_MS || self.kind == MessageKind::Weekly {
             return;
         }
+
         self.quorum = quorum_line(input.votes);
         if self.kind.is_end() {
             return;
         }
+
         // The incident itself is missing while the ledger cannot be written.
         let found = input.findings.iter().find(|found| {
             found.rule.name == self.rule && one_line(&found.subject.to_string()) == self.subject
@@ -28,6 +30,7 @@ impl Message {
         let Some(found) = found else {
             return self.state_age(input.unix_ms);
         };
+
         match input.incidents.get(self.fault) {
             Some(fault) if fault.is_open() => self.describe(fault, input),
             _ => {
@@ -55,6 +58,7 @@ impl Message {
 
     fn mark_as_past(&mut self, label: &str) {
         self.text = self.text.labelled(label);
+
         // The details of urgent incidents predict resets, which have happened or not by now.
         if !self.alarms.is_empty() {
             self.text.detail.clear();

@@ -34,6 +34,7 @@ impl Deliveries {
             }
             all.push(delivery.clone());
         }
+
         while self.0.len() > MAX_FAULTS {
             self.0.pop_first();
         }

@@ -16,7 +16,12 @@ const HURTS_MS: i64 = 10_000;
 const WARNING_LASTS_MS: i64 = 60_000;
 
 /// Whether the fault has been open long enough for an alert to be sent.
-pub(super) fn lasts(open: &Fault, findings: &[Finding], incidents: &Incidents, now: i64) -> bool {
+pub(super) fn has_lasted(
+    open: &Fault,
+    findings: &[Finding],
+    incidents: &Incidents,
+    now: i64,
+) -> bool {
     let waits_ms = match (open.rule.urgency, open.said.severity) {
         (Urgency::AtOnce, _) => 0,
         (Urgency::IfItLasts, Severity::Critical) => critical_wait_ms(open.finding(findings)),
@@ -26,7 +31,7 @@ pub(super) fn lasts(open: &Fault, findings: &[Finding], incidents: &Incidents, n
 
     !is_recent(open.since_unix_ms(), waits_ms, now)
         || incidents.faults().any(|earlier| {
-            continues(open, earlier) && !is_recent(earlier.since_unix_ms(), waits_ms, now)
+            is_continuation(open, earlier) && !is_recent(earlier.since_unix_ms(), waits_ms, now)
         })
 }
 
@@ -47,7 +52,7 @@ fn critical_wait_ms(finding: Option<&Finding>) -> i64 {
 /// Whether `open` describes the fault of `earlier` with a wider subject. A flapping link
 /// first shows between two nodes, then at one port, then in the whole network. If each of these
 /// restarted the delay, the alert might never be sent.
-fn continues(open: &Fault, earlier: &Fault) -> bool {
+fn is_continuation(open: &Fault, earlier: &Fault) -> bool {
     // The effects of planned work are no earlier sign of its faults.
     let is_effect = earlier.place.under == Some(open.id) && !open.is_plan();
     let overlaps = earlier
@@ -71,7 +76,7 @@ fn has_wider_subject(fault: &Fault, other: &Fault) -> bool {
 /// Returns a step that gives up each message that has been pending for too long, even if its
 /// receiver no longer exists. A message about an open critical incident is kept, because its age may
 /// come from a jump of the clock.
-pub(super) fn too_old(
+pub(super) fn give_up_overdue(
     alerts: &Alerts,
     incidents: &Incidents,
     now: i64,

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use super::due::lasts;
+use super::due::has_lasted;
 use super::policy::Route;
 use crate::incident::{Fault, FaultGroup, FaultId, Incidents, Number};
 use judge::finding::Finding;
@@ -39,39 +39,42 @@ pub(super) struct LeadSelector<'a> {
 
 impl<'a> LeadSelector<'a> {
     pub(super) fn select(&self, groups: &[FaultGroup<'a>]) -> Vec<Lead<'a>> {
-        groups.iter().filter_map(|group| self.lead(group)).collect()
+        groups
+            .iter()
+            .filter_map(|group| self.lead_of(group))
+            .collect()
     }
 
     /// Returns the incidents with cluster-wide faults that are all muted, or on no route.
-    pub(super) fn unheard_storms(&self) -> BTreeSet<Number> {
-        let (mut all, mut heard) = (BTreeSet::new(), BTreeSet::new());
+    pub(super) fn suppressed_storms(&self) -> BTreeSet<Number> {
+        let (mut all, mut routed) = (BTreeSet::new(), BTreeSet::new());
         for fault in self.incidents.open() {
             if !fault.is_cluster_wide() {
                 continue;
             }
             all.insert(fault.place.incident);
 
-            if self.route(fault).is_some() && !self.muted.contains(&fault.id) {
-                heard.insert(fault.place.incident);
+            if self.route_for(fault).is_some() && !self.muted.contains(&fault.id) {
+                routed.insert(fault.place.incident);
             }
         }
-        all.difference(&heard).copied().collect()
+        all.difference(&routed).copied().collect()
     }
 
-    fn lead(&self, group: &FaultGroup<'a>) -> Option<Lead<'a>> {
+    fn lead_of(&self, group: &FaultGroup<'a>) -> Option<Lead<'a>> {
         let cause = group.cause;
-        let mut audible = Vec::from_iter(group.members());
-        audible.retain(|fault| !self.muted.contains(&fault.id));
+        let mut unmuted = Vec::from_iter(group.members());
+        unmuted.retain(|fault| !self.muted.contains(&fault.id));
 
-        let mut due = audible.clone();
-        due.retain(|fault| self.route(fault).is_some() && self.is_due(fault));
+        let mut due = unmuted.clone();
+        due.retain(|fault| self.route_for(fault).is_some() && self.is_due(fault));
         if due.is_empty() {
             return None;
         }
 
         // If a message is sent anyway, it can be about a cause that is too recent to trigger one.
-        if audible.iter().any(|fault| fault.id == cause.id)
-            && self.route(cause).is_some()
+        if unmuted.iter().any(|fault| fault.id == cause.id)
+            && self.route_for(cause).is_some()
             && self.is_present(cause)
             && cause.rule.urgency > Urgency::WeakPoint
         {
@@ -79,19 +82,20 @@ impl<'a> LeadSelector<'a> {
         }
 
         let fault = group.worst_of(due.into_iter())?;
-        audible.retain(|fault| fault.rule.urgency == Urgency::AtOnce);
+        unmuted.retain(|fault| fault.rule.urgency == Urgency::AtOnce);
         Some(Lead {
             fault,
-            route: self.route(fault)?,
+            route: self.route_for(fault)?,
             cause: (fault.id != cause.id).then_some(cause),
             effects: group.effects.len() + group.planned.len(),
-            alarms: audible,
+            alarms: unmuted,
         })
     }
 
     fn is_due(&self, fault: &Fault) -> bool {
         self.in_threads.contains(&fault.id)
-            || (lasts(fault, self.findings, self.incidents, self.unix_ms) && self.is_present(fault))
+            || (has_lasted(fault, self.findings, self.incidents, self.unix_ms)
+                && self.is_present(fault))
     }
 
     /// A fault stays open for a while after its problem has disappeared. It must not trigger an alert
@@ -100,7 +104,7 @@ impl<'a> LeadSelector<'a> {
         fault.rule.input == RuleInput::LateEvents || fault.finding(self.findings).is_some()
     }
 
-    fn route(&self, fault: &Fault) -> Option<&'a Route> {
+    fn route_for(&self, fault: &Fault) -> Option<&'a Route> {
         let mut routes = self.routes.iter().copied();
         routes.find(|route| route.fits(fault, self.cluster, self.unix_ms))
     }

@@ -1,13 +1,13 @@
 //! Alert messages. Their content is built once, here; each kind of receiver only formats it.
 
-use facts::name_list::group_by_words;
-use facts::text::is_unprintable;
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::incident::{Fault, FaultId, Number};
+use facts::name_list::group_by_words;
+use facts::text::is_unprintable;
 use health::state::votes::PartitionVotes;
 use judge::finding::{Finding, Severity};
 use judge::rule::RuleId;
@@ -141,6 +141,14 @@ pub struct MessageLine {
 impl MessageLine {
     /// The label of the line that links to the page.
     pub const LINK_LABEL: &str = "page";
+
+    fn new(label: &'static str, words: String) -> Self {
+        Self {
+            label,
+            words,
+            is_link: false,
+        }
+    }
 }
 
 impl Message {
@@ -169,62 +177,58 @@ impl Message {
     }
 
     fn labelled(&self, words: &str) -> String {
-        let again = match self.kind {
+        let prefix = match self.kind {
             MessageKind::Again => "again: ",
             MessageKind::Reminder => "still: ",
-            MessageKind::Opened | MessageKind::Changed | MessageKind::Worse | MessageKind::More => {
-                ""
-            }
-            MessageKind::Over | MessageKind::Joined | MessageKind::Closed => "",
-            MessageKind::Weekly | MessageKind::Progress => "",
+            _ => "",
         };
-        format!("{} {}: {again}{words}", self.word(), self.cluster)
+        format!("{} {}: {prefix}{words}", self.word(), self.cluster)
     }
 
     /// The lines below the headline, most important first.
     pub fn lines(&self) -> Vec<MessageLine> {
-        let mut lines = Vec::new();
-        let mut line = |label, words: String| {
-            if !words.is_empty() {
-                lines.push(MessageLine {
-                    label,
-                    words,
-                    is_link: false,
-                });
-            }
-        };
-        line(
-            if self.kind.is_end() { "began" } else { "since" },
-            moment(self.began_unix_ms),
-        );
-        line("quorum", self.quorum.clone());
+        let time_label = if self.kind.is_end() { "began" } else { "since" };
+        let mut lines = vec![
+            MessageLine::new(time_label, moment(self.began_unix_ms)),
+            MessageLine::new("quorum", self.quorum.clone()),
+        ];
+
         // A message that ends its thread needs no evidence and no repair steps.
         if !self.kind.is_end() {
-            let label = match self.kind {
-                MessageKind::Weekly => "note",
-                _ => "and",
-            };
-            for other in &self.others {
-                line(label, other.clone());
-            }
-            for seen in &self.evidence {
-                line("seen", seen.clone());
-            }
-            if self.explains > 0 {
-                line("effects", counted(self.explains));
-            }
-            line("do", numbered(&self.remedy).join("\n"));
+            lines.extend(self.detail_lines());
         }
         if self.incident != 0 {
-            line("incident", format!("#{} {}", self.incident, self.rule));
+            let incident = format!("#{} {}", self.incident, self.rule);
+            lines.push(MessageLine::new("incident", incident));
         }
-        if !self.link.is_empty() {
-            lines.push(MessageLine {
-                label: MessageLine::LINK_LABEL,
-                words: self.link.clone(),
-                is_link: true,
-            });
+        lines.push(MessageLine {
+            label: MessageLine::LINK_LABEL,
+            words: self.link.clone(),
+            is_link: true,
+        });
+
+        lines.retain(|line| !line.words.is_empty());
+        lines
+    }
+
+    /// The lines with the other faults, the evidence, the effects and the repair steps.
+    fn detail_lines(&self) -> Vec<MessageLine> {
+        let other_label = match self.kind {
+            MessageKind::Weekly => "note",
+            _ => "and",
+        };
+
+        let mut lines = Vec::new();
+        for other in &self.others {
+            lines.push(MessageLine::new(other_label, other.clone()));
         }
+        for seen in &self.evidence {
+            lines.push(MessageLine::new("seen", seen.clone()));
+        }
+        if self.explains > 0 {
+            lines.push(MessageLine::new("effects", more_findings(self.explains)));
+        }
+        lines.push(MessageLine::new("do", numbered(&self.remedy).join("\n")));
         lines
     }
 
@@ -256,8 +260,8 @@ pub(super) fn quorum_line(votes: &[PartitionVotes]) -> String {
     partitions.join("; ")
 }
 
-fn counted(explained: usize) -> String {
-    match explained {
+fn more_findings(count: usize) -> String {
+    match count {
         1 => "1 more finding".to_owned(),
         more => format!("{more} more findings"),
     }
@@ -265,39 +269,24 @@ fn counted(explained: usize) -> String {
 
 /// Formats a Unix time in milliseconds as `2026-11-22 14:03:22 UTC`.
 pub fn moment(unix_ms: i64) -> String {
-    Timestamp::from_millisecond(unix_ms).map_or_else(
-        |_| "an invalid time".to_owned(),
-        |at| at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string(),
-    )
+    match Timestamp::from_millisecond(unix_ms) {
+        Ok(at) => at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string(),
+        Err(_) => "an invalid time".to_owned(),
+    }
 }
 
 /// Truncates `text` to at most `letters` characters, including the ellipsis.
 pub fn cut(text: &str, letters: usize) -> String {
-    match text.char_indices().nth(letters) {
-        None => text.to_owned(),
-        Some(_) => {
-            let kept: String = text.chars().take(letters.saturating_sub(1)).collect();
-            format!("{kept}…")
-        }
-    }
-}
-
-/// Like `cut`, but for services that limit the length in bytes.
-pub fn cut_bytes(text: &str, bytes: usize) -> String {
-    if text.len() <= bytes {
+    if text.chars().count() <= letters {
         return text.to_owned();
     }
-    let room = bytes.saturating_sub('…'.len_utf8());
-    let end = text
-        .char_indices()
-        .map(|(at, _)| at)
-        .take_while(|at| *at <= room)
-        .last();
-    format!("{}…", text.get(..end.unwrap_or(0)).unwrap_or_default())
+
+    let kept: String = text.chars().take(letters.saturating_sub(1)).collect();
+    format!("{kept}…")
 }
 
 /// Keeps the first `limit` items and appends a count of the rest.
-pub(super) fn first_of(mut others: Vec<String>, limit: usize) -> Vec<String> {
+pub(super) fn with_limit(mut others: Vec<String>, limit: usize) -> Vec<String> {
     let more = others.len().saturating_sub(limit);
     others.truncate(limit);
     if more > 0 {
@@ -315,10 +304,11 @@ pub(super) fn one_line(text: &str) -> String {
 /// Replaces unprintable characters in every field of `text`, using [`one_line`].
 pub(super) fn printable(text: &Text) -> Text {
     let mut text = text.clone();
-    let people = text.people.iter_mut();
-    let personal = people.flat_map(|one| [&mut one.name, &mut one.reason]);
-    for part in personal.chain([&mut text.headline, &mut text.detail]) {
-        *part = one_line(part);
+    text.headline = one_line(&text.headline);
+    text.detail = one_line(&text.detail);
+    for person in &mut text.people {
+        person.name = one_line(&person.name);
+        person.reason = one_line(&person.reason);
     }
     text
 }

@@ -39,7 +39,7 @@ pub use deliveries::AlertDelivery;
 pub use due::has_unsent_critical;
 pub use judge::text::lasting;
 pub use message::{
-    Alarm, MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, cut_bytes, moment,
+    Alarm, MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, moment,
 };
 pub use mute::{Mute, MuteRefusal, MuteRequest, NewMute};
 pub use planner::AlertInput;
@@ -50,6 +50,9 @@ pub use policy::{Grouping, Policy, Route, Times};
 pub const MAX_OWED: usize = 1_000;
 /// The limit of alarms that a thread remembers.
 const MAX_ALARMS: usize = 500;
+/// How long an ended message thread is kept. It exceeds both the time in which an incident can
+/// reopen and the delay of its final message.
+const FORGOTTEN_AFTER_MS: i64 = 2 * RETURN_MS;
 /// The age at which an undelivered message is dropped as too old to be useful.
 pub const GIVEN_UP_AFTER_MS: i64 = 7 * 86_400_000;
 
@@ -176,6 +179,19 @@ pub struct Alerts {
 }
 
 impl Owed {
+    /// Creates a message that is about no incident. It gets its id later.
+    fn without_faults(to: BTreeSet<String>, head: FaultId, message: Message) -> Self {
+        Self {
+            id: 0,
+            to,
+            head,
+            members: BTreeSet::new(),
+            group: String::new(),
+            ends_quietly: true,
+            message,
+        }
+    }
+
     /// The idempotency key of this message for one receiver. It is stable across retries and
     /// collector restarts. It includes the time, because message ids are reused after the database
     /// is restored from a backup.
@@ -224,32 +240,27 @@ impl Alerts {
     /// The messages to send to `receiver`, in order. Omits changes and reminders that a newer
     /// message in their thread supersedes; see [`Self::overtaken`].
     pub fn owed_to(&self, receiver: &str) -> impl Iterator<Item = &Arc<Owed>> {
-        let is_pending = move |pending: &&Arc<Owed>| pending.to.contains(receiver);
-        self.owed
-            .values()
-            .filter(is_pending)
+        self.owed()
+            .filter(move |pending| pending.to.contains(receiver))
             .filter(move |pending| !self.is_overtaken(pending, receiver))
     }
 
     /// The pending messages for `receiver` that a newer one supersedes.
     pub fn overtaken(&self, receiver: &str) -> impl Iterator<Item = &Arc<Owed>> {
-        let is_pending = move |pending: &&Arc<Owed>| pending.to.contains(receiver);
-        self.owed
-            .values()
-            .filter(is_pending)
+        self.owed()
+            .filter(move |pending| pending.to.contains(receiver))
             .filter(move |pending| self.is_overtaken(pending, receiver))
     }
 
     fn is_overtaken(&self, pending: &Owed, receiver: &str) -> bool {
-        let is_later =
-            |later: &Arc<Owed>| later.head == pending.head && later.to.contains(receiver);
-        matches!(
-            pending.message.kind,
-            MessageKind::Changed | MessageKind::Reminder
-        ) && self
-            .owed
+        let kind = pending.message.kind;
+        if !matches!(kind, MessageKind::Changed | MessageKind::Reminder) {
+            return false;
+        }
+
+        self.owed
             .range(pending.id.saturating_add(1)..)
-            .any(|(_, later)| is_later(later))
+            .any(|(_, later)| later.head == pending.head && later.to.contains(receiver))
     }
 
     /// The deliveries about a fault, oldest first.
@@ -267,39 +278,29 @@ impl Alerts {
         &'a self,
         receiver: &'a str,
     ) -> impl Iterator<Item = (FaultId, &'a Thread)> {
-        let of = self
-            .threads
-            .range((receiver.to_owned(), FaultId::MIN)..=(receiver.to_owned(), FaultId::MAX));
-        of.map(|((_, head), thread)| (*head, thread))
+        let first = (receiver.to_owned(), FaultId::MIN);
+        let last = (receiver.to_owned(), FaultId::MAX);
+        self.threads
+            .range(first..=last)
+            .map(|((_, head), thread)| (*head, thread))
     }
 
     /// Applies one transition. An invalid one, such as for an unknown message, changes nothing.
     pub fn fold(&mut self, transition: &AlertTransition) {
         let at = transition.at_unix_ms;
         self.follow_clock(at);
+
         match &transition.step {
-            AlertStep::Owed(pending) => self.take_on(pending, at),
+            AlertStep::Owed(pending) => self.add_pending(pending, at),
             AlertStep::Delivered {
                 id,
                 receiver,
                 receipt,
-            } => {
-                if let Some(pending) = self.settled(*id, receiver) {
-                    self.delivered(&pending, receiver, at, None);
-                    let thread = self.threads.get_mut(&(receiver.clone(), pending.head));
-                    let is_first = pending.message.kind == MessageKind::Opened;
-                    if let Some(thread) = thread.filter(|it| it.receipt.is_none() || is_first) {
-                        thread.receipt.clone_from(receipt);
-                    }
-                }
+            } => self.mark_delivered(*id, receiver, receipt.as_ref(), at),
+            AlertStep::GivenUp { id, receiver, why } => self.give_up(*id, receiver, why, at),
+            AlertStep::Overtaken { id, receiver } => {
+                self.remove_pending(*id, receiver);
             }
-            AlertStep::GivenUp { id, receiver, why } => {
-                if let Some(pending) = self.settled(*id, receiver) {
-                    self.delivered(&pending, receiver, at, Some(why));
-                    self.given_up = self.given_up.saturating_add(1);
-                }
-            }
-            AlertStep::Overtaken { id, receiver } => drop(self.settled(*id, receiver)),
             AlertStep::Muted(mute) => {
                 self.mutes.retain(|old| !old.is_replaced_by(mute));
                 self.mutes.push(Mute::clone(mute));
@@ -307,34 +308,44 @@ impl Alerts {
             AlertStep::Unmuted(numbers) => {
                 self.mutes.retain(|mute| !numbers.contains(&mute.incident))
             }
-            AlertStep::WeekBegins => self.week_begins(at),
+            AlertStep::WeekBegins => self.begin_week(at),
             AlertStep::ClockRead => {}
         }
     }
 
-    fn take_on(&mut self, pending: &Owed, at: i64) {
+    fn add_pending(&mut self, pending: &Owed, at: i64) {
         self.last_message = self.last_message.max(pending.id);
         self.owed.insert(pending.id, Arc::new(pending.clone()));
         if pending.message.kind == MessageKind::Weekly {
-            return self.week_begins(at);
+            self.begin_week(at);
+            return;
         }
+
         let message = Arc::new(pending.message.clone());
         for receiver in &pending.to {
-            self.record_delivery(receiver, pending, &message, at);
+            self.update_thread(receiver, pending, &message, at);
         }
+
         if message.kind == MessageKind::Progress {
             // The thread of a rollout lasts until the next rollout begins.
-            return self.threads.retain(|(_, head), thread| {
+            self.threads.retain(|(_, head), thread| {
                 *head == pending.head || thread.last.kind != MessageKind::Progress
             });
+            return;
         }
+
         if let Some(week) = &mut self.week {
             week.heads.insert(pending.head);
-            week.told.extend(&pending.members);
+            week.alerted.extend(&pending.members);
         }
-        // An incident that has been over for this long cannot come back under its number.
+        self.forget_ended_threads(at);
+    }
+
+    /// Drops the threads that ended so long ago that their incidents cannot come back.
+    fn forget_ended_threads(&mut self, at: i64) {
         let heads = self.owed.values().map(|pending| pending.head);
         let undelivered = LazyCell::new(|| heads.collect::<BTreeSet<_>>());
+
         self.threads.retain(|(_, head), thread| {
             !thread.is_over
                 || at < thread.last.at_unix_ms.saturating_add(FORGOTTEN_AFTER_MS)
@@ -344,16 +355,16 @@ impl Alerts {
 
     /// Starts the period of the next weekly summary. Incidents in open threads count as already
     /// reported.
-    fn week_begins(&mut self, at: i64) {
+    fn begin_week(&mut self, at: i64) {
         let open = self.threads.values().filter(|thread| !thread.is_over);
         self.week = Some(Week {
             since_unix_ms: at,
             heads: BTreeSet::new(),
-            told: open.flat_map(|thread| thread.members.clone()).collect(),
+            alerted: open.flat_map(|thread| thread.members.clone()).collect(),
         });
     }
 
-    fn record_delivery(&mut self, receiver: &str, pending: &Owed, message: &Arc<Message>, at: i64) {
+    fn update_thread(&mut self, receiver: &str, pending: &Owed, message: &Arc<Message>, at: i64) {
         let key = (receiver.to_owned(), pending.head);
         let mut thread = Thread {
             members: pending.members.clone(),
@@ -388,22 +399,44 @@ impl Alerts {
         self.threads.insert(key, thread);
     }
 
-    fn delivered(&mut self, pending: &Owed, receiver: &str, at: i64, failure: Option<&String>) {
+    fn mark_delivered(&mut self, id: MessageId, receiver: &str, receipt: Option<&String>, at: i64) {
+        let Some(pending) = self.remove_pending(id, receiver) else {
+            return;
+        };
+        self.record_delivery(&pending, receiver, at, None);
+
+        let is_first = pending.message.kind == MessageKind::Opened;
+        if let Some(thread) = self.threads.get_mut(&(receiver.to_owned(), pending.head))
+            && (is_first || thread.receipt.is_none())
+        {
+            thread.receipt = receipt.cloned();
+        }
+    }
+
+    fn give_up(&mut self, id: MessageId, receiver: &str, why: &str, at: i64) {
+        if let Some(pending) = self.remove_pending(id, receiver) {
+            self.record_delivery(&pending, receiver, at, Some(why));
+            self.given_up = self.given_up.saturating_add(1);
+        }
+    }
+
+    fn record_delivery(&mut self, pending: &Owed, receiver: &str, at: i64, failure: Option<&str>) {
         let delivery = AlertDelivery {
             receiver: receiver.to_owned(),
             kind: pending.message.kind,
             at_unix_ms: at,
-            failure: failure.cloned(),
+            failure: failure.map(str::to_owned),
         };
         self.deliveries.add(pending, &delivery);
     }
 
     /// Removes `receiver` from a pending message. Returns the message if it was pending there.
-    fn settled(&mut self, id: MessageId, receiver: &str) -> Option<Arc<Owed>> {
+    fn remove_pending(&mut self, id: MessageId, receiver: &str) -> Option<Arc<Owed>> {
         let pending = self.owed.get_mut(&id)?;
         if !Arc::make_mut(pending).to.remove(receiver) {
             return None;
         }
+
         let pending = Arc::clone(pending);
         if pending.to.is_empty() {
             self.owed.remove(&id);
@@ -411,7 +444,3 @@ impl Alerts {
         Some(pending)
     }
 }
-
-/// How long an ended message thread is kept. It exceeds both the time in which an incident can
-/// reopen and the delay of its final message.
-const FORGOTTEN_AFTER_MS: i64 = 2 * RETURN_MS;

@@ -63,13 +63,9 @@ impl Extent {
             extent.symptoms.clone_from(&found.symptoms);
             extent.values.clone_from(&found.values);
         }
-        for hurt in fault
-            .said
-            .text
-            .hurt
-            .iter()
-            .chain(&fault.text(findings).hurt)
-        {
+
+        let (stored, current) = (&fault.said.text, fault.text(findings));
+        for hurt in stored.hurt.iter().chain(&current.hurt) {
             extent.hurt.insert((hurt.guest.id, hurt.harm));
         }
         extent
@@ -90,20 +86,20 @@ fn predicts_reset(fault: &Fault, findings: &[Finding]) -> bool {
 }
 
 impl Mute {
-    fn known(&self, rule: RuleId, subject: &Element) -> Option<&Extent> {
+    fn extent_of(&self, rule: RuleId, subject: &Element) -> Option<&Extent> {
         let mut faults = self.faults.iter();
         faults.find(|known| known.rule == rule && known.subject == *subject)
     }
 
-    fn knows(&self, fault: &Fault) -> bool {
-        self.known(fault.rule, &fault.subject).is_some()
+    fn includes(&self, fault: &Fault) -> bool {
+        self.extent_of(fault.rule, &fault.subject).is_some()
     }
 
     /// Whether a newer mute has the same number or exactly the same faults.
     pub fn is_replaced_by(&self, newer: &Self) -> bool {
         let mut faults = newer.faults.iter();
-        let knows_all = faults.all(|fault| self.known(fault.rule, &fault.subject).is_some());
-        self.incident == newer.incident || (knows_all && self.faults.len() == newer.faults.len())
+        let includes_all = faults.all(|fault| self.extent_of(fault.rule, &fault.subject).is_some());
+        self.incident == newer.incident || (includes_all && self.faults.len() == newer.faults.len())
     }
 
     /// Whether this fault of the incident is no worse news than what was muted.
@@ -119,7 +115,7 @@ impl Mute {
             }
         }
 
-        let Some(known) = self.known(fault.rule, &fault.subject) else {
+        let Some(known) = self.extent_of(fault.rule, &fault.subject) else {
             return self.covers_new(fault, &now, incident);
         };
 
@@ -140,7 +136,7 @@ impl Mute {
 
         let root = incident.root_of(fault);
         for other in incident.open_faults() {
-            if let Some(known) = self.known(other.rule, &other.subject)
+            if let Some(known) = self.extent_of(other.rule, &other.subject)
                 && incident.root_of(other).id == root.id
                 && now.severity <= known.severity
                 && fault.rule.urgency <= known.rule.urgency
@@ -169,7 +165,7 @@ impl Alerts {
         now_unix_ms: i64,
     ) -> Option<&Mute> {
         let mut related = Vec::from_iter(self.mutes(now_unix_ms));
-        related.retain(|mute| incident.open_faults().any(|fault| mute.knows(fault)));
+        related.retain(|mute| incident.open_faults().any(|fault| mute.includes(fault)));
 
         let mut needed = Vec::new();
         for fault in incident.open_faults() {
@@ -199,7 +195,7 @@ impl Alerts {
         let faults = incident.map(|incident| incident.faults).unwrap_or_default();
 
         let mut mutes = Vec::from_iter(self.mutes(now_unix_ms));
-        mutes.retain(|mute| faults.iter().any(|fault| mute.knows(fault)));
+        mutes.retain(|mute| faults.iter().any(|fault| mute.includes(fault)));
         mutes
     }
 

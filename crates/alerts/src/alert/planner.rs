@@ -7,7 +7,7 @@ use super::compose::Composer;
 use super::lead::{Lead, LeadSelector};
 use super::message::{Alarm, Message, MessageKind};
 use super::policy::Route;
-use super::{Alerts, MAX_OWED, Thread};
+use super::{Alerts, MAX_OWED, Owed, Thread};
 use crate::incident::{
     Fault, FaultGroup, FaultId, Incidents, Number, OUTLIVES_MS, RETURN_MS, is_recent,
 };
@@ -49,6 +49,17 @@ pub(super) struct Update {
     pub(super) message: Message,
 }
 
+impl Update {
+    /// Whether `owed` has the same content, whoever its receivers are.
+    pub(super) fn is_same_as(&self, owed: &Owed) -> bool {
+        self.head == owed.head
+            && self.members == owed.members
+            && self.group == owed.group
+            && self.ends_quietly == owed.ends_quietly
+            && self.message == owed.message
+    }
+}
+
 /// The next messages for one receiver, at most one for each thread.
 pub(super) fn updates(
     alerts: &Alerts,
@@ -72,7 +83,7 @@ pub(super) fn updates(
         if thread.last.kind == MessageKind::Progress {
             continue;
         }
-        let thread = Followed::new(head, thread, input.incidents);
+        let thread = ThreadView::new(head, thread, input.incidents);
         if !thread.sent.is_over {
             in_threads.extend(thread.members.iter().map(|fault| fault.id));
         }
@@ -91,7 +102,7 @@ pub(super) fn updates(
     let planner = Planner {
         muted,
         threads,
-        unheard_storms: selector.unheard_storms(),
+        suppressed_storms: selector.suppressed_storms(),
         input,
         composer: Composer { input, page },
     };
@@ -108,7 +119,7 @@ fn is_critical(message: &Message) -> bool {
 }
 
 /// A thread, with the faults that it is still about.
-struct Followed<'a> {
+struct ThreadView<'a> {
     head: FaultId,
     sent: &'a Thread,
     /// The fault in the headline of the last message.
@@ -116,13 +127,15 @@ struct Followed<'a> {
     members: Vec<&'a Fault>,
 }
 
-impl<'a> Followed<'a> {
+impl<'a> ThreadView<'a> {
     fn new(head: FaultId, sent: &'a Thread, incidents: &'a Incidents) -> Self {
         let last = incidents.get(sent.last.fault);
         let mut members = Vec::from_iter(sent.members.iter().filter_map(|id| incidents.get(*id)));
 
         // A fault that has left the incident gets a thread of its own.
-        if let Some(last) = last.filter(|_| sent.group.is_empty()) {
+        if let Some(last) = last
+            && sent.group.is_empty()
+        {
             members.retain(|fault| fault.id == head || fault.place.incident == last.place.incident);
         }
         Self {
@@ -138,28 +151,28 @@ impl<'a> Followed<'a> {
         !self.sent.is_over && members.any(|fault| fault.place.incident == incident)
     }
 
-    fn has(&self, lead: &Lead<'_>) -> bool {
+    fn contains(&self, lead: &Lead<'_>) -> bool {
         self.sent.members.contains(&lead.fault.id)
     }
 
     /// Whether the lead is new here, and is the cause of what was sent so far.
     fn is_explained_by(&self, lead: &Lead<'_>) -> bool {
         let mut members = self.members.iter();
-        !self.has(lead) && members.any(|fault| fault.place.under == Some(lead.fault.id))
+        !self.contains(lead) && members.any(|fault| fault.place.under == Some(lead.fault.id))
     }
 }
 
 /// Returns the lead that a message about all of these is mainly about.
-fn foremost<'a, 'b>(leads: impl IntoIterator<Item = &'b Lead<'a>>) -> Option<&'b Lead<'a>> {
+fn top_lead<'a, 'b>(leads: impl IntoIterator<Item = &'b Lead<'a>>) -> Option<&'b Lead<'a>> {
     leads.into_iter().max_by_key(|lead| lead.fault.precedence())
 }
 
 /// Decides the messages of one receiver.
 struct Planner<'a> {
     muted: &'a BTreeSet<FaultId>,
-    threads: BTreeMap<FaultId, Followed<'a>>,
+    threads: BTreeMap<FaultId, ThreadView<'a>>,
     /// The incidents whose cluster-wide faults this receiver does not get.
-    unheard_storms: BTreeSet<Number>,
+    suppressed_storms: BTreeSet<Number>,
     input: &'a AlertInput<'a>,
     composer: Composer<'a>,
 }
@@ -177,7 +190,7 @@ impl Planner<'_> {
 
         let mut updates = Vec::new();
         for (head, target) in &targets {
-            let Some(top) = foremost(target.leads.iter().copied()) else {
+            let Some(top) = top_lead(target.leads.iter().copied()) else {
                 continue;
             };
             updates.extend(match self.threads.get(head) {
@@ -185,7 +198,7 @@ impl Planner<'_> {
                 Some(thread) if thread.sent.is_over => {
                     Some(self.reopen(thread, &target.leads, top))
                 }
-                Some(thread) => self.go_on(thread, &target.leads, top),
+                Some(thread) => self.next_update(thread, &target.leads, top),
             });
         }
 
@@ -207,21 +220,13 @@ impl Planner<'_> {
 
         let mut targets: BTreeMap<FaultId, Target<'_>> = BTreeMap::new();
         for (incident, leads) in by_incident {
-            let Some(top) = foremost(leads.iter().copied()) else {
+            let Some(top) = top_lead(leads.iter().copied()) else {
                 continue;
             };
             let group = top.route.group_of(top.fault);
             let head = self
                 .thread_for(incident, &leads, &group)
-                .or_else(|| {
-                    let mut planned = targets.iter();
-                    let same = planned.find(|(head, target)| {
-                        !group.is_empty()
-                            && target.group == group
-                            && !self.threads.contains_key(head)
-                    });
-                    same.map(|(head, _)| *head)
-                })
+                .or_else(|| self.new_thread_for(&group, &targets))
                 .unwrap_or(top.fault.id);
 
             let target = targets.entry(head).or_default();
@@ -231,15 +236,44 @@ impl Planner<'_> {
         targets
     }
 
-    fn thread_for(&self, incident: Number, leads: &[&Lead<'_>], group: &str) -> Option<FaultId> {
-        let threads = || self.threads.values();
-        let open = threads().find(|thread| thread.covers(incident));
-        let ended = threads()
-            .rfind(|thread| thread.sent.is_over && leads.iter().any(|lead| thread.has(lead)));
-        let of_group = threads()
-            .find(|thread| !thread.sent.is_over && !group.is_empty() && thread.sent.group == group);
+    /// Returns the thread of this group that is about to be opened for another incident.
+    fn new_thread_for(
+        &self,
+        group: &str,
+        targets: &BTreeMap<FaultId, Target<'_>>,
+    ) -> Option<FaultId> {
+        if group.is_empty() {
+            return None;
+        }
 
-        open.or(ended).or(of_group).map(|thread| thread.head)
+        for (head, target) in targets {
+            if target.group == group && !self.threads.contains_key(head) {
+                return Some(*head);
+            }
+        }
+        None
+    }
+
+    /// Returns the existing thread that an incident belongs in: its open one, else its last ended
+    /// one, else the open one of its group.
+    fn thread_for(&self, incident: Number, leads: &[&Lead<'_>], group: &str) -> Option<FaultId> {
+        if let Some(open) = self.threads.values().find(|thread| thread.covers(incident)) {
+            return Some(open.head);
+        }
+
+        for thread in self.threads.values().rev() {
+            if thread.sent.is_over && leads.iter().any(|lead| thread.contains(lead)) {
+                return Some(thread.head);
+            }
+        }
+
+        if group.is_empty() {
+            return None;
+        }
+        self.threads
+            .values()
+            .find(|thread| !thread.sent.is_over && thread.sent.group == group)
+            .map(|thread| thread.head)
     }
 
     fn open(&self, head: FaultId, target: &Target<'_>, top: &Lead<'_>) -> Update {
@@ -254,7 +288,7 @@ impl Planner<'_> {
         }
     }
 
-    fn reopen(&self, thread: &Followed<'_>, leads: &[&Lead<'_>], top: &Lead<'_>) -> Update {
+    fn reopen(&self, thread: &ThreadView<'_>, leads: &[&Lead<'_>], top: &Lead<'_>) -> Update {
         // The end of a cluster-wide fault was announced, so its return is news again.
         let mut update = self.update(MessageKind::Again, thread, top, leads);
         for fault in &thread.members {
@@ -266,19 +300,24 @@ impl Planner<'_> {
     }
 
     /// Returns the next update, if any, of an open thread.
-    fn go_on(&self, thread: &Followed<'_>, leads: &[&Lead<'_>], top: &Lead<'_>) -> Option<Update> {
+    fn next_update(
+        &self,
+        thread: &ThreadView<'_>,
+        leads: &[&Lead<'_>],
+        top: &Lead<'_>,
+    ) -> Option<Update> {
         let (now, sent) = (self.input.unix_ms, thread.sent);
-        let update = |kind, lead| Some(self.update(kind, thread, lead, leads));
 
         let worse = leads.iter().filter(|lead| self.is_worse_news(lead, thread));
-        if let Some(news) = foremost(worse.copied()) {
+        if let Some(news) = top_lead(worse.copied()) {
             let is_milder = news.fault.said.severity < top.fault.said.severity;
-            return update(MessageKind::Worse, if is_milder { top } else { news });
+            let headline = if is_milder { top } else { news };
+            return Some(self.update(MessageKind::Worse, thread, headline, leads));
         }
 
-        if let Some(last) = thread
-            .last
-            .filter(|last| !last.is_open() && sent.group.is_empty())
+        if let Some(last) = thread.last
+            && !last.is_open()
+            && sent.group.is_empty()
         {
             if self.waits_for(top, last) {
                 return None;
@@ -287,34 +326,39 @@ impl Planner<'_> {
                 return self.resolve(thread);
             }
         }
-        if leads.iter().any(|lead| self.is_untold(lead, thread)) {
-            return update(MessageKind::More, top);
+        if leads
+            .iter()
+            .any(|lead| self.needs_notification(lead, thread))
+        {
+            return Some(self.update(MessageKind::More, thread, top, leads));
         }
 
         let can_edit = !is_recent(sent.last.at_unix_ms, CHANGES_EVERY_MS, now);
-        let has_changed = || {
-            !leads.iter().all(|lead| thread.has(lead))
-                || self.composer.has_changed(&sent.last, top, leads)
-        };
-        if thread.is_explained_by(top) || (can_edit && has_changed()) {
-            return update(MessageKind::Changed, top);
+        if thread.is_explained_by(top) || (can_edit && self.has_changed(thread, leads, top)) {
+            return Some(self.update(MessageKind::Changed, thread, top, leads));
         }
 
         let repeat_at_ms = sent.called_unix_ms.saturating_add(top.route.repeat_ms?);
         if now < repeat_at_ms {
             return None;
         }
-        update(MessageKind::Reminder, top)
+        Some(self.update(MessageKind::Reminder, thread, top, leads))
     }
 
-    fn is_worse_news(&self, lead: &Lead<'_>, thread: &Followed<'_>) -> bool {
+    /// Whether the thread has a new lead, or its last message is out of date.
+    fn has_changed(&self, thread: &ThreadView<'_>, leads: &[&Lead<'_>], top: &Lead<'_>) -> bool {
+        leads.iter().any(|lead| !thread.contains(lead))
+            || self.composer.has_changed(&thread.sent.last, top, leads)
+    }
+
+    fn is_worse_news(&self, lead: &Lead<'_>, thread: &ThreadView<'_>) -> bool {
         let mut alarms = lead.alarms.iter();
         if alarms.any(|alarm| self.is_new_alarm(alarm, thread)) {
             return true;
         }
 
         let severity = lead.fault.said.severity;
-        if thread.has(lead) {
+        if thread.contains(lead) {
             return severity > thread.sent.severity;
         }
         severity > thread.sent.last.severity
@@ -322,7 +366,7 @@ impl Planner<'_> {
     }
 
     /// Whether an urgent fault tells the receiver more than those that were already sent.
-    fn is_new_alarm(&self, fault: &Fault, thread: &Followed<'_>) -> bool {
+    fn is_new_alarm(&self, fault: &Fault, thread: &ThreadView<'_>) -> bool {
         let is_elsewhere = self.threads.values().any(|other| {
             other.head != thread.head
                 && !other.sent.is_over
@@ -339,7 +383,7 @@ impl Planner<'_> {
 
         // Whichever rule predicts it, only the first reset is news.
         if is_of_node && Alarm::of(fault).is_countdown && (is_storm || !is_listed) {
-            return !self.has_sent(fault, thread, is_storm, |alarm| alarm.is_countdown);
+            return !self.has_similar_alarm(fault, thread, is_storm, |alarm| alarm.is_countdown);
         }
 
         // The cause of an alarm that was already sent is no news, unless it is a loss of quorum.
@@ -349,17 +393,18 @@ impl Planner<'_> {
         if is_listed || is_cause_or_bystander {
             return false;
         }
-        !(is_of_node && self.has_sent(fault, thread, is_storm, |alarm| alarm.rule == fault.rule))
+        !(is_of_node
+            && self.has_similar_alarm(fault, thread, is_storm, |alarm| alarm.rule == fault.rule))
     }
 
     /// Whether the thread had such an alarm about the same event. One event can affect several nodes
     /// within seconds, and a cluster-wide fault for much longer.
-    fn has_sent(
+    fn has_similar_alarm(
         &self,
         fault: &Fault,
-        thread: &Followed<'_>,
+        thread: &ThreadView<'_>,
         is_storm: bool,
-        is_such: impl Fn(&Alarm) -> bool,
+        is_similar: impl Fn(&Alarm) -> bool,
     ) -> bool {
         let window_ms = if is_storm {
             STORM_QUIET_MS
@@ -367,15 +412,20 @@ impl Planner<'_> {
             CHANGES_EVERY_MS
         };
 
-        let alarms = thread.sent.alarms.iter().filter(|alarm| is_such(alarm));
-        let mut sent = alarms.filter_map(|alarm| self.input.incidents.get(alarm.fault));
-        sent.any(|sent| {
+        for alarm in thread.sent.alarms.iter().filter(|alarm| is_similar(alarm)) {
+            let Some(sent) = self.input.incidents.get(alarm.fault) else {
+                continue;
+            };
             if !fault.is_attached() && fault.is_twin_of(sent) {
                 return true;
             }
+
             let apart_ms = fault.since_unix_ms().abs_diff(sent.since_unix_ms());
-            apart_ms < window_ms.unsigned_abs() && (is_storm || sent.id != fault.id)
-        })
+            if apart_ms < window_ms.unsigned_abs() && (is_storm || sent.id != fault.id) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Whether the incident has an open critical fault of the whole cluster.
@@ -386,7 +436,7 @@ impl Planner<'_> {
 
     /// Whether a lead that is not worse must still notify: its incident is new in a shared thread, or
     /// a cluster-wide fault has long kept it quiet, or the receiver does not get that fault.
-    fn is_untold(&self, lead: &Lead<'_>, thread: &Followed<'_>) -> bool {
+    fn needs_notification(&self, lead: &Lead<'_>, thread: &ThreadView<'_>) -> bool {
         let (fault, sent) = (lead.fault, thread.sent);
         if sent.notified.contains(&fault.id) {
             return false;
@@ -395,7 +445,7 @@ impl Planner<'_> {
         let notified = sent.notified.iter();
         let mut notified = notified.filter_map(|id| self.input.incidents.get(*id));
         let incident = fault.place.incident;
-        if !sent.group.is_empty() && !notified.clone().any(|told| told.is_part_of(incident)) {
+        if !sent.group.is_empty() && !notified.clone().any(|known| known.is_part_of(incident)) {
             return true;
         }
 
@@ -403,8 +453,8 @@ impl Planner<'_> {
         if !root.is_attached() || fault.finding(self.input.findings).is_none() {
             return false;
         }
-        if self.unheard_storms.contains(&incident)
-            && !notified.any(|told| told.id == root.id || told.is_twin_of(fault))
+        if self.suppressed_storms.contains(&incident)
+            && !notified.any(|known| known.id == root.id || known.is_twin_of(fault))
         {
             return true;
         }
@@ -421,7 +471,7 @@ impl Planner<'_> {
     }
 
     /// Whether the end of `last` is news, although `top` remains.
-    fn has_ended(&self, last: &Fault, top: &Lead<'_>, thread: &Followed<'_>) -> bool {
+    fn has_ended(&self, last: &Fault, top: &Lead<'_>, thread: &ThreadView<'_>) -> bool {
         let is_milder = top.fault.rank() < last.rank();
         if self.is_storm(top.fault.place.incident) {
             return last.is_cluster_wide() && is_milder;
@@ -439,7 +489,7 @@ impl Planner<'_> {
     }
 
     /// Ends a thread that no lead needs: its faults are over, or are now part of another incident.
-    fn end(&self, thread: &Followed<'_>, leads: &[Lead<'_>]) -> Option<Update> {
+    fn end(&self, thread: &ThreadView<'_>, leads: &[Lead<'_>]) -> Option<Update> {
         let mut open = thread.members.iter().filter(|fault| fault.is_open());
         let Some(first) = open.clone().next() else {
             return self.resolve(thread);
@@ -482,11 +532,11 @@ impl Planner<'_> {
         let message = self
             .composer
             .ending(MessageKind::Joined, &text, thread.sent);
-        Some(self.continuing(thread, &[], message))
+        Some(self.append(thread, &[], message))
     }
 
     /// Announces the end of a thread, unless one of its faults is likely to come back once more.
-    fn resolve(&self, thread: &Followed<'_>) -> Option<Update> {
+    fn resolve(&self, thread: &ThreadView<'_>) -> Option<Update> {
         let now = self.input.unix_ms;
         let is_held_back = thread.members.iter().any(|fault| {
             fault.returns_within(RETURN_MS, now) > 0
@@ -499,13 +549,13 @@ impl Planner<'_> {
         }
 
         let message = self.composer.resolved(thread.sent, &thread.members);
-        Some(self.continuing(thread, &[], message))
+        Some(self.append(thread, &[], message))
     }
 
     fn update(
         &self,
         kind: MessageKind,
-        thread: &Followed<'_>,
+        thread: &ThreadView<'_>,
         top: &Lead<'_>,
         leads: &[&Lead<'_>],
     ) -> Update {
@@ -514,11 +564,11 @@ impl Planner<'_> {
         if !thread.sent.is_over && thread.last.is_some_and(|last| last.is_twin_of(top.fault)) {
             message.began_unix_ms = thread.sent.last.began_unix_ms;
         }
-        self.continuing(thread, leads, message)
+        self.append(thread, leads, message)
     }
 
     /// Adds a message and its leads to a thread. Drops the faults that can no longer reopen.
-    fn continuing(&self, thread: &Followed<'_>, leads: &[&Lead<'_>], message: Message) -> Update {
+    fn append(&self, thread: &ThreadView<'_>, leads: &[&Lead<'_>], message: Message) -> Update {
         let now = self.input.unix_ms;
         let mut members = BTreeSet::from_iter(leads.iter().map(|lead| lead.fault.id));
         for fault in &thread.members {

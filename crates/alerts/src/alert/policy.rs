@@ -64,21 +64,27 @@ pub struct Times {
 }
 
 impl Times {
-    pub fn hold_at(&self, unix_ms: i64) -> bool {
+    /// Whether this time is within the hours. An invalid time is, so that no alert is lost.
+    pub fn contains(&self, unix_ms: i64) -> bool {
         let Ok(at) = Timestamp::from_millisecond(unix_ms) else {
             return true;
         };
         let at = at.to_zoned(self.zone.clone());
         let minute = i32::from(at.hour()) * 60 + i32::from(at.minute());
-        let is_day = |day: Weekday| self.days.is_empty() || self.days.contains(&day);
         let (today, yesterday) = (at.weekday(), at.weekday().previous());
+
         if self.from_min == self.to_min {
-            return is_day(today);
+            return self.has_day(today);
         }
         if self.from_min < self.to_min {
-            return is_day(today) && (self.from_min..self.to_min).contains(&minute);
+            return self.has_day(today) && (self.from_min..self.to_min).contains(&minute);
         }
-        (is_day(today) && minute >= self.from_min) || (is_day(yesterday) && minute < self.to_min)
+        (self.has_day(today) && minute >= self.from_min)
+            || (self.has_day(yesterday) && minute < self.to_min)
+    }
+
+    fn has_day(&self, day: Weekday) -> bool {
+        self.days.is_empty() || self.days.contains(&day)
     }
 }
 
@@ -87,17 +93,17 @@ impl Route {
     pub fn fits(&self, fault: &Fault, cluster: [&str; 2], unix_ms: i64) -> bool {
         let nodes: Vec<&str> = fault.said.nodes.iter().map(NodeName::as_str).collect();
         self.fits_rule(fault.rule.name, fault.said.severity, unix_ms)
-            && any(&self.nodes, &nodes)
-            && any(&self.clusters, &cluster)
+            && filter_matches(&self.nodes, &nodes)
+            && filter_matches(&self.clusters, &cluster)
     }
 
     fn fits_rule(&self, rule: &str, severity: Severity, unix_ms: i64) -> bool {
         severity >= self.severity
-            && any(&self.rules, &[rule])
+            && filter_matches(&self.rules, &[rule])
             && self
                 .times
                 .as_ref()
-                .is_none_or(|times| times.hold_at(unix_ms))
+                .is_none_or(|times| times.contains(unix_ms))
     }
 
     /// Returns the key by which this route groups the fault with others. Empty if it does not
@@ -115,9 +121,13 @@ impl Route {
     }
 }
 
-fn any(patterns: &[Pattern], names: &[&str]) -> bool {
-    let fits = |name: &&str| patterns.iter().any(|pattern| pattern.fits(name));
-    patterns.is_empty() || names.iter().any(fits)
+/// Whether a filter is empty, or one of its patterns matches one of the names.
+fn filter_matches(patterns: &[Pattern], names: &[&str]) -> bool {
+    patterns.is_empty() || patterns.iter().any(|pattern| matches_any(pattern, names))
+}
+
+fn matches_any(pattern: &Pattern, names: &[&str]) -> bool {
+    names.iter().any(|name| pattern.fits(name))
 }
 
 impl Policy {
@@ -125,43 +135,52 @@ impl Policy {
     pub fn covers(&self, cluster: [&str; 2]) -> bool {
         let rule = judge::rule::corosync::corosync_quorum_lost::RULE.name;
         self.routes.iter().any(|route| {
-            !route.to.is_empty() && any(&route.rules, &[rule]) && any(&route.clusters, &cluster)
+            !route.to.is_empty()
+                && filter_matches(&route.rules, &[rule])
+                && filter_matches(&route.clusters, &cluster)
         })
     }
 
     /// The cluster patterns of the routes that match none of these names and ids. Empty while no
     /// cluster is known.
     pub fn unmatched_clusters(&self, known: &[&str]) -> BTreeSet<String> {
-        let patterns = self.routes.iter().flat_map(|route| &route.clusters);
-        patterns
-            .filter(|pattern| !known.is_empty() && !known.iter().any(|name| pattern.fits(name)))
+        if known.is_empty() {
+            return BTreeSet::new();
+        }
+
+        self.routes
+            .iter()
+            .flat_map(|route| &route.clusters)
+            .filter(|pattern| !matches_any(pattern, known))
             .map(ToString::to_string)
             .collect()
     }
 
     /// The receivers of the weekly message: those that get all warnings of this cluster.
     pub(super) fn weekly_receivers(&self, cluster: [&str; 2]) -> BTreeSet<String> {
-        let fits = |route: &&Route| {
-            let patterns = &route.clusters;
-            let is_named = |name: &&str| patterns.iter().any(|pattern| pattern.fits(name));
-            route.severity < Severity::Critical
+        let mut receivers = BTreeSet::new();
+        for route in &self.routes {
+            if route.severity < Severity::Critical
                 && route.rules.is_empty()
                 && route.nodes.is_empty()
-                && (patterns.is_empty() || cluster.iter().any(is_named))
-        };
-        let routes = self.routes.iter().filter(fits);
-        routes.flat_map(|route| route.to.clone()).collect()
+                && filter_matches(&route.clusters, &cluster)
+            {
+                receivers.extend(route.to.iter().cloned());
+            }
+        }
+        receivers
     }
 
     /// Maps each receiver's name to the routes that send to it.
     pub fn by_receiver(&self) -> BTreeMap<&str, Vec<&Route>> {
-        let routes_to = |receiver: &String| {
-            let routes = self.routes.iter();
-            routes.filter(|route| route.to.contains(receiver)).collect()
-        };
-        let receivers = self.receivers.iter();
-        receivers
-            .map(|receiver| (receiver.as_str(), routes_to(receiver)))
-            .collect()
+        let mut by_receiver = BTreeMap::new();
+        for receiver in &self.receivers {
+            let routes = self
+                .routes
+                .iter()
+                .filter(|route| route.to.contains(receiver));
+            by_receiver.insert(receiver.as_str(), Vec::from_iter(routes));
+        }
+        by_receiver
     }
 }

@@ -483,7 +483,7 @@ fn overnight_time_range_uses_its_time_zone_and_start_day() {
     };
     let at = |text: &str| {
         let at: jiff::Timestamp = text.parse().unwrap();
-        night.hold_at(at.as_millisecond())
+        night.contains(at.as_millisecond())
     };
     // 2026-11-20 is a Friday.
     assert!(!at("2026-11-20T20:59:00Z"));
@@ -797,7 +797,7 @@ fn pending_alert_of_an_open_critical_incident_survives_a_clock_jump() {
     harness.after(MIN);
     assert!(is_unsent(&harness));
     let later = harness.now + 2 * GIVEN_UP_AFTER_MS;
-    let given_up = due::too_old(&harness.alerts, &harness.incidents, later);
+    let given_up = due::give_up_overdue(&harness.alerts, &harness.incidents, later);
     assert_eq!((harness.alerts.owed().count(), given_up.count()), (2, 1));
 }
 

@@ -6,11 +6,9 @@ use std::collections::BTreeSet;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan as _};
 
-use super::message::{Message, MessageKind, first_of, one_line, quorum_line};
+use super::message::{Message, MessageKind, one_line, with_limit};
 use super::{AlertInput, Alerts, Owed, Policy};
 use crate::incident::{FaultId, Incident};
-use health::element::Element;
-use judge::finding::Severity;
 use judge::rule::quorate::collector_upkeep;
 use judge::text::Text;
 
@@ -28,7 +26,8 @@ pub(super) struct Week {
     pub(super) since_unix_ms: i64,
     /// The message threads of this week, each identified by the fault that started it.
     pub(super) heads: BTreeSet<FaultId>,
-    pub(super) told: BTreeSet<FaultId>,
+    /// The faults that these threads, or those still open from before, were about.
+    pub(super) alerted: BTreeSet<FaultId>,
 }
 
 /// The weekly message, if it is due.
@@ -36,20 +35,18 @@ pub(super) fn weekly(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -
     let week = alerts.week.as_ref()?;
     let monday = last_monday(policy.weekly.as_ref()?, input.unix_ms)?;
     let to = policy.weekly_receivers([input.cluster_name, input.cluster_id]);
+
     // Right after the collector starts, it has no data to say that all is well.
     let has_data = !input.votes.is_empty();
     if to.is_empty() || !has_data || monday < week.since_unix_ms.saturating_add(SHORTEST_MS) {
         return None;
     }
-    Some(Owed {
-        id: 0,
+
+    Some(Owed::without_faults(
         to,
-        head: 0,
-        members: BTreeSet::new(),
-        group: String::new(),
-        ends_quietly: true,
-        message: message(week, &policy.page, input),
-    })
+        0,
+        message(week, &policy.page, input),
+    ))
 }
 
 /// Returns the Unix time in milliseconds at which this week's summary is due. Returns `None` on
@@ -60,19 +57,22 @@ fn last_monday(zone: &TimeZone, unix_ms: i64) -> Option<i64> {
     let since_monday = today.weekday().to_monday_zero_offset();
     let monday = today.checked_sub(since_monday.days()).ok()?;
     let monday = monday.at(HOUR, 0, 0, 0).to_zoned(zone.clone()).ok()?;
+
     let monday_ms = monday.timestamp().as_millisecond();
     (monday_ms <= unix_ms).then_some(monday_ms)
 }
 
 fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
-    let (mut still_open, mut weak_points, mut quiet) = (0, Vec::new(), Vec::new());
+    let mut still_open = 0;
+    let mut weak_points = Vec::new();
+    let mut short_faults = Vec::new();
     for incident in input.incidents.all() {
         if !incident.is_open() {
             let mut faults = incident.faults.iter();
-            let was_told = faults.any(|fault| week.told.contains(&fault.id));
+            let was_alerted = faults.any(|fault| week.alerted.contains(&fault.id));
             let is_new = incident.closed_unix_ms() >= Some(week.since_unix_ms);
-            if is_new && !was_told && !incident.is_weak_point() {
-                quiet.push(short(&incident));
+            if is_new && !was_alerted && !incident.is_weak_point() {
+                short_faults.push(describe_short_fault(&incident));
             }
         } else if !incident.is_weak_point() {
             still_open += 1;
@@ -83,36 +83,17 @@ fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
         }
     }
 
-    let lines = reminders(input)
-        .into_iter()
-        .chain(weak_points)
-        .chain(quiet.iter().cloned());
-    let lines = lines.map(|line| one_line(&line)).collect();
     let days = input.unix_ms.saturating_sub(week.since_unix_ms) / DAY_MS;
-    Message {
-        kind: MessageKind::Weekly,
-        cluster: input.cluster_name.to_owned(),
-        cluster_id: input.cluster_id.to_owned(),
-        incident: 0,
-        fault: 0,
-        severity: Severity::Info,
-        rule: "weekly".to_owned(),
-        subject: Element::Cluster.to_string(),
-        text: text(days, week.heads.len(), quiet.len(), still_open),
-        began_unix_ms: week.since_unix_ms,
-        at_unix_ms: input.unix_ms,
-        quorum: quorum_line(input.votes),
-        evidence: Vec::new(),
-        explains: 0,
-        alarms: BTreeSet::new(),
-        cause: None,
-        others: first_of(lines, MAX_LINES),
-        remedy: Vec::new(),
-        link: match page {
-            "" => String::new(),
-            page => format!("{page}/?cluster={}", input.cluster_id),
-        },
+    let text = summary_text(days, week.heads.len(), short_faults.len(), still_open);
+    let lines = [reminders(input), weak_points, short_faults].concat();
+
+    let mut message = Message::about_cluster(MessageKind::Weekly, "weekly", text, input);
+    message.began_unix_ms = week.since_unix_ms;
+    message.others = with_limit(lines.iter().map(|line| one_line(line)).collect(), MAX_LINES);
+    if !page.is_empty() {
+        message.link = format!("{page}/?cluster={}", input.cluster_id);
     }
+    message
 }
 
 /// Returns the work on the collector that is due. It is repeated each week until it is done.
@@ -128,33 +109,36 @@ fn reminders(input: &AlertInput<'_>) -> Vec<String> {
 
 /// Builds the summary's text: `all was well for 7 days`, or
 /// `7 days: 2 alerts, 1 short fault that ended by itself`.
-fn text(days: i64, alerts: usize, quiet: usize, open: usize) -> Text {
-    let alerts = match alerts {
-        0 => None,
-        1 => Some("1 alert".to_owned()),
-        many => Some(format!("{many} alerts")),
-    };
-    let quiet = match quiet {
-        0 => None,
-        1 => Some("1 short fault that ended by itself".to_owned()),
-        many => Some(format!("{many} short faults that ended by themselves")),
-    };
-    let open = (open > 0).then(|| format!("{open} still open"));
-    let parts: Vec<String> = [alerts, quiet, open].into_iter().flatten().collect();
-    match parts.as_slice() {
-        [] => format!("all was well for {days} days").into(),
-        parts => Text::new(format!("{days} days"), parts.join(", ")),
+fn summary_text(days: i64, alerts: usize, short_faults: usize, open: usize) -> Text {
+    let mut parts = Vec::new();
+    match alerts {
+        0 => {}
+        1 => parts.push("1 alert".to_owned()),
+        many => parts.push(format!("{many} alerts")),
     }
+    match short_faults {
+        0 => {}
+        1 => parts.push("1 short fault that ended by itself".to_owned()),
+        many => parts.push(format!("{many} short faults that ended by themselves")),
+    }
+    if open > 0 {
+        parts.push(format!("{open} still open"));
+    }
+
+    if parts.is_empty() {
+        return format!("all was well for {days} days").into();
+    }
+    Text::new(format!("{days} days"), parts.join(", "))
 }
 
 /// Describes a fault that ended without an alert:
 /// `ended by itself: eth1 of pve-03 has no link (3 times)`.
-fn short(over: &Incident<'_>) -> String {
-    let times = match over.periods().len() {
+fn describe_short_fault(incident: &Incident<'_>) -> String {
+    let times = match incident.periods().len() {
         0 | 1 => String::new(),
         times => format!(" ({times} times)"),
     };
-    format!("ended by itself: {}{times}", sentence(over))
+    format!("ended by itself: {}{times}", sentence(incident))
 }
 
 fn sentence(incident: &Incident<'_>) -> String {
