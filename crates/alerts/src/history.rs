@@ -77,6 +77,7 @@ impl HistoryLine {
             Ok(gap) => gap,
             Err(error) => return Self::unreadable(JOURNAL, &error),
         };
+
         let count = match gap.count {
             Some(1) => "1 entry".to_owned(),
             Some(count) => format!("{count} entries"),
@@ -88,6 +89,7 @@ impl HistoryLine {
             (None, Some(to)) => format!(" before {to:.0}"),
             (None, None) => String::new(),
         };
+
         Self {
             at: gap.to,
             source: JOURNAL.to_owned(),
@@ -166,6 +168,7 @@ fn sentence(transition: &IncidentTransition, opening: Option<&IncidentDetails>) 
             return format!("#{number} reported late: {node}: {words}");
         }
     };
+
     let text = details.text.attributed();
     format!("#{number} {news}, {}: {text}", details.severity)
 }

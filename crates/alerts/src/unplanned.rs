@@ -23,34 +23,26 @@ impl UnplannedShutdown {
     /// Returns the nodes that shut down without a lease. Each is listed until it reports a new
     /// boot, cancels the shutdown, or leaves the cluster.
     pub fn all(incidents: &Incidents, leases: &Leases, cluster: &Cluster, now: Now) -> Vec<Self> {
-        let open = incidents
-            .open()
-            .filter(|open| open.rule == node_shutting_down::RULE);
-        let recalled = open.flat_map(|open| &open.said.recalls);
-        let going = recalled.filter_map(|(node, recall)| match recall {
-            RememberedValue::GoingDown(going) => Some((node, going)),
-            RememberedValue::Speed { .. }
-            | RememberedValue::Ports { .. }
-            | RememberedValue::Switch { .. }
-            | RememberedValue::Routed { .. }
-            | RememberedValue::Stalled { .. } => None,
-        });
-        let is_away = |(node, going): &(&NodeName, &GoingDown)| {
-            let is_leased = leases
-                .lease_of(node)
-                .is_some_and(|lease| lease.covers(node, going.kind));
-            let is_back = cluster.nodes.get(*node).is_some_and(|node| {
-                node.is_speaking(now)
-                    && node
-                        .going_down()
-                        .is_none_or(|is| is.boot_id != going.boot_id)
-            });
-            !is_leased && !is_back && !cluster.gone.contains(*node)
-        };
-        let announced = going
-            .filter(is_away)
-            .map(|(node, going)| Self::from_node(node, going));
-        announced.collect()
+        let mut shutdowns = Vec::new();
+        for fault in incidents.open() {
+            if fault.rule != node_shutting_down::RULE {
+                continue;
+            }
+
+            for (node, remembered) in &fault.said.recalls {
+                let RememberedValue::GoingDown(going) = remembered else {
+                    continue;
+                };
+                let is_leased = leases
+                    .lease_of(node)
+                    .is_some_and(|lease| lease.covers(node, going.kind));
+                if !is_leased && !is_back(node, going, cluster, now) && !cluster.gone.contains(node)
+                {
+                    shutdowns.push(Self::from_node(node, going));
+                }
+            }
+        }
+        shutdowns
     }
 
     fn from_node(node: &NodeName, going: &GoingDown) -> Self {
@@ -60,14 +52,24 @@ impl UnplannedShutdown {
             kind: going.kind,
             sentence: format!(
                 "{node} is down or going down outside maintenance ({}), since {since}",
-                what(going.kind)
+                describe_kind(going.kind)
             ),
             since_unix_ms: going.since_unix_ms,
         }
     }
 }
 
-fn what(kind: ShutdownKind) -> &'static str {
+/// Whether the node reports, and has booted again or cancelled this shutdown.
+fn is_back(name: &NodeName, going: &GoingDown, cluster: &Cluster, now: Now) -> bool {
+    let Some(node) = cluster.nodes.get(name) else {
+        return false;
+    };
+
+    let current = node.going_down();
+    node.is_speaking(now) && current.is_none_or(|current| current.boot_id != going.boot_id)
+}
+
+fn describe_kind(kind: ShutdownKind) -> &'static str {
     match kind {
         ShutdownKind::Reboot => "a reboot",
         ShutdownKind::Shutdown => "a shutdown",

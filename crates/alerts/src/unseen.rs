@@ -99,9 +99,9 @@ pub fn outages(
     skews_ms: &BTreeMap<NodeName, i64>,
 ) -> Vec<(Timestamp, String)> {
     let single = single_outages(changes, skews_ms);
-    let by_loss = merge(single, |one, other| one.losses == other.losses);
-    let merged = merge(by_loss, |one, other| {
-        one.nodes == other.nodes && !one.is_of_quorum() && !other.is_of_quorum()
+    let by_loss = merge(single, |earlier, later| earlier.losses == later.losses);
+    let merged = merge(by_loss, |earlier, later| {
+        earlier.nodes == later.nodes && !earlier.is_quorum_loss() && !later.is_quorum_loss()
     });
 
     let mut lines = Vec::new();
@@ -175,7 +175,7 @@ fn merge<'a>(
 }
 
 impl Outage<'_> {
-    fn is_of_quorum(&self) -> bool {
+    fn is_quorum_loss(&self) -> bool {
         self.losses.contains(&Loss::Quorum)
     }
 
@@ -203,10 +203,10 @@ impl Outage<'_> {
         };
 
         let nodes = listed(&self.nodes);
-        let news = match self
+        let duration_ms = self
             .to_unix_ms
-            .map(|to_ms| to_ms.saturating_sub(self.from_unix_ms))
-        {
+            .map(|to_ms| to_ms.saturating_sub(self.from_unix_ms));
+        let news = match duration_ms {
             None => format!("{nodes} lost {what}"),
             Some(ms) if ms < EXACT_MS => {
                 format!("{nodes} had no {what} for {} s", (ms / 1_000).max(1))

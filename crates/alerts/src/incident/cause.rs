@@ -25,11 +25,12 @@ impl CauseFinder<'_> {
         past: &FindingPast,
     ) -> Option<FaultId> {
         self.current_cause(finding, incidents)
-            .or_else(|| past.cause(finding, incidents, &self.judged))
+            .or_else(|| past.vanished_cause(finding, incidents, &self.judged))
     }
 
     fn current_cause(&self, finding: &Finding, incidents: &Incidents) -> Option<FaultId> {
-        Some(incidents.open_for(self.causes.cause_of(finding)?)?.id)
+        let cause = self.causes.cause_of(finding)?;
+        incidents.open_for(cause).map(|fault| fault.id)
     }
 
     /// Returns the faults that must get another cause, or none.
@@ -80,12 +81,12 @@ impl CauseFinder<'_> {
         incidents: &Incidents,
         past: &FindingPast,
     ) -> bool {
-        let replaced = || {
-            let mut superseded = past.superseded(incidents, &self.judged);
-            superseded.find_map(|(id, last)| (id == fault.id).then_some(last))
-        };
+        let finding = fault.finding(self.findings).or_else(|| {
+            past.superseded(incidents, &self.judged)
+                .find(|(id, _)| *id == fault.id)
+                .map(|(_, last)| last)
+        });
 
-        let finding = fault.finding(self.findings).or_else(replaced);
         let root = finding.and_then(|finding| self.causes.cause_of(finding));
         root.is_some_and(|root| root.key() == cause.key())
     }

@@ -56,6 +56,20 @@ pub enum Downtime {
     Ongoing,
 }
 
+impl Downtime {
+    /// Adds the downtime of a later outage. If either has no end, only the later one counts.
+    fn plus(self, later: Self) -> Self {
+        match (self, later) {
+            (Self::Ms(first), Self::Ms(second)) => Self::Ms(first.saturating_add(second)),
+            (
+                Self::Ms(first) | Self::AtMostMs(first),
+                Self::Ms(second) | Self::AtMostMs(second),
+            ) => Self::AtMostMs(first.saturating_add(second)),
+            _ => later,
+        }
+    }
+}
+
 impl Cost {
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty() && self.guests.is_empty()
@@ -67,16 +81,11 @@ impl Cost {
             let known = self.nodes.entry(node.clone()).or_insert(*restart);
             *known = (*restart).max(*known);
         }
+
         for (guest, downtime) in &later.guests {
-            let sum = match (self.guests.get(guest).copied(), *downtime) {
-                (Some(Downtime::Ms(one)), Downtime::Ms(other)) => {
-                    Downtime::Ms(one.saturating_add(other))
-                }
-                (
-                    Some(Downtime::Ms(one) | Downtime::AtMostMs(one)),
-                    Downtime::Ms(other) | Downtime::AtMostMs(other),
-                ) => Downtime::AtMostMs(one.saturating_add(other)),
-                (_, later) => later,
+            let sum = match self.guests.get(guest) {
+                Some(earlier) => earlier.plus(*downtime),
+                None => *downtime,
             };
             self.guests.insert(guest.clone(), sum);
         }
@@ -99,8 +108,13 @@ impl Cost {
     }
 
     fn node_clause(&self, restart: NodeRestart) -> Option<String> {
-        let nodes = self.nodes.iter().filter(|(_, how)| **how == restart);
-        let nodes: Vec<&NodeName> = nodes.map(|(node, _)| node).collect();
+        let mut nodes = Vec::new();
+        for (node, how) in &self.nodes {
+            if *how == restart {
+                nodes.push(node);
+            }
+        }
+
         let what = match (restart, nodes.len()) {
             (_, 0) => return None,
             (NodeRestart::Reset, 1) => "was reset",
@@ -110,43 +124,55 @@ impl Cost {
         Some(format!("{} {what}", listed(nodes)))
     }
 
-    fn guest_clauses(&self) -> [Option<String>; 2] {
-        let (mut back, mut down) = (Vec::new(), Vec::new());
-        let (mut longest_ms, mut times) = (0, BTreeSet::new());
+    /// Describes the guests that run again: `VM 102 was down for 2 min`.
+    fn downtime_clause(&self) -> Option<String> {
+        let mut guests = Vec::new();
+        let mut exact_times = BTreeSet::new();
+        let mut longest_ms: i64 = 0;
         for (guest, downtime) in &self.guests {
             let (ms, exact) = match *downtime {
                 Downtime::Ms(ms) => (ms, Some(lasting(ms))),
                 Downtime::AtMostMs(ms) => (ms, None),
-                Downtime::Ongoing => {
-                    down.push(guest);
-                    continue;
-                }
+                Downtime::Ongoing => continue,
             };
-            back.push(guest);
-            times.insert(exact);
-            longest_ms = ms.max(longest_ms);
+            guests.push(guest);
+            exact_times.insert(exact);
+            longest_ms = longest_ms.max(ms);
         }
-        let time = match times.pop_first() {
-            Some(Some(time)) if times.is_empty() => time,
-            // `lasting` rounds down.
-            _ => format!(
-                "up to {}",
-                lasting(longest_ms.saturating_add(59_999) / 60_000 * 60_000)
-            ),
-        };
-        [
-            named(&back, "was", "were").map(|who| format!("{who} down for {time}")),
-            named(&down, "has", "have").map(|who| format!("{who} not been seen running since")),
-        ]
+
+        let subject = names_with_verb(&guests, "was", "were")?;
+        if let Some(Some(time)) = exact_times.pop_first()
+            && exact_times.is_empty()
+        {
+            return Some(format!("{subject} down for {time}"));
+        }
+
+        // `lasting` rounds down, so round up to whole minutes first.
+        let rounded_ms = longest_ms.saturating_add(59_999) / 60_000 * 60_000;
+        Some(format!("{subject} down for up to {}", lasting(rounded_ms)))
+    }
+
+    /// Describes the guests that have not run since.
+    fn still_down_clause(&self) -> Option<String> {
+        let mut guests = Vec::new();
+        for (guest, downtime) in &self.guests {
+            if *downtime == Downtime::Ongoing {
+                guests.push(guest);
+            }
+        }
+
+        let subject = names_with_verb(&guests, "has", "have")?;
+        Some(format!("{subject} not been seen running since"))
     }
 }
 
-fn named(guests: &[&String], one: &str, many: &str) -> Option<String> {
+/// Starts a sentence about guests: `VM 101 was`. Returns `None` if there are none.
+fn names_with_verb(guests: &[&String], singular: &str, plural: &str) -> Option<String> {
     match guests {
         [] => None,
-        [guest] => Some(format!("{guest} {one}")),
+        [guest] => Some(format!("{guest} {singular}")),
         _ => Some(format!(
-            "{} {many}",
+            "{} {plural}",
             state::Guest::name_some(guests, guests.len())
         )),
     }
@@ -154,9 +180,13 @@ fn named(guests: &[&String], one: &str, many: &str) -> Option<String> {
 
 impl fmt::Display for Cost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let nodes = [NodeRestart::Reset, NodeRestart::Unexplained].map(|how| self.node_clause(how));
-        let clauses = nodes.into_iter().chain(self.guest_clauses());
-        f.write_str(&Vec::from_iter(clauses.flatten()).join("; "))
+        let clauses = [
+            self.node_clause(NodeRestart::Reset),
+            self.node_clause(NodeRestart::Unexplained),
+            self.downtime_clause(),
+            self.still_down_clause(),
+        ];
+        f.write_str(&Vec::from_iter(clauses.into_iter().flatten()).join("; "))
     }
 }
 
@@ -198,15 +228,21 @@ impl CostWatch {
         let mut resets = Vec::new();
         for (name, node) in nodes {
             let boot_id = &node.seen.boot_id;
-            let old_boot = before.get(name).filter(|old| old.seen.boot_id != *boot_id);
             let is_speaking = node.is_speaking(now);
-            let last = old_boot.or((!is_speaking).then_some(node));
-            if !self.absent.contains_key(name)
-                && let Some(absence) =
-                    last.and_then(|last| Absence::after(scene.cluster, last, now, predictions))
+
+            // An absence begins with silence, or shows only afterwards in a new boot id.
+            let last_seen = match before.get(name) {
+                Some(old) if old.seen.boot_id != *boot_id => Some(old),
+                _ if !is_speaking => Some(node),
+                _ => None,
+            };
+            if let Some(last) = last_seen
+                && !self.absent.contains_key(name)
+                && let Some(absence) = Absence::after(scene.cluster, last, now, predictions)
             {
                 self.absent.insert(name.clone(), absence);
             }
+
             if is_speaking
                 && let Some(mut absence) = self.absent.remove(name)
                 && absence.boot_id != *boot_id
@@ -220,7 +256,7 @@ impl CostWatch {
         }
 
         for (name, absence) in self.absent.iter_mut().chain(&mut self.restarted) {
-            absence.find_guests(name, scene);
+            absence.end_downtimes(name, scene);
         }
         resets
     }
@@ -250,6 +286,7 @@ impl Absence {
         if last.seen.boot_id.is_empty() || last.going_down().is_some() {
             return None;
         }
+
         let ago_ms = now.mono_ms.saturating_sub(heard_ms);
         let then = Now {
             mono_ms: heard_ms,
@@ -260,82 +297,109 @@ impl Absence {
             node: last,
             now: then,
         };
-        let here = last.guests().into_iter().flat_map(|guests| &guests.here);
-        let running = here.filter(|guest| guest.running == Some(true));
-        let guests = running.map(|guest| {
-            let name = state::Guest::new(last.name(), guest).to_string();
-            (guest.id, (name, Downtime::Ongoing))
-        });
+
         let was_predicted = predictions
             .iter()
             .any(|prediction| prediction.is_due(last.name(), then.unix_ms));
+        let restart = if was_predicted || is_reset_due(&last) {
+            NodeRestart::Reset
+        } else {
+            NodeRestart::Unexplained
+        };
+
         Some(Self {
             boot_id: last.node.seen.boot_id.clone(),
             heard_ms,
-            restart: if was_predicted || is_reset_due(&last) {
-                NodeRestart::Reset
-            } else {
-                NodeRestart::Unexplained
-            },
+            restart,
             booted_unix_ms: None,
-            guests: guests.take(MAX_GUESTS).collect(),
+            guests: begin_downtimes(&last),
         })
     }
 
     /// Ends the downtime of the guests that a node reports as running.
-    fn find_guests(&mut self, name: &NodeName, scene: &Scene<'_>) {
-        let is_down = |(_, downtime): &(String, Downtime)| *downtime == Downtime::Ongoing;
-        if !self.guests.values().any(is_down) {
+    fn end_downtimes(&mut self, name: &NodeName, scene: &Scene<'_>) {
+        let mut guests = self.guests.values();
+        if !guests.any(|(_, downtime)| *downtime == Downtime::Ongoing) {
             return;
         }
+
+        // A guest that leaves a running member has migrated: only the agent is away.
         let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
         let id = nodelist(&nodes).and_then(|(_, conf)| id_of(conf, name));
-        // A guest that leaves a running member has migrated: only the agent is away.
         let has_migrated =
             self.booted_unix_ms.is_none() && id.and_then(|id| all_have(&nodes, id)) == Some(true);
-        let ms = scene
-            .now
-            .mono_ms
-            .saturating_sub(self.heard_ms)
-            .cast_signed();
+
+        let absent_ms = scene.now.mono_ms.saturating_sub(self.heard_ms);
         let downtime = match self.restart {
-            NodeRestart::Reset => Downtime::Ms(ms),
-            NodeRestart::Unexplained => Downtime::AtMostMs(ms),
+            NodeRestart::Reset => Downtime::Ms(absent_ms.cast_signed()),
+            NodeRestart::Unexplained => Downtime::AtMostMs(absent_ms.cast_signed()),
         };
-        let reports = nodes.iter().filter_map(|node| {
-            let held = node.node.held(Family::Guests)?;
-            match &*held.fact {
-                Fact::Guests(guests) if held.read_at_ms > self.heard_ms.cast_signed() => {
-                    guests.known()
+
+        for node in &nodes {
+            for guest in guests_read_after(node.node, self.heard_ms) {
+                let Some((_, recorded)) = self.guests.get_mut(&guest.id) else {
+                    continue;
+                };
+                if guest.running != Some(true) || *recorded != Downtime::Ongoing {
+                    continue;
                 }
-                _ => None,
-            }
-        });
-        let all = reports.flat_map(|guests| &guests.here);
-        let running: Vec<&Guest> = all.filter(|guest| guest.running == Some(true)).collect();
-        for guest in running {
-            match self.guests.get_mut(&guest.id).filter(|one| is_down(one)) {
-                Some(_) if has_migrated => drop(self.guests.remove(&guest.id)),
-                Some((_, ongoing)) => *ongoing = downtime,
-                None => {}
+
+                if has_migrated {
+                    self.guests.remove(&guest.id);
+                } else {
+                    *recorded = downtime;
+                }
             }
         }
     }
 }
 
+/// Returns an ongoing downtime for each guest that runs on the node, by id and with its name.
+fn begin_downtimes(node: &FreshNode<'_>) -> BTreeMap<u32, (String, Downtime)> {
+    let Some(guests) = node.guests() else {
+        return BTreeMap::new();
+    };
+
+    let mut downtimes = BTreeMap::new();
+    let running = guests
+        .here
+        .iter()
+        .filter(|guest| guest.running == Some(true));
+    for guest in running.take(MAX_GUESTS) {
+        let name = state::Guest::new(node.name(), guest).to_string();
+        downtimes.insert(guest.id, (name, Downtime::Ongoing));
+    }
+    downtimes
+}
+
+/// Returns the guests of a node if it read them after this time, and otherwise none.
+fn guests_read_after(node: &Node, mono_ms: u64) -> &[Guest] {
+    if let Some(held) = node.held(Family::Guests)
+        && held.read_at_ms > mono_ms.cast_signed()
+        && let Fact::Guests(reading) = &*held.fact
+        && let Some(guests) = reading.known()
+    {
+        return &guests.here;
+    }
+    &[]
+}
+
 /// Whether the node's watchdog was about to reset it at the time of this view.
 fn is_reset_due(node: &FreshNode<'_>) -> bool {
-    let (past, now) = (&node.node.past, node.now);
     let has_alarm = node
         .journal()
         .is_some_and(|journal| journal.standing().iter().any(|line| line.is_alarm()));
+    if has_alarm {
+        return true;
+    }
+
+    let Some(lost_ms) = node.node.past.lost_quorum_ms else {
+        return false;
+    };
     let is_armed = node
         .ha()
         .is_some_and(|ha| ha.armed(node.name()) == Armed::Yes);
-    let lost_for_ms = past
-        .lost_quorum_ms
-        .map(|lost_ms| now.mono_ms.saturating_sub(lost_ms));
-    has_alarm || (is_armed && lost_for_ms.is_some_and(|ms| RESET_AFTER_MS.contains(&ms)))
+    is_armed && RESET_AFTER_MS.contains(&node.now.mono_ms.saturating_sub(lost_ms))
 }
 
 #[cfg(test)]

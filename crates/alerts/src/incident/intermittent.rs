@@ -34,37 +34,44 @@ struct History {
     returns: u32,
 }
 
+impl History {
+    /// Counts the time since the last evaluation for or against the finding.
+    fn advance(&mut self, elapsed_ms: u64, now_ms: u64) {
+        if self.is_present {
+            self.last_seen_ms = now_ms;
+            self.present_ms = self.present_ms.saturating_add(elapsed_ms);
+        } else {
+            self.present_ms = self.present_ms.saturating_sub(elapsed_ms / DECAY_DIVISOR);
+        }
+    }
+}
+
 impl Intermittent {
     /// Records one evaluation. `findings` are those without an open incident.
     pub(super) fn update<'a>(&mut self, findings: impl Iterator<Item = &'a Finding>, now_ms: u64) {
-        let elapsed_ms = now_ms.saturating_sub(std::mem::replace(&mut self.updated_ms, now_ms));
+        let elapsed_ms = now_ms.saturating_sub(self.updated_ms);
+        self.updated_ms = now_ms;
+
         let mut before = std::mem::take(&mut self.histories);
-        before.retain(|_, history| {
-            history.present_ms = if history.is_present {
-                history.last_seen_ms = now_ms;
-                history.present_ms.saturating_add(elapsed_ms)
-            } else {
-                history
-                    .present_ms
-                    .saturating_sub(elapsed_ms / DECAY_DIVISOR)
-            };
-            now_ms.saturating_sub(history.last_seen_ms) < FORGOTTEN_MS
-        });
+        for history in before.values_mut() {
+            history.advance(elapsed_ms, now_ms);
+        }
+        before.retain(|_, history| now_ms.saturating_sub(history.last_seen_ms) < FORGOTTEN_MS);
+
         for finding in findings {
             let key = (finding.rule, finding.subject.clone());
-            let known = before.remove(&key).map(|history| History {
-                returns: history
-                    .returns
-                    .saturating_add(u32::from(!history.is_present)),
-                ..history
-            });
-            let history = History {
-                is_present: true,
-                last_seen_ms: now_ms,
-                ..known.unwrap_or_default()
-            };
+            let known = before.remove(&key);
+            let has_returned = known.as_ref().is_some_and(|history| !history.is_present);
+
+            let mut history = known.unwrap_or_default();
+            history.is_present = true;
+            history.last_seen_ms = now_ms;
+            if has_returned {
+                history.returns = history.returns.saturating_add(1);
+            }
             self.histories.entry(key).or_insert(history);
         }
+
         for (key, mut history) in before {
             history.is_present = false;
             self.histories.insert(key, history);

@@ -23,7 +23,7 @@ const MAX_NAMED: usize = 4;
 
 /// Returns the phrase that follows the node names in the summary, such as `lost quorum`. `None` if
 /// the event is not worth reporting late.
-fn words(meaning: &Meaning) -> Option<&'static str> {
+fn phrase_for(meaning: &Meaning) -> Option<&'static str> {
     Some(match meaning {
         Meaning::WatchdogRanOut => "let the HA watchdog expire",
         Meaning::FencesItself => "gave up the HA lock to be fenced",
@@ -57,11 +57,9 @@ pub struct LateLine {
 /// The meaning of a line and its time by the node's clock. `None` if it is not worth reporting
 /// late.
 pub fn worth_telling(line: &JournalEvent) -> Option<(Meaning, i64)> {
-    let meaning = line
-        .meaning
-        .clone()
-        .filter(|meaning| words(meaning).is_some())?;
-    Some((meaning, line.time?.as_millisecond()))
+    let meaning = line.meaning.as_ref()?;
+    phrase_for(meaning)?;
+    Some((meaning.clone(), line.time?.as_millisecond()))
 }
 
 /// A summary of the journal events that arrived late.
@@ -80,13 +78,14 @@ impl History {
             .entry(what.clone())
             .or_default()
             .insert(node.clone());
+
         let first = self.first_unix_ms.unwrap_or(at_unix_ms);
         self.first_unix_ms = Some(first.min(at_unix_ms));
         self.last_unix_ms = self.last_unix_ms.max(Some(at_unix_ms));
         self.told = self.told.saturating_add(1);
     }
 
-    fn has(&self, late: &LateLine) -> bool {
+    fn contains(&self, late: &LateLine) -> bool {
         let who = self.who.get(&late.what);
         who.is_some_and(|nodes| nodes.contains(&late.node))
     }
@@ -102,10 +101,13 @@ impl History {
     /// Builds the summary text:
     /// `at 2026-11-21 10:02:11 UTC, reported late: pve-01 and pve-02 lost quorum; …`.
     pub(super) fn text(&self) -> Text {
-        let clauses = self.who.iter();
-        let clauses =
-            clauses.filter_map(|(what, nodes)| Some(format!("{} {}", named(nodes), words(what)?)));
-        let clauses: Vec<String> = clauses.collect();
+        let mut clauses = Vec::new();
+        for (meaning, nodes) in &self.who {
+            if let Some(phrase) = phrase_for(meaning) {
+                clauses.push(format!("{} {phrase}", list_nodes(nodes)));
+            }
+        }
+
         let (first, last) = (moment(self.first_unix_ms), moment(self.last_unix_ms));
         let when = if first == last {
             format!("at {first} UTC")
@@ -117,30 +119,24 @@ impl History {
 }
 
 fn moment(unix_ms: Option<i64>) -> String {
-    let at = unix_ms.and_then(|ms| Timestamp::from_millisecond(ms).ok());
-    at.map_or_else(
-        || "an unknown time".to_owned(),
-        |at| at.strftime("%F %T").to_string(),
-    )
+    match unix_ms.map(Timestamp::from_millisecond) {
+        Some(Ok(at)) => at.strftime("%F %T").to_string(),
+        _ => "an unknown time".to_owned(),
+    }
 }
 
-fn named(nodes: &BTreeSet<NodeName>) -> String {
-    let names: Vec<&str> = nodes.iter().map(NodeName::as_str).collect();
+/// Names the first few nodes, and counts the rest.
+fn list_nodes(nodes: &BTreeSet<NodeName>) -> String {
+    let names: Vec<&str> = nodes.iter().take(MAX_NAMED).map(NodeName::as_str).collect();
+    let more = nodes.len() - names.len();
+    if more > 0 {
+        return format!("{} and {more} more nodes", names.join(", "));
+    }
+
     match names.as_slice() {
         [] => String::new(),
-        [one] => (*one).to_owned(),
-        [first @ .., last] if names.len() <= MAX_NAMED => {
-            format!("{} and {last}", first.join(", "))
-        }
-        many => format!(
-            "{} and {} more nodes",
-            many.iter()
-                .take(MAX_NAMED)
-                .copied()
-                .collect::<Vec<_>>()
-                .join(", "),
-            many.len() - MAX_NAMED
-        ),
+        [only] => (*only).to_owned(),
+        [first @ .., last] => format!("{} and {last}", first.join(", ")),
     }
 }
 
@@ -172,7 +168,7 @@ pub fn steps(
     };
 
     for line in late {
-        if history.told >= MAX_RECORDED && history.has(line) {
+        if history.told >= MAX_RECORDED && history.contains(line) {
             continue;
         }
         history.add(&line.node, &line.what, line.at_unix_ms);
@@ -276,7 +272,7 @@ mod tests {
 
     #[test]
     fn bond_lines_open_no_incident() {
-        assert_eq!(words(&Meaning::NoActivePort), None);
-        assert_eq!(words(&Meaning::PortLost), None);
+        assert_eq!(phrase_for(&Meaning::NoActivePort), None);
+        assert_eq!(phrase_for(&Meaning::PortLost), None);
     }
 }

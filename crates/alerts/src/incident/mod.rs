@@ -401,6 +401,7 @@ impl Fault {
             first.closed_unix_ms = second.closed_unix_ms;
             first.impact.add(&second.impact);
         }
+
         self.outages.push_back(Outage {
             opened_unix_ms: self.since_unix_ms(),
             closed_unix_ms,
@@ -421,6 +422,7 @@ impl Fault {
         self.said.nodes.insert(node.clone());
         self.said.severity = self.history.severity();
         self.said.text = self.history.text();
+
         self.add_line(at_unix_ms, format!("{node}: {words}"));
         let lines = self.lines.make_contiguous();
         lines.sort_by_key(|line| line.at_unix_ms);
@@ -489,8 +491,9 @@ impl Incidents {
     }
 
     pub fn get(&self, id: FaultId) -> Option<&Fault> {
-        let closed = || self.closed.iter().find(|over| over.id == id);
-        self.open.get(&id).or_else(closed)
+        self.open
+            .get(&id)
+            .or_else(|| self.closed.iter().find(|fault| fault.id == id))
     }
 
     /// The historical values stored with all open faults, for
@@ -519,17 +522,17 @@ impl Incidents {
     /// Applies one transition. An invalid one, such as for an unknown fault, changes nothing.
     pub fn fold(&mut self, transition: &IncidentTransition) {
         let (id, at) = (transition.fault, transition.at_unix_ms);
-        count(&mut self.last, transition.place.incident);
-        count(&mut self.last_fault, id);
+        advance_sequence(&mut self.last, transition.place.incident);
+        advance_sequence(&mut self.last_fault, id);
 
         match &transition.step {
             IncidentStep::Opened {
                 rule,
                 subject,
                 said,
-            } => self.opened(transition, *rule, subject, said),
-            IncidentStep::CameBack { said } => self.came_back(transition, said),
-            IncidentStep::Closed { why, impact } => self.closed_now(id, at, *why, impact),
+            } => self.open_fault(transition, *rule, subject, said),
+            IncidentStep::CameBack { said } => self.reopen_fault(transition, said),
+            IncidentStep::Closed { why, impact } => self.close_fault(id, at, *why, impact),
             IncidentStep::Changed { said } => self.edit(id, |fault| fault.change(at, said)),
             IncidentStep::Moved => self.edit(id, |fault| fault.move_to(transition.place)),
             IncidentStep::Reset { node } => self.edit(id, |fault| {
@@ -553,7 +556,7 @@ impl Incidents {
         }
     }
 
-    fn opened(
+    fn open_fault(
         &mut self,
         transition: &IncidentTransition,
         rule: RuleId,
@@ -584,9 +587,9 @@ impl Incidents {
         self.open.insert(id, fault);
     }
 
-    fn came_back(&mut self, transition: &IncidentTransition, details: &IncidentDetails) {
+    fn reopen_fault(&mut self, transition: &IncidentTransition, details: &IncidentDetails) {
         let (id, at) = (transition.fault, transition.at_unix_ms);
-        let index = self.closed.iter().position(|over| over.id == id);
+        let index = self.closed.iter().position(|fault| fault.id == id);
         let Some(mut fault) = index.and_then(|index| self.closed.remove(index)) else {
             return;
         };
@@ -604,7 +607,7 @@ impl Incidents {
         self.open.insert(id, fault);
     }
 
-    fn closed_now(&mut self, id: FaultId, at: i64, why: CloseReason, impact: &Impact) {
+    fn close_fault(&mut self, id: FaultId, at: i64, why: CloseReason, impact: &Impact) {
         let Some(mut fault) = self.open.remove(&id) else {
             return;
         };
@@ -621,7 +624,7 @@ impl Incidents {
         }
 
         self.closed.push_back(fault);
-        while self.closed.len() > MAX_CLOSED && self.is_oldest_to_go(at) {
+        while self.closed.len() > MAX_CLOSED && self.can_drop_oldest(at) {
             if let Some(oldest) = self.closed.pop_front() {
                 self.ids.retain(|_, id| *id != oldest.id);
             }
@@ -629,15 +632,15 @@ impl Incidents {
     }
 
     /// Whether to drop the oldest closed fault: it can no longer come back, or there are too many.
-    fn is_oldest_to_go(&self, at: i64) -> bool {
-        let oldest = self.closed.front().and_then(|oldest| oldest.closed_unix_ms);
-        let is_late = oldest.is_none_or(|over| over.saturating_add(RETURN_MS) <= at);
-        is_late || self.closed.len() > MAX_RETURNING
+    fn can_drop_oldest(&self, at: i64) -> bool {
+        let closed_ms = self.closed.front().and_then(|oldest| oldest.closed_unix_ms);
+        let is_expired = closed_ms.is_none_or(|ms| ms.saturating_add(RETURN_MS) <= at);
+        is_expired || self.closed.len() > MAX_RETURNING
     }
 }
 
 /// Advances a sequence to a value that was used.
-fn count(last: &mut u64, used: u64) {
+fn advance_sequence(last: &mut u64, used: u64) {
     if used < FIRST_PROVISIONAL || *last >= FIRST_PROVISIONAL {
         *last = used.max(*last);
     }

@@ -29,7 +29,7 @@ struct LossTimes {
 
 impl FindingPast {
     /// Records the components that `findings` report as lost, and forgets all others.
-    pub(super) fn see(&mut self, findings: &[Finding], now_ms: u64) {
+    pub(super) fn record_losses(&mut self, findings: &[Finding], now_ms: u64) {
         for finding in findings {
             let losses = self.lost.entry(finding.rule).or_default();
             for element in &finding.symptoms {
@@ -52,7 +52,12 @@ impl FindingPast {
     }
 
     /// Records the current finding of each open fault.
-    pub(super) fn remember(&mut self, incidents: &Incidents, findings: &[Finding], now_ms: u64) {
+    pub(super) fn record_findings(
+        &mut self,
+        incidents: &Incidents,
+        findings: &[Finding],
+        now_ms: u64,
+    ) {
         self.last.retain(|id, _| incidents.open.contains_key(id));
 
         for finding in findings {
@@ -72,7 +77,7 @@ impl FindingPast {
 
     /// Returns an open fault that is no longer detected, but was the cause of `finding` when the
     /// finding's symptoms began.
-    pub(super) fn cause(
+    pub(super) fn vanished_cause(
         &self,
         finding: &Finding,
         incidents: &Incidents,

@@ -43,12 +43,7 @@ impl Placer<'_> {
             (Some(host), Some(own)) if host == own.place.incident => own.place,
             (Some(host), _) => Place::new(host, Role::Attached),
             (None, Some(own)) => own.place,
-            (None, None) => self
-                .explained_by(finding)
-                .or_else(|| self.made_worse_by(finding))
-                .or_else(|| self.with_twin_of(finding, self.now_unix_ms))
-                .or_else(|| self.first_sign_of(finding))
-                .map_or_else(|| self.next(), |number| Place::new(number, Role::Peer)),
+            (None, None) => self.join_or_open(self.same_problem_as(finding)),
         };
         Place {
             under: cause.map(|cause| cause.id),
@@ -78,8 +73,8 @@ impl Placer<'_> {
             return former;
         }
         let last = self.past.last_finding(fault);
-        let twin = last.and_then(|last| self.with_twin_of(last, fault.since_unix_ms()));
-        twin.map_or_else(|| self.next(), |number| Place::new(number, Role::Peer))
+        let twin = last.and_then(|last| self.incident_of_twin(last, fault.since_unix_ms()));
+        self.join_or_open(twin)
     }
 
     /// Whether the fault is in the cluster-wide incident.
@@ -90,8 +85,20 @@ impl Placer<'_> {
                 .is_some_and(|storm| storm.place.incident == fault.place.incident)
     }
 
-    fn next(&self) -> Place {
-        Place::first(self.incidents.last + 1)
+    /// Returns a place in the given incident, or else in a new one.
+    fn join_or_open(&self, incident: Option<Number>) -> Place {
+        match incident {
+            Some(number) => Place::new(number, Role::Peer),
+            None => Place::first(self.incidents.last + 1),
+        }
+    }
+
+    /// Returns an open incident that is the same problem as a new finding.
+    fn same_problem_as(&self, finding: &Finding) -> Option<Number> {
+        self.explained_by(finding)
+            .or_else(|| self.made_worse_by(finding))
+            .or_else(|| self.incident_of_twin(finding, self.now_unix_ms))
+            .or_else(|| self.first_sign_of(finding))
     }
 
     /// Returns the oldest critical fault of the whole cluster.
@@ -105,7 +112,11 @@ impl Placer<'_> {
 
     /// Returns the cluster-wide incident that takes in a finding which began at this time.
     fn storm_for(&self, finding: &Finding, since_unix_ms: i64) -> Option<Number> {
-        let storm = self.storm().filter(|_| is_acute(finding.rule))?;
+        if !is_acute(finding.rule) {
+            return None;
+        }
+
+        let storm = self.storm()?;
         let before_ms = match finding.severity {
             Severity::Critical => FIRST_SIGN_MS,
             Severity::Warning | Severity::Info => 0,
@@ -134,15 +145,16 @@ impl Placer<'_> {
             return None;
         }
 
-        let mut numbers = self.recent_roots().map(|fault| fault.place.incident);
-        numbers.find(|number| {
-            self.roots()
-                .filter(|fault| fault.place.incident == *number)
-                .all(|fault| {
-                    self.finder
-                        .explains(finding, fault, self.incidents, self.past)
-                })
-        })
+        self.recent_roots()
+            .map(|fault| fault.place.incident)
+            .find(|number| self.explains_all_roots(finding, *number))
+    }
+
+    fn explains_all_roots(&self, finding: &Finding, incident: Number) -> bool {
+        let (finder, incidents) = (self.finder, self.incidents);
+        self.roots()
+            .filter(|fault| fault.place.incident == incident)
+            .all(|fault| finder.explains(finding, fault, incidents, self.past))
     }
 
     /// Returns the incident of a milder fault that this one replaces, as when a degraded bond loses
@@ -164,7 +176,7 @@ impl Placer<'_> {
     }
 
     /// Returns an incident in which another node got the same finding at about this time.
-    fn with_twin_of(&self, finding: &Finding, since_unix_ms: i64) -> Option<Number> {
+    fn incident_of_twin(&self, finding: &Finding, since_unix_ms: i64) -> Option<Number> {
         if finding.is_plan() || finding.subject.node().is_none() {
             return None;
         }
@@ -177,13 +189,20 @@ impl Placer<'_> {
             same_time_ms(finding)
         };
 
-        let twin = self.roots().find(|fault| {
-            let found = fault.finding(self.finder.findings);
-            let last = found.or_else(|| self.past.last_finding(fault).filter(|_| !is_loss));
-            fault.since_unix_ms().abs_diff(since_unix_ms) <= window_ms
-                && last.is_some_and(|last| last.is_same_fault(finding))
-        });
-        twin.map(|fault| fault.place.incident)
+        for fault in self.roots() {
+            if fault.since_unix_ms().abs_diff(since_unix_ms) > window_ms {
+                continue;
+            }
+
+            let mut other = fault.finding(self.finder.findings);
+            if other.is_none() && !is_loss {
+                other = self.past.last_finding(fault);
+            }
+            if other.is_some_and(|other| other.is_same_fault(finding)) {
+                return Some(fault.place.incident);
+            }
+        }
+        None
     }
 
     /// Returns the critical incident with which a cluster-wide fault began.

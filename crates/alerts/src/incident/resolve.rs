@@ -93,7 +93,7 @@ pub(super) fn missing_input(
         if has_left(name, scene) {
             continue;
         }
-        match unreadable(name, *family, fault.rule.input, scene, health) {
+        match why_unreadable(name, *family, fault.rule.input, scene, health) {
             Some(why) => missing = missing.or(Some(why)),
             None => has_witness = true,
         }
@@ -116,7 +116,7 @@ fn has_left(name: &NodeName, scene: &Scene<'_>) -> bool {
 }
 
 /// Returns why one fact of a node is of no use to a rule with this input.
-fn unreadable(
+fn why_unreadable(
     name: &NodeName,
     family: Family,
     input: RuleInput,
@@ -147,11 +147,13 @@ fn unreadable(
         needed.push(Element::Membership(name.clone()));
     }
 
-    needed.into_iter().find_map(|element| {
+    for element in needed {
         let status = health.status(&element);
-        let is_missing = !status.is_absent && !status.state.is_usable();
-        is_missing.then(|| format!("{element} is {}", status.state))
-    })
+        if !status.is_absent && !status.state.is_usable() {
+            return Some(format!("{element} is {}", status.state));
+        }
+    }
+    None
 }
 
 /// Whether the fact has the parts in which rules look for faults. An absent fact counts, because

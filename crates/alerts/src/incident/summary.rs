@@ -149,8 +149,8 @@ impl<'a> Incident<'a> {
             }
         }
 
-        let periods = periods.into_iter();
         periods
+            .into_iter()
             .map(|(from, to)| (from, (to != i64::MAX).then_some(to)))
             .collect()
     }
@@ -249,10 +249,11 @@ impl Line<'_> {
 
     /// Returns the current findings of the line as one.
     pub fn finding(&self, findings: &[Finding]) -> Option<Finding> {
-        let found = self.faults.iter();
-        Finding::merged(&Vec::from_iter(
-            found.filter_map(|fault| fault.finding(findings)),
-        ))
+        let found = self
+            .faults
+            .iter()
+            .filter_map(|fault| fault.finding(findings));
+        Finding::merged(&Vec::from_iter(found))
     }
 
     pub fn text(&self, findings: &[Finding]) -> Text {

@@ -214,7 +214,7 @@ impl IncidentWatch {
         self.began.get_or_insert((now_ms, incidents.last_fault));
         self.timers.retain(|id, _| incidents.open.contains_key(id));
         self.follow_clock(incidents, scene);
-        self.past.see(findings, now_ms);
+        self.past.record_losses(findings, now_ms);
 
         let mut draft = Draft {
             incidents: Cow::Borrowed(incidents),
@@ -227,15 +227,16 @@ impl IncidentWatch {
             judged: BTreeSet::new(),
         };
 
-        draft.extend(self.resets(incidents, scene));
-        let steps = self.follow_open(&draft.incidents, &mut finder, scene);
+        draft.extend(self.reset_steps(incidents, scene));
+        let steps = self.update_open_faults(&draft.incidents, &mut finder, scene);
         draft.extend(steps);
 
-        self.open(&mut draft, &mut finder, scene);
+        self.open_faults(&mut draft, &mut finder, scene);
         self.change_causes(&mut draft, &finder, now_ms);
-        self.past.remember(&draft.incidents, findings, now_ms);
+        self.past
+            .record_findings(&draft.incidents, findings, now_ms);
 
-        let steps = self.close(&draft.incidents, scene);
+        let steps = self.closing_steps(&draft.incidents, scene);
         draft.extend(steps);
         self.regroup(&mut draft, &finder, now_ms);
         draft.transitions
@@ -257,7 +258,11 @@ impl IncidentWatch {
     }
 
     /// Records each node that has just booted after a reset, in the critical faults that affect it.
-    fn resets(&mut self, incidents: &Incidents, scene: &Scene<'_>) -> Vec<(FaultId, IncidentStep)> {
+    fn reset_steps(
+        &mut self,
+        incidents: &Incidents,
+        scene: &Scene<'_>,
+    ) -> Vec<(FaultId, IncidentStep)> {
         let open = incidents.open();
         let predictions = Vec::from_iter(open.filter_map(|fault| fault.said.prediction.as_deref()));
 
@@ -273,7 +278,7 @@ impl IncidentWatch {
     }
 
     /// Updates the timers of the open faults, and returns the steps that change their details.
-    fn follow_open(
+    fn update_open_faults(
         &mut self,
         incidents: &Incidents,
         finder: &mut CauseFinder<'_>,
@@ -285,9 +290,10 @@ impl IncidentWatch {
             if let Some(fault) = incidents.open_for(finding) {
                 finder.judged.insert(fault.id);
                 let timers = self.timers.entry(fault.id).or_default();
-                timers.follow(None, now_ms);
-                let said = timers.new_details(fault, finding, now_ms);
-                changes.extend(said.map(|said| (fault.id, said)));
+                timers.set_outlook(None, now_ms);
+                if let Some(said) = timers.new_details(fault, finding, now_ms) {
+                    changes.push((fault.id, IncidentStep::Changed { said }));
+                }
             }
         }
 
@@ -300,19 +306,17 @@ impl IncidentWatch {
 
             let outlook = self.outlook(fault, scene, health);
             let timers = self.timers.entry(fault.id).or_default();
-            timers.follow(Some(outlook), now_ms);
-            changes.extend(without_prediction(fault, scene).map(|said| (fault.id, said)));
+            timers.set_outlook(Some(outlook), now_ms);
+            if let Some(said) = without_prediction(fault, scene) {
+                changes.push((fault.id, IncidentStep::Changed { said }));
+            }
 
             // Planned work that can no longer be confirmed must stop hiding its effects.
             if fault.is_plan() && missing_input(fault, scene, health).is_some() {
                 finder.judged.insert(fault.id);
             }
         }
-
-        let changes = changes.into_iter();
         changes
-            .map(|(id, said)| (id, IncidentStep::Changed { said }))
-            .collect()
     }
 
     fn outlook(&self, fault: &Fault, scene: &Scene<'_>, health: &Health<'_>) -> Outlook {
@@ -331,15 +335,20 @@ impl IncidentWatch {
     }
 
     /// Opens or reopens a fault for each finding that is old enough.
-    fn open(&mut self, draft: &mut Draft<'_>, finder: &mut CauseFinder<'_>, scene: &Scene<'_>) {
-        let mut ready = self.ready(&draft.incidents, finder, scene);
+    fn open_faults(
+        &mut self,
+        draft: &mut Draft<'_>,
+        finder: &mut CauseFinder<'_>,
+        scene: &Scene<'_>,
+    ) {
+        let mut ready = self.ready_findings(&draft.incidents, finder, scene);
         // A fault needs the place of its cause, and of a cluster-wide fault.
         ready.sort_by_cached_key(|finding| {
             let is_wide = is_cluster_wide(finding.rule, &finding.subject, finding.severity);
             (finder.causes.cause_of(finding).is_some(), !is_wide)
         });
 
-        let calm = self.calm(scene.now.mono_ms);
+        let calm = self.calm_faults(scene.now.mono_ms);
         for finding in ready {
             let incidents = &*draft.incidents;
             let earlier = incidents.about(finding.rule, &finding.subject);
@@ -380,7 +389,7 @@ impl IncidentWatch {
     }
 
     /// Returns the findings without an open fault that can open one now.
-    fn ready<'a>(
+    fn ready_findings<'a>(
         &mut self,
         incidents: &Incidents,
         finder: &CauseFinder<'a>,
@@ -398,7 +407,9 @@ impl IncidentWatch {
         new.retain(|finding| incidents.open_for(finding).is_none());
         self.intermittent.update(new.iter().copied(), now_ms);
 
-        let waits = new.iter().map(|finding| self.left_ms(finding, scene));
+        let waits = new
+            .iter()
+            .map(|finding| self.remaining_delay_ms(finding, scene));
         let shortest_ms = waits.filter(|left_ms| *left_ms > 0).min();
         self.settled_ms = shortest_ms.map(|left_ms| now_ms.saturating_add(left_ms));
 
@@ -407,27 +418,27 @@ impl IncidentWatch {
             return new;
         }
 
-        let (mut shares, wanted) = (Shares::of(incidents), new.len());
+        let mut shares = Shares::of(incidents);
         let mut admitted = Vec::new();
         for finding in new {
             if shares.admit(finding) {
                 admitted.push(finding);
+            } else {
+                self.not_opened = self.not_opened.saturating_add(1);
             }
         }
-        let refused = (wanted - admitted.len()) as u64;
-        self.not_opened = self.not_opened.saturating_add(refused);
         admitted
     }
 
     /// The time until a finding is old enough to open a fault.
-    fn left_ms(&self, finding: &Finding, scene: &Scene<'_>) -> u64 {
+    fn remaining_delay_ms(&self, finding: &Finding, scene: &Scene<'_>) -> u64 {
         let delay_ms = finding.delay.ms().max(self.window_ms);
         delay_ms.saturating_sub(self.found_for_ms(finding, scene))
     }
 
     /// Whether a finding is old enough, and rests on more than one slow reading.
     fn has_lasted(&self, finding: &Finding, scene: &Scene<'_>) -> bool {
-        self.left_ms(finding, scene) == 0
+        self.remaining_delay_ms(finding, scene) == 0
             && is_confirmed(finding, self.found_for_ms(finding, scene), scene)
     }
 
@@ -490,7 +501,11 @@ impl IncidentWatch {
     }
 
     /// Returns the steps that close faults.
-    fn close(&mut self, incidents: &Incidents, scene: &Scene<'_>) -> Vec<(FaultId, IncidentStep)> {
+    fn closing_steps(
+        &mut self,
+        incidents: &Incidents,
+        scene: &Scene<'_>,
+    ) -> Vec<(FaultId, IncidentStep)> {
         let mut steps = Vec::new();
         for fault in incidents.open() {
             let why = match fault.rule.input {
@@ -553,7 +568,7 @@ impl IncidentWatch {
             Some(Outlook::Works { remains } | Outlook::Degraded(remains)) => remains,
             Some(Outlook::Unconfirmed(_)) | None => String::new(),
         };
-        timers.follow(None, scene.now.mono_ms);
+        timers.set_outlook(None, scene.now.mono_ms);
 
         // A warning that lasts for weeks is not the cause of every crash meanwhile.
         let mut nodes = BTreeSet::new();
@@ -574,7 +589,7 @@ impl IncidentWatch {
 
     /// Moves the open faults to the incidents that they belong to now.
     fn regroup(&self, draft: &mut Draft<'_>, finder: &CauseFinder<'_>, now_ms: u64) {
-        let calm = self.calm(now_ms);
+        let calm = self.calm_faults(now_ms);
 
         // Effects follow their causes.
         let open = draft.incidents.open();
@@ -613,7 +628,7 @@ impl IncidentWatch {
     }
 
     /// Returns the faults that have been absent for long enough to close.
-    fn calm(&self, now_ms: u64) -> BTreeSet<FaultId> {
+    fn calm_faults(&self, now_ms: u64) -> BTreeSet<FaultId> {
         let mut calm = BTreeSet::new();
         for (id, timers) in &self.timers {
             let since_ms = timers.missing_ms.unwrap_or(now_ms);
@@ -627,7 +642,7 @@ impl IncidentWatch {
 
 impl Timers {
     /// Records what is known about the fault now. `None` means that it is found.
-    fn follow(&mut self, outlook: Option<Outlook>, now_ms: u64) {
+    fn set_outlook(&mut self, outlook: Option<Outlook>, now_ms: u64) {
         match outlook {
             Some(Outlook::Works { .. } | Outlook::Degraded(_)) => {
                 self.missing_ms.get_or_insert(now_ms);
@@ -696,11 +711,8 @@ impl Timers {
 
 /// Returns the details of a fault without a finding, once its prediction has ended.
 fn without_prediction(fault: &Fault, scene: &Scene<'_>) -> Option<IncidentDetails> {
-    let text = fault
-        .said
-        .prediction
-        .as_ref()?
-        .outcome(scene.cluster, scene.now, &fault.resets)?;
+    let prediction = fault.said.prediction.as_ref()?;
+    let text = prediction.outcome(scene.cluster, scene.now, &fault.resets)?;
     Some(IncidentDetails {
         text,
         prediction: None,
