@@ -14,7 +14,7 @@ use crate::config::QuorumConfig;
 use crate::event::{Event, ImpossibleEvent, QdeviceState};
 use crate::message::NodeInfo;
 use crate::node_id::NodeId;
-use crate::order::{CountMoment, MAX_FIRST_SPEAKERS, Order, Words};
+use crate::order::{CountMoment, MAX_FIRST_SENDERS, Order, SentState};
 use crate::partition::PartitionVerdict;
 use crate::qnetd;
 use crate::voter::Voter;
@@ -68,21 +68,19 @@ impl Voters {
     /// state since startup.
     pub fn started(config: QuorumConfig, qdevice: QdeviceState) -> Self {
         let nodes: BTreeSet<NodeId> = config.votes.keys().copied().collect();
-        let config = Arc::new(config);
-        let (voters, partitions) = (BTreeMap::new(), Vec::new());
-        let order = Order::LIKELIEST;
         let mut cluster = Self {
-            config,
-            voters,
-            partitions,
+            config: Arc::new(config),
+            voters: BTreeMap::new(),
+            partitions: Vec::new(),
             qdevice,
-            order,
+            order: Order::LIKELIEST,
         };
+
         for node in &nodes {
             cluster.boot(*node);
         }
         cluster.partitions = vec![nodes];
-        cluster.form(0, &[]);
+        cluster.form_membership(0, &[]);
         cluster
     }
 
@@ -120,15 +118,15 @@ impl Voters {
 
     /// Returns the likeliest cluster after the event, and the other possible ones.
     pub(crate) fn branches(&self, event: &Event) -> Result<(Self, Vec<Self>), ImpossibleEvent> {
-        let orders = Order::all(&self.voices(event), CountMoment::AtTheEnd);
+        let orders = Order::all(&self.first_senders(event), CountMoment::AtTheEnd);
         // Skip the first order: it starts with the lowest node, like the likeliest one.
         self.branches_in(event, orders.into_iter().skip(1))
     }
 
     /// Whether [`Self::outcomes`] is exhaustive: it tries every node that could change the result
     /// by sending its message first.
-    pub(crate) fn tries_every_beginning(&self, event: &Event) -> bool {
-        self.voices(event).len() <= MAX_FIRST_SPEAKERS
+    pub(crate) fn tries_every_first_sender(&self, event: &Event) -> bool {
+        self.first_senders(event).len() <= MAX_FIRST_SENDERS
     }
 
     /// Returns every possible cluster after the event in corosync-vqsim, whose nodes do not wait
@@ -140,6 +138,7 @@ impl Voters {
             CountMoment::AtOnce,
             CountMoment::WithoutQdevice,
         ];
+
         let orders = counted.map(|counted| Order::all(&everybody, counted));
         let (likeliest, others) = self.branches_in(event, orders.concat())?;
         Ok([vec![likeliest], others].concat())
@@ -147,20 +146,22 @@ impl Voters {
 
     /// Returns the nodes that could change the result by sending their message first: one from each
     /// sequence of nodes with identical messages, and the nodes that the event starts.
-    fn voices(&self, event: &Event) -> Vec<NodeId> {
-        let mut voices = Vec::new();
-        let mut before = None;
+    fn first_senders(&self, event: &Event) -> Vec<NodeId> {
+        let mut senders = Vec::new();
+        let mut previous = None;
         for (node, voter) in &self.voters {
             let info = voter.node_info().without_sender();
-            if before.replace(info) != Some(info) {
-                voices.push(*node);
+            if previous != Some(info) {
+                senders.push(*node);
             }
+            previous = Some(info);
         }
+
         if let Event::Up(nodes) = event {
-            voices.extend(nodes.iter().filter(|node| !self.is_running(**node)));
-            voices.sort();
+            senders.extend(nodes.iter().filter(|node| !self.is_running(**node)));
+            senders.sort();
         }
-        voices
+        senders
     }
 
     fn branches_in(
@@ -182,28 +183,30 @@ impl Voters {
     fn step_in(&self, event: &Event, order: Order) -> Result<Self, ImpossibleEvent> {
         let mut next = self.clone();
         next.order = order;
+
         match event {
-            Event::Down(nodes) => next.lose(nodes)?,
-            Event::Leave(nodes) => next.leave(nodes)?,
-            Event::Up(nodes) => next.up(nodes)?,
+            Event::Down(nodes) => next.remove_nodes(nodes)?,
+            Event::Leave(nodes) => next.stop_nodes(nodes)?,
+            Event::Up(nodes) => next.start_nodes(nodes)?,
             Event::Split(groups) => next.split(groups)?,
             Event::Join => next.join(),
             Event::Reform(node) => {
                 let index = next.partition_of(*node)?;
-                next.form(index, &[]);
+                next.form_membership(index, &[]);
             }
             Event::Qdevice(_) if self.config.qdevice.is_none() => {
                 return Err(ImpossibleEvent::NoQdevice);
             }
             Event::Qdevice(state) => next.qdevice = state.clone(),
-            Event::Expected { node, votes } => next.expect(*node, *votes)?,
+            Event::Expected { node, votes } => next.set_expected(*node, *votes)?,
             Event::CancelWaitForAll { node } => {
                 let index = next.partition_of(*node)?;
-                next.each_in(index, Voter::cancel_wait_for_all);
+                next.for_each_voter(index, Voter::cancel_wait_for_all);
             }
             Event::WindowPasses => next.voters.values_mut().for_each(Voter::window_passes),
         }
-        next.poll_everywhere();
+
+        next.poll_qdevice_everywhere();
         // Reset the order so that outcomes with the same state compare equal.
         next.order = Order::LIKELIEST;
         Ok(next)
@@ -235,20 +238,22 @@ impl Voters {
         let mut partitions: Vec<PartitionVerdict> = self
             .partitions
             .iter()
-            .filter_map(|nodes| self.judge(nodes))
+            .filter_map(|nodes| self.verdict_for(nodes))
             .collect();
-        partitions.sort_by(|one, two| one.nodes.cmp(&two.nodes));
+        partitions.sort_by(|left, right| left.nodes.cmp(&right.nodes));
         partitions
     }
 
-    fn judge(&self, nodes: &BTreeSet<NodeId>) -> Option<PartitionVerdict> {
+    fn verdict_for(&self, nodes: &BTreeSet<NodeId>) -> Option<PartitionVerdict> {
         let first = nodes.first().and_then(|node| self.voters.get(node))?;
-        let dissents = |node: &&NodeId| {
-            self.voters
-                .get(node)
-                .is_none_or(|voter| voter.is_quorate() != first.is_quorate())
-        };
-        let dissenting: Vec<NodeId> = nodes.iter().filter(dissents).copied().collect();
+
+        let mut dissenting = Vec::new();
+        for node in nodes {
+            if self.voters.get(node).map(Voter::is_quorate) != Some(first.is_quorate()) {
+                dissenting.push(*node);
+            }
+        }
+
         Some(PartitionVerdict {
             nodes: nodes.iter().copied().collect(),
             votes: first.total_votes(),
@@ -260,20 +265,21 @@ impl Voters {
         })
     }
 
-    fn lose(&mut self, nodes: &BTreeSet<NodeId>) -> Result<(), ImpossibleEvent> {
-        self.must_know(nodes)?;
+    fn remove_nodes(&mut self, nodes: &BTreeSet<NodeId>) -> Result<(), ImpossibleEvent> {
+        self.check_configured(nodes)?;
         self.voters.retain(|node, _| !nodes.contains(node));
-        let left = self
+
+        let remaining = self
             .partitions
             .iter()
             .map(|members| members - nodes)
             .collect();
-        self.rearrange(left);
+        self.set_partitions(remaining);
         Ok(())
     }
 
-    fn leave(&mut self, nodes: &BTreeSet<NodeId>) -> Result<(), ImpossibleEvent> {
-        self.must_know(nodes)?;
+    fn stop_nodes(&mut self, nodes: &BTreeSet<NodeId>) -> Result<(), ImpossibleEvent> {
+        self.check_configured(nodes)?;
         for node in nodes {
             // A node announces that it leaves only with `allow_downscale`
             // (`votequorum_exec_exit_fn`).
@@ -281,23 +287,24 @@ impl Voters {
                 && let Some(voter) = self.voters.get_mut(node)
             {
                 voter.set_leaving();
-                let word = voter.node_info();
+                let message = voter.node_info();
                 let index = self.partition_of(*node)?;
-                self.deliver(index, &[word]);
+                self.deliver(index, &[message]);
             }
-            self.lose(&BTreeSet::from([*node]))?;
+            self.remove_nodes(&BTreeSet::from([*node]))?;
         }
         Ok(())
     }
 
-    fn up(&mut self, nodes: &BTreeSet<NodeId>) -> Result<(), ImpossibleEvent> {
-        self.must_know(nodes)?;
+    fn start_nodes(&mut self, nodes: &BTreeSet<NodeId>) -> Result<(), ImpossibleEvent> {
+        self.check_configured(nodes)?;
         for node in nodes {
             if self.is_running(*node) {
                 continue;
             }
+
             let lowest = self.voters.keys().next().copied();
-            let word = self.boot(*node);
+            let message = self.boot(*node);
             let index = match lowest {
                 Some(lowest) => self.partition_of(lowest)?,
                 None => {
@@ -305,10 +312,11 @@ impl Voters {
                     self.partitions.len() - 1
                 }
             };
+
             if let Some(members) = self.partitions.get_mut(index) {
                 members.insert(*node);
             }
-            self.form(index, &[word]);
+            self.form_membership(index, &[message]);
         }
         Ok(())
     }
@@ -317,142 +325,140 @@ impl Voters {
     /// one the others receive when it joins them.
     fn boot(&mut self, node: NodeId) -> NodeInfo {
         let mut voter = Voter::start(node, &self.config);
-        let word = voter.node_info();
-        voter.receive(word);
+        let message = voter.node_info();
+        voter.receive(message);
         voter.sync_init(&BTreeSet::from([node]));
         voter.receive(voter.node_info());
         voter.sync_activate();
         self.voters.insert(node, voter);
-        word
+        message
     }
 
     fn split(&mut self, groups: &[BTreeSet<NodeId>]) -> Result<(), ImpossibleEvent> {
         let mut named = BTreeSet::new();
         for group in groups {
-            self.must_know(group)?;
+            self.check_configured(group)?;
             if let Some(id) = group.intersection(&named).next() {
                 return Err(ImpossibleEvent::InTwoGroups { id: *id });
             }
             named.extend(group);
         }
-        let running = |group: &BTreeSet<NodeId>| {
-            group
-                .iter()
-                .filter(|node| self.is_running(**node))
-                .copied()
-                .collect()
-        };
-        let rest = self.partitions.iter().map(|members| members - &named);
-        let apart = groups.iter().map(running).chain(rest).collect();
-        self.rearrange(apart);
+
+        let mut partitions: Vec<BTreeSet<NodeId>> =
+            Vec::with_capacity(groups.len() + self.partitions.len());
+        for group in groups {
+            let running = group.iter().filter(|node| self.is_running(**node));
+            partitions.push(running.copied().collect());
+        }
+        for members in &self.partitions {
+            partitions.push(members - &named);
+        }
+
+        self.set_partitions(partitions);
         Ok(())
     }
 
     fn join(&mut self) {
         let all = self.voters.keys().copied().collect();
-        self.rearrange(vec![all]);
+        self.set_partitions(vec![all]);
     }
 
-    fn expect(&mut self, node: NodeId, votes: u32) -> Result<(), ImpossibleEvent> {
+    fn set_expected(&mut self, node: NodeId, votes: u32) -> Result<(), ImpossibleEvent> {
         let index = self.partition_of(node)?;
         let voter = self
             .voters
             .get(&node)
             .ok_or(ImpossibleEvent::NotRunning { node })?;
-        if !voter.takes_expected(votes) {
+        if !voter.accepts_expected(votes) {
             let total = voter.total_votes();
             return Err(ImpossibleEvent::ExpectedRefused { node, votes, total });
         }
-        self.each_in(index, |voter| voter.set_expected(votes));
+
+        self.for_each_voter(index, |voter| voter.set_expected(votes));
         Ok(())
     }
 
-    fn must_know(&self, nodes: &BTreeSet<NodeId>) -> Result<(), ImpossibleEvent> {
-        match nodes
-            .iter()
-            .find(|node| !self.config.votes.contains_key(node))
-        {
-            None => Ok(()),
-            Some(id) => {
+    fn check_configured(&self, nodes: &BTreeSet<NodeId>) -> Result<(), ImpossibleEvent> {
+        for id in nodes {
+            if !self.config.votes.contains_key(id) {
                 let known = self.config.votes.keys().copied().collect();
-                Err(ImpossibleEvent::UnknownNode { id: *id, known })
+                return Err(ImpossibleEvent::UnknownNode { id: *id, known });
             }
         }
+        Ok(())
     }
 
     fn partition_of(&self, node: NodeId) -> Result<usize, ImpossibleEvent> {
-        self.must_know(&BTreeSet::from([node]))?;
-        let holds = |members: &BTreeSet<NodeId>| members.contains(&node);
+        self.check_configured(&BTreeSet::from([node]))?;
         self.partitions
             .iter()
-            .position(holds)
+            .position(|members| members.contains(&node))
             .ok_or(ImpossibleEvent::NotRunning { node })
     }
 
     /// Sets the partitions and re-forms the memberships that changed.
-    fn rearrange(&mut self, partitions: Vec<BTreeSet<NodeId>>) {
-        let partitions = partitions
-            .into_iter()
-            .filter(|members| !members.is_empty())
-            .collect();
+    fn set_partitions(&mut self, mut partitions: Vec<BTreeSet<NodeId>>) {
+        partitions.retain(|members| !members.is_empty());
         let before = std::mem::replace(&mut self.partitions, partitions);
-        let changed = self.partitions.iter().enumerate();
-        let changed = changed.filter(|(_, members)| !before.contains(members));
-        for index in changed.map(|(index, _)| index).collect::<Vec<_>>() {
-            self.form(index, &[]);
+
+        for index in 0..self.partitions.len() {
+            let members = self.partitions.get(index);
+            if members.is_some_and(|members| !before.contains(members)) {
+                self.form_membership(index, &[]);
+            }
         }
     }
 
     /// Forms the membership of one partition: each node learns the members, sends its state, polls
-    /// the qdevice and counts the votes. The messages in `first_words` are delivered before any
+    /// the qdevice and counts the votes. The messages in `first_messages` are delivered before any
     /// node sends its state.
-    fn form(&mut self, index: usize, first_words: &[NodeInfo]) {
+    fn form_membership(&mut self, index: usize, first_messages: &[NodeInfo]) {
         let Some(members) = self.partitions.get(index).cloned() else {
             return;
         };
-        self.each_in(index, |voter| voter.sync_init(&members));
-        self.deliver(index, first_words);
-        let speakers = self.order.sort(&members);
-        match self.order.words {
-            Words::Together => {
-                let words: Vec<NodeInfo> = speakers
-                    .iter()
-                    .filter_map(|node| self.speak(*node))
-                    .collect();
-                self.deliver(index, &words);
+        self.for_each_voter(index, |voter| voter.sync_init(&members));
+        self.deliver(index, first_messages);
+
+        let senders = self.order.sort(&members);
+        match self.order.sent_state {
+            SentState::Initial => {
+                let messages: Vec<NodeInfo> =
+                    senders.iter().filter_map(|node| self.send(*node)).collect();
+                self.deliver(index, &messages);
             }
-            Words::InTurn => {
-                for node in speakers {
-                    let word = self.speak(node);
-                    self.deliver(index, word.as_slice());
+            SentState::Updated => {
+                for node in senders {
+                    let message = self.send(node);
+                    self.deliver(index, message.as_slice());
                 }
             }
         }
-        self.poll(index);
+
+        self.poll_qdevice(index);
         if self.order.counted == CountMoment::AtTheEnd {
-            self.each_in(index, Voter::sync_activate);
+            self.for_each_voter(index, Voter::sync_activate);
         }
     }
 
     /// Returns the message that the node sends while a membership forms.
-    fn speak(&mut self, node: NodeId) -> Option<NodeInfo> {
+    fn send(&mut self, node: NodeId) -> Option<NodeInfo> {
         let voter = self.voters.get_mut(&node)?;
-        let word = voter.node_info();
+        let message = voter.node_info();
         if self.order.counted != CountMoment::AtTheEnd {
             voter.sync_activate();
         }
-        Some(word)
+        Some(message)
     }
 
     /// Delivers the messages to every node of the partition in the same order, as totem guarantees.
-    fn deliver(&mut self, index: usize, words: &[NodeInfo]) {
-        for word in words {
-            self.each_in(index, |voter| voter.receive(*word));
+    fn deliver(&mut self, index: usize, messages: &[NodeInfo]) {
+        for message in messages {
+            self.for_each_voter(index, |voter| voter.receive(*message));
         }
     }
 
     /// Polls the qdevice for each node of the partition. A node whose vote changed broadcasts that.
-    fn poll(&mut self, index: usize) {
+    fn poll_qdevice(&mut self, index: usize) {
         let Some(members) = self.partitions.get(index) else {
             return;
         };
@@ -460,24 +466,25 @@ impl Voters {
             .iter()
             .map(|node| (*node, self.qdevice_votes_for(*node, members)))
             .collect();
+
         let at_once = self.order.counted == CountMoment::WithoutQdevice;
-        let mut words = Vec::new();
+        let mut messages = Vec::new();
         for (node, votes) in votes_for {
             if let Some(voter) = self.voters.get_mut(&node)
                 && voter.poll_qdevice(votes)
             {
-                words.push(voter.node_info());
+                messages.push(voter.node_info());
                 if at_once && !votes {
                     voter.sync_activate();
                 }
             }
         }
-        self.deliver(index, &words);
+        self.deliver(index, &messages);
     }
 
-    fn poll_everywhere(&mut self) {
+    fn poll_qdevice_everywhere(&mut self) {
         for index in 0..self.partitions.len() {
-            self.poll(index);
+            self.poll_qdevice(index);
         }
     }
 
@@ -494,21 +501,21 @@ impl Voters {
                 members,
                 &self.partitions,
                 &self.config.votes.keys().copied().collect(),
-                &self.with_qdevice_votes(),
+                &self.nodes_with_qdevice_votes(),
             ),
         }
     }
 
     /// Returns the nodes that hold the qdevice's vote until the next poll.
-    fn with_qdevice_votes(&self) -> BTreeSet<NodeId> {
-        let with = self
-            .voters
+    fn nodes_with_qdevice_votes(&self) -> BTreeSet<NodeId> {
+        self.voters
             .iter()
-            .filter(|(_, voter)| voter.has_qdevice_votes());
-        with.map(|(node, _)| *node).collect()
+            .filter(|(_, voter)| voter.has_qdevice_votes())
+            .map(|(node, _)| *node)
+            .collect()
     }
 
-    fn each_in(&mut self, index: usize, mut act: impl FnMut(&mut Voter)) {
+    fn for_each_voter(&mut self, index: usize, mut act: impl FnMut(&mut Voter)) {
         let Some(members) = self.partitions.get(index) else {
             return;
         };

@@ -11,6 +11,9 @@ use crate::conf::{ConfNode, CorosyncConf, DeviceSection};
 use crate::node_id::NodeId;
 use crate::qnetd::{Algorithm, TieBreaker};
 
+/// From this many votes on, a majority no longer fits into votequorum's eight bits.
+const OVERFLOWING_VOTES: u32 = 510;
+
 /// The effective quorum options of one cluster, identical on every node. Run-time state is in
 /// [`crate::voter::Voter`].
 ///
@@ -187,131 +190,163 @@ impl QuorumConfig {
     /// combination.
     pub fn new(conf: &CorosyncConf) -> Result<Self, BadQuorumConfig> {
         let section = &conf.quorum;
-        let (votes, names) = nodes(conf)?;
-        let nodes_votes = votes
-            .values()
-            .fold(0u32, |sum, votes| sum.saturating_add(*votes));
+        let (votes, names) = read_nodelist(conf)?;
+        let two_node = section.two_node.unwrap_or(false);
+        let allow_downscale = section.allow_downscale.unwrap_or(false);
+        let configured_expected = section.expected_votes.filter(|votes| *votes > 0);
+
+        let device = section.device.as_ref().filter(|device| has_model(device));
+        if two_node && device.is_some() {
+            return Err(BadQuorumConfig::TwoNodeWithDevice);
+        }
+
         let mut notes = Vec::new();
         if section.provider.as_deref() != Some("corosync_votequorum") {
             notes.push(Note::NoProvider);
         }
+        let auto_tie_breaker = read_tie_breaker(conf, &mut notes);
 
-        // A device without a model is ignored (`votequorum_qdevice_is_configured`).
-        let device = section.device.as_ref();
-        let device = device.filter(|device| device.model.as_ref().is_some_and(|m| !m.is_empty()));
-        let mut two_node = section.two_node.unwrap_or(false);
-        if two_node && device.is_some() {
-            return Err(BadQuorumConfig::TwoNodeWithDevice);
-        }
-        let last_man_standing = section.last_man_standing.unwrap_or(false);
-        let allow_downscale = section.allow_downscale.unwrap_or(false);
-        // `wait_for_all` defaults to `two_node`, even if `two_node` is disabled below.
-        let wait_for_all = section.wait_for_all.unwrap_or(two_node);
-        let mut auto_tie_breaker = tie_breaker(conf, &mut notes);
-        if two_node && auto_tie_breaker.is_some() {
-            two_node = false;
-            notes.push(Note::TwoNodeIgnored);
-        }
-        if auto_tie_breaker.is_some() && nodes_votes % 2 == 1 && !wait_for_all {
-            if last_man_standing {
-                return Err(BadQuorumConfig::TieBreakerWithLastManStanding { votes: nodes_votes });
-            }
-            auto_tie_breaker = None;
-            notes.push(Note::AutoTieBreakerIgnored);
-        }
-        if last_man_standing && votes.values().any(|votes| *votes > 1) {
-            notes.push(Note::LastManStandingIgnored);
-        }
-
-        let expected_votes_tracking =
-            allow_downscale || section.expected_votes_tracking.unwrap_or(false);
-        let configured = section.expected_votes.filter(|votes| *votes > 0);
-        let mut expected_votes = configured.unwrap_or(nodes_votes);
-        let qdevice = match device {
-            None => None,
-            Some(_) if last_man_standing => return Err(BadQuorumConfig::DeviceWithLastManStanding),
-            Some(_) if auto_tie_breaker.is_some() => {
-                return Err(BadQuorumConfig::DeviceWithTieBreaker);
-            }
-            Some(_) if allow_downscale => return Err(BadQuorumConfig::DeviceWithDownscale),
-            Some(device) => {
-                let all_have_one = usize::try_from(nodes_votes).is_ok_and(|sum| sum == votes.len());
-                let (device_votes, total) =
-                    device_votes(device, configured, nodes_votes, all_have_one)?;
-                expected_votes = total;
-                Some(QdeviceConfig::new(device, device_votes, &mut notes))
-            }
-        };
-        if expected_votes_tracking && configured.is_some() {
-            // With `expected_votes_tracking`, corosync ignores the configured `expected_votes`. It
-            // uses the tracked value instead, which starts at zero.
-            expected_votes = nodes_votes;
-            notes.push(Note::ExpectedVotesIgnored);
-        }
-        let config = Self {
+        let node_votes = sum_votes(&votes);
+        let mut config = Self {
             votes,
             names,
-            expected_votes,
+            expected_votes: configured_expected.unwrap_or(node_votes),
             two_node,
-            wait_for_all,
-            last_man_standing,
+            // `wait_for_all` defaults to `two_node`, even if `two_node` is disabled below.
+            wait_for_all: section.wait_for_all.unwrap_or(two_node),
+            last_man_standing: section.last_man_standing.unwrap_or(false),
             auto_tie_breaker,
             allow_downscale,
-            expected_votes_tracking,
-            qdevice,
+            expected_votes_tracking: allow_downscale
+                || section.expected_votes_tracking.unwrap_or(false),
+            qdevice: None,
             notes,
         };
-        Ok(config.with_eight_bits_checked())
+
+        config.resolve_tie_breaker_conflicts()?;
+        if config.last_man_standing && config.votes.values().any(|votes| *votes > 1) {
+            config.notes.push(Note::LastManStandingIgnored);
+        }
+        if let Some(device) = device {
+            config.add_qdevice(device, configured_expected)?;
+        }
+
+        if config.expected_votes_tracking && configured_expected.is_some() {
+            // With `expected_votes_tracking`, corosync ignores the configured `expected_votes`. It
+            // uses the tracked value instead, which starts at zero.
+            config.expected_votes = node_votes;
+            config.notes.push(Note::ExpectedVotesIgnored);
+        }
+        if config.all_votes().max(config.expected_votes) >= OVERFLOWING_VOTES {
+            config.notes.push(Note::TooManyVotes);
+        }
+        Ok(config)
     }
 
-    fn with_eight_bits_checked(mut self) -> Self {
-        if self.all_votes().max(self.expected_votes) >= 510 {
-            self.notes.push(Note::TooManyVotes);
+    /// Disables `two_node` or `auto_tie_breaker` where corosync does.
+    fn resolve_tie_breaker_conflicts(&mut self) -> Result<(), BadQuorumConfig> {
+        if self.auto_tie_breaker.is_none() {
+            return Ok(());
         }
-        self
+
+        if self.two_node {
+            self.two_node = false;
+            self.notes.push(Note::TwoNodeIgnored);
+        }
+
+        let votes = sum_votes(&self.votes);
+        if votes % 2 == 1 && !self.wait_for_all {
+            if self.last_man_standing {
+                return Err(BadQuorumConfig::TieBreakerWithLastManStanding { votes });
+            }
+            self.auto_tie_breaker = None;
+            self.notes.push(Note::AutoTieBreakerIgnored);
+        }
+        Ok(())
+    }
+
+    /// Adds the qdevice and sets the expected votes, unless another option excludes a device.
+    fn add_qdevice(
+        &mut self,
+        device: &DeviceSection,
+        configured_expected: Option<u32>,
+    ) -> Result<(), BadQuorumConfig> {
+        if self.last_man_standing {
+            return Err(BadQuorumConfig::DeviceWithLastManStanding);
+        }
+        if self.auto_tie_breaker.is_some() {
+            return Err(BadQuorumConfig::DeviceWithTieBreaker);
+        }
+        if self.allow_downscale {
+            return Err(BadQuorumConfig::DeviceWithDownscale);
+        }
+
+        let node_votes = sum_votes(&self.votes);
+        let all_have_one = usize::try_from(node_votes).is_ok_and(|sum| sum == self.votes.len());
+        let (votes, expected) =
+            device_votes(device, configured_expected, node_votes, all_have_one)?;
+
+        self.expected_votes = expected;
+        self.qdevice = Some(QdeviceConfig::new(device, votes, &mut self.notes));
+        Ok(())
     }
 
     /// Returns the total votes of all nodes and the qdevice.
     pub fn all_votes(&self) -> u32 {
         let device = self.qdevice.as_ref().map_or(0, |device| device.votes);
-        self.votes
-            .values()
-            .fold(device, |sum, votes| sum.saturating_add(*votes))
+        sum_votes(&self.votes).saturating_add(device)
     }
 }
 
 type NodeVotes = BTreeMap<NodeId, u32>;
 
-fn nodes(conf: &CorosyncConf) -> Result<(NodeVotes, BTreeMap<NodeId, String>), BadQuorumConfig> {
+fn sum_votes(votes: &NodeVotes) -> u32 {
+    votes.values().copied().fold(0, u32::saturating_add)
+}
+
+/// Whether corosync uses the device (`votequorum_qdevice_is_configured`).
+fn has_model(device: &DeviceSection) -> bool {
+    device.model.as_ref().is_some_and(|model| !model.is_empty())
+}
+
+/// Returns the votes and the names of the nodes.
+fn read_nodelist(
+    conf: &CorosyncConf,
+) -> Result<(NodeVotes, BTreeMap<NodeId, String>), BadQuorumConfig> {
     let (mut votes, mut names) = (BTreeMap::new(), BTreeMap::new());
     for node in &conf.nodes {
         let id = node
             .node_id
             .and_then(|id| NodeId::new(id).ok())
-            .ok_or_else(|| without_id(conf, node))?;
+            .ok_or_else(|| missing_id_error(conf, node))?;
         if votes.insert(id, node.votes.unwrap_or(1)).is_some() {
             return Err(BadQuorumConfig::NodeIdTwice { id });
         }
-        let is_printable = |name: &&String| name.bytes().all(|byte| byte.is_ascii_graphic());
-        if let Some(name) = node.name.as_ref().filter(is_printable) {
+
+        if let Some(name) = &node.name
+            && name.bytes().all(|byte| byte.is_ascii_graphic())
+        {
             names.insert(id, name.clone());
         }
     }
+
     if votes.is_empty() {
-        Err(BadQuorumConfig::NoNodes)
-    } else {
-        Ok((votes, names))
+        return Err(BadQuorumConfig::NoNodes);
     }
+    Ok((votes, names))
 }
 
 /// Returns the error for a node without an id. Only the old transports derive ids, from IPv4
 /// addresses.
-fn without_id(conf: &CorosyncConf, node: &ConfNode) -> BadQuorumConfig {
-    let called = node
+fn missing_id_error(conf: &CorosyncConf, node: &ConfNode) -> BadQuorumConfig {
+    let name_or_address = node
         .name
         .as_ref()
         .or_else(|| node.addresses.values().next());
-    let name = called.cloned().unwrap_or_else(|| "without name".into());
+    let name = name_or_address
+        .cloned()
+        .unwrap_or_else(|| "without name".into());
+
     match conf.totem.transport.as_deref() {
         Some("udp" | "udpu") => BadQuorumConfig::NodeIdMadeAtStart { name },
         _ => BadQuorumConfig::NoNodeId { name },
@@ -322,29 +357,30 @@ fn without_id(conf: &CorosyncConf, node: &ConfNode) -> BadQuorumConfig {
 fn device_votes(
     device: &DeviceSection,
     configured: Option<u32>,
-    nodes_votes: u32,
+    node_votes: u32,
     all_have_one: bool,
 ) -> Result<(u32, u32), BadQuorumConfig> {
     match (device.votes, configured) {
         (None, Some(_)) => Err(BadQuorumConfig::DeviceVotesWithExpected),
         (None, None) if !all_have_one => Err(BadQuorumConfig::DeviceVotesWithUnevenNodes),
         (None, None) => {
-            let votes = nodes_votes.saturating_sub(1);
-            Ok((votes, nodes_votes.saturating_add(votes)))
+            let votes = node_votes.saturating_sub(1);
+            Ok((votes, node_votes.saturating_add(votes)))
         }
         (Some(device), Some(expected)) if device > 0 && expected < device.saturating_add(2) => {
             Err(BadQuorumConfig::DeviceVotesTooHigh { device, expected })
         }
         // At first only the nodes' votes are expected. The device's are added once all nodes are
         // present.
-        (Some(device), configured) => Ok((device, configured.unwrap_or(nodes_votes))),
+        (Some(device), configured) => Ok((device, configured.unwrap_or(node_votes))),
     }
 }
 
-fn tie_breaker(conf: &CorosyncConf, notes: &mut Vec<Note>) -> Option<AutoTieBreaker> {
+fn read_tie_breaker(conf: &CorosyncConf, notes: &mut Vec<Note>) -> Option<AutoTieBreaker> {
     if !conf.quorum.auto_tie_breaker.unwrap_or(false) {
         return None;
     }
+
     match conf.quorum.auto_tie_breaker_node.as_deref().map(str::trim) {
         None | Some("lowest") => Some(AutoTieBreaker::Lowest),
         Some("highest") => Some(AutoTieBreaker::Highest),

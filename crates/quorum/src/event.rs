@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::node_id::NodeId;
+use crate::node_id::{NodeId, join};
 
 /// Something that happens to a cluster.
 ///
@@ -63,7 +63,7 @@ pub enum QdeviceState {
 /// An event that cannot happen to this cluster.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ImpossibleEvent {
-    #[error("there is no node {id} in the nodelist; it has {}", list(known))]
+    #[error("there is no node {id} in the nodelist; it has {}", join(known, ", "))]
     UnknownNode { id: NodeId, known: Vec<NodeId> },
     #[error("node {id} appears in two groups of the split")]
     InTwoGroups { id: NodeId },
@@ -80,11 +80,4 @@ pub enum ImpossibleEvent {
     },
     #[error("node {node} is not running")]
     NotRunning { node: NodeId },
-}
-
-fn list(ids: &[NodeId]) -> String {
-    ids.iter()
-        .map(NodeId::to_string)
-        .collect::<Vec<_>>()
-        .join(", ")
 }

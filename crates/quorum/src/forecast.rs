@@ -5,7 +5,7 @@ use std::fmt;
 use crate::cluster::Voters;
 use crate::config::QuorumConfig;
 use crate::event::{Event, ImpossibleEvent};
-use crate::node_id::NodeId;
+use crate::node_id::join;
 use crate::partition::PartitionVerdict;
 
 /// The maximum number of possible cluster states to track. Beyond that, no result is certain.
@@ -56,17 +56,8 @@ impl fmt::Display for Outlook {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.partition.reason.fmt(f)?;
         if !self.partition.dissenting.is_empty() {
-            let nodes: Vec<String> = self
-                .partition
-                .dissenting
-                .iter()
-                .map(NodeId::to_string)
-                .collect();
-            write!(
-                f,
-                "; but its nodes do not agree: {} decides otherwise",
-                nodes.join(", ")
-            )?;
+            let nodes = join(&self.partition.dissenting, ", ");
+            write!(f, "; but its nodes do not agree: {nodes} decides otherwise")?;
         } else if !self.certain {
             f.write_str(
                 "; not certain: it depends on the order in which its nodes hear each other",
@@ -92,15 +83,17 @@ impl Forecast {
 
     pub fn step(&self, event: &Event) -> Result<Self, ImpossibleEvent> {
         let (likeliest, mut others) = self.likeliest.branches(event)?;
-        let mut overflowed = self.overflowed || !self.likeliest.tries_every_beginning(event);
+        let mut overflowed = self.overflowed || !self.likeliest.tries_every_first_sender(event);
+
         for cluster in &self.others {
-            overflowed |= !cluster.tries_every_beginning(event);
+            overflowed |= !cluster.tries_every_first_sender(event);
             let Ok(outcomes) = cluster.outcomes(event) else {
                 // The event is possible in the likeliest cluster state but not in this alternative,
                 // so the forecast becomes uncertain.
                 overflowed = true;
                 continue;
             };
+
             for outcome in outcomes {
                 if outcome == likeliest || others.contains(&outcome) {
                     continue;
@@ -112,6 +105,7 @@ impl Forecast {
                 }
             }
         }
+
         Ok(Self {
             likeliest,
             others,
@@ -124,22 +118,19 @@ impl Forecast {
     pub fn partitions(&self) -> Vec<Outlook> {
         let others: Vec<Vec<PartitionVerdict>> =
             self.others.iter().map(Voters::partitions).collect();
-        let outlook = |(index, mut partition): (usize, PartitionVerdict)| {
-            let same = |other: &Vec<PartitionVerdict>| {
-                other
-                    .get(index)
-                    .is_some_and(|other| other.quorate == partition.quorate)
-            };
-            let agreed = partition.dissenting.is_empty();
-            let certain = !self.overflowed && agreed && others.iter().all(same);
+
+        let likeliest = self.likeliest.partitions();
+        let mut outlooks = Vec::with_capacity(likeliest.len());
+        for (index, mut partition) in likeliest.into_iter().enumerate() {
+            let is_same_in_all = others.iter().all(|partitions| {
+                let other = partitions.get(index);
+                other.is_some_and(|other| other.quorate == partition.quorate)
+            });
+            let certain = !self.overflowed && partition.dissenting.is_empty() && is_same_in_all;
+
             partition.quorate &= certain;
-            Outlook { partition, certain }
-        };
-        self.likeliest
-            .partitions()
-            .into_iter()
-            .enumerate()
-            .map(outlook)
-            .collect()
+            outlooks.push(Outlook { partition, certain });
+        }
+        outlooks
     }
 }

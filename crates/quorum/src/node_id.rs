@@ -52,6 +52,12 @@ impl From<NodeId> for u32 {
     }
 }
 
+/// Formats ids with a separator between them.
+pub(crate) fn join<'a>(ids: impl IntoIterator<Item = &'a NodeId>, separator: &str) -> String {
+    let ids: Vec<String> = ids.into_iter().map(NodeId::to_string).collect();
+    ids.join(separator)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,7 +10,7 @@ use crate::node_id::NodeId;
 
 /// The maximum number of nodes to try as the first sender. If there are more, an evenly spaced
 /// sample is tried and no result is certain.
-pub(crate) const MAX_FIRST_SPEAKERS: usize = 16;
+pub(crate) const MAX_FIRST_SENDERS: usize = 16;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Order {
@@ -18,17 +18,17 @@ pub(crate) struct Order {
     /// means the lowest node.
     first: Option<NodeId>,
     descending: bool,
-    pub(crate) words: Words,
+    pub(crate) sent_state: SentState,
     pub(crate) counted: CountMoment,
 }
 
 /// Which version of its state a node sends when it gets the token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Words {
+pub(crate) enum SentState {
     /// The node sends the state that it had before it received any message.
-    Together,
+    Initial,
     /// The node sends the state that it has after receiving the earlier senders' messages.
-    InTurn,
+    Updated,
 }
 
 /// When a node counts the votes for the last time while a membership forms.
@@ -47,18 +47,21 @@ impl Order {
     pub(crate) const LIKELIEST: Self = Self {
         first: None,
         descending: false,
-        words: Words::InTurn,
+        sent_state: SentState::Updated,
         counted: CountMoment::AtTheEnd,
     };
 
-    /// Returns every sending order that starts with one of `first_speakers`. The first order
-    /// returned is the likeliest one if `first_speakers` starts with the lowest node.
-    pub(crate) fn all(first_speakers: &[NodeId], counted: CountMoment) -> Vec<Self> {
-        let tried = first_speakers.len().min(MAX_FIRST_SPEAKERS);
-        let spread = |index: usize| first_speakers.get(index * first_speakers.len() / tried);
+    /// Returns every sending order that starts with one of `first_senders`. The first order
+    /// returned is the likeliest one if `first_senders` starts with the lowest node.
+    pub(crate) fn all(first_senders: &[NodeId], counted: CountMoment) -> Vec<Self> {
+        let tried = first_senders.len().min(MAX_FIRST_SENDERS);
+
         let mut orders = Vec::new();
-        for first in (0..tried).filter_map(spread) {
-            for words in [Words::InTurn, Words::Together] {
+        for sample in 0..tried {
+            let Some(first) = first_senders.get(sample * first_senders.len() / tried) else {
+                continue;
+            };
+            for sent_state in [SentState::Updated, SentState::Initial] {
                 for descending in [false, true] {
                     // With a single first sender, ascending and descending order give the same
                     // result.
@@ -66,7 +69,7 @@ impl Order {
                         orders.push(Self {
                             first: Some(*first),
                             descending,
-                            words,
+                            sent_state,
                             counted,
                         });
                     }
@@ -78,18 +81,23 @@ impl Order {
 
     /// Returns the members in sending order.
     pub(crate) fn sort(self, members: &BTreeSet<NodeId>) -> Vec<NodeId> {
-        let mut speakers: Vec<NodeId> = members.iter().copied().collect();
+        let mut senders: Vec<NodeId> = members.iter().copied().collect();
         if self.descending {
-            speakers.reverse();
+            senders.reverse();
         }
-        let begins = |node: &NodeId| match self.first {
+
+        let first = senders.iter().position(|node| self.can_send_first(*node));
+        senders.rotate_left(first.unwrap_or(0));
+        senders
+    }
+
+    /// Whether `node` is the chosen first sender, or comes after it in the sending direction.
+    fn can_send_first(self, node: NodeId) -> bool {
+        match self.first {
             None => true,
-            Some(first) if self.descending => *node <= first,
-            Some(first) => *node >= first,
-        };
-        let begin = speakers.iter().position(begins).unwrap_or(0);
-        speakers.rotate_left(begin);
-        speakers
+            Some(first) if self.descending => node <= first,
+            Some(first) => node >= first,
+        }
     }
 }
 
@@ -113,7 +121,7 @@ mod tests {
         assert_eq!(Order::LIKELIEST.sort(&members), ids(&[1, 3, 5]));
         let from_the_lowest = Order::all(&ids(&[1, 5]), CountMoment::AtTheEnd)[0];
         assert_eq!(from_the_lowest.sort(&members), ids(&[1, 3, 5]));
-        assert_eq!(from_the_lowest.words, Order::LIKELIEST.words);
+        assert_eq!(from_the_lowest.sent_state, Order::LIKELIEST.sent_state);
     }
 
     #[test]
@@ -123,7 +131,7 @@ mod tests {
         let many: Vec<u32> = (1..=32).collect();
         assert_eq!(
             Order::all(&ids(&many), CountMoment::AtTheEnd).len(),
-            4 * MAX_FIRST_SPEAKERS
+            4 * MAX_FIRST_SENDERS
         );
     }
 }

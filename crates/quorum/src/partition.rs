@@ -41,14 +41,15 @@ pub enum QuorumReason {
 /// The alternate form (`{:#}`) has no semicolon, so it can be one clause of a longer sentence.
 impl fmt::Display for QuorumReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let stop = if f.alternate() { ',' } else { ';' };
+        let separator = if f.alternate() { ',' } else { ';' };
         match self {
             Self::Enough {
                 votes,
                 of,
                 needed,
                 with_qdevice: 0,
-            } => {
+            }
+            | Self::TooFew { votes, of, needed } => {
                 write!(f, "{votes} of {of} votes, {needed} needed")
             }
             Self::Enough {
@@ -60,17 +61,14 @@ impl fmt::Display for QuorumReason {
                 f,
                 "{votes} of {of} votes, {with_qdevice} of them the qdevice's, {needed} needed"
             ),
-            Self::TooFew { votes, of, needed } => {
-                write!(f, "{votes} of {of} votes, {needed} needed")
-            }
             Self::TwoNode { votes, of } => {
                 write!(
                     f,
-                    "{votes} of {of} votes{stop} two_node lets one be enough while at most two are there"
+                    "{votes} of {of} votes{separator} two_node lets one be enough while at most two are there"
                 )
             }
             Self::WaitsForAll { votes, of, needed } => {
-                write!(f, "{votes} of {of} votes{stop} ")?;
+                write!(f, "{votes} of {of} votes{separator} ")?;
                 if votes < needed {
                     write!(f, "{needed} needed, and ")?;
                 }
@@ -79,24 +77,11 @@ impl fmt::Display for QuorumReason {
                     "wait_for_all holds it back until all {of} are there at once"
                 )
             }
-            Self::Tie {
-                votes,
-                of,
-                goes_on: true,
-            } => {
+            Self::Tie { votes, of, goes_on } => {
+                let lets = if *goes_on { "lets" } else { "does not let" };
                 write!(
                     f,
-                    "{votes} of {of} votes{stop} auto_tie_breaker lets this half keep quorum"
-                )
-            }
-            Self::Tie {
-                votes,
-                of,
-                goes_on: false,
-            } => {
-                write!(
-                    f,
-                    "{votes} of {of} votes{stop} auto_tie_breaker does not let this half keep quorum"
+                    "{votes} of {of} votes{separator} auto_tie_breaker {lets} this half keep quorum"
                 )
             }
         }

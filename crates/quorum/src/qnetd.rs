@@ -82,39 +82,55 @@ pub fn votes_for(
     configured: &BTreeSet<NodeId>,
     active: &BTreeSet<NodeId>,
 ) -> bool {
-    let others = || partitions.iter().filter(|other| *other != part);
     match algorithm {
         Algorithm::Test => true,
         Algorithm::Unknown => false,
-        Algorithm::Ffsplit => match (part.len() * 2).cmp(&configured.len()) {
-            std::cmp::Ordering::Greater => true,
-            std::cmp::Ordering::Less => false,
-            std::cmp::Ordering::Equal => {
-                match others().find(|other| other.len() == part.len()) {
-                    None => true,
-                    // The half that has the vote keeps it (`keep_active_partition_tie_breaker`, on
-                    // by default).
-                    Some(other) => match (part.is_disjoint(active), other.is_disjoint(active)) {
-                        (false, true) => true,
-                        (true, false) => false,
-                        _ => tie_breaker.prefers(part, configured),
-                    },
-                }
-            }
-        },
-        Algorithm::Lms => {
-            let largest_other = others().map(BTreeSet::len).max().unwrap_or(0);
-            match part.len().cmp(&largest_other) {
-                std::cmp::Ordering::Greater => true,
-                std::cmp::Ordering::Less => false,
-                std::cmp::Ordering::Equal => {
-                    // Unlike ffsplit, lms picks the tie-breaker among the connected nodes.
-                    let running = partitions.iter().flatten().copied().collect();
-                    tie_breaker.prefers(part, &running)
-                }
-            }
-        }
+        Algorithm::Ffsplit => ffsplit_votes_for(tie_breaker, part, partitions, configured, active),
+        Algorithm::Lms => lms_votes_for(tie_breaker, part, partitions),
     }
+}
+
+fn ffsplit_votes_for(
+    tie_breaker: TieBreaker,
+    part: &BTreeSet<NodeId>,
+    partitions: &[BTreeSet<NodeId>],
+    configured: &BTreeSet<NodeId>,
+    active: &BTreeSet<NodeId>,
+) -> bool {
+    if part.len() * 2 != configured.len() {
+        return part.len() * 2 > configured.len();
+    }
+
+    let other_half = partitions
+        .iter()
+        .find(|other| *other != part && other.len() == part.len());
+    let Some(other_half) = other_half else {
+        return true;
+    };
+
+    // The half that has the vote keeps it (`keep_active_partition_tie_breaker`, on by default).
+    let has_vote = !part.is_disjoint(active);
+    let other_has_vote = !other_half.is_disjoint(active);
+    if has_vote != other_has_vote {
+        return has_vote;
+    }
+    tie_breaker.prefers(part, configured)
+}
+
+fn lms_votes_for(
+    tie_breaker: TieBreaker,
+    part: &BTreeSet<NodeId>,
+    partitions: &[BTreeSet<NodeId>],
+) -> bool {
+    let others = partitions.iter().filter(|other| *other != part);
+    let largest_other = others.map(BTreeSet::len).max().unwrap_or(0);
+    if part.len() != largest_other {
+        return part.len() > largest_other;
+    }
+
+    // Unlike ffsplit, lms picks the tie-breaker among the connected nodes.
+    let running = partitions.iter().flatten().copied().collect();
+    tie_breaker.prefers(part, &running)
 }
 
 #[cfg(test)]

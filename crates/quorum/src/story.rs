@@ -9,7 +9,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use crate::event::{Event, QdeviceState};
-use crate::node_id::{BadNodeId, NodeId};
+use crate::node_id::{BadNodeId, NodeId, join};
 
 /// Text that is not a valid event.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -22,10 +22,6 @@ pub enum BadEvent {
         "{words:?} is not a split: write groups of node ids with '/' between them, as in 1,2/3,4"
     )]
     NotASplit { words: String },
-    #[error("{words:?} is neither on nor off")]
-    NotOnOrOff { words: String },
-    #[error("{words:?} is not a node with its votes: write ID=VOTES, as in 1=4")]
-    NotIdAndVotes { words: String },
     #[error("{words:?} is not a number of votes")]
     NotVotes { words: String },
     #[error(
@@ -44,20 +40,37 @@ pub fn node_ids(words: &str) -> Result<BTreeSet<NodeId>, BadEvent> {
         .filter(|word| !word.is_empty())
         .map(node_id)
         .collect::<Result<_, _>>()?;
+
     if ids.is_empty() {
-        Err(BadEvent::NoNodes {
+        return Err(BadEvent::NoNodes {
             words: words.to_owned(),
-        })
-    } else {
-        Ok(ids)
+        });
     }
+    Ok(ids)
 }
 
 fn node_id(word: &str) -> Result<NodeId, BadEvent> {
-    let bad = || BadNodeId {
-        id: word.to_owned(),
-    };
-    Ok(NodeId::new(word.parse().map_err(|_| bad())?).map_err(|_| bad())?)
+    if let Ok(number) = word.parse::<u32>()
+        && let Ok(id) = NodeId::new(number)
+    {
+        return Ok(id);
+    }
+
+    let id = word.to_owned();
+    Err(BadEvent::NodeId(BadNodeId { id }))
+}
+
+/// Parses the arguments of `expected`: a node id and a number of votes.
+fn expected_event(words: &str) -> Result<Event, BadEvent> {
+    let (node, votes) = words.split_once(' ').unwrap_or((words, ""));
+    let node = node_id(node)?;
+
+    match votes.trim().parse::<u32>() {
+        Ok(votes) => Ok(Event::Expected { node, votes }),
+        Err(_) => Err(BadEvent::NotVotes {
+            words: votes.to_owned(),
+        }),
+    }
 }
 
 /// Parses slash-separated groups of node ids: `1,2/3,4`.
@@ -90,6 +103,7 @@ impl FromStr for Event {
         let words = words.trim();
         let (verb, rest) = words.split_once(' ').unwrap_or((words, ""));
         let rest = rest.trim();
+
         Ok(match verb {
             "down" => Self::Down(node_ids(rest)?),
             "leave" => Self::Leave(node_ids(rest)?),
@@ -98,16 +112,7 @@ impl FromStr for Event {
             "join" if rest.is_empty() => Self::Join,
             "reform" => Self::Reform(node_id(rest)?),
             "qdevice" => Self::Qdevice(rest.parse()?),
-            "expected" => {
-                let (node, votes) = rest.split_once(' ').unwrap_or((rest, ""));
-                let bad = |_| BadEvent::NotVotes {
-                    words: votes.to_owned(),
-                };
-                Self::Expected {
-                    node: node_id(node)?,
-                    votes: votes.trim().parse().map_err(bad)?,
-                }
-            }
+            "expected" => expected_event(rest)?,
             "cancel-wait-for-all" => Self::CancelWaitForAll {
                 node: node_id(rest)?,
             },
@@ -124,31 +129,24 @@ impl FromStr for Event {
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Down(nodes) => write!(f, "down {}", Ids(nodes)),
-            Self::Leave(nodes) => write!(f, "leave {}", Ids(nodes)),
-            Self::Up(nodes) => write!(f, "up {}", Ids(nodes)),
+            Self::Down(nodes) => write!(f, "down {}", join(nodes, ",")),
+            Self::Leave(nodes) => write!(f, "leave {}", join(nodes, ",")),
+            Self::Up(nodes) => write!(f, "up {}", join(nodes, ",")),
             Self::Split(groups) => {
-                let groups: Vec<String> = groups.iter().map(|ids| Ids(ids).to_string()).collect();
+                let groups: Vec<String> = groups.iter().map(|ids| join(ids, ",")).collect();
                 write!(f, "split {}", groups.join("/"))
             }
             Self::Join => f.write_str("join"),
             Self::Reform(node) => write!(f, "reform {node}"),
             Self::Qdevice(QdeviceState::Votes) => f.write_str("qdevice on"),
             Self::Qdevice(QdeviceState::Away) => f.write_str("qdevice off"),
-            Self::Qdevice(QdeviceState::VotesFor(nodes)) => write!(f, "qdevice {}", Ids(nodes)),
+            Self::Qdevice(QdeviceState::VotesFor(nodes)) => {
+                write!(f, "qdevice {}", join(nodes, ","))
+            }
             Self::Expected { node, votes } => write!(f, "expected {node} {votes}"),
             Self::CancelWaitForAll { node } => write!(f, "cancel-wait-for-all {node}"),
             Self::WindowPasses => f.write_str("window"),
         }
-    }
-}
-
-struct Ids<'a>(&'a BTreeSet<NodeId>);
-
-impl fmt::Display for Ids<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ids: Vec<String> = self.0.iter().map(NodeId::to_string).collect();
-        f.write_str(&ids.join(","))
     }
 }
 

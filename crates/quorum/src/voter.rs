@@ -75,7 +75,7 @@ pub struct Voter {
 impl Voter {
     /// Creates a node that has just started and is alone.
     pub(crate) fn start(id: NodeId, config: &Arc<QuorumConfig>) -> Self {
-        let us = PeerState {
+        let own = PeerState {
             presence: Presence::Member,
             votes: config.votes.get(&id).copied().unwrap_or(1),
             expected_votes: config.expected_votes,
@@ -85,10 +85,11 @@ impl Voter {
                 ..Flags::default()
             },
         };
+
         let mut voter = Self {
             id,
             config: Arc::clone(config),
-            known: BTreeMap::from([(id, us)]),
+            known: BTreeMap::from([(id, own)]),
             quorum: 0,
             quorate: false,
             waits_for_all: config.wait_for_all,
@@ -106,7 +107,7 @@ impl Voter {
                 needed: 0,
             },
         };
-        voter.count(VotesNeeded::NeverFall, ExpectedVotes::AsBefore);
+        voter.recount(VotesNeeded::NeverFall, ExpectedVotes::AsBefore);
         voter
     }
 
@@ -119,13 +120,13 @@ impl Voter {
     }
 
     pub fn expected_votes(&self) -> u32 {
-        self.us().expected_votes
+        self.own_state().expected_votes
     }
 
     /// The votes of all members, and the qdevice's if it votes for this node.
     pub fn total_votes(&self) -> u32 {
         let members = self
-            .present()
+            .present_members()
             .fold(0u32, |sum, known| sum.saturating_add(known.votes));
         members.saturating_add(self.qdevice_votes_cast())
     }
@@ -141,8 +142,9 @@ impl Voter {
     /// Handles the start of a new membership (corosync's `votequorum_sync_init`).
     pub(crate) fn sync_init(&mut self, members: &BTreeSet<NodeId>) {
         if members.len() > 1 {
-            self.us_mut().flags.first = false;
+            self.own_state_mut().flags.first = false;
         }
+
         let mut somebody_left = false;
         for gone in self.members.difference(members) {
             somebody_left = true;
@@ -150,15 +152,16 @@ impl Voter {
             // read, and a returning node counts as a change either way.
             self.known.remove(gone);
         }
+
         let quorum = usize::from(self.quorum);
-        if self.last_man_standing
-            && ((members.len() >= quorum && somebody_left)
-                || (members.len() <= quorum
-                    && self.config.auto_tie_breaker.is_some()
-                    && self.is_member(self.lowest)))
-        {
+        let has_shrunk_with_quorum = somebody_left && members.len() >= quorum;
+        let may_win_tie = members.len() <= quorum
+            && self.config.auto_tie_breaker.is_some()
+            && self.is_member(self.lowest);
+        if self.last_man_standing && (has_shrunk_with_quorum || may_win_tie) {
             self.window_runs = true;
         }
+
         self.previous_members = std::mem::replace(&mut self.members, members.clone());
     }
 
@@ -169,7 +172,7 @@ impl Voter {
             expected_votes,
             flags,
             ..
-        } = *self.us();
+        } = *self.own_state();
         NodeInfo {
             sender: self.id,
             votes,
@@ -180,7 +183,7 @@ impl Voter {
 
     /// Recounts the votes once the membership is complete (corosync's `votequorum_sync_activate`).
     pub(crate) fn sync_activate(&mut self) {
-        self.count(VotesNeeded::NeverFall, ExpectedVotes::AsBefore);
+        self.recount(VotesNeeded::NeverFall, ExpectedVotes::AsBefore);
     }
 
     /// Handles a message from a node, possibly this one
@@ -195,16 +198,18 @@ impl Voter {
             needed = VotesNeeded::MayFall;
             expect = ExpectedVotes::Members;
         }
+
         // An inquorate node adopts the expected votes of a quorate one.
         if !self.quorate && info.flags.quorate {
             needed = VotesNeeded::MayFall;
-            self.us_mut().expected_votes = info.expected_votes;
+            self.own_state_mut().expected_votes = info.expected_votes;
         }
-        let believed = info.flags.quorate || self.config.expected_votes_tracking;
-        let expected_votes = if believed {
+
+        let is_trusted = info.flags.quorate || self.config.expected_votes_tracking;
+        let expected_votes = if is_trusted {
             info.expected_votes
         } else {
-            self.us().expected_votes
+            self.own_state().expected_votes
         };
         let new = PeerState {
             presence,
@@ -213,20 +218,22 @@ impl Voter {
             flags: info.flags,
         };
         self.known.insert(info.sender, new);
+
         if self.last_man_standing && info.votes > 1 {
             self.last_man_standing = false;
             self.window_runs = false;
         }
         if old != Some(new) || info.sender == self.id || info.flags.first {
-            self.count(needed, expect);
+            self.recount(needed, expect);
         }
+
         // Use the stored flags, not the message's: this node's own message may be older than its
         // latest quorum result.
-        let held = self
+        let stored = self
             .known
             .get(&info.sender)
             .map_or(info.flags, |known| known.flags);
-        if self.config.wait_for_all && !held.waits_for_all && held.quorate {
+        if self.config.wait_for_all && !stored.waits_for_all && stored.quorate {
             self.set_waits_for_all(false);
         }
     }
@@ -235,50 +242,50 @@ impl Voter {
     /// (corosync's `votequorum_last_man_standing_timer_fn`).
     pub(crate) fn window_passes(&mut self) {
         if std::mem::take(&mut self.window_runs) && self.quorate {
-            self.count(VotesNeeded::MayFall, ExpectedVotes::Members);
+            self.recount(VotesNeeded::MayFall, ExpectedVotes::Members);
         }
     }
 
     /// Whether this node accepts `pvecm expected VOTES`
     /// (`message_handler_req_lib_votequorum_setexpected`).
-    pub(crate) fn takes_expected(&self, votes: u32) -> bool {
+    pub(crate) fn accepts_expected(&self, votes: u32) -> bool {
         let total = self.total_votes();
-        votes >= total && !(self.quorate && self.needed(votes, total, None) > total)
+        votes >= total && !(self.quorate && self.calculate_quorum(votes, total, None) > total)
     }
 
     /// Applies the expected votes that a member has set.
     pub(crate) fn set_expected(&mut self, votes: u32) {
-        self.expect_everywhere(votes);
+        self.set_expected_of_members(votes);
         self.expected_barrier = votes;
         if self.config.expected_votes_tracking {
             let tracked = self.tracked_expected;
-            let us = self.us_mut();
-            us.expected_votes = us.expected_votes.max(tracked);
+            let own = self.own_state_mut();
+            own.expected_votes = own.expected_votes.max(tracked);
         }
-        self.count(VotesNeeded::MayFall, ExpectedVotes::AsBefore);
+        self.recount(VotesNeeded::MayFall, ExpectedVotes::AsBefore);
     }
 
     /// Handles a member's cancellation of `wait_for_all` (`corosync-cfgtool`,
     /// `quorum.cancel_wait_for_all`).
     pub(crate) fn cancel_wait_for_all(&mut self) {
         self.set_waits_for_all(false);
-        self.count(VotesNeeded::NeverFall, ExpectedVotes::AsBefore);
+        self.recount(VotesNeeded::NeverFall, ExpectedVotes::AsBefore);
     }
 
     /// Records whether the qdevice votes for this node. Returns true if that changed and must be
     /// broadcast.
     pub(crate) fn poll_qdevice(&mut self, votes: bool) -> bool {
-        let changed = self.us().flags.qdevice_votes != votes;
-        self.us_mut().flags.qdevice_votes = votes;
+        let changed = self.own_state().flags.qdevice_votes != votes;
+        self.own_state_mut().flags.qdevice_votes = votes;
         changed
     }
 
     pub(crate) fn set_leaving(&mut self) {
-        self.us_mut().flags.leaving = true;
+        self.own_state_mut().flags.leaving = true;
     }
 
-    fn us(&self) -> &PeerState {
-        const NOBODY: PeerState = PeerState {
+    fn own_state(&self) -> &PeerState {
+        const FALLBACK: PeerState = PeerState {
             presence: Presence::Member,
             votes: 0,
             expected_votes: 0,
@@ -291,18 +298,25 @@ impl Voter {
             },
         };
         // `known` always contains this node. The fallback has no votes, so it cannot grant quorum.
-        self.known.get(&self.id).unwrap_or(&NOBODY)
+        self.known.get(&self.id).unwrap_or(&FALLBACK)
     }
 
-    fn us_mut(&mut self) -> &mut PeerState {
-        let nobody = *self.us();
-        self.known.entry(self.id).or_insert(nobody)
+    fn own_state_mut(&mut self) -> &mut PeerState {
+        let fallback = *self.own_state();
+        self.known.entry(self.id).or_insert(fallback)
     }
 
-    fn present(&self) -> impl Iterator<Item = &PeerState> {
+    fn present_members(&self) -> impl Iterator<Item = &PeerState> {
         self.known
             .values()
             .filter(|known| known.presence == Presence::Member)
+    }
+
+    fn present_ids(&self) -> impl DoubleEndedIterator<Item = NodeId> {
+        self.known
+            .iter()
+            .filter(|(_, known)| known.presence == Presence::Member)
+            .map(|(id, _)| *id)
     }
 
     fn is_member(&self, id: Option<NodeId>) -> bool {
@@ -318,7 +332,7 @@ impl Voter {
     }
 
     pub fn has_qdevice_votes(&self) -> bool {
-        self.us().flags.qdevice_votes
+        self.own_state().flags.qdevice_votes
     }
 
     fn qdevice_votes_cast(&self) -> u32 {
@@ -331,10 +345,10 @@ impl Voter {
 
     fn set_waits_for_all(&mut self, waits: bool) {
         self.waits_for_all = waits;
-        self.us_mut().flags.waits_for_all = waits;
+        self.own_state_mut().flags.waits_for_all = waits;
     }
 
-    fn expect_everywhere(&mut self, votes: u32) {
+    fn set_expected_of_members(&mut self, votes: u32) {
         if votes > 0 {
             for known in self.known.values_mut() {
                 if known.presence == Presence::Member {
@@ -346,22 +360,24 @@ impl Voter {
 
     /// Recounts the votes and updates whether the node is quorate (corosync's
     /// `recalculate_quorum`).
-    fn count(&mut self, needed: VotesNeeded, expect: ExpectedVotes) {
+    fn recount(&mut self, needed: VotesNeeded, expect: ExpectedVotes) {
         let device = self.qdevice_votes();
         let possible = self
-            .present()
+            .present_members()
             .fold(device, |sum, known| sum.saturating_add(known.votes));
-        if possible > self.us().expected_votes {
-            self.us_mut().expected_votes = possible;
+        if possible > self.own_state().expected_votes {
+            self.own_state_mut().expected_votes = possible;
         }
         if self.config.expected_votes_tracking {
-            self.tracked_expected = self.tracked_expected.max(self.us().expected_votes);
+            self.tracked_expected = self.tracked_expected.max(self.own_state().expected_votes);
         }
-        let members = u32::try_from(self.present().count()).unwrap_or(u32::MAX);
+
+        let members = u32::try_from(self.present_members().count()).unwrap_or(u32::MAX);
         let by_members = match expect {
             ExpectedVotes::AsBefore => 0,
             ExpectedVotes::Members => members.saturating_add(u32::from(device > 0)),
         };
+
         let total = self.total_votes();
         let floor = match needed {
             VotesNeeded::NeverFall => Some(self.quorum),
@@ -373,39 +389,42 @@ impl Voter {
         } else {
             by_members
         };
+
         // Truncate to eight bits like votequorum: 256 needed votes become 0. See
         // `Note::TooManyVotes`.
         #[expect(clippy::cast_possible_truncation)]
-        let eight_bits = self.needed(target, total, floor) as u8;
+        let eight_bits = self.calculate_quorum(target, total, floor) as u8;
         self.quorum = eight_bits;
-        self.expect_everywhere(by_members);
-        self.decide(total);
+        self.set_expected_of_members(by_members);
+        self.update_quorate(total);
     }
 
-    /// Returns the needed votes (`calculate_quorum`): a majority of both the expected and the
-    /// present votes, and at least `floor`. Returns 1 if `two_node` is set and at most two voters
-    /// are present. If `expected` is 0, the highest expected votes of any member are used.
-    fn needed(&self, expected: u32, total: u32, floor: Option<u8>) -> u32 {
-        let present = self.present().count() + usize::from(self.us().flags.qdevice_votes);
+    /// Returns the needed votes, like corosync's function of this name: a majority of both the
+    /// expected and the present votes, and at least `floor`. Returns 1 if `two_node` is set and at
+    /// most two voters are present. If `expected` is 0, the highest expected votes of any member
+    /// are used.
+    fn calculate_quorum(&self, expected: u32, total: u32, floor: Option<u8>) -> u32 {
+        let present =
+            self.present_members().count() + usize::from(self.own_state().flags.qdevice_votes);
         if self.config.two_node && present <= 2 {
             return 1;
         }
+
         let highest = self
-            .present()
+            .present_members()
             .map(|known| known.expected_votes)
             .max()
             .unwrap_or(0);
         let expected = if expected > 0 { expected } else { highest };
-        let majority = |votes: u32| votes.saturating_add(2) / 2;
-        majority(expected)
-            .max(majority(total))
-            .max(u32::from(floor.unwrap_or(0)))
+        let floor = u32::from(floor.unwrap_or(0));
+        majority(expected).max(majority(total)).max(floor)
     }
 
     /// Decides whether this node is quorate (`are_we_quorate`).
-    fn decide(&mut self, total: u32) {
-        let expected = self.us().expected_votes;
+    fn update_quorate(&mut self, total: u32) {
+        let expected = self.own_state().expected_votes;
         let needed = u32::from(self.quorum);
+
         if self.config.wait_for_all && self.waits_for_all {
             if total != expected {
                 // The node was inquorate when it began to wait for all nodes, and stays so while it
@@ -420,25 +439,24 @@ impl Voter {
             }
             self.set_waits_for_all(false);
         }
+
         let enough = total >= needed;
         if enough {
-            let present = |(id, known): (&NodeId, &PeerState)| {
-                (known.presence == Presence::Member).then_some(*id)
-            };
-            self.lowest = self.known.iter().find_map(present);
-            self.highest = self.known.iter().rev().find_map(present);
+            let lowest = self.present_ids().next();
+            let highest = self.present_ids().next_back();
+            self.lowest = lowest;
+            self.highest = highest;
         }
-        self.reason = if enough && self.config.two_node && needed == 1 {
-            QuorumReason::TwoNode {
+
+        let is_tie = self.is_tie(total, expected);
+        let wins_tie = is_tie && self.wins_tie();
+        self.reason = if enough {
+            self.enough_votes_reason(total)
+        } else if is_tie {
+            QuorumReason::Tie {
                 votes: total,
                 of: expected,
-            }
-        } else if enough {
-            QuorumReason::Enough {
-                votes: total,
-                of: expected,
-                needed,
-                with_qdevice: self.qdevice_votes_cast(),
+                goes_on: wins_tie,
             }
         } else {
             QuorumReason::TooFew {
@@ -447,47 +465,61 @@ impl Voter {
                 needed,
             }
         };
-        let tie = self.is_a_tie(total, expected);
-        let broken = tie && self.breaks_tie();
-        if !enough && tie {
-            self.reason = QuorumReason::Tie {
-                votes: total,
-                of: expected,
-                goes_on: broken,
-            };
-        }
-        self.quorate = enough || broken;
-        let quorate = self.quorate;
-        self.us_mut().flags.quorate = quorate;
+
+        let quorate = enough || wins_tie;
+        self.quorate = quorate;
+        self.own_state_mut().flags.quorate = quorate;
         if self.config.wait_for_all {
             self.set_waits_for_all(!quorate);
         }
     }
 
+    /// Returns the reason for quorum, given that `votes` are enough.
+    fn enough_votes_reason(&self, votes: u32) -> QuorumReason {
+        let (of, needed) = (self.expected_votes(), self.needed_votes());
+        if self.config.two_node && needed == 1 {
+            return QuorumReason::TwoNode { votes, of };
+        }
+
+        QuorumReason::Enough {
+            votes,
+            of,
+            needed,
+            with_qdevice: self.qdevice_votes_cast(),
+        }
+    }
+
     /// Whether this partition has exactly half of the votes and the other half cannot be quorate.
-    fn is_a_tie(&self, total: u32, expected: u32) -> bool {
+    fn is_tie(&self, total: u32, expected: u32) -> bool {
         let gone = self.previous_members.len().checked_sub(self.members.len());
         self.config.auto_tie_breaker.is_some()
             && total == expected / 2
             && gone.is_none_or(|gone| gone < usize::from(self.quorum))
     }
 
-    fn breaks_tie(&self) -> bool {
+    fn wins_tie(&self) -> bool {
         match &self.config.auto_tie_breaker {
             None => false,
             Some(AutoTieBreaker::Lowest) => self.is_member(self.lowest),
             Some(AutoTieBreaker::Highest) => self.is_member(self.highest),
-            Some(AutoTieBreaker::List(list)) => {
-                let is_in =
-                    |set: &BTreeSet<NodeId>, id: u32| set.iter().any(|node| node.get() == id);
-                match list.iter().position(|id| is_in(&self.members, *id)) {
-                    None => false,
-                    Some(here) => !list
-                        .iter()
-                        .take(here)
-                        .any(|id| is_in(&self.previous_members, *id)),
-                }
-            }
+            Some(AutoTieBreaker::List(list)) => self.has_first_listed(list),
         }
     }
+
+    /// Whether the first node of `list` that is or just was a member is still one.
+    fn has_first_listed(&self, list: &[u32]) -> bool {
+        for id in list {
+            if self.members.iter().any(|node| node.get() == *id) {
+                return true;
+            }
+            if self.previous_members.iter().any(|node| node.get() == *id) {
+                return false;
+            }
+        }
+        false
+    }
+}
+
+fn majority(votes: u32) -> u32 {
+    votes.saturating_add(2) / 2
 }

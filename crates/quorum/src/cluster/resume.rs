@@ -1,11 +1,11 @@
 //! Builds a cluster from the observed state of one partition, without its history.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Voter, Voters};
 use crate::config::QuorumConfig;
 use crate::event::{Event, QdeviceState};
-use crate::node_id::NodeId;
 use crate::observed::ObservedMembership;
 use crate::order::Order;
 
@@ -13,9 +13,13 @@ impl Voters {
     /// Creates a cluster in which only the observed members run.
     pub fn resume(config: QuorumConfig, seen: &ObservedMembership) -> Self {
         let config = Arc::new(config);
-        let voter = |node: &NodeId| (*node, Voter::resume(*node, &config, seen));
+        let mut voters = BTreeMap::new();
+        for node in seen.votes.keys() {
+            voters.insert(*node, Voter::resume(*node, &config, seen));
+        }
+
         Self {
-            voters: seen.votes.keys().map(voter).collect(),
+            voters,
             partitions: vec![seen.votes.keys().copied().collect()],
             qdevice: QdeviceState::VotesFor(seen.with_qdevice.clone()),
             order: Order::LIKELIEST,
@@ -29,12 +33,16 @@ impl Voters {
         let Some(node) = self.voters.keys().next() else {
             return false;
         };
-        let again = self.step(&Event::Reform(*node));
-        let decided = |cluster: &Self| {
-            let partition = cluster.partitions().into_iter().next();
-            partition.map(|it| (it.votes, it.expected, it.quorum, it.quorate))
+        let Ok(reformed) = self.step(&Event::Reform(*node)) else {
+            return false;
         };
-        again.is_ok_and(|again| decided(&again) == decided(self))
+        reformed.first_result() == self.first_result()
+    }
+
+    /// The present, expected and needed votes of the first partition, and whether it is quorate.
+    fn first_result(&self) -> Option<(u32, u32, u32, bool)> {
+        let first = self.partitions().into_iter().next()?;
+        Some((first.votes, first.expected, first.quorum, first.quorate))
     }
 }
 
@@ -44,6 +52,7 @@ mod tests {
 
     use super::*;
     use crate::conf::{ConfNode, CorosyncConf};
+    use crate::node_id::NodeId;
     use crate::partition::PartitionVerdict;
 
     fn config(nodes: u32, set: impl FnOnce(&mut CorosyncConf)) -> QuorumConfig {

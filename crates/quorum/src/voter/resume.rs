@@ -1,6 +1,6 @@
 //! Builds a voter from the observed state of a running node.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::{PeerState, Presence, Voter};
@@ -20,27 +20,29 @@ impl Voter {
         seen: &ObservedMembership,
     ) -> Self {
         let waits_for_all = config.wait_for_all && !seen.quorate;
-        let known = |node: &NodeId, votes: u32| PeerState {
-            presence: Presence::Member,
-            votes,
-            expected_votes: seen.expected,
-            flags: Flags {
-                quorate: seen.quorate,
-                leaving: false,
-                waits_for_all,
-                first: false,
-                qdevice_votes: seen.with_qdevice.contains(node),
-            },
-        };
+
+        let mut known = BTreeMap::new();
+        for (node, votes) in &seen.votes {
+            let state = PeerState {
+                presence: Presence::Member,
+                votes: *votes,
+                expected_votes: seen.expected,
+                flags: Flags {
+                    quorate: seen.quorate,
+                    leaving: false,
+                    waits_for_all,
+                    first: false,
+                    qdevice_votes: seen.with_qdevice.contains(node),
+                },
+            };
+            known.insert(*node, state);
+        }
+
         let members: BTreeSet<NodeId> = seen.votes.keys().copied().collect();
         let mut voter = Self {
             id,
             config: Arc::clone(config),
-            known: seen
-                .votes
-                .iter()
-                .map(|(node, votes)| (*node, known(node, *votes)))
-                .collect(),
+            known,
             // Corosync stores the votes needed for quorum in eight bits.
             quorum: u8::try_from(seen.needed).unwrap_or(u8::MAX),
             quorate: seen.quorate,
@@ -60,17 +62,15 @@ impl Voter {
                 needed: seen.needed,
             },
         };
-        voter.reason = voter.reason_as_seen();
+        voter.reason = voter.observed_reason();
         voter
     }
 
-    fn reason_as_seen(&self) -> QuorumReason {
-        let (votes, of, needed) = (
-            self.total_votes(),
-            self.expected_votes(),
-            self.needed_votes(),
-        );
+    fn observed_reason(&self) -> QuorumReason {
+        let votes = self.total_votes();
+        let (of, needed) = (self.expected_votes(), self.needed_votes());
         let enough = votes >= needed;
+
         if self.quorate && !enough {
             QuorumReason::Tie {
                 votes,
@@ -81,15 +81,8 @@ impl Voter {
             QuorumReason::WaitsForAll { votes, of, needed }
         } else if !enough {
             QuorumReason::TooFew { votes, of, needed }
-        } else if self.config.two_node && needed == 1 {
-            QuorumReason::TwoNode { votes, of }
         } else {
-            QuorumReason::Enough {
-                votes,
-                of,
-                needed,
-                with_qdevice: self.qdevice_votes_cast(),
-            }
+            self.enough_votes_reason(votes)
         }
     }
 }
