@@ -23,7 +23,7 @@ pub enum SettingsError {
 /// missing.
 pub fn read<S: Settings>(default: &str, named: Option<&Path>) -> Result<S, SettingsError> {
     let path = named.unwrap_or(Path::new(default));
-    match text_of(path) {
+    match read_text(path) {
         Ok(text) => parse(path, &text),
         Err(error) if named.is_none() && error.kind() == io::ErrorKind::NotFound => {
             Ok(S::default())
@@ -37,38 +37,40 @@ pub fn read<S: Settings>(default: &str, named: Option<&Path>) -> Result<S, Setti
 
 /// Parses a configuration. `path` is used only in error messages.
 pub fn parse<S: Settings>(path: &Path, text: &str) -> Result<S, SettingsError> {
-    let mut reading = SettingsReader::<S>::new("", None, 0);
+    let mut reader = SettingsReader::<S>::new("", None, 0);
     match DeTable::parse(text) {
-        Ok(table) => reading.take("", table.get_ref()),
+        Ok(table) => reader.read_table("", table.get_ref()),
         Err(error) => {
-            let at = error.span().map_or(0, |span| span.start);
-            reading.refuse(at, error.message().to_owned());
+            let offset = error.span().map_or(0, |span| span.start);
+            reader.add_error(offset, error.message().to_owned());
         }
     }
-    let (settings, _, mut wrong) = reading.end();
-    if wrong.is_empty() {
+
+    let (settings, _, mut errors) = reader.finish();
+    if errors.is_empty() {
         return Ok(settings);
     }
-    wrong.sort();
-    let path = path.display();
-    let lines = wrong
-        .into_iter()
-        .map(|(at, why)| format!("{path}:{}: {why}", line_number(text.as_bytes(), at)));
-    Err(SettingsError::Wrong {
-        lines: lines.collect(),
-    })
+
+    errors.sort();
+    let mut lines = Vec::new();
+    for (offset, message) in errors {
+        let line = line_number(text.as_bytes(), offset);
+        lines.push(format!("{}:{line}: {message}", path.display()));
+    }
+    Err(SettingsError::Wrong { lines })
 }
 
-fn line_number(text: &[u8], at: usize) -> usize {
-    let before = text.get(..at).unwrap_or_default();
+fn line_number(text: &[u8], offset: usize) -> usize {
+    let before = text.get(..offset).unwrap_or_default();
     1 + before.iter().filter(|byte| **byte == b'\n').count()
 }
 
-fn text_of(path: &Path) -> io::Result<String> {
+fn read_text(path: &Path) -> io::Result<String> {
     // Opening a pipe would block until it has a writer.
     if !std::fs::metadata(path)?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
+
     let mut bytes = Vec::new();
     File::open(path)?
         .take(MAX_FILE_BYTES + 1)
@@ -77,6 +79,7 @@ fn text_of(path: &Path) -> io::Result<String> {
         let why = format!("it is larger than {} KiB", MAX_FILE_BYTES >> 10);
         return Err(io::Error::other(why));
     }
+
     String::from_utf8(bytes).map_err(|error| {
         let good = error.utf8_error().valid_up_to();
         let line = line_number(error.as_bytes(), good);

@@ -26,7 +26,7 @@ pub trait Settings: Default {
     fn take(&mut self, key: &str, value: &Value<'_>) -> Option<Taken<()>>;
 
     /// Reads one of the nested tables in [`Self::TABLES`], or one `[[name]]` entry of it.
-    fn take_table(&mut self, _name: &str, _inner: Inner<'_, '_>) {}
+    fn take_table(&mut self, _name: &str, _inner: NestedTable<'_, '_>) {}
 
     /// Returns the conflicts between keys that are each valid on their own.
     fn contradictions(&self) -> Vec<KeyConflict> {
@@ -92,143 +92,171 @@ impl KeyConflict {
 
 /// A nested table to read into its own settings type.
 #[derive(Debug)]
-pub struct Inner<'a, 'de> {
-    pub(crate) above: &'a str,
-    pub(crate) row: Option<usize>,
-    pub(crate) at: usize,
-    pub(crate) table: &'a DeTable<'de>,
-    pub(crate) places: &'a mut Places,
-    pub(crate) wrong: &'a mut Vec<Wrong>,
+pub struct NestedTable<'a, 'de> {
+    prefix: &'a str,
+    row: Option<usize>,
+    offset: usize,
+    table: &'a DeTable<'de>,
+    key_offsets: &'a mut KeyOffsets,
+    errors: &'a mut Vec<LocatedError>,
 }
 
-impl Inner<'_, '_> {
+impl NestedTable<'_, '_> {
     pub fn read<S: Settings>(self) -> S {
-        let mut reading = SettingsReader::new(self.above, self.row, self.at);
-        reading.take("", self.table);
-        let (settings, places, wrong) = reading.end();
-        self.places.extend(places);
-        self.wrong.extend(wrong);
+        let mut reader = SettingsReader::<S>::new(self.prefix, self.row, self.offset);
+        reader.read_table("", self.table);
+
+        let (settings, key_offsets, errors) = reader.finish();
+        self.key_offsets.extend(key_offsets);
+        self.errors.extend(errors);
         settings
     }
 }
 
 /// Maps a key, and its index in an array of tables if any, to the key's byte offset in the file.
-type Places = BTreeMap<(String, Option<usize>), usize>;
+type KeyOffsets = BTreeMap<(String, Option<usize>), usize>;
 /// The byte offset and message of an error.
-type Wrong = (usize, String);
+type LocatedError = (usize, String);
 
+/// Reads the whole file or one nested table into `S`, and collects the errors.
 pub(crate) struct SettingsReader<S> {
     settings: S,
     /// The name of the current table, with a trailing dot.
-    above: String,
+    prefix: String,
+    /// The index of the table, if it is in an array of tables.
     row: Option<usize>,
-    at: usize,
-    places: Places,
+    /// The byte offset of the table in the file.
+    offset: usize,
+    key_offsets: KeyOffsets,
     /// Keys with an invalid value. No conflicts are reported for them.
-    refused: BTreeSet<String>,
-    wrong: Vec<Wrong>,
+    invalid_keys: BTreeSet<String>,
+    errors: Vec<LocatedError>,
 }
 
 impl<S: Settings> SettingsReader<S> {
-    pub(crate) fn new(above: &str, row: Option<usize>, at: usize) -> Self {
+    pub(crate) fn new(prefix: &str, row: Option<usize>, offset: usize) -> Self {
         Self {
             settings: S::default(),
-            above: above.to_owned(),
+            prefix: prefix.to_owned(),
             row,
-            at,
-            places: BTreeMap::new(),
-            refused: BTreeSet::new(),
-            wrong: Vec::new(),
+            offset,
+            key_offsets: BTreeMap::new(),
+            invalid_keys: BTreeSet::new(),
+            errors: Vec::new(),
         }
     }
 
-    pub(crate) fn refuse(&mut self, at: usize, why: String) {
-        self.wrong.push((at, why));
+    pub(crate) fn add_error(&mut self, offset: usize, message: String) {
+        self.errors.push((offset, message));
     }
 
     /// Reads a table. `within` is its dotted prefix, relative to these settings.
-    pub(crate) fn take(&mut self, within: &str, table: &DeTable<'_>) {
+    pub(crate) fn read_table(&mut self, within: &str, table: &DeTable<'_>) {
         for (name, value) in table {
             let key = format!("{within}{}", name.get_ref());
-            let at = name.span().start;
-            if let Some(table) = S::TABLES.iter().find(|table| table.name == key) {
-                self.take_table(*table, at, value.get_ref());
-                continue;
+            let offset = name.span().start;
+            let value = value.get_ref();
+
+            if let Some(declared) = S::TABLES.iter().find(|declared| declared.name == key) {
+                self.read_nested(*declared, offset, value);
+            } else if !is_table::<S>(&key) {
+                self.read_key(&key, offset, value);
+            } else if let DeValue::Table(inner) = value {
+                self.read_table(&format!("{key}."), inner);
+            } else {
+                let full_name = self.full_name(&key);
+                self.add_error(offset, not_a_table_error(&full_name));
             }
-            let full = format!("{}{key}", self.above);
-            let why = match (is_table::<S>(&key), value.get_ref()) {
-                (true, DeValue::Table(table)) => {
-                    self.take(&format!("{key}."), table);
-                    continue;
-                }
-                (true, _) => no_table(&full),
-                (false, value) => match self.settings.take(&key, value) {
-                    Some(Ok(())) => {
-                        self.places.insert((full, self.row), at);
-                        continue;
-                    }
-                    Some(Err(why)) => {
-                        self.refused.insert(full.clone());
-                        format!("`{full}` {why}")
-                    }
-                    None => unknown::<S>(&self.above, &key),
-                },
-            };
-            self.wrong.push((at, why));
         }
     }
 
-    fn take_table(&mut self, known: TableKeys, at: usize, value: &DeValue<'_>) {
-        let name = format!("{}{}", self.above, known.name);
+    fn read_key(&mut self, key: &str, offset: usize, value: &DeValue<'_>) {
+        let full_name = self.full_name(key);
+        match self.settings.take(key, value) {
+            Some(Ok(())) => {
+                self.key_offsets.insert((full_name, self.row), offset);
+            }
+            Some(Err(why)) => {
+                self.add_error(offset, format!("`{full_name}` {why}"));
+                self.invalid_keys.insert(full_name);
+            }
+            None => {
+                let message = unknown_key_error::<S>(&self.prefix, key);
+                self.add_error(offset, message);
+            }
+        }
+    }
+
+    /// Reads a table, or an array of tables, that has its own settings type.
+    fn read_nested(&mut self, declared: TableKeys, offset: usize, value: &DeValue<'_>) {
+        let full_name = self.full_name(declared.name);
         match value {
-            DeValue::Table(table) if !known.is_list => self.inner(known, None, at, table),
-            DeValue::Array(rows) if known.is_list => {
+            DeValue::Table(table) if !declared.is_list => {
+                self.pass_to_settings(declared.name, None, offset, table);
+            }
+            DeValue::Array(rows) if declared.is_list => {
                 for (row, value) in rows.iter().enumerate() {
-                    let at = value.span().start;
+                    let offset = value.span().start;
                     match value.get_ref() {
-                        DeValue::Table(table) => self.inner(known, Some(row), at, table),
-                        _ => self.wrong.push((at, no_list(&name))),
+                        DeValue::Table(table) => {
+                            self.pass_to_settings(declared.name, Some(row), offset, table);
+                        }
+                        _ => self.add_error(offset, not_a_list_error(&full_name)),
                     }
                 }
             }
-            _ if known.is_list => self.wrong.push((at, no_list(&name))),
-            _ => self.wrong.push((at, no_table(&name))),
+            _ if declared.is_list => self.add_error(offset, not_a_list_error(&full_name)),
+            _ => self.add_error(offset, not_a_table_error(&full_name)),
         }
     }
 
-    fn inner(&mut self, known: TableKeys, row: Option<usize>, at: usize, table: &DeTable<'_>) {
-        let inner = Inner {
-            above: &format!("{}{}.", self.above, known.name),
+    /// Lets the settings read one nested table, because only they know its type.
+    fn pass_to_settings(
+        &mut self,
+        name: &str,
+        row: Option<usize>,
+        offset: usize,
+        table: &DeTable<'_>,
+    ) {
+        let prefix = format!("{}{name}.", self.prefix);
+        let nested = NestedTable {
+            prefix: &prefix,
             row,
-            at,
+            offset,
             table,
-            places: &mut self.places,
-            wrong: &mut self.wrong,
+            key_offsets: &mut self.key_offsets,
+            errors: &mut self.errors,
         };
-        self.settings.take_table(known.name, inner);
+        self.settings.take_table(name, nested);
+    }
+
+    fn full_name(&self, key: &str) -> String {
+        format!("{}{key}", self.prefix)
     }
 
     /// Checks for conflicts, and returns the settings, the key positions and all errors.
-    pub(crate) fn end(mut self) -> (S, Places, Vec<Wrong>) {
-        for found in self.settings.contradictions() {
-            let key = format!("{}{}", self.above, found.key);
-            if self.refused.contains(&key) {
+    pub(crate) fn finish(mut self) -> (S, KeyOffsets, Vec<LocatedError>) {
+        for conflict in self.settings.contradictions() {
+            let key = self.full_name(conflict.key);
+            if self.invalid_keys.contains(&key) {
                 continue;
             }
-            let row = found.row.or(self.row);
-            let at = self.places.get(&(key.clone(), row)).copied();
-            let why = format!("`{key}` {}", found.why);
-            self.wrong.push((at.unwrap_or(self.at), why));
+
+            let message = format!("`{key}` {}", conflict.why);
+            let row = conflict.row.or(self.row);
+            let key_offset = self.key_offsets.get(&(key, row)).copied();
+            let offset = key_offset.unwrap_or(self.offset);
+            self.add_error(offset, message);
         }
-        (self.settings, self.places, self.wrong)
+        (self.settings, self.key_offsets, self.errors)
     }
 }
 
-fn no_table(name: &str) -> String {
+fn not_a_table_error(name: &str) -> String {
     format!("`{name}` is a table: write [{name}] and its keys below it")
 }
 
-fn no_list(name: &str) -> String {
+fn not_a_list_error(name: &str) -> String {
     format!("`{name}` is a list of tables: write [[{name}]] and its keys below it, once for each")
 }
 
@@ -296,7 +324,7 @@ macro_rules! keys {
                 }
             }
 
-            fn take_table(&mut self, name: &str, inner: $crate::Inner<'_, '_>) {
+            fn take_table(&mut self, name: &str, inner: $crate::NestedTable<'_, '_>) {
                 match name {
                     $($($table => self.$table_field = inner.read(),)+)?
                     $($($list => self.$list_field.push(inner.read()),)+)?
@@ -317,11 +345,16 @@ macro_rules! keys {
     };
 }
 
+/// Returns the names of the keys, and then those of the nested tables.
+fn declared_names<S: Settings>() -> impl Iterator<Item = &'static str> {
+    let tables = S::TABLES.iter().map(|table| table.name);
+    S::KEYS.iter().copied().chain(tables)
+}
+
 /// Whether `key` contains other keys or tables: `[enrolment]`, or the first part of
 /// `[[receiver.mail]]`.
-pub(crate) fn is_table<S: Settings>(key: &str) -> bool {
-    let tables = S::TABLES.iter().map(|table| table.name);
-    S::KEYS.iter().copied().chain(tables).any(|known| {
+fn is_table<S: Settings>(key: &str) -> bool {
+    declared_names::<S>().any(|known| {
         known
             .strip_prefix(key)
             .is_some_and(|rest| rest.starts_with('.'))
@@ -329,38 +362,44 @@ pub(crate) fn is_table<S: Settings>(key: &str) -> bool {
 }
 
 /// Returns the error message for an unknown key, suggesting the most similar known one. This covers
-/// both misspelt keys and keys in the wrong table. `above` is the name of the key's table, with a
+/// both misspelt keys and keys in the wrong table. `prefix` is the name of the key's table, with a
 /// trailing dot.
-pub(crate) fn unknown<S: Settings>(above: &str, key: &str) -> String {
-    let last = |key: &str| key.rsplit('.').next().unwrap_or_default().to_owned();
-    let distance = |known: &str| {
-        let whole = strsim::osa_distance(key, known);
-        // Prefer a match in the same table.
-        whole.min(strsim::osa_distance(&last(key), &last(known)) + usize::from(whole > 0))
-    };
-    let tables = S::TABLES.iter();
-    let tables = tables.map(|table| {
-        if table.is_list {
-            format!("[[{above}{}]]", table.name)
-        } else {
-            format!("[{above}{}]", table.name)
-        }
-    });
-    let own = S::KEYS.iter().map(|key| (*key).to_owned());
-    let all: Vec<String> = own.chain(tables).collect();
-    let keys = S::KEYS.iter().map(|known| (distance(known), *known));
-    let names = S::TABLES
-        .iter()
-        .map(|table| (distance(table.name), table.name));
-    let nearest = keys.chain(names).min_by_key(|(distance, _)| *distance);
-    let all = all.join(", ");
+fn unknown_key_error<S: Settings>(prefix: &str, key: &str) -> String {
+    let all = list_known_keys::<S>(prefix);
+    let nearest = declared_names::<S>().min_by_key(|known| key_distance(key, known));
 
     match nearest {
-        Some((typos, known)) if typos <= MAX_TYPOS || is_misspelt_table(key, known) => {
-            format!("unknown key `{above}{key}`; did you mean `{above}{known}`? Known keys: {all}")
+        Some(known) if key_distance(key, known) <= MAX_TYPOS || is_misspelt_table(key, known) => {
+            format!(
+                "unknown key `{prefix}{key}`; did you mean `{prefix}{known}`? Known keys: {all}"
+            )
         }
-        _ => format!("unknown key `{above}{key}`. Known keys: {all}"),
+        _ => format!("unknown key `{prefix}{key}`. Known keys: {all}"),
     }
+}
+
+/// Lists the keys and the nested tables: `a, [inner], [[row]]`.
+fn list_known_keys<S: Settings>(prefix: &str) -> String {
+    let mut names: Vec<String> = S::KEYS.iter().map(|key| (*key).to_owned()).collect();
+    for table in S::TABLES {
+        if table.is_list {
+            names.push(format!("[[{prefix}{}]]", table.name));
+        } else {
+            names.push(format!("[{prefix}{}]", table.name));
+        }
+    }
+    names.join(", ")
+}
+
+/// Counts the typos between two dotted keys. A key in the wrong table counts as one typo.
+fn key_distance(key: &str, known: &str) -> usize {
+    let whole = strsim::osa_distance(key, known);
+    let without_table = strsim::osa_distance(last_part(key), last_part(known));
+    whole.min(without_table + 1)
+}
+
+fn last_part(key: &str) -> &str {
+    key.rsplit('.').next().unwrap_or_default()
 }
 
 fn is_misspelt_table(key: &str, known: &str) -> bool {
@@ -379,24 +418,28 @@ pub fn nearest<'a>(words: &[&'a str], word: &str) -> &'a str {
 /// Returns the sorted keys that a text sets, or none if it is not TOML. Tests use this to compare
 /// an example file with the declared keys.
 pub fn in_text(text: &str) -> Vec<String> {
-    fn leaves(above: &str, table: &DeTable<'_>, found: &mut Vec<String>) {
-        for (name, value) in table {
-            let key = format!("{above}{}", name.get_ref());
-            match value.get_ref() {
-                DeValue::Table(table) => leaves(&format!("{key}."), table, found),
-                DeValue::Array(rows) if rows.iter().any(|row| row.get_ref().is_table()) => {
-                    let tables = rows.iter().filter_map(|row| row.get_ref().as_table());
-                    tables.for_each(|table| leaves(&format!("{key}."), table, found));
+    let mut keys = Vec::new();
+    if let Ok(table) = DeTable::parse(text) {
+        collect_keys("", table.get_ref(), &mut keys);
+    }
+
+    keys.sort();
+    keys.dedup();
+    keys
+}
+
+/// Adds the dotted names of all values in a table and in the tables inside it.
+fn collect_keys(prefix: &str, table: &DeTable<'_>, keys: &mut Vec<String>) {
+    for (name, value) in table {
+        let key = format!("{prefix}{}", name.get_ref());
+        match value.get_ref() {
+            DeValue::Table(inner) => collect_keys(&format!("{key}."), inner, keys),
+            DeValue::Array(rows) if rows.iter().any(|row| row.get_ref().is_table()) => {
+                for inner in rows.iter().filter_map(|row| row.get_ref().as_table()) {
+                    collect_keys(&format!("{key}."), inner, keys);
                 }
-                _ => found.push(key),
             }
+            _ => keys.push(key),
         }
     }
-    let mut found = Vec::new();
-    if let Ok(table) = DeTable::parse(text) {
-        leaves("", table.get_ref(), &mut found);
-    }
-    found.sort();
-    found.dedup();
-    found
 }

@@ -8,5 +8,7 @@ mod key;
 pub mod value;
 
 pub use file::{SettingsError, parse, read};
-pub use key::{DeclaredKey, Inner, KeyConflict, Question, Settings, TableKeys, in_text, nearest};
+pub use key::{
+    DeclaredKey, KeyConflict, NestedTable, Question, Settings, TableKeys, in_text, nearest,
+};
 pub use value::{Taken, Value};

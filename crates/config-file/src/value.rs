@@ -11,12 +11,16 @@ pub use toml::de::DeValue as Value;
 pub type Taken<T> = Result<T, String>;
 
 pub fn text<'a>(value: &'a Value<'_>, allowed: &str) -> Taken<&'a str> {
-    value.as_str().ok_or_else(|| other_kind(value, allowed))
+    value
+        .as_str()
+        .ok_or_else(|| wrong_type_error(value, allowed))
 }
 
 /// Parses a list of strings. `allowed` describes a valid list for the error message.
 pub fn texts<'a>(value: &'a Value<'_>, allowed: &str) -> Taken<Vec<&'a str>> {
-    let list = value.as_array().ok_or_else(|| other_kind(value, allowed))?;
+    let list = value
+        .as_array()
+        .ok_or_else(|| wrong_type_error(value, allowed))?;
     let texts = list.iter().map(|item| text(item.get_ref(), allowed));
     texts.collect()
 }
@@ -40,18 +44,19 @@ pub fn absolute_or_none(value: &Value<'_>) -> Taken<Option<PathBuf>> {
 
 /// Parses an integer in the `allowed` range. `unit` is used in the error message.
 pub fn whole_number(value: &Value<'_>, unit: &str, allowed: &RangeInclusive<u32>) -> Taken<u32> {
-    let words = format!(
+    let description = format!(
         "a whole number of {unit} from {} to {}",
         allowed.start(),
         allowed.end()
     );
+
     let Some(number) = value.as_integer() else {
-        return Err(other_kind(value, &words));
+        return Err(wrong_type_error(value, &description));
     };
     u32::from_str_radix(number.as_str(), number.radix())
         .ok()
         .filter(|number| allowed.contains(number))
-        .ok_or_else(|| refused(&words, number))
+        .ok_or_else(|| refused(&description, number))
 }
 
 pub fn yes_or_no(value: &Value<'_>) -> Taken<bool> {
@@ -65,7 +70,7 @@ pub fn refused(allowed: &str, found: impl Display) -> String {
     format!("must be {allowed}, and is {found}")
 }
 
-fn other_kind(value: &Value<'_>, allowed: &str) -> String {
+fn wrong_type_error(value: &Value<'_>, allowed: &str) -> String {
     let kind = match value {
         Value::String(_) => "a text",
         Value::Integer(_) => "a number",
