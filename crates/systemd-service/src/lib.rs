@@ -22,15 +22,15 @@ use nix::time::{ClockId, clock_gettime};
 
 const SOCKET: &str = "NOTIFY_SOCKET";
 const WATCHDOG: &str = "WATCHDOG_USEC";
-const WATCHDOG_OF: &str = "WATCHDOG_PID";
+const WATCHDOG_PID: &str = "WATCHDOG_PID";
 const JOURNAL: &str = "JOURNAL_STREAM";
 /// Number of watchdog pings sent per watchdog timeout. With three, two may be late.
-const SIGNS: u32 = 3;
+const PINGS_PER_TIMEOUT: u32 = 3;
 
 /// Sends notifications to systemd. Does nothing if systemd did not start the program.
 #[derive(Debug)]
 pub struct Systemd {
-    way: Option<(UnixDatagram, SocketAddr)>,
+    socket: Option<(UnixDatagram, SocketAddr)>,
     watchdog: Option<Duration>,
 }
 
@@ -38,26 +38,22 @@ impl Systemd {
     /// Creates a notifier from the environment variables that systemd sets.
     #[must_use]
     pub fn of_the_environment() -> Self {
-        let address = env::var_os(SOCKET).and_then(|text| address(&text));
-        let number = |key| env::var(key).ok()?.parse::<u64>().ok();
-        let is_meant = number(WATCHDOG_OF).is_none_or(|pid| pid == u64::from(process::id()));
-        let watchdog = number(WATCHDOG).filter(|usec| *usec > 0 && is_meant);
         Self {
-            way: address.and_then(|address| Some((socket().ok()?, address))),
-            watchdog: watchdog.map(Duration::from_micros),
+            socket: notify_socket(),
+            watchdog: watchdog_timeout(),
         }
     }
 
     /// Returns whether systemd provided a notification socket.
     #[must_use]
     pub fn is_there(&self) -> bool {
-        self.way.is_some()
+        self.socket.is_some()
     }
 
     /// Returns the interval for calling [`Self::alive`], or `None` if the watchdog is off.
     #[must_use]
     pub fn pace(&self) -> Option<Duration> {
-        self.watchdog.map(|longest| longest / SIGNS)
+        self.watchdog.map(|timeout| timeout / PINGS_PER_TIMEOUT)
     }
 
     /// Reports that startup or a reload has finished.
@@ -80,10 +76,14 @@ impl Systemd {
     pub fn reloading(&self, status: &str) {
         // Since version 253, systemd needs a timestamp to distinguish this reload from earlier
         // ones.
-        let usec = clock_gettime(ClockId::CLOCK_MONOTONIC)
-            .map(|now| i128::from(now.tv_sec()) * 1_000_000 + i128::from(now.tv_nsec()) / 1_000);
-        let since = usec.map_or_else(|_| String::new(), |usec| format!("MONOTONIC_USEC={usec}\n"));
-        self.send(&format!("RELOADING=1\n{since}{}", status_line(status)));
+        let timestamp = match clock_gettime(ClockId::CLOCK_MONOTONIC) {
+            Ok(now) => {
+                let usec = i128::from(now.tv_sec()) * 1_000_000 + i128::from(now.tv_nsec()) / 1_000;
+                format!("MONOTONIC_USEC={usec}\n")
+            }
+            Err(_) => String::new(),
+        };
+        self.send(&format!("RELOADING=1\n{timestamp}{}", status_line(status)));
     }
 
     /// Reports that the program is shutting down on request.
@@ -91,22 +91,42 @@ impl Systemd {
         self.send(&format!("STOPPING=1\n{}", status_line(status)));
     }
 
-    fn send(&self, words: &str) {
-        if let Some((socket, address)) = &self.way {
+    fn send(&self, message: &str) {
+        if let Some((socket, address)) = &self.socket {
             // If systemd is not listening, there is nowhere to report the error.
-            let _ = socket.send_to_addr(words.as_bytes(), address);
+            let _ = socket.send_to_addr(message.as_bytes(), address);
         }
     }
 }
 
-fn socket() -> io::Result<UnixDatagram> {
+/// Returns a socket, and the address at which systemd expects notifications.
+fn notify_socket() -> Option<(UnixDatagram, SocketAddr)> {
+    let address = parse_address(&env::var_os(SOCKET)?)?;
+    Some((nonblocking_socket().ok()?, address))
+}
+
+/// Returns the watchdog's timeout, unless it is off or watches another process.
+fn watchdog_timeout() -> Option<Duration> {
+    if env_number(WATCHDOG_PID).is_some_and(|pid| pid != u64::from(process::id())) {
+        return None;
+    }
+
+    let usec = env_number(WATCHDOG)?;
+    (usec > 0).then_some(Duration::from_micros(usec))
+}
+
+fn env_number(name: &str) -> Option<u64> {
+    env::var(name).ok()?.parse().ok()
+}
+
+fn nonblocking_socket() -> io::Result<UnixDatagram> {
     let socket = UnixDatagram::unbound()?;
     socket.set_nonblocking(true)?;
     Ok(socket)
 }
 
 /// Parses a socket path, or an abstract socket name that starts with `@`.
-fn address(text: &OsStr) -> Option<SocketAddr> {
+fn parse_address(text: &OsStr) -> Option<SocketAddr> {
     match text.as_bytes().strip_prefix(b"@") {
         Some(name) => SocketAddr::from_abstract_name(name),
         None => SocketAddr::from_pathname(text),
@@ -132,13 +152,16 @@ pub fn is_journal() -> bool {
     let Some(stream) = env::var_os(JOURNAL) else {
         return false;
     };
-    let Ok(own) = io::stderr().as_fd().try_clone_to_owned() else {
+    let Ok(stderr) = io::stderr().as_fd().try_clone_to_owned() else {
         return false;
     };
+    let Ok(metadata) = File::from(stderr).metadata() else {
+        return false;
+    };
+
     // Processes with a redirected stderr inherit the variable too, so compare device and inode.
-    File::from(own)
-        .metadata()
-        .is_ok_and(|about| stream.to_str() == Some(&format!("{}:{}", about.dev(), about.ino())))
+    let identity = format!("{}:{}", metadata.dev(), metadata.ino());
+    stream.to_str() == Some(identity.as_str())
 }
 
 /// Prefixes the line with its level if standard error is the journal.
@@ -165,11 +188,11 @@ mod tests {
 
     #[test]
     fn parses_socket_paths_and_abstract_names() {
-        let path = address(OsStr::new("/run/systemd/notify")).unwrap();
+        let path = parse_address(OsStr::new("/run/systemd/notify")).unwrap();
         assert_eq!(path.as_pathname().unwrap(), "/run/systemd/notify");
-        let name = address(OsStr::new("@quorate/notify")).unwrap();
+        let name = parse_address(OsStr::new("@quorate/notify")).unwrap();
         assert_eq!(name.as_abstract_name(), Some(&b"quorate/notify"[..]));
-        assert!(address(OsStr::new(&"x".repeat(200))).is_none());
+        assert!(parse_address(OsStr::new(&"x".repeat(200))).is_none());
     }
 
     #[test]
@@ -178,7 +201,10 @@ mod tests {
         let path = dir.path().join("notify");
         let silent = UnixDatagram::bind(&path).unwrap();
         let systemd = Systemd {
-            way: Some((socket().unwrap(), SocketAddr::from_pathname(&path).unwrap())),
+            socket: Some((
+                nonblocking_socket().unwrap(),
+                SocketAddr::from_pathname(&path).unwrap(),
+            )),
             watchdog: None,
         };
         systemd.status("the first\nof many");
