@@ -4,6 +4,7 @@
 //! agent could exhaust the collector's memory.
 
 use std::any::{Any, TypeId};
+use std::fmt::Display;
 use std::io::Read as _;
 use std::marker::PhantomData;
 
@@ -75,6 +76,7 @@ impl<U: Message + Default + 'static> Decoder for BoundedDecoder<U> {
         if TypeId::of::<U>() == TypeId::of::<AgentMessage>() {
             check_fields(buffer.chunk())?;
         }
+
         let mut decoded = self.0.decode(buffer)?;
         if let Some(Some(message)) =
             (&mut decoded as &mut dyn Any).downcast_mut::<Option<AgentMessage>>()
@@ -95,6 +97,7 @@ pub fn pack(message: AgentMessage) -> AgentMessage {
     if message.encoded_len() < PACK_FROM_BYTES {
         return message;
     }
+
     let (plain, mut packed) = (message.encode_to_vec(), Vec::new());
     match DeflateEncoder::new(plain.as_slice(), Compression::default()).read_to_end(&mut packed) {
         Ok(_) => AgentMessage {
@@ -106,19 +109,23 @@ pub fn pack(message: AgentMessage) -> AgentMessage {
 }
 
 fn unpack(packed: &[u8]) -> Result<AgentMessage, Status> {
-    let broken = |why: String| Status::invalid_argument(format!("packed: {why}"));
     let mut plain = Vec::new();
     DeflateDecoder::new(packed)
         .take(MAX_MESSAGE_BYTES as u64 + 1)
         .read_to_end(&mut plain)
-        .map_err(|error| broken(error.to_string()))?;
+        .map_err(unpack_error)?;
     if plain.len() > MAX_MESSAGE_BYTES {
         return Err(Status::out_of_range(format!(
             "the message is too large: it unpacks to more than {MAX_MESSAGE_BYTES} bytes"
         )));
     }
+
     check_fields(&plain)?;
-    AgentMessage::decode(plain.as_slice()).map_err(|error| broken(error.to_string()))
+    AgentMessage::decode(plain.as_slice()).map_err(unpack_error)
+}
+
+fn unpack_error(error: impl Display) -> Status {
+    Status::invalid_argument(format!("packed: {error}"))
 }
 
 /// Rejects an encoded message with more than [`MAX_FIELDS`] fields.
@@ -143,6 +150,7 @@ fn count_fields(mut message: &[u8], depth: u32) -> usize {
             }
             continue;
         }
+
         let length = decode_varint(&mut message).ok();
         let length = length.and_then(|length| usize::try_from(length).ok());
         let Some((inner, rest)) = length.and_then(|length| message.split_at_checked(length)) else {

@@ -16,6 +16,7 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tower::service_fn;
 
@@ -60,16 +61,11 @@ pub async fn dial_with_peer(
     address: &str,
     tls: Arc<ClientConfig>,
 ) -> Result<(Channel, Option<IpAddr>), DialError> {
-    let bad = || DialError::Address {
-        address: address.to_owned(),
+    let Some(endpoint) = parse_endpoint(address) else {
+        let address = address.to_owned();
+        return Err(DialError::Address { address });
     };
-    if !address
-        .rsplit_once(':')
-        .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
-    {
-        return Err(bad());
-    }
-    let endpoint = Endpoint::from_shared(format!("https://{address}")).map_err(|_| bad())?;
+
     let to = address.to_owned();
     let peer = Arc::new(OnceLock::new());
     let answered = Arc::clone(&peer);
@@ -83,20 +79,33 @@ pub async fn dial_with_peer(
             io::Result::Ok(TokioIo::new(stream))
         }
     });
-    endpoint
+
+    let channel = endpoint
         .connect_timeout(DEADLINE)
         .connect_with_connector(connector)
         .await
-        .map(|channel| (channel, peer.get().copied()))
-        .map_err(|source| {
-            let address = address.to_owned();
-            match tls_error(&source) {
-                Some(rustls::Error::AlertReceived(why)) if is_about_certificate(*why) => {
-                    DialError::Refused { address }
-                }
-                _ => DialError::Connect { address, source },
-            }
-        })
+        .map_err(|source| connect_error(address, source))?;
+    Ok((channel, peer.get().copied()))
+}
+
+/// Returns `None` unless `address` is `HOST:PORT`.
+fn parse_endpoint(address: &str) -> Option<Endpoint> {
+    let (host, port) = address.rsplit_once(':')?;
+    if host.is_empty() || port.parse::<u16>().is_err() {
+        return None;
+    }
+    Endpoint::from_shared(format!("https://{address}")).ok()
+}
+
+/// Distinguishes a rejected certificate from other failures to connect.
+fn connect_error(address: &str, source: tonic::transport::Error) -> DialError {
+    let address = address.to_owned();
+    match tls_error(&source) {
+        Some(rustls::Error::AlertReceived(why)) if is_about_certificate(*why) => {
+            DialError::Refused { address }
+        }
+        _ => DialError::Connect { address, source },
+    }
 }
 
 fn is_about_certificate(why: AlertDescription) -> bool {
@@ -142,6 +151,7 @@ where
         let stream = stream.take().ok_or(io::ErrorKind::NotConnected);
         async { stream.map_err(io::Error::from) }
     });
+
     Endpoint::from_static("http://collector.invalid")
         .connect_with_connector(connector)
         .await
@@ -152,33 +162,35 @@ where
 }
 
 /// Opens a plain TLS stream to `HOST:PORT`, for callers that relay another client's traffic.
-pub async fn connect(
-    address: &str,
-    tls: Arc<ClientConfig>,
-) -> io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
-    let opened = async {
-        let tcp = first(address).await?;
-        tcp.set_nodelay(true)?;
-        watched(&tcp)?;
-        let name = ServerName::try_from(SERVER_NAME).map_err(io::Error::other)?;
-        let mut stream = TlsConnector::from(tls).connect(name, tcp).await?;
-        // In TLS 1.3 the collector checks the client certificate after the client's handshake ends.
-        // It then sends either its first bytes or an alert.
-        match stream.fill_buf().await? {
-            [] => Err(io::Error::from(io::ErrorKind::UnexpectedEof)),
-            _ => Ok(stream),
+pub async fn connect(address: &str, tls: Arc<ClientConfig>) -> io::Result<TlsStream<TcpStream>> {
+    match timeout(DEADLINE, open_tls(address, tls)).await {
+        Ok(result) => result,
+        Err(_) => {
+            let why = format!("no answer within {} s", DEADLINE.as_secs());
+            Err(io::Error::new(io::ErrorKind::TimedOut, why))
         }
-    };
-    let stream = timeout(DEADLINE, opened).await.map_err(|_| {
-        io::Error::new(
-            io::ErrorKind::TimedOut,
-            format!("no answer within {} s", DEADLINE.as_secs()),
-        )
-    })??;
+    }
+}
+
+/// Connects, and waits until the collector has accepted the client's certificate.
+async fn open_tls(address: &str, tls: Arc<ClientConfig>) -> io::Result<TlsStream<TcpStream>> {
+    let tcp = connect_to_any(address).await?;
+    tcp.set_nodelay(true)?;
+    set_timeouts(&tcp)?;
+
+    let name = ServerName::try_from(SERVER_NAME).map_err(io::Error::other)?;
+    let mut stream = TlsConnector::from(tls).connect(name, tcp).await?;
+
+    // In TLS 1.3 the collector checks the client certificate after the client's handshake ends.
+    // It then sends either its first bytes or an alert.
+    if stream.fill_buf().await?.is_empty() {
+        return Err(io::Error::from(io::ErrorKind::UnexpectedEof));
+    }
     Ok(stream)
 }
 
-fn watched(tcp: &TcpStream) -> io::Result<()> {
+/// Makes the kernel close the connection when its path is dead.
+fn set_timeouts(tcp: &TcpStream) -> io::Result<()> {
     let socket = SockRef::from(tcp);
     socket.set_tcp_user_timeout(Some(UNACKNOWLEDGED))?;
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE_AFTER);
@@ -186,7 +198,7 @@ fn watched(tcp: &TcpStream) -> io::Result<()> {
 }
 
 /// Races connections to the addresses of the host and returns the first that succeeds.
-async fn first(address: &str) -> io::Result<TcpStream> {
+async fn connect_to_any(address: &str) -> io::Result<TcpStream> {
     let mut attempts = JoinSet::new();
     for (to, number) in lookup_host(address).await?.take(MAX_ADDRESSES).zip(0..) {
         attempts.spawn(async move {
@@ -194,14 +206,15 @@ async fn first(address: &str) -> io::Result<TcpStream> {
             TcpStream::connect(to).await
         });
     }
-    let mut failed = io::Error::new(io::ErrorKind::NotFound, "the host name does not resolve");
+
+    let mut last_error = io::Error::new(io::ErrorKind::NotFound, "the host name does not resolve");
     while let Some(attempt) = attempts.join_next().await {
         match attempt.map_err(io::Error::other)? {
             Ok(tcp) => return Ok(tcp),
-            Err(error) => failed = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(failed)
+    Err(last_error)
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ impl TryFrom<v1::Fact> for ReadFact {
         let fact = match wire.state.ok_or(BadFact::NoState { family })? {
             v1::fact::State::Known(known) => {
                 let at = time(family, known.at_unix_ms)?;
-                let problems = known.problems.into_iter().map(problem).collect();
+                let problems = known.problems.into_iter().map(problem_from_wire).collect();
                 family
                     .known(&known.json, at, problems)
                     .map_err(|source| BadFact::Value { family, source })?
@@ -51,6 +51,7 @@ impl TryFrom<v1::Fact> for ReadFact {
             v1::fact::State::Failed(error) => family.failed(error.into()),
             v1::fact::State::Absent(v1::Absent {}) => family.absent(),
         };
+
         Ok(Self {
             fact: Arc::new(fact),
             read_at_boottime_ms: wire.read_at_boottime_ms,
@@ -75,6 +76,7 @@ impl ReadFact {
             Reading::Absent => v1::fact::State::Absent(v1::Absent {}),
             Reading::NeverHeard => return None,
         };
+
         Some(v1::Fact {
             family: family_to_wire(self.fact.family()).into(),
             read_at_boottime_ms: self.read_at_boottime_ms,
@@ -120,7 +122,7 @@ pub fn time(family: Family, at_unix_ms: i64) -> Result<Timestamp, BadFact> {
     Timestamp::from_millisecond(at_unix_ms).map_err(|_| BadFact::Time { family, at_unix_ms })
 }
 
-fn problem(wire: v1::Problem) -> Problem {
+fn problem_from_wire(wire: v1::Problem) -> Problem {
     Problem {
         source: wire.source,
         line_number: usize::try_from(wire.line_number)
@@ -131,7 +133,7 @@ fn problem(wire: v1::Problem) -> Problem {
     }
 }
 
-pub fn problem_to_wire(problem: Problem) -> v1::Problem {
+fn problem_to_wire(problem: Problem) -> v1::Problem {
     v1::Problem {
         source: problem.source,
         line_number: problem.line_number.unwrap_or_default() as u64,
@@ -144,11 +146,19 @@ pub fn problem_to_wire(problem: Problem) -> v1::Problem {
 const PREFIX: &str = "FAMILY_";
 
 pub fn family(number: i32) -> Result<Family, BadFact> {
-    let wire = v1::Family::try_from(number).ok();
-    let name = wire.and_then(|wire| wire.as_str_name().strip_prefix(PREFIX));
-    let mut all = Family::ALL.iter().copied();
-    name.and_then(|name| all.find(|family| family.key().eq_ignore_ascii_case(name)))
-        .ok_or(BadFact::UnknownFamily { number })
+    let unknown = BadFact::UnknownFamily { number };
+    let Ok(wire) = v1::Family::try_from(number) else {
+        return Err(unknown);
+    };
+    let Some(key) = wire.as_str_name().strip_prefix(PREFIX) else {
+        return Err(unknown);
+    };
+
+    Family::ALL
+        .iter()
+        .copied()
+        .find(|family| family.key().eq_ignore_ascii_case(key))
+        .ok_or(unknown)
 }
 
 pub fn family_to_wire(family: Family) -> v1::Family {

@@ -32,6 +32,7 @@ impl LinkRows {
             .state(to, from)
             .if_present()
             .is_some_and(health::state::State::is_usable);
+
         match self.state(from, to) {
             State::Absent => LinkMark::NotConfigured,
             State::Unspecified => LinkMark::Unknown,
@@ -55,20 +56,25 @@ impl LinkMatrix {
     /// Returns the distinct suffixes of the node names as column labels, or `None` if they are
     /// unsuitable and the columns must be numbered.
     pub fn column_labels(&self) -> Option<Vec<&str>> {
-        let ends = name_ends(&self.nodes);
-        let is_label = |end: &&str| (1..=MAX_LABEL).contains(&end.len()) && end.is_ascii();
-        ends.iter().all(is_label).then_some(ends)
+        let labels = without_common_prefix(&self.nodes);
+        let all_fit = labels
+            .iter()
+            .all(|label| (1..=MAX_LABEL).contains(&label.len()) && label.is_ascii());
+        all_fit.then_some(labels)
     }
 }
 
-/// The names without their common prefix.
-pub fn name_ends(names: &[String]) -> Vec<&str> {
+fn without_common_prefix(names: &[String]) -> Vec<&str> {
     let first = names.first().map_or("", String::as_str);
-    let shared = |name: &String| {
+    let mut prefix_len = first.len();
+    for name in names {
         let pairs = first.bytes().zip(name.bytes());
-        pairs.take_while(|(one, other)| one == other).count()
-    };
-    let prefix = names.iter().map(shared).min().unwrap_or_default();
-    let ends = names.iter().map(|name| name.get(prefix..).unwrap_or(name));
-    ends.collect()
+        let shared = pairs.take_while(|(left, right)| left == right).count();
+        prefix_len = prefix_len.min(shared);
+    }
+
+    names
+        .iter()
+        .map(|name| name.get(prefix_len..).unwrap_or(name))
+        .collect()
 }

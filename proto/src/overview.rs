@@ -9,6 +9,7 @@ use crate::v1::{
     ClusterStatus, GuestOverview, NeedOverview, NetworkPort, NodeOverview, Overview, PendingReset,
     PortOverview, SwitchOverview, purpose,
 };
+use crate::words::guest_label;
 
 impl ClusterStatus {
     /// Returns the overview, which is empty unless it was requested.
@@ -81,13 +82,8 @@ impl NeedOverview {
 /// Formats the guest as `VM 402 "db"`.
 impl fmt::Display for GuestOverview {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind = if self.is_container { "CT" } else { "VM" };
-        write!(f, "{kind} {}", self.id)?;
-
-        match &self.name {
-            Some(name) => write!(f, " \"{name}\""),
-            None => Ok(()),
-        }
+        let label = guest_label(self.id, self.is_container, self.name.as_deref());
+        f.write_str(&label)
     }
 }
 

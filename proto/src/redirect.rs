@@ -11,6 +11,7 @@ pub const MEMBERS_HEADER: &str = "quorate-members";
 const MAX_REDIRECTS: usize = 3;
 const MAX_ADDRESSES: usize = 4;
 
+/// Creates a redirect to these addresses.
 pub fn to(addresses: &[String], why: String) -> Status {
     let mut status = Status::unavailable(why);
     if let Ok(value) = addresses.join(" ").parse() {
@@ -21,11 +22,12 @@ pub fn to(addresses: &[String], why: String) -> Status {
 
 /// Returns the addresses to redirect to, or none if the status is not a redirect.
 pub fn addresses(status: &Status) -> Vec<String> {
-    let value = status
-        .metadata()
-        .get(HEADER)
-        .and_then(|value| value.to_str().ok());
+    let Some(value) = status.metadata().get(HEADER) else {
+        return Vec::new();
+    };
+
     value
+        .to_str()
         .unwrap_or_default()
         .split_whitespace()
         .take(MAX_ADDRESSES)
@@ -36,36 +38,36 @@ pub fn addresses(status: &Status) -> Vec<String> {
 /// The addresses to try in one round of attempts, in order.
 #[derive(Debug)]
 pub struct AddressQueue {
-    left: VecDeque<String>,
+    remaining: VecDeque<String>,
     redirects: usize,
 }
 
 impl AddressQueue {
-    /// Creates the queue. `broke` is the address that failed last, and is tried after the others.
-    pub fn new(addresses: &[String], broke: Option<&String>) -> Self {
-        let mut left = VecDeque::from(addresses.to_vec());
-        left.rotate_left(
-            addresses
-                .iter()
-                .position(|address| Some(address) == broke)
-                .map_or(0, |at| at + 1),
-        );
-        Self { left, redirects: 0 }
+    /// Creates the queue. `failed` is the address that failed last, and is tried after the others.
+    pub fn new(addresses: &[String], failed: Option<&String>) -> Self {
+        let mut remaining = VecDeque::from(addresses.to_vec());
+        if let Some(index) = addresses.iter().position(|address| Some(address) == failed) {
+            remaining.rotate_left(index + 1);
+        }
+        Self {
+            remaining,
+            redirects: 0,
+        }
     }
 
     /// Moves a redirect's addresses to the front. Returns false if the status is not a redirect or
     /// the redirect limit is reached.
     pub fn follow(&mut self, status: &Status) -> bool {
-        let named = addresses(status);
-        if named.is_empty() || self.redirects == MAX_REDIRECTS {
+        let targets = addresses(status);
+        if targets.is_empty() || self.redirects == MAX_REDIRECTS {
             return false;
         }
+
         self.redirects += 1;
-        self.left.retain(|address| !named.contains(address));
-        named
-            .into_iter()
-            .rev()
-            .for_each(|address| self.left.push_front(address));
+        self.remaining.retain(|address| !targets.contains(address));
+        for address in targets.into_iter().rev() {
+            self.remaining.push_front(address);
+        }
         true
     }
 }
@@ -74,7 +76,7 @@ impl Iterator for AddressQueue {
     type Item = String;
 
     fn next(&mut self) -> Option<String> {
-        self.left.pop_front()
+        self.remaining.pop_front()
     }
 }
 

@@ -30,8 +30,8 @@ impl From<&Purpose> for v1::Purpose {
 }
 
 impl From<&Element> for Subject {
-    fn from(thing: &Element) -> Self {
-        let kind = match thing {
+    fn from(element: &Element) -> Self {
+        let kind = match element {
             Element::Cluster
             | Element::SwitchLink(..)
             | Element::UnknownSwitches
@@ -73,7 +73,7 @@ impl From<&Element> for Subject {
             }),
         };
         Self {
-            label: thing.to_string(),
+            label: element.to_string(),
             kind: Some(kind),
         }
     }

@@ -54,7 +54,7 @@ pub fn client(
         .with_root_certificates(roots(trust)?)
         .with_client_auth_cert(chain, key)
         .map_err(TlsError::Credentials)?;
-    Ok(finished(config))
+    Ok(with_common_settings(config))
 }
 
 /// Returns the configuration for a node without a certificate. It trusts only the CA with this
@@ -62,9 +62,9 @@ pub fn client(
 pub fn stranger(ca: Fingerprint) -> Result<ClientConfig, TlsError> {
     let config = builder()?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(ByFingerprint { ca }))
+        .with_custom_certificate_verifier(Arc::new(FingerprintVerifier { ca }))
         .with_no_client_auth();
-    Ok(finished(config))
+    Ok(with_common_settings(config))
 }
 
 fn builder() -> Result<rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier>, TlsError> {
@@ -73,7 +73,7 @@ fn builder() -> Result<rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier
         .map_err(TlsError::Credentials)
 }
 
-fn finished(mut config: ClientConfig) -> ClientConfig {
+fn with_common_settings(mut config: ClientConfig) -> ClientConfig {
     config.alpn_protocols = vec![ALPN.to_vec()];
     config.resumption = Resumption::disabled();
     config
@@ -81,11 +81,11 @@ fn finished(mut config: ClientConfig) -> ClientConfig {
 
 /// Trusts the CA with this fingerprint, which the collector sends after its own certificate.
 #[derive(Debug)]
-struct ByFingerprint {
+struct FingerprintVerifier {
     ca: Fingerprint,
 }
 
-impl ServerCertVerifier for ByFingerprint {
+impl ServerCertVerifier for FingerprintVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -96,10 +96,11 @@ impl ServerCertVerifier for ByFingerprint {
     ) -> Result<ServerCertVerified, rustls::Error> {
         let ca = intermediates
             .iter()
-            .find(|shown| fingerprint(shown) == self.ca)
+            .find(|certificate| fingerprint(certificate) == self.ca)
             .ok_or(rustls::Error::InvalidCertificate(
                 rustls::CertificateError::UnknownIssuer,
             ))?;
+
         let mut roots = RootCertStore::empty();
         roots.add(ca.clone().into_owned())?;
         verifier(Arc::new(roots))?.verify_server_cert(

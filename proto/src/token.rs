@@ -46,8 +46,9 @@ impl JoinToken {
     /// Creates a token with a random secret.
     pub fn mint(ca: Fingerprint) -> Result<Self, BadToken> {
         let mut secret = [0; SECRET_BYTES];
-        let filled = SystemRandom::new().fill(&mut secret);
-        filled.map_err(|_| BadToken::NoRandom)?;
+        SystemRandom::new()
+            .fill(&mut secret)
+            .map_err(|_| BadToken::NoRandom)?;
         Ok(Self { ca, secret })
     }
 
@@ -77,6 +78,7 @@ impl FromStr for JoinToken {
     fn from_str(text: &str) -> Result<Self, BadToken> {
         let rest = text.trim().strip_prefix(PREFIX).ok_or(BadToken::Prefix)?;
         let bytes = URL_SAFE_NO_PAD.decode(rest).map_err(|_| BadToken::Broken)?;
+
         let (ca, secret) = bytes
             .split_first_chunk::<FINGERPRINT_BYTES>()
             .ok_or(BadToken::Broken)?;

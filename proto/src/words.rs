@@ -85,11 +85,16 @@ impl fmt::Display for HurtGuest {
 impl HurtGuest {
     /// `VM 402 "db"`
     pub fn label(&self) -> String {
-        let kind = if self.is_container { "CT" } else { "VM" };
-        match &self.name {
-            Some(name) => format!("{kind} {} \"{name}\"", self.id),
-            None => format!("{kind} {}", self.id),
-        }
+        guest_label(self.id, self.is_container, self.name.as_deref())
+    }
+}
+
+/// Names a guest: `VM 402 "db"`.
+pub(crate) fn guest_label(id: u32, is_container: bool, name: Option<&str>) -> String {
+    let kind = if is_container { "CT" } else { "VM" };
+    match name {
+        Some(name) => format!("{kind} {id} \"{name}\""),
+        None => format!("{kind} {id}"),
     }
 }
 
@@ -174,9 +179,13 @@ impl Incident {
 impl ClusterStatus {
     /// Returns the incident with this number, or else the one that it has become part of.
     pub fn incident(&self, number: u64) -> Option<&Incident> {
-        let all = || self.incidents.iter();
-        let own = all().find(|incident| incident.number == number);
-        own.or_else(|| all().find(|incident| incident.has_number(number)))
+        let incidents = &self.incidents;
+        let own = incidents.iter().find(|incident| incident.number == number);
+        own.or_else(|| {
+            incidents
+                .iter()
+                .find(|incident| incident.has_number(number))
+        })
     }
 }
 

@@ -9,10 +9,12 @@ async fn connects_to_whichever_address_answers() {
     // `localhost` may also resolve to ::1, where nothing listens.
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
-    let tcp = first(&format!("localhost:{port}")).await.unwrap();
+    let tcp = connect_to_any(&format!("localhost:{port}")).await.unwrap();
     assert_eq!(tcp.peer_addr().unwrap().port(), port);
     drop(listener);
-    let refused = first(&format!("127.0.0.1:{port}")).await.unwrap_err();
+    let refused = connect_to_any(&format!("127.0.0.1:{port}"))
+        .await
+        .unwrap_err();
     assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
 }
 
@@ -20,8 +22,8 @@ async fn connects_to_whichever_address_answers() {
 async fn sets_keepalive_and_user_timeout() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let tcp = first(&address).await.unwrap();
-    watched(&tcp).unwrap();
+    let tcp = connect_to_any(&address).await.unwrap();
+    set_timeouts(&tcp).unwrap();
     let socket = SockRef::from(&tcp);
     assert!(socket.keepalive().unwrap());
     assert_eq!(socket.tcp_user_timeout().unwrap(), Some(UNACKNOWLEDGED));
