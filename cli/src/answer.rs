@@ -12,7 +12,7 @@ use serde::Serialize;
 use crate::{exit, terminal};
 
 /// The option that selects the format of an answer.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 #[group(skip)]
 pub(crate) struct OutputArgs {
     /// Print one JSON object

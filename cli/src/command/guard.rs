@@ -18,6 +18,7 @@ use views::convert::VerdictExt;
 
 use super::action::ActionArg;
 use super::maintenance::seconds;
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg, own_node};
 use crate::{answer, exit, outcome, terminal, verdict_output};
 use interrupted::GuardProgress;
@@ -72,6 +73,7 @@ Exit codes:
   70  the command was run, and the node is not back and healthy in time; or
       this was interrupted
   71  the node is back and healthy, and --verify failed")]
+#[command(mut_arg("json", |arg| arg.help("Print one JSON object at the end")))]
 pub(crate) struct Args {
     /// The node
     #[arg(value_name = "NODE")]
@@ -102,9 +104,8 @@ pub(crate) struct Args {
     pub(super) cluster: ClusterArg,
     #[command(flatten)]
     pub(super) client_args: ClientArgs,
-    /// Print one JSON object at the end
-    #[arg(long)]
-    pub(super) json: bool,
+    #[command(flatten)]
+    pub(super) output: OutputArgs,
     /// The command to run
     #[arg(value_name = "COMMAND", required = true, last = true)]
     pub(super) command: Vec<String>,
@@ -167,18 +168,18 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     let session = Session::open(
         &args.client_args,
         &args.cluster.name,
-        args.json,
+        args.output.json,
         is_here(&args.node),
     );
     match session.and_then(|session| session.run(args)) {
-        Ok(outcome) => end(args.json, &outcome),
-        Err(error @ ClientError::NotFound { .. }) => answer::give(Err(error), args.json),
+        Ok(outcome) => end(args.output.json, &outcome),
+        Err(error @ ClientError::NotFound { .. }) => answer::give(Err(error), args.output.json),
         Err(error) => {
             let sentence = format!(
                 "the command was not run: {}; `quorate maintenance list` shows if the maintenance began",
                 error_chain(&error)
             );
-            end(args.json, &GuardOutcome::new(NOT_KNOWN, sentence))
+            end(args.output.json, &GuardOutcome::new(NOT_KNOWN, sentence))
         }
     }
 }
@@ -230,7 +231,7 @@ impl Guard<'_> {
         outcome.begin = Some(answer.clone());
         let is_reserved = answer.is_done();
         let given = answer.verdict.unwrap_or_default();
-        if !args.json {
+        if !args.output.json {
             print_rendered(&verdict_output::render(&given, terminal::width()));
         }
         match answer.lease.filter(|_| is_reserved) {

@@ -10,6 +10,7 @@ use std::process::ExitCode;
 use clap::Subcommand;
 use proto::v1;
 
+use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClusterArg};
 use crate::{answer, outcome, terminal};
 
@@ -30,6 +31,7 @@ Exit codes:
    2  REFUSED
    3  UNKNOWN: no collector answers, or there is no such node
 Wrong usage exits 64. `run` has its own codes.")]
+#[command(mut_arg("json", |arg| arg.global(true)))]
 pub(crate) struct Args {
     #[command(subcommand)]
     what: Option<RolloutCommand>,
@@ -37,9 +39,8 @@ pub(crate) struct Args {
     cluster: ClusterArg,
     #[command(flatten)]
     client_args: ClientArgs,
-    /// Print one JSON object
-    #[arg(long, global = true)]
-    json: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 #[derive(Debug, Subcommand)]
@@ -91,11 +92,13 @@ fn show(args: &Args) -> ExitCode {
         is_watch: false,
     };
     let rollout = Client::new(&args.client_args).and_then(|client| client.rollout(&request));
-    let text = rollout.map(|rollout| match args.json {
-        true => answer::to_line(&rollout),
-        false => plan::render(&rollout, terminal::width()),
+
+    let width = terminal::width();
+    let text = rollout.map(|rollout| {
+        args.output
+            .format(&rollout, || plan::render(&rollout, width))
     });
-    answer::give(text, args.json)
+    answer::give(text, args.output.json)
 }
 
 fn change(args: &Args, change: v1::RolloutChange, nodes: &[String], reason: &str) -> ExitCode {
@@ -114,5 +117,5 @@ fn change(args: &Args, change: v1::RolloutChange, nodes: &[String], reason: &str
     };
     let client = Client::new(&args.client_args);
     let response = client.and_then(|client| client.change_rollout(&request));
-    outcome::give(response, args.json)
+    outcome::give(response, args.output.json)
 }

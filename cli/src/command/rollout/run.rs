@@ -123,7 +123,7 @@ pub(super) fn run(args: &Args, options: &RunArgs) -> ExitCode {
             *outcome
         }
     };
-    guard::end(args.json, &outcome)
+    guard::end(args.output.json, &outcome)
 }
 
 struct Runner<'a> {
@@ -146,7 +146,12 @@ impl<'a> Runner<'a> {
             return Err(Stop::new(exit::USAGE, why));
         }
 
-        let session = Session::open(&args.client_args, &args.cluster.name, args.json, false)?;
+        let session = Session::open(
+            &args.client_args,
+            &args.cluster.name,
+            args.output.json,
+            false,
+        )?;
         let timeout = Duration::from_secs(options.planned_s.into());
         let evacuation = options
             .evacuate
@@ -415,7 +420,7 @@ impl<'a> Runner<'a> {
             verify: verify.map(fill),
             cluster: self.args.cluster.clone(),
             client_args: self.args.client_args.clone(),
-            json: self.args.json,
+            output: self.args.output.clone(),
             command: vec!["sh".to_owned(), "-c".to_owned(), fill(command)],
         }
     }
