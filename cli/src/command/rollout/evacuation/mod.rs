@@ -199,8 +199,9 @@ impl Evacuation {
         guest: GuestId,
         to: &NodeName,
     ) -> Result<(), EvacuationError> {
+        self.ensure_running(node, guest)?;
         if self.proxmox.guests(node)?.node_of(guest) != Some(node) {
-            return self.ensure_running(node, guest);
+            return Ok(());
         }
 
         // HA chooses its own destinations, so it can have used the memory that the plan counted on.
@@ -216,7 +217,6 @@ impl Evacuation {
             });
         }
 
-        self.ensure_running(node, guest)?;
         self.update(node, |record| {
             record.add_move(guest, Some(to), !status.is_stopped());
         })?;
