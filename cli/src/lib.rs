@@ -19,6 +19,13 @@ pub fn command() -> clap::Command {
     command::definition()
 }
 
+/// Creates a runtime for one piece of asynchronous work. The commands themselves are synchronous.
+fn new_runtime() -> std::io::Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+}
+
 /// Runs the program.
 pub fn main() -> ExitCode {
     exit::install_panic_hook();

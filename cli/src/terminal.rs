@@ -84,6 +84,15 @@ pub(crate) fn wrap(text: &str, indent: usize, width: Option<usize>) -> String {
     textwrap::fill(text, options) + "\n"
 }
 
+/// Escapes and wraps each line.
+pub(crate) fn wrap_all(lines: &[String], indent: usize, width: Option<usize>) -> String {
+    let mut text = String::new();
+    for line in lines {
+        text += &wrap(&foreign(line), indent, width);
+    }
+    text
+}
+
 /// Escapes, wraps and colours one line.
 pub(crate) fn styled(style: Style, line: &str, indent: usize, width: Option<usize>) -> String {
     let wrapped = wrap(&foreign(line), indent, width);

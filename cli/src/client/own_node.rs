@@ -58,6 +58,11 @@ pub(crate) fn name() -> Result<NodeName, OwnNodeError> {
     NodeName::new(name).map_err(|source| OwnNodeError::BadName { source })
 }
 
+/// Whether this machine is `node`.
+pub(crate) fn is_named(node: &str) -> bool {
+    name().is_ok_and(|name| name.as_str() == node)
+}
+
 /// This machine's node name, if an agent runs here.
 pub(crate) fn here() -> Option<NodeName> {
     let is_node = Path::new(SOCKET).exists();

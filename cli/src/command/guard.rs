@@ -5,6 +5,7 @@ mod interrupted;
 mod session;
 
 use std::collections::BTreeSet;
+use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Command, ExitCode, ExitStatus};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -42,6 +43,7 @@ const CANNOT_RUN: u8 = 126;
 const SIGNAL_EXIT_BASE: i32 = 128;
 /// How often to try to end the maintenance of a node that was healthy a moment ago.
 const END_ATTEMPTS: usize = 3;
+const MAX_REASON_CHARS: usize = 200;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -119,7 +121,7 @@ impl Args {
     /// Whether the collector ends the maintenance when the node is back. On the node itself, the
     /// reboot kills `guard`. An interrupted rollout must not leave a healthy node reserved.
     fn ends_by_itself(&self) -> bool {
-        is_here(&self.node) || (self.is_rollout_reboot() && self.verify.is_none())
+        own_node::is_named(&self.node) || (self.is_rollout_reboot() && self.verify.is_none())
     }
 }
 
@@ -158,36 +160,38 @@ impl GuardOutcome {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    if args.verify.is_some() && is_here(&args.node) {
+    if args.verify.is_some() && own_node::is_named(&args.node) {
         terminal::print_error(&format!(
             "--verify cannot run on {} itself, because that node goes down: run this elsewhere, or without --verify",
             args.node
         ));
         return ExitCode::from(exit::USAGE);
     }
+
     let session = Session::open(
         &args.client_args,
         &args.cluster.name,
         args.output.json,
-        is_here(&args.node),
+        own_node::is_named(&args.node),
     );
     match session.and_then(|session| session.run(args)) {
-        Ok(outcome) => end(args.output.json, &outcome),
+        Ok(outcome) => print_outcome(args.output.json, &outcome),
         Err(error @ ClientError::NotFound { .. }) => answer::give(Err(error), args.output.json),
         Err(error) => {
             let sentence = format!(
                 "the command was not run: {}; `quorate maintenance list` shows if the maintenance began",
                 error_chain(&error)
             );
-            end(args.output.json, &GuardOutcome::new(NOT_KNOWN, sentence))
+            print_outcome(args.output.json, &GuardOutcome::new(NOT_KNOWN, sentence))
         }
     }
 }
 
-pub(super) fn end(is_json: bool, outcome: &GuardOutcome) -> ExitCode {
+pub(super) fn print_outcome(is_json: bool, outcome: &GuardOutcome) -> ExitCode {
     if is_json {
         return answer::give_with(outcome.code, &answer::to_line(outcome));
     }
+
     print_status(&outcome.sentence);
     for line in &outcome.leftovers {
         print_rendered(&format!("{}\n", terminal::foreign(line)));
@@ -214,65 +218,68 @@ impl Guard<'_> {
     /// Takes the maintenance lease. If it is not granted, returns `None` and writes the reason to
     /// `outcome`.
     fn begin(&self, outcome: &mut GuardOutcome) -> Result<Option<v1::Lease>, ClientError> {
+        let answer = self.client.begin(self.begin_request())?;
+        outcome.begin = Some(answer.clone());
+
+        let is_reserved = answer.is_done();
+        let verdict = answer.verdict.unwrap_or_default();
+        if !self.args.output.json {
+            print_rendered(&verdict_output::render(&verdict, terminal::width()));
+        }
+
+        let Some(lease) = answer.lease.filter(|_| is_reserved) else {
+            outcome.code = refusal_code(&verdict).unwrap_or(NOT_KNOWN);
+            outcome.is_lease_held = (outcome.code != NOT_KNOWN).then_some(false);
+            outcome.sentence = format!("the command was not run: {}", verdict.sentence);
+            return Ok(None);
+        };
+
+        self.progress.set_activity("it had not run its command yet");
+        self.record_lease(&lease, outcome);
+        Ok(self.check_again(outcome).then_some(lease))
+    }
+
+    fn begin_request(&self) -> v1::BeginRequest {
         let args = self.args;
-        let answer = self.client.begin(v1::BeginRequest {
+        let printable = args.reason.chars().filter(|ch| !is_unprintable(*ch));
+
+        v1::BeginRequest {
             check: Some(self.check_request()),
-            reason: args
-                .reason
-                .chars()
-                .filter(|ch| !is_unprintable(*ch))
-                .take(200)
-                .collect(),
+            reason: printable.take(MAX_REASON_CHARS).collect(),
             planned_s: args.planned_s,
             r#override: args.overrides.clone().unwrap_or_default(),
             waits_for_end: !args.ends_by_itself(),
             ..v1::BeginRequest::default()
-        })?;
-        outcome.begin = Some(answer.clone());
-        let is_reserved = answer.is_done();
-        let given = answer.verdict.unwrap_or_default();
-        if !args.output.json {
-            print_rendered(&verdict_output::render(&given, terminal::width()));
-        }
-        match answer.lease.filter(|_| is_reserved) {
-            Some(lease) => {
-                self.progress.is("it had not run its command yet");
-                self.hold(&lease, outcome);
-                Ok(Some(lease).filter(|_| self.still_may(outcome)))
-            }
-            None => {
-                outcome.code = refusal(&given).unwrap_or(NOT_KNOWN);
-                outcome.is_lease_held = Some(false).filter(|_| outcome.code != NOT_KNOWN);
-                outcome.sentence = format!("the command was not run: {}", given.sentence);
-                Ok(None)
-            }
         }
     }
 
-    fn hold(&self, lease: &v1::Lease, outcome: &mut GuardOutcome) {
-        self.progress.has(lease, &self.args.node);
+    fn record_lease(&self, lease: &v1::Lease, outcome: &mut GuardOutcome) {
+        self.progress.set_lease(lease, &self.args.node);
         outcome.lease = Some(lease.number);
         outcome.is_lease_held = Some(true);
     }
 
     /// Repeats the safety check right before the command runs, and returns whether to run it.
     /// `--override` skips this check.
-    fn still_may(&self, outcome: &mut GuardOutcome) -> bool {
+    fn check_again(&self, outcome: &mut GuardOutcome) -> bool {
         if self.args.overrides.is_some() {
             return true;
         }
+
         let (code, sentence) = match self.client.check(&self.check_request()) {
-            Ok(given) if self.args.stop_on_warn && given.answer() == v1::Answer::Warn => {
-                (Some(WARNED), given.sentence)
+            Ok(verdict) if self.args.stop_on_warn && verdict.answer() == v1::Answer::Warn => {
+                (Some(WARNED), verdict.sentence)
             }
-            Ok(given) => (refusal(&given), given.sentence),
+            Ok(verdict) => (refusal_code(&verdict), verdict.sentence),
             Err(error) => (Some(NOT_KNOWN), error_chain(&error)),
         };
         let Some(code) = code else {
             return true;
         };
+
         outcome.code = code;
         self.end_lease(true, outcome);
+
         let stays = match outcome.is_lease_held {
             Some(false) => "",
             _ => "; the maintenance stays open: `quorate maintenance end --not-rebooted`",
@@ -290,16 +297,17 @@ impl Guard<'_> {
         }
     }
 
-    fn run(&self, outcome: &mut GuardOutcome) {
+    fn run_command(&self, outcome: &mut GuardOutcome) {
         let mut words = self.args.command.iter();
         let program = words.next().map_or("", String::as_str);
         let code = match self.progress.run(Command::new(program).args(words)) {
-            Ok(status) => code_of(status),
+            Ok(status) => exit_code(status),
             Err(error) => {
                 print_status(&format!("{program} cannot be run: {error}"));
                 CANNOT_RUN
             }
         };
+
         outcome.command_code = Some(code);
         outcome.code = code;
         if code != 0 {
@@ -312,37 +320,37 @@ impl Guard<'_> {
         }
     }
 
+    /// Waits for the node, runs `--verify`, and ends the lease.
     fn finish(&self, held: &v1::Lease, outcome: &mut GuardOutcome) {
-        self.progress.is("it waited for the node");
-        if !(self.wait(held, outcome) && self.verify(outcome)) {
+        self.progress.set_activity("it waited for the node");
+        if !(self.wait_for_node(held, outcome) && self.verify(outcome)) {
             return;
         }
+
         // A reading can lapse just before the end, for example if Ceph is slow to answer.
         for attempt in 0..END_ATTEMPTS {
             if outcome.is_lease_held != Some(true) {
                 break;
             }
-            if attempt > 0 && !self.wait(held, outcome) {
+            if attempt > 0 && !self.wait_for_node(held, outcome) {
                 return;
             }
             self.end_lease(false, outcome);
         }
-        self.conclude(outcome);
+        self.record_back(outcome);
     }
 
     /// Waits until the node is back and healthy, and returns whether it is. Prints the unmet health
     /// conditions whenever they change.
-    fn wait(&self, held: &v1::Lease, outcome: &mut GuardOutcome) -> bool {
+    fn wait_for_node(&self, held: &v1::Lease, outcome: &mut GuardOutcome) -> bool {
         let begun = Instant::now();
         let mut printed = BTreeSet::new();
         loop {
             match self.client.leases(&self.args.cluster.name) {
                 Ok(list) => {
-                    let lease = list
-                        .leases
-                        .into_iter()
-                        .find(|lease| lease.number == held.number);
-                    if let Some(is_back) = self.judge(lease, begun, &mut printed, outcome) {
+                    let mut leases = list.leases.into_iter();
+                    let lease = leases.find(|lease| lease.number == held.number);
+                    if let Some(is_back) = self.check_return(lease, begun, &mut printed, outcome) {
                         return is_back;
                     }
                 }
@@ -354,10 +362,11 @@ impl Guard<'_> {
                     }
                 }
             }
+
             if begun.elapsed() > Duration::from_secs(self.args.planned_s.into()) {
                 let mut why = vec!["it is not back and healthy in time".to_owned()];
                 why.extend(printed.pop_first());
-                self.not_back(outcome, &why.join(": "));
+                self.record_not_back(outcome, &why.join(": "));
                 return false;
             }
             sleep(POLL_INTERVAL);
@@ -365,60 +374,81 @@ impl Guard<'_> {
     }
 
     /// Returns whether the node is back, or `None` to keep waiting.
-    fn judge(
+    fn check_return(
         &self,
         lease: Option<v1::Lease>,
         begun: Instant,
         printed: &mut BTreeSet<String>,
         outcome: &mut GuardOutcome,
     ) -> Option<bool> {
-        let state = lease.as_ref().map(v1::Lease::state);
-        if self.args.is_rollout_reboot() && state == Some(v1::LeaseState::Ended) {
-            let differences = lease.iter().flat_map(|it| &it.differences);
-            differences.for_each(|it| print_status(&format!("{}: {}", it.node, it.sentence)));
+        if self.args.is_rollout_reboot()
+            && let Some(lease) = &lease
+            && lease.state() == v1::LeaseState::Ended
+        {
+            for difference in &lease.differences {
+                print_status(&format!("{}: {}", difference.node, difference.sentence));
+            }
             outcome.is_lease_held = Some(false);
             return Some(true);
         }
+
         let Some(lease) = lease.filter(v1::Lease::is_held) else {
             outcome.is_lease_held = Some(false);
-            self.not_back(outcome, "the maintenance has already ended");
+            self.record_not_back(outcome, "the maintenance has already ended");
             return Some(false);
         };
-        let mut missing: BTreeSet<String> = lease
-            .waiting_for
-            .iter()
-            .map(|it| it.sentence.clone())
-            .collect();
-        if !missing.is_empty() {
-            // A loss, such as a renamed card, is often the cause.
-            let losses = lease.differences.iter().filter(|it| it.is_loss);
-            missing.extend(losses.map(|it| it.sentence.clone()));
+
+        self.print_unmet_conditions(&lease, printed);
+        self.has_settled(&lease, begun).then_some(true)
+    }
+
+    /// Prints what the lease waits for, except what is already in `printed`.
+    fn print_unmet_conditions(&self, lease: &v1::Lease, printed: &mut BTreeSet<String>) {
+        let mut unmet = BTreeSet::new();
+        for condition in &lease.waiting_for {
+            unmet.insert(condition.sentence.clone());
         }
-        if missing != *printed {
-            let news = missing.difference(printed);
-            news.for_each(|missing| print_status(&format!("waiting: {missing}")));
-            if missing.is_empty() {
-                let settles_s = lease.settles_ms / 1_000;
-                print_status(&format!(
-                    "{} is back; it must stay healthy for {settles_s} s",
-                    self.args.node
-                ));
+        if !unmet.is_empty() {
+            // A loss, such as a renamed card, is often the cause.
+            for difference in &lease.differences {
+                if difference.is_loss {
+                    unmet.insert(difference.sentence.clone());
+                }
             }
-            *printed = missing;
+        }
+        if unmet == *printed {
+            return;
+        }
+
+        for condition in unmet.difference(printed) {
+            print_status(&format!("waiting: {condition}"));
+        }
+        if unmet.is_empty() {
+            let settles_s = lease.settles_ms / 1_000;
+            print_status(&format!(
+                "{} is back; it must stay healthy for {settles_s} s",
+                self.args.node
+            ));
+        }
+        *printed = unmet;
+    }
+
+    /// Whether the node has been healthy for long enough. The wait started at `begun`.
+    fn has_settled(&self, lease: &v1::Lease, begun: Instant) -> bool {
+        if !lease.waiting_for.is_empty() {
+            return false;
         }
         if self.args.is_rollout_reboot() {
             // A lease that ends by itself is never seen in this state, so `guard` does not race with it.
-            let is_settled = state == Some(v1::LeaseState::Settled);
-            return (is_settled && lease.waiting_for.is_empty()).then_some(true);
+            return lease.state() == v1::LeaseState::Settled;
         }
-        let settles = Duration::from_millis(lease.settles_ms);
-        let well = Duration::from_millis(lease.healthy_for_ms.unwrap_or_default());
-        let has_settled =
-            lease.waiting_for.is_empty() && well >= settles && begun.elapsed() >= settles;
-        has_settled.then_some(true)
+
+        let required = Duration::from_millis(lease.settles_ms);
+        let healthy_for = Duration::from_millis(lease.healthy_for_ms.unwrap_or_default());
+        healthy_for >= required && begun.elapsed() >= required
     }
 
-    fn not_back(&self, outcome: &mut GuardOutcome, why: &str) {
+    fn record_not_back(&self, outcome: &mut GuardOutcome, why: &str) {
         let node = &self.args.node;
         outcome.code = NOT_BACK;
         outcome.sentence = format!("{node}: {why}");
@@ -434,11 +464,16 @@ impl Guard<'_> {
         let Some(verify) = &self.args.verify else {
             return true;
         };
-        self.progress.is("--verify ran");
+
+        self.progress.set_activity("--verify ran");
         let status = self.progress.run(Command::new("sh").args(["-c", verify]));
-        let code = status.map_or(CANNOT_RUN, code_of);
+        let code = status.map_or(CANNOT_RUN, exit_code);
         outcome.verify_code = Some(code);
-        if code != 0 && self.args.is_rollout {
+        if code == 0 {
+            return true;
+        }
+
+        if self.args.is_rollout {
             // The note lets the next run take over. Without it, that run stops and says what to do.
             let _ = self.client.add_note(&v1::AddNoteRequest {
                 cluster: self.args.cluster.name.clone(),
@@ -446,35 +481,33 @@ impl Guard<'_> {
                 text: format!("--verify exited with {code}"),
             });
         }
-        if code != 0 {
-            outcome.code = NOT_VERIFIED;
-            let node = &self.args.node;
-            let remedy = match self.args.is_rollout {
-                true => "Run this again to repeat the test".to_owned(),
-                false => format!("`{}` ends it", shell!("quorate maintenance end {}", node)),
-            };
-            outcome.sentence = format!(
-                "{node} is back and healthy, and `{verify}` exited with {code}; the maintenance stays open. {remedy}"
-            );
-        }
-        code == 0
+
+        let node = &self.args.node;
+        let remedy = if self.args.is_rollout {
+            "Run this again to repeat the test".to_owned()
+        } else {
+            format!("`{}` ends it", shell!("quorate maintenance end {}", node))
+        };
+        outcome.code = NOT_VERIFIED;
+        outcome.sentence = format!(
+            "{node} is back and healthy, and `{verify}` exited with {code}; the maintenance stays open. {remedy}"
+        );
+        false
     }
 
-    fn conclude(&self, outcome: &mut GuardOutcome) {
+    fn record_back(&self, outcome: &mut GuardOutcome) {
+        let node = &self.args.node;
         outcome.is_finished = outcome.is_lease_held == Some(false);
-        outcome.sentence = if outcome.is_lease_held == Some(true) {
+
+        if outcome.is_lease_held == Some(true) {
             outcome.code = NOT_BACK;
-            format!(
-                "{} is back and healthy, but the maintenance is still open: run `{}`",
-                self.args.node,
-                shell!("quorate maintenance end {}", self.args.node)
-            )
+            outcome.sentence = format!(
+                "{node} is back and healthy, but the maintenance is still open: run `{}`",
+                shell!("quorate maintenance end {}", node)
+            );
         } else {
-            format!(
-                "{} is back and healthy, and the maintenance has ended",
-                self.args.node
-            )
-        };
+            outcome.sentence = format!("{node} is back and healthy, and the maintenance has ended");
+        }
     }
 
     fn end_lease(&self, not_rebooted: bool, outcome: &mut GuardOutcome) {
@@ -484,11 +517,12 @@ impl Guard<'_> {
             not_rebooted,
             ..v1::EndRequest::default()
         });
+
         match answer {
             Ok(answer) => {
                 outcome.is_lease_held = Some(!answer.is_done());
                 print_rendered(&outcome::HasOutcome::details(&answer, terminal::width()));
-                if let Some(refusal) = answer.outcome.filter(|it| !it.is_done()) {
+                if let Some(refusal) = answer.outcome.filter(|result| !result.is_done()) {
                     print_rendered(&outcome::render(&refusal, terminal::width()));
                 }
             }
@@ -497,13 +531,8 @@ impl Guard<'_> {
     }
 }
 
-/// Whether this machine is `node`.
-fn is_here(node: &str) -> bool {
-    own_node::name().is_ok_and(|name| name.as_str() == node)
-}
-
 /// Returns the exit code for a verdict that does not allow the command.
-fn refusal(verdict: &v1::Verdict) -> Option<u8> {
+fn refusal_code(verdict: &v1::Verdict) -> Option<u8> {
     let is_held =
         verdict.has_reason(ReasonKind::LeaseHeld) || verdict.has_reason(ReasonKind::LeaseWithdrawn);
     match verdict.answer() {
@@ -514,13 +543,11 @@ fn refusal(verdict: &v1::Verdict) -> Option<u8> {
     }
 }
 
-fn code_of(status: ExitStatus) -> u8 {
-    use std::os::unix::process::ExitStatusExt as _;
-    let signal = || {
-        status
-            .signal()
-            .unwrap_or_default()
-            .saturating_add(SIGNAL_EXIT_BASE)
-    };
-    u8::try_from(status.code().unwrap_or_else(signal)).unwrap_or(CANNOT_RUN)
+/// Returns the exit code that a shell would report.
+fn exit_code(status: ExitStatus) -> u8 {
+    let signal = status.signal().unwrap_or_default();
+    let code = status
+        .code()
+        .unwrap_or(signal.saturating_add(SIGNAL_EXIT_BASE));
+    u8::try_from(code).unwrap_or(CANNOT_RUN)
 }

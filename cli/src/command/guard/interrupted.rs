@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 use proto::v1;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::{GuardOutcome, NOT_BACK, end};
+use super::{GuardOutcome, NOT_BACK, print_outcome};
 use crate::client::Client;
 use crate::terminal;
 
@@ -24,7 +24,7 @@ use crate::terminal;
 struct GuardStage {
     lease: Option<u64>,
     node: String,
-    doing: &'static str,
+    activity: &'static str,
     /// The command that runs now.
     child: Option<Pid>,
     has_run_command: bool,
@@ -35,7 +35,7 @@ struct GuardStage {
 pub(super) struct GuardProgress(Arc<Mutex<GuardStage>>);
 
 impl GuardProgress {
-    pub(super) fn has(&self, lease: &v1::Lease, node: &str) {
+    pub(super) fn set_lease(&self, lease: &v1::Lease, node: &str) {
         let mut stage = self.lock();
         stage.lease = Some(lease.number);
         node.clone_into(&mut stage.node);
@@ -45,10 +45,10 @@ impl GuardProgress {
         *self.lock() = GuardStage::default();
     }
 
-    /// Records what `guard` is doing. After an interruption, the lease's note has `doing` after the
-    /// word "while".
-    pub(super) fn is(&self, doing: &'static str) {
-        self.lock().doing = doing;
+    /// Records what `guard` is doing. After an interruption, the lease's note has `activity` after
+    /// the word "while".
+    pub(super) fn set_activity(&self, activity: &'static str) {
+        self.lock().activity = activity;
     }
 
     /// Runs a command that an interruption stops.
@@ -96,48 +96,54 @@ pub(super) fn watch(
 ) -> GuardProgress {
     let progress = GuardProgress::default();
     let shared_progress = progress.clone();
-    let watch = move || {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
-        let Ok(runtime) = runtime else { return };
-        let name = runtime.block_on(first(is_on_target));
-        // Drop this runtime first, because `leave` creates its own.
+
+    thread::spawn(move || {
+        let Ok(runtime) = crate::new_runtime() else {
+            return;
+        };
+        let name = runtime.block_on(first_signal(is_on_target));
+        // Drop this runtime first, because the client creates its own.
         drop(runtime);
+
         if let Some(name) = name {
             // The lock is held until the exit, so that no other command starts.
             let stage = shared_progress.lock();
-            leave(&client, cluster, is_json, stage.clone(), name, &leftovers);
+            report_and_exit(&client, cluster, is_json, &stage, name, &leftovers);
         }
-    };
-    thread::spawn(watch);
+    });
     progress
 }
 
 /// Waits for the first signal and returns its name. `None` if no handler can be installed.
-async fn first(is_on_target: bool) -> Option<&'static str> {
-    let mut signals: Vec<(&'static str, Signal)> = Vec::new();
-    let mut wait_for = |name, kind| {
-        // If the handler cannot be installed, the signal keeps its default action.
-        signals.extend(signal(kind).ok().map(|signal| (name, signal)));
-    };
-    wait_for("SIGINT", SignalKind::interrupt());
+async fn first_signal(is_on_target: bool) -> Option<&'static str> {
+    let mut kinds = vec![("SIGINT", SignalKind::interrupt())];
     // If `guard` runs on the node being rebooted, SIGTERM and SIGHUP are part of the planned
     // shutdown and not an interruption.
     if !is_on_target {
-        wait_for("SIGTERM", SignalKind::terminate());
+        kinds.push(("SIGTERM", SignalKind::terminate()));
         if !is_hangup_ignored() {
-            wait_for("SIGHUP", SignalKind::hangup());
+            kinds.push(("SIGHUP", SignalKind::hangup()));
         }
     }
-    if signals.is_empty() {
+
+    let mut handlers: Vec<(&'static str, Signal)> = Vec::new();
+    for (name, kind) in kinds {
+        // If the handler cannot be installed, the signal keeps its default action.
+        if let Ok(handler) = signal(kind) {
+            handlers.push((name, handler));
+        }
+    }
+    if handlers.is_empty() {
         return None;
     }
+
     poll_fn(|context| {
-        let mut signals = signals.iter_mut();
-        let came = signals
-            .find_map(|(name, signal)| signal.poll_recv(context).is_ready().then_some(*name));
-        came.map_or(Poll::Pending, |name| Poll::Ready(Some(name)))
+        for (name, handler) in &mut handlers {
+            if handler.poll_recv(context).is_ready() {
+                return Poll::Ready(Some(*name));
+            }
+        }
+        Poll::Pending
     })
     .await
 }
@@ -150,23 +156,17 @@ fn is_hangup_ignored() -> bool {
     mask.is_some_and(|mask| mask & 1 != 0)
 }
 
-fn leave(
+/// Stops the command, reports the interruption by the signal `name`, and exits.
+fn report_and_exit(
     client: &Client,
     cluster: String,
     is_json: bool,
-    stage: GuardStage,
+    stage: &GuardStage,
     name: &str,
     leftovers: &Leftovers,
 ) -> ! {
-    let GuardStage {
-        lease,
-        node,
-        doing,
-        child,
-        has_run_command,
-    } = stage;
     // The terminal sends Ctrl-C to the command itself.
-    if let Some(child) = child
+    if let Some(child) = stage.child
         && name != "SIGINT"
     {
         // This fails only if the command has ended, or runs as another user.
@@ -175,43 +175,52 @@ fn leave(
 
     let mut outcome = GuardOutcome {
         code: NOT_BACK,
+        lease: stage.lease,
         leftovers: leftovers.get(),
         ..GuardOutcome::default()
     };
-    if lease.is_none() && !doing.is_empty() {
-        outcome.sentence = format!("interrupted by {name} while {doing}");
-    } else if lease.is_none() {
+    if stage.lease.is_some() {
+        outcome.is_lease_held = Some(true);
+        outcome.sentence = note_interruption(client, cluster, stage, name);
+    } else if stage.activity.is_empty() {
         outcome.sentence = format!(
             "interrupted by {name} before the command was run; `quorate maintenance list` shows if the maintenance began"
         );
     } else {
-        let response = client.add_note(&v1::AddNoteRequest {
-            cluster,
-            node: node.clone(),
-            text: format!("its run was interrupted by {name} while {doing}"),
-        });
-        let not_noted = match response {
-            Ok(answer) if answer.is_done() => String::new(),
-            Ok(_) => "; the collector did not record that".to_owned(),
-            Err(error) => format!(
-                "; the collector was not told: {}",
-                terminal::foreign(&error_chain(&error))
-            ),
-        };
-        outcome.sentence = format!(
-            "interrupted by {name} while {doing}: the maintenance stays open and blocks other \
-             maintenance{not_noted}. `quorate maintenance list` shows why {node} is not ready; `{}` \
-             ends it",
-            shell!("quorate maintenance end {}", node)
-        );
-        if has_run_command {
-            outcome.sentence.push_str(&format!(
-                ". Look at {node} first: what the command has started can go on, and a reboot can still follow"
-            ));
-        }
-        outcome.lease = lease;
-        outcome.is_lease_held = Some(true);
+        outcome.sentence = format!("interrupted by {name} while {}", stage.activity);
     }
-    let _ = end(is_json, &outcome);
+
+    let _ = print_outcome(is_json, &outcome);
     exit(NOT_BACK.into())
+}
+
+/// Adds a note to the lease that stays held, and returns the sentence for the operator.
+fn note_interruption(client: &Client, cluster: String, stage: &GuardStage, name: &str) -> String {
+    let (node, activity) = (&stage.node, stage.activity);
+    let response = client.add_note(&v1::AddNoteRequest {
+        cluster,
+        node: node.clone(),
+        text: format!("its run was interrupted by {name} while {activity}"),
+    });
+    let not_noted = match response {
+        Ok(answer) if answer.is_done() => String::new(),
+        Ok(_) => "; the collector did not record that".to_owned(),
+        Err(error) => format!(
+            "; the collector was not told: {}",
+            terminal::foreign(&error_chain(&error))
+        ),
+    };
+
+    let mut sentence = format!(
+        "interrupted by {name} while {activity}: the maintenance stays open and blocks other \
+         maintenance{not_noted}. `quorate maintenance list` shows why {node} is not ready; `{}` \
+         ends it",
+        shell!("quorate maintenance end {}", node)
+    );
+    if stage.has_run_command {
+        sentence += &format!(
+            ". Look at {node} first: what the command has started can go on, and a reboot can still follow"
+        );
+    }
+    sentence
 }

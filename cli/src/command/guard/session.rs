@@ -21,10 +21,12 @@ impl Session {
         is_json: bool,
         is_on_target: bool,
     ) -> Result<Self, ClientError> {
-        let (client, second) = (Client::new(client_args)?, Client::new(client_args)?);
+        let client = Client::new(client_args)?;
+        let signal_client = Client::new(client_args)?;
+
         let leftovers = Leftovers::default();
         let progress = interrupted::watch(
-            second,
+            signal_client,
             cluster.to_owned(),
             is_json,
             is_on_target,
@@ -38,8 +40,8 @@ impl Session {
     }
 
     /// Records what the process is doing, for the message after an interruption.
-    pub(in crate::command) fn is(&self, doing: &'static str) {
-        self.progress.is(doing);
+    pub(in crate::command) fn set_activity(&self, activity: &'static str) {
+        self.progress.set_activity(activity);
     }
 
     /// Begins a maintenance for the caller's own work, or returns the refusal. [`Self::abandon`] ends it.
@@ -59,8 +61,8 @@ impl Session {
     pub(in crate::command) fn run(&self, args: &Args) -> Result<GuardOutcome, ClientError> {
         let (guard, mut outcome) = (self.guard(args), GuardOutcome::default());
         if let Some(held) = guard.begin(&mut outcome)? {
-            self.progress.is("its command ran");
-            guard.run(&mut outcome);
+            self.progress.set_activity("its command ran");
+            guard.run_command(&mut outcome);
             guard.finish(&held, &mut outcome);
         }
         self.progress.clear();
@@ -70,7 +72,7 @@ impl Session {
     /// Continues with a maintenance whose command has already run.
     pub(in crate::command) fn resume(&self, args: &Args, held: &v1::Lease) -> GuardOutcome {
         let (guard, mut outcome) = (self.guard(args), GuardOutcome::default());
-        guard.hold(held, &mut outcome);
+        guard.record_lease(held, &mut outcome);
         guard.finish(held, &mut outcome);
         self.progress.clear();
         outcome

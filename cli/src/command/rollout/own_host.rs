@@ -12,9 +12,10 @@ use crate::client::{Client, ClientError, own_node};
 
 /// Returns whether this machine is `node` or one of its guests.
 pub(super) fn is_on(client: &Client, cluster: &str, node: &str) -> Result<bool, ClientError> {
-    if own_node::name().is_ok_and(|name| name.as_str() == node) {
+    if own_node::is_named(node) {
         return Ok(true);
     }
+
     let request = v1::GetReportRequest {
         cluster: cluster.to_owned(),
         node: node.to_owned(),
@@ -24,28 +25,48 @@ pub(super) fn is_on(client: &Client, cluster: &str, node: &str) -> Result<bool, 
         Err(ClientError::NotFound { .. }) => return Ok(false),
         other => other?,
     };
-    let own = own_cards();
-    let facts = report.facts.into_iter();
-    let mut facts = facts.filter_map(|aged| ReadFact::try_from(aged.fact?).ok());
-    Ok(facts.any(|read| has_guest_with(&read.fact, &own)))
+
+    let own = own_addresses();
+    for aged in report.facts {
+        if let Some(Ok(read)) = aged.fact.map(ReadFact::try_from)
+            && has_guest_with(&read.fact, &own)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
-fn own_cards() -> Vec<HardwareAddress> {
-    let interfaces = fs::read_dir("/sys/class/net").into_iter().flatten();
-    let cards = interfaces.filter_map(|interface| {
-        let text = fs::read_to_string(interface.ok()?.path().join("address")).ok()?;
-        text.trim().parse::<HardwareAddress>().ok()
-    });
-    cards.filter(|card| !card.is_zero()).collect()
+fn own_addresses() -> Vec<HardwareAddress> {
+    let Ok(interfaces) = fs::read_dir("/sys/class/net") else {
+        return Vec::new();
+    };
+
+    let mut addresses = Vec::new();
+    for interface in interfaces.flatten() {
+        if let Ok(text) = fs::read_to_string(interface.path().join("address"))
+            && let Ok(address) = text.trim().parse::<HardwareAddress>()
+            && !address.is_zero()
+        {
+            addresses.push(address);
+        }
+    }
+    addresses
 }
 
-fn has_guest_with(fact: &Fact, cards: &[HardwareAddress]) -> bool {
-    let Fact::Guests(guests) = fact else {
+/// Whether the fact lists a guest that has one of these addresses and is not stopped.
+fn has_guest_with(fact: &Fact, addresses: &[HardwareAddress]) -> bool {
+    let Fact::Guests(reading) = fact else {
         return false;
     };
-    let guests = guests.known().into_iter().flat_map(|guests| &guests.here);
-    let running = guests.filter(|guest| guest.running != Some(false));
-    running
+    let Some(guests) = reading.known() else {
+        return false;
+    };
+
+    guests
+        .here
+        .iter()
+        .filter(|guest| guest.running != Some(false))
         .flat_map(Guest::hardware_addresses)
-        .any(|card| cards.contains(card))
+        .any(|address| addresses.contains(address))
 }

@@ -23,7 +23,7 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
     }
 
     text += "\n";
-    text += &nodes(&rollout.nodes, width.or(Some(terminal::table_width())));
+    text += &node_rows(&rollout.nodes, width.or(Some(terminal::table_width())));
     text += &later_obstacles(rollout, width);
 
     if let Some(verdict) = &rollout.verdict {
@@ -70,7 +70,7 @@ fn later_obstacles(rollout: &v1::Rollout, width: Option<usize>) -> String {
     text
 }
 
-fn nodes(nodes: &[v1::RolloutNode], width: Option<usize>) -> String {
+fn node_rows(nodes: &[v1::RolloutNode], width: Option<usize>) -> String {
     let (mut name_width, mut state_width) = (0_usize, 0_usize);
     for node in nodes {
         name_width = name_width.max(node.name.len());
@@ -148,7 +148,7 @@ mod tests {
             detail: "word ".repeat(30),
             ..v1::RolloutNode::default()
         };
-        let text = anstream::adapter::strip_str(&nodes(&[node], Some(80))).to_string();
+        let text = anstream::adapter::strip_str(&node_rows(&[node], Some(80))).to_string();
         assert!(text.lines().all(|line| line.len() <= 80), "{text}");
     }
 

@@ -83,13 +83,13 @@ pub(super) struct RunArgs {
 
 /// Without the placeholder, `--reboot reboot` would reboot the operator's own machine.
 fn node_command(text: &str) -> Result<String, String> {
-    match text.contains(PLACEHOLDER) {
-        true => Ok(text.to_owned()),
-        false => Err(format!(
-            "it runs on this machine, so it must name the node: `{}`",
-            shell!("ssh {} ...", PLACEHOLDER)
-        )),
+    if text.contains(PLACEHOLDER) {
+        return Ok(text.to_owned());
     }
+    Err(format!(
+        "it runs on this machine, so it must name the node: `{}`",
+        shell!("ssh {} ...", PLACEHOLDER)
+    ))
 }
 
 /// The reason why the run ends before all nodes are done.
@@ -123,7 +123,7 @@ pub(super) fn run(args: &Args, options: &RunArgs) -> ExitCode {
             *outcome
         }
     };
-    guard::end(args.output.json, &outcome)
+    guard::print_outcome(args.output.json, &outcome)
 }
 
 struct Runner<'a> {
@@ -166,25 +166,31 @@ impl<'a> Runner<'a> {
         })
     }
 
-    /// Returns the last words of a rollout that has no node left.
+    /// Updates one node after the other. Returns the closing sentence when no node is left.
     fn run(&self) -> Result<String, Stop> {
         let plan = self.rollout(false)?;
-        if let Some(last_words) = self.take_over(&plan)? {
-            return Ok(last_words);
+        if let Some(sentence) = self.take_over(&plan)? {
+            return Ok(sentence);
         }
+
         let confirmed = BTreeSet::from_iter(pending(&plan).map(|node| node.name.clone()));
         if confirmed.is_empty() {
             return Ok(plan.summary);
         }
-        let number = self.confirm_and_open(&plan)?;
+
+        let order = self.confirm_plan(&plan)?;
+        let number = self.open_rollout(&plan, order)?;
+
         let mut left = confirmed.clone();
         loop {
             let rollout = self.rollout(true)?;
             if rollout.number != number {
                 self.restore(&rollout)?;
-                return closed(&rollout, &left);
+                return end_after_close(&rollout, &left);
             }
-            left.retain(|name| pending(&rollout).any(|it| it.name == *name));
+            left.retain(|name| is_pending(&rollout, name));
+
+            // Finish what was begun before the next node starts.
             let leases = self.client.leases(&self.args.cluster.name)?.leases;
             if let Some(lease) = leases.iter().find(|lease| lease.is_held()) {
                 left.retain(|name| !lease.nodes.contains(name));
@@ -194,18 +200,17 @@ impl<'a> Runner<'a> {
             if self.restore(&rollout)? {
                 continue;
             }
-            let Some(node) = self.next(&rollout)? else {
-                return self.leave_the_rest();
+
+            let Some(node) = self.next_node(&rollout)? else {
+                return self.report_manual_nodes();
             };
             if !confirmed.contains(&node.name) {
                 let why = format!("{} was not confirmed; run this again", node.name);
                 return Err(Stop::new(DECLINED, why));
             }
+
             left.remove(&node.name);
-            let done = rollout.nodes.iter().filter(|it| it.state() == State::Done);
-            let done = done.count();
-            let all = done + pending(&rollout).count();
-            print_status(&format!("{done} of {all} done, now {}", node.name));
+            print_progress(&rollout, &node.name);
             self.advance(number, node)?;
         }
     }
@@ -216,79 +221,89 @@ impl<'a> Runner<'a> {
             .rollout(&v1::GetRolloutRequest { cluster, is_watch })
     }
 
-    /// Asks the operator, opens a rollout unless one is open, and returns its number.
-    fn confirm_and_open(&self, rollout: &v1::Rollout) -> Result<u64, Stop> {
-        let (mut own, mut last, mut lines) = (Vec::new(), Vec::new(), Vec::new());
+    /// Shows the plan and asks the operator. Returns the pending nodes, with the manual ones last.
+    fn confirm_plan(&self, rollout: &v1::Rollout) -> Result<Vec<String>, Stop> {
+        let (mut automatic, mut manual, mut advice) = (Vec::new(), Vec::new(), Vec::new());
         for node in pending(rollout) {
             match self.manual_steps(node)? {
-                None => own.push(node),
+                None => automatic.push(node),
                 Some(steps) => {
-                    last.push(node);
-                    lines.push(steps);
+                    manual.push(node);
+                    advice.push(steps);
                 }
             }
         }
+
         print_rendered(&plan::render(rollout, terminal::width()));
-        let all = [confirmation(self.options, &own), lines].concat();
-        print_lines(&all);
-        if !self.options.yes && !terminal::confirm("Start?") {
-            return Err(Stop::new(DECLINED, "it was not confirmed"));
-        }
+        print_lines(&[confirmation(self.options, &automatic), advice].concat());
+
         if !self.options.yes {
-            let guests = own.iter().flat_map(|node| &node.guests);
-            let staying = guests.filter(|guest| !guest.can_move);
-            self.agreed_stops
-                .borrow_mut()
-                .extend(staying.map(|guest| guest.id.clone()));
+            if !terminal::confirm("Start?") {
+                return Err(Stop::new(DECLINED, "it was not confirmed"));
+            }
+            for guest in automatic.iter().flat_map(|node| &node.guests) {
+                if !guest.can_move {
+                    self.agreed_stops.borrow_mut().insert(guest.id.clone());
+                }
+            }
         }
-        let is_new = rollout.state() != v1::RolloutState::Open;
-        if !is_new && self.rollout(true)?.number != rollout.number {
+
+        let nodes = automatic.iter().chain(&manual);
+        Ok(nodes.map(|node| node.name.clone()).collect())
+    }
+
+    /// Opens a rollout of these nodes unless one is open, and returns its number.
+    fn open_rollout(&self, rollout: &v1::Rollout, nodes: Vec<String>) -> Result<u64, Stop> {
+        let is_open = rollout.state() == v1::RolloutState::Open;
+        if is_open && self.rollout(true)?.number != rollout.number {
             return Err(Stop::new(DECLINED, "it was closed meanwhile"));
         }
+
         // An open rollout keeps its nodes. They must reboot too, or a stop after an upgrade without a
         // kernel would leave a node done.
-        let nodes = own.iter().chain(&last).filter(|_| is_new);
         let response = self.client.change_rollout(&v1::ChangeRolloutRequest {
             cluster: self.args.cluster.name.clone(),
             change: v1::RolloutChange::Start.into(),
-            nodes: nodes.map(|it| it.name.clone()).collect(),
+            nodes: if is_open { Vec::new() } else { nodes },
             reason: "updates".to_owned(),
             must_reboot: true,
         })?;
-        match response.outcome.unwrap_or_default() {
-            started if started.is_done() => match self.rollout(true)?.number {
-                0 => Err(Stop::new(DECLINED, "it was closed at once")),
-                number => Ok(number),
-            },
-            refusal => {
-                print_rendered(&outcome::render(&refusal, terminal::width()));
-                Err(Stop::new(HELD, "it was not started"))
-            }
+        let result = response.outcome.unwrap_or_default();
+        if !result.is_done() {
+            print_rendered(&outcome::render(&result, terminal::width()));
+            return Err(Stop::new(HELD, "it was not started"));
+        }
+
+        match self.rollout(true)?.number {
+            0 => Err(Stop::new(DECLINED, "it was closed at once")),
+            number => Ok(number),
         }
     }
 
     /// Returns what to do with a waiting node that would take this command or the collector down.
     fn manual_steps(&self, node: &v1::RolloutNode) -> Result<Option<String>, ClientError> {
+        if node.state() != State::Waiting {
+            return Ok(None);
+        }
+
         let name = &node.name;
-        Ok(if node.state() != State::Waiting {
-            None
-        } else if node.hosts_collector {
-            Some(format!(
+        if node.hosts_collector {
+            return Ok(Some(format!(
                 "{name} hosts the collector, and is left until last. Move the collector to an updated node and run \
                  this again, or use the commands that `quorate rollout` then shows."
-            ))
-        } else if own_host::is_on(&self.client, &self.args.cluster.name, name)? {
-            Some(format!(
+            )));
+        }
+        if own_host::is_on(&self.client, &self.args.cluster.name, name)? {
+            return Ok(Some(format!(
                 "{name} hosts this command, and is left until last. Run this again on another machine, or use \
                  the commands that `quorate rollout` then shows."
-            ))
-        } else {
-            None
-        })
+            )));
+        }
+        Ok(None)
     }
 
     /// Chooses a node with unfinished work, or else the first one that this command can update.
-    fn next<'r>(
+    fn next_node<'r>(
         &self,
         rollout: &'r v1::Rollout,
     ) -> Result<Option<&'r v1::RolloutNode>, ClientError> {
@@ -299,6 +314,7 @@ impl<'a> Runner<'a> {
                 node.state() == State::Waiting,
             )
         });
+
         for node in nodes {
             if self.manual_steps(node)?.is_none() {
                 return Ok(Some(node));
@@ -307,7 +323,8 @@ impl<'a> Runner<'a> {
         Ok(None)
     }
 
-    fn leave_the_rest(&self) -> Result<String, Stop> {
+    /// Ends a run that has no node left which it can update.
+    fn report_manual_nodes(&self) -> Result<String, Stop> {
         let rollout = self.rollout(false)?;
         let mut lines = Vec::new();
         for node in pending(&rollout) {
@@ -316,12 +333,14 @@ impl<'a> Runner<'a> {
         if pending(&rollout).next().is_none() {
             return Ok(rollout.summary);
         }
+
         print_rendered(&plan::render(&rollout, terminal::width()));
         print_lines(&lines);
         let names = listed(pending(&rollout).map(|node| &node.name));
         Err(Stop::new(BY_HAND, format!("{names} must be done by hand")))
     }
 
+    /// Takes a node from its present state to done.
     fn advance(&self, number: u64, node: &v1::RolloutNode) -> Result<(), Stop> {
         let name = checked_name(&node.name)?;
         let is_updated = node.state() == State::Waiting;
@@ -329,9 +348,9 @@ impl<'a> Runner<'a> {
             State::Waiting => {
                 match &self.evacuation {
                     Some(evacuation) => self.evacuate(evacuation, number, &name)?,
-                    None => pause_for_guests(node)?,
+                    None => confirm_guests_staying_off(node)?,
                 }
-                self.update(number, &name)?;
+                self.upgrade_and_reboot(number, &name)?;
             }
             State::Recovering => {}
             // Its maintenance has ended since the rollout was read.
@@ -344,71 +363,89 @@ impl<'a> Runner<'a> {
                 return Err(Stop::new(NOT_KNOWN, why));
             }
         }
+
         self.wait_until_done(number, &node.name, is_updated)
     }
 
-    fn update(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
+    /// Runs the upgrade, if there is one, and then the reboot.
+    fn upgrade_and_reboot(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
         if self.options.upgrade.is_some() {
             self.ensure_pending(number, node)?;
             print_status(&format!("upgrading {node}"));
-            let step = self.step(number, node, ActionArg::Upgrade);
-            let outcome = finished(self.session.run(&step)?)?;
+            let step = self.guard_args(number, node, ActionArg::Upgrade);
+            let outcome = require_finished(self.session.run(&step)?)?;
             if let Some(code) = outcome.command_code.filter(|code| *code != 0) {
                 let why = format!("the upgrade of {node} exited with {code}; it was not rebooted");
                 return Err(Stop::new(UPGRADE_FAILED, why));
             }
         }
+
         self.confirm_remaining(node)?;
         self.ensure_pending(number, node)?;
         print_status(&format!("rebooting {node}"));
-        let step = self.step(number, node, ActionArg::Reboot);
-        finished(self.session.run(&step)?).map(drop)
+        let step = self.guard_args(number, node, ActionArg::Reboot);
+        require_finished(self.session.run(&step)?).map(drop)
     }
 
     /// A question or an upgrade can take long, and another operator can cancel or skip meanwhile.
     fn ensure_pending(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
         let rollout = self.rollout(true)?;
-        if rollout.number == number && pending(&rollout).any(|it| it.name == node.as_str()) {
+        if rollout.number == number && is_pending(&rollout, node.as_str()) {
             return Ok(());
         }
+
         let why = format!("{node} is no longer waiting in it; this run did not reboot it");
         Err(Stop::new(DECLINED, why))
     }
 
     /// Finishes a maintenance that an earlier run has left, and stops at any other.
     fn resume(&self, number: u64, lease: &v1::Lease) -> Result<(), Stop> {
+        let Some(name) = lease.nodes.first() else {
+            return Err(self.blocked_by(lease));
+        };
+        let node = checked_name(name)?;
+        let evacuation = self.evacuation.as_ref();
+        let is_orphaned = evacuation.is_some_and(|evacuation| evacuation.is_orphaned(&node));
+
+        match Resumption::of(lease, &reason(number), is_orphaned) {
+            Resumption::Wait(action) => {
+                let step = self.guard_args(number, &node, action);
+                require_finished(self.session.resume(&step, lease))?;
+                Ok(())
+            }
+            Resumption::Repeat => {
+                let step = self.guard_args(number, &node, ActionArg::Reboot);
+                if !self.session.abandon(&step) {
+                    return Err(self.blocked_by(lease));
+                }
+                Ok(())
+            }
+            Resumption::Refuse => Err(self.blocked_by(lease)),
+        }
+    }
+
+    /// Explains that the run stops because this lease is still held.
+    fn blocked_by(&self, lease: &v1::Lease) -> Stop {
         let untested = match self.options.verify {
             Some(_) => ", and run --verify for that node by hand",
             None => "",
         };
-        let held = || {
-            let why = format!(
-                "a maintenance is still open: {}. `quorate maintenance list` shows its progress. If \
-                 nobody works on it, end it with `quorate maintenance end` or `break`{untested}",
-                lease.sentence
-            );
-            Stop::new(HELD, why)
-        };
-        let node = checked_name(lease.nodes.first().ok_or_else(held)?)?;
-        let step = |action| self.step(number, &node, action);
-        let evacuation = self.evacuation.as_ref();
-        let is_orphaned = evacuation.is_some_and(|evacuation| evacuation.is_orphaned(&node));
-        match Resumption::of(lease, &reason(number), is_orphaned) {
-            Resumption::Wait(action) => {
-                finished(self.session.resume(&step(action), lease)).map(drop)
-            }
-            Resumption::Repeat if self.session.abandon(&step(ActionArg::Reboot)) => Ok(()),
-            Resumption::Repeat | Resumption::Refuse => Err(held()),
-        }
+        let why = format!(
+            "a maintenance is still open: {}. `quorate maintenance list` shows its progress. If \
+             nobody works on it, end it with `quorate maintenance end` or `break`{untested}",
+            lease.sentence
+        );
+        Stop::new(HELD, why)
     }
 
-    fn step(&self, number: u64, node: &NodeName, action: ActionArg) -> guard::Args {
+    fn guard_args(&self, number: u64, node: &NodeName, action: ActionArg) -> guard::Args {
         let options = self.options;
         let fill = |command: &str| command.replace(PLACEHOLDER, node.as_str());
         let (command, verify) = match action {
             ActionArg::Upgrade => (options.upgrade.as_deref().unwrap_or_default(), None),
             _ => (options.reboot.as_str(), options.verify.as_deref()),
         };
+
         guard::Args {
             node: node.to_string(),
             reason: reason(number),
@@ -432,9 +469,10 @@ impl<'a> Runner<'a> {
         loop {
             let rollout = self.rollout(true)?;
             let is_open = rollout.number == number;
-            let Some(node) = pending(&rollout).find(|it| is_open && it.name == name) else {
+            let Some(node) = pending(&rollout).find(|node| is_open && node.name == name) else {
                 return Ok(());
             };
+
             let limit = match node.state() {
                 State::Waiting if !is_updated => return Ok(()),
                 State::Waiting => GRACE,
@@ -448,6 +486,7 @@ impl<'a> Runner<'a> {
                 );
                 return Err(Stop::new(NOT_BACK, format!("{sentence}; {skip}")));
             }
+
             if sentence != printed {
                 print_status(&format!("waiting: {sentence}"));
                 printed = sentence;
@@ -488,6 +527,7 @@ impl Resumption {
         let has_note = !lease.detail.is_empty() && lease.state() != Withdrawn;
         let is_left = lease.is_overdue || has_note || is_orphaned;
         let is_evacuation = lease.reason == evacuation_reason(own_reason);
+
         match (lease.action(), lease.state()) {
             (_, Granted | Withdrawn) if is_evacuation && is_left => Self::Repeat,
             _ if lease.reason != own_reason || !is_left => Self::Refuse,
@@ -503,7 +543,18 @@ impl Resumption {
 
 fn pending(rollout: &v1::Rollout) -> impl Iterator<Item = &v1::RolloutNode> {
     let nodes = rollout.nodes.iter();
-    nodes.filter(|it| !matches!(it.state(), State::UpToDate | State::Done | State::Skipped))
+    nodes.filter(|node| !matches!(node.state(), State::UpToDate | State::Done | State::Skipped))
+}
+
+fn is_pending(rollout: &v1::Rollout, name: &str) -> bool {
+    pending(rollout).any(|node| node.name == name)
+}
+
+fn print_progress(rollout: &v1::Rollout, next: &str) {
+    let nodes = rollout.nodes.iter();
+    let done = nodes.filter(|node| node.state() == State::Done).count();
+    let all = done + pending(rollout).count();
+    print_status(&format!("{done} of {all} done, now {next}"));
 }
 
 /// Validates a name that goes into a shell command.
@@ -511,15 +562,15 @@ fn checked_name(name: &str) -> Result<NodeName, Stop> {
     NodeName::new(name).map_err(|error| Stop::new(NOT_KNOWN, error.to_string()))
 }
 
-fn finished(outcome: GuardOutcome) -> Result<GuardOutcome, Stop> {
-    match outcome.is_finished {
-        true => Ok(outcome),
-        false => Err(Stop(Box::new(outcome))),
+fn require_finished(outcome: GuardOutcome) -> Result<GuardOutcome, Stop> {
+    if !outcome.is_finished {
+        return Err(Stop(Box::new(outcome)));
     }
+    Ok(outcome)
 }
 
 /// Ends a run whose rollout is no longer open. `left` are the nodes that it has not got to.
-fn closed(rollout: &v1::Rollout, left: &BTreeSet<String>) -> Result<String, Stop> {
+fn end_after_close(rollout: &v1::Rollout, left: &BTreeSet<String>) -> Result<String, Stop> {
     if left.is_empty() {
         return Ok(rollout.previous.clone());
     }
@@ -532,34 +583,41 @@ fn confirmation(options: &RunArgs, nodes: &[&v1::RolloutNode]) -> Vec<String> {
     if nodes.is_empty() {
         return Vec::new();
     }
+
     let names = listed(nodes.iter().map(|node| &node.name));
     let mut lines = vec![format!("For {names}, one at a time, this runs:")];
     let commands = options.upgrade.iter().chain([&options.reboot]);
-    lines.extend(commands.chain(&options.verify).map(|it| format!("  {it}")));
-    let stops = match options.allow_warn {
-        true => "It goes on after WARN, and stops on NO-GO and UNKNOWN.",
-        false => "It stops on WARN, NO-GO and UNKNOWN.",
+    for command in commands.chain(&options.verify) {
+        lines.push(format!("  {command}"));
+    }
+
+    let stops = if options.allow_warn {
+        "It goes on after WARN, and stops on NO-GO and UNKNOWN."
+    } else {
+        "It stops on WARN, NO-GO and UNKNOWN."
     };
     lines.push(format!("{stops} Run it again to continue."));
+
     if options.evacuate {
         lines.extend(evacuate::describe(nodes));
         return lines;
     }
+
     for node in nodes {
-        let restarting = guests(node, |fate| fate == GuestFate::Restarts);
-        let groups = [
+        let restarting = guest_ids(node, |fate| fate == GuestFate::Restarts);
+        for (ids, what) in [
             (restarting, "stop and start again"),
-            (guests(node, might_stay_off), "stop, and might stay off"),
-        ];
-        let groups = groups.into_iter().filter(|(ids, _)| !ids.is_empty());
-        lines.extend(
-            groups.map(|(ids, what)| format!("Guests of {} that {what}: {ids}", node.name)),
-        );
+            (guest_ids(node, might_stay_off), "stop, and might stay off"),
+        ] {
+            if !ids.is_empty() {
+                lines.push(format!("Guests of {} that {what}: {ids}", node.name));
+            }
+        }
     }
     lines
 }
 
-fn guests(node: &v1::RolloutNode, has_fate: impl Fn(GuestFate) -> bool) -> String {
+fn guest_ids(node: &v1::RolloutNode, has_fate: impl Fn(GuestFate) -> bool) -> String {
     let guests = node.guests.iter().filter(|guest| has_fate(guest.fate()));
     Vec::from_iter(guests.map(|guest| guest.id.as_str())).join(", ")
 }
@@ -569,8 +627,8 @@ fn might_stay_off(fate: GuestFate) -> bool {
     matches!(fate, StaysOff | Unknown | Unspecified)
 }
 
-fn pause_for_guests(node: &v1::RolloutNode) -> Result<(), Stop> {
-    let (name, ids) = (&node.name, guests(node, might_stay_off));
+fn confirm_guests_staying_off(node: &v1::RolloutNode) -> Result<(), Stop> {
+    let (name, ids) = (&node.name, guest_ids(node, might_stay_off));
     let problem = format!("{ids} on {name} might not start again");
     if ids.is_empty() || terminal::confirm(&format!("{problem}. Go on?")) {
         return Ok(());
@@ -580,8 +638,10 @@ fn pause_for_guests(node: &v1::RolloutNode) -> Result<(), Stop> {
 }
 
 fn print_lines(lines: &[String]) {
-    let wrap = |line: &String| terminal::wrap(&terminal::foreign(line), 4, terminal::width());
-    print_rendered(&format!("\n{}", String::from_iter(lines.iter().map(wrap))));
+    print_rendered(&format!(
+        "\n{}",
+        terminal::wrap_all(lines, 4, terminal::width())
+    ));
 }
 
 #[cfg(test)]

@@ -106,7 +106,7 @@ impl Evacuation {
         for node in nodes {
             match self.proxmox.read(node, record::PATH) {
                 Ok(record) => {
-                    self.remember(record);
+                    self.cache_record(record);
                     return Ok(());
                 }
                 Err(error) => first_error = first_error.or(Some(error)),
@@ -152,18 +152,18 @@ impl Evacuation {
 
     /// Records that this process works on the node.
     pub(crate) fn begin(&self, node: &NodeName, rollout: u64) -> Result<(), EvacuationError> {
-        self.update(node, |record| record.rollout = rollout)
+        self.update_record(node, |record| record.rollout = rollout)
     }
 
     pub(crate) fn perform(&self, node: &NodeName, step: &Step) -> Result<(), EvacuationError> {
         match step {
-            Step::HaMaintenance => self.drain(node),
+            Step::HaMaintenance => self.enter_ha_maintenance(node),
             Step::Migrate { guest, to } => self.send_away(node, *guest, to),
             Step::Noout => self.set_noout(node),
         }
     }
 
-    fn drain(&self, node: &NodeName) -> Result<(), EvacuationError> {
+    fn enter_ha_maintenance(&self, node: &NodeName) -> Result<(), EvacuationError> {
         let status: HaStatus = self.proxmox.read(node, ha_status::PATH)?;
         if !status.has_services() {
             return Ok(());
@@ -171,7 +171,7 @@ impl Evacuation {
 
         let guests = status.active_guests(node);
         if !status.wants_maintenance(node) {
-            self.update(node, |record| {
+            self.update_record(node, |record| {
                 record.has_set_maintenance = true;
                 for guest in &guests {
                     record.add_move(*guest, None, false);
@@ -217,7 +217,7 @@ impl Evacuation {
             });
         }
 
-        self.update(node, |record| {
+        self.update_record(node, |record| {
             record.add_move(guest, Some(to), !status.is_stopped());
         })?;
         self.move_guest(guest, node, to)
@@ -239,7 +239,7 @@ impl Evacuation {
             return Ok(());
         }
 
-        self.update(node, |record| {
+        self.update_record(node, |record| {
             for moved in &mut record.moves {
                 moved.should_run &= moved.guest != guest;
             }
@@ -252,7 +252,7 @@ impl Evacuation {
             return Ok(());
         }
 
-        self.update(node, |record| record.has_set_noout = true)?;
+        self.update_record(node, |record| record.has_set_noout = true)?;
         print_status("setting Ceph's noout");
         self.proxmox.run(node, "set noout", "ceph osd set noout")?;
         Ok(())
@@ -260,43 +260,43 @@ impl Evacuation {
 
     /// Undoes everything in the record, and deletes it.
     pub(crate) fn restore(&self) -> Result<(), EvacuationError> {
-        let Some(left) = self.record.borrow().clone() else {
+        let Some(recorded) = self.record.borrow().clone() else {
             return Ok(());
         };
-        let node = &left.node;
+        let node = &recorded.node;
 
-        if left.has_set_noout {
+        if recorded.has_set_noout {
             print_status("unsetting Ceph's noout");
             self.proxmox.run(node, "unset noout", record::UNSET_NOOUT)?;
-            self.update(node, |record| record.has_set_noout = false)?;
+            self.update_record(node, |record| record.has_set_noout = false)?;
         }
 
-        if left.has_set_maintenance {
+        if recorded.has_set_maintenance {
             print_status(&format!("ending HA's maintenance mode of {node}"));
             let disable = record::disable_maintenance(node).to_string();
             self.proxmox
                 .run(node, "disable HA's maintenance mode", &disable)?;
             let goal = format!("end the maintenance mode of {node}");
             self.wait_for_ha(node, &goal, |status| status.is_online(node))?;
-            self.update(node, |record| record.has_set_maintenance = false)?;
+            self.update_record(node, |record| record.has_set_maintenance = false)?;
         }
 
-        for moved in &left.moves {
-            self.fetch(node, moved.guest)?;
+        for moved in &recorded.moves {
+            self.bring_back(node, moved.guest)?;
             self.ensure_running(node, moved.guest)?;
-            self.update(node, |record| {
+            self.update_record(node, |record| {
                 record.moves.retain(|known| known.guest != moved.guest);
             })?;
         }
 
         let delete = format!("rm -f {}", record::PATH);
         self.proxmox.run(node, "delete the record", &delete)?;
-        self.remember(None);
+        self.cache_record(None);
         Ok(())
     }
 
     /// Brings a guest back from wherever it is. HA leaves out those with `failback` off.
-    fn fetch(&self, node: &NodeName, guest: GuestId) -> Result<(), EvacuationError> {
+    fn bring_back(&self, node: &NodeName, guest: GuestId) -> Result<(), EvacuationError> {
         let Some(mut from) = self.proxmox.guests(node)?.node_of(guest).cloned() else {
             return Ok(());
         };
@@ -329,12 +329,27 @@ impl Evacuation {
 
         let status: HaStatus = self.proxmox.read(to, ha_status::PATH)?;
         if status.manages(guest) {
-            let request = shell!("ha-manager migrate {} {}", guest, to).to_string();
-            self.proxmox.run(to, "ask HA for a move", &request)?;
-            let goal = format!("move {guest} to {to}");
-            return self.wait_for_ha(to, &goal, |status| status.settled_on(guest) == Some(to));
+            self.move_with_ha(guest, to)
+        } else {
+            self.move_without_ha(guest, from, to)
         }
+    }
 
+    fn move_with_ha(&self, guest: GuestId, to: &NodeName) -> Result<(), EvacuationError> {
+        let request = shell!("ha-manager migrate {} {}", guest, to).to_string();
+        self.proxmox.run(to, "ask HA for a move", &request)?;
+
+        let goal = format!("move {guest} to {to}");
+        self.wait_for_ha(to, &goal, |status| status.settled_on(guest) == Some(to))
+    }
+
+    /// Migrates a guest, and checks that it has arrived in the state in which it left.
+    fn move_without_ha(
+        &self,
+        guest: GuestId,
+        from: &NodeName,
+        to: &NodeName,
+    ) -> Result<(), EvacuationError> {
         let before = self.proxmox.status(from, guest)?.state;
         let failure = self.proxmox.migrate(guest, from, to, self.timeout).err();
         if failure.is_some() {
@@ -397,7 +412,7 @@ impl Evacuation {
     }
 
     /// Changes the node's record, and stores it in the cluster.
-    fn update(
+    fn update_record(
         &self,
         node: &NodeName,
         change: impl FnOnce(&mut Record),
@@ -412,11 +427,11 @@ impl Evacuation {
         let script = format!("{print} >{path}.new && mv {path}.new {path}");
         self.proxmox.run(node, "write to /etc/pve", &script)?;
 
-        self.remember(Some(record));
+        self.cache_record(Some(record));
         Ok(())
     }
 
-    fn remember(&self, record: Option<Record>) {
+    fn cache_record(&self, record: Option<Record>) {
         let lines = record.as_ref().map(Record::leftovers);
         self.leftovers.set(lines.unwrap_or_default());
         *self.record.borrow_mut() = record;

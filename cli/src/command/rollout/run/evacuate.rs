@@ -8,7 +8,8 @@ use facts::text::error_chain;
 use proto::v1::{self, RolloutNodeState as State};
 
 use super::{
-    DECLINED, Runner, Stop, checked_name, evacuation_reason, pending, print_lines, reason,
+    DECLINED, Runner, Stop, checked_name, evacuation_reason, is_pending, pending, print_lines,
+    reason,
 };
 use crate::command::action::ActionArg;
 use crate::command::guard::{HELD, NOT_BACK, NOT_KNOWN, print_status};
@@ -25,11 +26,12 @@ impl From<EvacuationError> for Stop {
 
 impl Runner<'_> {
     /// Reads what an earlier run has left. If its rollout is over, restores the node and returns the
-    /// last words: somebody who was told to run this again does not expect a new rollout.
+    /// closing sentence: somebody who was told to run this again does not expect a new rollout.
     pub(super) fn take_over(&self, plan: &v1::Rollout) -> Result<Option<String>, Stop> {
         let Some(evacuation) = &self.evacuation else {
             return Ok(None);
         };
+
         let mut names = Vec::new();
         for node in &plan.nodes {
             names.push(checked_name(&node.name)?);
@@ -42,9 +44,7 @@ impl Runner<'_> {
         print_status(&format!("an earlier run has not restored {node}"));
         let has_work = pending(plan).next().is_some();
         let is_open = plan.state() == v1::RolloutState::Open;
-        let mut nodes = plan.nodes.iter();
-        let is_skipped =
-            nodes.any(|own| own.name == node.as_str() && own.state() == State::Skipped);
+        let is_skipped = has_state(plan, node.as_str(), State::Skipped);
         if has_work && is_open && evacuation.is_of_rollout(plan.number) && !is_skipped {
             return Ok(None);
         }
@@ -89,14 +89,14 @@ impl Runner<'_> {
             Some(_) => ActionArg::Upgrade,
             None => ActionArg::Reboot,
         };
-        let mut maintenance = self.step(number, node, action);
+        let mut maintenance = self.guard_args(number, node, action);
         maintenance.reason = evacuation_reason(&reason(number));
         if let Some(refusal) = self.session.reserve(&maintenance)? {
             return Err(Stop(Box::new(refusal)));
         }
 
-        self.session.is("it moved the guests away");
-        let result = self.empty(evacuation, number, node);
+        self.session.set_activity("it moved the guests away");
+        let result = self.empty_node(evacuation, number, node);
         let has_ended = self.session.abandon(&maintenance);
         result?;
 
@@ -108,8 +108,13 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn empty(&self, evacuation: &Evacuation, number: u64, node: &NodeName) -> Result<(), Stop> {
-        let planned = self.planned(node)?;
+    fn empty_node(
+        &self,
+        evacuation: &Evacuation,
+        number: u64,
+        node: &NodeName,
+    ) -> Result<(), Stop> {
+        let planned = self.planned_node(node)?;
         let steps = steps(&planned)?;
         self.confirm_stops(node, planned.guests.iter().filter(|guest| !guest.can_move))?;
 
@@ -122,7 +127,7 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn planned(&self, name: &NodeName) -> Result<v1::RolloutNode, Stop> {
+    fn planned_node(&self, name: &NodeName) -> Result<v1::RolloutNode, Stop> {
         let mut nodes = self.rollout(true)?.nodes.into_iter();
         let node = nodes.find(|node| node.name == name.as_str());
         node.ok_or_else(|| Stop::new(NOT_KNOWN, format!("{name} has left the cluster")))
@@ -148,7 +153,7 @@ impl Runner<'_> {
         };
 
         let list = evacuation.guests(node)?;
-        let mut guests = self.planned(node)?.guests;
+        let mut guests = self.planned_node(node)?.guests;
         guests.retain(|guest| {
             GuestId::parse(&guest.id).is_none_or(|id| list.node_of(id) == Some(node))
         });
@@ -167,7 +172,9 @@ impl Runner<'_> {
             return Ok(());
         }
 
-        print_lines(&Vec::from_iter(guests.iter().copied().map(stays)));
+        print_lines(&Vec::from_iter(
+            guests.iter().copied().map(describe_staying),
+        ));
         let ids = Vec::from_iter(guests.iter().map(|guest| guest.id.clone()));
         let problem = format!("{} would go down with {node}", ids.join(", "));
         if !terminal::confirm(&format!("{problem}. Go on?")) {
@@ -188,7 +195,7 @@ impl Runner<'_> {
             return Ok(false);
         };
         let is_open = rollout.state() == v1::RolloutState::Open;
-        if is_open && pending(rollout).any(|node| node.name == name) {
+        if is_open && is_pending(rollout, &name) {
             return Ok(false);
         }
 
@@ -209,8 +216,7 @@ impl Runner<'_> {
         }
 
         // A maintenance ends in the normal way only when its node is healthy.
-        let mut nodes = rollout.nodes.iter();
-        let is_done = nodes.any(|node| node.name == name && node.state() == State::Done);
+        let is_done = has_state(rollout, name, State::Done);
         let last = leases
             .iter()
             .find(|lease| lease.nodes.iter().any(|node| node == name));
@@ -221,12 +227,17 @@ impl Runner<'_> {
             return Err(Stop::new(NOT_BACK, why));
         }
 
-        self.session.is("it moved the guests back");
+        self.session.set_activity("it moved the guests back");
         evacuation.restore()?;
-        self.session.is("");
+        self.session.set_activity("");
         print_status(&format!("{name} is restored"));
         Ok(())
     }
+}
+
+fn has_state(rollout: &v1::Rollout, name: &str, state: State) -> bool {
+    let mut nodes = rollout.nodes.iter();
+    nodes.any(|node| node.name == name && node.state() == state)
 }
 
 /// Returns the steps that empty a node. Nothing that the collector has worded goes into them.
@@ -235,7 +246,10 @@ fn steps(node: &v1::RolloutNode) -> Result<Vec<Step>, Stop> {
     for guest in &node.guests {
         // HA's maintenance mode would move it anyway, or try forever.
         if guest.has_ha && !guest.can_move {
-            let why = format!("{}; repair that, or move or stop it", cannot_leave(guest));
+            let why = format!(
+                "{}; repair that, or move or stop it",
+                describe_obstacle(guest)
+            );
             return Err(Stop::new(EVACUATION_FAILED, why));
         }
         if guest.has_ha || !guest.can_move {
@@ -266,7 +280,7 @@ pub(super) fn describe(nodes: &[&v1::RolloutNode]) -> Vec<String> {
     for node in nodes {
         let name = &node.name;
         for guest in &node.guests {
-            lines.push(format!("  {name}: {}", treatment(guest)));
+            lines.push(format!("  {name}: {}", describe_guest(guest)));
         }
         if node.has_osds {
             lines.push(format!("  {name}: Ceph's noout is set meanwhile"));
@@ -275,7 +289,7 @@ pub(super) fn describe(nodes: &[&v1::RolloutNode]) -> Vec<String> {
     lines
 }
 
-fn treatment(guest: &v1::RolloutGuest) -> String {
+fn describe_guest(guest: &v1::RolloutGuest) -> String {
     let id = &guest.id;
     let to = match (guest.has_ha, guest.fits_on.first()) {
         (false, Some(node)) => node.as_str(),
@@ -285,16 +299,16 @@ fn treatment(guest: &v1::RolloutGuest) -> String {
     match (guest.can_move, GuestId::parse(id)) {
         (true, Some(GuestId::Vm(_))) => format!("{id} migrates to {to}, and back"),
         (true, _) => format!("{id} RESTARTS on {to}, and again on its return"),
-        (false, _) if guest.has_ha => format!("{}; the run stops there", cannot_leave(guest)),
-        (false, _) => stays(guest),
+        (false, _) if guest.has_ha => format!("{}; the run stops there", describe_obstacle(guest)),
+        (false, _) => describe_staying(guest),
     }
 }
 
-fn stays(guest: &v1::RolloutGuest) -> String {
+fn describe_staying(guest: &v1::RolloutGuest) -> String {
     format!("{} STAYS: it {}", guest.id, guest.sentence)
 }
 
-fn cannot_leave(guest: &v1::RolloutGuest) -> String {
+fn describe_obstacle(guest: &v1::RolloutGuest) -> String {
     let why = match guest.move_obstacle.as_str() {
         "" => "see `ha-manager status`",
         obstacle => obstacle,
