@@ -87,16 +87,10 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 
 fn install(args: &Args) -> Result<ExitCode, SetupError> {
     let source = Source::find(args.packages.as_deref())?;
-    let settings = CollectorSettings {
-        config: args.config.as_deref().map(read).transpose()?,
-        heartbeat_url: args
-            .heartbeat_url_file
-            .as_deref()
-            .map(read_url)
-            .transpose()?,
-    };
+    let settings = read_settings(args)?;
     let address = args.address.as_deref();
     let site = Site::examine(Some(&args.collector), address, &args.run.skip)?;
+
     let mut plan = Plan::install(&site, &source, &settings)?;
     if args.frame_tests {
         plan.add_frame_tests(&site);
@@ -104,36 +98,59 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
     if !Executor::new(&site).run(&plan, &args.run)? {
         return Ok(ExitCode::SUCCESS);
     }
+
     let collector = site.collector_machine().ok_or(SetupError::NoCollector)?;
-    std::thread::sleep(SETTLE);
-    let status = Client::through_agent().status(None, false);
-    let status = status.map_err(|error| SetupError::Silent {
-        why: error_chain(&error),
-    })?;
+    let status = first_status()?;
     say("\nQuorate is installed. Its first findings:\n");
     print(&incidents::render(&status));
+
     say("");
     match collector.json("quorate login --json", &[]) {
         Ok(link) => print(&page(link, &site.login, &collector.name)),
         Err(error) => say(&format!("No link to the page: {}", error_chain(&error))),
     }
+
     say("");
-    let is_delivered = test_alert(collector, &status);
-    say(
-        "Alerts through Proxmox VE's notifications need a node that works and reaches the collector.",
-    );
-    say("If all nodes are down or cut off, only a direct receiver can tell you.");
-    say(&format!(
-        "To add a chat, push message or mail, run this as root on {}:",
-        collector.name
-    ));
-    say("  quorate alerts add");
+    let is_delivered = send_test_alert(collector, &status);
+    recommend_direct_receiver(&collector.name);
 
     if args.frame_tests || offer_frame_tests(&site, &args.run)? {
         say("\nStart the frame tests at a time when you can reach the switches:");
         say("  quorate network test");
     }
     Ok(ExitCode::from(if is_delivered { 0 } else { NO_ALERT }))
+}
+
+fn read_settings(args: &Args) -> Result<CollectorSettings, SetupError> {
+    let mut settings = CollectorSettings::default();
+    if let Some(path) = &args.config {
+        settings.config = Some(read(path)?);
+    }
+    if let Some(path) = &args.heartbeat_url_file {
+        settings.heartbeat_url = Some(read_url(path)?);
+    }
+    Ok(settings)
+}
+
+/// Waits for the first findings, and fetches the status through this node's agent.
+fn first_status() -> Result<v1::GetStatusResponse, SetupError> {
+    std::thread::sleep(SETTLE);
+
+    let status = Client::through_agent().status(None, false);
+    status.map_err(|error| SetupError::Silent {
+        why: error_chain(&error),
+    })
+}
+
+fn recommend_direct_receiver(collector: &str) {
+    say(
+        "Alerts through Proxmox VE's notifications need a node that works and reaches the collector.",
+    );
+    say("If all nodes are down or cut off, only a direct receiver can tell you.");
+    say(&format!(
+        "To add a chat, push message or mail, run this as root on {collector}:"
+    ));
+    say("  quorate alerts add");
 }
 
 /// Offers frame tests if they can find something here. Returns whether they were enabled.
@@ -182,8 +199,11 @@ fn print(text: &str) {
 }
 
 /// Sends a test to one receiver, so that not every channel of an existing collector is disturbed.
-fn test_alert(collector: &Machine, status: &v1::GetStatusResponse) -> bool {
-    let mut receivers = status.clusters.iter().flat_map(|it| &it.receivers);
+fn send_test_alert(collector: &Machine, status: &v1::GetStatusResponse) -> bool {
+    let mut receivers = status
+        .clusters
+        .iter()
+        .flat_map(|cluster| &cluster.receivers);
     let Some(receiver) = receivers.next() else {
         say("ALERTS GO NOWHERE: there is no receiver yet.");
         return false;
@@ -192,10 +212,12 @@ fn test_alert(collector: &Machine, status: &v1::GetStatusResponse) -> bool {
     // The reason for a failure is expected on standard error.
     let sent = collector.run(r#"quorate alerts test -- "$1" >&2"#, &[&receiver.name]);
     let name = terminal::foreign(&format!("{} ({})", receiver.name, receiver.kind));
-    say(&match &sent {
-        Ok(_) => format!("A test alert was delivered to {name}. Check that it reached you."),
-        Err(error) => format!("THE TEST ALERT FAILED: {}", error_chain(error)),
-    });
+    match &sent {
+        Ok(_) => say(&format!(
+            "A test alert was delivered to {name}. Check that it reached you."
+        )),
+        Err(error) => say(&format!("THE TEST ALERT FAILED: {}", error_chain(error))),
+    }
     sent.is_ok()
 }
 
@@ -215,6 +237,7 @@ fn page(link: Link, ssh_login: &str, collector: &str) -> String {
         .rsplit(':')
         .next()
         .and_then(|port| port.parse::<u16>().ok());
+
     let advice = match (authority.parse::<SocketAddr>(), port) {
         (Ok(address), _) if address.ip().is_loopback() => format!(
             "The page listens only on {collector}, so your workstation needs a tunnel:\n  {}\n",

@@ -79,7 +79,7 @@ impl<'a> Executor<'a> {
 
     /// Shows the plan and executes it if the admin agrees. Returns `false` after a dry run.
     pub(crate) fn run(mut self, plan: &Plan<'_>, args: &RunArgs) -> Result<bool, SetupError> {
-        let is_shown = terminal::print(&(plan.render(terminal::width()) + "\n")).is_ok();
+        let is_shown = show_plan(plan);
         if args.dry_run {
             say("This was a dry run: nothing was changed.");
             return Ok(false);
@@ -95,7 +95,7 @@ impl<'a> Executor<'a> {
 
     /// Shows an optional plan, and executes it only if the admin says yes to `question`.
     pub(crate) fn offer(mut self, plan: &Plan<'_>, question: &str) -> Result<bool, SetupError> {
-        let is_shown = terminal::print(&(plan.render(terminal::width()) + "\n")).is_ok();
+        let is_shown = show_plan(plan);
         if !(is_shown && terminal::confirm(question)) {
             return Ok(false);
         }
@@ -163,7 +163,7 @@ impl<'a> Executor<'a> {
     }
 
     fn join(&mut self, node: &Machine, name: NameState) -> Result<String, SetupError> {
-        let Token { token, address, .. } = self.token(&node.name, name)?;
+        let Token { token, address, .. } = self.create_token(&node.name, name)?;
         let mut args = vec!["--node", node.name.as_str()];
         if let Some(cluster) = &self.cluster {
             args.extend(["--cluster-id", cluster.as_str()]);
@@ -175,7 +175,7 @@ impl<'a> Executor<'a> {
     }
 
     /// Makes a token for this one join, and waits until the collector's port is open.
-    fn token(&mut self, node: &str, name: NameState) -> Result<Token, SetupError> {
+    fn create_token(&mut self, node: &str, name: NameState) -> Result<Token, SetupError> {
         let mut args = match name {
             NameState::Free => vec!["--uses", "1"],
             NameState::Taken | NameState::Revoked => vec!["--replace", node],
@@ -198,6 +198,11 @@ impl<'a> Executor<'a> {
     }
 }
 
+/// Prints the plan, and returns whether that worked.
+fn show_plan(plan: &Plan<'_>) -> bool {
+    terminal::print(&(plan.render(terminal::width()) + "\n")).is_ok()
+}
+
 fn apt(machine: &Machine, mode: &[&str], packages: &[&str]) -> Result<String, SetupError> {
     let args: Vec<&str> = mode.iter().chain(packages).copied().collect();
     machine.run_with(APT, &args, &[], Some(APT_TIMEOUT))
@@ -210,6 +215,7 @@ fn install_files(machine: &Machine, files: &[PathBuf]) -> Result<String, SetupEr
         args.push(content.len().to_string());
         input.extend(content);
     }
+
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     machine.run_with(APT, &args, &input, Some(APT_TIMEOUT))
 }
@@ -218,33 +224,51 @@ fn configure(machine: &Machine, settings: &CollectorSettings) -> Result<String, 
     let url = settings.heartbeat_url.as_deref().unwrap_or_default();
     let mut input = format!("{url}\n").into_bytes();
     input.extend(settings.config.iter().flatten());
-    let mode = settings.config.as_ref().map_or("keep", |_| "replace");
+
+    let mode = if settings.config.is_some() {
+        "replace"
+    } else {
+        "keep"
+    };
     machine.run_with(include_str!("configure.sh"), &[mode], &input, None)
 }
 
 /// Waits until the collector hears from `node`, and returns the cluster's id. Asks through this
 /// node's agent, which is the first to join.
 fn wait_for_report(node: &str) -> Result<String, SetupError> {
-    let is_connected = |status: &v1::NodeStatus| {
-        status.node == node && status.agent_state() == v1::AgentState::Connected
-    };
     let client = Client::through_agent();
-    let reported = retry(REPORT_TIMEOUT, || {
-        let status = client.status(None, false);
-        let mut clusters = status.map_err(|error| error_chain(&error))?.clusters;
-        clusters.retain(|cluster| cluster.nodes.iter().any(is_connected));
-        let waited = || format!("not connected after {} s", REPORT_TIMEOUT.as_secs());
-        clusters.pop().map(|cluster| cluster.id).ok_or_else(waited)
-    });
-    reported.map_err(|why| SetupError::Silent { why })
+    let cluster = retry(REPORT_TIMEOUT, || cluster_of_connected(&client, node));
+    cluster.map_err(|why| SetupError::Silent { why })
 }
 
-fn connect(address: &str) -> io::Result<()> {
-    let mut result = Err(io::ErrorKind::NotFound.into());
-    for address in address.to_socket_addrs()? {
-        result = result.or_else(|_| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT));
+/// Returns the id of the cluster in which `name` is connected, or the reason why there is none.
+fn cluster_of_connected(client: &Client, name: &str) -> Result<String, String> {
+    let status = client.status(None, false);
+    let status = status.map_err(|error| error_chain(&error))?;
+
+    for cluster in status.clusters.iter().rev() {
+        for node in &cluster.nodes {
+            if node.node == name && node.agent_state() == v1::AgentState::Connected {
+                return Ok(cluster.id.clone());
+            }
+        }
     }
-    result.map(drop)
+    Err(format!(
+        "not connected after {} s",
+        REPORT_TIMEOUT.as_secs()
+    ))
+}
+
+/// Tries each IP address of `address`. If all fail, returns the last error.
+fn connect(address: &str) -> io::Result<()> {
+    let mut last_error = io::Error::from(io::ErrorKind::NotFound);
+    for address in address.to_socket_addrs()? {
+        match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
+            Ok(_) => return Ok(()),
+            Err(error) => last_error = error,
+        }
+    }
+    Err(last_error)
 }
 
 /// Repeats `attempt` until it succeeds or `limit` has passed.

@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead as _, BufReader};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
 use facts::shell;
@@ -111,6 +111,39 @@ struct SharedConnection {
     socket: String,
 }
 
+impl SharedConnection {
+    fn open(user: &str, host: &str) -> Result<Self, SetupError> {
+        let socket = format!("/run/quorate-install-{}.ssh", std::process::id());
+        let options = ["-oControlMaster=yes", "-oControlPersist=no"];
+        let ssh = Command::new("ssh")
+            .args(ssh_args(options, &socket, user, host))
+            .arg(format!("echo {READY}; exec cat"))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .map_err(|source| SshError::Spawn {
+                program: "ssh".to_owned(),
+                source,
+            })?;
+
+        let mut connection = Self { ssh, socket };
+        if !connection.wait_for_login() {
+            let login = format!("{user}@{host}");
+            return Err(SetupError::Login { login });
+        }
+        Ok(connection)
+    }
+
+    /// Returns `false` if ssh ends without having logged in.
+    fn wait_for_login(&mut self) -> bool {
+        let Some(output) = self.ssh.stdout.take() else {
+            return false;
+        };
+        let mut lines = BufReader::new(output).lines().map_while(Result::ok);
+        lines.any(|line| line.ends_with(READY))
+    }
+}
+
 impl Drop for SharedConnection {
     fn drop(&mut self) {
         // Each of these fails only if ssh has already ended.
@@ -132,29 +165,10 @@ impl Machine {
 
     /// Logs in to a machine outside the cluster. ssh can ask about the host key and for a password.
     pub(super) fn log_in(user: &str, host: &str) -> Result<Self, SetupError> {
-        let socket = format!("/run/quorate-install-{}.ssh", std::process::id());
-        let args = |more: [&str; 2]| {
-            let common = ["-T", "-oConnectTimeout=10", "-oServerAliveInterval=5"];
-            let target = ["-S", socket.as_str(), "-l", user, "--", host];
-            let all = common.into_iter().chain(more).chain(target);
-            all.map(str::to_owned).collect::<Vec<String>>()
-        };
-        let first = args(["-oControlMaster=yes", "-oControlPersist=no"]);
-        let shell = Shell::Remote(args(["-oControlMaster=no", "-oBatchMode=yes"]));
-        let mut ssh = Command::new("ssh");
-        ssh.args(first).arg(format!("echo {READY}; exec cat"));
-        let ssh = ssh.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let program = "ssh".to_owned();
-        let mut ssh = ssh.map_err(|source| SshError::Spawn { program, source })?;
-        let is_ready = ssh.stdout.take().is_some_and(|output| {
-            let mut lines = BufReader::new(output).lines().map_while(Result::ok);
-            lines.any(|line| line.ends_with(READY))
-        });
-        let connection = SharedConnection { ssh, socket };
-        if !is_ready {
-            let login = format!("{user}@{host}");
-            return Err(SetupError::Login { login });
-        }
+        let connection = SharedConnection::open(user, host)?;
+
+        let options = ["-oControlMaster=no", "-oBatchMode=yes"];
+        let shell = Shell::Remote(ssh_args(options, &connection.socket, user, host));
         Ok(Self {
             name: host.to_owned(),
             shell,
@@ -189,31 +203,50 @@ impl Machine {
         input: &[u8],
         timeout: Option<Duration>,
     ) -> Result<String, SetupError> {
-        let set = args
-            .iter()
-            .fold(shell!("set --"), |set, arg| set.exact_arg(arg));
+        let mut set = shell!("set --");
+        for arg in args {
+            set = set.exact_arg(arg);
+        }
         let mut script = format!("{PRELUDE}; {set}\n{script}");
         if self.needs_sudo {
             script = shell!("exec sudo -n -H sh -c")
                 .exact_arg(&script)
                 .to_string();
         }
+
         let timeout = timeout.unwrap_or(TIMEOUT);
         let output = self.shell.output(&script, input, timeout)?;
-        if output.status.success() {
-            return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+        if !output.status.success() {
+            return Err(SetupError::Script(describe_failure(&output)));
         }
-        let errors = String::from_utf8_lossy(&output.stderr);
-        let lines = errors.lines().map(str::trim_end);
-        let lines: Vec<&str> = lines.filter(|line| !line.is_empty()).collect();
-        let shown = lines.iter().skip(lines.len().saturating_sub(SHOWN_LINES));
-        Err(SetupError::Script(match lines.as_slice() {
-            [] => output.status.to_string(),
-            [only] => terminal::foreign(only.trim_start_matches("error: ")),
-            _ => shown.fold("its output ends with".to_owned(), |text, line| {
-                text + "\n  " + &terminal::foreign(line)
-            }),
-        }))
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+}
+
+/// Returns the arguments of an ssh that uses the control socket `socket`.
+fn ssh_args(options: [&str; 2], socket: &str, user: &str, host: &str) -> Vec<String> {
+    let mut args = vec!["-T", "-oConnectTimeout=10", "-oServerAliveInterval=5"];
+    args.extend(options);
+    args.extend(["-S", socket, "-l", user, "--", host]);
+    args.into_iter().map(str::to_owned).collect()
+}
+
+/// Returns the end of a script's error output, or else its exit status.
+fn describe_failure(output: &Output) -> String {
+    let errors = String::from_utf8_lossy(&output.stderr);
+    let mut lines: Vec<&str> = errors.lines().map(str::trim_end).collect();
+    lines.retain(|line| !line.is_empty());
+
+    match lines.as_slice() {
+        [] => output.status.to_string(),
+        [only] => terminal::foreign(only.trim_start_matches("error: ")),
+        _ => {
+            let mut text = "its output ends with".to_owned();
+            for line in lines.iter().skip(lines.len().saturating_sub(SHOWN_LINES)) {
+                text += &format!("\n  {}", terminal::foreign(line));
+            }
+            text
+        }
     }
 }
 

@@ -103,7 +103,7 @@ impl<'a> Plan<'a> {
         let mut plan = Self::default();
         if let Some(collector) = site.collector() {
             check_collector(site, collector)?;
-            let mut actions = packages(collector, &[COLLECTOR, CLI], source)?;
+            let mut actions = install_actions(collector, &[COLLECTOR, CLI], source)?;
             if settings.config.is_some() || settings.heartbeat_url.is_some() {
                 actions.push(Action::Configure(settings.clone()));
             }
@@ -117,11 +117,11 @@ impl<'a> Plan<'a> {
 
         for node in &site.nodes {
             let mut actions = if site.is_collector(node) {
-                let mut actions = packages(node, &[AGENT], source)?;
+                let mut actions = install_actions(node, &[AGENT], source)?;
                 actions.retain(|action| !matches!(action, Action::AddRepository(_)));
                 actions
             } else {
-                packages(node, &[AGENT, CLI], source)?
+                install_actions(node, &[AGENT, CLI], source)?
             };
             actions.push(join_or_check(site, node));
             plan.add(node, actions);
@@ -168,13 +168,13 @@ impl<'a> Plan<'a> {
         }
 
         for node in others {
-            plan.add(node, removal(node, site.is_collector(node), true));
+            plan.add(node, removal_actions(node, site.is_collector(node), true));
         }
         if let Some(CollectorPlace::Outside(host)) = &site.collector {
-            plan.add(host, removal(host, true, false));
+            plan.add(host, removal_actions(host, true, false));
         }
 
-        let mut actions = removal(own, site.is_collector(own), true);
+        let mut actions = removal_actions(own, site.is_collector(own), true);
         if own.survey.has_shared_dir {
             actions.insert(0, Action::RemoveSharedDir);
         }
@@ -246,26 +246,33 @@ fn has_moved(site: &Site, node: &Host) -> bool {
 
 /// Refuses a collector that the nodes cannot find, or that is not the one they already have.
 fn check_collector(site: &Site, collector: &Host) -> Result<(), SetupError> {
-    let survey = &collector.survey;
-    let lacks = |cluster: &str| match &survey.collector_nodes {
-        Some(known) => known.iter().all(|node| node.cluster.id != cluster),
-        // If it is set up but cannot answer yet, the join decides.
-        None => !survey.is_collector_set_up,
-    };
-    let is_foreign = |node: &Host| {
-        let enrolment = node.survey.enrolment.as_ref();
-        enrolment.is_some_and(|enrolment| lacks(&enrolment.cluster)) && !has_moved(site, node)
-    };
-    if let Some(nodes) = nodes_with(site, is_foreign) {
+    if let Some(nodes) = nodes_with(site, |node| has_other_collector(site, node, collector)) {
         let collector = collector.name().to_owned();
         return Err(SetupError::OtherCollector { nodes, collector });
     }
-    match nodes_with(site, |node| !node.survey.resolves_collector) {
-        Some(nodes) if !survey.is_collector_set_up => {
-            let address = site.address.clone();
-            Err(SetupError::Unresolved { nodes, address })
-        }
-        _ => Ok(()),
+
+    if !collector.survey.is_collector_set_up
+        && let Some(nodes) = nodes_with(site, |node| !node.survey.resolves_collector)
+    {
+        let address = site.address.clone();
+        return Err(SetupError::Unresolved { nodes, address });
+    }
+    Ok(())
+}
+
+/// Whether the node is enrolled in this cluster, which `collector` does not know.
+fn has_other_collector(site: &Site, node: &Host, collector: &Host) -> bool {
+    let Some(enrolment) = &node.survey.enrolment else {
+        return false;
+    };
+    if has_moved(site, node) {
+        return false;
+    }
+
+    match &collector.survey.collector_nodes {
+        Some(known) => known.iter().all(|row| row.cluster.id != enrolment.cluster),
+        // If it is set up but cannot answer yet, the join decides.
+        None => !collector.survey.is_collector_set_up,
     }
 }
 
@@ -291,7 +298,7 @@ fn check_clusters(site: &Site, host: &Host) -> Result<(), SetupError> {
 }
 
 /// Returns the actions that give `host` those of the `wanted` packages that it lacks.
-fn packages(
+fn install_actions(
     host: &Host,
     wanted: &[&'static str],
     source: &Source,
@@ -303,16 +310,20 @@ fn packages(
     }
 
     let files = source.files_of(&missing, &host.survey.architecture)?;
-    let repository = source.repository.clone();
-    let repository = repository.filter(|_| !host.survey.has_repository);
-    let mut actions = Vec::from_iter(repository.map(Action::AddRepository));
+
+    let mut actions = Vec::new();
+    if let Some(repository) = &source.repository
+        && !host.survey.has_repository
+    {
+        actions.push(Action::AddRepository(repository.clone()));
+    }
     actions.push(Action::Install(missing, files));
     Ok(actions)
 }
 
 /// Returns the actions that remove our collector and our agent from `host`. If a collector or an
 /// agent stays there, so do `quorate` and the repository.
-fn removal(host: &Host, is_collector: bool, is_node: bool) -> Vec<Action> {
+fn removal_actions(host: &Host, is_collector: bool, is_node: bool) -> Vec<Action> {
     let service_stays = (!is_collector && host.has(COLLECTOR)) || (!is_node && host.has(AGENT));
 
     let mut packages = Vec::new();
@@ -344,48 +355,60 @@ fn install_notes(site: &Site, source: &Source, settings: &CollectorSettings) -> 
     let mut notes = vec![format!(
         "{from}No network, corosync or guest is changed. At the end, the first receiver of alerts gets a test."
     )];
-    let limit = match &site.collector {
-        Some(CollectorPlace::Inside(_)) => site.collector().map(|host| {
-            let node = host.name();
-            format!(
-                "The collector runs inside the cluster. While {node} is down or cut off, you get no alerts, no page \
-                 and no GO. `{}` says NO-GO until you run `{}`.",
-shell!("quorate check {}", node),
-shell!("quorate mute {} --accept=collector-here --for 365d --reason TEXT", node)
-            )
-        }),
-        Some(CollectorPlace::Outside(host)) if host.survey.is_virtual => Some(format!(
-            "{} is a virtual machine or container. If it is a guest of this cluster, alerts stop when its node fails, \
-             and `quorate check` says NO-GO for that node until you move the guest.",
-            host.name()
-        )),
-        _ => None,
-    };
-    notes.extend(limit.map(|limit| match settings.heartbeat_url {
-        Some(_) => format!("{limit} Your heartbeat service will tell you when the collector stops."),
-        None => format!(
-            "{limit} To hear when the collector stops, add --heartbeat-url-file with the URL of an outside dead man's switch, \
+
+    if let Some(limit) = collector_limit(site) {
+        let advice = if settings.heartbeat_url.is_some() {
+            "Your heartbeat service will tell you when the collector stops."
+        } else {
+            "To hear when the collector stops, add --heartbeat-url-file with the URL of an outside dead man's switch, \
              such as Healthchecks or Uptime Kuma."
-        ),
-    }));
-    notes.extend(nodes_with(site, |node| !node.has("lldpd")).map(|nodes| {
-        format!(
+        };
+        notes.push(format!("{limit} {advice}"));
+    }
+
+    if let Some(nodes) = nodes_with(site, |node| !node.has("lldpd")) {
+        notes.push(format!(
             "lldpd is missing on {nodes}. With it, Quorate knows the switch and port of each cable: it reports a dead \
              switch by name, and finds links that share a switch. It is not installed now, because it announces the \
              node on every port. To add it at any time: `apt install lldpd`."
-        )
-    }));
+        ));
+    }
     if let Some(nodes) = nodes_with(site, |node| has_moved(site, node)) {
         notes.push(format!(
             "The agent on {nodes} reported for another cluster until now. Remove it from that one with \
              `quorate-collector node revoke NODE --cluster CLUSTER`."
-));
+        ));
     }
     if !site.skipped.is_empty() {
         let nodes = listed(&site.skipped);
         notes.push(format!("Skipped: {nodes}. Run this command again later."));
     }
     notes
+}
+
+/// Explains what is lost if the collector can go down with a node.
+fn collector_limit(site: &Site) -> Option<String> {
+    let host = site.collector()?;
+    let name = host.name();
+
+    if matches!(site.collector, Some(CollectorPlace::Inside(_))) {
+        let check = shell!("quorate check {}", name);
+        let accept = shell!(
+            "quorate mute {} --accept=collector-here --for 365d --reason TEXT",
+            name
+        );
+        return Some(format!(
+            "The collector runs inside the cluster. While {name} is down or cut off, you get no alerts, no page \
+             and no GO. `{check}` says NO-GO until you run `{accept}`."
+        ));
+    }
+    if host.survey.is_virtual {
+        return Some(format!(
+            "{name} is a virtual machine or container. If it is a guest of this cluster, alerts stop when its node fails, \
+             and `quorate check` says NO-GO for that node until you move the guest."
+        ));
+    }
+    None
 }
 
 fn uninstall_notes(site: &Site) -> Vec<String> {

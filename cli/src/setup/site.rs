@@ -24,18 +24,22 @@ pub(crate) struct CollectorTarget {
 impl CollectorTarget {
     pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
         let (user, host) = text.split_once('@').unwrap_or(("root", text));
-        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._:".contains(c);
-        let is_word =
-            |word: &str| !word.is_empty() && !word.starts_with('-') && word.chars().all(is_allowed);
         let has_port = host.contains(':') && host.parse::<IpAddr>().is_err();
-        if !is_word(user) || !is_word(host) || has_port {
+        if !is_plain_word(user) || !is_plain_word(host) || has_port {
             return Err(
                 "expected NODE, HOST or USER@HOST; another ssh port goes into ~/.ssh/config",
             );
         }
+
         let (user, host) = (user.to_owned(), host.to_owned());
         Ok(Self { user, host })
     }
+}
+
+/// Whether ssh can take this word only as a user or a host.
+fn is_plain_word(word: &str) -> bool {
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "-._:".contains(letter);
+    !word.is_empty() && !word.starts_with('-') && word.chars().all(is_allowed)
 }
 
 /// The output of `survey.sh`.
@@ -161,7 +165,7 @@ impl Site {
 
         let collector = match (inside, target) {
             (Some(index), _) => Some(CollectorPlace::Inside(index)),
-            (None, Some(target)) => Some(locate(target, &nodes)?),
+            (None, Some(target)) => Some(locate_collector(target, &nodes)?),
             (None, None) => None,
         };
         let user = target.map_or("root", |target| target.user.as_str());
@@ -238,7 +242,10 @@ fn is_target(node: &ssh::Node, target: Option<&CollectorTarget>) -> bool {
 }
 
 /// Logs in to the collector's machine, which can turn out to be a node under another name.
-fn locate(target: &CollectorTarget, nodes: &[Host]) -> Result<CollectorPlace, SetupError> {
+fn locate_collector(
+    target: &CollectorTarget,
+    nodes: &[Host],
+) -> Result<CollectorPlace, SetupError> {
     let host = Host::examine(Machine::log_in(&target.user, &target.host)?, "")?;
     let is_same = |node: &Host| node.survey.machine == host.survey.machine;
     Ok(match nodes.iter().position(is_same) {

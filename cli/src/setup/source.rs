@@ -24,6 +24,7 @@ impl Source {
     pub(crate) fn find(named: Option<&Path>) -> Result<Self, SetupError> {
         let own = std::env::current_exe().unwrap_or_default();
         let beside = own.with_file_name("packages");
+
         let (dir, sources) = match named {
             Some(dir) => (Some(dir), None),
             None if beside.is_dir() => {
@@ -31,6 +32,7 @@ impl Source {
             }
             None => (None, Some(PathBuf::from(SOURCES))),
         };
+
         let sources = sources.filter(|file| file.exists());
         Ok(Self {
             files: dir.map(list).transpose()?,
@@ -45,8 +47,10 @@ impl Source {
         architecture: &str,
     ) -> Result<Option<Vec<PathBuf>>, SetupError> {
         let Some((dir, names)) = &self.files else {
-            let has_repository = self.repository.is_some();
-            return has_repository.then_some(None).ok_or(SetupError::NoSource);
+            return match self.repository {
+                Some(_) => Ok(None),
+                None => Err(SetupError::NoSource),
+            };
         };
 
         let mut files = Vec::new();
@@ -81,14 +85,19 @@ fn find_package(
 }
 
 fn list(dir: &Path) -> Result<(PathBuf, Vec<String>), SetupError> {
-    let name = |entry: fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
-    let names: io::Result<Vec<String>> =
-        fs::read_dir(dir).and_then(|entries| entries.map(|entry| entry.map(name)).collect());
     let path = dir.to_owned();
-    match names {
+    match file_names(dir) {
         Ok(names) => Ok((path, names)),
         Err(source) => Err(SetupError::Read { path, source }),
     }
+}
+
+fn file_names(dir: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        names.push(entry?.file_name().to_string_lossy().into_owned());
+    }
+    Ok(names)
 }
 
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, SetupError> {
