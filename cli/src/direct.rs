@@ -133,7 +133,7 @@ impl Survey {
         let (nodes, path) = (ssh::nodes()?, agent_path()?);
         let agent =
             std::fs::read(&path).map_err(|source| DirectError::ReadAgent { path, source })?;
-        let visits = visit_all(&nodes, &agent);
+        let visits = ssh::in_parallel(&nodes, |node| read_node(node, &agent));
 
         let mut survey = Self::at(Timestamp::now());
         let mut unexplained = Vec::new();
@@ -145,7 +145,7 @@ impl Survey {
                     }
                     survey.add(&node.name, visit);
                 }
-                Err(error) => survey.background.unread.push(unread(node, &error)),
+                Err(error) => survey.background.unread.push(unread_node(node, &error)),
             }
         }
 
@@ -256,26 +256,7 @@ fn snapshot(shell: &Shell, script: &str, input: &[u8]) -> Result<NodeReport, Dir
     Ok(own_node::parse_report(last.unwrap_or_default())?)
 }
 
-/// Reads each node in its own thread. The results are in the order of `nodes`.
-fn visit_all(nodes: &[Node], agent: &[u8]) -> Vec<Result<Visit, DirectError>> {
-    std::thread::scope(|scope| {
-        let mut threads = Vec::new();
-        for node in nodes {
-            threads.push(scope.spawn(move || visit(node, agent)));
-        }
-
-        threads
-            .into_iter()
-            .map(|thread| {
-                thread
-                    .join()
-                    .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-            })
-            .collect()
-    })
-}
-
-fn visit(node: &Node, agent: &[u8]) -> Result<Visit, DirectError> {
+fn read_node(node: &Node, agent: &[u8]) -> Result<Visit, DirectError> {
     let shell = node.connect()?;
     let began = Timestamp::now();
     let report = if node.is_local {
@@ -310,7 +291,7 @@ pub(crate) fn least_skew_ms(
     Some(last_ms - nearest_ms)
 }
 
-fn unread(node: &Node, error: &DirectError) -> UnreadNode {
+fn unread_node(node: &Node, error: &DirectError) -> UnreadNode {
     let name = &node.name;
     let remedy = match error {
         DirectError::Ssh(SshError::Failed(_) | SshError::NoAddress) => format!(

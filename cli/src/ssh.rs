@@ -141,6 +141,26 @@ fn list(own: &NodeName, members: Option<&Members>, conf: &CorosyncConf) -> Vec<N
     nodes
 }
 
+/// Does the work for each node in its own thread. The results are in the order of `nodes`.
+pub(crate) fn in_parallel<N: Sync, T: Send>(nodes: &[N], work: impl Fn(&N) -> T + Sync) -> Vec<T> {
+    let work = &work;
+    std::thread::scope(|scope| {
+        let mut threads = Vec::new();
+        for node in nodes {
+            threads.push(scope.spawn(move || work(node)));
+        }
+
+        let mut results = Vec::new();
+        for thread in threads {
+            match thread.join() {
+                Ok(result) => results.push(result),
+                Err(panic) => std::panic::resume_unwind(panic),
+            }
+        }
+        results
+    })
+}
+
 impl Node {
     /// The address at which the other nodes reach this one, if it is known.
     pub(crate) fn address(&self) -> Option<&str> {
@@ -165,16 +185,16 @@ impl Node {
     }
 
     fn ssh_args(&self, address: &str) -> Vec<String> {
-        let mut options = OPTIONS.map(str::to_owned).to_vec();
-        options.push(format!("HostKeyAlias={}", self.name));
+        let mut args = Vec::from(["-T", "-e", "none"].map(str::to_owned));
+        args.extend(OPTIONS.map(|option| format!("-o{option}")));
+        args.push(format!("-oHostKeyAlias={}", self.name));
         if let Some(file) = &self.known_hosts {
-            options.push(format!("UserKnownHostsFile={}", file.display()));
-            options.push("GlobalKnownHostsFile=none".to_owned());
+            args.push(format!("-oUserKnownHostsFile={}", file.display()));
+            args.push("-oGlobalKnownHostsFile=none".to_owned());
         }
-        let options = options.into_iter().map(|option| format!("-o{option}"));
-        let fixed = ["-T", "-e", "none"].map(str::to_owned);
-        let target = ["--".to_owned(), format!("root@{address}")];
-        fixed.into_iter().chain(options).chain(target).collect()
+
+        args.extend(["--".to_owned(), format!("root@{address}")]);
+        args
     }
 }
 
@@ -266,10 +286,7 @@ impl Shell {
             })
         };
 
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
-        let result = match runtime {
+        let result = match crate::new_runtime() {
             Ok(runtime) => runtime
                 .block_on(async { tokio::time::timeout(timeout, exchange).await })
                 .map_err(|_| SshError::Timeout(timeout))?,

@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use anstyle::{AnsiColor, Style};
 use facts::text::escape_unprintable;
 use judge::text::numbered;
+pub(crate) use views::text::age;
 
 pub(crate) const PLAIN: Style = Style::new();
 pub(crate) const GOOD: Style = AnsiColor::Green.on_default();
@@ -49,17 +50,6 @@ pub(crate) fn table_width() -> usize {
 /// Escapes untrusted text, so that it cannot move the cursor or change colours.
 pub(crate) fn foreign(text: &str) -> String {
     escape_unprintable(text)
-}
-
-/// Formats an age in a single unit.
-pub(crate) fn age(ms: u64) -> String {
-    let s = ms / 1000;
-    match s {
-        0..120 => format!("{s} s"),
-        120..7_200 => format!("{} min", s / 60),
-        7_200..172_800 => format!("{} h", s / 3_600),
-        _ => format!("{} d", s / 86_400),
-    }
 }
 
 /// Formats a time in the local zone: `2026-11-21 14:00:03`.
@@ -130,11 +120,13 @@ pub(crate) fn remedy_steps(remedy: &[String]) -> Vec<String> {
 /// A symbol such as `✔ ` for the start of a line. Empty if the output is not a terminal that can
 /// show it.
 pub(crate) fn symbol(style: Style) -> &'static str {
+    if !has_shapes() {
+        return "";
+    }
+
     let symbols = [(GOOD, "✔ "), (DOUBTFUL, "▲ "), (BAD, "✖ ")];
-    symbols
-        .iter()
-        .find(|(of, _)| has_shapes() && *of == style)
-        .map_or("", |(_, symbol)| symbol)
+    let found = symbols.into_iter().find(|(known, _)| *known == style);
+    found.map_or("", |(_, symbol)| symbol)
 }
 
 /// Whether the output goes to a terminal that can show more than ASCII.

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use anstyle::Style;
 pub(super) use proto::json::word;
 use proto::v1::{Incident, Severity};
+use views::causes;
 
 use crate::terminal::{BAD, DOUBTFUL, PLAIN};
 
@@ -18,22 +19,12 @@ pub(super) fn style(severity: Severity) -> Style {
 
 /// Returns an incident's sort key: currently detected incidents first, then unconfirmed, then
 /// closed ones. Each group is sorted by severity, worst first, and then by number.
-pub(super) fn order(one: &Incident) -> (bool, bool, Reverse<u8>, u64) {
-    let weight = Reverse(weight(one.severity()));
+pub(super) fn order(incident: &Incident) -> (bool, bool, Reverse<u8>, u64) {
+    let weight = Reverse(causes::weight(incident.severity()));
     (
-        one.closed_unix_ms.is_some(),
-        !one.is_found,
+        incident.closed_unix_ms.is_some(),
+        !incident.is_found,
         weight,
-        one.number,
+        incident.number,
     )
-}
-
-/// Maps a severity to a number for sorting. Larger is worse.
-fn weight(severity: Severity) -> u8 {
-    match severity {
-        Severity::Info => 0,
-        Severity::Warning => 1,
-        Severity::Unspecified => 2,
-        Severity::Critical => 3,
-    }
 }

@@ -8,12 +8,13 @@ pub(crate) fn open(status: &ClusterStatus) -> impl Iterator<Item = &Incident> {
     incidents.filter(|incident| incident.closed_unix_ms.is_none())
 }
 
-pub(crate) fn is_weak_point(incident: &Incident) -> bool {
+/// Whether the incident is advice about the setup, and not a failure that happened.
+pub fn is_weak_point(incident: &Incident) -> bool {
     rule::named(&incident.rule).is_some_and(|rule| rule.urgency == Urgency::WeakPoint)
 }
 
 /// A sort key: larger is worse. An unknown severity counts as high.
-pub(crate) fn weight(severity: Severity) -> u8 {
+pub fn weight(severity: Severity) -> u8 {
     match severity {
         Severity::Info => 0,
         Severity::Warning => 1,

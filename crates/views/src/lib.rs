@@ -8,6 +8,7 @@
 
 // Conversions and layouts, which the terminal also uses.
 pub mod alerting;
+pub mod causes;
 pub mod convert;
 pub mod details;
 pub mod item;
@@ -31,7 +32,6 @@ pub mod text;
 pub mod trends;
 pub mod why;
 
-mod causes;
 mod leases;
 mod parts;
 mod risks;

@@ -39,7 +39,7 @@ pub(crate) fn escape(text: &str) -> String {
 }
 
 /// Formats an age in a single unit.
-pub(crate) fn age(ms: u64) -> String {
+pub fn age(ms: u64) -> String {
     let s = ms / 1000;
     match s {
         0..120 => format!("{s} s"),

@@ -11,10 +11,11 @@ use facts::past::Past;
 use facts::report::Fact;
 use facts::shell;
 use jiff::Timestamp;
-use judge::rule::{self, Urgency};
+use judge::rule;
 use judge::why::{Line, Question};
 use proto::fact::ReadFact;
 use proto::v1;
+use views::causes::is_weak_point;
 use views::convert::HasText;
 
 use super::Args;
@@ -42,7 +43,7 @@ pub(super) struct Records {
 pub(super) fn ask(args: &Args, question: &Question) -> Result<Records, ClientError> {
     let client = Client::new(&args.client_args)?;
     let cluster = &args.cluster.name;
-    let target = super::find(&client, args)?;
+    let target = super::resolve_target(&client, args)?;
     let status = client.complete_status(&v1::GetStatusRequest {
         cluster: cluster.clone(),
         with_closed_incidents: true,
@@ -53,7 +54,7 @@ pub(super) fn ask(args: &Args, question: &Question) -> Result<Records, ClientErr
     let mut changes = read_history(&client, cluster, question, &mut records.past)?;
     if args.anonymize {
         let storages = client.list_targets(cluster, &[v1::ThingKind::Storage])?;
-        records.names = names(&status, storages);
+        records.names = names_to_anonymize(&status, storages);
     }
 
     let (mut incidents, mut skews_ms) = (Vec::new(), BTreeMap::new());
@@ -64,16 +65,15 @@ pub(super) fn ask(args: &Args, question: &Question) -> Result<Records, ClientErr
             skews_ms.extend(NodeName::new(&node.node).ok().zip(node.skew_ms));
         }
     }
+
     let mut nodes = records.past.nodes.keys();
     let ids = nodes.find_map(|node| node_ids(&client, cluster, node));
     records.past.ids = ids.unwrap_or_default();
 
-    changes.retain(|change| {
-        let is_asked = |target: &v1::Thing| {
-            target.kind() == v1::ThingKind::Node && target.id == change.node.as_str()
-        };
-        target.as_ref().is_none_or(is_asked)
-    });
+    if let Some(target) = &target {
+        let is_node = target.kind() == v1::ThingKind::Node;
+        changes.retain(|change| is_node && target.id == change.node.as_str());
+    }
     add_unseen(&mut records, unseen::outages(&changes, &skews_ms));
     add_incidents(&mut records, &incidents, target.as_ref(), question.begins());
     Ok(Records { target, ..records })
@@ -153,12 +153,15 @@ fn node_ids(client: &Client, cluster: &str, node: &NodeName) -> Option<BTreeMap<
     None
 }
 
-fn names(status: &v1::GetStatusResponse, storages: Vec<v1::Thing>) -> Vec<(&'static str, String)> {
-    let mut names = Vec::from_iter(
-        storages
-            .into_iter()
-            .map(|storage| ("storage", storage.name)),
-    );
+fn names_to_anonymize(
+    status: &v1::GetStatusResponse,
+    storages: Vec<v1::Thing>,
+) -> Vec<(&'static str, String)> {
+    let mut names = Vec::new();
+    for storage in storages {
+        names.push(("storage", storage.name));
+    }
+
     for cluster in &status.clusters {
         names.push(("cluster", cluster.name.clone()));
         let Some(overview) = &cluster.overview else {
@@ -193,24 +196,12 @@ fn add_incidents(
 ) {
     let since_ms = since.as_millisecond();
     let mut listed = Vec::from_iter(incidents);
-    listed.retain(|incident| {
-        let is_concerned = target.is_none_or(|target| target.incidents.contains(&incident.number));
-        if target.is_some_and(|target| target.kind() == v1::ThingKind::Incident) {
-            return is_concerned;
-        }
-
-        incident.severity() != v1::Severity::Info
-            && !is_weak_point(incident)
-            && is_concerned
-            && incident
-                .closed_unix_ms
-                .is_none_or(|closed| closed >= since_ms)
-    });
+    listed.retain(|incident| is_listed(incident, target, since_ms));
     listed.sort_by_key(|incident| began_unix_ms(incident));
 
     for incident in listed.iter().take(MAX_INCIDENTS) {
         let at = Timestamp::from_millisecond(began_unix_ms(incident)).unwrap_or_default();
-        let sentence = format!("{}; {}", incident.onset, outcome(incident));
+        let sentence = format!("{}; {}", incident.onset, describe_outcome(incident));
         records.lines.push((at, sentence));
     }
     records.lines.sort();
@@ -221,20 +212,41 @@ fn add_incidents(
         records.notes.push(Line::new(note));
     }
 
-    let quorum_lost = rule::corosync::corosync_quorum_lost::RULE.name;
-    let mut all = incidents.iter();
-    if all.any(|incident| incident.has_rule(quorum_lost) && incident.opened_unix_ms >= since_ms) {
-        for incident in incidents {
-            if incident.closed_unix_ms.is_none() && is_weak_point(incident) {
-                let note = format!("Weak point: {}.", incident.text());
-                records.notes.push(Line::new(note).foreign());
-            }
-        }
-    }
+    add_weak_points(records, incidents, since_ms);
 }
 
-fn is_weak_point(incident: &v1::Incident) -> bool {
-    rule::named(&incident.rule).is_some_and(|rule| rule.urgency == Urgency::WeakPoint)
+/// An incident that is asked for by its number is always listed.
+fn is_listed(incident: &v1::Incident, target: Option<&v1::Thing>, since_ms: i64) -> bool {
+    if let Some(target) = target {
+        if !target.incidents.contains(&incident.number) {
+            return false;
+        }
+        if target.kind() == v1::ThingKind::Incident {
+            return true;
+        }
+    }
+
+    incident.severity() != v1::Severity::Info
+        && !is_weak_point(incident)
+        && super::was_open_since(incident, since_ms)
+}
+
+/// Adds a note for each open weak point, if quorum was lost in the period.
+fn add_weak_points(records: &mut Records, incidents: &[v1::Incident], since_ms: i64) {
+    let quorum_lost = rule::corosync::corosync_quorum_lost::RULE.name;
+    let has_lost_quorum = incidents
+        .iter()
+        .any(|incident| incident.has_rule(quorum_lost) && incident.opened_unix_ms >= since_ms);
+    if !has_lost_quorum {
+        return;
+    }
+
+    for incident in incidents {
+        if incident.closed_unix_ms.is_none() && is_weak_point(incident) {
+            let note = format!("Weak point: {}.", incident.text());
+            records.notes.push(Line::new(note).foreign());
+        }
+    }
 }
 
 /// The history of late events begins before their incident.
@@ -245,13 +257,14 @@ fn began_unix_ms(incident: &v1::Incident) -> i64 {
 }
 
 /// `it lasted 3 min in 2 outages; pve-02 was reset`
-fn outcome(incident: &v1::Incident) -> String {
+fn describe_outcome(incident: &v1::Incident) -> String {
     if incident.closed_unix_ms.is_none() {
         return format!(
             "not resolved yet, see `{}`",
             shell!("quorate status incident:{}", incident.number)
         );
     }
+
     let lasted = lasting(i64::try_from(incident.lasted_ms).unwrap_or(i64::MAX));
     let lasted = match incident.periods.len() {
         0 | 1 => format!("it lasted {lasted}"),

@@ -19,7 +19,7 @@ use jiff::tz::TimeZone;
 use judge::why::Window;
 
 use crate::direct;
-use crate::ssh::{Node, Shell, SshError};
+use crate::ssh::{self, Node, Shell, SshError};
 
 /// The time limit of a script on the node. What it has printed by then is used.
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
@@ -70,7 +70,9 @@ pub(super) struct Journals {
 impl Journals {
     /// Finds the boots and the signs of outages since `since`.
     pub(super) fn survey(nodes: &[Node], since: Timestamp, past: &mut Past) -> Self {
-        let results = in_parallel("searching the journals", nodes, |node| survey(node, since));
+        let results = with_progress("searching the journals", nodes, |node| {
+            survey_node(node, since)
+        });
 
         let mut journals = Self::default();
         for (node, result) in nodes.iter().zip(results) {
@@ -90,20 +92,20 @@ impl Journals {
     /// Adds the lines of each node's windows.
     pub(super) fn read_around(&self, windows: &BTreeMap<NodeName, Vec<Window>>, past: &mut Past) {
         let shells = Vec::from_iter(&self.shells);
-        let outputs = in_parallel("reading around the outages", &shells, |(name, shell)| {
+        let outputs = with_progress("reading around the outages", &shells, |(name, shell)| {
             let windows = windows.get(*name).into_iter().flatten();
             run(shell, &String::from_iter(windows.map(window_queries)))
         });
 
         for ((name, _), output) in shells.into_iter().zip(outputs) {
-            add(past.nodes.entry(name.clone()).or_default(), output);
+            add_output(past.nodes.entry(name.clone()).or_default(), output);
         }
     }
 }
 
-fn survey(node: &Node, since: Timestamp) -> Result<(Shell, NodePast), SshError> {
+fn survey_node(node: &Node, since: Timestamp) -> Result<(Shell, NodePast), SshError> {
     let shell = node.connect()?;
-    let skew_ms = skew_ms(&shell)?;
+    let skew_ms = measure_skew_ms(&shell)?;
     let since = Timestamp::from_millisecond(since.as_millisecond() + skew_ms).unwrap_or(since);
 
     let output = run(&shell, &survey_script(since))?;
@@ -118,24 +120,40 @@ fn survey(node: &Node, since: Timestamp) -> Result<(Shell, NodePast), SshError> 
     // The last boot before the period shows how its first one came about.
     let older = read.boots.iter().rposition(|boot| boot.first < since);
     read.boots.drain(..older.unwrap_or(0));
-    add(&mut read, Ok(output));
+    add_output(&mut read, Ok(output));
 
-    let mut script = String::new();
-    for boot in read.boots.iter().rev().skip(1).take(MAX_BOOTS) {
-        for source in SOURCES {
-            script += &newest(MAX_NEAR, &format!("{} {source}", shell!("-b {}", boot.id)));
-        }
-    }
-    add(&mut read, run(&shell, &script));
+    let boot_ends = run(&shell, &boot_end_queries(&read));
+    add_output(&mut read, boot_ends);
     Ok((shell, read))
 }
 
-fn skew_ms(shell: &Shell) -> Result<i64, SshError> {
+/// Returns the queries for the last lines of each boot that has ended.
+fn boot_end_queries(node: &NodePast) -> String {
+    let mut script = String::new();
+    for boot in node.boots.iter().rev().skip(1).take(MAX_BOOTS) {
+        for source in SOURCES {
+            let selection = format!("{} {source}", shell!("-b {}", boot.id));
+            script += &newest_lines_query(MAX_NEAR, &selection);
+        }
+    }
+    script
+}
+
+/// Measures how far the node's clock is at least ahead of ours.
+fn measure_skew_ms(shell: &Shell) -> Result<i64, SshError> {
     let began = Timestamp::now();
     let text = shell.run("date '+clock %s%3N'", &[], SCRIPT_TIMEOUT)?;
-    let times =
-        tagged(&text, "clock").filter_map(|ms| Timestamp::from_millisecond(ms.parse().ok()?).ok());
-    Ok(direct::least_skew_ms(&Vec::from_iter(times), began, Timestamp::now()).unwrap_or(0))
+    let ended = Timestamp::now();
+
+    let mut times = Vec::new();
+    for word in tagged(&text, "clock") {
+        if let Ok(unix_ms) = word.parse()
+            && let Ok(time) = Timestamp::from_millisecond(unix_ms)
+        {
+            times.push(time);
+        }
+    }
+    Ok(direct::least_skew_ms(&times, began, ended).unwrap_or(0))
 }
 
 fn survey_script(since: Timestamp) -> String {
@@ -144,12 +162,13 @@ fn survey_script(since: Timestamp) -> String {
     let mut script = SURVEY.to_owned();
     for (programs, phrases) in OUTAGE_PHRASES {
         let (programs, phrases) = (programs.join(" -t "), phrases.join("|"));
-        script += &newest(
+        script += &newest_lines_query(
             MAX_MARKERS,
             &format!("{since} -t {programs} -g '{phrases}'"),
         );
         script += "echo 'markers end'\n";
     }
+
     for selection in [
         "_TRANSPORT=kernel -p 0..3",
         "_TRANSPORT=kernel -p 4..4",
@@ -157,7 +176,7 @@ fn survey_script(since: Timestamp) -> String {
         "_PID=1 -p 0..5 -g '^(corosync|pve|watchdog-mux)[a-z-]*[.]service'",
         "-t corosync -g 'link: [0-9] is (up|down)'",
     ] {
-        script += &newest(MAX_RARE, &format!("{since} {selection}"));
+        script += &newest_lines_query(MAX_RARE, &format!("{since} {selection}"));
     }
     script
 }
@@ -179,7 +198,7 @@ fn window_queries(window: &Window) -> String {
     let [from, outage, to] = [window.from, window.outage, window.to].map(Timestamp::as_second);
     let mut script = String::new();
     for source in SOURCES {
-        script += &newest(
+        script += &newest_lines_query(
             MAX_NEAR,
             &format!("--since @{from} --until @{outage} {source}"),
         );
@@ -188,13 +207,13 @@ fn window_queries(window: &Window) -> String {
 
     // These show what is ordinary on the node.
     for source in [KERNEL_WARNINGS, ROOT_WARNINGS] {
-        script += &newest(MAX_NEAR, &format!("--until @{from} {source}"));
+        script += &newest_lines_query(MAX_NEAR, &format!("--until @{from} {source}"));
     }
     script
 }
 
 /// journalctl stops when `head` has enough.
-fn newest(limit: usize, selection: &str) -> String {
+fn newest_lines_query(limit: usize, selection: &str) -> String {
     format!("j -r {selection} | head -n {limit} | tac\n")
 }
 
@@ -228,7 +247,7 @@ fn run(shell: &Shell, script: &str) -> Result<Output, SshError> {
     Ok(Output { text, error })
 }
 
-fn add(node: &mut NodePast, output: Result<Output, SshError>) {
+fn add_output(node: &mut NodePast, output: Result<Output, SshError>) {
     let error = match output {
         Ok(output) => {
             node.add(past::entries(&output.text));
@@ -240,33 +259,27 @@ fn add(node: &mut NodePast, output: Result<Output, SshError>) {
 }
 
 /// Does the work for all nodes at the same time, and shows the progress on a terminal.
-fn in_parallel<N: Sync, T: Send>(
+fn with_progress<N: Sync, T: Send>(
     title: &str,
     nodes: &[N],
     work: impl Fn(&N) -> T + Sync,
 ) -> Vec<T> {
     let done = AtomicUsize::new(0);
-    progress(&format!("{title}: 0 of {} nodes", nodes.len()));
-    let work = |node| {
+    print_progress(&format!("{title}: 0 of {} nodes", nodes.len()));
+
+    let results = ssh::in_parallel(nodes, |node| {
         let result = work(node);
         let done = done.fetch_add(1, Ordering::Relaxed) + 1;
-        progress(&format!("{title}: {done} of {} nodes", nodes.len()));
+        print_progress(&format!("{title}: {done} of {} nodes", nodes.len()));
         result
-    };
-
-    let results = std::thread::scope(|scope| {
-        let threads = Vec::from_iter(nodes.iter().map(|node| scope.spawn(move || work(node))));
-        let joined = threads.into_iter().map(|thread| thread.join());
-        Vec::from_iter(
-            joined.map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))),
-        )
     });
-    progress("");
+
+    print_progress("");
     results
 }
 
 /// Overwrites the last line of progress.
-fn progress(text: &str) {
+fn print_progress(text: &str) {
     if io::stderr().is_terminal() {
         // The answer does not depend on this notice.
         let _ = write!(io::stderr(), "\r{text:50}\r");

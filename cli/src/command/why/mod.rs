@@ -131,35 +131,36 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         return answer::give(list_incidents(args), args.output.json);
     }
 
-    let text = post_mortem(args).map(|report| match args.output.json {
-        true => answer::to_line(&report),
-        false => render(&report, terminal::table_width().min(MAX_WIDTH)),
-    });
+    let width = terminal::table_width().min(MAX_WIDTH);
+    let report = post_mortem(args);
+    let text = report.map(|report| args.output.format(&report, || render(&report, width)));
     answer::give(text, args.output.json)
 }
 
-fn find(client: &Client, args: &Args) -> Result<Option<v1::Thing>, ClientError> {
-    let name = args.target.as_ref();
-    name.map(|name| client.resolve(&args.cluster.name, name, &[]))
-        .transpose()
+fn resolve_target(client: &Client, args: &Args) -> Result<Option<v1::Thing>, ClientError> {
+    let Some(name) = &args.target else {
+        return Ok(None);
+    };
+    client.resolve(&args.cluster.name, name, &[]).map(Some)
+}
+
+/// Whether the incident was open at any time since `since_ms`.
+fn was_open_since(incident: &v1::Incident, since_ms: i64) -> bool {
+    incident
+        .closed_unix_ms
+        .is_none_or(|closed| closed >= since_ms)
 }
 
 fn list_incidents(args: &Args) -> Result<String, ClientError> {
     let client = Client::new(&args.client_args)?;
-    let mut status = incidents::about(
-        &client,
-        &args.cluster.name,
-        find(&client, args)?.as_ref(),
-        true,
-    )?;
+    let target = resolve_target(&client, args)?;
+    let mut status = incidents::about(&client, &args.cluster.name, target.as_ref(), true)?;
 
     let since_ms = args.since.map_or(i64::MIN, Timestamp::as_millisecond);
     for cluster in &mut status.clusters {
-        cluster.incidents.retain(|incident| {
-            incident
-                .closed_unix_ms
-                .is_none_or(|closed| closed >= since_ms)
-        });
+        cluster
+            .incidents
+            .retain(|incident| was_open_since(incident, since_ms));
     }
     Ok(args.output.format(&status, || incidents::render(&status)))
 }
@@ -171,12 +172,13 @@ fn post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
         node: None,
         zone: TimeZone::system(),
     };
-    let mut records = gather(args, &mut question)?;
+    let mut records = gather_records(args, &mut question)?;
 
     let nodes = Vec::from_iter(records.past.nodes.keys().chain(records.past.ids.values()));
     let anonymizer = args
         .anonymize
-        .then(|| anonymizer(nodes, records.names, &mut records.notes));
+        .then(|| build_anonymizer(nodes, records.names, &mut records.notes));
+
     // Outages belong to nodes. For anything else, only its incidents are listed.
     if args.target.is_some() && question.node.is_none() {
         records.past = Past::default();
@@ -194,27 +196,15 @@ fn post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
 }
 
 /// Reads the collector, the journals or both, and sets the node that is asked about.
-fn gather(args: &Args, question: &mut Question) -> Result<Records, WhyError> {
+fn gather_records(args: &Args, question: &mut Question) -> Result<Records, WhyError> {
     if args.local {
         return Ok(without_collector(args, question)?);
     }
+
     let mut records = match collector::ask(args, question) {
         Ok(records) => records,
         Err(error @ ClientError::NotFound { .. }) => return Err(WhyError::NotFound(error)),
-        Err(error) => {
-            let why = error_chain(&error);
-            let is_installed = !matches!(error, ClientError::NoIdentity { .. });
-            let mut records = match without_collector(args, question) {
-                Ok(records) => records,
-                Err(name @ NoJournal::OtherName(_)) if !is_installed => return Err(name.into()),
-                Err(no_journal) => return Err(WhyError::Neither(why, no_journal)),
-            };
-            if is_installed {
-                let note = Line::new(format!("No collector answers: {why}"));
-                records.notes.push(note.foreign());
-            }
-            return Ok(records);
-        }
+        Err(error) => return fall_back_to_journals(args, question, &error),
     };
 
     if let Some(target) = &records.target {
@@ -226,7 +216,7 @@ fn gather(args: &Args, question: &mut Question) -> Result<Records, WhyError> {
 
     // The question can be about another cluster than this node's.
     let is_own = own_node::name().is_ok_and(|own| records.past.nodes.contains_key(&own));
-    match nodes(args) {
+    match journal_nodes(args) {
         Ok(nodes) if is_own => read_journals(&nodes, question, &mut records.past),
         _ => records.notes.push(Line::new(
             "This comes from the collector's records. Run as root on a node, `quorate why` also \
@@ -236,8 +226,29 @@ fn gather(args: &Args, question: &mut Question) -> Result<Records, WhyError> {
     Ok(records)
 }
 
+/// Reads only the journals, after the collector has failed with `error`.
+fn fall_back_to_journals(
+    args: &Args,
+    question: &mut Question,
+    error: &ClientError,
+) -> Result<Records, WhyError> {
+    let why = error_chain(error);
+    let is_installed = !matches!(error, ClientError::NoIdentity { .. });
+
+    let mut records = match without_collector(args, question) {
+        Ok(records) => records,
+        Err(name @ NoJournal::OtherName(_)) if !is_installed => return Err(name.into()),
+        Err(no_journal) => return Err(WhyError::Neither(why, no_journal)),
+    };
+    if is_installed {
+        let note = Line::new(format!("No collector answers: {why}"));
+        records.notes.push(note.foreign());
+    }
+    Ok(records)
+}
+
 fn without_collector(args: &Args, question: &mut Question) -> Result<Records, NoJournal> {
-    let nodes = nodes(args)?;
+    let nodes = journal_nodes(args)?;
     if let Some(typed) = &args.target {
         let mut names = nodes.iter().map(|node| &node.name);
         let name = names.find(|name| name.as_str() == Kind::Node.strip(typed));
@@ -246,6 +257,7 @@ fn without_collector(args: &Args, question: &mut Question) -> Result<Records, No
 
     let mut records = Records::default();
     read_journals(&nodes, question, &mut records.past);
+
     let read = &records.past.nodes;
     if !read.values().any(|node| node.is_read) {
         let error = read.values().find_map(|node| node.error.as_deref());
@@ -256,7 +268,7 @@ fn without_collector(args: &Args, question: &mut Question) -> Result<Records, No
 }
 
 /// Returns the nodes whose journals to read.
-fn nodes(args: &Args) -> Result<Vec<Node>, NoJournal> {
+fn journal_nodes(args: &Args) -> Result<Vec<Node>, NoJournal> {
     if !args.local && !direct::is_node() {
         return Err(NoJournal::NoNode);
     }
@@ -284,7 +296,7 @@ fn read_journals(nodes: &[Node], question: &Question, past: &mut Past) {
 }
 
 /// `names` are those that a collector knows. A node adds those in `/etc/pve`.
-fn anonymizer(
+fn build_anonymizer(
     mut nodes: Vec<&NodeName>,
     mut names: Vec<(&'static str, String)>,
     notes: &mut Vec<Line>,
@@ -320,16 +332,27 @@ fn render(report: &PostMortem, width: usize) -> String {
         let title = format!("{}  {}", outage.label, outage.headline);
         text.push('\n');
         text += &terminal::styled(style, &title, 2, Some(width));
-        text.extend(outage.sections.iter().map(|part| section(part, 2, width)));
+        text.extend(
+            outage
+                .sections
+                .iter()
+                .map(|section| render_section(section, 2, width)),
+        );
     }
-    text.extend(report.sections.iter().map(|part| section(part, 0, width)));
+    text.extend(
+        report
+            .sections
+            .iter()
+            .map(|section| render_section(section, 0, width)),
+    );
     text
 }
 
-fn section(section: &Section, indent: usize, width: usize) -> String {
+fn render_section(section: &Section, indent: usize, width: usize) -> String {
     let margin = " ".repeat(indent);
     let title = format!("{margin}{}", section.title);
     let mut text = format!("\n{}", terminal::styled(HEAD, &title, indent, Some(width)));
+
     for line in &section.lines {
         let mut head = format!("{margin}  ");
         if !line.label.is_empty() {
