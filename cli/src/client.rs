@@ -35,15 +35,15 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tonic::{Code, Response, Status};
 
 use crate::terminal;
-use server::{Line, Server};
+use server::{GrpcChannel, Server};
 
-pub(crate) use history::{HistoryUpdate, notice};
+pub(crate) use history::{HistoryUpdate, connection_notice};
 
 /// The environment variable with the path of the operator's identity file. `--identity` overrides
 /// it.
-const VARIABLE: &str = "QUORATE_IDENTITY";
+const IDENTITY_VARIABLE: &str = "QUORATE_IDENTITY";
 /// The path of the user's identity file, relative to the home directory.
-const OWN: &str = ".config/quorate/identity.json";
+const USER_IDENTITY: &str = ".config/quorate/identity.json";
 const SYSTEM_IDENTITY: &str = "/etc/quorate/identity.json";
 /// The socket of this node's agent.
 pub(crate) const SOCKET: &str = "/run/quorate/agent.sock";
@@ -178,15 +178,7 @@ impl ClientError {
 
     /// Whether the request might have arrived although the answer was lost.
     fn may_have_arrived(&self) -> bool {
-        let is_lost = |missed: &AddressError| {
-            matches!(
-                missed,
-                AddressError::Late { .. }
-                    | AddressError::Broken { .. }
-                    | AddressError::Ended { .. }
-            )
-        };
-        matches!(self, Self::Unreachable { tried } if tried.iter().any(is_lost))
+        matches!(self, Self::Unreachable { tried } if tried.iter().any(AddressError::is_after_connect))
     }
 }
 
@@ -205,6 +197,16 @@ pub(crate) enum AddressError {
     Agent { socket: PathBuf, why: String },
 }
 
+impl AddressError {
+    /// Whether the error came after a connection was made.
+    fn is_after_connect(&self) -> bool {
+        matches!(
+            self,
+            Self::Late { .. } | Self::Broken { .. } | Self::Ended { .. }
+        )
+    }
+}
+
 fn listed(paths: &[PathBuf]) -> String {
     let paths: Vec<String> = paths
         .iter()
@@ -216,7 +218,7 @@ fn listed(paths: &[PathBuf]) -> String {
 fn describe_attempts(tried: &[AddressError]) -> String {
     let each: Vec<String> = tried
         .iter()
-        .map(|missed| terminal::foreign(&error_chain(missed)))
+        .map(|error| terminal::foreign(&error_chain(error)))
         .collect();
     each.join("; ")
 }
@@ -247,7 +249,7 @@ pub(crate) struct Client {
 
 impl Client {
     pub(crate) fn new(client_args: &ClientArgs) -> Result<Self, ClientError> {
-        let (path, file, is_saved) = match operators_file(client_args.identity.as_deref()) {
+        let (path, file, is_saved) = match find_operators_file(client_args.identity.as_deref()) {
             Ok((path, file)) => (path, file, true),
             Err(ClientError::NoIdentity { tried }) => match collector_root::credentials()? {
                 Some((program, file)) => (program, file, false),
@@ -304,7 +306,7 @@ impl Client {
         let cluster = Some(request.cluster.as_str()).filter(|name| !name.is_empty());
         self.query_all_members(|member| {
             let (address, answer) =
-                member.ask(&async |line| query(line).get_status(request.clone()).await)?;
+                member.ask(&async |channel| query(channel).get_status(request.clone()).await)?;
             status_or_error(address, cluster, answer)
         })
     }
@@ -333,41 +335,41 @@ impl Client {
         &self,
         request: &v1::GetReportRequest,
     ) -> Result<v1::GetReportResponse, ClientError> {
-        self.answered(&async |line| query(line).get_report(request.clone()).await)
+        self.call(&async |channel| query(channel).get_report(request.clone()).await)
     }
 
     pub(crate) fn what_if(
         &self,
         request: &v1::WhatIfRequest,
     ) -> Result<v1::WhatIfResponse, ClientError> {
-        self.answered(&async |line| query(line).what_if(request.clone()).await)
+        self.call(&async |channel| query(channel).what_if(request.clone()).await)
     }
 
     pub(crate) fn risks(
         &self,
         request: &v1::ListRisksRequest,
     ) -> Result<v1::ListRisksResponse, ClientError> {
-        self.answered(&async |line| query(line).list_risks(request.clone()).await)
+        self.call(&async |channel| query(channel).list_risks(request.clone()).await)
     }
 
     pub(crate) fn network(
         &self,
         request: &v1::GetNetworkRequest,
     ) -> Result<v1::GetNetworkResponse, ClientError> {
-        self.answered(&async |line| query(line).get_network(request.clone()).await)
+        self.call(&async |channel| query(channel).get_network(request.clone()).await)
     }
 
     pub(crate) fn path(
         &self,
         request: &v1::GetPathRequest,
     ) -> Result<v1::GetPathResponse, ClientError> {
-        self.answered(&async |line| query(line).get_path(request.clone()).await)
+        self.call(&async |channel| query(channel).get_path(request.clone()).await)
     }
 
     /// Creates a link that logs the caller into the web page.
     pub(crate) fn login(&self) -> Result<v1::LoginLink, ClientError> {
         let request = v1::CreateLoginRequest {};
-        self.answered(&async |line| PageClient::new(line).create_login(request).await)
+        self.call(&async |channel| PageClient::new(channel).create_login(request).await)
     }
 
     pub(crate) fn verdict(
@@ -379,7 +381,7 @@ impl Client {
             cluster: cluster.to_owned(),
             id: id.to_owned(),
         };
-        self.answered(&async |line| query(line).get_verdict(request.clone()).await)
+        self.call(&async |channel| query(channel).get_verdict(request.clone()).await)
     }
 
     pub(crate) fn verdicts(&self, cluster: &str) -> Result<v1::ListVerdictsResponse, ClientError> {
@@ -387,13 +389,13 @@ impl Client {
             cluster: cluster.to_owned(),
             limit: 0,
         };
-        self.answered(&async |line| query(line).list_verdicts(request.clone()).await)
+        self.call(&async |channel| query(channel).list_verdicts(request.clone()).await)
     }
 
     /// Sends a request and returns the first response. A gRPC error status becomes a `ClientError`.
-    fn answered<T>(
+    fn call<T>(
         &self,
-        question: &impl AsyncFn(Line) -> Result<Response<T>, Status>,
+        question: &impl AsyncFn(GrpcChannel) -> Result<Response<T>, Status>,
     ) -> Result<T, ClientError> {
         let (address, answer) = self.ask(question)?;
         answer.map_err(|status| ClientError::refused(address, status))
@@ -403,12 +405,9 @@ impl Client {
     /// result.
     fn ask<T>(
         &self,
-        question: &impl AsyncFn(Line) -> Result<Response<T>, Status>,
+        question: &impl AsyncFn(GrpcChannel) -> Result<Response<T>, Status>,
     ) -> Result<(String, Result<T, Status>), ClientError> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(ClientError::Runtime)?;
+        let runtime = crate::new_runtime().map_err(ClientError::Runtime)?;
         runtime
             .block_on(self.first_answer(question))
             .map_err(|tried| ClientError::Unreachable { tried })
@@ -437,10 +436,10 @@ fn via_agent(client_args: &ClientArgs, tried: Vec<PathBuf>) -> Result<Client, Cl
 /// trying.
 async fn ask_one<T>(
     server: &Server,
-    question: &impl AsyncFn(Line) -> Result<Response<T>, Status>,
+    question: &impl AsyncFn(GrpcChannel) -> Result<Response<T>, Status>,
 ) -> Result<(String, Result<T, Status>), AddressError> {
-    let server::ServerConnection { address, line } = server.open().await?;
-    match tokio::time::timeout(DEADLINE, question(line)).await {
+    let server::ServerConnection { address, channel } = server.open().await?;
+    match tokio::time::timeout(DEADLINE, question(channel)).await {
         Err(_) => Err(AddressError::Late { address }),
         Ok(Ok(answer)) => Ok((address, Ok(answer.into_inner()))),
         Ok(Err(source)) if is_transport_error(&source) => {
@@ -450,8 +449,8 @@ async fn ask_one<T>(
     }
 }
 
-fn query(line: Line) -> QueryClient<Line> {
-    QueryClient::new(line).max_decoding_message_size(MAX_ANSWER_BYTES)
+fn query(channel: GrpcChannel) -> QueryClient<GrpcChannel> {
+    QueryClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES)
 }
 
 /// Whether this gRPC error comes from a failed connection rather than from the request. That
@@ -492,13 +491,13 @@ fn status_or_error(
 
 /// Reads the operator's identity file. An explicitly given file must exist; without one, the first
 /// default path that exists is used.
-fn operators_file(named: Option<&Path>) -> Result<(PathBuf, OperatorsFile), ClientError> {
-    let from_variable = std::env::var_os(VARIABLE).filter(|value| !value.is_empty());
-    if let Some(path) = named
+fn find_operators_file(named: Option<&Path>) -> Result<(PathBuf, OperatorsFile), ClientError> {
+    let from_variable = std::env::var_os(IDENTITY_VARIABLE).filter(|value| !value.is_empty());
+    let explicit = named
         .map(Path::to_owned)
-        .or(from_variable.map(PathBuf::from))
-    {
-        return match read(&path) {
+        .or(from_variable.map(PathBuf::from));
+    if let Some(path) = explicit {
+        return match read_operators_file(&path) {
             Err(ClientError::Read { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
                 Err(ClientError::NotThere { path })
             }
@@ -506,10 +505,10 @@ fn operators_file(named: Option<&Path>) -> Result<(PathBuf, OperatorsFile), Clie
         };
     }
 
-    let mut places = Vec::from_iter(std::env::home_dir().map(|home| home.join(OWN)));
+    let mut places = Vec::from_iter(std::env::home_dir().map(|home| home.join(USER_IDENTITY)));
     places.push(PathBuf::from(SYSTEM_IDENTITY));
     for path in &places {
-        match read(path) {
+        match read_operators_file(path) {
             Err(ClientError::Read { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
             Err(error) => return Err(error),
             Ok(file) => return Ok((path.clone(), file)),
@@ -518,7 +517,7 @@ fn operators_file(named: Option<&Path>) -> Result<(PathBuf, OperatorsFile), Clie
     Err(ClientError::NoIdentity { tried: places })
 }
 
-fn read(path: &Path) -> Result<OperatorsFile, ClientError> {
+fn read_operators_file(path: &Path) -> Result<OperatorsFile, ClientError> {
     use io::Read as _;
     let path = path.to_owned();
     let opened = std::fs::File::open(&path).and_then(|file| Ok((file.metadata()?, file)));

@@ -51,18 +51,28 @@ pub(super) fn program() -> Result<Option<PathBuf>, ClientError> {
 }
 
 fn find() -> Result<Option<(PathBuf, OperatorsFile)>, ClientError> {
-    let own = std::env::current_exe().ok().filter(|_| is_root());
-    let beside = own.map(|own| own.with_file_name("quorate-collector"));
-    let Some(program) = beside.filter(|program| program.is_file()) else {
+    if !is_root() {
+        return Ok(None);
+    }
+    let Ok(own) = std::env::current_exe() else {
         return Ok(None);
     };
+    let program = own.with_file_name("quorate-collector");
+    if !program.is_file() {
+        return Ok(None);
+    }
+
     let has_agent = Path::new(SOCKET).exists();
-    let file = ask(&program).map_err(|why| ClientError::NoRootKey { why })?;
-    let enrolment = std::fs::read(ENROLMENT).ok();
-    let enrolment: Option<Enrolment> =
-        enrolment.and_then(|json| serde_json::from_slice(&json).ok());
+    let file = fetch_credentials(&program).map_err(|why| ClientError::NoRootKey { why })?;
+    let enrolment = read_enrolment();
+
     let file = file.filter(|file| applies(&file.collector, enrolment.as_ref(), has_agent));
     Ok(file.map(|file| (program, file)))
+}
+
+fn read_enrolment() -> Option<Enrolment> {
+    let json = std::fs::read(ENROLMENT).ok()?;
+    serde_json::from_slice(&json).ok()
 }
 
 /// A node can host the collector of another cluster, whose nodes have the same names. Root on that
@@ -71,7 +81,7 @@ fn applies(collector: &str, enrolment: Option<&Enrolment>, has_agent: bool) -> b
     enrolment.map_or(!has_agent, |enrolment| enrolment.collector() == collector)
 }
 
-fn ask(program: &Path) -> Result<Option<OperatorsFile>, String> {
+fn fetch_credentials(program: &Path) -> Result<Option<OperatorsFile>, String> {
     let mut command = Command::new(program);
     command.args(["operator", "root"]).stdin(Stdio::null());
     let output = command.output().map_err(|error| error.to_string())?;

@@ -10,15 +10,15 @@ use super::{Client, ClientArgs, ClientError, collector_root};
 impl Client {
     pub(crate) fn receivers(&self) -> Result<v1::ListReceiversResponse, ClientError> {
         let request = v1::ListReceiversRequest {};
-        self.answered(&async |line| DeliveryClient::new(line).list_receivers(request).await)
+        self.call(&async |channel| DeliveryClient::new(channel).list_receivers(request).await)
     }
 
     pub(crate) fn test_receiver(&self, name: &str) -> Result<v1::ReceiverTest, ClientError> {
         let request = v1::TestReceiverRequest {
             name: name.to_owned(),
         };
-        self.answered(&async |line| {
-            DeliveryClient::new(line)
+        self.call(&async |channel| {
+            DeliveryClient::new(channel)
                 .test_receiver(request.clone())
                 .await
         })

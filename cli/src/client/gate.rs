@@ -17,20 +17,20 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 impl Client {
     pub(crate) fn check(&self, request: &v1::CheckRequest) -> Result<v1::Verdict, ClientError> {
-        self.answered(&async |line| GateClient::new(line).check(request.clone()).await)
+        self.call(&async |channel| GateClient::new(channel).check(request.clone()).await)
     }
 
     /// Returns the verdicts for the node table. There are none if they fail or take longer than `limit`.
     pub(crate) fn preview(&self, cluster: &str, limit: Duration) -> v1::PreviewResponse {
-        let ask = async |line| {
+        let ask = async |channel| {
             let cluster = cluster.to_owned();
-            let mut gate = GateClient::new(line);
+            let mut gate = GateClient::new(channel);
             let answer = tokio::time::timeout(limit, gate.preview(v1::PreviewRequest { cluster }));
             answer
                 .await
                 .unwrap_or(Ok(v1::PreviewResponse::default().into()))
         };
-        self.answered(&ask).unwrap_or_default()
+        self.call(&ask).unwrap_or_default()
     }
 
     /// Requests a maintenance lease, and retries if the response is lost. All attempts carry the
@@ -40,24 +40,26 @@ impl Client {
         mut request: v1::BeginRequest,
     ) -> Result<v1::LeaseResponse, ClientError> {
         request.request_id = random_id();
-        let (mut attempt, mut may_be_taken) = (1, false);
+
+        let (mut attempt, mut may_be_granted) = (1, false);
         loop {
             let answer =
-                self.answered(&async |line| GateClient::new(line).begin(request.clone()).await);
+                self.call(&async |channel| GateClient::new(channel).begin(request.clone()).await);
             let is_definite = match &answer {
                 Ok(answer) => {
-                    may_be_taken |= may_be_saved(answer);
+                    may_be_granted |= may_be_saved(answer);
                     answer.is_done() || verdict_of(answer) != v1::Answer::Unknown
                 }
                 Err(error) => {
-                    may_be_taken |= error.may_have_arrived();
+                    may_be_granted |= error.may_have_arrived();
                     matches!(
                         error,
                         ClientError::Refused { .. } | ClientError::NotFound { .. }
                     )
                 }
             };
-            if is_definite || !may_be_taken || attempt == ATTEMPTS {
+
+            if is_definite || !may_be_granted || attempt == ATTEMPTS {
                 return answer;
             }
             attempt += 1;
@@ -66,36 +68,36 @@ impl Client {
     }
 
     pub(crate) fn end(&self, request: &v1::EndRequest) -> Result<v1::LeaseResponse, ClientError> {
-        self.answered(&async |line| GateClient::new(line).end(request.clone()).await)
+        self.call(&async |channel| GateClient::new(channel).end(request.clone()).await)
     }
 
     pub(crate) fn break_lease(
         &self,
         request: &v1::BreakRequest,
     ) -> Result<v1::LeaseResponse, ClientError> {
-        self.answered(&async |line| GateClient::new(line).r#break(request.clone()).await)
+        self.call(&async |channel| GateClient::new(channel).r#break(request.clone()).await)
     }
 
     pub(crate) fn add_note(
         &self,
         request: &v1::AddNoteRequest,
     ) -> Result<v1::LeaseResponse, ClientError> {
-        self.answered(&async |line| GateClient::new(line).add_note(request.clone()).await)
+        self.call(&async |channel| GateClient::new(channel).add_note(request.clone()).await)
     }
 
     pub(crate) fn accept(
         &self,
         request: &v1::AcceptRequest,
     ) -> Result<v1::AcceptanceResponse, ClientError> {
-        self.answered(&async |line| GateClient::new(line).accept(request.clone()).await)
+        self.call(&async |channel| GateClient::new(channel).accept(request.clone()).await)
     }
 
     pub(crate) fn revoke_acceptance(
         &self,
         request: &v1::RevokeAcceptanceRequest,
     ) -> Result<v1::AcceptanceResponse, ClientError> {
-        self.answered(&async |line| {
-            GateClient::new(line)
+        self.call(&async |channel| {
+            GateClient::new(channel)
                 .revoke_acceptance(request.clone())
                 .await
         })
@@ -105,28 +107,32 @@ impl Client {
         &self,
         request: &v1::TestNetworkRequest,
     ) -> Result<v1::TestNetworkResponse, ClientError> {
-        self.answered(&async |line| GateClient::new(line).test_network(request.clone()).await)
+        self.call(&async |channel| GateClient::new(channel).test_network(request.clone()).await)
     }
 
     pub(crate) fn rollout(
         &self,
         request: &v1::GetRolloutRequest,
     ) -> Result<v1::Rollout, ClientError> {
-        self.answered(&async |line| GateClient::new(line).get_rollout(request.clone()).await)
+        self.call(&async |channel| GateClient::new(channel).get_rollout(request.clone()).await)
     }
 
     pub(crate) fn change_rollout(
         &self,
         request: &v1::ChangeRolloutRequest,
     ) -> Result<v1::ChangeRolloutResponse, ClientError> {
-        self.answered(&async |line| GateClient::new(line).change_rollout(request.clone()).await)
+        self.call(&async |channel| {
+            GateClient::new(channel)
+                .change_rollout(request.clone())
+                .await
+        })
     }
 
     pub(crate) fn leases(&self, cluster: &str) -> Result<v1::ListLeasesResponse, ClientError> {
         let request = v1::ListLeasesRequest {
             cluster: cluster.to_owned(),
         };
-        self.answered(&async |line| GateClient::new(line).list_leases(request.clone()).await)
+        self.call(&async |channel| GateClient::new(channel).list_leases(request.clone()).await)
     }
 }
 

@@ -48,10 +48,7 @@ impl Client {
         request: v1::ListHistoryRequest,
         reader: &mut Reader<'_>,
     ) -> Result<(), ClientError> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(ClientError::Runtime)?;
+        let runtime = crate::new_runtime().map_err(ClientError::Runtime)?;
         runtime.block_on(self.read_history(request, reader))
     }
 
@@ -62,11 +59,11 @@ impl Client {
     ) -> Result<(), ClientError> {
         let (mut pause, mut is_lost, mut has_begun) = (FIRST_PAUSE, false, false);
         loop {
-            let missed = match self.open_history(&request).await {
-                Err(missed) if !has_begun => {
-                    return Err(ClientError::Unreachable { tried: missed });
+            let errors = match self.open_history(&request).await {
+                Err(errors) if !has_begun => {
+                    return Err(ClientError::Unreachable { tried: errors });
                 }
-                Err(missed) => missed,
+                Err(errors) => errors,
                 Ok((address, Err(status))) => return Err(ClientError::refused(address, status)),
                 Ok((address, Ok(stream))) => {
                     has_begun = true;
@@ -74,20 +71,20 @@ impl Client {
                         return Ok(());
                     }
                     (pause, is_lost) = (FIRST_PAUSE, false);
-                    match read(&address, stream, &mut request, reader).await {
+                    match read_stream(&address, stream, &mut request, reader).await {
                         HistoryEnd::All | HistoryEnd::Enough => return Ok(()),
                         HistoryEnd::Refused(status) => {
                             return Err(ClientError::refused(address, status));
                         }
-                        HistoryEnd::Lost(missed) => vec![missed],
+                        HistoryEnd::Lost(error) => vec![error],
                     }
                 }
             };
             if !request.follow {
-                return Err(ClientError::Unreachable { tried: missed });
+                return Err(ClientError::Unreachable { tried: errors });
             }
 
-            let why = super::describe_attempts(&missed);
+            let why = super::describe_attempts(&errors);
             if !is_lost && reader(HistoryUpdate::Lost { why }).is_break() {
                 return Ok(());
             }
@@ -103,12 +100,12 @@ impl Client {
         request: &v1::ListHistoryRequest,
     ) -> Result<(String, Result<Streaming<v1::ListHistoryResponse>, Status>), Vec<AddressError>>
     {
-        self.first_answer(&async |line| query(line).list_history(request.clone()).await)
+        self.first_answer(&async |channel| query(channel).list_history(request.clone()).await)
             .await
     }
 }
 
-async fn read(
+async fn read_stream(
     address: &str,
     mut stream: Streaming<v1::ListHistoryResponse>,
     request: &mut v1::ListHistoryRequest,
@@ -127,6 +124,7 @@ async fn read(
                 }
             }
         };
+
         match part {
             Ok(Some(part)) => {
                 let cursor = part.cursor();
@@ -156,7 +154,7 @@ async fn read(
 }
 
 /// Returns the message for standard error when the connection is lost or restored.
-pub(crate) fn notice(update: &HistoryUpdate<'_>) -> Option<String> {
+pub(crate) fn connection_notice(update: &HistoryUpdate<'_>) -> Option<String> {
     match update {
         HistoryUpdate::Entry(_) => None,
         HistoryUpdate::Lost { why } => Some(format!(

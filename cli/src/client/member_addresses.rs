@@ -23,32 +23,42 @@ pub(super) fn learn(path: &Path, metadata: &MetadataMap) {
 fn save(path: &Path, addresses: &str) -> io::Result<()> {
     let path = path.canonicalize()?;
     let mut fields: Map<String, Value> = serde_json::from_slice(&fs::read(&path)?)?;
+
     // `addresses` is left alone, because people edit it, for example to use a tunnel.
-    let first = fields.get("addresses").and_then(Value::as_array);
-    let members = addresses
-        .split_whitespace()
-        .take(MAX_ADDRESSES)
-        .map(Value::from);
-    let members = Value::from_iter(
-        members.filter(|address| first.is_none_or(|first| !first.contains(address))),
-    );
+    let configured = fields.get("addresses").and_then(Value::as_array);
+    let mut members = Vec::new();
+    for address in addresses.split_whitespace().take(MAX_ADDRESSES) {
+        let address = Value::from(address);
+        if configured.is_none_or(|configured| !configured.contains(&address)) {
+            members.push(address);
+        }
+    }
+
+    let members = Value::Array(members);
     let before = fields.insert("members".to_owned(), members.clone());
-    let about = path.metadata()?;
-    if before.unwrap_or_else(|| Value::Array(Vec::new())) == members
-        || about.permissions().readonly()
-    {
+    if before.unwrap_or_else(|| Value::Array(Vec::new())) == members {
         return Ok(());
     }
+    replace_file(&path, &Value::Object(fields))
+}
+
+/// Replaces a file in one step and keeps its owner. A read-only file is left alone.
+fn replace_file(path: &Path, content: &Value) -> io::Result<()> {
+    let metadata = path.metadata()?;
+    if metadata.permissions().readonly() {
+        return Ok(());
+    }
+
     let new = path.with_added_extension(format!("{}.new", std::process::id()));
     let mut file = File::options()
         .write(true)
         .create_new(true)
         .mode(0o600)
         .open(&new)?;
-    let written = fchown(&file, Some(about.uid()), Some(about.gid()))
-        .and_then(|()| writeln!(file, "{:#}", Value::Object(fields)))
+    let written = fchown(&file, Some(metadata.uid()), Some(metadata.gid()))
+        .and_then(|()| writeln!(file, "{content:#}"))
         .and_then(|()| file.sync_all())
-        .and_then(|()| fs::rename(&new, &path));
+        .and_then(|()| fs::rename(&new, path));
     written.or_else(|_| fs::remove_file(&new))
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use proto::v1;
 use tonic::{Response, Status};
 
-use super::server::{Line, Server};
+use super::server::{GrpcChannel, Server};
 use super::{AddressError, Client, ClientError, ask_one, member_addresses};
 
 impl Client {
@@ -32,10 +32,10 @@ impl Client {
     /// members.
     pub(super) async fn first_answer<T>(
         &self,
-        question: &impl AsyncFn(Line) -> Result<Response<T>, Status>,
+        question: &impl AsyncFn(GrpcChannel) -> Result<Response<T>, Status>,
     ) -> Result<(String, Result<T, Status>), Vec<AddressError>> {
-        let question = &async |line: Line| {
-            let answer = question(line).await;
+        let question = &async |channel: GrpcChannel| {
+            let answer = question(channel).await;
             if let (Ok(response), Some(file)) = (&answer, &self.file) {
                 member_addresses::learn(file, response.metadata());
             }
@@ -44,22 +44,22 @@ impl Client {
 
         let (mut tried, mut followed) = (Vec::new(), Vec::new());
         for server in &self.servers {
-            let missed = match ask_one(server, question).await {
+            let error = match ask_one(server, question).await {
                 Ok(answered) => return Ok(answered),
-                Err(missed) => missed,
+                Err(error) => error,
             };
 
-            let mut redirects = match &missed {
+            let mut redirects = match &error {
                 AddressError::Broken { source, .. } => proto::redirect::addresses(source),
                 _ => Vec::new(),
             };
-            tried.push(missed);
+            tried.push(error);
 
             redirects.retain(|address| !followed.contains(address));
             for server in &self.with_addresses(&redirects).servers {
                 match ask_one(server, question).await {
                     Ok(answered) => return Ok(answered),
-                    Err(missed) => tried.push(missed),
+                    Err(error) => tried.push(error),
                 }
             }
             followed.extend(redirects);
@@ -79,28 +79,29 @@ impl Client {
         };
 
         for member in &store.members {
-            if store
+            let is_needed = store
                 .remote_clusters
                 .iter()
-                .any(|cluster| cluster.member.as_ref() == Some(&member.name))
-                && let Ok(more) = ask(&self.with_addresses(&member.addresses))
-            {
-                for incident in more.collector_incidents {
-                    let mut known = all.collector_incidents.iter();
-                    if !known.any(|known| known.subject == incident.subject) {
-                        all.collector_incidents.push(incident);
-                    }
-                }
+                .any(|cluster| cluster.member.as_ref() == Some(&member.name));
+            if !is_needed {
+                continue;
+            }
+            let Ok(more) = ask(&self.with_addresses(&member.addresses)) else {
+                continue;
+            };
 
-                for status in more.clusters {
-                    if let Some(at) = store
-                        .remote_clusters
-                        .iter()
-                        .position(|cluster| cluster.id == status.id)
-                    {
-                        store.remote_clusters.remove(at);
-                        all.clusters.push(status);
-                    }
+            for incident in more.collector_incidents {
+                let mut known = all.collector_incidents.iter();
+                if !known.any(|known| known.subject == incident.subject) {
+                    all.collector_incidents.push(incident);
+                }
+            }
+
+            for status in more.clusters {
+                let remote = &mut store.remote_clusters;
+                if let Some(index) = remote.iter().position(|cluster| cluster.id == status.id) {
+                    remote.remove(index);
+                    all.clusters.push(status);
                 }
             }
         }

@@ -65,8 +65,10 @@ pub(crate) fn is_named(node: &str) -> bool {
 
 /// This machine's node name, if an agent runs here.
 pub(crate) fn here() -> Option<NodeName> {
-    let is_node = Path::new(SOCKET).exists();
-    is_node.then(name)?.ok()
+    if !Path::new(SOCKET).exists() {
+        return None;
+    }
+    name().ok()
 }
 
 pub(crate) fn is_root() -> bool {
@@ -96,6 +98,7 @@ fn ask_agent() -> io::Result<Vec<u8>> {
     agent.set_read_timeout(Some(TIMEOUT))?;
     agent.set_write_timeout(Some(TIMEOUT))?;
     agent.write_all(b"report\n")?;
+
     let mut answer = Vec::new();
     agent.take(MAX_BYTES).read_to_end(&mut answer)?;
     Ok(answer)

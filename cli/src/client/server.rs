@@ -3,7 +3,7 @@
 //! a caller is allowed to do.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,7 +39,7 @@ pub(super) enum Server {
 }
 
 /// The channel that requests are sent over.
-pub(super) type Line = InterceptedService<Channel, AgentHeaders>;
+pub(super) type GrpcChannel = InterceptedService<Channel, AgentHeaders>;
 
 /// A gRPC interceptor that marks requests sent through the local agent as coming from root.
 #[derive(Debug, Clone, Copy)]
@@ -60,7 +60,7 @@ impl Interceptor for AgentHeaders {
 /// A connection to a collector, with its address.
 pub(super) struct ServerConnection {
     pub(super) address: String,
-    pub(super) line: Line,
+    pub(super) channel: GrpcChannel,
 }
 
 impl Server {
@@ -71,13 +71,17 @@ impl Server {
                 (address.clone(), channel, false)
             }
             Self::Agent { socket } => {
-                let (address, stream) = through(socket).await?;
+                let connected = connect_via_agent(socket).await;
+                let (address, stream) = connected.map_err(|why| AddressError::Agent {
+                    socket: socket.clone(),
+                    why,
+                })?;
                 let channel = over(&address, stream).await?;
                 (address, channel, true)
             }
         };
-        let line = InterceptedService::new(channel, AgentHeaders { is_root });
-        Ok(ServerConnection { address, line })
+        let channel = InterceptedService::new(channel, AgentHeaders { is_root });
+        Ok(ServerConnection { address, channel })
     }
 }
 
@@ -88,38 +92,32 @@ struct ConnectAnswer {
     error: Option<String>,
 }
 
-async fn through(socket: &PathBuf) -> Result<(String, UnixStream), AddressError> {
-    let missed = |why: String| AddressError::Agent {
-        socket: socket.clone(),
-        why,
+/// Returns the collector's address and a stream to it, or the reason why the agent gives none.
+async fn connect_via_agent(socket: &Path) -> Result<(String, UnixStream), String> {
+    let (line, stream) = match timeout(TIMEOUT, ask_agent(socket)).await {
+        Ok(Ok(answered)) => answered,
+        Ok(Err(error)) => return Err(error.to_string()),
+        Err(_) => return Err(format!("it did not answer within {} s", TIMEOUT.as_secs())),
     };
-    let failed = |error: io::Error| missed(error.to_string());
-    let asked = timeout(TIMEOUT, async {
-        let mut stream = UnixStream::connect(socket).await?;
-        stream.write_all(b"collector\n").await?;
-        let line = line(&mut stream).await?;
-        Ok((line, stream))
-    });
-    let (line, stream) = match asked.await {
-        Ok(asked) => asked.map_err(failed)?,
-        Err(_) => {
-            let why = format!("it did not answer within {} s", TIMEOUT.as_secs());
-            return Err(missed(why));
-        }
+
+    let Ok(answer) = serde_json::from_slice::<ConnectAnswer>(&line) else {
+        return Err("its answer is not valid".to_owned());
     };
-    let answer: ConnectAnswer =
-        serde_json::from_slice(&line).map_err(|_| missed("its answer is not valid".to_owned()))?;
-    match answer {
-        ConnectAnswer {
-            connected_to: Some(address),
-            ..
-        } => Ok((address, stream)),
-        ConnectAnswer { error, .. } => Err(missed(error.unwrap_or_default())),
+    match answer.connected_to {
+        Some(address) => Ok((address, stream)),
+        None => Err(answer.error.unwrap_or_default()),
     }
 }
 
+async fn ask_agent(socket: &Path) -> io::Result<(Vec<u8>, UnixStream)> {
+    let mut stream = UnixStream::connect(socket).await?;
+    stream.write_all(b"collector\n").await?;
+    let line = read_line(&mut stream).await?;
+    Ok((line, stream))
+}
+
 /// Reads one line, byte by byte, so that none of the collector's bytes are consumed.
-async fn line(stream: &mut UnixStream) -> io::Result<Vec<u8>> {
+async fn read_line(stream: &mut UnixStream) -> io::Result<Vec<u8>> {
     let mut line = Vec::new();
     while line.len() < MAX_LINE_BYTES {
         match stream.read_u8().await? {

@@ -58,7 +58,8 @@ impl Client {
             kinds: kinds.iter().map(|kind| i32::from(*kind)).collect(),
             is_search,
         };
-        let found = self.answered(&async |line| query(line).find_things(request.clone()).await)?;
+        let found =
+            self.call(&async |channel| query(channel).find_things(request.clone()).await)?;
         Ok(found.things)
     }
 }

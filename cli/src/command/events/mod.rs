@@ -13,7 +13,7 @@ use facts::name_list::listed;
 use proto::v1;
 
 use super::why::Args;
-use crate::client::{Client, ClientError, HistoryUpdate, notice};
+use crate::client::{Client, ClientError, HistoryUpdate, connection_notice};
 use crate::{answer, exit, terminal};
 
 /// The number of lines shown by default.
@@ -90,7 +90,7 @@ fn print_events(args: &Args) -> Result<io::Result<()>, ClientError> {
             } else {
                 distinct.add(entry);
             }
-        } else if let Some(notice) = notice(&update) {
+        } else if let Some(notice) = connection_notice(&update) {
             let _ = writeln!(anstream::stderr(), "{notice}");
         }
         match written {
