@@ -31,7 +31,7 @@ impl OutputArgs {
 /// if `is_json`) and returns exit code 3.
 pub(crate) fn give(answer: Result<String, impl Error>, is_json: bool) -> ExitCode {
     match answer {
-        Ok(text) if printed(&text) => ExitCode::SUCCESS,
+        Ok(text) if try_print(&text) => ExitCode::SUCCESS,
         Ok(_) => ExitCode::from(exit::UNKNOWN),
         Err(error) => {
             let why = error_chain(&error);
@@ -68,17 +68,18 @@ pub(crate) fn unknown(error: &dyn Error, is_json: bool) -> String {
 /// Prints `text` and returns `code` as the exit code. Returns 3 if printing fails, so that a script
 /// does not proceed on an answer that nobody could read.
 pub(crate) fn give_with(code: u8, text: &str) -> ExitCode {
-    ExitCode::from(if printed(text) { code } else { exit::UNKNOWN })
+    ExitCode::from(if try_print(text) { code } else { exit::UNKNOWN })
 }
 
 /// Prints `text` and returns whether that worked.
-fn printed(text: &str) -> bool {
-    let printed = terminal::print(text);
-    if let Err(error) = &printed {
-        // A closed pipe needs no error message.
-        if error.kind() != ErrorKind::BrokenPipe {
-            terminal::print_error(&format!("cannot write the output: {error}"));
-        }
+fn try_print(text: &str) -> bool {
+    let Err(error) = terminal::print(text) else {
+        return true;
+    };
+
+    // A closed pipe needs no error message.
+    if error.kind() != ErrorKind::BrokenPipe {
+        terminal::print_error(&format!("cannot write the output: {error}"));
     }
-    printed.is_ok()
+    false
 }

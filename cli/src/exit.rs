@@ -51,10 +51,12 @@ fn names_go_command(program: &Command, args: &[OsString]) -> bool {
         .disable_help_flag(true)
         .disable_version_flag(true)
         .args([flag("help", 'h'), flag("version", 'V')]);
+
     // With the lenient parser, only `quorate help ...` fails to parse.
     let Ok(matches) = lenient.try_get_matches_from(args) else {
         return false;
     };
+
     let (mut command, mut matches) = (program, &matches);
     while let Some((name, inner)) = matches.subcommand()
         && let Some(subcommand) = command.find_subcommand(name)

@@ -15,7 +15,6 @@ use crate::client::{Client, ClientArgs, ClientError};
 use crate::{answer, terminal};
 
 const NOT_DELIVERED: u8 = 1;
-const DEFAULT_WIDTH: usize = 80;
 
 /// Show, add and test the receivers of alerts
 #[derive(Debug, clap::Args)]
@@ -99,7 +98,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         None => answer::give(list(args), args.output.json),
         Some(Action::Test { name, output }) => {
             let is_json = args.output.json || output.json;
-            match test(&args.client_args, name.as_deref()) {
+            match send_tests(&args.client_args, name.as_deref()) {
                 Ok(tests) => print_tests(&tests, is_json),
                 Err(error) => answer::give(Err(error), is_json),
             }
@@ -112,21 +111,16 @@ pub(crate) fn run(args: &Args) -> ExitCode {
             let mut words = Vec::from_iter(no_test.then_some("--no-test"));
             words.push("--");
             words.extend(kind.iter().chain(settings).map(String::as_str));
-            edit(args, "add", &words)
+            exec_collector(args, "add", &words)
         }
-        Some(Action::Remove { name }) => edit(args, "remove", &["--", name]),
+        Some(Action::Remove { name }) => exec_collector(args, "remove", &["--", name]),
     }
 }
 
 fn list(args: &Args) -> Result<String, ClientError> {
     let list = Client::new(&args.client_args)?.receivers()?;
-    if args.output.json {
-        return Ok(answer::to_line(&list));
-    }
-    Ok(render(
-        &list.receivers,
-        terminal::width().unwrap_or(DEFAULT_WIDTH),
-    ))
+    let width = terminal::table_width();
+    Ok(args.output.format(&list, || render(&list.receivers, width)))
 }
 
 fn render(receivers: &[v1::Receiver], width: usize) -> String {
@@ -143,7 +137,7 @@ fn render(receivers: &[v1::Receiver], width: usize) -> String {
             column.cells.push(cell);
         }
     }
-    text += &format!("\n{}\n", grid::set(&columns, width));
+    text += &format!("\n{}\n", grid::render(&columns, width));
 
     for receiver in receivers {
         if let Some(error) = &receiver.error {
@@ -177,13 +171,13 @@ fn row(receiver: &v1::Receiver) -> [Cell; 4] {
     ]
 }
 
-fn test(
+fn send_tests(
     client_args: &ClientArgs,
     name: Option<&str>,
 ) -> Result<Vec<v1::ReceiverTest>, AlertsError> {
     let client = Client::new(client_args)?;
     if client.is_via_agent() {
-        return Err(AlertsError::NotOperator(over_ssh(client_args, "test")));
+        return Err(AlertsError::NotOperator(ssh_command(client_args, "test")));
     }
     if let Some(name) = name {
         return Ok(vec![client.test_receiver(name)?]);
@@ -217,45 +211,38 @@ fn print_tests(tests: &[v1::ReceiverTest], is_json: bool) -> ExitCode {
         );
     }
 
-    let mut text = String::new();
-    for test in tests {
-        text += &terminal::wrap(
-            &terminal::foreign(&alerting::test_sentence(test)),
-            2,
-            terminal::width(),
-        );
-    }
+    let lines = Vec::from_iter(tests.iter().map(alerting::test_sentence));
+    let text = terminal::wrap_all(&lines, 2, terminal::width());
     answer::give_with(code, &text)
 }
 
 /// Becomes `quorate-collector`, which knows the receivers and owns their file.
-fn edit(args: &Args, verb: &str, words: &[&str]) -> ExitCode {
+fn exec_collector(args: &Args, verb: &str, words: &[&str]) -> ExitCode {
     let error = match args.client_args.local_collector() {
-        Ok(Some(program)) => AlertsError::Exec(
-            Command::new(program)
-                .args(["receiver", verb])
-                .args(words)
-                .exec(),
-        ),
-        Ok(None) => {
-            let mut command = over_ssh(&args.client_args, verb);
-            // The words of `add` can be secret, and it asks for them.
-            if let Some(Action::Remove { .. }) = args.action {
-                command += " NAME";
-            }
-            // A node can host the collector of another cluster.
-            if is_collector_installed() {
-                AlertsError::OtherCollector {
-                    command,
-                    verb: verb.to_owned(),
-                }
-            } else {
-                AlertsError::NotOnCollector(command)
-            }
+        Ok(Some(program)) => {
+            let mut command = Command::new(program);
+            AlertsError::Exec(command.args(["receiver", verb]).args(words).exec())
         }
+        Ok(None) => not_on_collector(args, verb),
         Err(error) => error.into(),
     };
     answer::give(Err(error), args.output.json)
+}
+
+/// Returns the error that says where to run this command instead.
+fn not_on_collector(args: &Args, verb: &str) -> AlertsError {
+    let mut command = ssh_command(&args.client_args, verb);
+    // The words of `add` can be secret, and it asks for them.
+    if let Some(Action::Remove { .. }) = args.action {
+        command += " NAME";
+    }
+
+    // A node can host the collector of another cluster.
+    if is_collector_installed() {
+        let verb = verb.to_owned();
+        return AlertsError::OtherCollector { command, verb };
+    }
+    AlertsError::NotOnCollector(command)
 }
 
 fn is_collector_installed() -> bool {
@@ -263,7 +250,7 @@ fn is_collector_installed() -> bool {
 }
 
 /// Returns the command that does the same on the collector's machine.
-fn over_ssh(client_args: &ClientArgs, verb: &str) -> String {
+fn ssh_command(client_args: &ClientArgs, verb: &str) -> String {
     let status = Client::new(client_args).and_then(|client| client.status(None, false));
     let address = status
         .ok()

@@ -1,6 +1,5 @@
 //! `quorate explain RULE`: prints a rule's page from `docs/rules`.
 
-use std::fmt::Write as _;
 use std::process::ExitCode;
 
 use judge::rule;
@@ -74,23 +73,21 @@ fn page(name: &str) -> Result<String, NoPage> {
     let Some(width) = terminal::width() else {
         return Ok(rule.documentation());
     };
-    Ok(set(&rule.documentation(), width))
+    Ok(render_markdown(&rule.documentation(), width))
 }
 
-fn set(page: &str, width: usize) -> String {
+fn render_markdown(page: &str, width: usize) -> String {
     let width = Some(width);
     let mut text = String::new();
     for block in blocks(page) {
-        match block.trim_start_matches('#') {
-            head if head.len() < block.len() => {
-                let _ = writeln!(
-                    text,
-                    "{HEAD}{}{HEAD:#}",
-                    terminal::wrap(head.trim_start(), 0, width).trim_end()
-                );
-            }
-            "" => text.push('\n'),
-            _ => text.push_str(&terminal::wrap(&block, marker_width(&block), width)),
+        if block.starts_with('#') {
+            let heading = block.trim_start_matches('#').trim_start();
+            let wrapped = terminal::wrap(heading, 0, width);
+            text += &format!("{HEAD}{}{HEAD:#}\n", wrapped.trim_end());
+        } else if block.is_empty() {
+            text.push('\n');
+        } else {
+            text += &terminal::wrap(&block, marker_width(&block), width);
         }
     }
     text
@@ -141,13 +138,16 @@ const MAX_SUGGESTIONS: usize = 3;
 
 /// The length of a list marker such as `1. ` or `- `, or 0 if the line has none.
 fn marker_width(line: &str) -> usize {
-    let number = line.trim_start_matches(|ch: char| ch.is_ascii_digit());
-    let is_numbered = number.len() < line.len() && number.starts_with(". ");
-    match line.starts_with("- ") {
-        true => 2,
-        false if is_numbered => line.len() - number.len() + 2,
-        false => 0,
+    if line.starts_with("- ") {
+        return 2;
     }
+
+    let rest = line.trim_start_matches(|ch: char| ch.is_ascii_digit());
+    let digits = line.len() - rest.len();
+    if digits > 0 && rest.starts_with(". ") {
+        return digits + 2;
+    }
+    0
 }
 
 #[cfg(test)]
@@ -173,7 +173,8 @@ mod tests {
             assert!(page(rule.name).unwrap().contains("## What to do"));
             for width in [20, 80] {
                 let text =
-                    anstream::adapter::strip_str(&set(&rule.documentation(), width)).to_string();
+                    anstream::adapter::strip_str(&render_markdown(&rule.documentation(), width))
+                        .to_string();
                 assert!(
                     text.lines().all(|line| line.chars().count() <= width),
                     "{text}"

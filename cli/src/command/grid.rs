@@ -7,10 +7,10 @@ use views::text::cut;
 
 use crate::terminal::{self, PLAIN};
 
-const BETWEEN: usize = 2;
+const GAP: usize = 2;
 pub(super) const INDENT: usize = 2;
 /// The minimum width, in characters, to which the last column is wrapped.
-const LAST_AT_LEAST: usize = 16;
+const MIN_LAST_WIDTH: usize = 16;
 
 /// The text of a table cell, as pieces that each have their own colour.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -28,7 +28,7 @@ impl Cell {
     /// Appends text, and merges it with the last piece if the colour is the same.
     pub(super) fn push(&mut self, text: &str, style: Style) {
         match self.0.last_mut() {
-            Some((last, of)) if *of == style => last.push_str(text),
+            Some((last, last_style)) if *last_style == style => last.push_str(text),
             _ => self.0.push((text.to_owned(), style)),
         }
     }
@@ -95,15 +95,15 @@ impl GridColumn {
 }
 
 /// Whether the table can be laid out within `width`.
-pub(super) fn fits(columns: &[GridColumn], width: usize) -> bool {
+fn fits(columns: &[GridColumn], width: usize) -> bool {
     let Some((last, before)) = columns.split_last() else {
         return true;
     };
-    let before: usize = before.iter().map(|column| column.width() + BETWEEN).sum();
+    let before: usize = before.iter().map(|column| column.width() + GAP).sum();
     let can_break = |cell: &Cell| cell.text().contains(' ');
     // A cell without spaces, such as a matrix row, cannot wrap.
     let last = if last.cells.iter().any(can_break) {
-        last.width().min(LAST_AT_LEAST)
+        last.width().min(MIN_LAST_WIDTH)
     } else {
         last.width()
     };
@@ -112,18 +112,18 @@ pub(super) fn fits(columns: &[GridColumn], width: usize) -> bool {
 
 /// Whether the table fits into `width` without wrapping its last column.
 pub(super) fn fits_unwrapped(columns: &[GridColumn], width: usize) -> bool {
-    let widths = columns.iter().map(|column| column.width() + BETWEEN);
-    INDENT + widths.sum::<usize>().saturating_sub(BETWEEN) <= width
+    let widths = columns.iter().map(|column| column.width() + GAP);
+    INDENT + widths.sum::<usize>().saturating_sub(GAP) <= width
 }
 
-/// Like [`set`], but columns that do not fit continue in another table below, which repeats the first
+/// Like [`render`], but columns that do not fit continue in another table below, which repeats the first
 /// column. Overlong names are shortened.
-pub(super) fn set_in_parts(mut columns: Vec<GridColumn>, width: usize) -> String {
+pub(super) fn render_in_parts(mut columns: Vec<GridColumn>, width: usize) -> String {
     if fits(&columns, width) {
-        return set(&columns, width);
+        return render(&columns, width);
     }
 
-    let max_chars = width.saturating_sub(INDENT + BETWEEN) / 2;
+    let max_chars = width.saturating_sub(INDENT + GAP) / 2;
     for column in &mut columns {
         for head in &mut column.head {
             *head = cut(head, max_chars);
@@ -136,23 +136,23 @@ pub(super) fn set_in_parts(mut columns: Vec<GridColumn>, width: usize) -> String
     let mut text = String::new();
     let mut shown = Vec::new();
     for column in columns {
-        let room = width.saturating_sub(column.width() + BETWEEN);
+        let room = width.saturating_sub(column.width() + GAP);
         if shown.len() > 1 && !fits_unwrapped(&shown, room) {
-            text += &set(&shown, width);
+            text += &render(&shown, width);
             shown.truncate(1);
         }
         shown.push(column);
     }
-    text + &set(&shown, width)
+    text + &render(&shown, width)
 }
 
 /// Formats the columns side by side.
-pub(super) fn set(columns: &[GridColumn], width: usize) -> String {
+pub(super) fn render(columns: &[GridColumn], width: usize) -> String {
     let Some((last, before)) = columns.split_last() else {
         return String::new();
     };
     let widths: Vec<usize> = before.iter().map(GridColumn::width).collect();
-    let start = INDENT + widths.iter().map(|width| width + BETWEEN).sum::<usize>();
+    let start = INDENT + widths.iter().map(|width| width + GAP).sum::<usize>();
 
     let mut text = String::new();
     let heads = columns.iter().map(|column| column.head.len()).max();
@@ -186,7 +186,7 @@ fn leading_cells(cells: &[Cell], widths: &[usize]) -> String {
     let mut text = " ".repeat(INDENT);
     for (cell, width) in cells.iter().zip(widths) {
         text.push_str(&cell.coloured());
-        text.push_str(&" ".repeat(width.saturating_sub(cell.width()) + BETWEEN));
+        text.push_str(&" ".repeat(width.saturating_sub(cell.width()) + GAP));
     }
     text
 }

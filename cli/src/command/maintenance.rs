@@ -229,9 +229,7 @@ fn render_begin(response: &v1::LeaseResponse, action: ActionArg, width: Option<u
     let mut text = verdict_output::render(&verdict, width) + "\n";
     text += &outcome::render(&response.outcome.clone().unwrap_or_default(), width);
     if let Some(lease) = response.lease.as_ref().filter(|_| response.is_done()) {
-        for line in next_steps(lease, action, &verdict) {
-            text += &terminal::wrap(&terminal::foreign(&line), 5, width);
-        }
+        text += &terminal::wrap_all(&next_steps(lease, action, &verdict), 5, width);
     }
     text
 }

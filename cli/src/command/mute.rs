@@ -167,20 +167,14 @@ fn list(args: &Args) -> Result<String, ClientError> {
         lines.push(format!("#{} {}", mute.incident, mute.headline));
         lines.push(format!("  {}", describe(mute)));
     }
-    lines.extend(
-        list.acceptances
-            .into_iter()
-            .map(|acceptance| acceptance.sentence),
-    );
+    for acceptance in list.acceptances {
+        lines.push(acceptance.sentence);
+    }
     if lines.is_empty() {
         lines.push("nothing is muted or accepted".to_owned());
     }
 
-    let width = terminal::width();
-    Ok(lines
-        .iter()
-        .map(|line| terminal::wrap(&terminal::foreign(line), 4, width))
-        .collect())
+    Ok(terminal::wrap_all(&lines, 4, terminal::width()))
 }
 
 /// `muted until 2026-11-21 16:00:00 by anna: new cables`

@@ -24,13 +24,13 @@ pub(super) fn table(table: &Table, width: Option<usize>) -> String {
     for index in 0..table.heads.len() {
         let wider = Vec::from_iter(shown.iter().copied().chain([index]));
         if shown.len() > 1 && !grid::fits_unwrapped(&columns(table, &wider, room), room) {
-            text += &grid::set(&columns(table, &shown, room), room);
+            text += &grid::render(&columns(table, &shown, room), room);
             shown.truncate(1);
         }
         shown.push(index);
     }
     if !table.rows.is_empty() {
-        text += &grid::set(&columns(table, &shown, room), room);
+        text += &grid::render(&columns(table, &shown, room), room);
     }
 
     for note in &table.notes {

@@ -36,7 +36,7 @@ pub(super) fn table(table: &NodeTable, width: usize) -> String {
     }
     let legend = format!("  ({})", legend.join(", "));
 
-    grid::set_in_parts(shown, width) + &terminal::wrap(&legend, INDENT, Some(width))
+    grid::render_in_parts(shown, width) + &terminal::wrap(&legend, INDENT, Some(width))
 }
 
 fn columns(table: &NodeTable, detail: Detail) -> Vec<GridColumn> {
@@ -57,14 +57,14 @@ fn columns(table: &NodeTable, detail: Detail) -> Vec<GridColumn> {
         let cells = table.rows.iter().filter_map(|row| row.cells.get(index));
         columns.push(GridColumn::new(
             &head,
-            cells.map(|own| cell(column.kind, own, detail)),
+            cells.map(|content| cell(column.kind, content, detail)),
         ));
     }
     columns
 }
 
-fn cell(kind: ColumnKind, own: &node_table::Cell, detail: Detail) -> Cell {
-    let mut summary = own.summary.clone();
+fn cell(kind: ColumnKind, content: &node_table::Cell, detail: Detail) -> Cell {
+    let mut summary = content.summary.clone();
     let is_figure = !matches!(kind, ColumnKind::Guests | ColumnKind::Reboot)
         && summary.symbol < Some(Symbol::Plain);
     if is_figure && detail == Detail::NoFigures {
@@ -76,16 +76,16 @@ fn cell(kind: ColumnKind, own: &node_table::Cell, detail: Detail) -> Cell {
 
     match kind {
         ColumnKind::Ports | ColumnKind::Corosync => {
-            for symbol in own.parts.iter().filter_map(|part| part.symbol) {
+            for symbol in content.parts.iter().filter_map(|part| part.symbol) {
                 cell.push(mark(symbol), style(Some(symbol)));
             }
-            if !own.parts.is_empty() && !text.is_empty() {
+            if !content.parts.is_empty() && !text.is_empty() {
                 cell.push(" ", PLAIN);
             }
             cell.push(&text, style(summary.symbol));
         }
         ColumnKind::Day => {
-            for hours in own.parts.chunks(HOURS_PER_MARK) {
+            for hours in content.parts.chunks(HOURS_PER_MARK) {
                 let worst = hours.iter().filter_map(|hour| hour.symbol).max();
                 cell.push(worst.map_or("_", mark), style(worst));
             }
@@ -125,7 +125,7 @@ pub(super) fn list(list: &List, width: usize) -> String {
     }
 
     let mut text = format!("\n{HEAD}{}{HEAD:#}\n", list.title);
-    text += &grid::set_in_parts(columns, width);
+    text += &grid::render_in_parts(columns, width);
     for note in &list.notes {
         let line = format!("  {}", note.text);
         text += &terminal::styled(PLAIN, &line, INDENT * 2, Some(width));

@@ -29,17 +29,11 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
     }
     text += &terminal::wrap(&terminal::foreign(&margin.summary), 2, width);
 
-    let mut shown = Vec::from_iter(&found.risks);
-    if !all {
-        shown.retain(|risk| risk.worst() > v1::Rank::RedundancyLost);
-        // The loss of the whole cluster's quorum matters even if it stops no guest.
-        let rest = shown.split_off(shown.len().min(MAX_SHOWN));
-        shown.extend(
-            rest.into_iter()
-                .find(|risk| risk.worst() == v1::Rank::QuorumLostEverywhere),
-        );
-    }
-
+    let shown = if all {
+        Vec::from_iter(&found.risks)
+    } else {
+        worst_risks(&found.risks)
+    };
     for risk in &shown {
         let mut head = risk.rank().label_with_worst(risk.worst());
         if risk.guests > 0 {
@@ -57,6 +51,17 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
         rest => format!("This is a simulation. `--all` shows {rest} more."),
     };
     text + &terminal::wrap(&line, 2, width) + &rank::not_checked(&found.not_checked, width)
+}
+
+/// Returns the failures that are listed without `--all`.
+fn worst_risks(risks: &[v1::Risk]) -> Vec<&v1::Risk> {
+    let mut shown = Vec::from_iter(risks);
+    shown.retain(|risk| risk.worst() > v1::Rank::RedundancyLost);
+
+    // The loss of the whole cluster's quorum matters even if it stops no guest.
+    let mut rest = shown.split_off(shown.len().min(MAX_SHOWN)).into_iter();
+    shown.extend(rest.find(|risk| risk.worst() == v1::Rank::QuorumLostEverywhere));
+    shown
 }
 
 /// The number of failures that are listed, unless `--all` is given.

@@ -19,7 +19,7 @@ const LATE_MS: i64 = 300_000;
 /// Shown in the node column for an incident update that is not about a single node.
 const NO_NODE: &str = "-";
 
-pub(super) fn plain(entry: &v1::HistoryEntry, width: Option<usize>) -> String {
+pub(super) fn render(entry: &v1::HistoryEntry, width: Option<usize>) -> String {
     let at = entry.at_unix_ms.unwrap_or(entry.stored_unix_ms);
     let node = terminal::foreign(entry.node.as_deref().unwrap_or(NO_NODE));
     let mut line = format!(
@@ -27,11 +27,13 @@ pub(super) fn plain(entry: &v1::HistoryEntry, width: Option<usize>) -> String {
         terminal::foreign(&entry.source),
         terminal::foreign(&entry.sentence)
     );
+
     let late_ms = entry.stored_unix_ms.saturating_sub(at);
     if late_ms > LATE_MS {
         let late = terminal::age(late_ms.unsigned_abs());
         let _ = write!(line, " (arrived {late} later)");
     }
+
     let style = match entry.incident {
         Some(_) => severity::style(entry.severity()),
         None => PLAIN,
@@ -63,7 +65,7 @@ mod tests {
     /// Compares the line without its time, which depends on the local time zone.
     #[track_caller]
     fn check(entry: &v1::HistoryEntry, expect: &str) {
-        let text = anstream::adapter::strip_str(&plain(entry, None)).to_string();
+        let text = anstream::adapter::strip_str(&render(entry, None)).to_string();
         assert_eq!(&text[19..], expect);
     }
 
@@ -97,7 +99,7 @@ mod tests {
     #[test]
     fn no_line_is_wider_than_the_terminal() {
         for width in 40..100 {
-            let text = anstream::adapter::strip_str(&plain(&entry(), Some(width))).to_string();
+            let text = anstream::adapter::strip_str(&render(&entry(), Some(width))).to_string();
             assert!(
                 text.lines().all(|line| line.chars().count() <= width),
                 "{text}"

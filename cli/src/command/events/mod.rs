@@ -31,7 +31,7 @@ pub(super) enum LineLimit {
     Newest(u32),
 }
 
-pub(super) fn lines(text: &str) -> Result<LineLimit, String> {
+pub(super) fn parse_limit(text: &str) -> Result<LineLimit, String> {
     if text == "all" {
         return Ok(LineLimit::All);
     }
@@ -86,7 +86,7 @@ fn print_events(args: &Args) -> Result<io::Result<()>, ClientError> {
             if args.output.json {
                 written = terminal::print(&answer::to_line(entry));
             } else if args.follow {
-                written = terminal::print(&line::plain(entry, width));
+                written = terminal::print(&line::render(entry, width));
             } else {
                 distinct.add(entry);
             }
@@ -106,9 +106,8 @@ fn print_events(args: &Args) -> Result<io::Result<()>, ClientError> {
     let client = Client::new(&args.client_args)?;
     let node = match &args.target {
         Some(name) => {
-            client
-                .resolve(&args.cluster.name, name, &[v1::ThingKind::Node])?
-                .id
+            let kinds = [v1::ThingKind::Node];
+            client.resolve(&args.cluster.name, name, &kinds)?.id
         }
         None => String::new(),
     };
@@ -169,7 +168,7 @@ impl DistinctLines {
             if times > 1 {
                 let _ = write!(entry.sentence, " ({times} times)");
             }
-            text += &line::plain(&entry, width);
+            text += &line::render(&entry, width);
         }
         text
     }

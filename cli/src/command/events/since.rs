@@ -1,8 +1,9 @@
 //! Parses a past moment: a duration ago, or a date and time.
 
 use jiff::civil::DateTime;
-use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp, Zoned};
+
+const EXPECTED: &str = "how long ago (10min, 2h, 3d) or a date and time (2026-11-21, '2026-11-21 14:00', 2026-11-21T14:00:00Z)";
 
 pub(in crate::command) fn parse(text: &str) -> Result<Timestamp, String> {
     parse_at(text, &Zoned::now())
@@ -12,29 +13,25 @@ fn parse_at(text: &str, now: &Zoned) -> Result<Timestamp, String> {
     if let Ok(at) = text.parse::<Timestamp>() {
         return Ok(at);
     }
+
     // Try dates first, so that `2026-11-21` is not read as a span.
-    if let Ok(clock) = text.parse::<DateTime>() {
-        let zone: TimeZone = now.time_zone().clone();
-        let at = clock.to_zoned(zone).map_err(|error| error.to_string())?;
-        return Ok(at.timestamp());
-    }
-    if text == "yesterday" {
-        let day = now.yesterday().and_then(|day| day.start_of_day());
-        return day
-            .map(|day| day.timestamp())
-            .map_err(|error| error.to_string());
-    }
-    let ago = text.parse::<Span>().map_err(|_| {
-        "how long ago (10min, 2h, 3d) or a date and time (2026-11-21, '2026-11-21 14:00', 2026-11-21T14:00:00Z)".to_owned()
-    })?;
-    let at = now
-        .checked_sub(ago.abs())
-        .map_err(|error| error.to_string())?;
-    Ok(at.timestamp())
+    let at = if let Ok(clock) = text.parse::<DateTime>() {
+        clock.to_zoned(now.time_zone().clone())
+    } else if text == "yesterday" {
+        now.yesterday().and_then(|day| day.start_of_day())
+    } else if let Ok(ago) = text.parse::<Span>() {
+        now.checked_sub(ago.abs())
+    } else {
+        return Err(EXPECTED.to_owned());
+    };
+    at.map(|at| at.timestamp())
+        .map_err(|error| error.to_string())
 }
 
 #[cfg(test)]
 mod tests {
+    use jiff::tz::TimeZone;
+
     use super::*;
 
     #[track_caller]

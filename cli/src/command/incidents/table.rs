@@ -55,7 +55,10 @@ fn render_cluster(status: &v1::ClusterStatus, width: Option<usize>, text: &mut S
 /// Formats one incident for the list, where its effects are only counted.
 fn list_entry(incident: &v1::Incident, width: Option<usize>) -> String {
     let explain = shell!("quorate explain {}", incident.rule);
-    let mut lines = vec![format!("{}; background: `{explain}`", since(incident))];
+    let mut lines = vec![format!(
+        "{}; background: `{explain}`",
+        describe_period(incident)
+    )];
     lines.extend(notes(incident));
     if !incident.effects().is_empty() {
         lines.push(format!(
@@ -64,7 +67,9 @@ fn list_entry(incident: &v1::Incident, width: Option<usize>) -> String {
             shell!("quorate status incident:{}", incident.number)
         ));
     }
-    lines.extend(evidence(incident).map(|line| format!("seen on {line}")));
+    for line in evidence(incident) {
+        lines.push(format!("seen on {line}"));
+    }
 
     let first = terminal::wrap(&headline(incident, 2), 4, width);
     let mut text = styled(&first, style(incident));
@@ -80,7 +85,7 @@ pub(in crate::command) fn render_incident(
     incident: &v1::Incident,
     width: Option<usize>,
 ) -> String {
-    let mut lines = vec![since(incident)];
+    let mut lines = vec![describe_period(incident)];
     lines.extend(notes(incident));
     lines.push(format!(
         "found by the rule {}: `{}` says what it means",
@@ -106,22 +111,22 @@ pub(in crate::command) fn render_incident(
         format!("{time}  {}", terminal::foreign(&line.sentence))
     });
 
-    section("Guests", guests, width, &mut text);
-    section("Evidence", evidence(incident), width, &mut text);
-    section("What to do", remedy, width, &mut text);
-    section("To undo", undo, width, &mut text);
-    section(
+    add_section("Guests", guests, width, &mut text);
+    add_section("Evidence", evidence(incident), width, &mut text);
+    add_section("What to do", remedy, width, &mut text);
+    add_section("To undo", undo, width, &mut text);
+    add_section(
         "Also",
         incident.effects().iter().map(effect),
         width,
         &mut text,
     );
-    section("What happened", history, width, &mut text);
+    add_section("What happened", history, width, &mut text);
     text
 }
 
 /// Appends a section, unless it has no lines.
-fn section(
+fn add_section(
     head: &str,
     lines: impl IntoIterator<Item = String>,
     width: Option<usize>,
@@ -176,22 +181,22 @@ fn style(incident: &v1::Incident) -> Style {
 
 /// Formats an incident's evidence as lines like `pve-01..03: eth1: no carrier (2 s ago)`. The age
 /// is that of the oldest reading in the line.
-fn evidence(incident: &v1::Incident) -> impl Iterator<Item = String> {
-    let groups = group_by_words(&incident.evidence, |seen| (&seen.node, &seen.text));
-    groups.into_iter().map(|seen| {
-        let oldest_ms = seen
-            .lines
-            .iter()
-            .try_fold(0, |oldest, line| Some(line.age_ms?.max(oldest)));
-        let age = oldest_ms.map_or("age unknown".to_owned(), |ms| {
-            format!("{} ago", terminal::age(ms))
-        });
-        terminal::foreign(&format!("{}: {} ({age})", seen.nodes, seen.words))
-    })
+fn evidence(incident: &v1::Incident) -> Vec<String> {
+    let mut lines = Vec::new();
+    for seen in group_by_words(&incident.evidence, |seen| (&seen.node, &seen.text)) {
+        let ages_ms: Option<Vec<u64>> = seen.lines.iter().map(|line| line.age_ms).collect();
+        let age = match ages_ms.and_then(|ages_ms| ages_ms.into_iter().max()) {
+            Some(oldest_ms) => format!("{} ago", terminal::age(oldest_ms)),
+            None => "age unknown".to_owned(),
+        };
+        let line = format!("{}: {} ({age})", seen.nodes, seen.words);
+        lines.push(terminal::foreign(&line));
+    }
+    lines
 }
 
 /// Formats when an incident was open: `since 2026-11-21 14:00:00, came back 2 times`.
-fn since(incident: &v1::Incident) -> String {
+fn describe_period(incident: &v1::Incident) -> String {
     let opened = terminal::moment(incident.opened_unix_ms);
     let mut line = match incident.closed_unix_ms {
         None => format!("since {}", terminal::moment(incident.since_unix_ms())),

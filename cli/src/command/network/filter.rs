@@ -15,22 +15,16 @@ pub(super) const KINDS: [ThingKind; 6] = [
 /// Keeps whole networks, so that the nodes can still be compared.
 pub(super) fn retain(overview: &mut v1::GetNetworkResponse, target: &v1::Thing) {
     overview.guest_vlans.retain(|vlan| {
-        vlan.tag
-            .iter()
-            .chain(&vlan.cable_vlan)
-            .any(|id| is_vlan(target, *id))
+        let mut ids = vlan.tag.iter().chain(&vlan.cable_vlan);
+        ids.any(|id| is_vlan(target, *id))
     });
 
     let bridges = Vec::from_iter(overview.guest_vlans.iter().map(|vlan| &vlan.bridge));
     overview.networks.retain(|network| {
-        network
-            .purposes
-            .iter()
-            .any(|purpose| serves(purpose, target, &bridges))
-            || network
-                .attachments
-                .iter()
-                .any(|attachment| uses(attachment, target))
+        let mut purposes = network.purposes.iter();
+        let mut attachments = network.attachments.iter();
+        purposes.any(|purpose| serves(purpose, target, &bridges))
+            || attachments.any(|attachment| uses(attachment, target))
     });
 
     let kept = &overview.networks;
@@ -68,12 +62,9 @@ fn uses(attachment: &v1::Attachment, target: &v1::Thing) -> bool {
             .any(|port| port.switch() == target.name),
         ThingKind::Port => {
             let mut names = Vec::from_iter(attachment.ports.iter().map(|port| &port.name));
-            names.extend(
-                attachment
-                    .interfaces
-                    .iter()
-                    .map(|interface| &interface.name),
-            );
+            for interface in &attachment.interfaces {
+                names.push(&interface.name);
+            }
             names.extend(attachment.bond.iter().map(|bond| &bond.name));
             names
                 .iter()

@@ -67,8 +67,13 @@ enum NetworkCommand {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     match &args.what {
-        Some(NetworkCommand::Test(own)) => {
-            let answer = test::ask(own, &args.client_args, &args.cluster.name, args.output.json);
+        Some(NetworkCommand::Test(options)) => {
+            let answer = test::ask(
+                options,
+                &args.client_args,
+                &args.cluster.name,
+                args.output.json,
+            );
             answer::give_coded(answer, args.output.json)
         }
         None => answer::give(ask(args), args.output.json),

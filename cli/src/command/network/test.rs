@@ -49,10 +49,12 @@ pub(super) fn ask(
         cluster: cluster.to_owned(),
         start: !args.dry_run,
     };
+
     let mut shown = 0;
     let results = loop {
         let response = client.test_network(&request)?;
         request.start = false;
+
         if !is_json && !args.dry_run {
             for line in response.progress.iter().skip(shown) {
                 // If the output is closed, printing the result reports that.
@@ -60,11 +62,13 @@ pub(super) fn ask(
             }
             shown = response.progress.len();
         }
+
         if !response.is_running {
             break response;
         }
         std::thread::sleep(POLL_INTERVAL);
     };
+
     let (code, text) = if args.dry_run {
         (0, render_ports(&results, width))
     } else {
@@ -86,6 +90,7 @@ fn conclusion(results: &v1::TestNetworkResponse) -> (u8, Style, &'static str, St
     let mut states = results.ports.iter().map(v1::FrameTestPort::state);
     let is_unfinished =
         !results.stops.is_empty() || states.any(|state| state == FrameTestState::Untried);
+
     if !results.faults.is_empty() {
         let faults = counted(results.faults.len(), "fault");
         (FAILED, BAD, "FAILED", format!("{faults}; {passed}"))
@@ -106,6 +111,7 @@ fn conclusion(results: &v1::TestNetworkResponse) -> (u8, Style, &'static str, St
 fn render(results: &v1::TestNetworkResponse, width: Option<usize>) -> (u8, String) {
     let (code, style, word, words) = conclusion(results);
     let mut text = wrap(&format!("{style}{word}{style:#} - {words}"), 2, width);
+
     for found in results.faults.iter().chain(&results.stops) {
         text += &item(&sentence(found), width);
         text += &terminal::remedy(&found.remedy, width);
@@ -113,20 +119,34 @@ fn render(results: &v1::TestNetworkResponse, width: Option<usize>) -> (u8, Strin
     if results.faults.is_empty() {
         text += &section("Not proven", results.unproven.iter().cloned(), width);
     }
+
     for matrix in network_layout::matrices(&results.measured) {
         text += &table(&matrix, Some(terminal::table_width()));
     }
+
     let unneeded = results.unneeded_faults.iter().map(sentence);
     text += &section("Faults in VLANs that only other nodes use", unneeded, width);
-    let skipped = [FrameTestState::Indispensable, FrameTestState::Settling];
-    let skipped = skipped.into_iter().filter_map(|state| {
-        let ports = results.ports.iter().filter(|port| port.state() == state);
-        let ports = Vec::from_iter(ports.map(|port| format!("{} {}", port.node, port.name)));
-        (!ports.is_empty()).then(|| format!("{}: {}", listed(&ports), explain(state)))
-    });
-    let gaps = skipped.chain(results.not_tested.iter().cloned());
-    text += &section("Not tested", gaps, width);
+    text += &section("Not tested", not_tested(results).into_iter(), width);
     (code, text)
+}
+
+/// Lists the ports that frame tests have skipped, and then what else was not tested.
+fn not_tested(results: &v1::TestNetworkResponse) -> Vec<String> {
+    let mut lines = Vec::new();
+    for state in [FrameTestState::Indispensable, FrameTestState::Settling] {
+        let mut ports = Vec::new();
+        for port in &results.ports {
+            if port.state() == state {
+                ports.push(format!("{} {}", port.node, port.name));
+            }
+        }
+        if !ports.is_empty() {
+            lines.push(format!("{}: {}", listed(&ports), explain(state)));
+        }
+    }
+
+    lines.extend(results.not_tested.iter().cloned());
+    lines
 }
 
 fn render_ports(results: &v1::TestNetworkResponse, width: Option<usize>) -> String {

@@ -129,10 +129,7 @@ fn commands(rollout: &v1::Rollout) -> String {
         }
     }
 
-    lines
-        .iter()
-        .map(|line| terminal::foreign(line) + "\n")
-        .collect()
+    terminal::wrap_all(&lines, 0, None)
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ pub(super) fn render(matrix: Option<&LinkMatrix>, width: usize) -> String {
 
     let mut text = "\n".to_owned();
     if grid::fits_unwrapped(&columns, width) {
-        text += &grid::set(&columns, width);
+        text += &grid::render(&columns, width);
         text += &terminal::wrap(LEGEND, INDENT, Some(width));
     }
 

@@ -27,10 +27,7 @@ pub(super) fn lines(store: &v1::StoreStatus, width: usize) -> String {
         });
     }
 
-    lines
-        .iter()
-        .map(|line| terminal::wrap(&terminal::foreign(line), 2, Some(width)))
-        .collect()
+    terminal::wrap_all(&lines, 2, Some(width))
 }
 
 fn describe_member(member: &v1::StoreMember) -> String {

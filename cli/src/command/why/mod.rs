@@ -75,7 +75,7 @@ pub(crate) struct Args {
     #[arg(long)]
     events: bool,
     /// Only the newest N events, up to 10000, or `all` [default: 50, or all with --since]
-    #[arg(short = 'n', long, value_name = "N", value_parser = events::lines, requires = "events")]
+    #[arg(short = 'n', long, value_name = "N", value_parser = events::parse_limit, requires = "events")]
     pub(super) lines: Option<LineLimit>,
     /// Keep printing new events, until Ctrl-C
     #[arg(short, long, requires = "events")]
