@@ -29,7 +29,7 @@ impl OutputArgs {
 
 /// Prints the answer and returns exit code 0. On an error, prints the error instead (also as JSON
 /// if `is_json`) and returns exit code 3.
-pub(crate) fn give(answer: Result<String, impl Error>, is_json: bool) -> ExitCode {
+pub(crate) fn print(answer: Result<String, impl Error>, is_json: bool) -> ExitCode {
     match answer {
         Ok(text) if try_print(&text) => ExitCode::SUCCESS,
         Ok(_) => ExitCode::from(exit::UNKNOWN),
@@ -49,16 +49,16 @@ pub(crate) fn give(answer: Result<String, impl Error>, is_json: bool) -> ExitCod
 ///
 /// An error is printed in place of the answer, because monitoring plugins read only standard
 /// output.
-pub(crate) fn give_coded(answer: Result<(u8, String), impl Error>, is_json: bool) -> ExitCode {
+pub(crate) fn print_coded(answer: Result<(u8, String), impl Error>, is_json: bool) -> ExitCode {
     match answer {
-        Ok((code, text)) => give_with(code, &text),
-        Err(error) => give_with(exit::UNKNOWN, &unknown(&error, is_json)),
+        Ok((code, text)) => print_with_code(code, &text),
+        Err(error) => print_with_code(exit::UNKNOWN, &unknown(&error, is_json)),
     }
 }
 
 /// Formats an error as the line `UNKNOWN - ...`, or as a JSON object if `is_json`.
 pub(crate) fn unknown(error: &dyn Error, is_json: bool) -> String {
-    let why = terminal::foreign(&error_chain(error));
+    let why = terminal::escape(&error_chain(error));
     if is_json {
         return error_line(&why);
     }
@@ -67,7 +67,7 @@ pub(crate) fn unknown(error: &dyn Error, is_json: bool) -> String {
 
 /// Prints `text` and returns `code` as the exit code. Returns 3 if printing fails, so that a script
 /// does not proceed on an answer that nobody could read.
-pub(crate) fn give_with(code: u8, text: &str) -> ExitCode {
+pub(crate) fn print_with_code(code: u8, text: &str) -> ExitCode {
     ExitCode::from(if try_print(text) { code } else { exit::UNKNOWN })
 }
 

@@ -153,10 +153,10 @@ pub(crate) enum ClientError {
         describe_attempts(tried)
     )]
     Unreachable { tried: Vec<AddressError> },
-    #[error("the collector at {address} says: {}", terminal::foreign(status.message()))]
+    #[error("the collector at {address} says: {}", terminal::escape(status.message()))]
     Refused { address: String, status: Status },
     /// A name in the request matches nothing. The message says which.
-    #[error("{}", terminal::foreign(message))]
+    #[error("{}", terminal::escape(message))]
     NotFound { message: String },
     #[error("the collector at {address} knows no cluster {cluster:?}; `quorate status` shows all")]
     NoSuchCluster { address: String, cluster: String },
@@ -218,7 +218,7 @@ fn listed(paths: &[PathBuf]) -> String {
 fn describe_attempts(tried: &[AddressError]) -> String {
     let each: Vec<String> = tried
         .iter()
-        .map(|error| terminal::foreign(&error_chain(error)))
+        .map(|error| terminal::escape(&error_chain(error)))
         .collect();
     each.join("; ")
 }

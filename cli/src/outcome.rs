@@ -52,7 +52,7 @@ impl HasOutcome for v1::ChangeRolloutResponse {
 }
 
 /// Prints the response, and returns exit code 0 for DONE, 2 for REFUSED or 3 for UNKNOWN.
-pub(crate) fn give(response: Result<impl HasOutcome, ClientError>, is_json: bool) -> ExitCode {
+pub(crate) fn print(response: Result<impl HasOutcome, ClientError>, is_json: bool) -> ExitCode {
     let coded = response.map(|response| {
         let json = is_json.then(|| answer::to_line(&response));
         let details = response.details(terminal::width());
@@ -60,7 +60,7 @@ pub(crate) fn give(response: Result<impl HasOutcome, ClientError>, is_json: bool
         let text = json.unwrap_or_else(|| render(&outcome, terminal::width()) + &details);
         (code(&outcome), text)
     });
-    answer::give_coded(coded, is_json)
+    answer::print_coded(coded, is_json)
 }
 
 fn code(outcome: &v1::Outcome) -> u8 {
@@ -76,7 +76,7 @@ pub(crate) fn render(outcome: &v1::Outcome, width: Option<usize>) -> String {
     let mut text = terminal::styled(style, &outcome.to_string(), 2, width);
 
     for reason in &outcome.reasons {
-        let line = format!("  {}", terminal::foreign(&reason.text().attributed()));
+        let line = format!("  {}", terminal::escape(&reason.text().attributed()));
         text += &terminal::wrap(&line, 4, width);
         text += &terminal::remedy(&reason.remedy, width);
     }
@@ -93,7 +93,7 @@ pub(crate) fn differences(lease: &v1::Lease, width: Option<usize>) -> String {
             "changed"
         };
         let line = format!("  {word} on {}: {}", difference.node, difference.sentence);
-        text += &terminal::wrap(&terminal::foreign(&line), 4, width);
+        text += &terminal::wrap(&terminal::escape(&line), 4, width);
     }
     text
 }

@@ -31,7 +31,7 @@ pub(crate) fn print_error(what: &str) {
 /// Asks a question on standard error. The end of the input means no.
 pub(crate) fn confirm(question: &str) -> bool {
     let mut answer = String::new();
-    write!(anstream::stderr(), "{} Type yes: ", foreign(question)).is_ok()
+    write!(anstream::stderr(), "{} Type yes: ", escape(question)).is_ok()
         && io::stdin().read_line(&mut answer).is_ok()
         && answer.trim() == "yes"
 }
@@ -48,7 +48,7 @@ pub(crate) fn table_width() -> usize {
 }
 
 /// Escapes untrusted text, so that it cannot move the cursor or change colours.
-pub(crate) fn foreign(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     escape_unprintable(text)
 }
 
@@ -78,14 +78,14 @@ pub(crate) fn wrap(text: &str, indent: usize, width: Option<usize>) -> String {
 pub(crate) fn wrap_all(lines: &[String], indent: usize, width: Option<usize>) -> String {
     let mut text = String::new();
     for line in lines {
-        text += &wrap(&foreign(line), indent, width);
+        text += &wrap(&escape(line), indent, width);
     }
     text
 }
 
 /// Escapes, wraps and colours one line.
 pub(crate) fn styled(style: Style, line: &str, indent: usize, width: Option<usize>) -> String {
-    let wrapped = wrap(&foreign(line), indent, width);
+    let wrapped = wrap(&escape(line), indent, width);
     format!("{style}{}{style:#}\n", wrapped.trim_end())
 }
 
@@ -108,13 +108,13 @@ pub(crate) fn remedy(remedy: &[String], width: Option<usize>) -> String {
 pub(crate) fn undo(undo: &str, width: Option<usize>) -> String {
     match undo {
         "" => String::new(),
-        words => wrap(&format!("    To undo: {}", foreign(words)), 6, width),
+        words => wrap(&format!("    To undo: {}", escape(words)), 6, width),
     }
 }
 
 /// The steps of a remedy, a line each.
 pub(crate) fn remedy_steps(remedy: &[String]) -> Vec<String> {
-    numbered(remedy).iter().map(|step| foreign(step)).collect()
+    numbered(remedy).iter().map(|step| escape(step)).collect()
 }
 
 /// A symbol such as `✔ ` for the start of a line. Empty if the output is not a terminal that can
@@ -176,6 +176,6 @@ mod tests {
 
     #[test]
     fn control_characters_in_untrusted_text_are_escaped() {
-        assert_eq!(foreign("pve\x1b[31m-01\n"), "pve\\u{1b}[31m-01\\n");
+        assert_eq!(escape("pve\x1b[31m-01\n"), "pve\\u{1b}[31m-01\\n");
     }
 }

@@ -183,7 +183,7 @@ fn evidence(reason: &v1::Reason, width: Option<usize>) -> String {
         } else {
             format!("    seen on {}: {} ({age} ago)", seen.nodes, seen.words)
         };
-        text.push_str(&terminal::wrap(&terminal::foreign(&line), 6, width));
+        text.push_str(&terminal::wrap(&terminal::escape(&line), 6, width));
     }
     text
 }

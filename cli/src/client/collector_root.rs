@@ -87,7 +87,7 @@ fn fetch_credentials(program: &Path) -> Result<Option<OperatorsFile>, String> {
     let output = command.output().map_err(|error| error.to_string())?;
     if !output.status.success() {
         let why = String::from_utf8_lossy(&output.stderr);
-        return Err(terminal::foreign(why.trim().trim_start_matches("error: ")));
+        return Err(terminal::escape(why.trim().trim_start_matches("error: ")));
     }
     serde_json::from_slice(&output.stdout).map_err(|error| error.to_string())
 }

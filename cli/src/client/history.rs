@@ -162,7 +162,7 @@ pub(crate) fn connection_notice(update: &HistoryUpdate<'_>) -> Option<String> {
         )),
         HistoryUpdate::Back { address } => Some(format!(
             "the collector at {} answers again; continuing",
-            terminal::foreign(address)
+            terminal::escape(address)
         )),
     }
 }

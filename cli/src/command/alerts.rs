@@ -95,12 +95,12 @@ enum AlertsError {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     match &args.action {
-        None => answer::give(list(args), args.output.json),
+        None => answer::print(list(args), args.output.json),
         Some(Action::Test { name, output }) => {
             let is_json = args.output.json || output.json;
             match send_tests(&args.client_args, name.as_deref()) {
                 Ok(tests) => print_tests(&tests, is_json),
-                Err(error) => answer::give(Err(error), is_json),
+                Err(error) => answer::print(Err(error), is_json),
             }
         }
         Some(Action::Add {
@@ -141,7 +141,7 @@ fn render(receivers: &[v1::Receiver], width: usize) -> String {
 
     for receiver in receivers {
         if let Some(error) = &receiver.error {
-            let line = terminal::foreign(&format!("{}: {error}", receiver.name));
+            let line = terminal::escape(&format!("{}: {error}", receiver.name));
             text += &terminal::wrap(&line, 2, Some(width));
         }
     }
@@ -160,8 +160,8 @@ fn style(state: v1::State) -> anstyle::Style {
 fn row(receiver: &v1::Receiver) -> [Cell; 4] {
     let (state, word) = alerting::state(receiver);
     [
-        Cell::plain(terminal::foreign(&receiver.name)),
-        Cell::plain(terminal::foreign(&receiver.kind)),
+        Cell::plain(terminal::escape(&receiver.name)),
+        Cell::plain(terminal::escape(&receiver.kind)),
         Cell::styled(word, style(state)),
         Cell::plain(
             receiver
@@ -205,7 +205,7 @@ fn print_tests(tests: &[v1::ReceiverTest], is_json: bool) -> ExitCode {
     let are_delivered = tests.iter().all(|test| test.is_delivered);
     let code = if are_delivered { 0 } else { NOT_DELIVERED };
     if is_json {
-        return answer::give_with(
+        return answer::print_with_code(
             code,
             &answer::to_line(&serde_json::json!({ "tests": tests })),
         );
@@ -213,7 +213,7 @@ fn print_tests(tests: &[v1::ReceiverTest], is_json: bool) -> ExitCode {
 
     let lines = Vec::from_iter(tests.iter().map(alerting::test_sentence));
     let text = terminal::wrap_all(&lines, 2, terminal::width());
-    answer::give_with(code, &text)
+    answer::print_with_code(code, &text)
 }
 
 /// Becomes `quorate-collector`, which knows the receivers and owns their file.
@@ -226,7 +226,7 @@ fn exec_collector(args: &Args, verb: &str, words: &[&str]) -> ExitCode {
         Ok(None) => not_on_collector(args, verb),
         Err(error) => error.into(),
     };
-    answer::give(Err(error), args.output.json)
+    answer::print(Err(error), args.output.json)
 }
 
 /// Returns the error that says where to run this command instead.

@@ -80,7 +80,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     let is_json = args.output.json;
     if args.local {
         let verdict = check_own_node(args.action);
-        return answer::give_coded(
+        return answer::print_coded(
             verdict.map(|verdict| code_and_text(args, &verdict)),
             is_json,
         );
@@ -89,14 +89,14 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     match ask_collector(args) {
         Ok(verdict) => {
             let (code, text) = code_and_text(args, &verdict);
-            answer::give_with(code, &text)
+            answer::print_with_code(code, &text)
         }
         Err(error) => {
             let mut text = answer::unknown(&error, is_json);
             if !is_json && matches!(error, ClientError::Unreachable { .. }) {
                 text += &terminal::wrap(NOT_CHECKED, 2, terminal::width());
             }
-            answer::give_with(exit::UNKNOWN, &text)
+            answer::print_with_code(exit::UNKNOWN, &text)
         }
     }
 }

@@ -74,7 +74,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         });
         (code, text)
     });
-    answer::give_coded(answer, args.output.json)
+    answer::print_coded(answer, args.output.json)
 }
 
 fn examine(args: &Args) -> Result<Diagnosis, DoctorError> {

@@ -47,7 +47,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         None => Ok(names()),
         Some(name) => page(name),
     };
-    answer::give(answer, false)
+    answer::print(answer, false)
 }
 
 fn names() -> String {

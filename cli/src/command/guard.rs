@@ -176,7 +176,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     );
     match session.and_then(|session| session.run(args)) {
         Ok(outcome) => print_outcome(args.output.json, &outcome),
-        Err(error @ ClientError::NotFound { .. }) => answer::give(Err(error), args.output.json),
+        Err(error @ ClientError::NotFound { .. }) => answer::print(Err(error), args.output.json),
         Err(error) => {
             let sentence = format!(
                 "the command was not run: {}; `quorate maintenance list` shows if the maintenance began",
@@ -189,18 +189,18 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 
 pub(super) fn print_outcome(is_json: bool, outcome: &GuardOutcome) -> ExitCode {
     if is_json {
-        return answer::give_with(outcome.code, &answer::to_line(outcome));
+        return answer::print_with_code(outcome.code, &answer::to_line(outcome));
     }
 
     print_status(&outcome.sentence);
     for line in &outcome.leftovers {
-        print_rendered(&format!("{}\n", terminal::foreign(line)));
+        print_rendered(&format!("{}\n", terminal::escape(line)));
     }
     ExitCode::from(outcome.code)
 }
 
 pub(super) fn print_status(what: &str) {
-    print_rendered(&format!("quorate: {}\n", terminal::foreign(what)));
+    print_rendered(&format!("quorate: {}\n", terminal::escape(what)));
 }
 
 /// Writes to standard error, because standard output belongs to the command.

@@ -14,7 +14,7 @@ use super::{incidents, login};
 use crate::client::Client;
 use crate::setup::{
     CollectorSettings, CollectorTarget, Executor, Machine, Plan, RunArgs, SetupError, Site, Source,
-    finish, read, say,
+    finish, print_line, read,
 };
 use crate::terminal;
 
@@ -101,22 +101,22 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
 
     let collector = site.collector_machine().ok_or(SetupError::NoCollector)?;
     let status = first_status()?;
-    say("\nQuorate is installed. Its first findings:\n");
+    print_line("\nQuorate is installed. Its first findings:\n");
     print(&incidents::render(&status));
 
-    say("");
+    print_line("");
     match collector.json("quorate login --json", &[]) {
         Ok(link) => print(&page(link, &site.login, &collector.name)),
-        Err(error) => say(&format!("No link to the page: {}", error_chain(&error))),
+        Err(error) => print_line(&format!("No link to the page: {}", error_chain(&error))),
     }
 
-    say("");
+    print_line("");
     let is_delivered = send_test_alert(collector, &status);
     recommend_direct_receiver(&collector.name);
 
     if args.frame_tests || offer_frame_tests(&site, &args.run)? {
-        say("\nStart the frame tests at a time when you can reach the switches:");
-        say("  quorate network test");
+        print_line("\nStart the frame tests at a time when you can reach the switches:");
+        print_line("  quorate network test");
     }
     Ok(ExitCode::from(if is_delivered { 0 } else { NO_ALERT }))
 }
@@ -143,14 +143,14 @@ fn first_status() -> Result<v1::GetStatusResponse, SetupError> {
 }
 
 fn recommend_direct_receiver(collector: &str) {
-    say(
+    print_line(
         "Alerts through Proxmox VE's notifications need a node that works and reaches the collector.",
     );
-    say("If all nodes are down or cut off, only a direct receiver can tell you.");
-    say(&format!(
+    print_line("If all nodes are down or cut off, only a direct receiver can tell you.");
+    print_line(&format!(
         "To add a chat, push message or mail, run this as root on {collector}:"
     ));
-    say("  quorate alerts add");
+    print_line("  quorate alerts add");
 }
 
 /// Offers frame tests if they can find something here. Returns whether they were enabled.
@@ -166,12 +166,14 @@ fn offer_frame_tests(site: &Site, run: &RunArgs) -> Result<bool, SetupError> {
         return Ok(false);
     }
 
-    say("\nOptional: only frame tests can test this cluster's guest VLANs or standby ports.");
+    print_line(
+        "\nOptional: only frame tests can test this cluster's guest VLANs or standby ports.",
+    );
     if run.is_interactive() && Executor::new(site).offer(&plan, "Enable frame tests?")? {
         return Ok(true);
     }
 
-    say(
+    print_line(
         "They stay off. To see their plan and their risk, run this command again with --frame-tests --dry-run.",
     );
     Ok(false)
@@ -205,18 +207,18 @@ fn send_test_alert(collector: &Machine, status: &v1::GetStatusResponse) -> bool 
         .iter()
         .flat_map(|cluster| &cluster.receivers);
     let Some(receiver) = receivers.next() else {
-        say("ALERTS GO NOWHERE: there is no receiver yet.");
+        print_line("ALERTS GO NOWHERE: there is no receiver yet.");
         return false;
     };
 
     // The reason for a failure is expected on standard error.
     let sent = collector.run(r#"quorate alerts test -- "$1" >&2"#, &[&receiver.name]);
-    let name = terminal::foreign(&format!("{} ({})", receiver.name, receiver.kind));
+    let name = terminal::escape(&format!("{} ({})", receiver.name, receiver.kind));
     match &sent {
-        Ok(_) => say(&format!(
+        Ok(_) => print_line(&format!(
             "A test alert was delivered to {name}. Check that it reached you."
         )),
-        Err(error) => say(&format!("THE TEST ALERT FAILED: {}", error_chain(error))),
+        Err(error) => print_line(&format!("THE TEST ALERT FAILED: {}", error_chain(error))),
     }
     sent.is_ok()
 }

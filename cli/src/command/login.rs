@@ -44,7 +44,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     let link = Client::new(&args.client_args).and_then(|client| client.login());
     let is_json = args.output.json;
     let text = link.map(|link| if is_json { json(&link) } else { text(&link) });
-    answer::give(text, is_json)
+    answer::print(text, is_json)
 }
 
 fn json(link: &v1::LoginLink) -> String {
@@ -59,18 +59,18 @@ fn json(link: &v1::LoginLink) -> String {
 pub(super) fn text(link: &v1::LoginLink) -> String {
     let mut text = format!(
         "{}\n\nThe link works once, within {} minutes.\n",
-        terminal::foreign(&link.url),
+        terminal::escape(&link.url),
         link.valid_s / 60
     );
     if !link.other_hosts.is_empty() {
-        let hosts = terminal::foreign(&link.other_hosts.join(", "));
+        let hosts = terminal::escape(&link.other_hosts.join(", "));
         text += &format!("It also works with these hosts: {hosts}\n");
     }
     if !link.fingerprint.is_empty() {
         text.push_str(
             "The browser will warn about the collector's own certificate. Accept it if its SHA-256 is\n",
         );
-        text.push_str(&terminal::foreign(&link.fingerprint));
+        text.push_str(&terminal::escape(&link.fingerprint));
         text.push('\n');
     }
     text

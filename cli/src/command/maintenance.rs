@@ -123,14 +123,14 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     let is_json = args.output.json;
     match &args.what {
         MaintenanceCommand::Run(run) => guard::run(run),
-        MaintenanceCommand::List => answer::give(list(args), is_json),
-        MaintenanceCommand::Begin(begin) => answer::give_coded(begin_lease(args, begin), is_json),
+        MaintenanceCommand::List => answer::print(list(args), is_json),
+        MaintenanceCommand::Begin(begin) => answer::print_coded(begin_lease(args, begin), is_json),
         MaintenanceCommand::End {
             target,
             not_rebooted,
-        } => outcome::give(end_lease(args, target, *not_rebooted), is_json),
+        } => outcome::print(end_lease(args, target, *not_rebooted), is_json),
         MaintenanceCommand::Break { target, reason } => {
-            outcome::give(break_lease(args, target, reason), is_json)
+            outcome::print(break_lease(args, target, reason), is_json)
         }
     }
 }
@@ -337,7 +337,7 @@ fn render(lease: &v1::Lease, width: Option<usize>) -> String {
     };
 
     let mut text = terminal::styled(style, &format!("{}{overdue}", lease.sentence), 4, width);
-    let progress = format!("  {}.", terminal::foreign(&lease.progress()));
+    let progress = format!("  {}.", terminal::escape(&lease.progress()));
     text.push_str(&terminal::wrap(&progress, 4, width));
     text.push_str(&outcome::differences(lease, width));
     if !lease.is_held() {
@@ -345,7 +345,7 @@ fn render(lease: &v1::Lease, width: Option<usize>) -> String {
     }
 
     for pending in &lease.waiting_for {
-        let line = format!("  not finished: {}", terminal::foreign(&pending.sentence));
+        let line = format!("  not finished: {}", terminal::escape(&pending.sentence));
         text.push_str(&terminal::wrap(&line, 4, width));
     }
     if let Some(healthy_ms) = lease.healthy_for_ms {

@@ -151,7 +151,7 @@ pub(crate) fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
     };
 
     if error.kind() == ErrorKind::InvalidSubcommand {
-        let command = shell!("quorate status {}", terminal::foreign(target));
+        let command = shell!("quorate status {}", terminal::escape(target));
         let tip = format!("if that is a node, guest or switch, try `{command}`");
         error.insert(
             ContextKind::Suggested,

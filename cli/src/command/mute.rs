@@ -73,20 +73,20 @@ fn from_now(text: &str) -> Result<Timestamp, &'static str> {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     let Some(name) = &args.incident else {
-        return answer::give(list(args), args.output.json);
+        return answer::print(list(args), args.output.json);
     };
     if let Some(kind) = args.accept.as_ref().filter(|kind| !kind.is_empty()) {
-        return outcome::give(change_acceptance(args, kind, name), args.output.json);
+        return outcome::print(change_acceptance(args, kind, name), args.output.json);
     }
 
     let Ok(number) = Kind::Incident.strip(name).trim_start_matches('#').parse() else {
-        let command = facts::shell!("quorate status {}", terminal::foreign(name));
+        let command = facts::shell!("quorate status {}", terminal::escape(name));
         terminal::print_error(&format!(
             "an incident has a number, as in 12: `{command}` shows them"
         ));
         return ExitCode::from(exit::USAGE);
     };
-    outcome::give(change_mute(args, number), args.output.json)
+    outcome::print(change_mute(args, number), args.output.json)
 }
 
 fn change_mute(args: &Args, incident: u64) -> Result<v1::MuteResponse, ClientError> {

@@ -12,7 +12,7 @@ const MIN_FIRST_COLUMN: usize = 10;
 /// Formats a table with its heading and notes, after an empty line. Columns that do not fit into
 /// `width` continue in another table below, which repeats the first column.
 pub(super) fn table(table: &Table, width: Option<usize>) -> String {
-    let mut heading = format!("{HEAD}{}{HEAD:#}", terminal::foreign(&table.title));
+    let mut heading = format!("{HEAD}{}{HEAD:#}", terminal::escape(&table.title));
     if let Some(state) = &table.state {
         heading = format!("{heading}: {}", coloured(state));
     }
@@ -64,7 +64,7 @@ fn with_wrapped_cells(table: &Table, room: usize) -> Table {
                 room.saturating_sub(first)
             };
             for line in std::mem::take(lines) {
-                let wrapped = terminal::wrap(&terminal::foreign(&line.text), 0, Some(width));
+                let wrapped = terminal::wrap(&terminal::escape(&line.text), 0, Some(width));
                 lines.extend(wrapped.lines().map(|part| Line::new(part, line.tone)));
             }
         }
@@ -93,7 +93,7 @@ fn columns(table: &Table, shown: &[usize], room: usize) -> Vec<GridColumn> {
         }
 
         let head = table.heads.get(index).map_or("", String::as_str);
-        let head = terminal::wrap(&terminal::foreign(head), 0, Some(head_width));
+        let head = terminal::wrap(&terminal::escape(head), 0, Some(head_width));
         columns.push(GridColumn {
             head: head.lines().map(str::to_owned).collect(),
             cells,
@@ -105,12 +105,12 @@ fn columns(table: &Table, shown: &[usize], room: usize) -> Vec<GridColumn> {
 fn cell(line: &Line) -> Cell {
     // A difference must also show without colours.
     let mark = if line.tone == Tone::Differs { "*" } else { "" };
-    Cell::styled(terminal::foreign(&line.text) + mark, style(line.tone))
+    Cell::styled(terminal::escape(&line.text) + mark, style(line.tone))
 }
 
 fn coloured(line: &Line) -> String {
     let style = style(line.tone);
-    format!("{style}{}{style:#}", terminal::foreign(&line.text))
+    format!("{style}{}{style:#}", terminal::escape(&line.text))
 }
 
 fn style(tone: Tone) -> Style {

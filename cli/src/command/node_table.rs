@@ -50,7 +50,7 @@ fn columns(table: &NodeTable, detail: Detail) -> Vec<GridColumn> {
             ColumnKind::Storage => "STORAGE".to_owned(),
             ColumnKind::Reboot => "REBOOT".to_owned(),
             // These are the names of switches and bonds.
-            ColumnKind::Ports => terminal::foreign(&column.head.text),
+            ColumnKind::Ports => terminal::escape(&column.head.text),
             _ => column.head.text.to_uppercase(),
         };
 
@@ -71,7 +71,7 @@ fn cell(kind: ColumnKind, content: &node_table::Cell, detail: Detail) -> Cell {
         summary.text.clear();
     }
 
-    let text = terminal::foreign(&summary.text);
+    let text = terminal::escape(&summary.text);
     let mut cell = Cell::default();
 
     match kind {
@@ -100,7 +100,7 @@ fn cell(kind: ColumnKind, content: &node_table::Cell, detail: Detail) -> Cell {
 
 /// Formats the name, state and facts of a node, guest or switch.
 pub(super) fn heading(details: &Details<'_>, width: usize) -> String {
-    let name = terminal::foreign(&details.name);
+    let name = terminal::escape(&details.name);
     let title = format!("{HEAD}{name}{HEAD:#}: {}", coloured(&details.state));
     let mut text = terminal::wrap(&title, INDENT, Some(width));
 
@@ -135,7 +135,7 @@ pub(super) fn list(list: &List, width: usize) -> String {
 
 pub(super) fn coloured(item: &Item) -> String {
     let style = style(item.symbol);
-    format!("{style}{}{style:#}", terminal::foreign(&item.text))
+    format!("{style}{}{style:#}", terminal::escape(&item.text))
 }
 
 /// Returns the item after its mark. Only trouble also colours the text.
@@ -147,7 +147,7 @@ fn marked(item: &Item) -> Cell {
     }
 
     let trouble = item.symbol.filter(|symbol| *symbol > Symbol::Plain);
-    cell.push(&terminal::foreign(&item.text), style(trouble));
+    cell.push(&terminal::escape(&item.text), style(trouble));
     cell
 }
 

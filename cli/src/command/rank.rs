@@ -24,6 +24,6 @@ pub(super) fn not_checked(limits: &[String], width: Option<usize>) -> String {
     if limits.is_empty() {
         return String::new();
     }
-    let line = format!("Not checked: {}.", terminal::foreign(&limits.join("; ")));
+    let line = format!("Not checked: {}.", terminal::escape(&limits.join("; ")));
     terminal::wrap(&line, 2, width)
 }

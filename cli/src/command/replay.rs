@@ -62,7 +62,7 @@ struct Replay {
 /// Replays the verdict with this id. An empty id lists the latest.
 pub(super) fn run(args: &Args, id: &str) -> ExitCode {
     if !id.is_empty() {
-        return answer::give_coded(judge_again(args, id), args.output.json);
+        return answer::print_coded(judge_again(args, id), args.output.json);
     }
     if args.save.is_some() {
         terminal::print_error(
@@ -70,7 +70,7 @@ pub(super) fn run(args: &Args, id: &str) -> ExitCode {
         );
         return ExitCode::from(exit::USAGE);
     }
-    answer::give_coded(list(args).map(|text| (ANSWERED, text)), args.output.json)
+    answer::print_coded(list(args).map(|text| (ANSWERED, text)), args.output.json)
 }
 
 fn list(args: &Args) -> Result<String, ReplayError> {
@@ -89,7 +89,7 @@ fn list(args: &Args) -> Result<String, ReplayError> {
             "{} {time} {}: {}",
             verdict.id, verdict.requested_by, verdict.sentence
         );
-        text += &terminal::wrap(&terminal::foreign(&line), 2, terminal::width());
+        text += &terminal::wrap(&terminal::escape(&line), 2, terminal::width());
     }
     Ok(text)
 }
@@ -177,7 +177,7 @@ fn render(replay: &Replay) -> String {
         stored.epoch
     );
 
-    let mut text = terminal::wrap(&terminal::foreign(&heading), 2, width);
+    let mut text = terminal::wrap(&terminal::escape(&heading), 2, width);
     if replay.is_same {
         text.push_str(&format!("version {version} says the same:\n"));
     } else {
@@ -190,11 +190,11 @@ fn render(replay: &Replay) -> String {
 
 /// Formats the saved verdict, which can come from another version.
 fn render_stored(verdict: &Value, width: Option<usize>) -> String {
-    let mut text = terminal::wrap(&terminal::foreign(&field(verdict, "sentence")), 4, width);
+    let mut text = terminal::wrap(&terminal::escape(&field(verdict, "sentence")), 4, width);
     for reason in verdict["reasons"].as_array().into_iter().flatten() {
         let words = Text::new(field(reason, "headline"), field(reason, "detail"));
         let line = format!("  {}: {words}", field(reason, "answer"));
-        text += &terminal::wrap(&terminal::foreign(&line), 4, width);
+        text += &terminal::wrap(&terminal::escape(&line), 4, width);
     }
     text
 }

@@ -27,7 +27,7 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
         let line = "Good: the cluster keeps quorum and its networks after any single failure.";
         text += &terminal::wrap(line, 2, width);
     }
-    text += &terminal::wrap(&terminal::foreign(&margin.summary), 2, width);
+    text += &terminal::wrap(&terminal::escape(&margin.summary), 2, width);
 
     let shown = if all {
         Vec::from_iter(&found.risks)
@@ -42,7 +42,7 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
         text.push('\n');
         text += &terminal::styled(rank::style(risk.worst()), &head, 2, width);
 
-        let line = format!("  - {}", terminal::foreign(&risk.sentence));
+        let line = format!("  - {}", terminal::escape(&risk.sentence));
         text.push_str(&terminal::wrap(&line, 4, width));
     }
 

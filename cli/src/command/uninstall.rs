@@ -2,7 +2,9 @@
 
 use std::process::ExitCode;
 
-use crate::setup::{CollectorTarget, Executor, Plan, RunArgs, SetupError, Site, finish, say};
+use crate::setup::{
+    CollectorTarget, Executor, Plan, RunArgs, SetupError, Site, finish, print_line,
+};
 
 /// Remove Quorate from the whole cluster
 ///
@@ -34,9 +36,9 @@ fn uninstall(args: &Args) -> Result<ExitCode, SetupError> {
     let site = Site::examine(args.collector.as_ref(), None, &args.run.skip)?;
     let plan = Plan::uninstall(&site)?;
     if plan.is_empty() {
-        say("There is nothing to remove.");
+        print_line("There is nothing to remove.");
     } else if Executor::new(&site).run(&plan, &args.run)? {
-        say("Done.");
+        print_line("Done.");
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -65,7 +65,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    answer::give(ask(args), args.output.json)
+    answer::print(ask(args), args.output.json)
 }
 
 fn ask(args: &Args) -> Result<String, ClientError> {
@@ -94,7 +94,7 @@ fn ask(args: &Args) -> Result<String, ClientError> {
 }
 
 fn render(simulation: &v1::WhatIfResponse, width: Option<usize>) -> String {
-    let premise = format!("Simulation: {}", terminal::foreign(&simulation.premise));
+    let premise = format!("Simulation: {}", terminal::escape(&simulation.premise));
     let mut text = terminal::wrap(&premise, 2, width);
 
     let worst = simulation.worst();
@@ -102,10 +102,10 @@ fn render(simulation: &v1::WhatIfResponse, width: Option<usize>) -> String {
     text += &terminal::styled(rank::style(worst), &result, 2, width);
 
     for line in &simulation.explanation {
-        text += &terminal::wrap(&format!("  - {}", terminal::foreign(line)), 4, width);
+        text += &terminal::wrap(&format!("  - {}", terminal::escape(line)), 4, width);
     }
     for line in &simulation.unknowns {
-        text += &terminal::wrap(&format!("  ? {}", terminal::foreign(line)), 4, width);
+        text += &terminal::wrap(&format!("  ? {}", terminal::escape(line)), 4, width);
     }
     text + &rank::not_checked(&simulation.not_checked, width)
 }

@@ -81,7 +81,7 @@ impl<'a> Executor<'a> {
     pub(crate) fn run(mut self, plan: &Plan<'_>, args: &RunArgs) -> Result<bool, SetupError> {
         let is_shown = show_plan(plan);
         if args.dry_run {
-            say("This was a dry run: nothing was changed.");
+            print_line("This was a dry run: nothing was changed.");
             return Ok(false);
         }
         if !(args.yes || is_shown && terminal::confirm("Go ahead?")) {
@@ -106,7 +106,7 @@ impl<'a> Executor<'a> {
     fn execute_all(&mut self, plan: &Plan<'_>) -> Result<(), SetupError> {
         for (host, actions) in &plan.stages {
             for action in actions {
-                say(&format!("{}: {action}", host.name()));
+                print_line(&format!("{}: {action}", host.name()));
                 let done = self.execute(&host.machine, action);
                 done.map_err(|error| SetupError::Step {
                     machine: host.name().to_owned(),
@@ -191,7 +191,7 @@ impl<'a> Executor<'a> {
         self.tokens.push(token.id.clone());
 
         retry(PORT_TIMEOUT, || connect(&token.address)).map_err(|source| {
-            let address = terminal::foreign(&token.address);
+            let address = terminal::escape(&token.address);
             SetupError::PortClosed { address, source }
         })?;
         Ok(token)
@@ -283,7 +283,7 @@ fn retry<T, E>(limit: Duration, attempt: impl Fn() -> Result<T, E>) -> Result<T,
 }
 
 /// Prints a paragraph. The work goes on if nobody reads it.
-pub(crate) fn say(text: &str) {
+pub(crate) fn print_line(text: &str) {
     let _ = terminal::print(&terminal::wrap(text, 0, terminal::width()));
 }
 

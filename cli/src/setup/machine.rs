@@ -239,11 +239,11 @@ fn describe_failure(output: &Output) -> String {
 
     match lines.as_slice() {
         [] => output.status.to_string(),
-        [only] => terminal::foreign(only.trim_start_matches("error: ")),
+        [only] => terminal::escape(only.trim_start_matches("error: ")),
         _ => {
             let mut text = "its output ends with".to_owned();
             for line in lines.iter().skip(lines.len().saturating_sub(SHOWN_LINES)) {
-                text += &format!("\n  {}", terminal::foreign(line));
+                text += &format!("\n  {}", terminal::escape(line));
             }
             text
         }

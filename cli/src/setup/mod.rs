@@ -10,7 +10,7 @@ mod plan;
 mod site;
 mod source;
 
-pub(crate) use execute::{Executor, RunArgs, finish, say};
+pub(crate) use execute::{Executor, RunArgs, finish, print_line};
 pub(crate) use machine::{Machine, SetupError};
 pub(crate) use plan::{CollectorSettings, Plan};
 pub(crate) use site::{CollectorTarget, Site};

@@ -290,7 +290,7 @@ fn check_clusters(site: &Site, host: &Host) -> Result<(), SetupError> {
     let mut clusters = known.iter().map(|node| &node.cluster);
     match clusters.find(|cluster| Some(cluster.id.as_str()) != own) {
         Some(other) => {
-            let cluster = terminal::foreign(&other.name);
+            let cluster = terminal::escape(&other.name);
             Err(SetupError::OtherCluster { collector, cluster })
         }
         None => Ok(()),

@@ -21,11 +21,11 @@ const NO_NODE: &str = "-";
 
 pub(super) fn render(entry: &v1::HistoryEntry, width: Option<usize>) -> String {
     let at = entry.at_unix_ms.unwrap_or(entry.stored_unix_ms);
-    let node = terminal::foreign(entry.node.as_deref().unwrap_or(NO_NODE));
+    let node = terminal::escape(entry.node.as_deref().unwrap_or(NO_NODE));
     let mut line = format!(
         "{node:NODE_WIDTH$}  {:SOURCE_WIDTH$}  {}",
-        terminal::foreign(&entry.source),
-        terminal::foreign(&entry.sentence)
+        terminal::escape(&entry.source),
+        terminal::escape(&entry.sentence)
     );
 
     let late_ms = entry.stored_unix_ms.saturating_sub(at);

@@ -72,7 +72,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         }
         // A reader that closes the pipe (`| head`) is not a failure.
         Ok(_) => ExitCode::SUCCESS,
-        Err(error) => answer::give(Err(error), args.output.json),
+        Err(error) => answer::print(Err(error), args.output.json),
     }
 }
 

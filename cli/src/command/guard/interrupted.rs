@@ -207,7 +207,7 @@ fn note_interruption(client: &Client, cluster: String, stage: &GuardStage, name:
         Ok(_) => "; the collector did not record that".to_owned(),
         Err(error) => format!(
             "; the collector was not told: {}",
-            terminal::foreign(&error_chain(&error))
+            terminal::escape(&error_chain(&error))
         ),
     };
 

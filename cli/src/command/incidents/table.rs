@@ -37,7 +37,7 @@ fn render_cluster(status: &v1::ClusterStatus, width: Option<usize>, text: &mut S
         0 => "no open incident".to_owned(),
         count => counted(count, "open incident"),
     };
-    let name = terminal::foreign(&status.name);
+    let name = terminal::escape(&status.name);
     let _ = writeln!(text, "{HEAD}{name}{HEAD:#}: {count}");
     add_unsaved_note(status, width, text);
 
@@ -89,7 +89,7 @@ pub(in crate::command) fn render_incident(
     lines.extend(notes(incident));
     lines.push(format!(
         "found by the rule {}: `{}` says what it means",
-        terminal::foreign(&incident.rule),
+        terminal::escape(&incident.rule),
         shell!("quorate explain {}", incident.rule)
     ));
 
@@ -103,12 +103,12 @@ pub(in crate::command) fn render_incident(
     let guests = incident
         .guests
         .iter()
-        .map(|guest| terminal::foreign(&guest.to_string()));
+        .map(|guest| terminal::escape(&guest.to_string()));
     let remedy = terminal::remedy_steps(&incident.remedy);
-    let undo = (!incident.undo.is_empty()).then(|| terminal::foreign(&incident.undo));
+    let undo = (!incident.undo.is_empty()).then(|| terminal::escape(&incident.undo));
     let history = incident.history.iter().map(|line| {
         let time = terminal::moment(line.at_unix_ms);
-        format!("{time}  {}", terminal::foreign(&line.sentence))
+        format!("{time}  {}", terminal::escape(&line.sentence))
     });
 
     add_section("Guests", guests, width, &mut text);
@@ -157,7 +157,7 @@ fn effect(finding: &v1::IncidentFinding) -> String {
     format!(
         "{}  {state}: {}",
         terminal::moment(finding.since_unix_ms),
-        terminal::foreign(&finding.text().attributed())
+        terminal::escape(&finding.text().attributed())
     )
 }
 
@@ -168,7 +168,7 @@ fn headline(incident: &v1::Incident, indent: usize) -> String {
         " ".repeat(indent),
         incident.number,
         severity::word(incident.severity()),
-        terminal::foreign(&incident.text().attributed())
+        terminal::escape(&incident.text().attributed())
     )
 }
 
@@ -190,7 +190,7 @@ fn evidence(incident: &v1::Incident) -> Vec<String> {
             None => "age unknown".to_owned(),
         };
         let line = format!("{}: {} ({age})", seen.nodes, seen.words);
-        lines.push(terminal::foreign(&line));
+        lines.push(terminal::escape(&line));
     }
     lines
 }
@@ -213,7 +213,7 @@ fn describe_period(incident: &v1::Incident) -> String {
         }
     }
     if !incident.cost.is_empty() {
-        let _ = write!(line, "; {}", terminal::foreign(&incident.cost));
+        let _ = write!(line, "; {}", terminal::escape(&incident.cost));
     }
 
     line
@@ -223,7 +223,7 @@ fn describe_period(incident: &v1::Incident) -> String {
 fn notes(incident: &v1::Incident) -> Vec<String> {
     let muted = incident.mute.as_ref().map(mute::describe);
     let lines = [incident.why_not_found(), muted].into_iter().flatten();
-    lines.map(|line| terminal::foreign(&line)).collect()
+    lines.map(|line| terminal::escape(&line)).collect()
 }
 
 fn styled(text: &str, style: Style) -> String {

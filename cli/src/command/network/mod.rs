@@ -74,9 +74,9 @@ pub(crate) fn run(args: &Args) -> ExitCode {
                 &args.cluster.name,
                 args.output.json,
             );
-            answer::give_coded(answer, args.output.json)
+            answer::print_coded(answer, args.output.json)
         }
-        None => answer::give(ask(args), args.output.json),
+        None => answer::print(ask(args), args.output.json),
     }
 }
 

@@ -10,7 +10,7 @@ use views::network_layout;
 
 use crate::client::{Client, ClientArgs, ClientError};
 use crate::command::network_table::table;
-use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, foreign, wrap};
+use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, escape, wrap};
 use crate::{answer, exit};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -58,7 +58,7 @@ pub(super) fn ask(
         if !is_json && !args.dry_run {
             for line in response.progress.iter().skip(shown) {
                 // If the output is closed, printing the result reports that.
-                let _ = terminal::print(&wrap(&foreign(line), 2, width));
+                let _ = terminal::print(&wrap(&escape(line), 2, width));
             }
             shown = response.progress.len();
         }
@@ -181,7 +181,7 @@ fn sentence(found: &v1::TestFinding) -> String {
 }
 
 fn item(words: &str, width: Option<usize>) -> String {
-    wrap(&format!("  - {}", foreign(words)), 4, width)
+    wrap(&format!("  - {}", escape(words)), 4, width)
 }
 
 /// Formats a list under a heading. Returns an empty string for an empty list.

@@ -98,7 +98,7 @@ fn show(args: &Args) -> ExitCode {
         args.output
             .format(&rollout, || plan::render(&rollout, width))
     });
-    answer::give(text, args.output.json)
+    answer::print(text, args.output.json)
 }
 
 fn change(args: &Args, change: v1::RolloutChange, nodes: &[String], reason: &str) -> ExitCode {
@@ -117,5 +117,5 @@ fn change(args: &Args, change: v1::RolloutChange, nodes: &[String], reason: &str
     };
     let client = Client::new(&args.client_args);
     let response = client.and_then(|client| client.change_rollout(&request));
-    outcome::give(response, args.output.json)
+    outcome::print(response, args.output.json)
 }

@@ -16,9 +16,7 @@ pub(super) fn render(matrix: Option<&LinkMatrix>, width: usize) -> String {
     };
 
     let names = first.labels().rows;
-    let names = names
-        .iter()
-        .map(|name| Cell::plain(terminal::foreign(name)));
+    let names = names.iter().map(|name| Cell::plain(terminal::escape(name)));
     let mut columns = vec![GridColumn::new("NODE", names)];
     columns.extend(links.iter().map(column));
 

@@ -61,7 +61,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         return names::run(args.client_args.clone(), cluster.to_owned());
     }
     if let Some(name) = &args.target {
-        return answer::give(thing::ask(args, cluster, name), args.output.json);
+        return answer::print(thing::ask(args, cluster, name), args.output.json);
     }
 
     let answer = ask(args);
@@ -74,13 +74,13 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         && direct::is_node()
         && let Ok(faults) = doctor::own_faults()
     {
-        let code = answer::give_with(exit::UNKNOWN, &faults.text);
+        let code = answer::print_with_code(exit::UNKNOWN, &faults.text);
         // Advice about the collector would lead away from a node that is itself cut off.
         if faults.is_critical {
             return code;
         }
     }
-    answer::give(answer, args.output.json)
+    answer::print(answer, args.output.json)
 }
 
 /// How long the table waits for its verdicts. They are slow when a node hangs, and the table is urgent then.

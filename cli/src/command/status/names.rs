@@ -30,7 +30,7 @@ pub(super) fn run(client_args: ClientArgs, cluster: String) -> ExitCode {
         text += &target.name;
         text += "\n";
     }
-    answer::give_with(0, &text)
+    answer::print_with_code(0, &text)
 }
 
 /// A switch chooses its own name, and bash expands the words that it offers.

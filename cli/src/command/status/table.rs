@@ -108,7 +108,7 @@ impl StatusText<'_> {
             .into_iter()
             .chain([("Alerts", summary.alerts())])
         {
-            let (name, state) = (terminal::foreign(name), node_table::coloured(&tile));
+            let (name, state) = (terminal::escape(name), node_table::coloured(&tile));
             tiles.push(format!("{name} {state}"));
         }
         let second = format!("  {}", tiles.join("; "));
@@ -191,12 +191,12 @@ fn reboot_preview(reboots: &v1::PreviewResponse, node: &str) -> Item {
 /// clusters often share a name.
 fn title(answer: &v1::GetStatusResponse, status: &v1::ClusterStatus) -> String {
     let id = status.id.strip_prefix(SHA256).unwrap_or(&status.id);
-    let id: String = terminal::foreign(id).chars().take(ID_CHARS).collect();
+    let id: String = terminal::escape(id).chars().take(ID_CHARS).collect();
 
     match status.name.as_str() {
         "" => format!("cluster without a name ({id})"),
-        name if answer.clusters.len() > 1 => format!("{} ({id})", terminal::foreign(name)),
-        name => terminal::foreign(name),
+        name if answer.clusters.len() > 1 => format!("{} ({id})", terminal::escape(name)),
+        name => terminal::escape(name),
     }
 }
 

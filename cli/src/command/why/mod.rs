@@ -128,13 +128,13 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         return events::run(args);
     }
     if args.incidents {
-        return answer::give(list_incidents(args), args.output.json);
+        return answer::print(list_incidents(args), args.output.json);
     }
 
     let width = terminal::table_width().min(MAX_WIDTH);
     let report = post_mortem(args);
     let text = report.map(|report| args.output.format(&report, || render(&report, width)));
-    answer::give(text, args.output.json)
+    answer::print(text, args.output.json)
 }
 
 fn resolve_target(client: &Client, args: &Args) -> Result<Option<v1::Thing>, ClientError> {
@@ -261,7 +261,7 @@ fn without_collector(args: &Args, question: &mut Question) -> Result<Records, No
     let read = &records.past.nodes;
     if !read.values().any(|node| node.is_read) {
         let error = read.values().find_map(|node| node.error.as_deref());
-        let error = terminal::foreign(error.unwrap_or_default());
+        let error = terminal::escape(error.unwrap_or_default());
         return Err(NoJournal::Unread(error));
     }
     Ok(records)
