@@ -63,8 +63,11 @@ impl Asset {
 
 /// FNV-1a. It only distinguishes versions of a file and is not a secure hash.
 fn fnv(bytes: &[u8]) -> u32 {
-    let add = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
-    bytes.iter().fold(0x811c_9dc5, add)
+    let mut hash: u32 = 0x811c_9dc5;
+    for byte in bytes {
+        hash = (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
+    }
+    hash
 }
 
 #[cfg(test)]

@@ -62,7 +62,7 @@ impl Page for ClusterPage<'_> {
             Mode::Live => "Cluster".to_owned(),
             Mode::Wall => "Wall".to_owned(),
             Mode::Choosing => "Simulation".to_owned(),
-            Mode::Simulating(..) => format!("Simulation without {}", self.chosen()),
+            Mode::Simulating(..) => format!("Simulation without {}", self.failure_names()),
         }
     }
 
@@ -107,7 +107,7 @@ impl ClusterPage<'_> {
     }
 
     /// Returns the status mark for the browser's tab.
-    fn mark(&self) -> String {
+    fn tab_mark(&self) -> String {
         let mark = self.headline().symbol.map_or("", Symbol::mark);
         match self.summary().count() {
             0 => mark.to_owned(),
@@ -116,7 +116,7 @@ impl ClusterPage<'_> {
     }
 
     /// Describes the current maintenance.
-    fn at_work(&self) -> Option<String> {
+    fn maintenance_sentence(&self) -> Option<String> {
         let lease = self.leases.iter().find(|lease| lease.is_held())?;
         Some(match self.mode {
             Mode::Wall => format!("{} is in maintenance", lease.target()),
@@ -125,7 +125,7 @@ impl ClusterPage<'_> {
     }
 
     /// Returns the address of the section in Proxmox's manual that an incident's rule is based on.
-    fn source(incident: &Incident) -> Option<String> {
+    fn manual_url(incident: &Incident) -> Option<String> {
         judge::advice::source_of(judge::rule::named(&incident.rule)?)
     }
 
@@ -175,7 +175,7 @@ impl ClusterPage<'_> {
         // History and verdicts are about the real cluster.
         if !self.is_simulator() {
             table.add_day(&self.status.incidents, self.context.now);
-            table.add_reboot(|node| self.reboot(node));
+            table.add_reboot(|node| self.reboot_verdict(node));
         }
 
         TableHtml {
@@ -185,7 +185,7 @@ impl ClusterPage<'_> {
         }
     }
 
-    fn reboot(&self, node: &str) -> Item {
+    fn reboot_verdict(&self, node: &str) -> Item {
         if self.take_downs.is_empty() {
             return Item::new(Symbol::Plain, "checking");
         }
@@ -195,10 +195,11 @@ impl ClusterPage<'_> {
     /// Returns the parts that all nodes share, to choose from. The table cannot show all of them.
     fn choices(&self) -> Vec<Item> {
         let overview = self.status.overview();
-        let switches = overview.switches.iter();
-        let mut parts =
-            Vec::from_iter(switches.map(|switch| failure::switch(&switch.id, overview)));
 
+        let mut parts = Vec::new();
+        for switch in &overview.switches {
+            parts.push(failure::switch(&switch.id, overview));
+        }
         for need in overview.nodes.iter().flat_map(|node| &node.needs) {
             parts.push(match need.kind() {
                 Some(Kind::Storage(id)) => Part::Storage(id.clone()),
@@ -223,7 +224,7 @@ impl ClusterPage<'_> {
         choices
     }
 
-    fn chosen(&self) -> String {
+    fn failure_names(&self) -> String {
         failure::names(self.failures(), self.status.overview())
     }
 

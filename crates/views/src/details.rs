@@ -45,7 +45,7 @@ impl<'a> Details<'a> {
     pub fn of_node(status: &'a ClusterStatus, name: &str) -> Option<Self> {
         let node = status.overview().node(name)?;
         let agent = status.nodes.iter().find(|agent| agent.node == name);
-        let incidents = incidents(status, |incident| incident.concerns_node(name));
+        let incidents = open_incidents(status, |incident| incident.concerns_node(name));
 
         Some(Self {
             name: name.to_owned(),
@@ -58,9 +58,9 @@ impl<'a> Details<'a> {
             },
             incidents,
             lists: vec![
-                guests(node),
-                node_ports(node, agent),
-                needs(node.needs.iter()),
+                guest_list(node),
+                port_list(node, agent),
+                need_list(node.needs.iter()),
             ],
         })
     }
@@ -73,20 +73,18 @@ impl<'a> Details<'a> {
             text: format!("on {}", node.name),
             ..node_name(node)
         }];
-        facts.extend(guest.is_managed.map(|is_managed| {
-            Item::plain(if is_managed {
-                "managed by HA"
-            } else {
-                "not managed by HA"
-            })
-        }));
+        match guest.is_managed {
+            Some(true) => facts.push(Item::plain("managed by HA")),
+            Some(false) => facts.push(Item::plain("not managed by HA")),
+            None => {}
+        }
 
         // An incident lists only some of its guests, and none that has merely lost redundancy.
-        let mut own = incidents(status, |incident| {
+        let mut own = open_incidents(status, |incident| {
             incident.guests.iter().any(|hurt| hurt.id == id)
         });
         if own.is_empty() && state.symbol > Some(Symbol::Plain) {
-            own = incidents(status, |incident| incident.concerns_node(&node.name));
+            own = open_incidents(status, |incident| incident.concerns_node(&node.name));
         }
 
         let used = node.needs.iter().filter(|need| need.guests.contains(&id));
@@ -96,7 +94,7 @@ impl<'a> Details<'a> {
             facts,
             problems: &[],
             incidents: own,
-            lists: vec![needs(used)],
+            lists: vec![need_list(used)],
         })
     }
 
@@ -106,7 +104,7 @@ impl<'a> Details<'a> {
 
         let heads = &["Node", "Port", "State", "Switch port", "Speed", "Carries"];
         let mut list = List::new("Ports", heads);
-        let mut subjects = Vec::new();
+        let mut faulty_ports = Vec::new();
         for node in &status.overview().nodes {
             for (port, card) in node.cards() {
                 if port.switch_id() != switch.id {
@@ -114,8 +112,8 @@ impl<'a> Details<'a> {
                 }
 
                 if Symbol::of_state(card.state()) > Symbol::Plain {
-                    subjects.push((node.name.as_str(), card.name.as_str()));
-                    subjects.push((node.name.as_str(), port.uplink()));
+                    faulty_ports.push((node.name.as_str(), card.name.as_str()));
+                    faulty_ports.push((node.name.as_str(), port.uplink()));
                 }
                 list.rows.push(vec![
                     node_name(node),
@@ -123,7 +121,7 @@ impl<'a> Details<'a> {
                     port_state(port, card),
                     Item::plain(card.switch_port()),
                     Item::plain(speed(card)),
-                    Item::plain(traffic(node, card)),
+                    Item::plain(traffic_kinds(node, card)),
                 ]);
             }
         }
@@ -135,7 +133,7 @@ impl<'a> Details<'a> {
 
         let is_own = |subject: &Subject| match (subject.switch(), subject.interface()) {
             (Some(name), _) => name == switch.id || name == switch.name,
-            (_, Some(port)) => subjects.contains(&(&port.node, &port.name)),
+            (_, Some(port)) => faulty_ports.contains(&(&port.node, &port.name)),
             _ => false,
         };
         Some(Self {
@@ -143,7 +141,7 @@ impl<'a> Details<'a> {
             state: Item::state(Symbol::of_state(switch.state())),
             facts,
             problems: &[],
-            incidents: incidents(status, |incident| incident.subjects().any(is_own)),
+            incidents: open_incidents(status, |incident| incident.subjects().any(is_own)),
             lists: vec![list],
         })
     }
@@ -166,7 +164,7 @@ impl List {
     }
 }
 
-fn incidents(status: &ClusterStatus, is_own: impl Fn(&Incident) -> bool) -> Vec<&Incident> {
+fn open_incidents(status: &ClusterStatus, is_own: impl Fn(&Incident) -> bool) -> Vec<&Incident> {
     let summary = Summary::new(status, &[]);
     let mut incidents = [summary.problems, summary.muted].concat();
     incidents.retain(|incident| is_own(incident));
@@ -208,7 +206,7 @@ fn agent_facts(agent: Option<&NodeStatus>) -> Vec<String> {
     facts
 }
 
-fn guests(node: &NodeOverview) -> List {
+fn guest_list(node: &NodeOverview) -> List {
     let mut guests = Vec::from_iter(&node.guests);
     guests.sort_by_key(|guest| (Reverse(guest.harm.is_some()), guest.is_stopped));
 
@@ -235,7 +233,7 @@ fn guests(node: &NodeOverview) -> List {
     list
 }
 
-fn node_ports(node: &NodeOverview, agent: Option<&NodeStatus>) -> List {
+fn port_list(node: &NodeOverview, agent: Option<&NodeStatus>) -> List {
     let heads = &[
         "Port",
         "State",
@@ -259,7 +257,7 @@ fn node_ports(node: &NodeOverview, agent: Option<&NodeStatus>) -> List {
             Item::plain(card.switch_port()),
             Item::plain(speed(card)),
             Item::plain(port.uplink()),
-            Item::plain(traffic(node, card)),
+            Item::plain(traffic_kinds(node, card)),
         ]);
     }
 
@@ -292,7 +290,7 @@ fn port_state(port: &PortOverview, card: &NetworkPort) -> Item {
 }
 
 /// Names the kinds of traffic that need a port: `storage, guests, corosync 0`.
-fn traffic(node: &NodeOverview, card: &NetworkPort) -> String {
+fn traffic_kinds(node: &NodeOverview, card: &NetworkPort) -> String {
     let mut kinds = Vec::new();
     for need in &node.needs {
         let kind = match need.kind() {
@@ -311,7 +309,7 @@ fn traffic(node: &NodeOverview, card: &NetworkPort) -> String {
 }
 
 /// Lists needs, the worst first.
-fn needs<'a>(needs: impl Iterator<Item = &'a NeedOverview>) -> List {
+fn need_list<'a>(needs: impl Iterator<Item = &'a NeedOverview>) -> List {
     let mut needs = Vec::from_iter(needs);
     needs.sort_by_key(|need| Reverse(Symbol::of_need(need)));
 

@@ -53,8 +53,11 @@ impl Report<'_> {
 
     /// Formats the text of an entry, after its time if it has one.
     fn line(entry: &DiagnosisEntry) -> Html {
-        let at = entry.at_unix_ms.map(|at| format!("{}: ", date(at)));
-        parts::words(&format!("{}{}", at.unwrap_or_default(), entry.text()))
+        let text = entry.text();
+        match entry.at_unix_ms {
+            Some(at) => parts::words(&format!("{}: {text}", date(at))),
+            None => parts::words(&text.to_string()),
+        }
     }
 
     /// Renders the tables of the Network page. Their links stay inside the file.
@@ -68,13 +71,16 @@ impl Report<'_> {
             now: Timestamp::from_millisecond(self.diagnosis.read_unix_ms).unwrap_or_default(),
             can_act: false,
         };
-        let pages = self.diagnosis.network.iter();
-        // The first region is that page's own headline.
-        let regions = pages.flat_map(|network| {
+
+        let mut html = String::new();
+        if let Some(network) = &self.diagnosis.network {
             let page = NetworkPage { context, network };
-            page.regions().into_iter().skip(1)
-        });
-        Safe(regions.map(|region| region.html).collect())
+            // The first region is that page's own headline.
+            for region in page.regions().iter().skip(1) {
+                html += &region.html;
+            }
+        }
+        Safe(html)
     }
 }
 

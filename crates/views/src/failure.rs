@@ -25,31 +25,28 @@ pub fn word(failure: &Failure) -> Option<String> {
         Part::Qdevice(Absent {}) => QDEVICE.to_owned(),
         Part::UnknownSwitches(Absent {}) => UNKNOWN_SWITCHES.to_owned(),
     };
-    Some(match failure.is_mute {
-        true => format!("{MUTE}{word}"),
-        false => word,
-    })
+
+    if failure.is_mute {
+        return Some(format!("{MUTE}{word}"));
+    }
+    Some(word)
 }
 
 /// Parses the `down` values of a URL. An unrecognised value is taken as a node name, which the
 /// collector then rejects.
 pub fn from_words<S: AsRef<str>>(words: &[S]) -> Vec<Failure> {
-    let failure = |word: &S| {
-        let word = word.as_ref();
-        let (word, is_mute) = match word.strip_prefix(MUTE) {
-            Some(word) => (word, true),
-            None => (word, false),
-        };
-        Failure {
-            part: Some(part(word)),
-            is_mute,
-        }
-    };
-    words.iter().map(failure).collect()
+    words.iter().map(|word| from_word(word.as_ref())).collect()
 }
 
-fn part(word: &str) -> Part {
-    let number = |text: &str| text.parse::<u32>().ok();
+fn from_word(word: &str) -> Failure {
+    let rest = word.strip_prefix(MUTE);
+    Failure {
+        part: Some(parse_part(rest.unwrap_or(word))),
+        is_mute: rest.is_some(),
+    }
+}
+
+fn parse_part(word: &str) -> Part {
     let part = match word.split_once(':') {
         _ if word == QDEVICE => Some(Part::Qdevice(Absent {})),
         _ if word == UNKNOWN_SWITCHES => Some(Part::UnknownSwitches(Absent {})),
@@ -57,9 +54,9 @@ fn part(word: &str) -> Part {
         Some(("lacp", id)) => Some(Part::LacpSystem(id.to_owned())),
         Some(("port", name)) => NodeInterface::parse(name).map(Part::Interface),
         Some(("between", ids)) => SwitchLink::parse(ids).map(Part::SwitchLink),
-        Some(("link", link)) => number(link).map(Part::Network),
+        Some(("link", link)) => link.parse().ok().map(Part::Network),
         Some(("storage", id)) => Some(Part::Storage(id.to_owned())),
-        Some(("vlan", id)) => number(id).map(Part::Vlan),
+        Some(("vlan", id)) => id.parse().ok().map(Part::Vlan),
         _ => None,
     };
     part.unwrap_or_else(|| Part::Node(word.to_owned()))
@@ -73,11 +70,9 @@ pub(crate) fn name(failure: &Failure, overview: &Overview) -> String {
         Some(Part::LacpSystem(id)) => format!("LACP system {id}"),
         Some(Part::Switch(id)) => format!("switch {}", overview.switch_name(id)),
         Some(Part::SwitchLink(link)) => {
-            let (one, other) = (
-                overview.switch_name(&link.one),
-                overview.switch_name(&link.other),
-            );
-            format!("switch link {one}/{other}")
+            let first = overview.switch_name(&link.one);
+            let second = overview.switch_name(&link.other);
+            format!("switch link {first}/{second}")
         }
         Some(Part::Network(link)) => format!("corosync link {link}"),
         Some(Part::Storage(id)) => format!("storage {id}"),
@@ -86,10 +81,11 @@ pub(crate) fn name(failure: &Failure, overview: &Overview) -> String {
         Some(Part::UnknownSwitches(Absent {})) => "an unknown switch".to_owned(),
         None => "an unknown part".to_owned(),
     };
-    match failure.is_mute {
-        true => format!("{name} (hanging)"),
-        false => name,
+
+    if failure.is_mute {
+        return format!("{name} (hanging)");
     }
+    name
 }
 
 pub(crate) fn names(failures: &[Failure], overview: &Overview) -> String {

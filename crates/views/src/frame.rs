@@ -29,7 +29,7 @@ pub struct Frame<'a> {
 
 #[derive(Template)]
 #[template(path = "frame.html")]
-struct Around<'a> {
+struct FramedPage<'a> {
     frame: &'a Frame<'a>,
     links: &'a Links,
     title: String,
@@ -52,7 +52,7 @@ pub fn reset_banner(reset: Option<&PendingReset>) -> Region {
 impl Frame<'_> {
     /// Renders the whole page.
     pub fn render(&self, page: &dyn Page) -> String {
-        let around = Around {
+        let framed = FramedPage {
             frame: self,
             links: self.context.links,
             title: page.title(),
@@ -60,7 +60,7 @@ impl Frame<'_> {
             regions: page.regions(),
             forms: page.forms(),
         };
-        around
+        framed
             .render()
             .unwrap_or_else(|error| format!("This page cannot be shown: {error}"))
     }
@@ -70,12 +70,12 @@ impl Frame<'_> {
     }
 
     fn others(&self) -> impl Iterator<Item = &Cluster> {
-        let is_other = |other: &&Cluster| self.cluster.is_none_or(|own| own.id != other.id);
-        self.clusters.iter().filter(is_other)
+        let clusters = self.clusters.iter();
+        clusters.filter(|other| self.cluster.is_none_or(|shown| shown.id != other.id))
     }
 }
 
-impl Around<'_> {
+impl FramedPage<'_> {
     /// Each tab's name and URL, and whether it is the current one.
     fn tabs(&self) -> Vec<(&'static str, String, bool)> {
         let links = self.links;

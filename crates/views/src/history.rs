@@ -172,14 +172,13 @@ impl HistoryPage<'_> {
     fn incident_lane(&self, axis: TimeAxis) -> Lane {
         let trends = self.trends;
         let measured = BTreeSet::from_iter(trends.series.iter().flat_map(|series| &series.steps));
-        let watched = measured.into_iter().map(|step| {
-            (
-                step_start_ms(trends, *step),
-                step_start_ms(trends, step + 1),
-            )
-        });
+        let mut watched = Vec::new();
+        for &step in measured {
+            watched.push((step_start_ms(trends, step), step_start_ms(trends, step + 1)));
+        }
+
         let mut lane = Lane::new("Incidents");
-        lane.add(axis.bars(watched), "is-watched", "no incident");
+        lane.add(axis.bars(watched.into_iter()), "is-watched", "no incident");
 
         for incident in self.incidents() {
             for period in &incident.periods {

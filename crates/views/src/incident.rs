@@ -75,10 +75,13 @@ impl IncidentPage<'_> {
     /// The deliveries grouped by receiver, in the order of each receiver's first message.
     fn deliveries_by_receiver(&self) -> Vec<(&str, Vec<&AlertDelivery>)> {
         let mut receivers: Vec<(&str, Vec<&AlertDelivery>)> = Vec::new();
-        for one in &self.incident.deliveries {
-            match receivers.iter_mut().find(|(name, _)| *name == one.receiver) {
-                Some((_, messages)) => messages.push(one),
-                None => receivers.push((&one.receiver, vec![one])),
+        for delivery in &self.incident.deliveries {
+            match receivers
+                .iter_mut()
+                .find(|(name, _)| *name == delivery.receiver)
+            {
+                Some((_, messages)) => messages.push(delivery),
+                None => receivers.push((&delivery.receiver, vec![delivery])),
             }
         }
         receivers

@@ -52,12 +52,12 @@ impl Links {
     }
 
     pub fn node(&self, name: &str) -> String {
-        self.address(&below("/node", name), &[])
+        self.address(&join_path("/node", name), &[])
     }
 
     /// A switch's page, by id or name.
     pub fn switch(&self, id: &str) -> String {
-        self.address(&below("/switch", id), &[])
+        self.address(&join_path("/switch", id), &[])
     }
 
     pub fn guest(&self, id: u32) -> String {
@@ -112,23 +112,23 @@ impl Links {
     }
 
     pub fn rule(&self, name: &str) -> String {
-        self.address(&below("/rules", name), &[])
+        self.address(&join_path("/rules", name), &[])
     }
 
     /// The wall display, which is authorised by a key instead of a login.
     pub fn wall(&self, key: &str) -> String {
-        self.address(&below("/wall", key), &[])
+        self.address(&join_path("/wall", key), &[])
     }
 
     /// The URL of the image that shows whether a node is safe to reboot.
     pub fn badge(&self, key: &str, node: &str) -> String {
-        let folder = below("/badge", key);
-        self.address(&format!("{}.svg", below(&folder, node)), &[])
+        let folder = join_path("/badge", key);
+        self.address(&format!("{}.svg", join_path(&folder, node)), &[])
     }
 
     /// The page whose button redeems a login token.
     pub fn login(&self, token: &str) -> String {
-        self.address(&below("/login", token), &[])
+        self.address(&join_path("/login", token), &[])
     }
 
     /// The form target that logs in. Takes `name` and `password`.
@@ -161,15 +161,18 @@ impl Links {
     }
 
     fn address(&self, path: &str, query: &[(&str, &str)]) -> String {
+        let mut pairs = Vec::new();
+        if !self.cluster.is_empty() {
+            pairs.push(("cluster", self.cluster.as_str()));
+        }
+        pairs.extend_from_slice(query);
+
         let mut address = format!("{}{path}", self.base);
-        let cluster = Some(("cluster", self.cluster.as_str())).filter(|_| !self.cluster.is_empty());
-        let mut sign = '?';
-        for (key, value) in cluster.iter().chain(query) {
-            address.push(sign);
-            address.push_str(key);
-            address.push('=');
-            address.extend(utf8_percent_encode(value, ESCAPED_IN_QUERY));
-            sign = '&';
+        let mut separator = '?';
+        for (key, value) in pairs {
+            let value = utf8_percent_encode(value, ESCAPED_IN_QUERY);
+            address += &format!("{separator}{key}={value}");
+            separator = '&';
         }
         address
     }
@@ -181,7 +184,7 @@ pub(crate) fn with_range(page: &str, range: &str) -> String {
     format!("{page}{sign}range={range}")
 }
 
-fn below(folder: &str, name: &str) -> String {
+fn join_path(folder: &str, name: &str) -> String {
     format!("{folder}/{}", utf8_percent_encode(name, ESCAPED))
 }
 

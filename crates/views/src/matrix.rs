@@ -187,6 +187,7 @@ impl<'a> LinkPicture<'a> {
             13..=20 => 16,
             _ => SMALL,
         };
+
         let longest = labels.rows.iter().map(|name| name.chars().count()).max();
         let longest = u32::try_from(longest.unwrap_or_default()).unwrap_or_default();
         let left = longest * if cell > SMALL { 7 } else { 5 } + 8;
@@ -250,25 +251,17 @@ struct Paths {
 impl Paths {
     fn add(&mut self, mark: LinkMark, x: u32, y: u32, cell: u32) {
         let r = cell / 5;
-        let half = |sweep: u32| format!("M{x} {}a{r} {r} 0 0 {sweep} 0 {}z", y - r, 2 * r);
-        let ring = format!(
-            "M{} {y}a{r} {r} 0 1 0 {} 0a{r} {r} 0 1 0 -{} 0",
-            x - r,
-            2 * r,
-            2 * r
-        );
+        let d = 2 * r;
+
         match mark {
             LinkMark::Connected => self.connected.push_str(&format!("M{x} {y}h0")),
-            LinkMark::Disconnected => self.disconnected.push_str(&format!(
-                "M{} {}l{d} {d}m0-{d}l-{d} {d}",
-                x - r,
-                y - r,
-                d = 2 * r
-            )),
+            LinkMark::Disconnected => {
+                self.disconnected += &format!("M{} {}l{d} {d}m0-{d}l-{d} {d}", x - r, y - r);
+            }
             LinkMark::OnlyReceives | LinkMark::OnlySends => {
-                self.half
-                    .push_str(&half(u32::from(mark == LinkMark::OnlyReceives)));
-                self.ring.push_str(&ring);
+                let sweep = u32::from(mark == LinkMark::OnlyReceives);
+                self.half += &format!("M{x} {}a{r} {r} 0 0 {sweep} 0 {d}z", y - r);
+                self.ring += &format!("M{} {y}a{r} {r} 0 1 0 {d} 0a{r} {r} 0 1 0 -{d} 0", x - r);
             }
             LinkMark::SameNode => self.same.push_str(&format!("M{} {y}h{r}", x - r / 2)),
             LinkMark::Unknown | LinkMark::NotConfigured => {}

@@ -47,10 +47,11 @@ impl NetworkPage<'_> {
 
     /// Says how old a silent node's rows are, as the end of a sentence.
     fn last_read(&self, node: &NetworkNode) -> Html {
-        Safe(node.last_read_unix_ms.map_or_else(String::new, |at| {
-            let moment = parts::moment(at, self.context.now);
-            format!("; its rows are from {}", moment.0)
-        }))
+        let Some(unix_ms) = node.last_read_unix_ms else {
+            return Safe(String::new());
+        };
+        let moment = parts::moment(unix_ms, self.context.now);
+        Safe(format!("; its rows are from {}", moment.0))
     }
 
     fn tables(&self) -> Vec<Table> {
@@ -79,8 +80,11 @@ impl NetworkPage<'_> {
 
     /// Renders a list of names so that a line does not end at a hyphen inside one.
     fn unbroken(names: &str) -> Html {
-        let word = |word: &str| format!("<span>{}</span>", text::escape(word));
-        Safe(Vec::from_iter(names.split(' ').map(word)).join(" "))
+        let mut spans = Vec::new();
+        for word in names.split(' ') {
+            spans.push(format!("<span>{}</span>", text::escape(word)));
+        }
+        Safe(spans.join(" "))
     }
 
     /// Renders a value or a state. The page's script withdraws good news when live updates stop.

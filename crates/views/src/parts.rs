@@ -1,7 +1,5 @@
 //! Small HTML fragments that several templates share.
 
-use std::fmt::Write as _;
-
 use crate::verdict_layout::Row;
 use askama::filters::Safe;
 use facts::name_list::group_by_words;
@@ -158,26 +156,28 @@ pub(crate) fn state(shape: Symbol, word: &str) -> Html {
 
 /// Escapes a sentence and renders text in backticks as code.
 pub(crate) fn words(sentence: &str) -> Html {
-    let pieces: Vec<&str> = sentence.split('`').collect();
-    let is_paired = pieces.len() % 2 == 1;
+    let has_unpaired_backtick = sentence.matches('`').count() % 2 == 1;
+    if has_unpaired_backtick {
+        return Safe(text::escape(sentence));
+    }
+
     let mut html = String::new();
-    for (piece, place) in pieces.into_iter().zip(0..) {
+    let mut is_code = false;
+    for piece in sentence.split('`') {
         let piece = text::escape(piece);
-        let _ = match (is_paired, place % 2) {
-            (true, 1) => write!(html, "<code>{piece}</code>"),
-            (false, 1..) => write!(html, "`{piece}"),
-            _ => write!(html, "{piece}"),
-        };
+        if is_code {
+            html += &format!("<code>{piece}</code>");
+        } else {
+            html += &piece;
+        }
+        is_code = !is_code;
     }
     Safe(html)
 }
 
 /// Renders the steps that fix a problem, one per line.
 pub(crate) fn remedy(steps: &[String]) -> Html {
-    words(&judge::text::numbered(steps).join(
-        "
-",
-    ))
+    words(&judge::text::numbered(steps).join("\n"))
 }
 
 /// Renders a time as `14:02`, or `21 Dec 14:02` on another day. The page's script converts it to
@@ -195,28 +195,30 @@ fn on_day(unix_ms: i64, now: Timestamp, form: &str, clock: &str) -> Html {
     let Ok(at) = Timestamp::from_millisecond(unix_ms) else {
         return Safe("an unknown time".to_owned());
     };
-    let day = |at: Timestamp| at.strftime("%F").to_string();
-    let words = match day(at) == day(now) {
-        true => at.strftime(clock).to_string(),
-        false => at.strftime(&format!("%-d %b {clock}")).to_string(),
+
+    let is_today = at.strftime("%F").to_string() == now.strftime("%F").to_string();
+    let words = if is_today {
+        at.strftime(clock).to_string()
+    } else {
+        at.strftime(&format!("%-d %b {clock}")).to_string()
     };
-    time(at, form, &words)
+    time_element(at, form, &words)
 }
 
 /// Renders a time of day as `14:02:11 UTC`.
 pub(crate) fn clock(at: Timestamp) -> Html {
-    time(at, "clock", &at.strftime("%H:%M:%S UTC").to_string())
+    time_element(at, "clock", &at.strftime("%H:%M:%S UTC").to_string())
 }
 
 /// Renders a time of day as `14:00`.
 pub(crate) fn hour(at: Timestamp) -> Html {
-    time(at, "hour", &at.strftime("%H:%M").to_string())
+    time_element(at, "hour", &at.strftime("%H:%M").to_string())
 }
 
 /// Renders a time of day with milliseconds: `14:02:11.482`.
 pub(crate) fn exact(unix_ms: i64) -> Html {
     match Timestamp::from_millisecond(unix_ms) {
-        Ok(at) => time(at, "exact", &at.strftime("%H:%M:%S%.3f").to_string()),
+        Ok(at) => time_element(at, "exact", &at.strftime("%H:%M:%S%.3f").to_string()),
         Err(_) => Safe("an unknown time".to_owned()),
     }
 }
@@ -228,15 +230,15 @@ pub(crate) fn age_of(unix_ms: i64, now: Timestamp) -> Html {
     };
     let ms = now.as_millisecond().saturating_sub(unix_ms);
     let ms = u64::try_from(ms).unwrap_or_default();
-    time(at, "age", &text::age(ms))
+    time_element(at, "age", &text::age(ms))
 }
 
 /// The time for which the fault of a closed incident lasted.
-pub(crate) fn lasted(one: &Incident) -> String {
-    text::age(one.lasted_ms)
+pub(crate) fn lasted(incident: &Incident) -> String {
+    text::age(incident.lasted_ms)
 }
 
-fn time(at: Timestamp, form: &str, words: &str) -> Html {
+fn time_element(at: Timestamp, form: &str, words: &str) -> Html {
     Safe(format!(
         "<time datetime=\"{at:.3}\" data-as=\"{form}\">{words}</time>"
     ))

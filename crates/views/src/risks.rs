@@ -83,16 +83,16 @@ fn consequences(risk: &Risk) -> String {
 
 fn premise(failures: &[&Failure], overview: &Overview) -> String {
     if !failures.iter().all(|failure| failure.is_mute) {
-        return format!("{} fails", what(failures, overview));
+        return format!("{} fails", failure_names(failures, overview));
     }
 
     let parts = failures.iter().filter_map(|failure| failure.part.clone());
     let parts = Vec::from_iter(parts.map(Failure::from));
-    format!("{} hangs", what(&Vec::from_iter(&parts), overview))
+    format!("{} hangs", failure_names(&Vec::from_iter(&parts), overview))
 }
 
 /// Names the failures of a row. Nodes are abbreviated: `eno1 or eno2 of any node`.
-fn what(failures: &[&Failure], overview: &Overview) -> String {
+fn failure_names(failures: &[&Failure], overview: &Overview) -> String {
     let mut names = Vec::new();
     let mut nodes = Vec::new();
     let mut interfaces: BTreeMap<&str, Vec<&str>> = BTreeMap::new();

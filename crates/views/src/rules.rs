@@ -36,9 +36,10 @@ impl RulesPage<'_> {
     }
 
     fn text(rule: &Rule) -> Html {
-        let is_markup = |event: &Event<'_>| matches!(event, Event::Html(_) | Event::InlineHtml(_));
         let markdown = rule.documentation();
-        let events = Parser::new(&markdown).filter(|event| !is_markup(event));
+        let events = Parser::new(&markdown)
+            .filter(|event| !matches!(event, Event::Html(_) | Event::InlineHtml(_)));
+
         let mut text = String::new();
         html::push_html(&mut text, events);
         Safe(text)

@@ -18,7 +18,7 @@ use crate::{alerting, causes};
 pub struct Summary<'a> {
     status: &'a ClusterStatus,
     /// The open incidents of the collector itself.
-    own: &'a [Incident],
+    collector_incidents: &'a [Incident],
     /// The worst first. Those that are not found now come last.
     pub problems: Vec<&'a Incident>,
     pub muted: Vec<&'a Incident>,
@@ -27,10 +27,10 @@ pub struct Summary<'a> {
 }
 
 impl<'a> Summary<'a> {
-    pub fn new(status: &'a ClusterStatus, own: &'a [Incident]) -> Self {
+    pub fn new(status: &'a ClusterStatus, collector_incidents: &'a [Incident]) -> Self {
         let mut summary = Self {
             status,
-            own,
+            collector_incidents,
             problems: Vec::new(),
             muted: Vec::new(),
             advice: Vec::new(),
@@ -59,18 +59,22 @@ impl<'a> Summary<'a> {
 
     /// Counts the problems. Planned work and faults that have just ended are none.
     pub(crate) fn count(&self) -> usize {
-        self.symbols().count()
+        self.problem_symbols().count()
     }
 
-    fn symbols(&self) -> impl Iterator<Item = Symbol> {
-        let all = self.problems.iter().copied().chain(self.own);
+    fn problem_symbols(&self) -> impl Iterator<Item = Symbol> {
+        let all = self
+            .problems
+            .iter()
+            .copied()
+            .chain(self.collector_incidents);
         all.map(Symbol::of_incident)
             .filter(|symbol| *symbol > Symbol::Plain)
     }
 
     /// Returns `2 problems`, or an all-clear if there is evidence for it.
     pub fn headline(&self) -> Item {
-        if let Some(worst) = self.symbols().max() {
+        if let Some(worst) = self.problem_symbols().max() {
             return Item::new(worst, count(self.count(), "problem"));
         }
         if self.status.nodes.is_empty() {
@@ -128,6 +132,7 @@ impl<'a> Summary<'a> {
             }
             tiles.push(("Quorum", item));
         }
+
         let nodes = self.status.overview().nodes.as_slice();
         let is_standalone = matches!(nodes, [node] if node.membership() == State::Absent);
         if tiles.is_empty() && !is_standalone {
@@ -183,12 +188,7 @@ impl<'a> Summary<'a> {
             notices.push(why.to_owned());
         }
 
-        let mut agentless = Vec::from_iter(status.overview().nodes.iter().map(|node| &node.name));
-        for node in &status.nodes {
-            if node.agent_state() != AgentState::Revoked {
-                agentless.retain(|name| **name != node.node);
-            }
-        }
+        let agentless = self.nodes_without_agent();
         if !agentless.is_empty() {
             let names = parts::names(&agentless);
             notices.push(format!("No agent on {names}: run `quorate install` again"));
@@ -198,14 +198,26 @@ impl<'a> Summary<'a> {
         notices
     }
 
+    fn nodes_without_agent(&self) -> Vec<&str> {
+        let mut names = Vec::new();
+        for node in &self.status.overview().nodes {
+            let has_agent =
+                self.status.nodes.iter().any(|agent| {
+                    agent.node == node.name && agent.agent_state() != AgentState::Revoked
+                });
+            if !has_agent {
+                names.push(node.name.as_str());
+            }
+        }
+        names
+    }
+
     /// Names the nodes that stopped reporting, unless an incident is about that.
     fn unexplained_silence(&self) -> Option<String> {
         let mut silent = Vec::new();
         for node in &self.status.nodes {
             // Rules see only fresh facts, so what they find about a silent node is its absence.
-            let found = causes::open(self.status).filter(|incident| incident.is_found);
-            let mut subjects = found.flat_map(|incident| &incident.subject);
-            if self.is_silent(node) && !subjects.any(|subject| subject.is_on_node(&node.node)) {
+            if self.is_silent(node) && !self.has_incident_about(&node.node) {
                 silent.push(&node.node);
             }
         }
@@ -215,6 +227,13 @@ impl<'a> Summary<'a> {
             [only] => Some(format!("{only} does not report")),
             several => Some(format!("{} do not report", parts::names(several))),
         }
+    }
+
+    fn has_incident_about(&self, node: &str) -> bool {
+        causes::open(self.status)
+            .filter(|incident| incident.is_found)
+            .flat_map(|incident| &incident.subject)
+            .any(|subject| subject.is_on_node(node))
     }
 
     /// The table has no data of a node whose reports are late, although its agent is connected.

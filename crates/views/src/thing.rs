@@ -55,7 +55,7 @@ impl ThingPage<'_> {
         Clicks::Open(self.context.links).item(item)
     }
 
-    fn action(take_down: &TakeDown) -> &'static str {
+    fn question(take_down: &TakeDown) -> &'static str {
         match take_down.target {
             TakeDownTarget::Node(_) => "Safe to reboot?",
             TakeDownTarget::Switch { .. } => "Safe to take down?",
@@ -68,7 +68,7 @@ impl ThingPage<'_> {
     }
 
     /// Returns the URL of the simulation in which the thing fails, or the guest's node.
-    fn what_if(&self) -> Option<String> {
+    fn what_if_url(&self) -> Option<String> {
         let part = match self.take_down.map(|take_down| &take_down.target) {
             Some(TakeDownTarget::Node(name)) => Part::Node(name.clone()),
             Some(TakeDownTarget::Switch { id, .. }) => failure::switch(id, self.overview),
@@ -77,7 +77,7 @@ impl ThingPage<'_> {
         Some(self.context.links.what_if(&[part.into()]))
     }
 
-    fn begin(&self, take_down: &TakeDown) -> String {
+    fn maintenance_url(&self, take_down: &TakeDown) -> String {
         let target = take_down.target.form_target();
         self.context.links.maintenance_of(&target)
     }

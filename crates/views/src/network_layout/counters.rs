@@ -14,6 +14,9 @@ const MAX_ROWS: usize = 8;
 /// Lists the ports with errors, those with the most first. `None` if there are none.
 pub fn error_counters(response: &GetNetworkResponse) -> Option<Table> {
     let mut ports = ports_with_errors(response);
+    if ports.is_empty() {
+        return None;
+    }
     ports.sort_by_key(|(_, errors)| Reverse(errors.iter().map(|counter| counter.count).max()));
 
     let mut notes = Vec::new();
@@ -39,14 +42,12 @@ pub fn error_counters(response: &GetNetworkResponse) -> Option<Table> {
         rows.push(Row { node: None, cells });
     }
 
-    (!rows.is_empty()).then(|| Table {
+    let mut heads = vec!["Port".to_owned()];
+    heads.extend(names.into_iter().map(str::to_owned));
+    Some(Table {
         title: "Port errors since boot".to_owned(),
         state: None,
-        heads: ["Port"]
-            .into_iter()
-            .chain(names)
-            .map(str::to_owned)
-            .collect(),
+        heads,
         rows,
         notes,
     })

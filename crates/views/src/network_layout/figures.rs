@@ -45,7 +45,7 @@ fn tables(networks: &[MeasuredNetwork], shows_all: bool) -> Vec<Table> {
         } else if network.paths.iter().any(is_faulty) {
             tables.push(matrix_of_faults(network));
         } else {
-            overview.notes.extend(silent_addresses(network));
+            overview.notes.extend(silence_notes(network));
         }
     }
 
@@ -96,8 +96,8 @@ fn summary_row(network: &MeasuredNetwork) -> Row {
         }
     }
 
-    let latency = range(latencies, milliseconds).map(|range| format!("{range} ms"));
-    let size = range(sizes, |bytes| bytes.to_string()).map(|range| format!("{range} B"));
+    let latency = format_range(latencies, milliseconds).map(|range| format!("{range} ms"));
+    let size = format_range(sizes, |bytes| bytes.to_string()).map(|range| format!("{range} B"));
     let cells = [
         Line::plain(title(network)),
         Line::new(or_dash(loss.map(percent)), loss_tone),
@@ -157,7 +157,7 @@ fn matrix(network: &MeasuredNetwork) -> Table {
         state: Some(Line::plain("each path")),
         heads: heads.into_iter().map(str::to_owned).collect(),
         rows,
-        notes: silent_addresses(network),
+        notes: silence_notes(network),
     }
 }
 
@@ -200,11 +200,11 @@ fn cell(path: &EchoPath) -> Line {
 }
 
 /// Names the addresses that give no answer. The senders are named if another one gets an answer.
-fn silent_addresses(network: &MeasuredNetwork) -> Vec<Line> {
+fn silence_notes(network: &MeasuredNetwork) -> Vec<Line> {
     let mut silent = Vec::new();
     for (address, paths) in grouped(&network.paths, |path| path.destination.clone()) {
         let unanswered = paths.iter().copied().filter(|path| is_silent(path));
-        for (reason, group) in grouped(unanswered, |path| silence(path)) {
+        for (reason, group) in grouped(unanswered, |path| explain_silence(path)) {
             let senders = if group.len() == paths.len() {
                 String::new()
             } else {
@@ -230,7 +230,7 @@ fn silent_addresses(network: &MeasuredNetwork) -> Vec<Line> {
 }
 
 /// Returns what a missing answer means, as the end of a sentence.
-fn silence(path: &EchoPath) -> (&'static str, Tone) {
+fn explain_silence(path: &EchoPath) -> (&'static str, Tone) {
     if path.result() == EchoResult::Lost {
         ("", Tone::Bad)
     } else if path.is_filtered {
@@ -279,7 +279,7 @@ fn milliseconds(us: u32) -> String {
 }
 
 /// Formats the smallest and the largest value: `1500..9000`. `None` if there is no value.
-fn range(values: impl Iterator<Item = u32>, format: fn(u32) -> String) -> Option<String> {
+fn format_range(values: impl Iterator<Item = u32>, format: fn(u32) -> String) -> Option<String> {
     let values = BTreeSet::from_iter(values);
     let (least, most) = (format(*values.first()?), format(*values.last()?));
     if least == most {

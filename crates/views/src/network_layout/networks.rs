@@ -134,7 +134,12 @@ fn count_findings(response: &GetNetworkResponse) -> usize {
 /// Lays out each network. An answer about one node also gets that node's addresses.
 pub fn networks(response: &GetNetworkResponse) -> Vec<Table> {
     let is_one_node = response.nodes.len() == 1;
-    let states = Vec::from_iter(response.networks.iter().map(|own| states(response, own)));
+    let states = Vec::from_iter(
+        response
+            .networks
+            .iter()
+            .map(|network| states(response, network)),
+    );
 
     // All tables have the state column or none has, so that their columns line up.
     let has_states = states
@@ -312,7 +317,8 @@ fn row_of_nodes(group: &[&Attachment], mut cells: Vec<Vec<Line>>, is_one_node: b
 fn title(network: &Network) -> String {
     let name = capitalized(&network.name);
     let attachments = network.attachments.iter();
-    let subnets = BTreeSet::from_iter(attachments.filter_map(|own| own.subnet.as_deref()));
+    let subnets =
+        BTreeSet::from_iter(attachments.filter_map(|attachment| attachment.subnet.as_deref()));
 
     match subnets.len() {
         0 => name,

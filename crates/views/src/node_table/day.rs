@@ -25,12 +25,12 @@ impl NodeTable {
 
         let mut cells = Vec::new();
         for row in &self.rows {
-            let mut own = recent.clone();
-            own.retain(|incident| incident.concerns_node(&row.node.text));
+            let mut of_node = recent.clone();
+            of_node.retain(|incident| incident.concerns_node(&row.node.text));
 
             let hours = first_hour..first_hour + HOURS;
             cells.push(Cell {
-                parts: hours.map(|hour| worst_in(hour, &own)).collect(),
+                parts: hours.map(|hour| worst_in(hour, &of_node)).collect(),
                 summary: Item::default(),
             });
         }

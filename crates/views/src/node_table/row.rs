@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use proto::v1::failure::Part;
 use proto::v1::purpose::Kind;
-use proto::v1::{NeedOverview, NodeOverview, State};
+use proto::v1::{NeedOverview, NetworkPort, NodeOverview, PortOverview, State};
 
 use super::{Cell, PortGroup, Row, Simulation};
 use crate::item::{self, Item};
@@ -48,19 +48,10 @@ impl RowBuilder<'_> {
                 _ => &card.name,
             };
 
-            let mut facts = vec![speed(card), port.uplink().to_owned()];
-            if card.switch.is_some() || card.peer.is_some() {
-                facts.insert(0, format!("to {}", far_port(card)));
-            }
-            if card.is_standby {
-                facts.push("standby".to_owned());
-            }
-            facts.retain(|fact| !fact.is_empty());
-
             let symbol = self.simulation.port(self.node, port, card);
             cell.parts.push(
                 Item::new(symbol, text)
-                    .with_hint(hint(&card.name, symbol, &facts.join(", ")))
+                    .with_hint(hint(&card.name, symbol, &port_facts(port, card)))
                     .of_part(item::interface(&self.node.name, &card.name)),
             );
         }
@@ -71,7 +62,7 @@ impl RowBuilder<'_> {
         let mut cell = Cell::from(self.membership());
         for need in &self.node.needs {
             if let Some(Kind::CorosyncLink(link)) = need.kind() {
-                let item = self.need(need, format!("L{link}"));
+                let item = self.need_item(need, format!("L{link}"));
                 cell.parts.push(item.of_part(Part::Network(*link)));
             }
         }
@@ -98,8 +89,9 @@ impl RowBuilder<'_> {
         }
     }
 
-    /// Shows the storage in the worst state. Of equal ones, that is the busiest on the network.
-    pub(super) fn storage(&self) -> Cell {
+    /// Returns the storage in the worst state, and its name. Of equal ones, that is the busiest on
+    /// the network.
+    fn worst_storage(&self) -> Option<(&NeedOverview, &str)> {
         let mut storages = Vec::new();
         for need in &self.node.needs {
             match need.kind() {
@@ -109,8 +101,8 @@ impl RowBuilder<'_> {
             }
         }
 
-        let shown = storages.into_iter().max_by_key(|(need, _)| {
-            let trouble = self.symbol(need).max(Symbol::Assumed);
+        storages.into_iter().max_by_key(|(need, _)| {
+            let trouble = self.need_symbol(need).max(Symbol::Assumed);
             let is_remote = !need.ports.is_empty();
             (
                 trouble,
@@ -119,8 +111,11 @@ impl RowBuilder<'_> {
                 need.guests.len(),
                 need.mtu_bytes,
             )
-        });
-        let Some((need, name)) = shown else {
+        })
+    }
+
+    pub(super) fn storage(&self) -> Cell {
+        let Some((need, name)) = self.worst_storage() else {
             return Cell::default();
         };
 
@@ -128,7 +123,7 @@ impl RowBuilder<'_> {
         let slowest = cards
             .filter(|card| card.speed_mbps.is_some())
             .min_by_key(|card| card.speed_mbps);
-        let text = match (self.symbol(need), slowest, need.mtu_bytes) {
+        let text = match (self.need_symbol(need), slowest, need.mtu_bytes) {
             (Symbol::Bad, ..) => format!("{name} lost"),
             (Symbol::Unknown | Symbol::Off, ..) => name.to_owned(),
             // Speed and MTU would not show that a path is missing.
@@ -137,7 +132,7 @@ impl RowBuilder<'_> {
             _ => name.to_owned(),
         };
 
-        let item = self.need(need, text);
+        let item = self.need_item(need, text);
         match need.kind() {
             Some(Kind::Storage(id)) => item.of_part(Part::Storage(id.clone())).into(),
             _ => item.into(),
@@ -148,7 +143,7 @@ impl RowBuilder<'_> {
         let mut networks = Vec::new();
         for need in &self.node.needs {
             if let Some(Kind::Guests(network)) = need.kind() {
-                networks.push((self.symbol(need), need, network));
+                networks.push((self.need_symbol(need), need, network));
             }
         }
         let Some(&(worst, need, network)) = networks.iter().max_by_key(|(symbol, ..)| *symbol)
@@ -169,7 +164,7 @@ impl RowBuilder<'_> {
             _ => format!("{usable} of {all}"),
         };
 
-        let item = self.need(need, text);
+        let item = self.need_item(need, text);
         if worst == Symbol::Good {
             return item.with_hint("all guest networks work").into();
         }
@@ -216,14 +211,30 @@ impl RowBuilder<'_> {
         cell
     }
 
-    fn symbol(&self, need: &NeedOverview) -> Symbol {
+    fn need_symbol(&self, need: &NeedOverview) -> Symbol {
         self.simulation.need(self.node, need)
     }
 
-    fn need(&self, need: &NeedOverview, text: String) -> Item {
-        let symbol = self.symbol(need);
+    fn need_item(&self, need: &NeedOverview, text: String) -> Item {
+        let symbol = self.need_symbol(need);
         Item::new(symbol, text).with_hint(hint(&need.name, symbol, &need.remarks()))
     }
+}
+
+/// Lists the other end of a port's cable, its speed and its bond, as far as they are known.
+fn port_facts(port: &PortOverview, card: &NetworkPort) -> String {
+    let mut facts = Vec::new();
+    if card.switch.is_some() || card.peer.is_some() {
+        facts.push(format!("to {}", far_port(card)));
+    }
+    facts.push(speed(card));
+    facts.push(port.uplink().to_owned());
+    if card.is_standby {
+        facts.push("standby".to_owned());
+    }
+
+    facts.retain(|fact| !fact.is_empty());
+    facts.join(", ")
 }
 
 /// Formats a hint such as `storage nas: degraded, eno2 is down`.

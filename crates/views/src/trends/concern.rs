@@ -18,6 +18,7 @@ pub fn narrow_to_incident(
         subjects.extend(&finding.subjects);
     }
     let elements = Vec::from_iter(subjects.iter().filter_map(|subject| subject.kind.as_ref()));
+
     trends.series.retain(|series| {
         elements
             .iter()
@@ -52,8 +53,8 @@ fn concerns(element: &Kind, series: &TrendSeries, topology: &Topology) -> bool {
 fn concerns_corosync(element: &Kind, node: &str, link: Option<u32>) -> bool {
     match element {
         Kind::Cluster(_) | Kind::SpareVotes(_) => true,
-        Kind::Node(own) | Kind::Membership(own) | Kind::Pmxcfs(own) => own == node,
-        Kind::Network(own) => link.is_none_or(|link| link == *own),
+        Kind::Node(name) | Kind::Membership(name) | Kind::Pmxcfs(name) => name == node,
+        Kind::Network(number) => link.is_none_or(|link| link == *number),
         Kind::Path(path) => {
             (path.from == node || path.to == node) && link.is_none_or(|link| link == path.link)
         }
@@ -67,26 +68,26 @@ fn concerns_port(element: &Kind, node: &NodeName, port: &IfaceName, topology: &T
     let mut purposes = needs.map(|need| &need.purpose);
 
     match element {
-        Kind::Node(own) => own == node.as_str(),
-        Kind::Interface(own) => {
-            own.node == node.as_str() && carries(node, port, &own.name, topology)
+        Kind::Node(name) => name == node.as_str(),
+        Kind::Interface(interface) => {
+            interface.node == node.as_str() && carries(node, port, &interface.name, topology)
         }
-        Kind::Vlan(own) => {
-            own.node == node.as_str() && carries(node, port, &own.interface, topology)
+        Kind::Vlan(vlan) => {
+            vlan.node == node.as_str() && carries(node, port, &vlan.interface, topology)
         }
         Kind::Switch(id) => match topology.switch_of(node, port) {
-            SwitchOf::Known(own) | SwitchOf::System(own) => own.0 == *id,
+            SwitchOf::Known(switch) | SwitchOf::System(switch) => switch.0 == *id,
             SwitchOf::OneOf(_) | SwitchOf::None | SwitchOf::Unknown => false,
         },
         Kind::Need(need) => {
             need.node == node.as_str()
-                && purposes.any(|own| Some(v1::Purpose::from(own)) == need.purpose)
+                && purposes.any(|purpose| Some(v1::Purpose::from(purpose)) == need.purpose)
         }
-        Kind::Network(link) => {
-            purposes.any(|own| matches!(own, Purpose::Corosync(own) if u32::from(*own) == *link))
-        }
-        Kind::Storage(id) => purposes.any(|own| *own == Purpose::Storage(id.clone())),
-        Kind::Gateway(_) => purposes.any(|own| *own == Purpose::Gateway),
+        Kind::Network(link) => purposes.any(
+            |purpose| matches!(purpose, Purpose::Corosync(number) if u32::from(*number) == *link),
+        ),
+        Kind::Storage(id) => purposes.any(|purpose| *purpose == Purpose::Storage(id.clone())),
+        Kind::Gateway(_) => purposes.any(|purpose| *purpose == Purpose::Gateway),
         _ => false,
     }
 }

@@ -54,8 +54,12 @@ impl Anonymizer {
         let mut rest = text;
         let mut is_word_start = true;
         while let Some(letter) = rest.chars().next() {
-            let found = is_word_start.then(|| self.alias_at(rest, is_foreign));
-            let length = match found.flatten() {
+            let found = if is_word_start {
+                self.alias_at(rest, is_foreign)
+            } else {
+                None
+            };
+            let length = match found {
                 Some((length, alias)) => {
                     result.push_str(&alias);
                     length
@@ -83,11 +87,13 @@ impl Anonymizer {
             return Some((user.len(), self.alias("user", user)));
         }
 
+        // The longest match wins. Of equal ones, a node comes first, then another known name.
         let domain = domain(text).filter(|_| is_foreign);
         let name = longest(text, self.names.keys()).filter(|_| is_foreign);
         let node = longest(text, self.nodes.keys());
         let name = name.filter(|name| node.is_none_or(|node| node.len() < name.len()));
         let known_length = name.or(node).map_or(0, str::len);
+
         if let Some(domain) = domain.filter(|domain| domain.len() > known_length) {
             return Some((domain.len(), self.domain_alias(domain)));
         }
@@ -101,12 +107,12 @@ impl Anonymizer {
     fn alias(&mut self, kind: &'static str, original: &str) -> String {
         let original = original.to_ascii_lowercase();
         let replaced = self.replaced.entry(kind).or_default();
-        let earlier = replaced.iter().position(|other| *other == original);
-        let position = earlier.unwrap_or(replaced.len());
-        if earlier.is_none() {
-            replaced.push(original);
+        if let Some(index) = replaced.iter().position(|other| *other == original) {
+            return format!("{kind}{}", index + 1);
         }
-        format!("{kind}{}", position + 1)
+
+        replaced.push(original);
+        format!("{kind}{}", replaced.len())
     }
 
     /// A node stays recognisable in its full name.
@@ -123,7 +129,7 @@ impl Anonymizer {
     fn node_alias(&self, node: &str, text: &str) -> Option<(usize, String)> {
         let first = node.to_ascii_lowercase();
         let range = text.get(node.len()..)?.strip_prefix("..");
-        let number = prefix(range.unwrap_or_default(), |letter| letter.is_ascii_digit());
+        let number = leading(range.unwrap_or_default(), |letter| letter.is_ascii_digit());
         if number.is_empty() {
             return Some((node.len(), self.nodes.get(&first)?.clone()));
         }
@@ -140,7 +146,7 @@ impl Anonymizer {
     }
 }
 
-fn prefix(text: &str, belongs: impl Fn(char) -> bool) -> &str {
+fn leading(text: &str, belongs: impl Fn(char) -> bool) -> &str {
     text.split(|letter| !belongs(letter)).next().unwrap_or("")
 }
 
@@ -167,12 +173,12 @@ fn longest<'a, 'b>(text: &'a str, names: impl Iterator<Item = &'b String>) -> Op
 /// the interface name `enxaabbccddeeff`. Returns the length and the digits.
 fn mac(text: &str) -> Option<(usize, String)> {
     if let Some(rest) = text.strip_prefix("enx") {
-        let digits = prefix(rest, |letter| letter.is_ascii_hexdigit());
+        let digits = leading(rest, |letter| letter.is_ascii_hexdigit());
         return (digits.len() == 12).then(|| (15, digits.to_owned()));
     }
 
     let separator = text.chars().nth(2).filter(|sign| ":-".contains(*sign))?;
-    let run = prefix(text, |letter| {
+    let run = leading(text, |letter| {
         letter.is_ascii_hexdigit() || letter == separator
     });
     let bytes = Vec::from_iter(run.split(separator).take_while(|byte| byte.len() == 2));
@@ -181,14 +187,14 @@ fn mac(text: &str) -> Option<(usize, String)> {
 
 /// Returns the length and the usual spelling of an address.
 fn ip_address(text: &str) -> Option<(usize, String)> {
-    let run = prefix(text, |letter| letter.is_ascii_digit() || letter == '.');
+    let run = leading(text, |letter| letter.is_ascii_digit() || letter == '.');
     let numbers = Vec::from_iter(run.split('.').take(4)).join(".");
     if numbers.parse::<Ipv4Addr>().is_ok() {
         return Some((numbers.len(), numbers));
     }
 
     // A port or a full stop can follow, so the longest start that is an address counts.
-    let run = prefix(text, |letter| {
+    let run = leading(text, |letter| {
         letter.is_ascii_hexdigit() || ":.".contains(letter)
     });
     for length in (3..=run.len().min(45)).rev() {
@@ -203,14 +209,17 @@ fn ip_address(text: &str) -> Option<(usize, String)> {
 
 /// Matches the user of `anna@pam` or of a mail address, but not systemd's `ceph-osd@3.service`.
 fn user(text: &str) -> Option<&str> {
-    let user = prefix(text, |letter| is_of_host_name(letter) || letter == '_');
-    let realm = prefix(text.get(user.len()..)?.strip_prefix('@')?, is_of_host_name);
+    let user = leading(text, |letter| is_host_name_char(letter) || letter == '_');
+    let realm = leading(
+        text.get(user.len()..)?.strip_prefix('@')?,
+        is_host_name_char,
+    );
     let is_private = !user.is_empty() && user != "root" && !has_known_ending(realm);
     is_private.then_some(user)
 }
 
 fn domain(text: &str) -> Option<&str> {
-    let word = prefix(text, is_of_host_name).trim_end_matches(['.', '-']);
+    let word = leading(text, is_host_name_char).trim_end_matches(['.', '-']);
     let (name, ending) = word.rsplit_once('.')?;
     let is_domain = word.starts_with(char::is_alphanumeric)
         && name.contains(char::is_alphabetic)
@@ -221,7 +230,7 @@ fn domain(text: &str) -> Option<&str> {
     is_domain.then_some(word)
 }
 
-fn is_of_host_name(letter: char) -> bool {
+fn is_host_name_char(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || ".-".contains(letter)
 }
 
