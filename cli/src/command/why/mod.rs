@@ -332,19 +332,14 @@ fn render(report: &PostMortem, width: usize) -> String {
         let title = format!("{}  {}", outage.label, outage.headline);
         text.push('\n');
         text += &terminal::styled(style, &title, 2, Some(width));
-        text.extend(
-            outage
-                .sections
-                .iter()
-                .map(|section| render_section(section, 2, width)),
-        );
+        for section in &outage.sections {
+            text += &render_section(section, 2, width);
+        }
     }
-    text.extend(
-        report
-            .sections
-            .iter()
-            .map(|section| render_section(section, 0, width)),
-    );
+
+    for section in &report.sections {
+        text += &render_section(section, 0, width);
+    }
     text
 }
 
