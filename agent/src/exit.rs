@@ -1,5 +1,6 @@
 //! Exit codes and error output.
 
+use std::any::Any;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
@@ -21,6 +22,17 @@ pub(crate) fn print_error(why: &str) {
     let line = format!("error: {why}");
     // If standard error is closed, the error cannot be reported.
     let _ = writeln!(anstream::stderr(), "{}", for_journal(Level::Error, line));
+}
+
+/// Returns the message of a panic that was caught.
+pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    if let Some(message) = panic.downcast_ref::<String>() {
+        return message;
+    }
+    panic
+        .downcast_ref::<&str>()
+        .copied()
+        .unwrap_or("no message")
 }
 
 /// Reports a failure to write the output, except for a broken pipe (`| head -1`).

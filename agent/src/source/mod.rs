@@ -38,6 +38,7 @@ use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
 
+use crate::exit::panic_message;
 use crate::host::{Host, HostCommand};
 
 /// A data source: the kind of data, the function that reads it, and its schedule in the running
@@ -148,11 +149,7 @@ impl Source {
     /// Reads the source once. A panic becomes a failed reading.
     pub(crate) fn ask(&self, host: &Host) -> Fact {
         catch_unwind(AssertUnwindSafe(|| (self.collect)(host))).unwrap_or_else(|panic| {
-            let message = panic
-                .downcast_ref::<String>()
-                .map(String::as_str)
-                .or_else(|| panic.downcast_ref::<&str>().copied())
-                .unwrap_or("no message");
+            let message = panic_message(&*panic);
             let why = format!("the source panicked: {message}; this is a bug in quorate-agent");
             self.family.failed(ReadError::other(why))
         })

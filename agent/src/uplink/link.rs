@@ -13,7 +13,7 @@ use proto::redirect::AddressQueue;
 use proto::v1;
 use proto::v1::fleet_client::FleetClient;
 use tokio::sync::{mpsc, watch};
-use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
+use tokio::task::{JoinError, JoinHandle, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::codegen::tokio_stream::Stream;
 use tonic::{Status, Streaming};
@@ -23,6 +23,7 @@ use super::context::UplinkContext;
 use super::session::{Effect, ProtocolError, Session};
 use super::who_decides;
 use crate::clock::ClockReading;
+use crate::exit::panic_message;
 use crate::identity::enrolled::{EnrolledError, NodeEnrolment};
 use crate::source::routes;
 use crate::spool::{SpoolError, SpoolItem};
@@ -39,6 +40,8 @@ const MAX_ANSWERS: usize = 16;
 pub(super) enum StreamEnd {
     #[error("cannot use the enrolment")]
     Enrolled(#[from] EnrolledError),
+    #[error("loading the key and certificates panicked: {0}; this is a bug in quorate-agent")]
+    TlsPanic(String),
     #[error(transparent)]
     Dial(DialError),
     #[error(
@@ -82,6 +85,14 @@ impl StreamEnd {
     /// the status, and `Connection` if the connection broke.
     fn from_status(status: Status, wrap: fn(Status) -> Self) -> Self {
         BrokenOff::from_status(&status).map_or_else(|| wrap(status), Self::Connection)
+    }
+
+    /// Converts the failure of the task that loads the TLS configuration.
+    fn from_tls_task(error: JoinError) -> Self {
+        Self::TlsPanic(match error.try_into_panic() {
+            Ok(panic) => panic_message(&*panic).to_owned(),
+            Err(cancelled) => cancelled.to_string(),
+        })
     }
 }
 
@@ -158,7 +169,7 @@ impl CollectorLink {
         let enrolled = Arc::clone(&self.enrolled.borrow_and_update());
         let for_tls = Arc::clone(&enrolled);
         let tls = spawn_blocking(move || for_tls.tls()).await;
-        let tls = tls.map_err(|_| StreamEnd::NotTaken)??;
+        let tls = tls.map_err(StreamEnd::from_tls_task)??;
 
         if let Some(first) = enrolled.addresses.first() {
             routes::note_collector(first);
