@@ -21,14 +21,12 @@ use super::storm::{Skip, Storm};
 use super::{JournalSettings, SharedSpool, Start, history, locked, pace, parse_entry};
 use crate::host::dir_watcher::listing;
 use crate::host::stream::{CommandStream, StuckCommand, take_line};
+use crate::source::journal::WARNINGS;
 use crate::spool::{JournalGap, NewRecord, RecordKind};
 
 const JOURNALCTL: &str = "/usr/bin/journalctl";
 /// Leaves out the lines of other accounts, so that these cannot use up [`FIRST_ENTRIES`].
 const ROOT_OR_KERNEL: [&str; 3] = ["_UID=0", "+", "_TRANSPORT=kernel"];
-/// Limits the last of these matches to warnings and errors.
-#[rustfmt::skip]
-const WARNINGS: [&str; 5] = ["PRIORITY=0", "PRIORITY=1", "PRIORITY=2", "PRIORITY=3", "PRIORITY=4"];
 /// Number of entries of this boot to read when there is no cursor to resume from.
 const FIRST_ENTRIES: &str = "5000";
 /// Maximum records and bytes in one write to the on-disk queue, so that a long backlog is never in
@@ -328,6 +326,7 @@ impl JournalReader {
         }
         args.extend(ROOT_OR_KERNEL.map(str::to_owned));
         if from.skip() == Some(Skip::Information) {
+            // These limit only the last match, which is that of the kernel.
             args.extend(WARNINGS.map(str::to_owned));
         }
         args

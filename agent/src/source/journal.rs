@@ -65,13 +65,17 @@ pub(crate) const SERVICE_HISTORY: HostCommand = HostCommand {
     words: &["PID=1"],
 };
 
+/// The matches for warnings and all that is worse.
+#[rustfmt::skip]
+pub(crate) const WARNINGS: [&str; 5] = ["PRIORITY=0", "PRIORITY=1", "PRIORITY=2", "PRIORITY=3", "PRIORITY=4"];
+
 /// The kernel's warnings, and the lines that show which disks are removable.
 #[rustfmt::skip]
 pub(crate) const KERNEL_HISTORY: HostCommand = HostCommand {
     path: JOURNALCTL.path,
     args: &[
         "--output=json", "--lines=2000", "_TRANSPORT=kernel", "--output-fields", FIELDS,
-        "PRIORITY=0", "PRIORITY=1", "PRIORITY=2", "PRIORITY=3", "PRIORITY=4",
+        WARNINGS[0], WARNINGS[1], WARNINGS[2], WARNINGS[3], WARNINGS[4],
         "+", "_KERNEL_SUBSYSTEM=usb", "_KERNEL_SUBSYSTEM=scsi",
     ],
     words: &["TRANSPORT=kernel"],
