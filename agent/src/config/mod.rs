@@ -50,6 +50,7 @@ impl Config {
         JournalSettings {
             directory: self.journal_directory.clone(),
             namespace: self.journal_namespace.clone(),
+            ..JournalSettings::default()
         }
     }
 

@@ -150,6 +150,7 @@ impl JournalReader {
             Start::Boot | Start::Now => None,
         };
         let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
+        let storm = Storm::new(settings.boot_minutes);
         let mut reader = Self {
             settings,
             spool,
@@ -165,7 +166,7 @@ impl JournalReader {
             unreadable: 0,
             too_long: 0,
             left_behind: StuckCommand::default(),
-            storm: Storm::default(),
+            storm,
             skipped_to: None,
         };
         reader.seen = reader.stored();

@@ -5,13 +5,27 @@ use std::path::{Path, PathBuf};
 /// Maximum number of watched directories per journal.
 const MAX_DIRS: usize = 16;
 const MACHINE_ID_CHARS: usize = 32;
+/// A booting kernel logs thousands of lines, and that is no storm.
+const BOOT_MINUTES: u64 = 2;
 
 /// `journal.directory` and `journal.namespace` from the configuration. With neither, the system
 /// journal is used. A directory overrides the namespace.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct JournalSettings {
     pub(crate) directory: Option<PathBuf>,
     pub(crate) namespace: Option<String>,
+    /// The minutes after a boot in which the kernel's information never counts as a storm.
+    pub(crate) boot_minutes: u64,
+}
+
+impl Default for JournalSettings {
+    fn default() -> Self {
+        Self {
+            directory: None,
+            namespace: None,
+            boot_minutes: BOOT_MINUTES,
+        }
+    }
 }
 
 impl JournalSettings {

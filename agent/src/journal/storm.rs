@@ -11,8 +11,6 @@ const MAX_OF_A_SHAPE: u32 = 10;
 const MAX_OF_ALL: u32 = 300;
 /// One read skips ahead after this many repeats, or lines of no interest, within a minute.
 const MAX_FOLDED: u32 = 1_000;
-/// A booting kernel logs thousands of lines, and that is no storm.
-const BOOT_MINUTES: u64 = 2;
 
 /// The lines of the kernel that a read leaves out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,6 +22,7 @@ pub(super) enum Skip {
 
 #[derive(Debug, Default)]
 pub(super) struct Storm {
+    boot_minutes: u64,
     tally: Tally,
     minute: Option<i64>,
     admitted: u32,
@@ -34,6 +33,13 @@ pub(super) struct Storm {
 }
 
 impl Storm {
+    pub(super) fn new(boot_minutes: u64) -> Self {
+        Self {
+            boot_minutes,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn begin_read(&mut self) {
         self.folded = 0;
         self.passed = (0, 0);
@@ -80,7 +86,7 @@ impl Storm {
         }
 
         let (minute, lines) = self.passed;
-        (minute >= BOOT_MINUTES && lines >= MAX_FOLDED).then_some(Skip::Information)
+        (minute >= self.boot_minutes && lines >= MAX_FOLDED).then_some(Skip::Information)
     }
 }
 

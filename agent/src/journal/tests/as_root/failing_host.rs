@@ -1,9 +1,6 @@
 //! A kernel that floods the journal, and a journal with a past.
 
-use std::time::Duration;
-
 use facts::journal::{Mishap, SymptomKind};
-use nix::time::{ClockId, clock_gettime};
 
 use super::*;
 use crate::testing::wait_until;
@@ -61,10 +58,6 @@ fn storm_is_sampled_and_hides_no_daemon() {
 #[test]
 #[ignore = "needs root"]
 fn storm_of_information_is_skipped_and_hides_no_error() {
-    // The first minutes of a boot never count as a storm.
-    let uptime = Duration::from(clock_gettime(ClockId::CLOCK_MONOTONIC).unwrap());
-    std::thread::sleep(Duration::from_secs(120).saturating_sub(uptime));
-
     let (journald, mut kernel) = Journald::start_with_kernel();
     let dir = tempfile::tempdir().unwrap();
     let store = spool(dir.path());
@@ -82,7 +75,12 @@ fn storm_of_information_is_skipped_and_hides_no_error() {
     wait_until(|| journald.holds("kernel", "error 30000"));
     journald.log_lines("corosync", &lines(2, 2));
 
-    let following = follow(journald.settings(), Start::Spool(Arc::clone(&store)));
+    // The machine may have just booted.
+    let settings = JournalSettings {
+        boot_minutes: 0,
+        ..journald.settings()
+    };
+    let following = follow(settings, Start::Spool(Arc::clone(&store)));
     assert_eq!(
         following.messages(3),
         ["error 15000", "error 30000", "line 2"]

@@ -92,8 +92,8 @@ impl Journald {
 
     pub(super) fn settings(&self) -> JournalSettings {
         JournalSettings {
-            directory: None,
             namespace: Some(self.namespace.clone()),
+            ..JournalSettings::default()
         }
     }
 

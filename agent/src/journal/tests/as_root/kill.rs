@@ -25,8 +25,8 @@ fn child_follows_journal() {
     };
     let store = Arc::new(Mutex::new(Spool::open(Path::new(&dir), MAX_BYTES).unwrap()));
     let settings = JournalSettings {
-        directory: None,
         namespace: Some(namespace),
+        ..JournalSettings::default()
     };
     let (follower, _view, stopper) = Follower::new(settings, Start::Spool(store)).unwrap();
     let thread = follower.spawn(|_, _| {}).unwrap();

@@ -265,7 +265,7 @@ fn missed_entries_are_stored_once_the_disk_has_space_again() {
 fn missing_configured_journal_is_reported_as_a_failure() {
     let settings = JournalSettings {
         directory: Some("/no/such/journal".into()),
-        namespace: None,
+        ..JournalSettings::default()
     };
     let following = follow(settings, Start::Boot);
     let reading = following.until(|reading| *reading != Reading::NeverHeard);
