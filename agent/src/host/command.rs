@@ -27,7 +27,7 @@ const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(1);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Maximum number of polls for the exit of a killed tool.
 const MAX_POLLS_AFTER_KILL: u32 = 10;
-const PIECE_BYTES: usize = 16 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
 
 /// A predefined command that the agent may run: its absolute path, its fixed arguments, and how to
 /// find its output in a capture directory.
@@ -45,12 +45,11 @@ impl HostCommand {
     /// Returns the output's file name in a capture: program and arguments, joined with `_`.
     pub(crate) fn capture_name(&self) -> String {
         let mut name = self.program().to_owned();
-        // The fields and matches of journalctl would make the name too long.
-        for arg in self
-            .args
-            .iter()
-            .take_while(|arg| **arg != "--output-fields")
-        {
+        for arg in self.args {
+            // The fields and matches of journalctl would make the name too long.
+            if *arg == "--output-fields" {
+                break;
+            }
             name.push('_');
             name.push_str(&arg.replace('/', "%"));
         }
@@ -99,82 +98,90 @@ impl ToolOutput {
 /// If standard output is empty, standard error is returned instead. The parser decides whether the
 /// output is an error ("Cannot initialize QUORUM service"), regardless of the exit code.
 pub(super) fn run<S: AsRef<OsStr>>(
-    what: &str,
+    program: &str,
     args: &[S],
-    on: &Resource,
+    resource: &Resource,
     timeouts: &Timeouts,
 ) -> Result<Option<ToolOutput>, HostError> {
-    run_with_input(what, args, None, on, timeouts)
+    run_with_input(program, args, None, resource, timeouts)
 }
 
 /// Like [`run`], with this standard input.
 pub(super) fn run_with_input<S: AsRef<OsStr>>(
-    what: &str,
+    program: &str,
     args: &[S],
     input: Option<File>,
-    on: &Resource,
+    resource: &Resource,
     timeouts: &Timeouts,
 ) -> Result<Option<ToolOutput>, HostError> {
-    let hangs = || HostError::Hangs {
-        what: what.to_owned(),
-        on: on.name.clone(),
+    let Some(permit) = timeouts.lane(resource).acquire() else {
+        return Err(HostError::Hangs {
+            what: program.to_owned(),
+            on: resource.name.clone(),
+        });
     };
-    let failed = |source| HostError::Run {
-        command: what.to_owned(),
-        source,
+    let Some(slot) = timeouts.acquire_slot() else {
+        return Err(HostError::Busy {
+            what: program.to_owned(),
+        });
     };
-    let turn = timeouts.lane(on).turn().ok_or_else(hangs)?;
-    let place = timeouts.place().ok_or_else(|| HostError::Busy {
-        what: what.to_owned(),
-    })?;
-    turn.begins_now();
+    permit.restart_timer();
 
     // The lane's file is empty. As standard input, it stays locked until the command has exited.
-    let input = input.or_else(|| hold_lock(turn.lock()?));
+    let input = input.or_else(|| hold_lock(permit.lock_file()?));
     let input = input.map_or_else(Stdio::null, Stdio::from);
-    let mut child = match spawn_with_input(what, args, input) {
+    let mut child = match spawn_with_input(program, args, input) {
         Ok(child) => child,
         Err(error) if is_absence(&error) => return Ok(None),
-        Err(source) => return Err(failed(source)),
+        Err(error) => return Err(run_error(program, error)),
     };
-    let answered = answer(&mut child, Instant::now() + timeouts.command_deadline());
-    let (output, status) = match answered {
-        Ok(Some(answered)) => answered,
-        Ok(None) => {
-            turn.release_after_failure(
-                end(&mut child).then(|| StuckProcess::new(child, Some(place))),
-            );
-            return Err(HostError::Deadline {
-                what: what.to_owned(),
-                after: timeouts.command_deadline(),
-            });
-        }
-        Err(error) => {
-            turn.release_after_failure(
-                end(&mut child).then(|| StuckProcess::new(child, Some(place))),
-            );
-            return Err(failed(error));
-        }
-    };
-    if let Some(signal) = status.signal() {
-        // The tool was killed, so its output may be incomplete.
-        return Err(failed(io::Error::other(format!(
-            "it was killed by signal {signal}"
-        ))));
-    }
-    if output.answer.len() as u64 > MAX_TEXT_BYTES {
-        return Err(HostError::TooLarge { path: what.into() });
-    }
-    let is_silent = output.answer.is_empty();
-    Ok(Some(ToolOutput {
-        bytes: if output.answer.trim_ascii().is_empty() {
-            output.errors
-        } else {
-            output.answer
+
+    let error = match collect_output(&mut child, Instant::now() + timeouts.command_deadline()) {
+        Ok(Some((output, status))) => return check_output(program, output, status).map(Some),
+        Ok(None) => HostError::Deadline {
+            what: program.to_owned(),
+            after: timeouts.command_deadline(),
         },
+        Err(error) => run_error(program, error),
+    };
+
+    let is_stuck = !kill(&mut child);
+    permit.release_after_failure(is_stuck.then(|| StuckProcess::new(child, Some(slot))));
+    Err(error)
+}
+
+/// Returns the output of a tool that has exited, unless it may be incomplete.
+fn check_output(
+    program: &str,
+    output: RawOutput,
+    status: ExitStatus,
+) -> Result<ToolOutput, HostError> {
+    if let Some(signal) = status.signal() {
+        let error = io::Error::other(format!("it was killed by signal {signal}"));
+        return Err(run_error(program, error));
+    }
+
+    let RawOutput { stdout, stderr } = output;
+    if stdout.len() as u64 > MAX_TEXT_BYTES {
+        return Err(HostError::TooLarge {
+            path: program.into(),
+        });
+    }
+
+    let is_silent = stdout.is_empty();
+    let is_blank = stdout.trim_ascii().is_empty();
+    Ok(ToolOutput {
+        bytes: if is_blank { stderr } else { stdout },
         is_success: status.success(),
         is_silent,
-    }))
+    })
+}
+
+pub(super) fn run_error(program: &str, source: io::Error) -> HostError {
+    HostError::Run {
+        command: program.to_owned(),
+        source,
+    }
 }
 
 /// Starts a command in its own process group, so that its children can be killed with it. It runs
@@ -201,26 +208,31 @@ fn spawn_with_input<S: AsRef<OsStr>>(path: &str, args: &[S], input: Stdio) -> io
 /// read and discarded, so that the tool can exit.
 #[derive(Debug, Default)]
 struct RawOutput {
-    answer: Vec<u8>,
-    errors: Vec<u8>,
+    stdout: Vec<u8>,
+    stderr: Vec<u8>,
 }
 
 /// Collects a tool's output until it exits. Returns `None` on timeout. The output is complete only
 /// when the pipes are closed, also by any child that inherited them.
-fn answer(child: &mut Child, until: Instant) -> io::Result<Option<(RawOutput, ExitStatus)>> {
+fn collect_output(
+    child: &mut Child,
+    until: Instant,
+) -> io::Result<Option<(RawOutput, ExitStatus)>> {
     let (mut out, mut err) = (child.stdout.take(), child.stderr.take());
     let pipes = [out.as_ref().map(AsFd::as_fd), err.as_ref().map(AsFd::as_fd)];
     for pipe in pipes.into_iter().flatten() {
         fcntl(pipe, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
     }
+
     let mut output = RawOutput::default();
     while out.is_some() || err.is_some() {
-        if !wait_for(out.as_ref(), err.as_ref(), until)? {
+        if !wait_readable(out.as_ref(), err.as_ref(), until)? {
             return Ok(None);
         }
-        take(&mut out, &mut output.answer)?;
-        take(&mut err, &mut output.errors)?;
+        read_chunk(&mut out, &mut output.stdout)?;
+        read_chunk(&mut err, &mut output.stderr)?;
     }
+
     let mut pause = FIRST_POLL_INTERVAL;
     loop {
         if let Some(status) = child.try_wait()? {
@@ -235,25 +247,27 @@ fn answer(child: &mut Child, until: Instant) -> io::Result<Option<(RawOutput, Ex
 }
 
 /// Waits until a pipe is readable or closed. Returns `false` on timeout.
-fn wait_for(
+fn wait_readable(
     out: Option<&ChildStdout>,
     err: Option<&ChildStderr>,
     until: Instant,
 ) -> io::Result<bool> {
     let pipes = [out.map(AsFd::as_fd), err.map(AsFd::as_fd)];
-    let mut asked: Vec<PollFd> = pipes
+    let mut fds: Vec<PollFd> = pipes
         .into_iter()
         .flatten()
         .map(|pipe| PollFd::new(pipe, PollFlags::POLLIN))
         .collect();
+
     loop {
         let left = until.saturating_duration_since(Instant::now());
         if left.is_zero() {
             return Ok(false);
         }
+
         // Round up: a timeout of zero would spin during the last millisecond.
         let left_ms = u16::try_from(left.as_millis() + 1).unwrap_or(u16::MAX);
-        match poll(&mut asked, PollTimeout::from(left_ms)) {
+        match poll(&mut fds, PollTimeout::from(left_ms)) {
             Ok(0) | Err(Errno::EINTR) => {}
             Ok(_) => return Ok(true),
             Err(error) => return Err(error.into()),
@@ -263,14 +277,14 @@ fn wait_for(
 
 /// Reads one chunk from a pipe, and drops the pipe if it is closed. Reading only one chunk keeps a
 /// tool that writes forever from starving the other pipe or the deadline check.
-fn take(pipe: &mut Option<impl io::Read>, bytes: &mut Vec<u8>) -> io::Result<()> {
+fn read_chunk(pipe: &mut Option<impl io::Read>, bytes: &mut Vec<u8>) -> io::Result<()> {
     let Some(open) = pipe else { return Ok(()) };
-    let mut piece = [0; PIECE_BYTES];
-    match open.read(&mut piece) {
+    let mut chunk = [0; CHUNK_BYTES];
+    match open.read(&mut chunk) {
         Ok(0) => *pipe = None,
         Ok(count) => {
             let room = (MAX_TEXT_BYTES as usize + 1).saturating_sub(bytes.len());
-            bytes.extend(piece.iter().take(count.min(room)));
+            bytes.extend(chunk.iter().take(count.min(room)));
         }
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
         Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -280,7 +294,7 @@ fn take(pipe: &mut Option<impl io::Read>, bytes: &mut Vec<u8>) -> io::Result<()>
 }
 
 /// Waits briefly for a tool that has closed its pipes. Returns `None` if it does not exit.
-pub(super) fn ended(child: &mut Child) -> io::Result<Option<ExitStatus>> {
+pub(super) fn wait_for_exit(child: &mut Child) -> io::Result<Option<ExitStatus>> {
     for _ in 0..MAX_POLLS_AFTER_KILL {
         if let Some(status) = child.try_wait()? {
             return Ok(Some(status));
@@ -290,21 +304,16 @@ pub(super) fn ended(child: &mut Child) -> io::Result<Option<ExitStatus>> {
     Ok(None)
 }
 
-/// Kills a tool and its process group, then polls briefly for its exit. Returns `true` if it is
+/// Kills a tool and its process group, then polls briefly for its exit. Returns `false` if it is
 /// still there: it is stuck in the kernel, and waiting for it would hang too.
-pub(super) fn end(child: &mut Child) -> bool {
+pub(super) fn kill(child: &mut Child) -> bool {
     // Ignore errors: the processes may have exited already.
     if let Ok(group) = i32::try_from(child.id()) {
         let _ = killpg(Pid::from_raw(group), Signal::SIGKILL);
     }
     let _ = child.kill();
-    for _ in 0..MAX_POLLS_AFTER_KILL {
-        match child.try_wait() {
-            Ok(None) => thread::sleep(MAX_POLL_INTERVAL),
-            Ok(Some(_)) | Err(_) => return false,
-        }
-    }
-    true
+
+    !matches!(wait_for_exit(child), Ok(None))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
+use std::fs::DirEntry;
 use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::DirEntryExt as _;
@@ -75,41 +76,46 @@ fn wait(inotify: Option<&Inotify>, stop: &impl AsFd, max_wait: Duration) -> Wait
         let left = until.saturating_duration_since(Instant::now());
         // Rounded up: a wait of less than a millisecond must not spin.
         let timeout = PollTimeout::try_from(left + Duration::from_millis(1));
-        let mut waited_for = vec![PollFd::new(stop.as_fd(), PollFlags::POLLIN)];
-        waited_for.extend(inotify.map(|one| PollFd::new(one.as_fd(), PollFlags::POLLIN)));
-        let polled = poll(&mut waited_for, timeout.unwrap_or(PollTimeout::MAX));
-        let is_ready = |place: usize| {
-            let flags = waited_for.get(place).and_then(PollFd::revents);
-            flags.is_some_and(|flags| !flags.is_empty())
-        };
-        if is_ready(0) {
+        let mut fds = vec![PollFd::new(stop.as_fd(), PollFlags::POLLIN)];
+        if let Some(inotify) = inotify {
+            fds.push(PollFd::new(inotify.as_fd(), PollFlags::POLLIN));
+        }
+        let polled = poll(&mut fds, timeout.unwrap_or(PollTimeout::MAX));
+
+        if fds.first().is_some_and(is_ready) {
             return WaitOutcome::Stopped;
         }
-        if is_ready(1) {
+        if fds.get(1).is_some_and(is_ready) {
             return WaitOutcome::Changed;
         }
-        let is_over = polled == Ok(0) || Instant::now() >= until;
-        if is_over {
+        if polled == Ok(0) || Instant::now() >= until {
             return WaitOutcome::TimeOut;
         }
     }
 }
 
+fn is_ready(fd: &PollFd<'_>) -> bool {
+    fd.revents().is_some_and(|flags| !flags.is_empty())
+}
+
+/// Returns the entries of all directories that can be read.
+fn entries(dirs: &[PathBuf]) -> impl Iterator<Item = DirEntry> {
+    dirs.iter()
+        .filter_map(|dir| std::fs::read_dir(dir).ok())
+        .flatten()
+        .filter_map(Result::ok)
+}
+
 /// Lists the directories' files by name and inode, to detect creation, renaming and removal.
 pub(crate) fn listing(dirs: &[PathBuf]) -> BTreeSet<(OsString, u64)> {
-    let mut listing = BTreeSet::new();
-    for entries in dirs.iter().filter_map(|dir| std::fs::read_dir(dir).ok()) {
-        let entries = entries.flatten();
-        listing.extend(entries.map(|entry| (entry.file_name(), entry.ino())));
-    }
-    listing
+    entries(dirs)
+        .map(|entry| (entry.file_name(), entry.ino()))
+        .collect()
 }
 
 /// Returns when each of the directories' files was last written.
 pub(crate) fn write_times(dirs: &[PathBuf]) -> BTreeSet<(PathBuf, SystemTime)> {
-    let entries = dirs.iter().filter_map(|dir| std::fs::read_dir(dir).ok());
-    let files = entries.flatten().flatten();
-    files
+    entries(dirs)
         .filter_map(|file| Some((file.path(), file.metadata().ok()?.modified().ok()?)))
         .collect()
 }

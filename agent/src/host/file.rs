@@ -15,7 +15,7 @@ use super::HostError;
 /// The largest file that is read into memory. A larger one gives an error that names it.
 pub(super) const MAX_TEXT_BYTES: u64 = 32 << 20;
 /// The symlink target of masked systemd files.
-const NOTHING: &str = "/dev/null";
+const DEV_NULL: &str = "/dev/null";
 /// Maximum number of symbolic links followed in one path, as in the kernel (`MAXSYMLINKS`).
 const MAX_LINKS: usize = 40;
 
@@ -24,22 +24,19 @@ const MAX_LINKS: usize = 40;
 /// An absolute link starts at `root`, and no link leads out of the tree, except to `/dev/null`. A
 /// dangling link is an error: its target existed on the node but was not captured.
 pub(super) fn locate(root: &Path, path: &str) -> Result<PathBuf, HostError> {
-    let failed = |why: String| HostError::Read {
-        path: root.join(path),
-        source: io::Error::other(why),
-    };
     let Some(walk) = walk(root, Path::new(path), |_| false) else {
-        return Err(failed("its symbolic links form a loop".to_owned()));
+        let error = io::Error::other("its symbolic links form a loop");
+        return Err(read_error(&root.join(path), error));
     };
 
     let found = walk.path;
     match walk.last_target {
-        Some(target) if target == Path::new(NOTHING) => Ok(target),
-        Some(target) if fs::symlink_metadata(&found).is_err_and(|error| is_absence(&error)) => {
+        Some(target) if target == Path::new(DEV_NULL) => Ok(target),
+        Some(target) if is_absent(&found) => {
             let target = target.display();
-            Err(failed(format!(
-                "it is a symbolic link to {target}, which is not in the captured tree"
-            )))
+            let why =
+                format!("it is a symbolic link to {target}, which is not in the captured tree");
+            Err(read_error(&root.join(path), io::Error::other(why)))
         }
         _ => Ok(found),
     }
@@ -62,7 +59,7 @@ pub(super) fn walk(root: &Path, path: &Path, stops_at: impl Fn(&Path) -> bool) -
         last_target: None,
     };
     let mut links = 0;
-    let mut ahead = parts(path);
+    let mut ahead = reversed_components(path);
     while let Some(part) = ahead.pop() {
         match part.components().next() {
             Some(Component::Normal(name)) => walk.path.push(name),
@@ -90,7 +87,7 @@ pub(super) fn walk(root: &Path, path: &Path, stops_at: impl Fn(&Path) -> bool) -
                 return None;
             }
             walk.path.pop();
-            ahead.extend(parts(&target));
+            ahead.extend(reversed_components(&target));
             walk.last_target = Some(target);
         }
     }
@@ -122,14 +119,8 @@ pub(super) fn not_found(dir: &Path, names: &[String], until: &[String]) -> Vec<S
     rest
 }
 
-/// Returns the components of a path in reverse order.
-fn parts(path: &Path) -> Vec<PathBuf> {
-    let mut parts: Vec<PathBuf> = path
-        .components()
-        .map(|part| PathBuf::from(part.as_os_str()))
-        .collect();
-    parts.reverse();
-    parts
+fn reversed_components(path: &Path) -> Vec<PathBuf> {
+    path.iter().rev().map(PathBuf::from).collect()
 }
 
 /// The part of a file's metadata that the agent uses.
@@ -142,13 +133,13 @@ pub(crate) struct FileStatus {
 }
 
 pub(super) fn stat(path: &Path) -> Result<Option<FileStatus>, HostError> {
-    let Some(about) = unless_absent(path, fs::metadata(path))? else {
+    let Some(metadata) = unless_absent(path, fs::metadata(path))? else {
         return Ok(None);
     };
     Ok(Some(FileStatus {
-        bytes: about.len(),
-        written_at: timestamp(about.mtime(), about.mtime_nsec()),
-        changed_at: timestamp(about.ctime(), about.ctime_nsec()),
+        bytes: metadata.len(),
+        written_at: timestamp(metadata.mtime(), metadata.mtime_nsec()),
+        changed_at: timestamp(metadata.ctime(), metadata.ctime_nsec()),
     }))
 }
 
@@ -160,12 +151,16 @@ fn timestamp(seconds: i64, nanoseconds: i64) -> Option<Timestamp> {
 pub(super) fn is_missing(root: &Path, path: &Path) -> Option<bool> {
     /// The directories that the service's sandbox replaces.
     const HIDDEN: &[&str] = &["dev", "tmp", "var/tmp"];
-    let is_absent = |it: &Path| fs::symlink_metadata(it).is_err_and(|error| is_absence(&error));
-    let nearest = path.ancestors().find(|it| !is_absent(it))?;
+
+    let nearest = path.ancestors().find(|ancestor| !is_absent(ancestor))?;
     // This fails without permission, and for a link whose target is gone or hidden.
     let real = fs::canonicalize(nearest).ok()?;
     let is_hidden = HIDDEN.iter().any(|dir| real.starts_with(root.join(dir)));
     (!is_hidden).then_some(nearest != path)
+}
+
+fn is_absent(path: &Path) -> bool {
+    fs::symlink_metadata(path).is_err_and(|error| is_absence(&error))
 }
 
 /// Creates a file that has no name and exists only in memory.
@@ -178,28 +173,20 @@ pub(super) fn in_memory(text: &str) -> io::Result<File> {
 /// Opens a regular file. Returns `None` if it does not exist. Anything else (a directory, a pipe, a
 /// device) is an error, because opening it could block forever.
 pub(super) fn open(path: &Path) -> Result<Option<File>, HostError> {
-    let failed = |source| HostError::Read {
-        path: path.to_owned(),
-        source,
+    let Some(metadata) = unless_absent(path, fs::metadata(path))? else {
+        return Ok(None);
     };
-    match fs::metadata(path) {
-        Ok(about) if about.is_file() => {}
-        Ok(about) => {
-            let what = if about.is_dir() {
-                "it is a directory"
-            } else {
-                "it is not a regular file"
-            };
-            return Err(failed(io::Error::other(what)));
-        }
-        Err(error) if is_absence(&error) => return Ok(None),
-        Err(error) => return Err(failed(error)),
+    if metadata.is_dir() {
+        return Err(read_error(path, io::Error::other("it is a directory")));
     }
-    match File::open(path) {
-        Ok(file) => Ok(Some(file)),
-        Err(error) if is_absence(&error) => Ok(None),
-        Err(error) => Err(failed(error)),
+    if !metadata.is_file() {
+        return Err(read_error(
+            path,
+            io::Error::other("it is not a regular file"),
+        ));
     }
+
+    unless_absent(path, File::open(path))
 }
 
 /// Writes a file atomically. Creates the parent directory if needed, but no higher one: if that is
@@ -229,36 +216,37 @@ fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     {
         fs::DirBuilder::new().mode(0o700).create(dir)?;
     }
-    let new = path.with_extension("new");
-    let mut open = File::options();
-    open.write(true).create(true).truncate(true).mode(0o600);
-    let written = open.open(&new).and_then(|mut file| {
-        file.write_all(bytes)?;
-        file.sync_all()
-    });
-    let moved = written.and_then(|()| fs::rename(&new, path));
-    if moved.is_err() {
+
+    let temporary = path.with_extension("new");
+    let result = write_and_sync(&temporary, bytes).and_then(|()| fs::rename(&temporary, path));
+    if result.is_err() {
         // Ignore errors: a leftover temporary file is harmless and is overwritten next time.
-        let _ = fs::remove_file(&new);
+        let _ = fs::remove_file(&temporary);
     }
-    moved
+    result
+}
+
+fn write_and_sync(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut options = File::options();
+    options.write(true).create(true).truncate(true).mode(0o600);
+    let mut file = options.open(path)?;
+    file.write_all(bytes)?;
+    file.sync_all()
 }
 
 pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, HostError> {
     let opened = open(path);
-    if opened.is_err() && fs::canonicalize(path).is_ok_and(|real| real == Path::new(NOTHING)) {
+    if opened.is_err() && fs::canonicalize(path).is_ok_and(|real| real == Path::new(DEV_NULL)) {
         return Ok(Some(Vec::new()));
     }
     let Some(file) = opened? else {
         return Ok(None);
     };
+
     let mut bytes = Vec::new();
     file.take(MAX_TEXT_BYTES + 1)
         .read_to_end(&mut bytes)
-        .map_err(|source| HostError::Read {
-            path: path.to_owned(),
-            source,
-        })?;
+        .map_err(|error| read_error(path, error))?;
     if bytes.len() as u64 > MAX_TEXT_BYTES {
         return Err(HostError::TooLarge {
             path: path.to_owned(),
@@ -269,37 +257,33 @@ pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, HostError> {
 
 /// Returns the end of a file of any size, and whether the start was cut off.
 pub(super) fn read_end(path: &Path, max_bytes: u64) -> Result<Option<(String, bool)>, HostError> {
-    let Some(mut file) = open(path)? else {
+    let Some(file) = open(path)? else {
         return Ok(None);
     };
+    let tail = read_tail(file, max_bytes).map_err(|error| read_error(path, error))?;
+    Ok(Some(tail))
+}
+
+fn read_tail(mut file: File, max_bytes: u64) -> io::Result<(String, bool)> {
+    let start = file.metadata()?.len().saturating_sub(max_bytes);
+    file.seek(SeekFrom::Start(start))?;
+
     let mut bytes = Vec::new();
-    let mut read = || {
-        let from = file.metadata()?.len().saturating_sub(max_bytes);
-        file.seek(SeekFrom::Start(from))?;
-        (&mut file).take(max_bytes).read_to_end(&mut bytes)?;
-        Ok(from > 0)
-    };
-    let cut = read().map_err(|source| HostError::Read {
-        path: path.to_owned(),
-        source,
-    })?;
-    Ok(Some((into_text(bytes), cut)))
+    file.take(max_bytes).read_to_end(&mut bytes)?;
+    Ok((into_text(bytes), start > 0))
 }
 
 /// Returns the sorted names in a directory, or `None` if it does not exist.
 pub(super) fn list(path: &Path) -> Result<Option<Vec<String>>, HostError> {
-    let failed = |source| HostError::Read {
-        path: path.to_owned(),
-        source,
-    };
     let entries = match fs::read_dir(path) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(failed(error)),
+        Err(error) => return Err(read_error(path, error)),
     };
+
     let mut names = Vec::new();
     for entry in entries {
-        let name = entry.map_err(failed)?.file_name();
+        let name = entry.map_err(|error| read_error(path, error))?.file_name();
         names.push(name.to_string_lossy().into_owned());
     }
     names.sort();
@@ -310,7 +294,10 @@ pub(super) fn link_target(path: &Path) -> Result<Option<String>, HostError> {
     match fs::read_link(path) {
         // It exists, but is no link.
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(None),
-        found => unless_absent(path, found.map(|it| it.to_string_lossy().into_owned())),
+        found => unless_absent(
+            path,
+            found.map(|target| target.to_string_lossy().into_owned()),
+        ),
     }
 }
 
@@ -318,23 +305,26 @@ fn unless_absent<T>(path: &Path, found: io::Result<T>) -> Result<Option<T>, Host
     match found {
         Ok(value) => Ok(Some(value)),
         Err(error) if is_absence(&error) => Ok(None),
-        Err(source) => Err(HostError::Read {
-            path: path.to_owned(),
-            source,
-        }),
+        Err(error) => Err(read_error(path, error)),
+    }
+}
+
+pub(super) fn read_error(path: &Path, source: io::Error) -> HostError {
+    HostError::Read {
+        path: path.to_owned(),
+        source,
     }
 }
 
 /// Returns file system usage as `df` counts it, rounded up: the higher of block and inode usage.
 pub(super) fn used_percent(mount_point: &Path) -> Result<Option<u8>, HostError> {
-    let held = nix::sys::statvfs::statvfs(mount_point).map_err(|errno| HostError::Read {
-        path: mount_point.to_owned(),
-        source: errno.into(),
-    })?;
-    let used = held.blocks().saturating_sub(held.blocks_free());
-    let used_inodes = held.files().saturating_sub(held.files_free());
-    let block_percent = percent(used, held.blocks_available());
-    Ok(block_percent.max(percent(used_inodes, held.files_available())))
+    let usage = nix::sys::statvfs::statvfs(mount_point)
+        .map_err(|errno| read_error(mount_point, errno.into()))?;
+
+    let used = usage.blocks().saturating_sub(usage.blocks_free());
+    let used_inodes = usage.files().saturating_sub(usage.files_free());
+    let block_percent = percent(used, usage.blocks_available());
+    Ok(block_percent.max(percent(used_inodes, usage.files_available())))
 }
 
 /// Returns `used` as a percentage of `used + left`, rounded up, or `None` if both are zero.

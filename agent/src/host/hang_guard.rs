@@ -32,12 +32,12 @@ type Work = Box<dyn FnOnce() + Send>;
 pub(super) struct HangGuard {
     deadline: Duration,
     lock: Option<PathBuf>,
-    state: Mutex<GuardedWork>,
+    state: Mutex<LaneState>,
     freed: Condvar,
 }
 
 #[derive(Debug, Default)]
-struct GuardedWork {
+struct LaneState {
     /// When the current holder acquired the lock.
     since: Option<Instant>,
     /// When a holder last failed. Callers that were already waiting at that time fail too.
@@ -97,9 +97,9 @@ pub(super) struct Permit {
 
 impl HangGuard {
     pub(super) fn new(deadline: Duration, lock: Option<PathBuf>) -> Self {
-        let state = GuardedWork {
+        let state = LaneState {
             inherited: lock.as_ref().and_then(|path| File::open(path).ok()),
-            ..GuardedWork::default()
+            ..LaneState::default()
         };
         Self {
             deadline,
@@ -115,32 +115,35 @@ impl HangGuard {
 
     /// Waits for exclusive access, at most until the deadline. Returns `None` if an earlier call is
     /// stuck.
-    pub(super) fn turn(self: &Arc<Self>) -> Option<Permit> {
-        self.turn_asked_for(Instant::now(), self.deadline)
+    pub(super) fn acquire(self: &Arc<Self>) -> Option<Permit> {
+        self.acquire_since(Instant::now(), self.deadline)
     }
 
-    /// Like [`Self::turn`], for a lane whose holders report their own timeouts. On a busy machine, the
+    /// Like [`Self::acquire`], for a lane whose holders report their own timeouts. On a busy machine, the
     /// queue can take longer than the deadline although nothing hangs.
-    pub(super) fn turn_in_queue(self: &Arc<Self>) -> Option<Permit> {
-        self.turn_asked_for(Instant::now(), self.deadline * QUEUE_DEADLINES)
+    pub(super) fn acquire_queued(self: &Arc<Self>) -> Option<Permit> {
+        self.acquire_since(Instant::now(), self.deadline * QUEUE_DEADLINES)
     }
 
-    fn turn_asked_for(self: &Arc<Self>, asked: Instant, patience: Duration) -> Option<Permit> {
+    fn acquire_since(self: &Arc<Self>, asked: Instant, max_wait: Duration) -> Option<Permit> {
         let mut state = self.state();
         loop {
             let failed_while_waiting = state.last_failure.is_some_and(|when| when >= asked);
             if failed_while_waiting || state.has_stuck_work() {
                 return None;
             }
+
             let Some(since) = state.since else { break };
-            let until = since.min(asked) + patience;
+            let until = since.min(asked) + max_wait;
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return None;
             }
+
             let woken = self.freed.wait_timeout(state, left);
             state = woken.unwrap_or_else(PoisonError::into_inner).0;
         }
+
         state.since = Some(Instant::now());
         drop(state);
         Some(Permit {
@@ -150,19 +153,21 @@ impl HangGuard {
 
     /// Runs `work` on this guard's worker thread. After a timeout, `work` keeps running and later
     /// calls fail, because a read that hangs in the kernel cannot be cancelled.
-    pub(super) fn within<T: Send + 'static>(
+    pub(super) fn run_in_worker<T: Send + 'static>(
         self: &Arc<Self>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, HangError> {
-        let turn = self.turn().ok_or(HangError::Hangs)?;
+        let permit = self.acquire().ok_or(HangError::Hangs)?;
+
         let (done, waiting) = mpsc::sync_channel(1);
         let work = Box::new(move || {
             let result = work();
-            drop(turn);
+            drop(permit);
             // Ignore send errors: the caller drops the receiver once the deadline has passed.
             let _ = done.send(result);
         });
-        self.hand_over(work).map_err(HangError::Broken)?;
+        self.send_to_worker(work).map_err(HangError::Broken)?;
+
         waiting
             .recv_timeout(self.deadline)
             .map_err(|error| match error {
@@ -176,34 +181,36 @@ impl HangGuard {
             })
     }
 
-    fn hand_over(&self, work: Work) -> io::Result<()> {
+    fn send_to_worker(&self, work: Work) -> io::Result<()> {
         let mut state = self.state();
-        let ended = |_| io::Error::other("its worker thread stopped");
-        if let Some(thread) = &state.thread {
-            return thread.send(work).map_err(ended);
+        let stopped = |_| io::Error::other("its worker thread stopped");
+        if let Some(sender) = &state.thread {
+            return sender.send(work).map_err(stopped);
         }
-        let (thread, works) = mpsc::channel::<Work>();
+
+        let (sender, receiver) = mpsc::channel::<Work>();
         thread::Builder::new()
             .name("timeouts".to_owned())
             .stack_size(STACK_BYTES)
             .spawn(move || {
-                for work in works {
+                for work in receiver {
                     // Keep the thread alive if `work` panics. The caller then sees a closed
                     // channel.
                     let _ = catch_unwind(AssertUnwindSafe(work));
                 }
             })?;
-        let sent = thread.send(work);
-        state.thread = Some(thread);
-        sent.map_err(ended)
+
+        let sent = sender.send(work);
+        state.thread = Some(sender);
+        sent.map_err(stopped)
     }
 
-    fn state(&self) -> MutexGuard<'_, GuardedWork> {
+    fn state(&self) -> MutexGuard<'_, LaneState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl GuardedWork {
+impl LaneState {
     fn has_stuck_work(&mut self) -> bool {
         if let Some(stuck) = &mut self.left_behind
             && !matches!(stuck.child.try_wait(), Ok(None))
@@ -224,12 +231,12 @@ impl GuardedWork {
 
 impl Permit {
     /// Returns the file that a process must lock while it works in this lane.
-    pub(super) fn lock(&self) -> Option<&Path> {
+    pub(super) fn lock_file(&self) -> Option<&Path> {
         self.guard.lock.as_deref()
     }
 
     /// Restarts the timer, so that earlier waiting (for a command slot) does not count.
-    pub(super) fn begins_now(&self) {
+    pub(super) fn restart_timer(&self) {
         self.guard.state().since = Some(Instant::now());
     }
 
@@ -259,14 +266,14 @@ mod tests {
     #[test]
     fn guard_runs_one_call_at_a_time_even_after_a_panic() {
         let guard = Arc::new(HangGuard::new(Duration::from_secs(60), None));
-        let broken = guard.within(|| panic!("a panic in the lane"));
+        let broken = guard.run_in_worker(|| panic!("a panic in the lane"));
         assert!(matches!(broken, Err::<(), _>(HangError::Broken(_))));
         let inside = Arc::new(Mutex::new(()));
         thread::scope(|scope| {
             for _ in 0..8 {
                 scope.spawn(|| {
                     let inside = Arc::clone(&inside);
-                    let alone = guard.within(move || inside.try_lock().is_ok());
+                    let alone = guard.run_in_worker(move || inside.try_lock().is_ok());
                     assert!(alone.unwrap());
                 });
             }
@@ -277,16 +284,16 @@ mod tests {
     fn other_calls_fail_until_the_stuck_call_returns() {
         let guard = Arc::new(HangGuard::new(Duration::from_millis(200), None));
         let (release, stuck) = mpsc::channel::<()>();
-        let late = guard.within(move || stuck.recv());
+        let late = guard.run_in_worker(move || stuck.recv());
         assert!(matches!(late, Err(HangError::Late)));
         let began = Instant::now();
         for _ in 0..100 {
-            assert!(matches!(guard.within(|| ()), Err(HangError::Hangs)));
+            assert!(matches!(guard.run_in_worker(|| ()), Err(HangError::Hangs)));
         }
         // If each of the 100 calls waited for the deadline, this would take 20 s.
         assert!(began.elapsed() < Duration::from_secs(10));
         drop(release);
-        while guard.within(|| ()).is_err() {
+        while guard.run_in_worker(|| ()).is_err() {
             assert!(began.elapsed() < Duration::from_secs(60));
             thread::yield_now();
         }
@@ -299,33 +306,33 @@ mod tests {
         let earlier = hold_lock(&path).unwrap();
 
         let guard = Arc::new(HangGuard::new(Duration::from_secs(60), Some(path)));
-        assert!(guard.turn().is_none());
+        assert!(guard.acquire().is_none());
 
         earlier.unlock().unwrap();
-        let permit = guard.turn().unwrap();
-        assert!(hold_lock(permit.lock().unwrap()).is_some());
+        let permit = guard.acquire().unwrap();
+        assert!(hold_lock(permit.lock_file().unwrap()).is_some());
     }
 
     #[test]
     fn waiting_caller_fails_when_the_lock_holder_fails() {
         let guard = Arc::new(HangGuard::new(Duration::from_secs(60), None));
-        let first = guard.turn().unwrap();
+        let first = guard.acquire().unwrap();
         let asked = Instant::now();
         first.release_after_failure(None);
-        assert!(guard.turn_asked_for(asked, guard.deadline).is_none());
-        assert!(guard.turn().is_some());
+        assert!(guard.acquire_since(asked, guard.deadline).is_none());
+        assert!(guard.acquire().is_some());
     }
 
     #[test]
     fn queue_outlasts_the_deadline() {
         let guard = Arc::new(HangGuard::new(Duration::from_secs(60), None));
-        let slow = guard.turn().unwrap();
+        let slow = guard.acquire().unwrap();
         let asked = Instant::now().checked_sub(guard.deadline).unwrap();
         guard.state().since = Some(asked);
-        assert!(guard.turn().is_none());
+        assert!(guard.acquire().is_none());
 
         thread::scope(|scope| {
-            let waiting = scope.spawn(|| guard.turn_in_queue().is_some());
+            let waiting = scope.spawn(|| guard.acquire_queued().is_some());
             thread::sleep(Duration::from_millis(100));
             drop(slow);
             assert!(waiting.join().unwrap());
@@ -339,16 +346,16 @@ mod tests {
         let mut cat = Process::new("/bin/cat");
         let mut stays = cat.stdin(Stdio::piped()).spawn().unwrap();
         let goes_on_end_of_input = stays.stdin.take();
-        let place = timeouts.place().unwrap();
+        let place = timeouts.acquire_slot().unwrap();
         guard
-            .turn()
+            .acquire()
             .unwrap()
             .release_after_failure(Some(StuckProcess::new(stays, Some(place))));
-        assert!(guard.turn().is_none());
-        assert!(guard.turn().is_none());
+        assert!(guard.acquire().is_none());
+        assert!(guard.acquire().is_none());
         drop(goes_on_end_of_input);
         let began = Instant::now();
-        while guard.turn().is_none() {
+        while guard.acquire().is_none() {
             assert!(began.elapsed() < Duration::from_secs(60));
             thread::yield_now();
         }

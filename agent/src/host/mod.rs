@@ -63,7 +63,7 @@ pub(crate) enum HostError {
 }
 
 impl HostError {
-    fn of_lane(error: HangError, what: &str, on: &Resource, timeouts: &Timeouts) -> Self {
+    fn from_hang(error: HangError, what: &str, on: &Resource, timeouts: &Timeouts) -> Self {
         let what = what.to_owned();
         match error {
             HangError::Hangs => Self::Hangs {
@@ -127,7 +127,7 @@ pub(crate) struct LongFile<R> {
 }
 
 /// The cached result of a command.
-type Remembered = Result<Option<Arc<RawText>>, ReadError>;
+type CachedOutput = Result<Option<Arc<RawText>>, ReadError>;
 
 /// Access to the files and commands of a live node, or of a captured copy of one. It lives for one
 /// report.
@@ -143,7 +143,7 @@ pub(crate) struct Host {
     /// The ids of the resources that have timed out.
     hanging: RefCell<BTreeSet<String>>,
     /// Cached command results, keyed by the file name that the output has in a capture.
-    answers: RefCell<BTreeMap<String, Remembered>>,
+    answers: RefCell<BTreeMap<String, CachedOutput>>,
 }
 
 impl Host {
@@ -166,10 +166,7 @@ impl Host {
 
     /// Returns a `Host` that reads from `root`, a directory written by `quorate-agent capture`.
     pub(crate) fn captured(root: &Path) -> Result<Self, HostError> {
-        std::fs::read_dir(root).map_err(|source| HostError::Read {
-            path: root.to_owned(),
-            source,
-        })?;
+        std::fs::read_dir(root).map_err(|error| file::read_error(root, error))?;
         Ok(Self::below(root, None))
     }
 
@@ -278,18 +275,19 @@ impl Host {
             names.retain(|name| name.ends_with(&ending));
             return Ok(names.iter().map(|name| format!("{dir}/{name}")).collect());
         }
-        let (dir, suffix) = match pattern.split_once("/*/") {
-            Some((dir, suffix)) => (dir, format!("/{suffix}")),
-            None => match pattern.strip_suffix('/') {
-                Some(dir) => (dir, String::new()),
-                None => return Ok(vec![pattern.to_owned()]),
-            },
+
+        let (dir, suffix) = if let Some((dir, file)) = pattern.split_once("/*/") {
+            (dir, format!("/{file}"))
+        } else if let Some(dir) = pattern.strip_suffix('/') {
+            (dir, String::new())
+        } else {
+            return Ok(vec![pattern.to_owned()]);
         };
         let names = self.list(dir)?.unwrap_or_default();
-        let paths = names
-            .into_iter()
-            .map(|name| format!("{dir}/{name}{suffix}"));
-        Ok(paths.collect())
+        Ok(names
+            .iter()
+            .map(|name| format!("{dir}/{name}{suffix}"))
+            .collect())
     }
 
     /// Returns the paths of this command's captured outputs. Empty on a live node.
@@ -297,11 +295,14 @@ impl Host {
         if !self.is_captured() {
             return Ok(Vec::new());
         }
-        let names = self.list("commands")?.unwrap_or_default();
-        let answers = names
-            .into_iter()
-            .filter(|name| command.is_answered_by(name));
-        Ok(answers.map(|name| format!("commands/{name}")).collect())
+
+        let mut paths = Vec::new();
+        for name in self.list("commands")?.unwrap_or_default() {
+            if command.is_answered_by(&name) {
+                paths.push(format!("commands/{name}"));
+            }
+        }
+        Ok(paths)
     }
 
     /// Runs the command on a live node, or reads all its outputs from a capture. Each unreadable
@@ -309,9 +310,10 @@ impl Host {
     /// captured.
     pub(crate) fn ask(&self, command: &HostCommand) -> Result<Vec<Answer>, HostError> {
         if let Some(timeouts) = &self.timeouts {
-            let answer = self.run(command, timeouts)?;
+            let answer = self.run_once(command, timeouts)?;
             return Ok(answer.map(Ok).into_iter().collect());
         }
+
         let mut answers = Vec::new();
         for path in self.captured_answers(command)? {
             match self.read(&path) {
@@ -332,11 +334,13 @@ impl Host {
         let Some(timeouts) = &self.timeouts else {
             return Ok(None);
         };
+
         let ceph = Resource::named(CEPH);
         let python = self.root.join(PYTHON).display().to_string();
         // `-I` keeps the working directory and the user's modules out of the import path.
         let mut args = Vec::from(["-IS", "-c", include_str!("ceph.py")].map(str::to_owned));
         args.extend(commands.iter().map(Value::to_string));
+
         let output = self.unless_hanging(CEPH, &ceph, || {
             command::run(&python, &args, &ceph, timeouts).map_err(|error| match error {
                 HostError::Deadline { after, .. } => HostError::Deadline {
@@ -362,22 +366,16 @@ impl Host {
             return Ok(output);
         }
 
-        Err(HostError::Run {
-            command: program,
-            source: io::ErrorKind::NotFound.into(),
-        })
+        Err(command::run_error(&program, io::ErrorKind::NotFound.into()))
     }
 
     /// Runs `corosync -t` on this text, on a live node. Returns the output if the test fails.
     pub(crate) fn test_corosync_conf(&self, text: &str) -> Result<Option<String>, HostError> {
         const PROGRAM: &str = "/usr/sbin/corosync";
-        let failed = |source| HostError::Run {
-            command: PROGRAM.to_owned(),
-            source,
-        };
-        let missing = || failed(io::ErrorKind::NotFound.into());
+        let missing = || command::run_error(PROGRAM, io::ErrorKind::NotFound.into());
         let timeouts = self.timeouts.as_ref().ok_or_else(missing)?;
-        let input = file::in_memory(text).map_err(failed)?;
+
+        let input = file::in_memory(text).map_err(|error| command::run_error(PROGRAM, error))?;
         let args = ["-t", "-c", facts::parse::corosync_test::INPUT];
         let lane = Resource::named(PROGRAM);
         let output = command::run_with_input(PROGRAM, &args, Some(input), &lane, timeouts)?;
@@ -387,11 +385,9 @@ impl Host {
 
     /// Returns the addresses of each name, without a cache. An unknown name has none.
     pub(crate) fn resolve(&self, names: Vec<String>) -> Result<Vec<Vec<IpAddr>>, HostError> {
-        let lookup = |name: &String| {
-            let found = (name.as_str(), 0).to_socket_addrs().into_iter().flatten();
-            found.map(|to| to.ip()).collect()
-        };
-        self.in_thread("DNS", move || names.iter().map(lookup).collect())
+        self.in_thread("DNS", move || {
+            names.iter().map(|name| lookup_host(name)).collect()
+        })
     }
 
     /// Returns the metadata of a file on a live node without opening it, or `None` if it does not
@@ -454,6 +450,7 @@ impl Host {
         let Some(timeouts) = &self.timeouts else {
             return self.read(socket);
         };
+
         let path = self.root.join(socket);
         let answer = socket::ask(&path, request, timeouts.deadline());
         let answer = answer.map_err(|source| match source.kind() {
@@ -463,6 +460,7 @@ impl Host {
             },
             _ => HostError::Read { path, source },
         })?;
+
         Ok(answer.map(|bytes| RawText {
             source: socket.to_owned(),
             text: file::into_text(bytes),
@@ -479,33 +477,44 @@ impl Host {
         self.timeouts.is_none()
     }
 
-    fn run(
+    /// Runs a command, or returns the result of its earlier run.
+    fn run_once(
         &self,
         command: &HostCommand,
         timeouts: &Timeouts,
     ) -> Result<Option<Arc<RawText>>, HostError> {
         let name = command.capture_name();
-        if let Some(before) = self.answers.borrow().get(&name) {
-            return before.clone().map_err(HostError::Relayed);
+        if let Some(cached) = self.answers.borrow().get(&name) {
+            return cached.clone().map_err(HostError::Relayed);
         }
-        let resource = self.resource_of(command, timeouts);
-        let answer = self.unless_hanging(command.path, &resource, || {
-            let output = command::run(command.path, command.args, &resource, timeouts)?;
-            Ok(output.map(|output| output.bytes))
-        });
-        let answer = answer.map(|bytes| {
-            Some(Arc::new(RawText {
-                source: format!("commands/{name}"),
-                text: file::into_text(bytes?),
-                at: Timestamp::now(),
-            }))
-        });
-        let kept = match &answer {
+
+        let result = self.run(command, timeouts);
+        let cached = match &result {
             Ok(text) => Ok(text.clone()),
             Err(error) => Err(error.into()),
         };
-        self.answers.borrow_mut().insert(name, kept);
-        answer
+        self.answers.borrow_mut().insert(name, cached);
+        result
+    }
+
+    fn run(
+        &self,
+        command: &HostCommand,
+        timeouts: &Timeouts,
+    ) -> Result<Option<Arc<RawText>>, HostError> {
+        let resource = self.resource_of(command, timeouts);
+        let output = self.unless_hanging(command.path, &resource, || {
+            command::run(command.path, command.args, &resource, timeouts)
+        })?;
+        let Some(output) = output else {
+            return Ok(None);
+        };
+
+        Ok(Some(Arc::new(RawText {
+            source: format!("commands/{}", command.capture_name()),
+            text: output.text(),
+            at: Timestamp::now(),
+        })))
     }
 
     fn locate(&self, path: &str) -> Result<PathBuf, HostError> {
@@ -541,10 +550,7 @@ impl Host {
         };
 
         let found = found.map(serde_json::from_value).transpose();
-        found.map_err(|error| HostError::Read {
-            path: path.to_owned(),
-            source: error.into(),
-        })
+        found.map_err(|error| file::read_error(path, error.into()))
     }
 
     /// Returns where a path of a live node leads, if that place can hang.
@@ -577,7 +583,7 @@ impl Host {
         self.unless_hanging(&what, &resource, || {
             match ask_reader(timeouts, &resource, request) {
                 Ok(answer) => answer.map_err(HostError::Relayed),
-                Err(error) => Err(HostError::of_lane(error, &what, &resource, timeouts)),
+                Err(error) => Err(HostError::from_hang(error, &what, &resource, timeouts)),
             }
         })
     }
@@ -595,8 +601,8 @@ impl Host {
 
         let resource = Resource::named(name);
         self.unless_hanging(name, &resource, || {
-            let done = timeouts.lane(&resource).within(work);
-            done.map_err(|error| HostError::of_lane(error, name, &resource, timeouts))
+            let done = timeouts.lane(&resource).run_in_worker(work);
+            done.map_err(|error| HostError::from_hang(error, name, &resource, timeouts))
         })
     }
 
@@ -637,13 +643,20 @@ impl Host {
     }
 }
 
+fn lookup_host(name: &str) -> Vec<IpAddr> {
+    let Ok(addresses) = (name, 0).to_socket_addrs() else {
+        return Vec::new();
+    };
+    addresses.map(|address| address.ip()).collect()
+}
+
 /// Passes a request to a child process, in the lane of `resource`.
 fn ask_reader(
     timeouts: &Timeouts,
     resource: &Resource,
     mut request: Request,
 ) -> Result<reader::Answer, HangError> {
-    let permit = timeouts.lane(resource).turn_in_queue();
+    let permit = timeouts.lane(resource).acquire_queued();
     let permit = permit.ok_or(HangError::Hangs)?;
 
     // Something can have been mounted there during the wait for the lane.
@@ -653,7 +666,7 @@ fn ask_reader(
         return ask_reader(timeouts, &current, request);
     }
 
-    request.lock = permit.lock().map(Path::to_owned);
+    request.lock = permit.lock_file().map(Path::to_owned);
     let mut reader = timeouts.take_reader().map_err(HangError::Broken)?;
     match reader.ask(&request) {
         Ok(answer) => {
@@ -667,7 +680,7 @@ fn ask_reader(
             Err(HangError::Late)
         }
         Err(error) => {
-            command::end(&mut reader.disconnect());
+            command::kill(&mut reader.disconnect());
             Err(HangError::Broken(error))
         }
     }

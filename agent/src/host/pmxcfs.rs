@@ -27,15 +27,16 @@ pub(super) fn find<T>(
         if found.is_some() {
             return Ok(found);
         }
-        if !is_served(root) {
+        if !is_mounted_or_not_installed(root) {
             return Err(HostError::NotMounted);
         }
     }
     Ok(None)
 }
 
-fn is_served(root: &Path) -> bool {
-    let is_filled =
-        || fs::read_dir(root.join(MOUNT_POINT)).is_ok_and(|mut names| names.next().is_some());
-    !root.join(SERVER).exists() || is_filled()
+fn is_mounted_or_not_installed(root: &Path) -> bool {
+    if !root.join(SERVER).exists() {
+        return true;
+    }
+    fs::read_dir(root.join(MOUNT_POINT)).is_ok_and(|mut names| names.next().is_some())
 }

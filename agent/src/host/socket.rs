@@ -12,42 +12,52 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, soc
 
 /// Maximum size of an answer. The answer for a few hundred ports takes about 100 KiB.
 const MAX_ANSWER_BYTES: usize = 4 << 20;
-const PIECE_BYTES: usize = 16 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
 
 /// Sends one request. Returns `None` if the socket does not exist, an error if nothing listens on
 /// it, and `TimedOut` if the answer is late.
-pub(super) fn ask(path: &Path, request: &str, within: Duration) -> io::Result<Option<Vec<u8>>> {
-    let until = Instant::now() + within;
-    let mut stream = match connected(path) {
+pub(super) fn ask(path: &Path, request: &str, timeout: Duration) -> io::Result<Option<Vec<u8>>> {
+    let until = Instant::now() + timeout;
+    let mut stream = match connect_nonblocking(path) {
         Ok(stream) => stream,
         Err(Errno::ENOENT | Errno::ENOTDIR) => return Ok(None),
         Err(error) => return Err(error.into()),
     };
-    stream.set_write_timeout(Some(within))?;
-    stream.write_all(request.as_bytes()).map_err(too_late)?;
+
+    stream.set_write_timeout(Some(timeout))?;
+    stream.write_all(request.as_bytes()).map_err(as_timeout)?;
+
+    read_object(&mut stream, until).map(Some)
+}
+
+/// Reads up to the end of the first JSON object.
+fn read_object(stream: &mut UnixStream, until: Instant) -> io::Result<Vec<u8>> {
     let mut answer = Vec::new();
     let mut end = ObjectEnd::default();
-    let mut piece = [0; PIECE_BYTES];
+    let mut chunk = [0; CHUNK_BYTES];
     loop {
         let left = until.saturating_duration_since(Instant::now());
         if left.is_zero() {
             return Err(io::ErrorKind::TimedOut.into());
         }
         stream.set_read_timeout(Some(left))?;
-        let read = match stream.read(&mut piece) {
+
+        let read = match stream.read(&mut chunk) {
             Ok(0) => {
                 return Err(io::Error::other(
                     "it closed the connection before the answer was complete",
                 ));
             }
-            Ok(read) => piece.get(..read).unwrap_or_default(),
+            Ok(read) => chunk.get(..read).unwrap_or_default(),
             Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-            Err(error) => return Err(too_late(error)),
+            Err(error) => return Err(as_timeout(error)),
         };
-        if let Some(length) = end.within(read) {
+
+        if let Some(length) = end.find_in(read) {
             answer.extend(read.iter().take(length));
-            return Ok(Some(answer));
+            return Ok(answer);
         }
+
         answer.extend_from_slice(read);
         if answer.len() > MAX_ANSWER_BYTES {
             let why = format!("its answer is larger than {} MiB", MAX_ANSWER_BYTES >> 20);
@@ -58,7 +68,7 @@ pub(super) fn ask(path: &Path, request: &str, within: Duration) -> io::Result<Op
 
 /// Connects without blocking. A blocking connect never returns if the daemon is stalled and its
 /// backlog is full.
-fn connected(path: &Path) -> nix::Result<UnixStream> {
+fn connect_nonblocking(path: &Path) -> nix::Result<UnixStream> {
     let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
     let socket = socket(AddressFamily::Unix, SockType::Stream, flags, None)?;
     connect(socket.as_raw_fd(), &UnixAddr::new(path)?)?;
@@ -68,7 +78,7 @@ fn connected(path: &Path) -> nix::Result<UnixStream> {
 }
 
 /// Maps `WouldBlock`, which is how a socket reports a timeout, to `TimedOut`.
-fn too_late(error: io::Error) -> io::Error {
+fn as_timeout(error: io::Error) -> io::Error {
     match error.kind() {
         io::ErrorKind::WouldBlock => io::ErrorKind::TimedOut.into(),
         _ => error,
@@ -84,9 +94,9 @@ pub(crate) struct ObjectEnd {
 }
 
 impl ObjectEnd {
-    /// Returns the offset just past the first object that ends in `piece`, if any.
-    pub(crate) fn within(&mut self, piece: &[u8]) -> Option<usize> {
-        for (at, byte) in piece.iter().enumerate() {
+    /// Returns the offset just past the first object that ends in `chunk`, if any.
+    pub(crate) fn find_in(&mut self, chunk: &[u8]) -> Option<usize> {
+        for (at, byte) in chunk.iter().enumerate() {
             match byte {
                 _ if self.escaped => self.escaped = false,
                 b'\\' => self.escaped = self.quoted,
@@ -120,9 +130,9 @@ mod tests {
         for cut in 0..answer.len() {
             let mut end = ObjectEnd::default();
             let (first, second) = answer.split_at(cut);
-            assert_eq!(end.within(first), None);
+            assert_eq!(end.find_in(first), None);
             let with_trailer = [second, b"{\"method\":1}"].concat();
-            assert_eq!(end.within(&with_trailer), Some(second.len()));
+            assert_eq!(end.find_in(&with_trailer), Some(second.len()));
         }
     }
 

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use super::command::{end, spawn};
+use super::command::{kill, spawn, wait_for_exit};
 use super::file::is_absence;
 
 /// Maximum amount of standard error that is kept.
-const MAX_COMPLAINT_BYTES: u64 = 4 << 10;
+const MAX_STDERR_BYTES: u64 = 4 << 10;
 const BUFFER_BYTES: usize = 16 << 10;
 
 /// A killed command that is still stuck on disk I/O. No new one starts until it exits.
@@ -21,20 +21,21 @@ pub(crate) struct StuckCommand(Arc<Mutex<Option<Child>>>);
 
 impl StuckCommand {
     fn keep(&self, child: Child) {
-        *self.place() = Some(child);
+        *self.child() = Some(child);
     }
 
     /// Returns whether the process still exists, and reaps it if it has exited.
     fn is_running(&self) -> bool {
-        let mut place = self.place();
-        let is_running = |child: &mut Child| matches!(child.try_wait(), Ok(None));
-        if !place.as_mut().is_some_and(is_running) {
-            *place = None;
+        let mut stuck = self.child();
+        if let Some(child) = stuck.as_mut()
+            && !matches!(child.try_wait(), Ok(None))
+        {
+            *stuck = None;
         }
-        place.is_some()
+        stuck.is_some()
     }
 
-    fn place(&self) -> MutexGuard<'_, Option<Child>> {
+    fn child(&self) -> MutexGuard<'_, Option<Child>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -46,17 +47,16 @@ pub(crate) struct CommandStream {
     child: Option<Child>,
     left_behind: StuckCommand,
     pub(crate) lines: BufReader<TimedPipe<ChildStdout>>,
-    complaints: Option<TimedPipe<ChildStderr>>,
+    stderr: Option<TimedPipe<ChildStderr>>,
 }
 
 /// The result of a finished command.
 #[derive(Debug)]
 pub(crate) struct CommandEnd {
-    pub(crate) well: bool,
-    /// The command's standard error.
-    pub(crate) complaint: String,
+    pub(crate) is_success: bool,
+    pub(crate) stderr: String,
     /// The exit code or the signal, in words.
-    pub(crate) how: String,
+    pub(crate) status: String,
 }
 
 impl CommandStream {
@@ -73,44 +73,51 @@ impl CommandStream {
             let why = "its previous run was killed, but still hangs on disk I/O";
             return Err(io::Error::other(why));
         }
+
         let mut child = match spawn(path, args) {
             Ok(child) => child,
             Err(error) if is_absence(&error) => return Ok(None),
             Err(error) => return Err(error),
         };
-        let pipes = (child.stdout.take(), child.stderr.take());
-        let (Some(out), complaints) = pipes else {
-            if end(&mut child) {
+
+        let (Some(stdout), stderr) = (child.stdout.take(), child.stderr.take()) else {
+            if !kill(&mut child) {
                 left_behind.keep(child);
             }
             return Err(io::Error::other("it was started without a pipe"));
         };
-        let timed = |pipe| TimedPipe { pipe, silence };
+
+        let stdout = TimedPipe {
+            pipe: stdout,
+            silence,
+        };
         Ok(Some(Self {
             child: Some(child),
             left_behind: left_behind.clone(),
-            lines: BufReader::with_capacity(BUFFER_BYTES, timed(out)),
-            complaints: complaints.map(|pipe| TimedPipe { pipe, silence }),
+            lines: BufReader::with_capacity(BUFFER_BYTES, stdout),
+            stderr: stderr.map(|pipe| TimedPipe { pipe, silence }),
         }))
     }
 
     /// Returns the command's result. Call this after reading all lines.
-    pub(crate) fn ended(mut self) -> io::Result<CommandEnd> {
-        let mut complaint = Vec::new();
-        if let Some(pipe) = self.complaints.take() {
-            pipe.take(MAX_COMPLAINT_BYTES).read_to_end(&mut complaint)?;
+    pub(crate) fn finish(mut self) -> io::Result<CommandEnd> {
+        let mut stderr = Vec::new();
+        if let Some(pipe) = self.stderr.take() {
+            pipe.take(MAX_STDERR_BYTES).read_to_end(&mut stderr)?;
         }
+
         let status = match &mut self.child {
-            Some(child) => super::command::ended(child)?,
+            Some(child) => wait_for_exit(child)?,
             None => None,
         };
         let Some(status) = status else {
             return Err(io::ErrorKind::TimedOut.into());
         };
+
         Ok(CommandEnd {
-            well: status.success(),
-            complaint: String::from_utf8_lossy(&complaint).trim().to_owned(),
-            how: status.to_string(),
+            is_success: status.success(),
+            stderr: String::from_utf8_lossy(&stderr).trim().to_owned(),
+            status: status.to_string(),
         })
     }
 }
@@ -118,7 +125,7 @@ impl CommandStream {
 impl Drop for CommandStream {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take()
-            && end(&mut child)
+            && !kill(&mut child)
         {
             self.left_behind.keep(child);
         }
@@ -135,23 +142,31 @@ pub(crate) struct TimedPipe<P> {
 impl<P: Read + AsFd> Read for TimedPipe<P> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         let timeout = PollTimeout::try_from(self.silence).unwrap_or(PollTimeout::MAX);
-        let mut waited_for = [PollFd::new(self.pipe.as_fd(), PollFlags::POLLIN)];
-        if poll(&mut waited_for, timeout)? == 0 {
+        let mut fds = [PollFd::new(self.pipe.as_fd(), PollFlags::POLLIN)];
+        if poll(&mut fds, timeout)? == 0 {
             return Err(io::ErrorKind::TimedOut.into());
         }
         self.pipe.read(bytes)
     }
 }
 
-/// Reads the next line without its newline. A line longer than `max_bytes` is discarded. Returns
-/// whether the input ended, and whether the line was within the limit.
-pub(crate) fn take_line(
+/// The result of [`read_line_limited`].
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LineRead {
+    /// The input has ended.
+    pub(crate) is_last: bool,
+    /// The line was discarded.
+    pub(crate) is_too_long: bool,
+}
+
+/// Reads the next line without its newline. A line longer than `max_bytes` is discarded.
+pub(crate) fn read_line_limited(
     lines: &mut impl BufRead,
     line: &mut Vec<u8>,
     max_bytes: usize,
-) -> io::Result<(bool, bool)> {
+) -> io::Result<LineRead> {
     line.clear();
-    let mut whole = true;
+    let mut is_too_long = false;
     loop {
         let buffer = match lines.fill_buf() {
             Ok(buffer) => buffer,
@@ -159,21 +174,29 @@ pub(crate) fn take_line(
             Err(error) => return Err(error),
         };
         if buffer.is_empty() {
-            return Ok((true, whole));
+            return Ok(LineRead {
+                is_last: true,
+                is_too_long,
+            });
         }
+
         let mut pieces = buffer.splitn(2, |byte| *byte == b'\n');
         let piece = pieces.next().unwrap_or_default();
         let line_ends = pieces.next().is_some();
-        if whole && line.len() + piece.len() <= max_bytes {
+        if !is_too_long && line.len() + piece.len() <= max_bytes {
             line.extend_from_slice(piece);
         } else {
-            whole = false;
+            is_too_long = true;
             line.clear();
         }
+
         let used = piece.len() + usize::from(line_ends);
         lines.consume(used);
         if line_ends {
-            return Ok((false, whole));
+            return Ok(LineRead {
+                is_last: false,
+                is_too_long,
+            });
         }
     }
 }
@@ -208,9 +231,9 @@ mod tests {
         assert!(start("/usr/bin/no-such-tool", &[], long).is_none());
         let mut stream = start("/bin/ls", &["/no/such/place"], long).unwrap();
         assert_eq!(stream.lines.read_line(&mut String::new()).unwrap(), 0);
-        let ended = stream.ended().unwrap();
-        assert!(!ended.well);
-        assert!(ended.complaint.contains("No such file"), "{ended:?}");
+        let ended = stream.finish().unwrap();
+        assert!(!ended.is_success);
+        assert!(ended.stderr.contains("No such file"), "{ended:?}");
     }
 
     #[test]
@@ -223,11 +246,11 @@ mod tests {
         expect!["its previous run was killed, but still hangs on disk I/O"]
             .assert_eq(&error.to_string());
         assert!(start().is_err());
-        if let Some(child) = left_behind.place().as_mut() {
+        if let Some(child) = left_behind.child().as_mut() {
             child.kill().unwrap();
             child.wait().unwrap();
         }
-        assert!(start().unwrap().unwrap().ended().unwrap().well);
+        assert!(start().unwrap().unwrap().finish().unwrap().is_success);
         assert!(!left_behind.is_running());
     }
 }

@@ -46,7 +46,7 @@ pub(crate) struct Timeouts {
     mounts: Arc<Mutex<MountTable>>,
     /// The child processes that wait for a request. There is at most one for each lane.
     idle_readers: Arc<Mutex<Vec<Reader>>>,
-    places: Arc<CommandSlots>,
+    slots: Arc<CommandSlots>,
 }
 
 impl Timeouts {
@@ -65,7 +65,7 @@ impl Timeouts {
             lock_dir: None,
             mounts: Arc::default(),
             idle_readers: Arc::default(),
-            places: CommandSlots::new(MAX_COMMANDS),
+            slots: CommandSlots::new(MAX_COMMANDS),
         }
     }
 
@@ -89,7 +89,7 @@ impl Timeouts {
     pub(crate) fn for_slow_commands(&self, max_commands: usize, deadline: Duration) -> Self {
         Self {
             command_deadline: deadline,
-            places: CommandSlots::new(max_commands),
+            slots: CommandSlots::new(max_commands),
             ..self.clone()
         }
     }
@@ -149,19 +149,20 @@ impl Timeouts {
     }
 
     /// Acquires a command slot. Returns `None` if none becomes free within the deadline.
-    pub(super) fn place(&self) -> Option<CommandSlot> {
+    pub(super) fn acquire_slot(&self) -> Option<CommandSlot> {
         let until = Instant::now() + self.deadline;
-        let mut taken = locked(&self.places.taken);
-        while *taken >= self.places.max {
+        let mut taken = locked(&self.slots.taken);
+        while *taken >= self.slots.max {
             let left = until.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return None;
             }
-            let woken = self.places.freed.wait_timeout(taken, left);
+            let woken = self.slots.freed.wait_timeout(taken, left);
             taken = woken.unwrap_or_else(PoisonError::into_inner).0;
         }
+
         *taken += 1;
-        Some(CommandSlot(Arc::clone(&self.places)))
+        Some(CommandSlot(Arc::clone(&self.slots)))
     }
 }
 
@@ -205,10 +206,10 @@ mod tests {
     #[test]
     fn number_of_concurrent_commands_is_limited() {
         let timeouts = Timeouts::new(Duration::from_millis(50));
-        let places: Vec<_> = (0..MAX_COMMANDS).map(|_| timeouts.place()).collect();
-        assert!(places.iter().all(Option::is_some));
-        assert!(timeouts.clone().place().is_none());
-        drop(places);
-        assert!(timeouts.place().is_some());
+        let slots: Vec<_> = (0..MAX_COMMANDS).map(|_| timeouts.acquire_slot()).collect();
+        assert!(slots.iter().all(Option::is_some));
+        assert!(timeouts.clone().acquire_slot().is_none());
+        drop(slots);
+        assert!(timeouts.acquire_slot().is_some());
     }
 }

@@ -7,7 +7,7 @@ use facts::parse::journal::{MAX_LINE_BYTES, last_entries};
 
 use super::{JournalSettings, parse_entry};
 use crate::host::HostCommand;
-use crate::host::stream::{CommandStream, StuckCommand, take_line};
+use crate::host::stream::{CommandStream, StuckCommand, read_line_limited};
 use crate::source::journal::{BOOTS, KERNEL_HISTORY, SERVICE_HISTORY};
 
 /// How long journalctl may print nothing. New lines wait meanwhile.
@@ -49,12 +49,12 @@ fn run(
 
     let mut line = Vec::new();
     loop {
-        let (is_last, is_whole) = take_line(&mut stream.lines, &mut line, MAX_LINE_BYTES).ok()?;
-        if is_whole {
+        let read = read_line_limited(&mut stream.lines, &mut line, MAX_LINE_BYTES).ok()?;
+        if !read.is_too_long {
             on_line(&String::from_utf8_lossy(&line));
         }
-        if is_last {
-            return stream.ended().ok()?.well.then_some(());
+        if read.is_last {
+            return stream.finish().ok()?.is_success.then_some(());
         }
     }
 }

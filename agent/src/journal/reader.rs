@@ -20,7 +20,7 @@ use super::memory::JournalMemory;
 use super::storm::{Skip, Storm};
 use super::{JournalSettings, SharedSpool, Start, history, locked, pace, parse_entry};
 use crate::host::dir_watcher::listing;
-use crate::host::stream::{CommandStream, StuckCommand, take_line};
+use crate::host::stream::{CommandStream, StuckCommand, read_line_limited};
 use crate::source::journal::WARNINGS;
 use crate::spool::{JournalGap, NewRecord, RecordKind};
 
@@ -353,9 +353,9 @@ impl JournalReader {
         };
         let (mut line, mut are_files_checked) = (Vec::new(), false);
         loop {
-            let taken = take_line(&mut stream.lines, &mut line, MAX_LINE_BYTES);
-            let (ended, whole) = match taken {
-                Ok(taken) => taken,
+            let taken = read_line_limited(&mut stream.lines, &mut line, MAX_LINE_BYTES);
+            let read = match taken {
+                Ok(read) => read,
                 Err(error) => {
                     self.write(pass);
                     return Err(failed(&error));
@@ -366,7 +366,7 @@ impl JournalReader {
                 return Ok(RunOutcome::FilesMoved);
             }
             are_files_checked = true;
-            if !whole {
+            if read.is_too_long {
                 self.too_long += 1;
             } else if line.starts_with(b"{") {
                 match self.line(&String::from_utf8_lossy(&line), pass) {
@@ -378,20 +378,20 @@ impl JournalReader {
                     LineOutcome::Stop(run) => return Ok(run),
                 }
             }
-            if ended {
+            if read.is_last {
                 break;
             }
         }
         self.write(pass);
         locked(&self.shown).comes_on();
-        let ended = stream.ended().map_err(|error| failed(&error))?;
-        if ended.complaint.contains("No journal files were") && !self.has_journald() {
+        let ended = stream.finish().map_err(|error| failed(&error))?;
+        if ended.stderr.contains("No journal files were") && !self.has_journald() {
             return Ok(RunOutcome::Absent);
         }
-        if !ended.well {
-            return Err(format!("{JOURNALCTL}: {} ({})", ended.complaint, ended.how));
+        if !ended.is_success {
+            return Err(format!("{JOURNALCTL}: {} ({})", ended.stderr, ended.status));
         }
-        locked(&self.shown).complaint(ended.complaint);
+        locked(&self.shown).complaint(ended.stderr);
         if pass.is_first && matches!(pass.from, ReadFrom::Place(_)) {
             return Ok(RunOutcome::PlaceGone { any: false });
         }

@@ -10,7 +10,7 @@ use facts::reading::Reading;
 use jiff::Timestamp;
 
 use crate::host::Host;
-use crate::host::stream::take_line;
+use crate::host::stream::read_line_limited;
 use crate::source::reading_builder::ReadingBuilder;
 
 const STATUS: &str = "var/lib/dpkg/status";
@@ -63,13 +63,13 @@ fn list(
 fn stream(lines: &mut impl BufRead, reader: &mut DpkgParser) -> io::Result<()> {
     let mut line = Vec::new();
     loop {
-        let (ended, whole) = take_line(lines, &mut line, MAX_LINE_BYTES)?;
-        if whole {
-            reader.line(&String::from_utf8_lossy(&line));
-        } else {
+        let read = read_line_limited(lines, &mut line, MAX_LINE_BYTES)?;
+        if read.is_too_long {
             reader.skip_long_line();
+        } else {
+            reader.line(&String::from_utf8_lossy(&line));
         }
-        if ended {
+        if read.is_last {
             return Ok(());
         }
     }

@@ -18,7 +18,7 @@ const SOCKET: &str = "/run/openvswitch/db.sock";
 const RECONNECT_DELAY: Duration = Duration::from_secs(60);
 /// Maximum size of a message that is parsed. A longer one is only treated as a change notification.
 const MAX_MESSAGE_BYTES: usize = 64 << 10;
-const PIECE_BYTES: usize = 4 << 10;
+const CHUNK_BYTES: usize = 4 << 10;
 
 /// Network state columns that change independently of the configuration. Excludes the counters in
 /// `statistics` and `status`, which ovs-vswitchd writes every few seconds.
@@ -27,19 +27,19 @@ const STATES: &[(&str, &[&str])] = &[
     ("Port", &["bond_active_slave"]),
 ];
 
-/// Calls `woke` on each change. Never returns.
-pub(crate) async fn listen(mut woke: impl FnMut(Wake)) {
-    listen_at(Path::new(SOCKET), RECONNECT_DELAY, &mut woke).await;
+/// Calls `wake` on each change. Never returns.
+pub(crate) async fn listen(mut wake: impl FnMut(Wake)) {
+    listen_at(Path::new(SOCKET), RECONNECT_DELAY, &mut wake).await;
 }
 
-pub(super) async fn listen_at(path: &Path, pause: Duration, woke: &mut impl FnMut(Wake)) {
+pub(super) async fn listen_at(path: &Path, pause: Duration, wake: &mut impl FnMut(Wake)) {
     loop {
         if let Ok(stream) = UnixStream::connect(path).await {
             // Signal a change, to pick up anything missed while disconnected. Connection errors are
             // ignored here, because the next read of Open vSwitch reports them.
-            woke(Wake::Ovs);
-            let _ = read_updates(stream, woke).await;
-            woke(Wake::Ovs);
+            wake(Wake::Ovs);
+            let _ = read_updates(stream, wake).await;
+            wake(Wake::Ovs);
         }
         sleep(pause).await;
     }
@@ -58,40 +58,42 @@ fn request() -> String {
         .to_string()
 }
 
-async fn read_updates(mut stream: UnixStream, woke: &mut impl FnMut(Wake)) -> std::io::Result<()> {
+async fn read_updates(mut stream: UnixStream, wake: &mut impl FnMut(Wake)) -> std::io::Result<()> {
     stream.write_all(request().as_bytes()).await?;
+
     let mut end = ObjectEnd::default();
     let mut message = Vec::new();
-    let mut piece = [0; PIECE_BYTES];
+    let mut chunk = [0; CHUNK_BYTES];
     loop {
-        let count = stream.read(&mut piece).await?;
+        let count = stream.read(&mut chunk).await?;
         if count == 0 {
             return Ok(());
         }
-        let mut rest = piece.get(..count).unwrap_or_default();
-        while let Some(length) = end.within(rest) {
+
+        let mut rest = chunk.get(..count).unwrap_or_default();
+        while let Some(length) = end.find_in(rest) {
             let (last, tail) = rest.split_at(length);
-            keep(&mut message, last);
-            if let Some(echo) = echo_of(&message) {
+            append_limited(&mut message, last);
+            if let Some(echo) = echo_reply(&message) {
                 stream.write_all(echo.as_bytes()).await?;
             } else {
-                woke(Wake::Ovs);
+                wake(Wake::Ovs);
             }
             message.clear();
             rest = tail;
         }
-        keep(&mut message, rest);
+        append_limited(&mut message, rest);
     }
 }
 
-fn keep(message: &mut Vec<u8>, piece: &[u8]) {
+fn append_limited(message: &mut Vec<u8>, chunk: &[u8]) {
     let room = MAX_MESSAGE_BYTES.saturating_sub(message.len());
-    message.extend(piece.iter().take(room));
+    message.extend(chunk.iter().take(room));
 }
 
 /// Builds the reply to an `echo` request. The server sends these periodically and disconnects
 /// clients that do not reply.
-fn echo_of(message: &[u8]) -> Option<String> {
+fn echo_reply(message: &[u8]) -> Option<String> {
     let message: Value = serde_json::from_slice(message).ok()?;
     (message.get("method")? == "echo").then(|| {
         json!({ "id": message.get("id"), "result": message.get("params"), "error": null })
