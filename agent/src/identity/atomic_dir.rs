@@ -57,55 +57,51 @@ pub(super) fn current(dir: &Path, name: &str) -> Result<Option<PathBuf>, StoreEr
 impl<'a> LockedDir<'a> {
     /// Creates the directory if needed and waits for its lock, which is only held briefly.
     pub(super) fn open(dir: &'a Path) -> Result<Self, StoreError> {
-        let failed = |path: &Path| {
-            let path = path.to_owned();
-            move |source| StoreError::Write { path, source }
-        };
-        let mut make = DirBuilder::new();
-        make.recursive(true).mode(DIR_MODE);
-        make.create(dir).map_err(failed(dir))?;
+        DirBuilder::new()
+            .recursive(true)
+            .mode(DIR_MODE)
+            .create(dir)
+            .map_err(|error| write_error(dir, error))?;
+
         let path = dir.join(LOCK);
-        let mut open = OpenOptions::new();
-        open.write(true).create(true).truncate(false).mode(0o600);
-        let lock = open.open(&path).map_err(failed(&path))?;
-        lock.lock().map_err(failed(&path))?;
+        let lock = lock_file(&path).map_err(|error| write_error(&path, error))?;
         Ok(Self { dir, _lock: lock })
     }
 
     /// Atomically replaces the contents of the directory `name` with `files`, and syncs them to
     /// disk.
     pub(super) fn store(&self, name: &str, files: &[Content]) -> Result<(), StoreError> {
-        self.sweep()?;
-        let fresh = self.fresh(name)?;
+        self.remove_unlinked()?;
+
+        let version = self.create_version(name)?;
         for file in files {
-            write(&fresh.join(file.name), file)?;
+            let path = version.join(file.name);
+            write(&path, file).map_err(|error| write_error(&path, error))?;
         }
-        sync(&fresh)?;
-        self.point(name, &fresh)?;
-        self.sweep()
+        sync(&version)?;
+
+        self.move_link(name, &version)?;
+        self.remove_unlinked()
     }
 
     /// Removes the directory `name` and its files. Returns `false` if it did not exist.
-    pub(super) fn forget(&self, name: &str) -> Result<bool, StoreError> {
+    pub(super) fn remove(&self, name: &str) -> Result<bool, StoreError> {
         let link = self.dir.join(name);
-        let failed = |source| StoreError::Remove {
-            path: link.clone(),
-            source,
-        };
         let removed = match fs::symlink_metadata(&link) {
-            Ok(about) if about.is_dir() => fs::remove_dir_all(&link),
+            Ok(metadata) if metadata.is_dir() => fs::remove_dir_all(&link),
             Ok(_) => fs::remove_file(&link),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
             Err(source) => Err(source),
         };
-        removed.map_err(failed)?;
+        removed.map_err(|source| StoreError::Remove { path: link, source })?;
+
         sync(self.dir)?;
-        self.sweep()?;
+        self.remove_unlinked()?;
         Ok(true)
     }
 
     /// Creates an empty numbered directory for the next version of `name`.
-    fn fresh(&self, name: &str) -> Result<PathBuf, StoreError> {
+    fn create_version(&self, name: &str) -> Result<PathBuf, StoreError> {
         let mut path = self.dir.to_owned();
         for number in 1..=MAX_NUMBERS {
             path = self.dir.join(format!(".{name}.{number}"));
@@ -119,7 +115,7 @@ impl<'a> LockedDir<'a> {
         Err(StoreError::Write { path, source })
     }
 
-    fn point(&self, name: &str, to: &Path) -> Result<(), StoreError> {
+    fn move_link(&self, name: &str, to: &Path) -> Result<(), StoreError> {
         let link = self.dir.join(name);
         let new = self.dir.join(NEW_LINK);
         let target = to.file_name().unwrap_or_default();
@@ -132,19 +128,21 @@ impl<'a> LockedDir<'a> {
     }
 
     /// Removes the numbered directories that no link points to.
-    fn sweep(&self) -> Result<(), StoreError> {
-        for entry in entries(self.dir)? {
+    fn remove_unlinked(&self) -> Result<(), StoreError> {
+        for entry in entry_names(self.dir)? {
             let Some((name, number)) = entry
                 .strip_prefix('.')
                 .and_then(|rest| rest.rsplit_once('.'))
             else {
                 continue;
             };
-            let is_state = number.bytes().all(|byte| byte.is_ascii_digit());
+
+            let is_version = number.bytes().all(|byte| byte.is_ascii_digit());
             let linked = fs::read_link(self.dir.join(name));
-            if !is_state || linked.is_ok_and(|target| target == Path::new(&entry)) {
+            if !is_version || linked.is_ok_and(|target| target == Path::new(&entry)) {
                 continue;
             }
+
             let path = self.dir.join(&entry);
             fs::remove_dir_all(&path).map_err(|source| StoreError::Remove { path, source })?;
         }
@@ -152,7 +150,15 @@ impl<'a> LockedDir<'a> {
     }
 }
 
-fn entries(dir: &Path) -> Result<Vec<String>, StoreError> {
+fn lock_file(path: &Path) -> io::Result<File> {
+    let mut options = OpenOptions::new();
+    options.write(true).create(true).truncate(false).mode(0o600);
+    let file = options.open(path)?;
+    file.lock()?;
+    Ok(file)
+}
+
+fn entry_names(dir: &Path) -> Result<Vec<String>, StoreError> {
     let failed = |source| StoreError::Inspect {
         path: dir.to_owned(),
         source,
@@ -162,6 +168,7 @@ fn entries(dir: &Path) -> Result<Vec<String>, StoreError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(source) => return Err(failed(source)),
     };
+
     let mut names = Vec::new();
     for entry in entries {
         let name = entry.map_err(failed)?.file_name();
@@ -171,28 +178,26 @@ fn entries(dir: &Path) -> Result<Vec<String>, StoreError> {
     Ok(names)
 }
 
-fn write(path: &Path, file: &Content) -> Result<(), StoreError> {
-    let mut open = OpenOptions::new();
-    open.write(true).create_new(true).mode(file.mode);
-    open.open(path)
-        .and_then(|mut new| {
-            new.write_all(&file.bytes)?;
-            new.sync_all()
-        })
-        .map_err(|source| StoreError::Write {
-            path: path.to_owned(),
-            source,
-        })
+fn write(path: &Path, content: &Content) -> io::Result<()> {
+    let mut options = OpenOptions::new();
+    options.write(true).create_new(true).mode(content.mode);
+    let mut file = options.open(path)?;
+    file.write_all(&content.bytes)?;
+    file.sync_all()
 }
 
 /// Syncs a directory, which makes its new entries durable.
 fn sync(dir: &Path) -> Result<(), StoreError> {
     File::open(dir)
         .and_then(|dir| dir.sync_all())
-        .map_err(|source| StoreError::Write {
-            path: dir.to_owned(),
-            source,
-        })
+        .map_err(|error| write_error(dir, error))
+}
+
+fn write_error(path: &Path, source: io::Error) -> StoreError {
+    StoreError::Write {
+        path: path.to_owned(),
+        source,
+    }
 }
 
 #[cfg(test)]
@@ -232,11 +237,11 @@ mod tests {
         for text in ["one", "two", "three"] {
             store(dir, text);
             assert_eq!(texts(dir), both(text));
-            assert_eq!(entries(dir).unwrap().len(), 3, "lock, link, state");
+            assert_eq!(entry_names(dir).unwrap().len(), 3, "lock, link, state");
         }
-        assert!(LockedDir::open(dir).unwrap().forget(NAME).unwrap());
-        assert!(!LockedDir::open(dir).unwrap().forget(NAME).unwrap());
-        assert_eq!(entries(dir).unwrap(), [LOCK]);
+        assert!(LockedDir::open(dir).unwrap().remove(NAME).unwrap());
+        assert!(!LockedDir::open(dir).unwrap().remove(NAME).unwrap());
+        assert_eq!(entry_names(dir).unwrap(), [LOCK]);
     }
 
     #[test]
@@ -257,6 +262,6 @@ mod tests {
         assert_eq!(texts(dir), both("one"));
         store(dir, "three");
         assert_eq!(texts(dir), both("three"));
-        assert_eq!(entries(dir).unwrap().len(), 3, "lock, link, state");
+        assert_eq!(entry_names(dir).unwrap().len(), 3, "lock, link, state");
     }
 }

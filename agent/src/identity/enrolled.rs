@@ -36,7 +36,7 @@ const TRUST: &str = "trust.pem";
 const ABOUT: &str = "collector.json";
 const MAX_FILE_BYTES: u64 = 1 << 20;
 /// Maximum number of read attempts. A read is retried if the state was replaced meanwhile.
-const READS: u32 = 8;
+const MAX_READS: u32 = 8;
 
 /// An error from reading or changing the stored enrolment.
 #[derive(Debug, thiserror::Error)]
@@ -141,11 +141,12 @@ impl NodeEnrolment {
 
     /// Reads the enrolment stored below `parent`. Returns `None` if this node is not enrolled.
     fn read(parent: &Path) -> Result<Option<Self>, EnrolledError> {
-        let Some(kept) = EnrolmentFiles::read(parent)? else {
+        let Some(files) = EnrolmentFiles::read(parent)? else {
             return Ok(None);
         };
+
         let dir = parent.join(CURRENT);
-        let trust = kept.trust.iter().map(|der| fingerprint(der)).collect();
+        let trust = files.trust.iter().map(|der| fingerprint(der)).collect();
         let EnrolmentJson {
             addresses,
             cluster,
@@ -153,7 +154,7 @@ impl NodeEnrolment {
             node,
             authority,
             certificate,
-        } = kept.about;
+        } = files.about;
         Ok(Some(Self {
             addresses,
             cluster,
@@ -167,22 +168,22 @@ impl NodeEnrolment {
     }
 
     /// Stores a new enrolment in place of the previous one.
-    pub(super) fn store(state_dir: &Path, kept: &EnrolmentFiles) -> Result<Self, EnrolledError> {
+    pub(super) fn store(state_dir: &Path, files: &EnrolmentFiles) -> Result<Self, EnrolledError> {
         let dir = state_dir.join(ENROLMENT);
         let locked = LockedDir::open(&dir)?;
-        locked.store(CURRENT, &kept.files()?)?;
-        Self::read(&dir)?.ok_or_else(|| gone(&kept.about.authority))
+        locked.store(CURRENT, &files.contents()?)?;
+        Self::read(&dir)?.ok_or_else(|| gone(&files.about.authority))
     }
 
     /// Removes the enrolment, even a damaged one. Returns `false` if there was none.
     pub(crate) fn remove(state_dir: &Path) -> Result<bool, EnrolledError> {
-        Ok(LockedDir::open(&state_dir.join(ENROLMENT))?.forget(CURRENT)?)
+        Ok(LockedDir::open(&state_dir.join(ENROLMENT))?.remove(CURRENT)?)
     }
 
     /// Returns the TLS client configuration.
     pub(crate) fn tls(&self) -> Result<Arc<ClientConfig>, EnrolledError> {
-        let kept = self.load_files()?;
-        Ok(Arc::new(kept.tls()?))
+        let files = self.load_files()?;
+        Ok(Arc::new(files.tls()?))
     }
 
     /// Returns whether the CA with this fingerprint is trusted.
@@ -197,14 +198,14 @@ impl NodeEnrolment {
         if epoch <= self.authority.epoch {
             return Ok(self.clone());
         }
-        self.change(|kept| kept.about.authority.epoch = epoch.max(kept.about.authority.epoch))
+        self.update(|files| files.about.authority.epoch = epoch.max(files.about.authority.epoch))
     }
 
-    fn change(&self, change: impl FnOnce(&mut EnrolmentFiles)) -> Result<Self, EnrolledError> {
+    fn update(&self, change: impl FnOnce(&mut EnrolmentFiles)) -> Result<Self, EnrolledError> {
         let locked = LockedDir::open(self.parent())?;
-        let mut kept = self.load_files()?;
-        change(&mut kept);
-        locked.store(CURRENT, &kept.files()?)?;
+        let mut files = self.load_files()?;
+        change(&mut files);
+        locked.store(CURRENT, &files.contents()?)?;
         self.reload()
     }
 
@@ -215,9 +216,10 @@ impl NodeEnrolment {
     /// Loads the files. Fails if the node has since left or joined again, so that a stream from
     /// before a change of the CA cannot alter the new enrolment.
     fn load_files(&self) -> Result<EnrolmentFiles, EnrolledError> {
-        let kept = EnrolmentFiles::read(self.parent())?;
-        kept.filter(|kept| kept.about.certificate == self.certificate)
-            .ok_or_else(|| gone(&self.authority))
+        match EnrolmentFiles::read(self.parent())? {
+            Some(files) if files.about.certificate == self.certificate => Ok(files),
+            _ => Err(gone(&self.authority)),
+        }
     }
 
     fn parent(&self) -> &Path {
@@ -238,14 +240,15 @@ impl EnrolmentFiles {
         PrivateKeyDer::from_pem_slice(self.key_pem.as_bytes()).map_err(unusable)
     }
 
-    fn files(&self) -> Result<[Content; 4], EnrolledError> {
+    fn contents(&self) -> Result<[Content; 4], EnrolledError> {
         let about = serde_json::to_vec_pretty(&self.about);
         let about = about.map_err(|source| damaged(Path::new(ABOUT), source))?;
+
         let file = |name, mode, bytes| Content { name, mode, bytes };
         Ok([
             file(KEY, 0o600, self.key_pem.clone().into_bytes()),
-            file(CHAIN, 0o644, pem_of(&self.chain).into_bytes()),
-            file(TRUST, 0o644, pem_of(&self.trust).into_bytes()),
+            file(CHAIN, 0o644, to_pem(&self.chain).into_bytes()),
+            file(TRUST, 0o644, to_pem(&self.trust).into_bytes()),
             file(ABOUT, 0o644, about),
         ])
     }
@@ -256,14 +259,15 @@ impl EnrolmentFiles {
             let Some(state) = atomic_dir::current(parent, CURRENT)? else {
                 return Ok(None);
             };
+            let result = Self::read_state(&state);
             reads += 1;
-            let read = Self::read_state(&state);
-            if !matches!(read, Err(EnrolledError::Read { .. })) || reads == READS {
-                return read.map(Some);
-            }
+
             // Retry only if another writer replaced the enrolment files during the read.
-            if atomic_dir::current(parent, CURRENT)?.is_some_and(|now| now == state) {
-                return read.map(Some);
+            let retries = matches!(result, Err(EnrolledError::Read { .. }))
+                && reads < MAX_READS
+                && atomic_dir::current(parent, CURRENT)? != Some(state);
+            if !retries {
+                return result.map(Some);
             }
         }
     }
@@ -271,14 +275,15 @@ impl EnrolmentFiles {
     fn read_state(state: &Path) -> Result<Self, EnrolledError> {
         let path = state.join(ABOUT);
         let about: EnrolmentJson =
-            serde_json::from_str(&text_of(&path)?).map_err(|source| damaged(&path, source))?;
+            serde_json::from_str(&read_text(&path)?).map_err(|source| damaged(&path, source))?;
         if about.addresses.is_empty() {
             return Err(damaged(&path, "there is no address in it"));
         }
+
         Ok(Self {
-            key_pem: text_of(&state.join(KEY))?,
-            chain: certificates_of(&state.join(CHAIN))?,
-            trust: certificates_of(&state.join(TRUST))?,
+            key_pem: read_text(&state.join(KEY))?,
+            chain: read_certificates(&state.join(CHAIN))?,
+            trust: read_certificates(&state.join(TRUST))?,
             about,
         })
     }
@@ -289,7 +294,7 @@ pub(super) fn certificates(der: &[Vec<u8>]) -> Vec<CertificateDer<'static>> {
     der.iter().cloned().map(CertificateDer::from).collect()
 }
 
-fn pem_of(certificates: &[CertificateDer<'static>]) -> String {
+fn to_pem(certificates: &[CertificateDer<'static>]) -> String {
     let blocks: Vec<_> = certificates
         .iter()
         .map(|der| pem::Pem::new("CERTIFICATE", der.to_vec()))
@@ -298,8 +303,8 @@ fn pem_of(certificates: &[CertificateDer<'static>]) -> String {
     pem::encode_many_config(&blocks, lines)
 }
 
-fn certificates_of(path: &Path) -> Result<Vec<CertificateDer<'static>>, EnrolledError> {
-    let text = text_of(path)?;
+fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, EnrolledError> {
+    let text = read_text(path)?;
     let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
     let certificates = read.map_err(|source| damaged(path, source.to_string()))?;
     if certificates.is_empty() {
@@ -308,7 +313,7 @@ fn certificates_of(path: &Path) -> Result<Vec<CertificateDer<'static>>, Enrolled
     Ok(certificates)
 }
 
-fn text_of(path: &Path) -> Result<String, EnrolledError> {
+fn read_text(path: &Path) -> Result<String, EnrolledError> {
     let failed = |source| EnrolledError::Read {
         path: path.to_owned(),
         source,
@@ -317,6 +322,7 @@ fn text_of(path: &Path) -> Result<String, EnrolledError> {
     File::open(path)
         .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_string(&mut text))
         .map_err(failed)?;
+
     if text.len() as u64 > MAX_FILE_BYTES {
         let path = path.to_owned();
         return Err(EnrolledError::TooLarge { path });

@@ -135,7 +135,11 @@ pub(super) async fn enrol(
         return Err(ExchangeError::Late { address });
     };
 
-    check_answer(answer.map_err(refused)?.into_inner(), key_pem, member)
+    check_answer(
+        answer.map_err(classify_status)?.into_inner(),
+        key_pem,
+        member,
+    )
 }
 
 /// Checks that the answer is complete, and that its certificate names this node and matches the key.
@@ -168,7 +172,7 @@ fn check_answer(
 
     let about = EnrolmentJson {
         certificate: to_hex(&fingerprint(own)),
-        addresses: addresses(announced)?,
+        addresses: check_addresses(announced)?,
         cluster: member.cluster.clone(),
         cluster_name: member.cluster_name.clone(),
         node: member.node.clone(),
@@ -184,25 +188,28 @@ fn check_answer(
     Ok(files)
 }
 
-fn addresses(announced: Vec<String>) -> Result<Vec<String>, BadAnswer> {
+fn check_addresses(mut announced: Vec<String>) -> Result<Vec<String>, BadAnswer> {
     if announced.is_empty() {
         return Err(BadAnswer::Missing("the collector's address"));
     }
-    let makes_sense = |address: &String| {
-        address
-            .rsplit_once(':')
-            .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
-    };
-    match announced.iter().find(|address| !makes_sense(address)) {
-        Some(address) => Err(BadAnswer::Word {
+    if let Some(address) = announced.iter().find(|address| !is_host_and_port(address)) {
+        return Err(BadAnswer::Word {
             what: "the address",
             word: address.clone(),
-        }),
-        None => Ok(announced.into_iter().take(MAX_ADDRESSES).collect()),
+        });
     }
+
+    announced.truncate(MAX_ADDRESSES);
+    Ok(announced)
 }
 
-fn refused(status: Status) -> ExchangeError {
+fn is_host_and_port(address: &str) -> bool {
+    address
+        .rsplit_once(':')
+        .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
+}
+
+fn classify_status(status: Status) -> ExchangeError {
     let message = status.message().trim_end_matches('.');
     match status.code() {
         Code::Unauthenticated => ExchangeError::Refused {
@@ -219,17 +226,20 @@ fn refused(status: Status) -> ExchangeError {
 
 /// Classifies the failure of an unauthenticated connection by its root cause.
 fn classify_dial_error(address: &str, error: DialError) -> ExchangeError {
-    let is_other = matches!(tls_cause(&error), Some(CertificateError::UnknownIssuer));
+    let is_other_ca = matches!(
+        certificate_error(&error),
+        Some(CertificateError::UnknownIssuer)
+    );
     let address = address.to_owned();
     match error {
         DialError::Address { address } => ExchangeError::Address { address },
-        DialError::Connect { .. } if is_other => ExchangeError::OtherCollector { address },
+        DialError::Connect { .. } if is_other_ca => ExchangeError::OtherCollector { address },
         source => ExchangeError::NoAnswer { address, source },
     }
 }
 
 /// Returns the error in the peer's certificate, if that was the cause.
-fn tls_cause(error: &DialError) -> Option<&CertificateError> {
+fn certificate_error(error: &DialError) -> Option<&CertificateError> {
     match tls_error(error)? {
         rustls::Error::InvalidCertificate(why) => Some(why),
         _ => None,
@@ -244,16 +254,17 @@ pub(crate) fn with_port(text: &str, port: u16) -> Result<String, ExchangeError> 
     if text.is_empty() || text.contains(char::is_whitespace) || text.contains('/') {
         return Err(bad());
     }
+
     if text.parse::<std::net::Ipv6Addr>().is_ok() {
         return Ok(format!("[{text}]:{port}"));
     }
-    match text.rsplit_once(':') {
-        Some((host, port)) if !text.ends_with(']') => {
-            let is_number = !host.is_empty() && port.parse::<u16>().is_ok();
-            is_number.then(|| text.to_owned()).ok_or_else(bad)
-        }
-        _ => Ok(format!("{text}:{port}")),
+    if !text.contains(':') || text.ends_with(']') {
+        return Ok(format!("{text}:{port}"));
     }
+    if !is_host_and_port(text) {
+        return Err(bad());
+    }
+    Ok(text.to_owned())
 }
 
 #[cfg(test)]

@@ -38,14 +38,13 @@ pub(crate) async fn join(
     }
 
     let dir = state_dir.join(ENROLMENT);
-    let request = request::pending_key(&dir, &invitation.token).map_err(EnrolledError::from)?;
-    let request = request.map_err(|source| ExchangeError::Key { source })?;
+    let request = request::pending_key(&dir, &invitation.token)?;
     // The request names the current collector, so that any other one refuses this node.
     let collector = known.as_ref().map(|known| &known.authority);
-    let kept = enrol(invitation, member, request, collector).await?;
+    let files = enrol(invitation, member, request, collector).await?;
 
-    let enrolled = NodeEnrolment::store(state_dir, &kept)?;
-    request::answered(&dir).map_err(EnrolledError::from)?;
+    let enrolled = NodeEnrolment::store(state_dir, &files)?;
+    request::remove_pending_keys(&dir).map_err(EnrolledError::from)?;
     Ok(JoinOutcome::Now(enrolled))
 }
 

@@ -32,7 +32,7 @@ const PVE_PROGRAM: &str = "usr/bin/pvecm";
 /// the local one is stale on a node that was offline.
 const CONFS: [&str; 2] = ["etc/pve/corosync.conf", "etc/corosync/corosync.conf"];
 const HOST_NAME: &str = "proc/sys/kernel/hostname";
-const MINTED: &str = "cluster-id";
+const ID_FILE: &str = "cluster-id";
 /// Bit positions of the version and variant fields of a UUID.
 const VERSION_BIT: u32 = 76;
 const VARIANT_BIT: u32 = 60;
@@ -111,12 +111,13 @@ impl ClusterMembership {
         state_dir: &Path,
         claim: &NodeClaim,
     ) -> Result<Self, MembershipError> {
-        let conf = conf(host)?;
+        let conf = read_corosync_conf(host)?;
         let nodelist = match &conf {
             Some(conf) => node_names(conf).ok_or(MembershipError::Nameless)?,
             None => Vec::new(),
         };
         let node = own_name(host, claim.node.as_ref(), &nodelist)?;
+
         let pve = pve_cluster(host)?;
         let is_pve = pve.is_some();
         let cluster = match (pve, &claim.cluster) {
@@ -124,8 +125,9 @@ impl ClusterMembership {
                 return Err(MembershipError::IdOfPve { id });
             }
             (Some(id), _) => id,
-            (None, wanted) => minted(state_dir, wanted.as_ref())?,
+            (None, wanted) => load_or_create_id(state_dir, wanted.as_ref())?,
         };
+
         let name = conf.and_then(|conf| conf.totem.cluster_name);
         Ok(Self {
             cluster,
@@ -150,19 +152,22 @@ pub(crate) fn pve_cluster(host: &Host) -> Result<Option<ClusterId>, MembershipEr
             Ok(None)
         };
     };
+
     let der = CertificateDer::from_pem_slice(text.text.as_bytes());
     let der = der.map_err(|_| MembershipError::Authority)?;
     let authority = CaIdentity::read(&der).map_err(|_| MembershipError::Authority)?;
+
     let unit = authority.unit.map(|unit| unit.to_ascii_lowercase());
     if let Some(id) = unit.and_then(|unit| ClusterId::new(unit).ok()) {
         return Ok(Some(id));
     }
+
     let digest = proto::token::fingerprint(&authority.public_key);
     let id = ClusterId::new(format!("sha256-{}", to_hex(&digest)));
     id.map(Some).map_err(|_| MembershipError::Authority)
 }
 
-fn conf(host: &Host) -> Result<Option<CorosyncConf>, MembershipError> {
+fn read_corosync_conf(host: &Host) -> Result<Option<CorosyncConf>, MembershipError> {
     for path in CONFS {
         let Some(text) = host.read(path)? else {
             continue;
@@ -172,6 +177,7 @@ fn conf(host: &Host) -> Result<Option<CorosyncConf>, MembershipError> {
             path: path.to_owned(),
             source,
         })?;
+
         if let Some(line) = parsed.bad_lines.into_iter().next() {
             let path = path.to_owned();
             return Err(MembershipError::BadConf { path, line });
@@ -198,51 +204,66 @@ fn own_name(
             nodelist: nodelist.to_vec(),
         });
     }
+
     let text = host.read(HOST_NAME)?.map(|text| text.text);
     let whole = text.as_deref().map(str::trim).unwrap_or_default();
     let short = whole.split('.').next().unwrap_or_default();
     let short = NodeName::new(short).map_err(|_| MembershipError::NoName)?;
-    let names = [Some(short.clone()), NodeName::new(whole).ok()];
-    let listed = names.into_iter().flatten().find(is_listed);
-    listed.ok_or_else(|| MembershipError::WhichNode {
-        name: short,
-        nodelist: nodelist.to_vec(),
-    })
+    if is_listed(&short) {
+        return Ok(short);
+    }
+
+    match NodeName::new(whole) {
+        Ok(name) if is_listed(&name) => Ok(name),
+        _ => Err(MembershipError::WhichNode {
+            name: short,
+            nodelist: nodelist.to_vec(),
+        }),
+    }
 }
 
 /// Returns the cluster id stored in `state_dir`. If there is none, stores and returns `wanted` or a
 /// newly generated id.
-fn minted(state_dir: &Path, wanted: Option<&ClusterId>) -> Result<ClusterId, MembershipError> {
-    let path = state_dir.join(MINTED);
-    match fs::read_to_string(&path) {
-        Ok(text) => {
-            let id = ClusterId::new(text.trim());
-            let id = id.map_err(|_| MembershipError::BadMinted { path: path.clone() })?;
-            match wanted {
-                Some(wanted) if *wanted != id => Err(MembershipError::OtherId {
-                    path,
-                    id,
-                    wanted: wanted.clone(),
-                }),
-                _ => Ok(id),
-            }
-        }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            let id = match wanted {
-                Some(wanted) => wanted.clone(),
-                None => mint()?,
-            };
-            keep(&path, &id).map_err(|source| MembershipError::Minted { path, source })?;
-            Ok(id)
-        }
+fn load_or_create_id(
+    state_dir: &Path,
+    wanted: Option<&ClusterId>,
+) -> Result<ClusterId, MembershipError> {
+    let path = state_dir.join(ID_FILE);
+    let text = match fs::read_to_string(&path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return create_id(path, wanted),
+        Err(source) => return Err(MembershipError::Minted { path, source }),
+    };
+
+    let Ok(id) = ClusterId::new(text.trim()) else {
+        return Err(MembershipError::BadMinted { path });
+    };
+    match wanted {
+        Some(wanted) if *wanted != id => Err(MembershipError::OtherId {
+            path,
+            id,
+            wanted: wanted.clone(),
+        }),
+        _ => Ok(id),
+    }
+}
+
+fn create_id(path: PathBuf, wanted: Option<&ClusterId>) -> Result<ClusterId, MembershipError> {
+    let id = match wanted {
+        Some(wanted) => wanted.clone(),
+        None => generate_id()?,
+    };
+    match store_id(&path, &id) {
+        Ok(()) => Ok(id),
         Err(source) => Err(MembershipError::Minted { path, source }),
     }
 }
 
 /// Writes the cluster id through a temporary file, so that a crash cannot leave it truncated.
-fn keep(path: &Path, id: &ClusterId) -> io::Result<()> {
+fn store_id(path: &Path, id: &ClusterId) -> io::Result<()> {
     let dir = path.parent().unwrap_or(path);
     fs::create_dir_all(dir)?;
+
     let new = path.with_extension("new");
     let mut open = fs::OpenOptions::new();
     let mut file = open
@@ -253,18 +274,21 @@ fn keep(path: &Path, id: &ClusterId) -> io::Result<()> {
         .open(&new)?;
     io::Write::write_all(&mut file, format!("{id}\n").as_bytes())?;
     file.sync_all()?;
+
     fs::rename(&new, path)?;
     fs::File::open(dir)?.sync_all()
 }
 
 /// Generates a version 4 UUID (RFC 9562): all but six bits are random.
-fn mint() -> Result<ClusterId, MembershipError> {
+fn generate_id() -> Result<ClusterId, MembershipError> {
     let mut bytes = [0_u8; 16];
     let filled = SystemRandom::new().fill(&mut bytes);
     filled.map_err(|_| MembershipError::NoRandom)?;
+
     let number = u128::from_be_bytes(bytes);
     let number = number & !(0xf << VERSION_BIT | 0xc << VARIANT_BIT);
     let number = number | 0x4 << VERSION_BIT | 0x8 << VARIANT_BIT;
+
     let digits = format!("{number:032x}");
     let mut text = String::with_capacity(36);
     for (at, digit) in digits.chars().enumerate() {

@@ -38,13 +38,15 @@ impl PathArgs {
             self.root.is_some() || geteuid().is_root(),
             "this command needs root: run `sudo quorate-agent {command} ...`"
         );
-        let below = root.join(CONFIG);
+
+        let default_file = root.join(CONFIG);
         let named = match (&self.config, &self.root) {
             (Some(file), _) => Some(file),
-            (None, Some(_)) if below.exists() => Some(&below),
+            (None, Some(_)) if default_file.exists() => Some(&default_file),
             _ => None,
         };
         let config = Config::read(named.map(PathBuf::as_path))?;
+
         let state_dir = config.state_dir.strip_prefix("/");
         let state_dir = state_dir.context("state_dir is not absolute")?;
         Ok(NodePaths {
@@ -71,11 +73,15 @@ impl NodePaths {
     }
 
     fn systemctl(&self, args: &[&str]) -> bool {
-        let is_here = self.root == Path::new("/") && Path::new("/run/systemd/system").exists();
-        let run = || {
-            let mut systemctl = Command::new("systemctl");
-            systemctl.args(args).stderr(Stdio::null()).status()
-        };
-        is_here && run().is_ok_and(|status| status.success())
+        let has_systemd = self.root == Path::new("/") && Path::new("/run/systemd/system").exists();
+        if !has_systemd {
+            return false;
+        }
+
+        Command::new("systemctl")
+            .args(args)
+            .stderr(Stdio::null())
+            .status()
+            .is_ok_and(|status| status.success())
     }
 }

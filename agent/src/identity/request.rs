@@ -14,6 +14,8 @@ use proto::token::JoinToken;
 use rcgen::{CertificateParams, KeyPair};
 
 use super::atomic_dir::{LockedDir, StoreError};
+use super::enrolled::EnrolledError;
+use super::enrolment_client::ExchangeError;
 
 /// File name prefix of a key whose certificate request is not answered yet. The rest of the name is
 /// derived from the token's secret.
@@ -27,10 +29,6 @@ pub(super) struct CertificateRequest {
 }
 
 impl CertificateRequest {
-    fn make() -> Result<Self, rcgen::Error> {
-        Self::new(&KeyPair::generate()?)
-    }
-
     /// Creates a request for `key`. It contains no names, because the collector takes them from the
     /// other fields of the enrolment request.
     fn new(key: &KeyPair) -> Result<Self, rcgen::Error> {
@@ -47,50 +45,56 @@ impl CertificateRequest {
 pub(super) fn pending_key(
     dir: &Path,
     token: &JoinToken,
-) -> Result<Result<CertificateRequest, rcgen::Error>, StoreError> {
-    let _locked = LockedDir::open(dir)?;
-    let path = dir.join(name(token));
+) -> Result<CertificateRequest, ExchangeError> {
+    let key_error = |source| ExchangeError::Key { source };
+    let _locked = LockedDir::open(dir).map_err(EnrolledError::from)?;
+    let path = dir.join(file_name(token));
+
     // A missing or truncated key is regenerated.
-    let kept = fs::read_to_string(&path).ok();
-    if let Some(key) = kept.and_then(|text| KeyPair::from_pem(&text).ok()) {
-        return Ok(CertificateRequest::new(&key));
+    if let Ok(text) = fs::read_to_string(&path)
+        && let Ok(key) = KeyPair::from_pem(&text)
+    {
+        return CertificateRequest::new(&key).map_err(key_error);
     }
-    let request = match CertificateRequest::make() {
-        Ok(request) => request,
-        Err(error) => return Ok(Err(error)),
-    };
-    let mut open = File::options();
-    open.write(true).create(true).truncate(true).mode(0o600);
-    open.open(&path)
-        .and_then(|mut file| {
-            file.write_all(request.key_pem.as_bytes())?;
-            file.sync_all()?;
-            File::open(dir)?.sync_all()
-        })
-        .map_err(|source| StoreError::Write { path, source })?;
-    Ok(Ok(request))
+
+    let key = KeyPair::generate().map_err(key_error)?;
+    let request = CertificateRequest::new(&key).map_err(key_error)?;
+    if let Err(source) = write_key(dir, &path, &request.key_pem) {
+        return Err(EnrolledError::from(StoreError::Write { path, source }).into());
+    }
+    Ok(request)
+}
+
+fn write_key(dir: &Path, path: &Path, key_pem: &str) -> io::Result<()> {
+    let mut options = File::options();
+    options.write(true).create(true).truncate(true).mode(0o600);
+    let mut file = options.open(path)?;
+    file.write_all(key_pem.as_bytes())?;
+    file.sync_all()?;
+    File::open(dir)?.sync_all()
 }
 
 /// Removes the keys that were stored for unanswered certificate requests.
-pub(super) fn answered(dir: &Path) -> Result<(), StoreError> {
+pub(super) fn remove_pending_keys(dir: &Path) -> Result<(), StoreError> {
     let _locked = LockedDir::open(dir)?;
-    let removed = || -> io::Result<()> {
-        for entry in fs::read_dir(dir)? {
-            let entry = entry?;
-            if entry.file_name().to_string_lossy().starts_with(PENDING) {
-                fs::remove_file(entry.path())?;
-            }
-        }
-        Ok(())
-    };
-    removed().map_err(|source| StoreError::Remove {
+    remove_pending_files(dir).map_err(|source| StoreError::Remove {
         path: dir.to_owned(),
         source,
     })
 }
 
-fn name(token: &JoinToken) -> String {
+fn remove_pending_files(dir: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.file_name().to_string_lossy().starts_with(PENDING) {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
+}
+
+fn file_name(token: &JoinToken) -> String {
     let digest = to_hex(&token.secret_hash());
-    let begin: String = digest.chars().take(16).collect();
-    format!("{PENDING}{begin}")
+    let start: String = digest.chars().take(16).collect();
+    format!("{PENDING}{start}")
 }

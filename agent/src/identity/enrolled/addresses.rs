@@ -6,12 +6,12 @@ const MAX_ADDRESSES: usize = 32;
 const MAX_ADDRESS_BYTES: usize = 300;
 
 impl NodeEnrolment {
-    /// Stores the addresses and returns whether they changed. `works`, the address in use, is kept
+    /// Stores the addresses and returns whether they changed. The address `in_use` is kept
     /// even if the collector does not list it.
     pub(crate) fn store_addresses(
         &self,
         mut announced: Vec<String>,
-        works: String,
+        in_use: String,
     ) -> Result<bool, EnrolledError> {
         announced.retain(|address| {
             address.len() <= MAX_ADDRESS_BYTES
@@ -21,13 +21,15 @@ impl NodeEnrolment {
         if announced.is_empty() {
             return Ok(false);
         }
-        if !announced.contains(&works) {
-            announced.insert(0, works);
+
+        if !announced.contains(&in_use) {
+            announced.insert(0, in_use);
         }
         if announced == self.addresses {
             return Ok(false);
         }
-        self.change(|kept| kept.about.addresses = announced)
-            .map(|_| true)
+
+        self.update(|files| files.about.addresses = announced)?;
+        Ok(true)
     }
 }

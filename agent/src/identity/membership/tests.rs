@@ -161,7 +161,7 @@ fn incomplete_nodelist_is_rejected() {
 
 #[test]
 fn generated_ids_are_distinct_version_4_uuids() {
-    let ids: std::collections::BTreeSet<_> = (0..100).map(|_| mint().unwrap()).collect();
+    let ids: std::collections::BTreeSet<_> = (0..100).map(|_| generate_id().unwrap()).collect();
     assert_eq!(ids.len(), 100);
     for id in ids {
         assert_eq!(&id.as_str()[14..15], "4", "{id}");
