@@ -4,9 +4,9 @@ use std::hash::{BuildHasher as _, Hasher as _, RandomState};
 use std::time::Duration;
 
 /// Initial retry interval. It is short because a stopped corosync is usually restarted soon.
-const SOON: Duration = Duration::from_secs(1);
+const FIRST_DELAY: Duration = Duration::from_secs(1);
 /// Number of attempts at the initial retry interval. They take about a minute in total.
-const SOON_TRIES: u32 = 60;
+const QUICK_TRIES: u32 = 60;
 const MAX_DELAY: Duration = Duration::from_secs(30);
 
 /// Exponential backoff with jitter, so that the agents of a cluster do not retry at the same time.
@@ -17,11 +17,11 @@ pub(super) struct CorosyncBackoff {
 
 impl CorosyncBackoff {
     pub(super) fn next(&mut self) -> Duration {
-        let doublings = self.tries.saturating_sub(SOON_TRIES).min(16);
+        let doublings = self.tries.saturating_sub(QUICK_TRIES).min(16);
         self.tries = self.tries.saturating_add(1);
-        let whole = SOON.saturating_mul(1 << doublings).min(MAX_DELAY);
-        let share = u32::from(random_byte());
-        whole / 2 + whole / 2 * share / u32::from(u8::MAX)
+        let delay = FIRST_DELAY.saturating_mul(1 << doublings).min(MAX_DELAY);
+        let jitter = u32::from(random_byte());
+        delay / 2 + delay / 2 * jitter / u32::from(u8::MAX)
     }
 }
 
@@ -37,11 +37,11 @@ mod tests {
     #[test]
     fn retry_delay_starts_short_and_stays_within_30_seconds() {
         let mut pause = CorosyncBackoff::default();
-        let first: Duration = (0..SOON_TRIES).map(|_| pause.next()).sum();
+        let first: Duration = (0..QUICK_TRIES).map(|_| pause.next()).sum();
         assert!(first <= Duration::from_secs(60) && first >= Duration::from_secs(30));
         for _ in 0..100 {
             let next = pause.next();
-            assert!(next >= SOON / 2 && next <= MAX_DELAY, "{next:?}");
+            assert!(next >= FIRST_DELAY / 2 && next <= MAX_DELAY, "{next:?}");
         }
         assert!(pause.next() >= MAX_DELAY / 2);
     }

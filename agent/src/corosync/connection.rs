@@ -108,16 +108,23 @@ pub(crate) struct CorosyncReadings {
 pub(crate) fn read_once(host: &Host) -> CorosyncReadings {
     match host.ask_corosync(read_all) {
         Ok(Ok(answer)) => answer,
-        Ok(Err(away)) if away.is_absence(host) => CorosyncReadings {
-            corosync: Reading::Absent,
-            cmap: Reading::Absent,
-        },
-        Ok(Err(away)) => CorosyncReadings::failed(away.to_read_error(host)),
+        Ok(Err(error)) => CorosyncReadings::unavailable(&error, host),
         Err(error) => CorosyncReadings::failed(ReadError::from(&error)),
     }
 }
 
 impl CorosyncReadings {
+    /// Returns absent readings if this node does not use corosync, and failed ones otherwise.
+    pub(super) fn unavailable(error: &CorosyncError, host: &Host) -> Self {
+        if error.is_absence(host) {
+            return Self {
+                corosync: Reading::Absent,
+                cmap: Reading::Absent,
+            };
+        }
+        Self::failed(error.to_read_error(host))
+    }
+
     fn failed(error: ReadError) -> Self {
         Self {
             corosync: Reading::Failed(error.clone()),
@@ -137,7 +144,7 @@ pub(super) fn read_all() -> Result<CorosyncReadings, CorosyncError> {
     ] {
         connection.read(part)?;
     }
-    connection.answer()
+    connection.readings()
 }
 
 pub(super) struct CorosyncConnection {
@@ -167,21 +174,23 @@ impl Drop for CorosyncConnection {
 impl CorosyncConnection {
     pub(super) fn open() -> Result<Self, CorosyncError> {
         let maps = Maps::open()?;
-        let (quorum, _) =
-            quorum::initialize(&QUORUM_CALLBACKS, 0).map_err(CorosyncError::closed("quorum"))?;
+        let (quorum, _) = quorum::initialize(&QUORUM_CALLBACKS, 0)
+            .map_err(CorosyncError::on_connect("quorum"))?;
         let votes = match votequorum::initialize(&VOTEQUORUM_CALLBACKS) {
             Ok(votes) => Some(votes),
             // The votequorum socket does not exist if corosync uses another quorum provider, or
             // none.
             Err(_) if !has_votequorum(&maps)? => None,
-            Err(error) => return Err(CorosyncError::closed("votequorum")(error)),
+            Err(error) => return Err(CorosyncError::on_connect("votequorum")(error)),
         };
+
         let callbacks = cfg::Callbacks {
             corosync_cfg_shutdown_callback_fn: None,
         };
-        let cfg = cfg::initialize(&callbacks).map_err(CorosyncError::closed("cfg"))?;
+        let cfg = cfg::initialize(&callbacks).map_err(CorosyncError::on_connect("cfg"))?;
         let own_id = retry_while_busy(|| cfg::local_get(&cfg))
             .map_err(CorosyncError::lost("corosync_cfg_local_get"))?;
+
         let mut connection = Self {
             maps,
             quorum,
@@ -194,12 +203,19 @@ impl CorosyncConnection {
             links: Vec::new(),
             pings: Pings::default(),
         };
-        retry_while_busy(|| quorum::trackstart(&connection.quorum, TrackFlags::Changes))
+        connection.wait_for_membership()?;
+        Ok(connection)
+    }
+
+    /// Subscribes to changes of the membership, and waits for the first notification.
+    fn wait_for_membership(&mut self) -> Result<(), CorosyncError> {
+        retry_while_busy(|| quorum::trackstart(&self.quorum, TrackFlags::Changes))
             .map_err(CorosyncError::lost("quorum_trackstart"))?;
+
         for _ in 0..MAX_MEMBERSHIP_POLLS {
-            connection.dispatch()?;
-            if !connection.membership.members.is_empty() {
-                return Ok(connection);
+            self.dispatch()?;
+            if !self.membership.members.is_empty() {
+                return Ok(());
             }
             thread::sleep(MEMBERSHIP_POLL_INTERVAL);
         }
@@ -212,17 +228,24 @@ impl CorosyncConnection {
             retry_while_busy(|| votequorum::trackstart(votes, 0, TrackFlags::Changes))
                 .map_err(CorosyncError::lost("votequorum_trackstart"))?;
         }
-        let any = || cmap::TrackType::ADD | cmap::TrackType::MODIFY | cmap::TrackType::DELETE;
-        let below = || any() | cmap::TrackType::PREFIX;
-        let branches = TRACKED_BELOW.iter().map(|key| (key, below()));
-        for (key, kind) in branches.chain(TRACKED.iter().map(|key| (key, any()))) {
-            let kind = || cmap::TrackType::from_bits_retain(kind.bits());
-            let track = retry_while_busy(|| {
-                cmap::track_add(&self.maps.icmap, key, kind(), &CMAP_CALLBACK, 0)
-            });
-            self.tracks
-                .push(track.map_err(CorosyncError::lost("cmap_track_add"))?);
+
+        for prefix in TRACKED_BELOW {
+            self.track_key(prefix, true)?;
         }
+        for key in TRACKED {
+            self.track_key(key, false)?;
+        }
+        Ok(())
+    }
+
+    fn track_key(&mut self, key: &str, is_prefix: bool) -> Result<(), CorosyncError> {
+        let track = retry_while_busy(|| {
+            let mut kind = cmap::TrackType::ADD | cmap::TrackType::MODIFY | cmap::TrackType::DELETE;
+            kind.set(cmap::TrackType::PREFIX, is_prefix);
+            cmap::track_add(&self.maps.icmap, key, kind, &CMAP_CALLBACK, 0)
+        });
+        let track = track.map_err(CorosyncError::lost("cmap_track_add"))?;
+        self.tracks.push(track);
         Ok(())
     }
 
@@ -242,8 +265,8 @@ impl CorosyncConnection {
                 .name("corosync-news".to_owned())
                 .stack_size(DISPATCH_STACK_BYTES);
             let thread = thread
-                .spawn_scoped(scope, || this.take_news())
-                .map_err(|error| CorosyncError::here(&error))?;
+                .spawn_scoped(scope, || this.dispatch_all())
+                .map_err(|error| CorosyncError::local(&error))?;
             thread.join().unwrap_or_else(|_| {
                 Err(CorosyncError::Here {
                     why: "the handler of its events panicked; this is a bug in quorate-agent"
@@ -251,13 +274,14 @@ impl CorosyncConnection {
                 })
             })
         })?;
+
         if let Some(membership) = notifications.membership.take() {
             self.membership = membership;
         }
         Ok(notifications)
     }
 
-    fn take_news(&self) -> Result<Notifications, CorosyncError> {
+    fn dispatch_all(&self) -> Result<Notifications, CorosyncError> {
         let all = DispatchFlags::All;
         ignore_empty(quorum::dispatch(&self.quorum, all))
             .map_err(CorosyncError::lost("quorum_dispatch"))?;
@@ -321,16 +345,17 @@ impl CorosyncConnection {
 
     /// Builds the result from the map keys read so far and a fresh query of the other corosync
     /// libraries.
-    pub(super) fn answer(&self) -> Result<CorosyncReadings, CorosyncError> {
+    pub(super) fn readings(&self) -> Result<CorosyncReadings, CorosyncError> {
         let quorate = retry_while_busy(|| quorum::getquorate(&self.quorum));
         let quorate = quorate.map_err(CorosyncError::lost("quorum_getquorate"))?;
+
         let mut problems: Vec<Problem> = self.keys.problems().collect();
         let at = Timestamp::now();
         let map = Cmap::from_iter(self.keys.known.clone());
         let mut corosync = map::corosync(&map, Some(self.own_id));
         let votes = self.votes_of_members(&mut problems)?;
         let (membership, own_id) = (&self.membership, self.own_id);
-        votes::lay(
+        votes::apply(
             &mut corosync,
             membership,
             quorate,
@@ -338,6 +363,7 @@ impl CorosyncConnection {
             &votes,
             &mut problems,
         );
+
         Ok(CorosyncReadings {
             cmap: Reading::Known {
                 value: map,
@@ -360,6 +386,7 @@ impl CorosyncConnection {
         let Some(votes) = &self.votes else {
             return Ok(known);
         };
+
         let others = self.membership.members.iter().copied();
         let others = others.filter(|node_id| *node_id != self.own_id);
         for node_id in std::iter::once(self.own_id).chain(others.take(MAX_MEMBERS)) {

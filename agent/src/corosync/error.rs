@@ -4,7 +4,7 @@ use facts::read_error::{ReadError, ReadErrorKind};
 use facts::text::error_chain;
 use rust_corosync::CsError;
 
-use crate::host::Host;
+use crate::host::{Host, HostError};
 
 /// The path of corosync's configuration. A node without this file does not use corosync.
 const CONF: &str = "etc/corosync/corosync.conf";
@@ -44,7 +44,7 @@ pub(crate) enum CorosyncError {
 
 impl CorosyncError {
     /// Returns a function that converts the error from connecting to `service` into this type.
-    pub(super) fn closed(service: &'static str) -> impl Fn(CsError) -> Self {
+    pub(super) fn on_connect(service: &'static str) -> impl Fn(CsError) -> Self {
         move |error| match error {
             CsError::CsErrTryAgain
             | CsError::CsErrTimeout
@@ -66,7 +66,7 @@ impl CorosyncError {
     }
 
     /// Wraps an error that occurred in this process, not in corosync.
-    pub(super) fn here(error: &dyn std::error::Error) -> Self {
+    pub(super) fn local(error: &dyn std::error::Error) -> Self {
         Self::Here {
             why: error_chain(error),
         }
@@ -81,12 +81,13 @@ impl CorosyncError {
                 error: CsError::CsErrTryAgain,
                 ..
             } => ReadErrorKind::Other,
-            Self::NotRunning { .. } | Self::Lost { .. } => ending(host),
+            Self::NotRunning { .. } | Self::Lost { .. } => exit_kind(host),
             Self::NotReady { .. }
             | Self::NoRoom { .. }
             | Self::NoMembership
             | Self::Here { .. } => ReadErrorKind::Other,
         };
+
         let mut error = ReadError::caused_by(kind, self);
         if matches!(kind, ReadErrorKind::Stopped | ReadErrorKind::Crashed) {
             error.detail.insert_str(0, "corosync is not running: ");
@@ -95,19 +96,20 @@ impl CorosyncError {
     }
 }
 
+fn read_pid(host: &Host) -> Result<Option<String>, HostError> {
+    Ok(host.read(PID)?.map(|file| file.text.trim().to_owned()))
+}
+
 /// Returns how corosync ended, or `Other` if its process may still run.
-fn ending(host: &Host) -> ReadErrorKind {
-    let read = || {
-        host.read(PID)
-            .map(|file| Some(file?.text.trim().to_owned()))
-    };
-    let pid = match read() {
+fn exit_kind(host: &Host) -> ReadErrorKind {
+    let pid = match read_pid(host) {
         Ok(None) => return ReadErrorKind::Stopped,
         Ok(Some(pid)) if !pid.is_empty() && !host.is_there(&format!("proc/{pid}")) => pid,
         Ok(Some(_)) | Err(_) => return ReadErrorKind::Other,
     };
+
     // Corosync may have exited normally since the file was read.
-    match read() {
+    match read_pid(host) {
         Ok(Some(again)) if again == pid => ReadErrorKind::Crashed,
         _ => ReadErrorKind::Other,
     }
@@ -126,7 +128,7 @@ mod tests {
             fs::create_dir_all(root.path().join(dir)).unwrap();
         }
         let host = Host::captured(root.path()).unwrap();
-        let error = CorosyncError::closed("cmap")(CsError::CsErrLibrary);
+        let error = CorosyncError::on_connect("cmap")(CsError::CsErrLibrary);
         assert_eq!(error.to_read_error(&host).kind, ReadErrorKind::Stopped);
         for (pid, kind) in [
             ("", ReadErrorKind::Other),

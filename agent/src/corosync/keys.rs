@@ -143,42 +143,44 @@ impl Keys {
         part: MapPart,
         links: &[PeerLink],
     ) -> Result<bool, CorosyncError> {
-        let mut reading = KeyReader {
+        let mut reader = KeyReader {
             maps,
             found: BTreeMap::new(),
             problems: Vec::new(),
         };
         match part {
             MapPart::Configuration => {
-                reading.below(CONFIGURED_BELOW)?;
+                reader.read_branches(CONFIGURED_BELOW)?;
                 for key in CONFIGURED {
-                    reading.configured(key)?;
+                    reader.read_setting(key)?;
                 }
             }
-            MapPart::Members => reading.below(MEMBERS_BELOW)?,
-            MapPart::LinkStates => reading.links(links, LINK_STATE)?,
+            MapPart::Members => reader.read_branches(MEMBERS_BELOW)?,
+            MapPart::LinkStates => reader.read_links(links, LINK_STATE)?,
             MapPart::Measures => {
                 for key in TOTEM_MEASURES {
-                    reading.stat((*key).to_owned())?;
+                    reader.read_statistic((*key).to_owned())?;
                 }
-                reading.links(links, LINK_MEASURES)?;
-                reading.schedmisses()?;
+                reader.read_links(links, LINK_MEASURES)?;
+                reader.read_schedmisses()?;
             }
         }
+
         let KeyReader {
             found, problems, ..
-        } = reading;
-        let same = self
+        } = reader;
+        let is_unchanged = self
             .known
             .iter()
             .filter(|(key, _)| part.holds(key))
             .eq(&found);
+
         self.known.retain(|key, _| !part.holds(key));
         self.known.extend(found);
         self.problems.retain(|(of, _)| *of != part);
         self.problems
             .extend(problems.into_iter().map(|problem| (part, problem)));
-        Ok(!same)
+        Ok(!is_unchanged)
     }
 
     pub(super) fn problems(&self) -> impl Iterator<Item = Problem> {
@@ -195,7 +197,7 @@ pub(super) struct Maps {
 
 impl Maps {
     pub(super) fn open() -> Result<Self, CorosyncError> {
-        let open = |map| cmap::initialize(map).map_err(CorosyncError::closed("cmap"));
+        let open = |map| cmap::initialize(map).map_err(CorosyncError::on_connect("cmap"));
         Ok(Self {
             icmap: open(cmap::Map::Icmap)?,
             stats: open(cmap::Map::Stats)?,
@@ -205,7 +207,7 @@ impl Maps {
     pub(super) fn count(&self, key: &str) -> Result<Option<u64>, CorosyncError> {
         let value = retry_while_busy(|| cmap::get(&self.icmap, key));
         let value = none_if_missing(value).map_err(CorosyncError::lost("cmap_get"))?;
-        Ok(value.and_then(|value| convert_value(value)?.as_count()))
+        Ok(value.and_then(|value| convert_value(&value)?.as_count()))
     }
 }
 
@@ -216,7 +218,7 @@ struct KeyReader<'a> {
 }
 
 impl KeyReader<'_> {
-    fn below(&mut self, branches: &[&str]) -> Result<(), CorosyncError> {
+    fn read_branches(&mut self, branches: &[&str]) -> Result<(), CorosyncError> {
         for branch in branches {
             let before = self.found.len();
             for entry in iterate(&self.maps.icmap, branch)? {
@@ -226,14 +228,16 @@ impl KeyReader<'_> {
                     self.problems.push(Problem::whole(branch, why));
                     break;
                 }
-                self.keep(entry.key_name(), copied(entry.data()));
+                self.insert(entry.key_name(), convert_value(entry.data()));
             }
         }
+
         // The iterator also ends silently if corosync exits, so check that it still answers.
-        self.maps.count("totem.version").map(|_| ())
+        self.maps.count("totem.version")?;
+        Ok(())
     }
 
-    fn keep(&mut self, key: &str, value: Option<CmapValue>) {
+    fn insert(&mut self, key: &str, value: Option<CmapValue>) {
         if key.starts_with(NEVER_BELOW) || secret::names_a_secret(key) {
             return;
         }
@@ -242,7 +246,7 @@ impl KeyReader<'_> {
         }
     }
 
-    fn configured(&mut self, key: &str) -> Result<(), CorosyncError> {
+    fn read_setting(&mut self, key: &str) -> Result<(), CorosyncError> {
         let value = match retry_while_busy(|| cmap::get(&self.maps.icmap, key)) {
             // Fetch long values with the iterator, because `cmap::get` requests only 16 bytes. Run
             // the iterator to its end: corosync keeps an unfinished one until the connection
@@ -250,17 +254,17 @@ impl KeyReader<'_> {
             Err(CsError::CsErrInvalidParam) => iterate(&self.maps.icmap, key)?
                 .filter(|entry| entry.key_name() == key)
                 .last()
-                .and_then(|entry| copied(entry.data())),
-            value => self.known_or_missing(key, value)?,
+                .and_then(|entry| convert_value(entry.data())),
+            value => self.convert_or_record(key, value)?,
         };
-        self.keep(key, value);
+        self.insert(key, value);
         Ok(())
     }
 
     /// Reads one key of the statistics map and returns whether it exists.
-    fn stat(&mut self, key: String) -> Result<bool, CorosyncError> {
+    fn read_statistic(&mut self, key: String) -> Result<bool, CorosyncError> {
         let value = retry_while_busy(|| cmap::get(&self.maps.stats, &key));
-        let value = self.known_or_missing(&key, value)?;
+        let value = self.convert_or_record(&key, value)?;
         let exists = value.is_some();
         if let Some(value) = value {
             self.found.insert(key, value);
@@ -268,13 +272,13 @@ impl KeyReader<'_> {
         Ok(exists)
     }
 
-    fn known_or_missing(
+    fn convert_or_record(
         &mut self,
         key: &str,
         value: rust_corosync::Result<cmap::Data>,
     ) -> Result<Option<CmapValue>, CorosyncError> {
         match none_if_missing(value) {
-            Ok(value) => Ok(value.and_then(convert_value)),
+            Ok(value) => Ok(value.as_ref().and_then(convert_value)),
             Err(error @ (CsError::CsErrTryAgain | CsError::CsErrInvalidParam)) => {
                 let why = format!("corosync did not report it: {error}");
                 self.problems.push(Problem::whole(key, why));
@@ -284,25 +288,26 @@ impl KeyReader<'_> {
         }
     }
 
-    fn links(&mut self, links: &[PeerLink], fields: &[&str]) -> Result<(), CorosyncError> {
+    fn read_links(&mut self, links: &[PeerLink], fields: &[&str]) -> Result<(), CorosyncError> {
         if links.len() > MAX_LINKS {
             let why = format!("there are more than {MAX_LINKS} links; the rest is not read");
             self.problems.push(Problem::whole("stats.knet", why));
         }
+
         for (node_id, link) in links.iter().take(MAX_LINKS) {
             for field in fields {
-                self.stat(format!("stats.knet.node{node_id}.link{link}.{field}"))?;
+                self.read_statistic(format!("stats.knet.node{node_id}.link{link}.{field}"))?;
             }
         }
         Ok(())
     }
 
-    fn schedmisses(&mut self) -> Result<(), CorosyncError> {
+    fn read_schedmisses(&mut self) -> Result<(), CorosyncError> {
         for number in 0..SCHEDMISSES {
-            if !self.stat(format!("stats.schedmiss.{number}.timestamp"))? {
+            if !self.read_statistic(format!("stats.schedmiss.{number}.timestamp"))? {
                 break;
             }
-            self.stat(format!("stats.schedmiss.{number}.delay"))?;
+            self.read_statistic(format!("stats.schedmiss.{number}.delay"))?;
         }
         Ok(())
     }
@@ -315,17 +320,17 @@ fn iterate(map: &cmap::Handle, prefix: &str) -> Result<cmap::CmapIntoIter, Coros
         .into_iter())
 }
 
-/// Retries `ask` a few times while corosync is busy.
+/// Retries `call` a few times while corosync is busy.
 pub(super) fn retry_while_busy<T>(
-    ask: impl Fn() -> rust_corosync::Result<T>,
+    call: impl Fn() -> rust_corosync::Result<T>,
 ) -> rust_corosync::Result<T> {
     for _ in 1..TRIES {
-        match ask() {
+        match call() {
             Err(CsError::CsErrTryAgain) => thread::sleep(BETWEEN_TRIES),
             answer => return answer,
         }
     }
-    ask()
+    call()
 }
 
 fn none_if_missing<T>(value: rust_corosync::Result<T>) -> rust_corosync::Result<Option<T>> {
@@ -336,14 +341,9 @@ fn none_if_missing<T>(value: rust_corosync::Result<T>) -> rust_corosync::Result<
     }
 }
 
-#[allow(clippy::needless_pass_by_value)] // it is handed over where a function of one argument is wanted
-fn convert_value(data: cmap::Data) -> Option<CmapValue> {
-    copied(&data)
-}
-
 /// Converts a value from corosync's library. Returns `None` if the library does not support its
 /// type.
-fn copied(data: &cmap::Data) -> Option<CmapValue> {
+fn convert_value(data: &cmap::Data) -> Option<CmapValue> {
     use cmap::Data;
     Some(match data {
         Data::Int8(number) => CmapValue::I8(*number),

@@ -30,13 +30,9 @@ impl NodelistEntry {
 pub(crate) fn corosync(map: &Cmap, node_id: Option<u32>) -> Corosync {
     let text = |key| map.text(key).map(str::to_owned);
     let nodes = nodelist(map);
-    let own_id = id(map, "runtime.votequorum.this_node_id")
-        .or_else(|| {
-            let place = map.count("nodelist.local_node_pos")?;
-            id(map, &format!("nodelist.node.{place}.nodeid"))
-        })
-        .or(node_id);
+    let own_id = local_node_id(map).or(node_id);
     let (members, not_members) = members(map, &nodes, own_id);
+
     Corosync {
         cluster_name: text("totem.cluster_name"),
         config_version: map.count("totem.config_version"),
@@ -48,7 +44,15 @@ pub(crate) fn corosync(map: &Cmap, node_id: Option<u32>) -> Corosync {
     }
 }
 
-fn id(map: &Cmap, key: &str) -> Option<u32> {
+fn local_node_id(map: &Cmap) -> Option<u32> {
+    if let Some(id) = read_node_id(map, "runtime.votequorum.this_node_id") {
+        return Some(id);
+    }
+    let position = map.count("nodelist.local_node_pos")?;
+    read_node_id(map, &format!("nodelist.node.{position}.nodeid"))
+}
+
+fn read_node_id(map: &Cmap, key: &str) -> Option<u32> {
     u32::try_from(map.count(key)?).ok().filter(|id| *id != 0)
 }
 
@@ -56,12 +60,15 @@ fn id(map: &Cmap, key: &str) -> Option<u32> {
 pub(crate) fn nodelist(map: &Cmap) -> Vec<NodelistEntry> {
     let mut nodes = BTreeMap::<u32, NodelistEntry>::new();
     for (key, value) in map.below("nodelist.node.") {
-        let Some((place, field)) = key.split_once('.') else {
+        let Some((position, field)) = key.split_once('.') else {
             continue;
         };
-        let Ok(place) = place.parse() else { continue };
+        let Ok(position) = position.parse() else {
+            continue;
+        };
+
         let text = map.text(&format!("nodelist.node.{key}"));
-        let node = nodes.entry(place).or_default();
+        let node = nodes.entry(position).or_default();
         match (field, text) {
             ("nodeid", _) => {
                 let id = value.as_count().and_then(|id| u32::try_from(id).ok());
@@ -100,6 +107,7 @@ fn members(
         let Ok(node_id) = node_id.parse() else {
             continue;
         };
+
         let text = map.text(&format!("{MEMBERS}{key}"));
         let (status, member) = members.entry(node_id).or_default();
         match field {
@@ -109,23 +117,23 @@ fn members(
             _ => {}
         }
     }
+
     let mut names: HashMap<u32, String> = nodes
         .iter()
         .filter_map(|node| Some((node.id, node.name.clone()?)))
         .collect();
-    let (mut there, mut gone) = (Vec::new(), Vec::new());
+    let (mut joined, mut left) = (Vec::new(), Vec::new());
     for (node_id, (status, mut member)) in members {
         member.node_id = node_id;
         member.local = own_id.map(|own| own == node_id);
         member.name = names.remove(&node_id);
         match status {
-            Some("joined") => there.push(member),
-            Some(_) => gone.push(member),
+            Some("joined") => joined.push(member),
+            Some(_) => left.push(member),
             None => {}
         }
     }
-    let or_silent = |rows: Vec<Member>| (!rows.is_empty()).then_some(rows);
-    (or_silent(there), or_silent(gone))
+    (non_empty(joined), non_empty(left))
 }
 
 /// Extracts the IP addresses from a text such as `r(0) ip(10.20.0.11) r(1) ip(10.21.0.11) `.
@@ -137,7 +145,7 @@ fn ring_addresses(text: &str) -> Option<Vec<String>> {
         .map(|(address, _)| address.to_owned())
         .take(MAX_RINGS)
         .collect();
-    (!addresses.is_empty()).then_some(addresses)
+    non_empty(addresses)
 }
 
 fn links(map: &Cmap, nodes: &[NodelistEntry], own_id: Option<u32>) -> Option<Vec<LinkStatus>> {
@@ -147,6 +155,7 @@ fn links(map: &Cmap, nodes: &[NodelistEntry], own_id: Option<u32>) -> Option<Vec
         local: own_id.map(|own| own == node_id),
         ..LinkPeer::default()
     };
+
     for node in nodes {
         for (&link, address) in &node.addresses {
             let (own_address, peers) = links.entry(link).or_default();
@@ -157,6 +166,7 @@ fn links(map: &Cmap, nodes: &[NodelistEntry], own_id: Option<u32>) -> Option<Vec
             peer.address = Some(address.clone());
         }
     }
+
     for (key, value) in map.below("stats.knet.node") {
         let Some((node_id, link, field)) = knet_key(key) else {
             continue;
@@ -165,6 +175,7 @@ fn links(map: &Cmap, nodes: &[NodelistEntry], own_id: Option<u32>) -> Option<Vec
         if own_id == Some(node_id) {
             continue;
         }
+
         let (_, peers) = links.entry(link).or_default();
         let peer = peers.entry(node_id).or_insert_with(|| new_peer(node_id));
         match field {
@@ -173,6 +184,7 @@ fn links(map: &Cmap, nodes: &[NodelistEntry], own_id: Option<u32>) -> Option<Vec
             _ => {}
         }
     }
+
     let links: Vec<LinkStatus> = links
         .into_iter()
         .map(|(link, (address, peers))| LinkStatus {
@@ -181,7 +193,11 @@ fn links(map: &Cmap, nodes: &[NodelistEntry], own_id: Option<u32>) -> Option<Vec
             peers: Some(peers.into_values().collect()),
         })
         .collect();
-    (!links.is_empty()).then_some(links)
+    non_empty(links)
+}
+
+fn non_empty<T>(items: Vec<T>) -> Option<Vec<T>> {
+    (!items.is_empty()).then_some(items)
 }
 
 /// Splits a key such as `2.link1.connected` into node id, link number and field name.

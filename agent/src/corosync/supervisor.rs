@@ -34,14 +34,14 @@ pub(crate) fn run(
 ) -> io::Result<Supervisor> {
     let poll = Poll::new()?;
     let waker = Waker::new(poll.registry(), WAKE)?;
-    let life = Arc::new(Life::new());
-    let watch = CorosyncWatch::new(poll, Arc::clone(&life), timeouts, sink);
+    let heartbeat = Arc::new(Heartbeat::new());
+    let watch = CorosyncWatch::new(poll, Arc::clone(&heartbeat), timeouts, sink);
     let thread = thread::Builder::new()
         .name("corosync".to_owned())
         .stack_size(STACK_BYTES)
         .spawn(move || watch.run())?;
     Ok(Supervisor {
-        life,
+        heartbeat,
         waker,
         thread,
     })
@@ -50,7 +50,7 @@ pub(crate) fn run(
 /// A handle to the thread that watches corosync. Dropping it stops the thread.
 #[derive(Debug)]
 pub(crate) struct Supervisor {
-    life: Arc<Life>,
+    heartbeat: Arc<Heartbeat>,
     waker: Waker,
     thread: JoinHandle<()>,
 }
@@ -64,19 +64,24 @@ impl Supervisor {
     /// Returns the time by which the watcher thread must next show that it is alive. Until then,
     /// [`Self::overdue`] reports no timeout.
     pub(crate) fn deadline(&self) -> Instant {
-        self.life.deadline()
+        self.heartbeat.deadline()
     }
 
     /// Returns failure readings for corosync if the watcher thread missed its deadline or ended.
     /// Reports each stall only once.
     pub(crate) fn overdue(&self, now: Instant) -> Option<[Fact; 2]> {
         let has_ended = self.thread.is_finished();
-        if now < self.life.deadline() && !has_ended {
+        if now < self.heartbeat.deadline() && !has_ended {
             return None;
         }
-        if self.life.silent.swap(true, Ordering::AcqRel) {
+        if self
+            .heartbeat
+            .is_stall_reported
+            .swap(true, Ordering::AcqRel)
+        {
             return None;
         }
+
         let error = if has_ended {
             ReadError::other("the agent's corosync thread stopped; this is a bug in quorate-agent")
         } else {
@@ -94,7 +99,7 @@ impl Supervisor {
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        self.life.over.store(true, Ordering::Release);
+        self.heartbeat.is_stopped.store(true, Ordering::Release);
         // Do not join the thread: it may hang.
         let _ = self.waker.wake();
     }
@@ -102,45 +107,45 @@ impl Drop for Supervisor {
 
 /// State shared between the thread and its supervisor.
 #[derive(Debug)]
-pub(super) struct Life {
+pub(super) struct Heartbeat {
     began: Instant,
     /// The deadline for the next sign of life, in milliseconds since `began`.
-    sign_due_ms: AtomicU64,
+    deadline_ms: AtomicU64,
     /// Whether a stall was reported and the thread has sent no data since.
-    silent: AtomicBool,
-    over: AtomicBool,
+    is_stall_reported: AtomicBool,
+    is_stopped: AtomicBool,
 }
 
-impl Life {
+impl Heartbeat {
     fn new() -> Self {
-        let life = Self {
+        let heartbeat = Self {
             began: Instant::now(),
-            sign_due_ms: AtomicU64::new(0),
-            silent: AtomicBool::new(false),
-            over: AtomicBool::new(false),
+            deadline_ms: AtomicU64::new(0),
+            is_stall_reported: AtomicBool::new(false),
+            is_stopped: AtomicBool::new(false),
         };
-        life.sign(Duration::ZERO);
-        life
+        heartbeat.beat(Duration::ZERO);
+        heartbeat
     }
 
     /// Records that the thread is alive and extends its deadline. `wait` is how long the thread
     /// intends to sleep next.
-    pub(super) fn sign(&self, wait: Duration) {
+    pub(super) fn beat(&self, wait: Duration) {
         let due = self.began.elapsed() + wait + TIMEOUT;
         let due_ms = u64::try_from(due.as_millis()).unwrap_or(u64::MAX);
-        self.sign_due_ms.store(due_ms, Ordering::Release);
+        self.deadline_ms.store(due_ms, Ordering::Release);
     }
 
     fn deadline(&self) -> Instant {
-        self.began + Duration::from_millis(self.sign_due_ms.load(Ordering::Acquire))
+        self.began + Duration::from_millis(self.deadline_ms.load(Ordering::Acquire))
     }
 
     /// Returns and clears the "stall reported" flag. If it was set, the caller resends everything.
-    pub(super) fn was_silent(&self) -> bool {
-        self.silent.swap(false, Ordering::AcqRel)
+    pub(super) fn take_reported_stall(&self) -> bool {
+        self.is_stall_reported.swap(false, Ordering::AcqRel)
     }
 
-    pub(super) fn is_over(&self) -> bool {
-        self.over.load(Ordering::Acquire)
+    pub(super) fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::Acquire)
     }
 }

@@ -36,7 +36,7 @@ const SOURCE: &str = "libvotequorum";
 
 /// Adds the answers of libquorum and libvotequorum to `corosync`, which was built from corosync's
 /// key-value map. `votes` holds votequorum's data for this node and each member it knows.
-pub(super) fn lay(
+pub(super) fn apply(
     corosync: &mut Corosync,
     membership: &RingMembership,
     quorate: bool,
@@ -50,65 +50,69 @@ pub(super) fn lay(
         "{:x}.{:x}",
         membership.ring_node, membership.ring_sequence
     ));
-    let is_with_device = votes
+
+    let has_qdevice = votes
         .values()
         .any(|vote| has(vote, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_REGISTERED));
-    let members = members(corosync.members.take(), membership, own_id, problems);
-    let members: Vec<Member> = members
-        .into_iter()
-        .map(|mut member| {
-            let vote = votes.get(&member.node_id);
-            member.votes = vote.map(|vote| vote.node_votes);
-            member.qdevice_flags = vote.filter(|_| is_with_device).map(qdevice_flags);
-            member
-        })
-        .collect();
+
+    let mut members = members(corosync.members.take(), membership, own_id, problems);
+    for member in &mut members {
+        let vote = votes.get(&member.node_id);
+        member.votes = vote.map(|vote| vote.node_votes);
+        member.qdevice_flags = vote.filter(|_| has_qdevice).map(qdevice_flags);
+    }
+
     if let Some(own) = votes.get(&own_id) {
         corosync.expected_votes = Some(own.node_expected_votes);
         corosync.highest_expected = Some(own.highest_expected);
         corosync.quorum = Some(own.quorum);
-        corosync.total_votes = total(&members, own);
-        words(corosync, own, quorate, problems);
-        corosync.qdevice = is_with_device.then(|| qdevice(own));
+        corosync.total_votes = total_votes(&members, own);
+        set_flags(corosync, own, quorate, problems);
+        corosync.qdevice = has_qdevice.then(|| qdevice(own));
     }
     corosync.members = Some(members);
 }
 
-/// Builds the member list from libquorum's membership. `of_map` only adds details, because it was
+/// Builds the member list from libquorum's membership. `from_map` only adds details, because it was
 /// read a moment later and can differ.
 fn members(
-    of_map: Option<Vec<Member>>,
+    from_map: Option<Vec<Member>>,
     membership: &RingMembership,
     own_id: u32,
     problems: &mut Vec<Problem>,
 ) -> Vec<Member> {
-    let mut known: BTreeMap<u32, Member> = of_map
+    let mut known: BTreeMap<u32, Member> = from_map
         .into_iter()
         .flatten()
         .map(|member| (member.node_id, member))
         .collect();
     let ids: BTreeSet<u32> = membership.members.iter().copied().collect();
-    let rows = ids.iter().map(|&node_id| {
-        let mut member = known.remove(&node_id).unwrap_or_else(|| {
-            let why = format!("corosync's map does not list node {node_id} as a member");
-            problems.push(Problem::whole("libcmap", why));
-            Member::default()
-        });
+
+    let mut members = Vec::new();
+    for node_id in ids {
+        let mut member = match known.remove(&node_id) {
+            Some(member) => member,
+            None => {
+                let why = format!("corosync's map does not list node {node_id} as a member");
+                problems.push(Problem::whole("libcmap", why));
+                Member::default()
+            }
+        };
         member.node_id = node_id;
         member.local = Some(node_id == own_id);
-        member
-    });
-    let rows = rows.collect();
+        members.push(member);
+    }
+
     for node_id in known.keys() {
         let why =
             format!("corosync's map calls node {node_id} joined, but it is not among the members");
         problems.push(Problem::whole("libcmap", why));
     }
-    rows
+    members
 }
 
 /// Sums the votes. Returns `None` if a member's votes are unknown, as the sum would be too small.
-fn total(members: &[Member], own: &NodeInfo) -> Option<u32> {
+fn total_votes(members: &[Member], own: &NodeInfo) -> Option<u32> {
     let device_votes = if has(own, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_CAST_VOTE) {
         own.qdevice_votes
     } else {
@@ -119,13 +123,14 @@ fn total(members: &[Member], own: &NodeInfo) -> Option<u32> {
         .try_fold(device_votes, |sum, member| sum.checked_add(member.votes?))
 }
 
-fn words(corosync: &mut Corosync, own: &NodeInfo, quorate: bool, problems: &mut Vec<Problem>) {
+fn set_flags(corosync: &mut Corosync, own: &NodeInfo, quorate: bool, problems: &mut Vec<Problem>) {
     // The library returns no flags at all if it does not recognise one of them.
     if own.flags.is_empty() && quorate {
         let why = "the node's flags are unknown: one of them is newer than the library";
         problems.push(Problem::whole(SOURCE, why));
         return;
     }
+
     let words = FLAGS
         .iter()
         .filter(|(flag, _)| own.flags.bits() & flag.bits() != 0);
@@ -152,6 +157,7 @@ fn qdevice_flags(vote: &NodeInfo) -> String {
     if !has(vote, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_REGISTERED) {
         return "NR".to_owned();
     }
+
     let word = |flag, yes, no| if has(vote, flag) { yes } else { no };
     [
         word(NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_ALIVE, "A", "NA"),
@@ -210,7 +216,7 @@ mod tests {
             ..Corosync::default()
         };
         let votes = votes.into_iter().collect();
-        lay(
+        apply(
             &mut corosync,
             &membership,
             quorate,
@@ -279,7 +285,7 @@ mod tests {
             ..Corosync::default()
         };
         let mut problems = Vec::new();
-        lay(
+        apply(
             &mut corosync,
             &membership,
             true,

@@ -16,11 +16,11 @@ use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 
 use super::backoff::CorosyncBackoff;
-use super::connection::CorosyncConnection;
+use super::connection::{CorosyncConnection, CorosyncReadings};
 use super::error::CorosyncError;
 use super::keys::MapPart;
 use super::links::PeerLinks;
-use super::supervisor::Life;
+use super::supervisor::Heartbeat;
 use crate::host::{Host, Timeouts};
 
 /// Link poll interval. Corosync sends no notification when a link goes down, but its log line wakes
@@ -50,12 +50,12 @@ const SETTLING: Duration = Duration::from_secs(3);
 const UNLIMITED_WAIT: Duration = Duration::from_secs(7 * 24 * 3600);
 
 pub(super) const WAKE: Token = Token(0);
-const NEWS: Token = Token(1);
+const NOTIFICATION: Token = Token(1);
 
 pub(super) struct CorosyncWatch<S> {
     poll: Poll,
     events: Events,
-    life: Arc<Life>,
+    heartbeat: Arc<Heartbeat>,
     timeouts: Timeouts,
     sink: S,
     /// The last corosync state passed to the output callback (`sink`).
@@ -63,11 +63,11 @@ pub(super) struct CorosyncWatch<S> {
 }
 
 impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
-    pub(super) fn new(poll: Poll, life: Arc<Life>, timeouts: Timeouts, sink: S) -> Self {
+    pub(super) fn new(poll: Poll, heartbeat: Arc<Heartbeat>, timeouts: Timeouts, sink: S) -> Self {
         Self {
             poll,
             events: Events::with_capacity(8),
-            life,
+            heartbeat,
             timeouts,
             sink,
             reported: Reading::NeverHeard,
@@ -76,58 +76,55 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
 
     /// Runs until the supervisor is dropped.
     pub(super) fn run(mut self) {
-        let mut pause = CorosyncBackoff::default();
-        while !self.life.is_over() {
-            self.life.sign(Duration::ZERO);
-            let attended = catch_unwind(AssertUnwindSafe(|| {
+        let mut backoff = CorosyncBackoff::default();
+        while !self.heartbeat.is_stopped() {
+            self.heartbeat.beat(Duration::ZERO);
+            let result = catch_unwind(AssertUnwindSafe(|| {
                 let mut connection = CorosyncConnection::open()?;
-                pause = CorosyncBackoff::default();
+                backoff = CorosyncBackoff::default();
                 self.watch_connection(&mut connection)
             }));
-            let away = match attended {
+
+            let error = match result {
                 Ok(Ok(())) => return,
-                Ok(Err(away)) => away,
+                Ok(Err(error)) => error,
                 Err(_) => CorosyncError::Here {
                     why: "the agent's corosync thread panicked; this is a bug in quorate-agent"
                         .to_owned(),
                 },
             };
-            self.report_unavailable(&away);
-            self.rest(pause.next());
+            self.report_unavailable(&error);
+            self.wait_to_reconnect(backoff.next());
         }
     }
 
-    fn report_unavailable(&mut self, away: &CorosyncError) {
+    fn report_unavailable(&mut self, error: &CorosyncError) {
         let noticed = Instant::now();
-        self.life.sign(Duration::ZERO);
+        self.heartbeat.beat(Duration::ZERO);
         let host = Host::live(&self.timeouts);
-        let (reported, cmap) = if away.is_absence(&host) {
-            (Reading::Absent, Reading::Absent)
-        } else {
-            let error = away.to_read_error(&host);
-            (Reading::Failed(error.clone()), Reading::Failed(error))
-        };
-        if self.life.was_silent() || reported != self.reported {
-            self.reported = reported.clone();
-            self.hand_on(Fact::Corosync(reported), noticed);
-            self.hand_on(Fact::Cmap(cmap), noticed);
+        let CorosyncReadings { corosync, cmap } = CorosyncReadings::unavailable(error, &host);
+
+        if self.heartbeat.take_reported_stall() || corosync != self.reported {
+            self.reported = corosync.clone();
+            self.send(Fact::Corosync(corosync), noticed);
+            self.send(Fact::Cmap(cmap), noticed);
         }
     }
 
     /// Passes `fact` to the output callback. Time spent blocked there does not count as a corosync
     /// stall.
-    fn hand_on(&mut self, fact: Fact, noticed: Instant) {
-        self.life.sign(UNLIMITED_WAIT);
+    fn send(&mut self, fact: Fact, noticed: Instant) {
+        self.heartbeat.beat(UNLIMITED_WAIT);
         (self.sink)(fact, noticed);
-        self.life.sign(Duration::ZERO);
+        self.heartbeat.beat(Duration::ZERO);
     }
 
     /// Waits before the next connection attempt. A wake-up ends the wait early.
-    fn rest(&mut self, pause: Duration) {
+    fn wait_to_reconnect(&mut self, pause: Duration) {
         let until = Instant::now() + pause;
-        while !self.life.is_over() {
+        while !self.heartbeat.is_stopped() {
             let left = until.saturating_duration_since(Instant::now());
-            if left.is_zero() || self.wait(left) == Ok(WakeReason::BySomebody) {
+            if left.is_zero() || self.wait(left) == Ok(WakeReason::Requested) {
                 return;
             }
         }
@@ -140,55 +137,63 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
     ) -> Result<(), CorosyncError> {
         connection.track()?;
         let fds = connection.fds()?;
-        let attended = self
+
+        let result = self
             .register(&fds)
             .and_then(|()| self.watch_registered(connection));
+
         for fd in fds {
             // Ignore the result: this fails only for a descriptor that was never registered.
             let _ = self.poll.registry().deregister(&mut SourceFd(&fd));
         }
-        attended
+        result
     }
 
     fn register(&self, fds: &[RawFd]) -> Result<(), CorosyncError> {
-        fds.iter()
-            .try_for_each(|fd| {
-                let registry = self.poll.registry();
-                registry.register(&mut SourceFd(fd), NEWS, Interest::READABLE)
-            })
-            .map_err(|error| CorosyncError::here(&error))
+        for fd in fds {
+            self.poll
+                .registry()
+                .register(&mut SourceFd(fd), NOTIFICATION, Interest::READABLE)
+                .map_err(|error| CorosyncError::local(&error))?;
+        }
+        Ok(())
     }
 
     fn watch_registered(
         &mut self,
         connection: &mut CorosyncConnection,
     ) -> Result<(), CorosyncError> {
-        let mut round = Round::new(Instant::now());
+        let mut schedule = Schedule::new(Instant::now());
         connection.read(MapPart::Configuration)?;
-        round.poll_all_peers(connection)?;
-        self.publish(connection, ReadPlan::everything(), round.began)?;
+        schedule.poll_all_peers(connection)?;
+        self.publish(connection, ReadPlan::everything(), schedule.began)?;
         // Process the notifications that arrived before the descriptors were registered.
-        round.take_news(connection, Instant::now())?;
-        while !self.life.is_over() {
-            let wait = round.next().saturating_duration_since(Instant::now());
+        schedule.dispatch(connection, Instant::now())?;
+
+        while !self.heartbeat.is_stopped() {
+            let wait = schedule
+                .next_wake()
+                .saturating_duration_since(Instant::now());
             let woken = self.wait(wait)?;
             let now = Instant::now();
             match woken {
-                WakeReason::ByNews => round.take_news(connection, now)?,
-                WakeReason::BySomebody => {
-                    round.take_news(connection, now)?;
-                    round.notice(now);
+                WakeReason::Notification => schedule.dispatch(connection, now)?,
+                WakeReason::Requested => {
+                    schedule.dispatch(connection, now)?;
+                    schedule.request_read(now);
                 }
-                WakeReason::AtItsTime => {}
+                WakeReason::Timeout => {}
             }
-            if self.life.was_silent() {
-                round.notice(now);
-                round.want = ReadPlan::everything();
+
+            if self.heartbeat.take_reported_stall() {
+                schedule.request_read(now);
+                schedule.plan = ReadPlan::everything();
             }
-            round.come_due(connection, now)?;
-            if let Some((want, noticed)) = round.take_want(now) {
-                let changed = self.publish(connection, want, noticed)?;
-                round.schedule(Instant::now(), changed);
+
+            schedule.plan_due_reads(connection, now)?;
+            if let Some((plan, noticed)) = schedule.take_plan(now) {
+                let changed = self.publish(connection, plan, noticed)?;
+                schedule.record_read(Instant::now(), changed);
             }
         }
         Ok(())
@@ -196,53 +201,58 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
 
     /// Sleeps for at most `wait` and returns the reason for waking.
     fn wait(&mut self, wait: Duration) -> Result<WakeReason, CorosyncError> {
-        self.life.sign(wait);
+        self.heartbeat.beat(wait);
         let polled = self.poll.poll(&mut self.events, Some(wait));
-        self.life.sign(Duration::ZERO);
+        self.heartbeat.beat(Duration::ZERO);
         match polled {
             Ok(()) => {}
             Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {
-                return Ok(WakeReason::AtItsTime);
+                return Ok(WakeReason::Timeout);
             }
-            Err(error) => return Err(CorosyncError::here(&error)),
+            Err(error) => return Err(CorosyncError::local(&error)),
         }
-        let tokens = || self.events.iter().map(|event| event.token());
-        Ok(if tokens().any(|token| token == WAKE) {
-            WakeReason::BySomebody
-        } else if tokens().any(|token| token == NEWS) {
-            WakeReason::ByNews
-        } else {
-            WakeReason::AtItsTime
-        })
+
+        if self.events.iter().any(|event| event.token() == WAKE) {
+            return Ok(WakeReason::Requested);
+        }
+        if self
+            .events
+            .iter()
+            .any(|event| event.token() == NOTIFICATION)
+        {
+            return Ok(WakeReason::Notification);
+        }
+        Ok(WakeReason::Timeout)
     }
 
-    /// Reads the data selected by `want` and sends what changed. If statistics were read, sends
+    /// Reads the data selected by `plan` and sends what changed. If statistics were read, sends
     /// both the cluster state and the raw map. Returns whether anything changed.
     fn publish(
         &mut self,
         connection: &mut CorosyncConnection,
-        want: ReadPlan,
+        plan: ReadPlan,
         noticed: Instant,
     ) -> Result<bool, CorosyncError> {
         let mut changed = false;
         for (part, is_wanted) in [
-            (MapPart::Configuration, want.configuration),
-            (MapPart::Members, want.state),
-            (MapPart::LinkStates, want.state || want.measures),
+            (MapPart::Configuration, plan.configuration),
+            (MapPart::Members, plan.state),
+            (MapPart::LinkStates, plan.state || plan.measures),
         ] {
             changed |= is_wanted && connection.read(part)?;
         }
-        if want.measures {
+        if plan.measures {
             connection.measure()?;
         }
-        let answer = connection.answer()?;
-        let is_new = !is_same(&self.reported, &answer.corosync);
-        if is_new || want.measures {
-            self.reported = answer.corosync.clone();
-            self.hand_on(Fact::Corosync(answer.corosync), noticed);
+
+        let readings = connection.readings()?;
+        let is_new = !is_same(&self.reported, &readings.corosync);
+        if is_new || plan.measures {
+            self.reported = readings.corosync.clone();
+            self.send(Fact::Corosync(readings.corosync), noticed);
         }
-        if changed || want.measures {
-            self.hand_on(Fact::Cmap(answer.cmap), noticed);
+        if changed || plan.measures {
+            self.send(Fact::Cmap(readings.cmap), noticed);
         }
         Ok(is_new || changed)
     }
@@ -259,27 +269,26 @@ fn measure_interval(connection: &CorosyncConnection) -> Duration {
 }
 
 /// Compares two readings, ignoring their timestamps.
-fn is_same(one: &Reading<Corosync>, other: &Reading<Corosync>) -> bool {
-    match (one, other) {
-        (
-            Reading::Known {
-                value, problems, ..
-            },
-            Reading::Known {
-                value: other,
-                problems: others,
-                ..
-            },
-        ) => value == other && problems == others,
-        _ => one == other,
+fn is_same(old: &Reading<Corosync>, new: &Reading<Corosync>) -> bool {
+    if let Reading::Known {
+        value, problems, ..
+    } = old
+        && let Reading::Known {
+            value: new_value,
+            problems: new_problems,
+            ..
+        } = new
+    {
+        return value == new_value && problems == new_problems;
     }
+    old == new
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum WakeReason {
-    AtItsTime,
-    ByNews,
-    BySomebody,
+    Timeout,
+    Notification,
+    Requested,
 }
 
 /// Selects which of corosync's data to read next.
@@ -301,63 +310,65 @@ impl ReadPlan {
 }
 
 /// The polling schedule for one connection to corosync.
-struct Round {
+struct Schedule {
     began: Instant,
     next_poll: Instant,
     /// When the statistics were last due. Each poll checks whether they are due again.
     measured: Instant,
-    configuration: Instant,
+    next_configuration: Instant,
     settled: Instant,
     last_read: Instant,
-    want: ReadPlan,
+    plan: ReadPlan,
     /// When the event that triggered the pending read was noticed.
     noticed: Option<Instant>,
     seen: HashMap<u32, Option<PeerLinks>>,
-    turn: usize,
+    next_peer: usize,
 }
 
-impl Round {
+impl Schedule {
     fn new(now: Instant) -> Self {
         Self {
             began: now,
             next_poll: now + POLL_INTERVAL,
             measured: now,
-            configuration: now + CONFIGURATION_EVERY,
+            next_configuration: now + CONFIGURATION_EVERY,
             settled: now + SETTLING,
             last_read: now,
-            want: ReadPlan::default(),
+            plan: ReadPlan::default(),
             noticed: None,
             seen: HashMap::new(),
-            turn: 0,
+            next_peer: 0,
         }
     }
 
-    fn next(&self) -> Instant {
-        let reading = self.noticed.map(|_| self.last_read + BETWEEN_READINGS);
-        let next = self.next_poll.min(self.configuration);
-        reading.map_or(next, |reading| reading.min(next))
+    fn next_wake(&self) -> Instant {
+        let next = self.next_poll.min(self.next_configuration);
+        if self.noticed.is_some() {
+            return next.min(self.last_read + BETWEEN_READINGS);
+        }
+        next
     }
 
-    fn notice(&mut self, now: Instant) {
-        self.want.state = true;
+    fn request_read(&mut self, now: Instant) {
+        self.plan.state = true;
         self.noticed.get_or_insert(now);
     }
 
-    fn take_news(
+    fn dispatch(
         &mut self,
         connection: &mut CorosyncConnection,
         now: Instant,
     ) -> Result<(), CorosyncError> {
         let notifications = connection.dispatch()?;
         if notifications.anything {
-            self.notice(now);
+            self.request_read(now);
             self.settled = now + SETTLING;
         }
-        self.want.configuration |= notifications.configuration;
+        self.plan.configuration |= notifications.configuration;
         Ok(())
     }
 
-    fn come_due(
+    fn plan_due_reads(
         &mut self,
         connection: &CorosyncConnection,
         now: Instant,
@@ -365,33 +376,35 @@ impl Round {
         if now >= self.next_poll {
             self.next_poll = now + POLL_INTERVAL;
             if self.poll_next_peers(connection)? || now < self.settled {
-                self.notice(now);
+                self.request_read(now);
             }
         }
+
         if now >= self.measured + measure_interval(connection) {
             self.measured = now;
-            self.want.measures = true;
+            self.plan.measures = true;
             self.noticed.get_or_insert(now);
         }
-        if now >= self.configuration {
-            self.configuration = now + CONFIGURATION_EVERY;
-            self.want.configuration = true;
-            self.notice(now);
+
+        if now >= self.next_configuration {
+            self.next_configuration = now + CONFIGURATION_EVERY;
+            self.plan.configuration = true;
+            self.request_read(now);
         }
         Ok(())
     }
 
     /// Returns what to read next and when the need was noticed, if enough time has passed since the
     /// last read.
-    fn take_want(&mut self, now: Instant) -> Option<(ReadPlan, Instant)> {
+    fn take_plan(&mut self, now: Instant) -> Option<(ReadPlan, Instant)> {
         if now < self.last_read + BETWEEN_READINGS {
             return None;
         }
         let noticed = self.noticed.take()?;
-        Some((std::mem::take(&mut self.want), noticed))
+        Some((std::mem::take(&mut self.plan), noticed))
     }
 
-    fn schedule(&mut self, now: Instant, changed: bool) {
+    fn record_read(&mut self, now: Instant, changed: bool) {
         self.last_read = now;
         if changed {
             self.settled = now + SETTLING;
@@ -412,14 +425,18 @@ impl Round {
     fn poll_next_peers(&mut self, connection: &CorosyncConnection) -> Result<bool, CorosyncError> {
         let peers = connection.peers();
         let count = peers.len().min(MAX_PEERS_PER_POLL);
-        let turns = peers.iter().cycle().skip(self.turn).take(count);
+        let turns = peers.iter().cycle().skip(self.next_peer).take(count);
+
         let mut changed = false;
         for &peer in turns {
             let seen = connection.poll_peer(peer)?;
             let before = self.seen.insert(peer, seen.clone());
             changed |= before != Some(seen);
         }
-        self.turn = (self.turn + count).checked_rem(peers.len()).unwrap_or(0);
+
+        self.next_peer = (self.next_peer + count)
+            .checked_rem(peers.len())
+            .unwrap_or(0);
         self.seen.retain(|peer, _| peers.contains(peer));
         Ok(changed)
     }

@@ -39,6 +39,7 @@ impl Latency {
         if sample.averaged > 0 {
             self.lowest_average_us = self.lowest_average_us.min(sample.average_us);
         }
+
         let is_reset = sample.is_reset_since(&start);
         if !is_reset
             && (sample.at < start.at + MIN_INTERVAL
@@ -46,6 +47,7 @@ impl Latency {
         {
             return;
         }
+
         self.start = sample;
         // Pings that waited during an outage are answered seconds late when it ends.
         let was_up = start.is_connected && sample.is_connected && start.downs == sample.downs;
@@ -80,6 +82,7 @@ fn mean_us(start: &Sample, end: &Sample) -> u64 {
         .saturating_sub(start.pongs)
         .saturating_sub(while_growing);
     let at_limit = i32::try_from(at_limit).unwrap_or(i32::MAX);
+
     // The weight that the old average still has in the new one.
     let kept = start.averaged as f64 / n * (1.0 - 1.0 / n).powi(at_limit);
     let mean = (end.average_us as f64 - kept * start.average_us as f64) / (1.0 - kept);

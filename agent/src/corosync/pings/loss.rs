@@ -39,6 +39,7 @@ impl Loss {
         let pings = sample.pings.saturating_sub(last.pings);
         let pongs = sample.pongs.saturating_sub(last.pongs);
         let lost = pings.saturating_sub(pongs);
+
         let is_out = sample.is_reset_since(&last)
             || sample.joins.is_none()
             || sample.joins != last.joins
@@ -49,11 +50,13 @@ impl Loss {
             self.intervals.clear();
             return;
         }
+
         // Surplus pongs answer pings that were under way at the last reading, or that waited for a
         // paused peer.
         if let Some(previous) = self.intervals.back_mut() {
             previous.lost = previous.lost.saturating_sub(pongs.saturating_sub(pings));
         }
+
         if self.intervals.len() == MAX_INTERVALS {
             self.intervals.pop_front();
         }
@@ -70,13 +73,14 @@ impl Loss {
     /// Returns the share of lost pings in the intervals that end at `since` or later, if there is
     /// any. The first lost ping does not count: among so few, it would be a percent by itself.
     pub(super) fn permille_since(&self, since: Instant) -> Option<u64> {
-        let recent = || {
-            self.intervals
-                .iter()
-                .filter(|interval| interval.end >= since)
-        };
-        let lost: u64 = recent().map(|interval| interval.lost).sum();
-        let pings: u64 = recent().map(|interval| interval.pings).sum();
+        let (mut lost, mut pings) = (0_u64, 0_u64);
+        for interval in &self.intervals {
+            if interval.end >= since {
+                lost += interval.lost;
+                pings += interval.pings;
+            }
+        }
+
         let permille = lost
             .saturating_sub(1)
             .saturating_mul(1_000)

@@ -54,6 +54,7 @@ impl Sample {
         let member = |field: &str| keys.get(&format!("runtime.members.{}.{field}", link.0));
         let is_member =
             matches!(member("status"), Some(CmapValue::Str(status)) if **status == "joined");
+
         Some(Self {
             at,
             average_us: average_us?,
@@ -93,14 +94,18 @@ impl Pings {
                 self.links.remove(&link);
                 continue;
             };
-            let new = || (Latency::new(sample), Loss::new(sample));
-            let (latency, loss) = self.links.entry(link).or_insert_with(new);
+
+            let (latency, loss) = self
+                .links
+                .entry(link)
+                .or_insert_with(|| (Latency::new(sample), Loss::new(sample)));
             latency.update(sample);
             loss.update(sample);
             if let Some(us) = latency.recent_us() {
                 keys.insert(key(link, RECENT_LATENCY), CmapValue::U64(us));
             }
         }
+
         let numbers: BTreeSet<u8> = self.links.keys().map(|(_, number)| *number).collect();
         for number in numbers {
             self.insert_losses(keys, number);
@@ -109,14 +114,22 @@ impl Pings {
 
     /// One peer gets too few pings for a quick answer, so all peers on a network count together.
     fn insert_losses(&self, keys: &mut Keys, number: u8) {
-        let links = || self.links.iter().filter(|((_, of), _)| *of == number);
-        let lossy: BTreeSet<Instant> = links()
-            .flat_map(|(_, (_, loss))| loss.lossy_times())
-            .collect();
-        let Some(&since) = lossy.first().filter(|_| lossy.len() >= SUSTAINED_INTERVALS) else {
+        let mut losses = Vec::new();
+        let mut lossy_times: BTreeSet<Instant> = BTreeSet::new();
+        for (&link, (_, loss)) in &self.links {
+            if link.1 == number {
+                losses.push((link, loss));
+                lossy_times.extend(loss.lossy_times());
+            }
+        }
+        if lossy_times.len() < SUSTAINED_INTERVALS {
+            return;
+        }
+        let Some(&since) = lossy_times.first() else {
             return;
         };
-        for (&link, (_, loss)) in links() {
+
+        for (link, loss) in losses {
             if let Some(permille) = loss.permille_since(since) {
                 keys.insert(key(link, RECENT_LOSS), CmapValue::U64(permille));
             }
