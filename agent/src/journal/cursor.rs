@@ -21,22 +21,19 @@ pub(crate) struct Cursor {
 impl Cursor {
     /// Parses a cursor. Returns `None` if it is incomplete or longer than any that journald
     /// creates.
-    pub(crate) fn read(text: &str) -> Option<Self> {
-        let part = |key: &str| {
-            let mut parts = text.split(';');
-            parts.find_map(|part| part.strip_prefix(key)?.strip_prefix('='))
-        };
-        let number = |key: &str| u64::from_str_radix(part(key)?, 16).ok();
-        let is_too_long = text.len() > MAX_CURSOR_BYTES;
-        (!is_too_long).then_some(())?;
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        if text.len() > MAX_CURSOR_BYTES {
+            return None;
+        }
+
         Some(Self {
             text: text.to_owned(),
-            journal: part("s")?.to_owned(),
-            number: number("i")?,
-            boot: part("b")?.to_owned(),
-            monotonic_us: number("m")?,
-            wall_us: number("t")?,
-            hash: part("x")?.to_owned(),
+            journal: field(text, "s")?.to_owned(),
+            number: hex_field(text, "i")?,
+            boot: field(text, "b")?.to_owned(),
+            monotonic_us: hex_field(text, "m")?,
+            wall_us: hex_field(text, "t")?,
+            hash: field(text, "x")?.to_owned(),
         })
     }
 
@@ -50,7 +47,7 @@ impl Cursor {
 
     /// Returns whether both cursors refer to the same entry. The sequence numbers can differ,
     /// because they change when journald moves an entry from `/run` to `/var`.
-    pub(crate) fn names_the_same(&self, other: &Self) -> bool {
+    pub(crate) fn is_same_entry(&self, other: &Self) -> bool {
         if self.journal == other.journal {
             return self.number == other.number;
         }
@@ -73,8 +70,7 @@ impl Cursor {
 
     /// Returns whether the entry is from the boot `id`, written with or without dashes.
     pub(crate) fn is_of_boot(&self, id: &str) -> bool {
-        let plain = |id: &str| id.bytes().filter(|byte| *byte != b'-').collect::<Vec<u8>>();
-        plain(&self.boot) == plain(id)
+        self.boot.replace('-', "") == id.replace('-', "")
     }
 
     pub(crate) fn boot(&self) -> &str {
@@ -87,12 +83,22 @@ impl Cursor {
     }
 }
 
+fn field<'a>(cursor: &'a str, key: &str) -> Option<&'a str> {
+    cursor
+        .split(';')
+        .find_map(|part| part.strip_prefix(key)?.strip_prefix('='))
+}
+
+fn hex_field(cursor: &str, key: &str) -> Option<u64> {
+    u64::from_str_radix(field(cursor, key)?, 16).ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn cursor(journal: &str, number: u64, monotonic: u64) -> Cursor {
-        Cursor::read(&format!(
+        Cursor::parse(&format!(
             "s={journal};i={number:x};b=b0;m={monotonic:x};t=643f8b3e6c1a0;x=5"
         ))
         .unwrap()
@@ -102,8 +108,8 @@ mod tests {
     fn cursor_still_matches_after_journald_moves_the_entry_to_disk() {
         let in_memory = cursor("aa", 10, 500);
         let on_disk = cursor("bb", 3, 500);
-        assert!(in_memory.names_the_same(&on_disk));
-        assert!(!in_memory.names_the_same(&cursor("aa", 11, 500)));
+        assert!(in_memory.is_same_entry(&on_disk));
+        assert!(!in_memory.is_same_entry(&cursor("aa", 11, 500)));
         assert!(cursor("aa", 11, 500).is_after(&in_memory));
         assert!(cursor("bb", 4, 501).is_after(&in_memory));
         assert!(!on_disk.is_after(&in_memory));
@@ -113,7 +119,7 @@ mod tests {
     #[test]
     fn incomplete_cursor_is_rejected() {
         for text in ["", "s=1;i=2", "s=1;i=zz;b=1;m=1;t=1;x=1"] {
-            assert_eq!(Cursor::read(text), None);
+            assert_eq!(Cursor::parse(text), None);
         }
     }
 }

@@ -29,7 +29,7 @@ enum JournalStatus {
 pub(super) struct JournalMemory {
     state: JournalStatus,
     /// When the current read last made progress.
-    came_on: Option<Instant>,
+    progress_at: Option<Instant>,
     /// When the current read started. `last_read_at` is the same for the last completed read.
     began: Option<Instant>,
     last_read_at: Option<Instant>,
@@ -41,15 +41,15 @@ pub(super) struct JournalMemory {
     older: Vec<JournalEvent>,
     digest: Digest,
     problems: VecDeque<Problem>,
-    complaint: Option<String>,
-    not_stored: Option<String>,
+    warning: Option<String>,
+    storage_error: Option<String>,
 }
 
 impl JournalMemory {
     pub(super) fn new() -> Self {
         Self {
             state: JournalStatus::NeverHeard,
-            came_on: None,
+            progress_at: None,
             began: None,
             last_read_at: None,
             journal: Journal::default(),
@@ -57,12 +57,12 @@ impl JournalMemory {
             older: Vec::new(),
             digest: Digest::default(),
             problems: VecDeque::new(),
-            complaint: None,
-            not_stored: None,
+            warning: None,
+            storage_error: None,
         }
     }
 
-    pub(super) fn begin_with(&mut self, events: Vec<JournalEvent>) {
+    pub(super) fn preload(&mut self, events: Vec<JournalEvent>) {
         for event in events {
             self.journal.witness(event.time);
             self.push(event);
@@ -70,7 +70,11 @@ impl JournalMemory {
     }
 
     /// Starts the symptoms and the record from older lines and those that it began with.
-    pub(super) fn recall(&mut self, mut history: Vec<JournalEvent>, last_entries: &LastEntries) {
+    pub(super) fn digest_history(
+        &mut self,
+        mut history: Vec<JournalEvent>,
+        last_entries: &LastEntries,
+    ) {
         history.extend(self.events.iter().cloned());
         self.digest = Digest::of_history(history, last_entries);
     }
@@ -81,7 +85,7 @@ impl JournalMemory {
     }
 
     /// Counts a journal entry from a monitored program, and stores its event if it has one.
-    pub(super) fn entry(&mut self, time: Option<Timestamp>, event: Option<JournalEvent>) {
+    pub(super) fn add_entry(&mut self, time: Option<Timestamp>, event: Option<JournalEvent>) {
         self.journal.count(time, event.is_some());
         if let Some(event) = event {
             self.push(event);
@@ -98,13 +102,13 @@ impl JournalMemory {
         self.events.push_back(event);
     }
 
-    pub(super) fn passed_over(&mut self, unreadable: u64, too_long: u64) {
+    pub(super) fn count_unreadable(&mut self, unreadable: u64, too_long: u64) {
         self.journal.entries_unreadable += unreadable;
         self.journal.lines_too_long += too_long;
     }
 
     /// Records a problem to show with the events. Consecutive duplicates are stored once.
-    pub(super) fn remark(&mut self, why: String) {
+    pub(super) fn add_problem(&mut self, why: String) {
         if self.problems.back().is_some_and(|last| last.why == why) {
             return;
         }
@@ -115,15 +119,15 @@ impl JournalMemory {
     }
 
     /// Records that a read has started or made progress.
-    pub(super) fn comes_on(&mut self) {
+    pub(super) fn note_progress(&mut self) {
         let now = Instant::now();
-        self.came_on = Some(now);
+        self.progress_at = Some(now);
         self.began.get_or_insert(now);
     }
 
     /// Records that the read has ended.
-    pub(super) fn rests(&mut self) {
-        self.came_on = None;
+    pub(super) fn end_read(&mut self) {
+        self.progress_at = None;
         self.began = None;
     }
 
@@ -131,13 +135,13 @@ impl JournalMemory {
         self.last_read_at
     }
 
-    pub(super) fn known(&mut self) {
+    pub(super) fn set_known(&mut self) {
         self.last_read_at = self.began.or(self.last_read_at);
         self.state = JournalStatus::Known(Timestamp::now());
     }
 
     /// Records that nothing was written until `at`. Returns `false` unless the last read succeeded.
-    pub(super) fn still_known(&mut self, at: Instant) -> bool {
+    pub(super) fn renew(&mut self, at: Instant) -> bool {
         let is_known = matches!(self.state, JournalStatus::Known(_));
         if is_known {
             self.last_read_at = Some(at);
@@ -146,7 +150,7 @@ impl JournalMemory {
         is_known
     }
 
-    pub(super) fn absent(&mut self) {
+    pub(super) fn set_absent(&mut self) {
         self.state = JournalStatus::Absent;
     }
 
@@ -155,42 +159,52 @@ impl JournalMemory {
     }
 
     /// Records a warning from a journalctl run that succeeded, such as an unreadable journal file.
-    pub(super) fn complaint(&mut self, complaint: String) {
-        self.complaint = Some(complaint).filter(|complaint| !complaint.is_empty());
+    pub(super) fn set_warning(&mut self, warning: String) {
+        self.warning = Some(warning).filter(|warning| !warning.is_empty());
     }
 
     /// Records why events cannot be stored on disk. `None` clears the problem.
-    pub(super) fn not_stored(&mut self, why: Option<String>) {
-        self.not_stored = why;
+    pub(super) fn set_storage_error(&mut self, why: Option<String>) {
+        self.storage_error = why;
     }
 
     pub(super) fn reading(&self, now: Instant) -> Reading<Journal> {
-        let hangs_for = self.came_on.map(|at| now.saturating_duration_since(at));
-        if let Some(hangs_for) = hangs_for.filter(|hangs_for| *hangs_for >= TIMEOUT) {
+        let hangs_for = self
+            .progress_at
+            .map_or(Duration::ZERO, |at| now.saturating_duration_since(at));
+        if hangs_for >= TIMEOUT {
             let why = format!(
                 "reading the journal is stuck for {} s: check for a hanging disk",
                 hangs_for.as_secs()
             );
             return Reading::Failed(ReadError::timeout(why));
         }
+
         match &self.state {
             JournalStatus::NeverHeard => Reading::NeverHeard,
             JournalStatus::Absent => Reading::Absent,
             JournalStatus::Failed(error) => Reading::Failed(error.clone()),
-            JournalStatus::Known(at) => {
-                let mut value = self.journal.clone();
-                value.events = self.older.iter().chain(&self.events).cloned().collect();
-                self.digest.write_to(&mut value);
-                let mut problems: Vec<Problem> = self.problems.iter().cloned().collect();
-                let now = [&self.complaint, &self.not_stored].into_iter().flatten();
-                problems.extend(now.map(|why| Problem::whole(SOURCE, why.clone())));
-                Reading::Known {
-                    value,
-                    at: *at,
-                    problems,
-                }
-            }
+            JournalStatus::Known(at) => Reading::Known {
+                value: self.summary(),
+                at: *at,
+                problems: self.all_problems(),
+            },
         }
+    }
+
+    fn summary(&self) -> Journal {
+        let mut journal = self.journal.clone();
+        journal.events = self.older.iter().chain(&self.events).cloned().collect();
+        self.digest.write_to(&mut journal);
+        journal
+    }
+
+    fn all_problems(&self) -> Vec<Problem> {
+        let mut problems: Vec<Problem> = self.problems.iter().cloned().collect();
+        for why in self.warning.iter().chain(&self.storage_error) {
+            problems.push(Problem::whole(SOURCE, why.clone()));
+        }
+        problems
     }
 }
 
@@ -202,9 +216,9 @@ mod tests {
     fn unchanged_files_renew_only_a_successful_read() {
         let (mut shown, now) = (JournalMemory::new(), Instant::now());
         shown.fail("no journal".to_owned());
-        assert!(!shown.still_known(now));
-        shown.known();
-        assert!(shown.still_known(now));
+        assert!(!shown.renew(now));
+        shown.set_known();
+        assert!(shown.renew(now));
         assert_eq!(shown.last_read_at(), Some(now));
     }
 
@@ -212,13 +226,13 @@ mod tests {
     fn failure_outlasts_the_flood_that_it_causes() {
         use facts::journal::Meaning;
         let mut shown = JournalMemory::new();
-        shown.known();
+        shown.set_known();
         let mut log = |meaning: Option<Meaning>, times| {
             let event = JournalEvent {
                 meaning,
                 ..JournalEvent::default()
             };
-            (0..times).for_each(|_| shown.entry(None, Some(event.clone())));
+            (0..times).for_each(|_| shown.add_entry(None, Some(event.clone())));
             let reading = shown.reading(Instant::now());
             reading
                 .known()
@@ -237,17 +251,17 @@ mod tests {
         for was_known in [false, true] {
             let mut shown = JournalMemory::new();
             if was_known {
-                shown.known();
+                shown.set_known();
             }
             let before = shown.reading(Instant::now());
-            shown.comes_on();
+            shown.note_progress();
             let now = Instant::now();
             assert_eq!(shown.reading(now), before);
             let late = now + TIMEOUT;
             assert!(
                 matches!(shown.reading(late), Reading::Failed(error) if error.detail.contains("hanging"))
             );
-            shown.rests();
+            shown.end_read();
             assert_eq!(
                 shown.reading(late),
                 before,
@@ -260,7 +274,7 @@ mod tests {
     fn flood_ends_no_alarm() {
         use facts::journal::Meaning::{CardHung, CardIsBack, WatchdogIsFed, WatchdogNear};
         let mut shown = JournalMemory::new();
-        shown.known();
+        shown.set_known();
 
         for (meaning, card, expected) in [
             (WatchdogNear, "", vec![WatchdogNear]),

@@ -26,12 +26,13 @@ mod reader;
 mod settings;
 mod storm;
 
+use std::collections::BTreeSet;
 use std::io::{self, PipeReader, PipeWriter};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{Builder, JoinHandle};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use facts::journal::{Journal, JournalEvent};
 use facts::parse::journal::{OneOrMany, attribute_volume, one};
@@ -41,14 +42,14 @@ use facts::text::Unreadable;
 use crate::cost;
 use crate::host::dir_watcher::{DirWatcher, WaitOutcome, pause, write_times};
 use crate::source::journal::volume_name_file;
-use crate::spool::{RecordKind, Spool};
+use crate::spool::{RecordKind, Spool, SpoolItem};
 
 use memory::{JournalMemory, MAX_SHOWN};
 use reader::JournalReader;
 pub(crate) use settings::JournalSettings;
 
 /// Maximum time between two checks of the journal's files, in case a change notification is missed.
-const SAFETY: Duration = Duration::from_secs(60);
+const MAX_WAIT: Duration = Duration::from_secs(60);
 const STACK_BYTES: usize = 512 << 10;
 
 /// A shared handle to the spool (the on-disk event queue). Writes wait for the disk, so lock it
@@ -77,9 +78,7 @@ impl View {
     pub(crate) fn reading(&self) -> Reading<Journal> {
         locked(&self.0).reading(Instant::now())
     }
-}
 
-impl View {
     /// Returns when the last completed read started.
     pub(crate) fn last_read_at(&self) -> Option<Instant> {
         locked(&self.0).last_read_at()
@@ -105,18 +104,19 @@ impl Follower {
         settings: JournalSettings,
         start: Start,
     ) -> io::Result<(Self, View, Stopper)> {
-        let shown = Arc::new(Mutex::new(JournalMemory::new()));
+        let memory = Arc::new(Mutex::new(JournalMemory::new()));
         if let Start::Spool(spool) = &start {
             let events = newest_events(&mut locked(spool));
-            locked(&shown).begin_with(events);
+            locked(&memory).preload(events);
         }
+
         let (stop, pipe) = io::pipe()?;
         let follower = Self {
-            reader: JournalReader::new(settings, start, Arc::clone(&shown)),
+            reader: JournalReader::new(settings, start, Arc::clone(&memory)),
             changes: DirWatcher::new()?,
             stop,
         };
-        Ok((follower, View(shown), Stopper { _pipe: pipe }))
+        Ok((follower, View(memory), Stopper { _pipe: pipe }))
     }
 
     /// Starts the thread. `on_event` receives each new event once, with the instant at which the
@@ -127,13 +127,13 @@ impl Follower {
     ) -> io::Result<JoinHandle<()>> {
         let thread = Builder::new().name("journal".to_owned());
         thread.stack_size(STACK_BYTES).spawn(move || {
-            let shown = self.reader.shown();
+            let memory = self.reader.memory();
             let followed = catch_unwind(AssertUnwindSafe(|| self.run(&mut on_event)));
             if followed.is_err() {
                 let why = "following the journal panicked; this is a bug in quorate-agent";
-                let mut shown = locked(&shown);
-                shown.rests();
-                shown.fail(why.to_owned());
+                let mut memory = locked(&memory);
+                memory.end_read();
+                memory.fail(why.to_owned());
             }
         })
     }
@@ -144,52 +144,60 @@ impl Follower {
         let mut failures = 0;
         let mut noticed = Instant::now();
         let (mut pace, mut last) = (pace::Pace::default(), noticed);
-        let shown = self.reader.shown();
+        let memory = self.reader.memory();
         loop {
-            locked(&shown).comes_on();
+            locked(&memory).note_progress();
             self.changes.watch(&self.reader.dirs());
             // Clear pending notifications before the read. A later write is then either included in
             // this read or triggers the next one.
             self.changes.drain();
             let written = write_times(&self.reader.dirs());
-            let (began, before) = (Instant::now(), cost::spent());
+
+            let (began, cpu_before) = (Instant::now(), cost::spent());
             let (spacing, again) = match self.reader.read_new(noticed, on_event) {
                 Ok(again) => {
                     failures = 0;
-                    (
-                        pace.spacing(cost::spent().saturating_sub(before), began - last),
-                        again,
-                    )
+                    let cpu = cost::spent().saturating_sub(cpu_before);
+                    (pace.spacing(cpu, began - last), again)
                 }
                 Err(why) => {
                     failures += 1;
-                    locked(&shown).fail(why);
+                    locked(&memory).fail(why);
                     (pace::backoff(failures), true)
                 }
             };
-            locked(&shown).rests();
+            locked(&memory).end_read();
             last = began;
+
             if pause(&self.stop, spacing) == WaitOutcome::Stopped {
                 return;
             }
-            // Entries without files mean that journalctl looks in other places than the agent.
-            let sees_files = !written.is_empty() || !self.reader.has_seen_entries();
-            let mut is_current = !again;
-            while is_current {
-                let max_wait = SAFETY.min(self.reader.until_retry());
-                let outcome = self.changes.wait(&self.stop, max_wait);
-                if outcome == WaitOutcome::Stopped {
-                    return;
-                }
-                // Files that nobody wrote to are not worth a run of journalctl.
-                let checked = Instant::now();
-                is_current = outcome == WaitOutcome::TimeOut
-                    && max_wait == SAFETY
-                    && sees_files
-                    && written == write_times(&self.reader.dirs())
-                    && locked(&shown).still_known(checked);
+            if !again && self.wait_until_read_is_due(&written) == WaitOutcome::Stopped {
+                return;
             }
             noticed = Instant::now();
+        }
+    }
+
+    /// Waits for a reason to run journalctl. `written` has the files' times before the last read.
+    fn wait_until_read_is_due(&self, written: &BTreeSet<(PathBuf, SystemTime)>) -> WaitOutcome {
+        // Entries without files mean that journalctl looks in other places than the agent.
+        let sees_files = !written.is_empty() || !self.reader.has_seen_entries();
+        let memory = self.reader.memory();
+        loop {
+            let max_wait = MAX_WAIT.min(self.reader.until_retry());
+            let outcome = self.changes.wait(&self.stop, max_wait);
+
+            // Files that nobody wrote to are not worth a run of journalctl.
+            let checked = Instant::now();
+            let is_current = outcome == WaitOutcome::TimeOut
+                && max_wait == MAX_WAIT
+                && sees_files
+                && *written == write_times(&self.reader.dirs())
+                && locked(&memory).renew(checked);
+            if !is_current {
+                return outcome;
+            }
         }
     }
 }
@@ -199,18 +207,18 @@ fn newest_events(spool: &mut Spool) -> Vec<JournalEvent> {
     let from = spool.next_number().saturating_sub(MAX_SHOWN as u64);
     // Ignore a read error: it loses nothing, because the events stay on disk.
     let items = spool.read_from(from, MAX_SHOWN).unwrap_or_default();
-    let records = items.into_iter().filter_map(|item| match item {
-        crate::spool::SpoolItem::Record(record) if record.kind == RecordKind::Journal => {
-            Some(record)
+
+    let mut events = Vec::new();
+    for item in items {
+        if let SpoolItem::Record(record) = item
+            && record.kind == RecordKind::Journal
+            && let Ok(mut event) = serde_json::from_str::<JournalEvent>(&record.json)
+        {
+            event.cursor = record.cursor;
+            events.push(event);
         }
-        _ => None,
-    });
-    let event = |record: crate::spool::Record| {
-        let mut event: JournalEvent = serde_json::from_str(&record.json).ok()?;
-        event.cursor = record.cursor;
-        Some(event)
-    };
-    records.filter_map(event).collect()
+    }
+    events
 }
 
 /// Parses one line of journalctl's output, and looks up the volume that it is about.

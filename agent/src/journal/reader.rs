@@ -53,7 +53,7 @@ enum ReadFrom {
     Boot,
     /// Read only the newest entry, to get its cursor.
     Newest,
-    Place(Cursor),
+    Cursor(Cursor),
     /// The entry at this cursor was deleted. Read the current boot's newest entries instead, unless
     /// the cursor is from the current boot.
     OtherBoot(Cursor),
@@ -81,9 +81,9 @@ enum RunOutcome {
     Absent,
     /// The journal's files changed while they were being opened.
     FilesMoved,
-    /// The cursor's entry is missing. `any` is set if later entries exist.
-    PlaceGone {
-        any: bool,
+    /// The cursor's entry is missing. `has_later` is set if later entries exist.
+    CursorGone {
+        has_later: bool,
     },
     /// The kernel logs faster than the agent may read. The cursor is that of the last line read.
     Storm(Cursor, Skip),
@@ -91,8 +91,8 @@ enum RunOutcome {
 
 /// The reader's next action after one line of journalctl's output.
 enum LineOutcome {
-    Line,
-    Later,
+    Continue,
+    LeaveForNextRun,
     Stop(RunOutcome),
 }
 
@@ -101,7 +101,7 @@ enum LineOutcome {
 pub(super) struct JournalReader {
     settings: JournalSettings,
     spool: Option<SharedSpool>,
-    shown: Arc<Mutex<JournalMemory>>,
+    memory: Arc<Mutex<JournalMemory>>,
     boot_id: String,
     /// The cursor of the last entry that was reported.
     seen: Option<Cursor>,
@@ -142,7 +142,7 @@ impl JournalReader {
     pub(super) fn new(
         settings: JournalSettings,
         start: Start,
-        shown: Arc<Mutex<JournalMemory>>,
+        memory: Arc<Mutex<JournalMemory>>,
     ) -> Self {
         let from_now = matches!(start, Start::Now);
         let spool = match start {
@@ -154,7 +154,7 @@ impl JournalReader {
         let mut reader = Self {
             settings,
             spool,
-            shown,
+            memory,
             boot_id: boot_id.unwrap_or_default().trim().to_owned(),
             seen: None,
             from_now,
@@ -169,12 +169,12 @@ impl JournalReader {
             storm,
             skipped_to: None,
         };
-        reader.seen = reader.stored();
+        reader.seen = reader.stored_cursor();
         reader
     }
 
-    pub(super) fn shown(&self) -> Arc<Mutex<JournalMemory>> {
-        Arc::clone(&self.shown)
+    pub(super) fn memory(&self) -> Arc<Mutex<JournalMemory>> {
+        Arc::clone(&self.memory)
     }
 
     pub(super) fn has_seen_entries(&self) -> bool {
@@ -192,15 +192,15 @@ impl JournalReader {
         self.retry_at.map_or(Duration::MAX, left)
     }
 
-    fn stored(&self) -> Option<Cursor> {
+    fn stored_cursor(&self) -> Option<Cursor> {
         let spool = self.spool.as_ref()?;
-        Cursor::read(locked(spool).cursor()?)
+        Cursor::parse(locked(spool).cursor()?)
     }
 
     /// Fills the symptoms and the record from the journal's past. This reports no events.
     pub(super) fn read_history(&self) {
         let (lines, last_entries) = history::read(&self.settings, &self.left_behind);
-        locked(&self.shown).recall(lines, &last_entries);
+        locked(&self.memory).digest_history(lines, &last_entries);
     }
 
     /// Reads all new entries. Returns whether to read again without waiting for a change.
@@ -211,7 +211,7 @@ impl JournalReader {
     ) -> Result<bool, String> {
         let is_retry = self.retry_at.is_some_and(|at| at <= Instant::now());
         let mut pass = JournalRun {
-            from: self.start(is_retry),
+            from: self.starting_point(is_retry),
             is_gone: false,
             is_first: true,
             is_catching_up: is_retry,
@@ -220,89 +220,95 @@ impl JournalReader {
             noticed,
             on_event,
         };
+
         let (mut done, mut started) = (None, Timestamp::now());
         self.storm.begin_read();
         for _ in 0..ATTEMPTS {
             started = Timestamp::now();
-            match self.run(&mut pass)? {
+            match self.run_journalctl(&mut pass)? {
                 RunOutcome::Absent => {
-                    locked(&self.shown).absent();
+                    locked(&self.memory).set_absent();
                     return Ok(false);
                 }
                 RunOutcome::Done { again } => {
                     done = Some(again);
                     break;
                 }
-                RunOutcome::Storm(place, skip) => self.skip_kernel(&mut pass, place, skip),
+                RunOutcome::Storm(cursor, skip) => self.skip_kernel(&mut pass, cursor, skip),
                 RunOutcome::FilesMoved => sleep(BETWEEN_ATTEMPTS),
-                RunOutcome::PlaceGone { any } => {
-                    self.place_gone(&mut pass, any);
+                RunOutcome::CursorGone { has_later } => {
+                    self.handle_missing_cursor(&mut pass, has_later);
                     sleep(BETWEEN_ATTEMPTS);
                 }
             }
         }
+
         let Some(again) = done else {
             let why = "the journal's files kept changing while the agent opened them";
-            locked(&self.shown).remark(why.to_owned());
+            locked(&self.memory).add_problem(why.to_owned());
             return Ok(true);
         };
+
         if pass.from.skip().is_some() {
             self.skipped_to = Some(started);
         }
         if pass.is_storing {
             self.failures = 0;
             self.retry_at = None;
-            locked(&self.shown).not_stored(None);
+            locked(&self.memory).set_storage_error(None);
         }
         self.from_now = false;
-        locked(&self.shown).known();
+        locked(&self.memory).set_known();
         Ok(again)
     }
 
-    fn start(&self, is_retry: bool) -> ReadFrom {
-        let place = if is_retry {
-            self.stored()
+    fn starting_point(&self, is_retry: bool) -> ReadFrom {
+        let cursor = if is_retry {
+            self.stored_cursor()
         } else {
             self.seen.clone()
         };
         // If the clock was set back, new entries are older than the time.
         let skipped_to = self.skipped_to.filter(|time| *time <= Timestamp::now());
 
-        match (place, skipped_to) {
+        match (cursor, skipped_to) {
             (Some(_), Some(time)) if !is_retry => ReadFrom::Since(time),
-            (Some(place), _) => ReadFrom::Place(place),
+            (Some(cursor), _) => ReadFrom::Cursor(cursor),
             (None, _) if self.from_now => ReadFrom::Newest,
             (None, _) => ReadFrom::Boot,
         }
     }
 
     /// Lets the rest of this read leave out the storm, so that no line of a daemon is lost or late.
-    fn skip_kernel(&mut self, pass: &mut JournalRun<'_>, place: Cursor, skip: Skip) {
+    fn skip_kernel(&mut self, pass: &mut JournalRun<'_>, cursor: Cursor, skip: Skip) {
         let why = "the kernel logged a storm of lines, of which only samples were read";
-        locked(&self.shown).remark(why.to_owned());
+        locked(&self.memory).add_problem(why.to_owned());
 
-        self.write(pass);
-        pass.from = ReadFrom::Skipping(place, skip);
+        self.flush(pass);
+        pass.from = ReadFrom::Skipping(cursor, skip);
     }
 
     /// Handles a cursor that journalctl did not find. The entry counts as deleted only after the
     /// second miss, because journalctl can overlook a file once.
-    fn place_gone(&mut self, pass: &mut JournalRun<'_>, any: bool) {
-        if let (true, false, ReadFrom::Place(place)) = (pass.is_gone, any, &pass.from) {
+    fn handle_missing_cursor(&mut self, pass: &mut JournalRun<'_>, has_later: bool) {
+        if pass.is_gone
+            && !has_later
+            && let ReadFrom::Cursor(cursor) = &pass.from
+        {
             let why = "the last entry read is gone from the journal, and there is no newer one";
-            locked(&self.shown).remark(why.to_owned());
-            pass.from = ReadFrom::OtherBoot(place.clone());
+            locked(&self.memory).add_problem(why.to_owned());
+            pass.from = ReadFrom::OtherBoot(cursor.clone());
         }
         pass.is_gone = true;
     }
 
     fn args(&self, from: &ReadFrom) -> Vec<String> {
         let mut args = vec!["-o", "json", "--no-pager", "--output-fields", FIELDS];
-        let place = match from {
+        let position = match from {
             // Not `--after-cursor`: that skips the first entry whatever it is, which would hide a
             // missing cursor.
-            ReadFrom::Place(place) | ReadFrom::Skipping(place, _) => {
-                format!("--cursor={}", place.text())
+            ReadFrom::Cursor(position) | ReadFrom::Skipping(position, _) => {
+                format!("--cursor={}", position.text())
             }
             ReadFrom::Since(time) => format!(
                 "--since=@{}.{:06}",
@@ -318,9 +324,11 @@ impl JournalReader {
                 "-b".to_owned()
             }
         };
+
         let mut args: Vec<String> = args.into_iter().map(str::to_owned).collect();
         args.extend(self.settings.args());
-        args.push(place);
+        args.push(position);
+
         let skips_kernel = from.skip() == Some(Skip::All);
         for program in programs().filter(|name| !skips_kernel || *name != "kernel") {
             args.extend(["-t".to_owned(), program.to_owned()]);
@@ -333,14 +341,13 @@ impl JournalReader {
         args
     }
 
-    fn run(&mut self, pass: &mut JournalRun<'_>) -> Result<RunOutcome, String> {
-        let failed =
-            |error: &dyn std::error::Error| format!("{JOURNALCTL}: {}", error_chain(error));
+    fn run_journalctl(&mut self, pass: &mut JournalRun<'_>) -> Result<RunOutcome, String> {
         let dirs = self.dirs();
         let before = listing(&dirs);
+
         pass.is_first = true;
         (self.unreadable, self.too_long) = (0, 0);
-        locked(&self.shown).comes_on();
+        locked(&self.memory).note_progress();
         pass.started_us = monotonic_us();
         let started = CommandStream::start(
             JOURNALCTL,
@@ -348,31 +355,34 @@ impl JournalReader {
             SILENCE,
             &self.left_behind,
         );
-        let Some(mut stream) = started.map_err(|error| failed(&error))? else {
+        let Some(mut stream) = started.map_err(|error| journalctl_error(&error))? else {
             return Ok(RunOutcome::Absent);
         };
+
         let (mut line, mut are_files_checked) = (Vec::new(), false);
         loop {
             let taken = read_line_limited(&mut stream.lines, &mut line, MAX_LINE_BYTES);
             let read = match taken {
                 Ok(read) => read,
                 Err(error) => {
-                    self.write(pass);
-                    return Err(failed(&error));
+                    self.flush(pass);
+                    return Err(journalctl_error(&error));
                 }
             };
-            locked(&self.shown).comes_on();
+            locked(&self.memory).note_progress();
+
             if !are_files_checked && listing(&dirs) != before {
                 return Ok(RunOutcome::FilesMoved);
             }
             are_files_checked = true;
+
             if read.is_too_long {
                 self.too_long += 1;
             } else if line.starts_with(b"{") {
-                match self.line(&String::from_utf8_lossy(&line), pass) {
-                    LineOutcome::Line => {}
-                    LineOutcome::Later => {
-                        self.write(pass);
+                match self.handle_line(&String::from_utf8_lossy(&line), pass) {
+                    LineOutcome::Continue => {}
+                    LineOutcome::LeaveForNextRun => {
+                        self.flush(pass);
                         return Ok(RunOutcome::Done { again: true });
                     }
                     LineOutcome::Stop(run) => return Ok(run),
@@ -382,18 +392,29 @@ impl JournalReader {
                 break;
             }
         }
-        self.write(pass);
-        locked(&self.shown).comes_on();
-        let ended = stream.finish().map_err(|error| failed(&error))?;
+
+        self.flush(pass);
+        self.finish_run(stream, pass)
+    }
+
+    /// Judges a run of journalctl whose output was read to the end.
+    fn finish_run(
+        &self,
+        stream: CommandStream,
+        pass: &JournalRun<'_>,
+    ) -> Result<RunOutcome, String> {
+        locked(&self.memory).note_progress();
+        let ended = stream.finish().map_err(|error| journalctl_error(&error))?;
         if ended.stderr.contains("No journal files were") && !self.has_journald() {
             return Ok(RunOutcome::Absent);
         }
         if !ended.is_success {
             return Err(format!("{JOURNALCTL}: {} ({})", ended.stderr, ended.status));
         }
-        locked(&self.shown).complaint(ended.stderr);
-        if pass.is_first && matches!(pass.from, ReadFrom::Place(_)) {
-            return Ok(RunOutcome::PlaceGone { any: false });
+
+        locked(&self.memory).set_warning(ended.stderr);
+        if pass.is_first && matches!(pass.from, ReadFrom::Cursor(_)) {
+            return Ok(RunOutcome::CursorGone { has_later: false });
         }
         Ok(RunOutcome::Done { again: false })
     }
@@ -402,49 +423,48 @@ impl JournalReader {
         self.settings.directory.is_some() || Path::new("/run/systemd/system").exists()
     }
 
-    fn line(&mut self, line: &str, pass: &mut JournalRun<'_>) -> LineOutcome {
+    fn handle_line(&mut self, line: &str, pass: &mut JournalRun<'_>) -> LineOutcome {
         let entry = match parse_entry(line) {
             Ok(entry) => entry,
             Err(error) => {
                 self.unreadable += 1;
-                locked(&self.shown).remark(error_chain(&error));
-                return LineOutcome::Line;
+                locked(&self.memory).add_problem(error_chain(&error));
+                return LineOutcome::Continue;
             }
         };
-        let Some(cursor) = entry.cursor.as_deref().and_then(Cursor::read) else {
+        let Some(cursor) = entry.cursor.as_deref().and_then(Cursor::parse) else {
             let why = "a journal entry has no valid cursor";
             self.unreadable += 1;
-            locked(&self.shown).remark(why.to_owned());
-            return LineOutcome::Line;
+            locked(&self.memory).add_problem(why.to_owned());
+            return LineOutcome::Continue;
         };
-        let ahead_us = cursor.monotonic_us().saturating_sub(pass.started_us);
-        // With `ReadFrom::Newest`, never leave the entry for a later run. Its cursor is needed now,
-        // or the next read would report this whole boot as new.
-        let is_taken = !matches!(pass.from, ReadFrom::Newest);
-        let is_ahead = ahead_us > 0 && ahead_us < MAX_AHEAD_US;
-        if is_taken && is_ahead && cursor.is_of_boot(&self.boot_id) {
-            return LineOutcome::Later;
+
+        if self.is_for_next_run(&cursor, pass) {
+            return LineOutcome::LeaveForNextRun;
         }
+
         let is_first = std::mem::take(&mut pass.is_first);
         match &pass.from {
             ReadFrom::Newest => {
                 self.seen = Some(cursor);
-                return LineOutcome::Line;
+                return LineOutcome::Continue;
             }
-            ReadFrom::Since(_) if self.has_seen(&cursor) => return LineOutcome::Line,
-            ReadFrom::Skipping(place, _) if place.names_the_same(&cursor) => {
-                return LineOutcome::Line;
+            ReadFrom::Since(_) if self.has_seen(&cursor) => return LineOutcome::Continue,
+            ReadFrom::Skipping(last_read, _) if last_read.is_same_entry(&cursor) => {
+                return LineOutcome::Continue;
             }
-            ReadFrom::Place(place) if place.names_the_same(&cursor) => return LineOutcome::Line,
-            ReadFrom::Place(_) if is_first && !pass.is_gone => {
-                return LineOutcome::Stop(RunOutcome::PlaceGone { any: true });
+            ReadFrom::Cursor(last_read) if last_read.is_same_entry(&cursor) => {
+                return LineOutcome::Continue;
             }
-            ReadFrom::OtherBoot(place) if cursor.is_of_boot(place.boot()) => {
+            ReadFrom::Cursor(_) if is_first && !pass.is_gone => {
+                return LineOutcome::Stop(RunOutcome::CursorGone { has_later: true });
+            }
+            ReadFrom::OtherBoot(last_read) if cursor.is_of_boot(last_read.boot()) => {
                 return LineOutcome::Stop(RunOutcome::Done { again: false });
             }
-            ReadFrom::Place(place) | ReadFrom::OtherBoot(place) if is_first => {
-                let (from, to) = (place.time(), cursor.time());
-                self.gap(&JournalGap {
+            ReadFrom::Cursor(last_read) | ReadFrom::OtherBoot(last_read) if is_first => {
+                let (from, to) = (last_read.time(), cursor.time());
+                self.report_deleted(&JournalGap {
                     from,
                     to,
                     count: None,
@@ -456,7 +476,7 @@ impl JournalReader {
         if entry.is_from_kernel && entry.event.is_none() {
             self.storm.pass_over(cursor.monotonic_us());
         }
-        self.take(entry, &cursor, pass);
+        self.accept_entry(entry, &cursor, pass);
 
         let is_bounded = matches!(pass.from, ReadFrom::Boot | ReadFrom::OtherBoot(_));
         if let Some(skip) = self.storm.skip()
@@ -465,7 +485,18 @@ impl JournalReader {
         {
             return LineOutcome::Stop(RunOutcome::Storm(cursor, skip));
         }
-        LineOutcome::Line
+        LineOutcome::Continue
+    }
+
+    /// Returns whether the entry was written after journalctl started.
+    fn is_for_next_run(&self, cursor: &Cursor, pass: &JournalRun<'_>) -> bool {
+        // This entry's cursor is needed now, or the next read would report this whole boot as new.
+        if matches!(pass.from, ReadFrom::Newest) {
+            return false;
+        }
+
+        let ahead_us = cursor.monotonic_us().saturating_sub(pass.started_us);
+        ahead_us > 0 && ahead_us < MAX_AHEAD_US && cursor.is_of_boot(&self.boot_id)
     }
 
     fn has_seen(&self, cursor: &Cursor) -> bool {
@@ -474,42 +505,44 @@ impl JournalReader {
             .is_some_and(|seen| !cursor.is_after(seen))
     }
 
-    fn take(&mut self, mut entry: OneOrMany, cursor: &Cursor, pass: &mut JournalRun<'_>) {
+    fn accept_entry(&mut self, mut entry: OneOrMany, cursor: &Cursor, pass: &mut JournalRun<'_>) {
         let is_new = !pass.is_catching_up || !self.has_seen(cursor);
         if self.unreadable + self.too_long > 0 {
-            self.passed_over(cursor, is_new, pass.is_storing);
+            self.record_unreadable(cursor, is_new, pass.is_storing);
         }
+
         if is_new {
             if let Some(event) = &entry.event {
-                locked(&self.shown).digest(event);
+                locked(&self.memory).digest(event);
             }
             entry.event = entry.event.filter(|event| self.storm.admits(event));
 
             // Store the event in memory before calling `on_event`, so that its receivers can find
             // it there.
-            locked(&self.shown).entry(entry.time, entry.event.clone());
+            locked(&self.memory).add_entry(entry.time, entry.event.clone());
             if let Some(event) = &entry.event {
                 (pass.on_event)(event, pass.noticed);
             }
         }
+
         if pass.is_storing {
-            self.keep(entry.event, cursor);
+            self.queue_entry(entry.event, cursor);
         }
         if is_new {
             self.seen = Some(cursor.clone());
             self.skipped_to = None;
         }
         if self.batch.len() >= MAX_BATCH_RECORDS || self.batch_bytes >= MAX_BATCH_BYTES {
-            self.write(pass);
+            self.flush(pass);
         }
     }
 
     /// Counts the unreadable lines before this entry and records them as a gap in the spool.
-    fn passed_over(&mut self, next: &Cursor, is_new: bool, is_storing: bool) {
+    fn record_unreadable(&mut self, next: &Cursor, is_new: bool, is_storing: bool) {
         let (unreadable, too_long) = (self.unreadable, self.too_long);
         (self.unreadable, self.too_long) = (0, 0);
         if is_new {
-            locked(&self.shown).passed_over(unreadable, too_long);
+            locked(&self.memory).count_unreadable(unreadable, too_long);
         }
         if is_storing {
             let before = self.seen.as_ref().filter(|_| is_new);
@@ -524,7 +557,7 @@ impl JournalReader {
         }
     }
 
-    fn keep(&mut self, event: Option<JournalEvent>, cursor: &Cursor) {
+    fn queue_entry(&mut self, event: Option<JournalEvent>, cursor: &Cursor) {
         let (kind, json) = match event {
             Some(mut event) => {
                 // Do not store the cursor twice: the on-disk record has its own field for it.
@@ -541,6 +574,7 @@ impl JournalReader {
                 (RecordKind::Passed, String::new())
             }
         };
+
         self.passed = 0;
         self.push(NewRecord {
             kind,
@@ -550,16 +584,13 @@ impl JournalReader {
     }
 
     /// Reports a range of deleted entries and queues a gap record before the entries that follow.
-    fn gap(&mut self, gap: &JournalGap) {
-        let time = |time: Option<Timestamp>| {
-            time.map_or_else(|| "an unknown time".to_owned(), |time| time.to_string())
-        };
+    fn report_deleted(&mut self, gap: &JournalGap) {
         let why = format!(
             "the journal from {} to {} was deleted before the agent read it",
-            time(gap.from),
-            time(gap.to)
+            time_or_unknown(gap.from),
+            time_or_unknown(gap.to)
         );
-        locked(&self.shown).remark(why);
+        locked(&self.memory).add_problem(why);
         if self.spool.is_some() {
             self.push_gap(gap);
         }
@@ -580,7 +611,7 @@ impl JournalReader {
 
     /// Writes the batch to the spool. On failure the stored cursor does not advance, and the retry
     /// rereads everything after it.
-    fn write(&mut self, pass: &mut JournalRun<'_>) {
+    fn flush(&mut self, pass: &mut JournalRun<'_>) {
         let batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
         let Some(spool) = self.spool.as_ref().filter(|_| pass.is_storing) else {
@@ -589,15 +620,24 @@ impl JournalReader {
         if batch.is_empty() {
             return;
         }
+
         let written = locked(spool).append(&batch);
         if let Err(error) = written {
             let why = format!("cannot save journal entries: {}", error_chain(&error));
-            locked(&self.shown).not_stored(Some(why));
+            locked(&self.memory).set_storage_error(Some(why));
             pass.is_storing = false;
             self.failures += 1;
             self.retry_at = Some(Instant::now() + pace::backoff(self.failures));
         }
     }
+}
+
+fn journalctl_error(error: &dyn std::error::Error) -> String {
+    format!("{JOURNALCTL}: {}", error_chain(error))
+}
+
+fn time_or_unknown(time: Option<Timestamp>) -> String {
+    time.map_or_else(|| "an unknown time".to_owned(), |time| time.to_string())
 }
 
 /// Reads the clock that journald stamps its entries with.

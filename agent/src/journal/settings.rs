@@ -47,6 +47,7 @@ impl JournalSettings {
             dirs.truncate(MAX_DIRS);
             return dirs;
         }
+
         let Ok(machine) = std::fs::read_to_string("/etc/machine-id") else {
             return Vec::new();
         };
@@ -64,11 +65,15 @@ fn machines_below(directory: &Path) -> Vec<PathBuf> {
     let Ok(entries) = std::fs::read_dir(directory) else {
         return Vec::new();
     };
-    let is_machine = |path: &PathBuf| {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let id = name.split('.').next().unwrap_or_default();
-        id.len() == MACHINE_ID_CHARS && id.bytes().all(|byte| byte.is_ascii_hexdigit())
-    };
-    let paths = entries.flatten().map(|entry| entry.path());
-    paths.filter(is_machine).collect()
+    entries
+        .flatten()
+        .map(|entry| entry.path())
+        .filter(|path| is_machine_dir(path))
+        .collect()
+}
+
+fn is_machine_dir(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let id = name.split('.').next().unwrap_or_default();
+    id.len() == MACHINE_ID_CHARS && id.bytes().all(|byte| byte.is_ascii_hexdigit())
 }

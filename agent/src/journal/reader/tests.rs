@@ -35,10 +35,16 @@ fn entry_read_only_for_its_cursor_is_not_left_for_a_later_run() {
     let mut reported = 0;
     let mut on_event = |_: &JournalEvent, _| reported += 1;
     let mut newest = pass(ReadFrom::Newest, &mut on_event);
-    assert!(matches!(reader.line(&line, &mut newest), LineOutcome::Line));
+    assert!(matches!(
+        reader.handle_line(&line, &mut newest),
+        LineOutcome::Continue
+    ));
     assert!(reader.seen.is_some());
     let mut all = pass(ReadFrom::Boot, &mut on_event);
-    assert!(matches!(reader.line(&line, &mut all), LineOutcome::Later));
+    assert!(matches!(
+        reader.handle_line(&line, &mut all),
+        LineOutcome::LeaveForNextRun
+    ));
     assert_eq!(reported, 0);
 }
 
@@ -53,9 +59,12 @@ fn unreadable_lines_are_recorded_as_a_gap_before_the_next_entry() {
     let mut on_event = |_: &JournalEvent, _| {};
     let mut pass = pass(ReadFrom::Boot, &mut on_event);
     for line in &lines {
-        assert!(matches!(reader.line(line, &mut pass), LineOutcome::Line));
+        assert!(matches!(
+            reader.handle_line(line, &mut pass),
+            LineOutcome::Continue
+        ));
     }
-    reader.line("{", &mut pass);
+    reader.handle_line("{", &mut pass);
     let kinds: Vec<RecordKind> = reader.batch.iter().map(|record| record.kind).collect();
     assert_eq!(
         kinds,
@@ -63,7 +72,7 @@ fn unreadable_lines_are_recorded_as_a_gap_before_the_next_entry() {
     );
     let gap: JournalGap = serde_json::from_str(&reader.batch[1].json).unwrap();
     assert_eq!(gap.count, Some(1));
-    locked(&reader.shown).known();
-    let reading = locked(&reader.shown).reading(Instant::now());
+    locked(&reader.memory).set_known();
+    let reading = locked(&reader.memory).reading(Instant::now());
     assert_eq!(reading.known().unwrap().entries_unreadable, 1);
 }
