@@ -122,7 +122,9 @@ pub(crate) struct Snapshot(Vec<Arc<ReadFact>>);
 
 impl Snapshot {
     pub(crate) fn of(latest_facts: &LatestFacts, families: &[Family]) -> Self {
-        let newest = families.iter().filter_map(|it| latest_facts.newest(*it));
+        let newest = families
+            .iter()
+            .filter_map(|family| latest_facts.newest(*family));
         Self(newest.collect())
     }
 }
@@ -146,12 +148,13 @@ struct Cluster {
 impl Cluster {
     fn of(facts: &Snapshot) -> Option<Self> {
         let members = facts.members()?;
-        let nodes = members.nodes.iter();
         Some(Self {
             name: members.cluster.as_ref()?.name.clone()?,
             own: members.node_name.clone()?,
-            members: nodes
-                .map(|it| (it.name.clone(), it.online == Some(true)))
+            members: members
+                .nodes
+                .iter()
+                .map(|node| (node.name.clone(), node.online == Some(true)))
                 .collect(),
         })
     }
@@ -226,6 +229,7 @@ impl Tester {
         let started = Instant::now();
         self.load_setting();
         publish(self.fact());
+
         loop {
             let interval = self.interval(started);
             let due = self
@@ -235,6 +239,7 @@ impl Tester {
                 Some(_) => session::PACE,
                 None => due.saturating_duration_since(Instant::now()),
             };
+
             match self.requests.recv_timeout(wait) {
                 Ok((step, answer)) => {
                     if step == Step::Echo {
@@ -251,7 +256,7 @@ impl Tester {
                     }
                 }
                 Err(RecvTimeoutError::Timeout) => {
-                    self.round();
+                    self.run_echoes();
                     // The ports' counters show whether a flood is the reason.
                     if self.echoes.is_undecided() || self.echoes.has_failure() {
                         self.read_again(&[Family::Host], &publish);
@@ -301,19 +306,7 @@ impl Tester {
     fn step(&mut self, step: Step) -> Result<StepAnswer, TestError> {
         let mut answer = StepAnswer::default();
         match step {
-            Step::Echo => {
-                let is_rested = self
-                    .last_round
-                    .is_none_or(|at| at.elapsed() >= MIN_INTERVAL);
-                if is_rested && self.session.is_none() {
-                    self.round();
-                    // A verdict must not rest on an older pass, if this round has failed.
-                    if self.echoes.is_undecided() {
-                        thread::sleep(SECOND_ROUND);
-                        self.round();
-                    }
-                }
-            }
+            Step::Echo => self.run_requested_echoes(),
             Step::Try { port } => self.try_port(&port)?,
             Step::Listen { run, ports } => answer.listening = self.listen(run, ports)?,
             Step::Send { run, listening } => answer.flows = self.send(run, &listening)?,
@@ -324,6 +317,23 @@ impl Tester {
             } => self.finish(run, &senders, &flows)?,
         }
         Ok(answer)
+    }
+
+    /// Runs the echo tests for the collector, unless they have just run or a frame test is running.
+    fn run_requested_echoes(&mut self) {
+        let has_just_run = self
+            .last_round
+            .is_some_and(|at| at.elapsed() < MIN_INTERVAL);
+        if has_just_run || self.session.is_some() {
+            return;
+        }
+
+        self.run_echoes();
+        // A verdict must not rest on an older pass, if this round has failed.
+        if self.echoes.is_undecided() {
+            thread::sleep(SECOND_ROUND);
+            self.run_echoes();
+        }
     }
 
     fn host(&self) -> Host {
@@ -337,16 +347,15 @@ impl Tester {
     /// Enabling the tests again ends a stop, and makes every port wait for a first test.
     fn load_setting(&mut self) {
         self.setting = Setting::load(&self.host(), &self.options.state_dir);
-        match &self.setting {
-            Some(setting) if setting.key != self.record.key => {
-                self.record = Record {
-                    key: setting.key,
-                    arrivals: std::mem::take(&mut self.record.arrivals),
-                    received: std::mem::take(&mut self.record.received),
-                    ..Record::default()
-                };
-            }
-            _ => {}
+        if let Some(setting) = &self.setting
+            && setting.key != self.record.key
+        {
+            self.record = Record {
+                key: setting.key,
+                arrivals: std::mem::take(&mut self.record.arrivals),
+                received: std::mem::take(&mut self.record.received),
+                ..Record::default()
+            };
         }
     }
 
@@ -358,22 +367,35 @@ impl Tester {
         self.cluster = Cluster::of(&facts).or(self.cluster.take());
         let cluster = self.cluster.clone();
         let cluster = cluster.ok_or(TestError::Unknown("the list of nodes in /etc/pve"))?;
-        let is_on = self.options.has_echo_tests || self.setting.is_some();
-        let mut online = cluster.members.iter().filter(|(_, is_online)| **is_online);
-        let is_missing = is_on && online.any(|(name, _)| !self.profiles.contains_key(name));
-        let is_old = self
-            .profiles_read
-            .is_none_or(|at| at.elapsed() > MAX_PROFILE_AGE);
-        if is_urgent || is_missing || is_old {
+
+        if is_urgent || self.needs_profiles(&cluster) {
             self.profiles = profile::read(&host, cluster.members.keys())?;
             self.profiles_read = Some(Instant::now());
         }
+
         let own = self.own_profile(&cluster.own, &facts)?;
         if own != self.profiles.get(&cluster.own).cloned().unwrap_or_default() {
             profile::write(&host, &cluster.own, &own)?;
             self.profiles.insert(cluster.own.clone(), own);
         }
         Ok(cluster)
+    }
+
+    /// Returns whether the profiles are old, or that of an online node is missing.
+    fn needs_profiles(&self, cluster: &Cluster) -> bool {
+        if self
+            .profiles_read
+            .is_none_or(|at| at.elapsed() > MAX_PROFILE_AGE)
+        {
+            return true;
+        }
+
+        let has_tests = self.options.has_echo_tests || self.setting.is_some();
+        has_tests
+            && cluster
+                .members
+                .iter()
+                .any(|(name, is_online)| *is_online && !self.profiles.contains_key(name))
     }
 
     fn own_profile(&mut self, own: &NodeName, facts: &Snapshot) -> Result<Profile, TestError> {
@@ -391,12 +413,13 @@ impl Tester {
             return Ok(profile);
         };
         let guest_networks = endpoints::guest_networks(facts);
-        let peers = profile::peers(&self.profiles, own).into_iter();
-        let peers = peers.filter_map(|(_, profile)| profile.frames.as_ref());
-        let in_use = peers
-            .flat_map(|it| &it.guest_networks)
+        let in_use = profile::peers(&self.profiles, own)
+            .into_iter()
+            .filter_map(|(_, peer)| peer.frames.as_ref())
+            .flat_map(|frames| &frames.guest_networks)
             .chain(&guest_networks);
         self.endpoints = endpoints::endpoints(facts, &in_use.cloned().collect());
+
         let frames = Some(FrameProfile {
             key: setting.key,
             is_blocking: self.record.stopped.is_some(),
@@ -406,8 +429,7 @@ impl Tester {
         Ok(Profile { frames, ..profile })
     }
 
-    /// Runs the echo tests.
-    fn round(&mut self) {
+    fn run_echoes(&mut self) {
         self.last_round = Some(Instant::now());
         // A node that has stopped answering may have another address.
         if let Err(error) = self.refresh(self.echoes.has_new_silence()) {
@@ -420,11 +442,12 @@ impl Tester {
 
     /// Returns `None` if echo tests are off, or if the cluster or the node's network is unknown.
     fn plan(&mut self) -> Option<Plan> {
+        if !self.options.has_echo_tests {
+            return None;
+        }
+
         let facts = self.snapshot();
-        let cluster = self
-            .cluster
-            .as_ref()
-            .filter(|_| self.options.has_echo_tests)?;
+        let cluster = self.cluster.as_ref()?;
         if let Some(servers) = endpoints::servers(&facts, &cluster.own) {
             self.servers = servers;
         }
@@ -435,12 +458,10 @@ impl Tester {
             overlays: endpoints::overlays(&facts),
             servers: self.servers.clone(),
         };
-        for lookup in facts
-            .routes()
-            .into_iter()
-            .flat_map(|routes| &routes.lookups)
-        {
-            own.routed.extend(&lookup.destinations);
+        if let Some(routes) = facts.routes() {
+            for lookup in &routes.lookups {
+                own.routed.extend(&lookup.destinations);
+            }
         }
 
         let mut peers = profile::peers(&self.profiles, &cluster.own);
@@ -449,38 +470,52 @@ impl Tester {
     }
 
     fn ports(&self, setting: &Setting) -> Vec<TestPort> {
-        let all = self.endpoints.iter().map(|it| (&it.port, &it.aggregate));
-        let port = |(name, aggregate): (&IfaceName, &Option<IfaceName>)| {
-            let cluster = self.cluster.as_ref()?;
+        let Some(cluster) = &self.cluster else {
+            return Vec::new();
+        };
+        let mut aggregates = BTreeMap::new();
+        for endpoint in &self.endpoints {
+            aggregates.insert(&endpoint.port, &endpoint.aggregate);
+        }
+
+        let mut ports = Vec::new();
+        for (name, aggregate) in aggregates {
             let mac = frames::mac(&cluster.name, &cluster.own, name.as_str());
-            Some(TestPort {
+            let Some(mac) = HardwareAddress::from_bytes(&mac) else {
+                continue;
+            };
+            ports.push(TestPort {
                 name: name.clone(),
-                mac: HardwareAddress::from_bytes(&mac)?,
+                mac,
                 aggregate: aggregate.clone(),
                 is_tried: self.record.tried.contains(name),
                 is_named: setting.named_ports.contains(name),
                 has_received: self.record.received.contains(name),
-            })
-        };
-        let unique: BTreeMap<_, _> = all.collect();
-        unique.into_iter().filter_map(port).collect()
+            });
+        }
+        ports
+    }
+
+    /// Returns the recorded arrivals, each marked with whether it is still recent.
+    fn arrivals(&self) -> Vec<Arrival> {
+        let mut recent = BTreeMap::from_iter(&self.tested);
+        recent.retain(|port, tested| tested.is_recent(session::carrier_changes(port).as_deref()));
+
+        let mut arrivals = self.record.arrivals.clone();
+        for arrival in &mut arrivals {
+            let tested = recent.get(&arrival.flow.to.1);
+            arrival.is_recent =
+                tested.is_some_and(|tested| tested.senders.contains(&arrival.flow.from));
+        }
+        arrivals
     }
 
     fn fact(&self) -> Fact {
-        let mut recent = BTreeMap::from_iter(&self.tested);
-        recent.retain(|port, it| it.is_recent(session::carrier_changes(port).as_deref()));
-        let aged = |arrival: &Arrival| {
-            let tested = recent.get(&arrival.flow.to.1);
-            Arrival {
-                is_recent: tested.is_some_and(|it| it.senders.contains(&arrival.flow.from)),
-                ..arrival.clone()
-            }
-        };
         let frames = self.setting.as_ref().map(|setting| FrameTests {
             every_s: setting.every_s,
             ports: self.ports(setting),
             stopped: self.record.stopped.clone(),
-            arrivals: self.record.arrivals.iter().map(aged).collect(),
+            arrivals: self.arrivals(),
         });
         let echoes = self.echoes.results();
         Fact::Tests(Reading::Known {

@@ -61,8 +61,9 @@ pub(super) fn read<'a>(
 ) -> Result<Profiles, HostError> {
     let mut profiles = Profiles::new();
     for node in nodes {
-        let text = host.read(&path(node))?;
-        if let Some(profile) = text.and_then(|it| serde_json::from_str(&it.text).ok()) {
+        if let Some(file) = host.read(&path(node))?
+            && let Ok(profile) = serde_json::from_str(&file.text)
+        {
             profiles.insert(node.clone(), profile);
         }
     }

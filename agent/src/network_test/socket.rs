@@ -183,9 +183,11 @@ pub(super) struct PortSocket(Socket);
 
 impl PortSocket {
     pub(super) fn open(port: &str) -> io::Result<Self> {
-        let mut named = getifaddrs()?.filter(|it| it.interface_name == port);
-        let address = named.find_map(|it| it.address?.as_link_addr().copied());
-        let address = address.ok_or(Errno::ENODEV)?;
+        let address = getifaddrs()?
+            .filter(|interface| interface.interface_name == port)
+            .find_map(|interface| interface.address?.as_link_addr().copied())
+            .ok_or(Errno::ENODEV)?;
+
         // Only a socket for all protocols gets a frame before the bond or bridge takes it.
         let all = Protocol::from(i32::from((libc::ETH_P_ALL as u16).to_be()));
         let socket = Socket::new(Domain::PACKET, Type::from(libc::SOCK_RAW), Some(all))?;
@@ -193,6 +195,7 @@ impl PortSocket {
         socket.set_nonblocking(true)?;
         setsockopt(&socket, RcvBufForce, &BUFFER_BYTES)?;
         bind(socket.as_raw_fd(), &address)?;
+
         // The card of a standby port drops frames for other addresses and VLANs than its bond's. The
         // kernel ends promiscuous mode when the socket closes, also after a crash.
         let promiscuous = libc::packet_mreq {
@@ -202,6 +205,7 @@ impl PortSocket {
             mr_address: [0; 8],
         };
         setsockopt(&socket, AddMembership, &promiscuous)?;
+
         let socket = Self(socket);
         // Forget what was dropped before the filter was in place.
         socket.has_dropped()?;

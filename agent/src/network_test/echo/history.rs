@@ -143,33 +143,41 @@ impl History {
     }
 
     pub(super) fn is_waiting(&self) -> bool {
-        let mut latest = self.rounds.front().into_iter().flatten();
-        latest.any(|packet| !packet.is_answered())
+        self.rounds
+            .front()
+            .is_some_and(|round| !round.iter().all(Packet::is_answered))
     }
 
     /// Counts the latest rounds in a row that got no answer at all.
     pub(super) fn silent_rounds(&self) -> usize {
-        let rounds = self.rounds.iter();
-        rounds.take_while(|round| !is_heard(round)).count()
+        self.rounds
+            .iter()
+            .take_while(|round| !has_answer(round))
+            .count()
     }
 
     /// Returns the shortest round trip of the latest round.
     pub(super) fn latency(&self) -> Option<Duration> {
-        let latest = self.rounds.front()?.iter();
-        latest.filter_map(|packet| packet.round_trip).min()
+        let latest = self.rounds.front()?;
+        latest.iter().filter_map(|packet| packet.round_trip).min()
     }
 
     /// Returns the largest size that was answered in the last two rounds with any answer.
     pub(super) fn largest_answered(&self) -> Option<u32> {
-        let packets = self.heard().take(LARGE_ROUNDS).flatten();
-        let answered = packets.filter(|packet| packet.is_answered());
-        answered.map(|packet| packet.bytes).max()
+        self.answered_rounds()
+            .take(LARGE_ROUNDS)
+            .flatten()
+            .filter(|packet| packet.is_answered())
+            .map(|packet| packet.bytes)
+            .max()
     }
 
     /// Whether one of the last two rounds lost a packet. A round without any answer is an outage.
     pub(super) fn has_recent_loss(&self) -> bool {
-        let mut recent = self.rounds.iter().take(2);
-        recent.any(|round| is_heard(round) && self.count(round).1 > 0)
+        self.rounds
+            .iter()
+            .take(2)
+            .any(|round| has_answer(round) && self.count_sent_and_lost(round).1 > 0)
     }
 
     pub(super) fn loss(&self) -> Loss {
@@ -185,13 +193,13 @@ impl History {
             if sent >= LOSS_WINDOW || (sent >= recovery && loss.packets == 0) {
                 break;
             }
-            if !is_heard(round) {
+            if !has_answer(round) {
                 precedes_outage = true;
                 continue;
             }
             outages += usize::from(std::mem::take(&mut precedes_outage));
 
-            let (sent_now, lost_now) = self.count(round);
+            let (sent_now, lost_now) = self.count_sent_and_lost(round);
             sent += sent_now;
             if lost_now > 0 {
                 loss.packets += lost_now;
@@ -214,14 +222,19 @@ impl History {
 
     /// Returns the first flow that drops full-size packets.
     pub(super) fn narrow(&self) -> Option<Narrow> {
-        let flows = BTreeSet::from_iter(self.heard().next()?.iter().map(|packet| packet.flow));
+        let flows = BTreeSet::from_iter(
+            self.answered_rounds()
+                .next()?
+                .iter()
+                .map(|packet| packet.flow),
+        );
         flows.into_iter().find_map(|flow| self.narrow_flow(flow))
     }
 
     fn narrow_flow(&self, flow: usize) -> Option<Narrow> {
         let mut packets: Vec<&Packet> = Vec::new();
         let (mut large, mut rounds) = (0, 0);
-        for round in self.heard() {
+        for round in self.answered_rounds() {
             if large >= LARGE_PACKETS && rounds >= LARGE_ROUNDS {
                 break;
             }
@@ -235,15 +248,22 @@ impl History {
                 packets.push(packet);
             }
         }
-        let is_size = self.is_rate_limited || self.passes_small(&packets);
-        if large < LARGE_PACKETS || rounds < LARGE_ROUNDS || !is_size {
+
+        let is_due_to_size = self.is_rate_limited || self.passes_small(&packets);
+        if large < LARGE_PACKETS || rounds < LARGE_ROUNDS || !is_due_to_size {
             return None;
         }
 
-        let answered = packets.iter().filter(|packet| packet.is_answered());
-        let passes = answered.map(|packet| packet.bytes).max()?;
-        let sizes = packets.iter().map(|packet| packet.bytes);
-        let fails = sizes.filter(|bytes| *bytes > passes).min()?;
+        let passes = packets
+            .iter()
+            .filter(|packet| packet.is_answered())
+            .map(|packet| packet.bytes)
+            .max()?;
+        let fails = packets
+            .iter()
+            .map(|packet| packet.bytes)
+            .filter(|bytes| *bytes > passes)
+            .min()?;
         Some(Narrow {
             flow,
             passes,
@@ -263,12 +283,11 @@ impl History {
         answered * 4 >= sent * 3
     }
 
-    fn heard(&self) -> impl Iterator<Item = &Round> {
-        self.rounds.iter().filter(|round| is_heard(round))
+    fn answered_rounds(&self) -> impl Iterator<Item = &Round> {
+        self.rounds.iter().filter(|round| has_answer(round))
     }
 
-    /// Returns the numbers of sent and of lost packets.
-    fn count(&self, round: &Round) -> (u32, u32) {
+    fn count_sent_and_lost(&self, round: &Round) -> (u32, u32) {
         let mut packets = Vec::from_iter(round.iter().filter(|packet| packet.shows_loss));
         // A rate limit drops the end of a round. So only a packet before the last answer can be lost.
         if self.is_rate_limited {
@@ -285,6 +304,6 @@ impl History {
     }
 }
 
-fn is_heard(round: &Round) -> bool {
+fn has_answer(round: &Round) -> bool {
     round.iter().any(Packet::is_answered)
 }

@@ -24,7 +24,7 @@ pub(super) use target::{Own, Plan};
 /// The number of steps in a round that measures loss. A round without any has only the first.
 const STEPS: usize = 8;
 /// The time in which a healthy network answers.
-const USUAL: Duration = Duration::from_millis(2);
+const HEALTHY_ROUND_TRIP: Duration = Duration::from_millis(2);
 /// The pause after the first and the last step, and after the others. Later answers still count.
 const LONG_WAIT: Duration = Duration::from_millis(250);
 const SHORT_WAIT: Duration = Duration::from_millis(40);
@@ -42,8 +42,10 @@ impl Echoes {
     }
 
     pub(super) fn has_failure(&self) -> bool {
-        let mut deliveries = self.results().into_iter().filter_map(|echo| echo.delivery);
-        deliveries.any(|delivery| delivery != Delivery::Passed)
+        self.results()
+            .into_iter()
+            .filter_map(|echo| echo.delivery)
+            .any(|delivery| delivery != Delivery::Passed)
     }
 
     pub(super) fn has_new_silence(&self) -> bool {
@@ -57,19 +59,19 @@ impl Echoes {
 
     /// Runs one round. It takes milliseconds if all packets are answered, and a second at most.
     pub(super) fn run(&mut self, plan: Plan) {
-        self.answer(&plan);
-        self.follow(plan.targets);
+        self.update_responder(&plan);
+        self.update_paths(plan.targets);
 
         for path in &mut self.paths {
             path.begin();
             // One path after the other, so that sending does not count as latency.
             path.send_packets();
-            wait(std::slice::from_mut(path), USUAL);
+            receive_answers(std::slice::from_mut(path), HEALTHY_ROUND_TRIP);
         }
-        wait(&mut self.paths, LONG_WAIT);
+        receive_answers(&mut self.paths, LONG_WAIT);
 
         if self.measure_losses() {
-            wait(&mut self.paths, LONG_WAIT);
+            receive_answers(&mut self.paths, LONG_WAIT);
         }
         for path in &mut self.paths {
             path.finish();
@@ -94,13 +96,13 @@ impl Echoes {
             }
 
             has_sent = true;
-            wait(&mut self.paths, SHORT_WAIT);
+            receive_answers(&mut self.paths, SHORT_WAIT);
         }
         has_sent
     }
 
     /// Lets the responder serve the nodes that test with this one.
-    fn answer(&mut self, plan: &Plan) {
+    fn update_responder(&mut self, plan: &Plan) {
         let responder = self.responder.as_ref();
         if responder.is_none_or(|responder| !responder.serves(&plan.callers)) {
             // The old sockets must close before the new ones open.
@@ -117,7 +119,7 @@ impl Echoes {
     }
 
     /// Keeps the paths to these targets, and adds the new ones.
-    fn follow(&mut self, targets: BTreeSet<Target>) {
+    fn update_paths(&mut self, targets: BTreeSet<Target>) {
         self.paths.retain(|path| targets.contains(&path.target));
         for target in targets {
             if self.paths.iter().all(|path| path.target != target) {
@@ -130,19 +132,22 @@ impl Echoes {
 }
 
 /// Receives answers until none is missing, or until the time is up.
-fn wait(paths: &mut [Path], limit: Duration) {
+fn receive_answers(paths: &mut [Path], limit: Duration) {
     let end = Instant::now() + limit;
     loop {
-        let mut sockets = Vec::new();
         for path in paths.iter_mut().filter(|path| path.is_waiting()) {
             path.receive();
         }
+
+        let mut sockets = Vec::new();
         for path in paths.iter().filter(|path| path.is_waiting()) {
             sockets.extend(path.sockets().map(|fd| PollFd::new(fd, PollFlags::POLLIN)));
         }
 
-        let left = end.checked_duration_since(Instant::now());
-        let Some(left) = left.filter(|_| !sockets.is_empty()) else {
+        if sockets.is_empty() {
+            return;
+        }
+        let Some(left) = end.checked_duration_since(Instant::now()) else {
             return;
         };
         let timeout = PollTimeout::try_from(left + Duration::from_millis(1));

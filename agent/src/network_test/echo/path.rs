@@ -257,7 +257,7 @@ impl Path {
                 round_trip: None,
                 shows_loss,
             }),
-            Err(error) => self.note(&error),
+            Err(error) => self.note_error(&error),
         }
     }
 
@@ -272,7 +272,7 @@ impl Path {
         Ok(())
     }
 
-    fn note(&mut self, error: &io::Error) {
+    fn note_error(&mut self, error: &io::Error) {
         let kind = error.kind();
         self.is_refused |= matches!(
             kind,
@@ -294,7 +294,7 @@ impl Path {
             }
         }
         for error in errors {
-            self.note(&error);
+            self.note_error(&error);
         }
 
         self.pending.retain(|(id, socket)| {
@@ -317,7 +317,7 @@ impl Path {
             self.expects_answers &= !is_filtered;
             self.expects_answers
         } else if let Target::Server(_) = self.target {
-            self.follow_server(answer)
+            self.update_server_state(answer)
         } else {
             self.expects_answers = true;
             false
@@ -330,7 +330,7 @@ impl Path {
     }
 
     /// Learns from the last connection to a server that answers, and returns whether to make another.
-    fn follow_server(&mut self, attempt: Option<Option<TcpAnswer>>) -> bool {
+    fn update_server_state(&mut self, attempt: Option<Option<TcpAnswer>>) -> bool {
         if let Some(answer) = attempt {
             self.tcp_bytes = answer.and_then(|answer| answer.bytes);
             self.asked_at = Some(Instant::now());
@@ -352,41 +352,48 @@ impl Path {
     }
 
     pub(super) fn result(&self) -> Option<Echo> {
-        let mut echo = self.route.clone()?;
-        let silent_rounds = self.history.silent_rounds();
-        let largest = self.history.largest_answered();
-
-        if silent_rounds >= SILENT_ROUNDS || largest.is_none() {
-            let is_lost = self.expects_answers && silent_rounds >= SILENT_ROUNDS;
-            echo.delivery = is_lost.then_some(Delivery::Lost);
-
-            // A connection can get through heavy loss, so that it looks like a firewall.
-            let loss = self.history.loss();
-            if !is_lost && loss.is_lasting() && self.neighbour != Resolution::Unanswered {
-                echo.bytes = SMALL_BYTES;
-                echo.delivery = Some(Delivery::Lossy);
-                echo.loss_permille = loss.permille;
-                return Some(echo);
+        let route = self.route.clone()?;
+        match self.history.largest_answered() {
+            Some(largest) if self.history.silent_rounds() < SILENT_ROUNDS => {
+                Some(self.result_with_answers(route, largest))
             }
+            _ => Some(self.result_without_answers(route)),
+        }
+    }
 
-            echo.is_filtered = self.neighbour == Resolution::Answered;
-            echo.is_unresolved =
-                self.neighbour == Resolution::Unanswered && silent_rounds >= SILENT_ROUNDS;
-            return Some(echo);
+    fn result_without_answers(&self, mut echo: Echo) -> Echo {
+        let is_silent = self.history.silent_rounds() >= SILENT_ROUNDS;
+        let is_lost = self.expects_answers && is_silent;
+        echo.delivery = is_lost.then_some(Delivery::Lost);
+
+        // A connection can get through heavy loss, so that it looks like a firewall.
+        let loss = self.history.loss();
+        if !is_lost && loss.is_lasting() && self.neighbour != Resolution::Unanswered {
+            echo.bytes = SMALL_BYTES;
+            echo.delivery = Some(Delivery::Lossy);
+            echo.loss_permille = loss.permille;
+            return echo;
         }
 
+        echo.is_filtered = self.neighbour == Resolution::Answered;
+        echo.is_unresolved = self.neighbour == Resolution::Unanswered && is_silent;
+        echo
+    }
+
+    /// `largest` is the largest size that was answered recently.
+    fn result_with_answers(&self, mut echo: Echo, largest: u32) -> Echo {
         let (loss, narrow) = (self.history.loss(), self.history.narrow());
         let latency = self.history.latency();
         echo.latency_us = latency.and_then(|time| u32::try_from(time.as_micros()).ok());
         echo.loss_permille = loss.permille;
         echo.largest_bytes = match narrow {
             Some(narrow) => narrow.limit().filter(|bytes| *bytes >= MIN_LIMIT_BYTES),
-            None => largest.filter(|bytes| *bytes == echo.bytes),
+            None => (largest == echo.bytes).then_some(largest),
         };
 
         if narrow.is_some_and(|narrow| self.is_too_narrow(narrow)) {
             echo.delivery = Some(Delivery::SmallOnly);
-            return Some(echo);
+            return echo;
         }
 
         // A pass proves only the size that was answered, and only if TCP is known to stay below it.
@@ -398,7 +405,7 @@ impl Path {
             true => Delivery::Lossy,
             false => Delivery::Passed,
         });
-        Some(echo)
+        echo
     }
 
     /// A server with a smaller MTU drops large test packets too, but its TCP then asks for small ones.

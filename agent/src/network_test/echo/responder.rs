@@ -132,12 +132,10 @@ impl Flow {
         let Ok(length) = self.socket.recv(buffer) else {
             return;
         };
-        let Some((request, id)) = buffer.get(..length).zip(buffer.get(..ID_BYTES)) else {
+        let request = buffer.get(..length).unwrap_or_default();
+        let Some(id) = request.get(..ID_BYTES) else {
             return;
         };
-        if length < ID_BYTES {
-            return;
-        }
 
         self.is_heard.store(true, Ordering::Relaxed);
         // The way back can have a smaller MTU. That is no loss.

@@ -108,18 +108,17 @@ impl Own {
         let other = *profile
             .addresses
             .iter()
-            .find(|other| self.is_in(network, other))?;
+            .find(|other| self.is_peer_address_in(network, other))?;
         let own = match network {
-            Some(network) => {
-                let addresses = self.addresses.iter().map(IpNet::addr);
-                addresses
-                    .filter(|own| network.contains(own) && !profile.addresses.contains(own))
-                    .min()?
-            }
+            Some(network) => self
+                .addresses
+                .iter()
+                .map(IpNet::addr)
+                .filter(|own| network.contains(own) && !profile.addresses.contains(own))
+                .min()?,
             None => {
-                socket::route_to(SocketAddr::new(other, RESPONDER_PORT))
-                    .ok()?
-                    .0
+                let (source, _) = socket::route_to(SocketAddr::new(other, RESPONDER_PORT)).ok()?;
+                source
             }
         };
 
@@ -131,7 +130,7 @@ impl Own {
         })
     }
 
-    fn is_in(&self, network: Option<&IpNet>, other: &IpAddr) -> bool {
+    fn is_peer_address_in(&self, network: Option<&IpNet>, other: &IpAddr) -> bool {
         // A container engine gives its bridge the same address on every node.
         if self.addresses.iter().any(|own| own.addr() == *other) {
             return false;
