@@ -114,35 +114,38 @@ fn is_zero(count: &usize) -> bool {
 fn capture(dir: &Path) -> Result<usize, tree::TreeError> {
     let tree = Tree::make(dir)?;
     let host = Host::live(&Timeouts::new(Timeouts::FOR_REPORT));
-    let first_line = |path| {
-        let text = host.read(path).ok().flatten()?;
-        Some(text.text.trim().to_owned())
-    };
     let mut contents = Contents {
         version: env!("CARGO_PKG_VERSION"),
         at: Timestamp::now(),
-        hostname: first_line("proc/sys/kernel/hostname"),
-        kernel: first_line("proc/sys/kernel/osrelease"),
-        as_root: is_root(&host),
+        hostname: read_trimmed(&host, "proc/sys/kernel/hostname"),
+        kernel: read_trimmed(&host, "proc/sys/kernel/osrelease"),
+        as_root: runs_as_root(&host),
         taken: Vec::new(),
         skipped: Vec::new(),
         never_read: NEVER_READ,
     };
+
     let mut progress = CaptureProgress::new();
-    files(&host, &tree, &mut contents, &mut progress)?;
-    commands(&host, &tree, &mut contents, &mut progress)?;
+    capture_files(&host, &tree, &mut contents, &mut progress)?;
+    capture_commands(&host, &tree, &mut contents, &mut progress)?;
     for (socket, request) in source::calls(&host) {
         let answer = host.call(&socket, &request);
         let answer = answer.map(|found| found.map(|text| (text.text, false)));
-        contents.found(&tree, &socket, answer)?;
+        contents.record(&tree, &socket, answer)?;
     }
     progress.end();
+
     let json = serde_json::to_string_pretty(&contents).unwrap_or_default();
     tree.write("capture.json", &json)?;
     Ok(contents.taken.len())
 }
 
-fn files(
+fn read_trimmed(host: &Host, path: &str) -> Option<String> {
+    let file = host.read(path).ok()??;
+    Some(file.text.trim().to_owned())
+}
+
+fn capture_files(
     host: &Host,
     tree: &Tree,
     contents: &mut Contents,
@@ -153,21 +156,22 @@ fn files(
         match host.expand(pattern) {
             Ok(paths) => {
                 for path in paths {
-                    file(host, tree, contents, &path)?;
+                    capture_file(host, tree, contents, &path)?;
                 }
             }
             Err(error) => contents.skip(pattern, error_chain(&error)),
         }
     }
+
     for path in source::sourced_files(host) {
         if !contents.has(&path) {
-            file(host, tree, contents, &path)?;
+            capture_file(host, tree, contents, &path)?;
         }
     }
     Ok(())
 }
 
-fn commands(
+fn capture_commands(
     host: &Host,
     tree: &Tree,
     contents: &mut Contents,
@@ -179,6 +183,7 @@ fn commands(
             contents.skip(&path, why.to_owned());
             continue;
         }
+
         progress.step(command.path);
         match host.ask(command) {
             Ok(answers) if answers.is_empty() => {
@@ -186,7 +191,7 @@ fn commands(
             }
             Ok(answers) => {
                 for text in answers.iter().flatten() {
-                    contents.take(tree, &path, &text.text, false)?;
+                    contents.add_file(tree, &path, &text.text, false)?;
                 }
             }
             Err(error) => contents.skip(&path, error_chain(&error)),
@@ -195,7 +200,7 @@ fn commands(
     Ok(())
 }
 
-fn file(
+fn capture_file(
     host: &Host,
     tree: &Tree,
     contents: &mut Contents,
@@ -205,32 +210,33 @@ fn file(
         contents.skip(path, "its name says that it holds a secret".to_owned());
         return Ok(());
     }
+
     let found = if path.starts_with(LOGS) {
         host.read_end(path, MAX_LOG_BYTES)
     } else {
         let read = host.read(path);
         read.map(|found| found.map(|text| (text.text, false)))
     };
-    contents.found(tree, path, found)
+    contents.record(tree, path, found)
 }
 
 impl Contents {
     /// Records the result of reading one file: its text, and whether the text was truncated.
-    fn found(
+    fn record(
         &mut self,
         tree: &Tree,
         path: &str,
         found: Result<Option<(String, bool)>, HostError>,
     ) -> Result<(), tree::TreeError> {
         match found {
-            Ok(Some((text, cut))) => self.take(tree, path, &text, cut)?,
+            Ok(Some((text, cut))) => self.add_file(tree, path, &text, cut)?,
             Ok(None) => self.skip(path, "it is not there".to_owned()),
             Err(error) => self.skip(path, error_chain(&error)),
         }
         Ok(())
     }
 
-    fn take(
+    fn add_file(
         &mut self,
         tree: &Tree,
         path: &str,
@@ -269,7 +275,7 @@ fn skip_first_line(text: &str) -> &str {
 
 /// Returns whether this process runs as root, from the effective user id in `/proc/self/status`.
 /// The line's format is `Uid: real effective saved file-system`.
-fn is_root(host: &Host) -> Option<bool> {
+fn runs_as_root(host: &Host) -> Option<bool> {
     let status = host.read("proc/self/status").ok()??;
     let line = status
         .text

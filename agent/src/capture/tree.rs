@@ -41,18 +41,15 @@ impl Tree {
             .parent()
             .filter(|parent| !parent.as_os_str().is_empty())
         {
-            make(parent)?;
+            create_dirs(parent)?;
         }
-        let failed = |source| TreeError::Make {
-            path: root.to_owned(),
-            source,
-        };
-        match DirBuilder::new().mode(DIR_MODE).create(root) {
-            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                return Err(failed(error));
-            }
-            _ => {}
+        if let Err(source) = DirBuilder::new().mode(DIR_MODE).create(root)
+            && source.kind() != io::ErrorKind::AlreadyExists
+        {
+            let path = root.to_owned();
+            return Err(TreeError::Make { path, source });
         }
+
         let path = root.to_owned();
         let mut options = OpenOptions::new();
         let only_dirs = OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW;
@@ -60,22 +57,23 @@ impl Tree {
         let Ok(dir) = opened else {
             return Err(TreeError::Taken { path });
         };
+
         let tree = Self { root: path, dir };
-        let empty = fs::read_dir(tree.place()).is_ok_and(|mut entries| entries.next().is_none());
-        let path = root.to_owned();
-        if !empty {
-            return Err(TreeError::Taken { path });
+        let is_empty =
+            fs::read_dir(tree.fd_path()).is_ok_and(|mut entries| entries.next().is_none());
+        if !is_empty {
+            return Err(TreeError::Taken { path: tree.root });
         }
-        if !tree.dir.metadata().is_ok_and(|about| is_ours(&about)) {
-            return Err(TreeError::NotOurs { path });
+        if !tree.dir.metadata().is_ok_and(|metadata| is_ours(&metadata)) {
+            return Err(TreeError::NotOurs { path: tree.root });
         }
         Ok(tree)
     }
 
     pub(super) fn write(&self, path: &str, text: &str) -> Result<(), TreeError> {
-        let full = self.place().join(path);
+        let full = self.fd_path().join(path);
         if let Some(dir) = full.parent() {
-            make(dir)?;
+            create_dirs(dir)?;
         }
         let mut options = OpenOptions::new();
         options.write(true).create_new(true).mode(FILE_MODE);
@@ -89,7 +87,7 @@ impl Tree {
     }
 
     /// Returns a path to the open directory that survives a rename.
-    fn place(&self) -> PathBuf {
+    fn fd_path(&self) -> PathBuf {
         PathBuf::from(format!("/proc/self/fd/{}", self.dir.as_raw_fd()))
     }
 }
@@ -99,7 +97,7 @@ fn is_ours(dir: &Metadata) -> bool {
     dir.uid() == geteuid().as_raw() && dir.mode() & OTHERS_WRITE == 0
 }
 
-fn make(dir: &Path) -> Result<(), TreeError> {
+fn create_dirs(dir: &Path) -> Result<(), TreeError> {
     let made = DirBuilder::new().recursive(true).mode(DIR_MODE).create(dir);
     made.map_err(|source| TreeError::Make {
         path: dir.to_owned(),

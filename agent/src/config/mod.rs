@@ -18,7 +18,7 @@ use value::{families, socket, spool_mib, word_or_none};
 const DEFAULT_FILE: &str = "/etc/quorate/agent.toml";
 
 config_file::keys! {
-    check excluded;
+    check conflicts;
     "state_dir" => state_dir: PathBuf = PathBuf::from("/var/lib/quorate/agent"), absolute;
     "socket" => socket: PathBuf = PathBuf::from("/run/quorate/agent.sock"), socket;
     /// The directory of the journal to read. `None` means the node's own journal.
@@ -32,13 +32,12 @@ config_file::keys! {
 
 /// Returns a conflict if both a journal directory and a journal namespace are set. A namespace has
 /// its own directories.
-fn excluded(config: &Config) -> Vec<KeyConflict> {
-    let both = config.journal_directory.is_some() && config.journal_namespace.is_some();
-    let contradiction = || {
+fn conflicts(config: &Config) -> Vec<KeyConflict> {
+    if config.journal_directory.is_some() && config.journal_namespace.is_some() {
         let why = "conflicts with `journal.directory`: set only one of them";
-        KeyConflict::new("journal.namespace", why)
-    };
-    both.then(contradiction).into_iter().collect()
+        return vec![KeyConflict::new("journal.namespace", why)];
+    }
+    Vec::new()
 }
 
 impl Config {

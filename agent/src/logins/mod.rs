@@ -50,10 +50,10 @@ impl LoginHandle {
     }
 }
 
-type Test = Arc<dyn Fn(&NodeName, &Target) -> Login + Send + Sync>;
+type LoginTest = Arc<dyn Fn(&NodeName, &Target) -> Login + Send + Sync>;
 
 pub(crate) struct LoginTester {
-    test: Test,
+    test: LoginTest,
     latest_facts: LatestFacts,
     /// The file in `/run` that keeps a restart of the agent from ending a pause.
     pauses: PathBuf,
@@ -84,7 +84,7 @@ impl LoginTester {
         let timeouts = timeouts.for_slow_commands(MAX_AT_ONCE, LOGIN_TIMEOUT);
         let (sender, requests) = mpsc::channel(MAX_WAITING);
         let tester = Self {
-            test: Arc::new(move |node, target| test(&Host::live(&timeouts), node, target)),
+            test: Arc::new(move |node, target| test_login(&Host::live(&timeouts), node, target)),
             latest_facts,
             pauses,
             peers,
@@ -222,7 +222,7 @@ fn targets(facts: &Snapshot) -> Option<BTreeMap<NodeName, Target>> {
     Some(targets)
 }
 
-fn test(host: &Host, node: &NodeName, target: &Target) -> Login {
+fn test_login(host: &Host, node: &NodeName, target: &Target) -> Login {
     let Err(mut failure) = ssh::log_in(host, node, target) else {
         return Login::Works;
     };
