@@ -8,12 +8,14 @@ use nix::sys::time::{TimeVal, TimeValLike as _};
 /// Returns the CPU time used by this thread and by all finished commands. Other threads' commands
 /// count too, so the cost of work can be overestimated but never underestimated.
 pub(crate) fn spent() -> Duration {
-    let of = |who| {
-        let usage = getrusage(who).ok()?;
-        Some(duration(usage.user_time()) + duration(usage.system_time()))
-    };
-    let both = [UsageWho::RUSAGE_CHILDREN, UsageWho::RUSAGE_THREAD];
-    both.into_iter().filter_map(of).sum()
+    cpu_time(UsageWho::RUSAGE_CHILDREN) + cpu_time(UsageWho::RUSAGE_THREAD)
+}
+
+fn cpu_time(who: UsageWho) -> Duration {
+    match getrusage(who) {
+        Ok(usage) => duration(usage.user_time()) + duration(usage.system_time()),
+        Err(_) => Duration::ZERO,
+    }
 }
 
 fn duration(time: TimeVal) -> Duration {

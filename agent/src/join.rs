@@ -56,7 +56,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         // The token can be pasted without the prompt, too.
         let _ = write!(io::stderr(), "Token: ");
     }
-    finish(joined(args, io::stdin()))
+    finish(enrol(args, io::stdin()))
 }
 
 fn read_token(input: impl Read) -> anyhow::Result<JoinToken> {
@@ -71,31 +71,35 @@ fn read_token(input: impl Read) -> anyhow::Result<JoinToken> {
     Ok(line.trim().parse()?)
 }
 
-fn joined(args: &Args, input: impl Read) -> anyhow::Result<Vec<String>> {
+fn enrol(args: &Args, input: impl Read) -> anyhow::Result<Vec<String>> {
     let invitation = Invitation {
         address: with_port(&args.address, ENROLMENT_PORT)?,
         token: read_token(input)?,
     };
-    let place = args.place.open("join")?;
+    let paths = args.place.open("join")?;
     let claim = NodeClaim {
         node: args.node.clone(),
         cluster: args.cluster_id.clone(),
     };
-    let member = ClusterMembership::read(&place.host(), &place.state_dir, &claim)?;
+    let member = ClusterMembership::read(&paths.host(), &paths.state_dir, &claim)?;
 
     let runtime = runtime().context("the runtime cannot start")?;
-    match runtime.block_on(join(&place.state_dir, &member, &invitation, args.replace))? {
-        JoinOutcome::Now(enrolled) => Ok(started(&place, &enrolled, &member)),
+    match runtime.block_on(join(&paths.state_dir, &member, &invitation, args.replace))? {
+        JoinOutcome::Now(enrolled) => Ok(restart_and_report(&paths, &enrolled, &member)),
         JoinOutcome::Already(enrolled) => Ok(vec![already_enrolled_message(&enrolled)]),
     }
 }
 
 /// Restarts the agent so that it reports to the new collector. Returns the lines to print.
-fn started(place: &NodePaths, enrolled: &NodeEnrolment, member: &ClusterMembership) -> Vec<String> {
+fn restart_and_report(
+    paths: &NodePaths,
+    enrolled: &NodeEnrolment,
+    member: &ClusterMembership,
+) -> Vec<String> {
     let NodeEnrolment {
         node, cluster_name, ..
     } = enrolled;
-    let next = if place.restart_agent() {
+    let next = if paths.restart_agent() {
         "The agent is started."
     } else {
         "Start the agent with `systemctl enable --now quorate-agent`, or restart it if it runs."

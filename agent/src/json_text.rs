@@ -14,7 +14,7 @@ pub(crate) fn json_text(name: &str, value: &Value) -> String {
 }
 
 fn write(text: &mut String, depth: usize, name: &str, value: &Value) {
-    let Some(line) = in_line(value) else {
+    let Some(line) = single_line(value) else {
         return;
     };
     // The name may be an untrusted key, so sanitise it too.
@@ -23,6 +23,7 @@ fn write(text: &mut String, depth: usize, name: &str, value: &Value) {
         text.push_str(&format!("{indent}{name}: {line}\n"));
         return;
     }
+
     match value {
         Value::Object(fields) => {
             text.push_str(&format!("{indent}{name}:\n"));
@@ -43,7 +44,7 @@ fn write(text: &mut String, depth: usize, name: &str, value: &Value) {
 /// Writes a list item after a dash. If an object needs several lines, its first field (usually its
 /// name) goes on the line with the dash.
 fn write_item(text: &mut String, depth: usize, item: &Value) {
-    let Some(line) = in_line(item) else {
+    let Some(line) = single_line(item) else {
         return;
     };
     let indent = "  ".repeat(depth);
@@ -61,28 +62,30 @@ fn write_item(text: &mut String, depth: usize, item: &Value) {
 }
 
 /// Formats a value on one line. Returns `None` if it is null or empty.
-fn in_line(value: &Value) -> Option<String> {
-    let (words, between): (Vec<String>, _) = match value {
+fn single_line(value: &Value) -> Option<String> {
+    let (words, separator): (Vec<String>, _) = match value {
         Value::Null => return None,
         Value::Bool(true) => return Some("yes".to_owned()),
         Value::Bool(false) => return Some("no".to_owned()),
         Value::Number(number) => return Some(number.to_string()),
         Value::String(text) => return Some(printable(text)).filter(|text| !text.is_empty()),
-        Value::Array(items) => (items.iter().filter_map(in_line).collect(), "; "),
+        Value::Array(items) => (items.iter().filter_map(single_line).collect(), "; "),
         Value::Object(fields) => {
-            let field = |(name, value): (&String, &Value)| {
-                Some(format!("{} {}", printable(name), in_line(value)?))
-            };
-            (fields.iter().filter_map(field).collect(), ", ")
+            let mut words = Vec::new();
+            for (name, value) in fields {
+                if let Some(line) = single_line(value) {
+                    words.push(format!("{} {line}", printable(name)));
+                }
+            }
+            (words, ", ")
         }
     };
-    Some(words.join(between)).filter(|words| !words.is_empty())
+    Some(words.join(separator)).filter(|words| !words.is_empty())
 }
 
 /// Replaces unprintable characters. Text from tools and switches can contain terminal escapes.
 pub(crate) fn printable(text: &str) -> String {
-    let seen = |sign: char| if is_unprintable(sign) { '?' } else { sign };
-    text.chars().map(seen).collect()
+    text.replace(is_unprintable, "?")
 }
 
 #[cfg(test)]

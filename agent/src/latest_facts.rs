@@ -11,7 +11,7 @@ use tokio::sync::watch;
 /// A handle to the newest readings. Clones share them.
 #[derive(Debug, Clone)]
 pub(crate) struct LatestFacts {
-    posted: Arc<Mutex<FactTable>>,
+    table: Arc<Mutex<FactTable>>,
     count: watch::Sender<u64>,
 }
 
@@ -26,7 +26,7 @@ struct FactTable {
 impl Default for LatestFacts {
     fn default() -> Self {
         Self {
-            posted: Arc::default(),
+            table: Arc::default(),
             count: watch::Sender::new(0),
         }
     }
@@ -40,40 +40,42 @@ impl LatestFacts {
         if *read.fact == read.fact.family().never_heard() {
             return;
         }
-        let mut posted = self.posted();
-        posted.count += 1;
-        let count = posted.count;
-        posted
+
+        let mut table = self.table();
+        table.count += 1;
+        let count = table.count;
+        table
             .facts
             .insert(read.fact.family(), (count, Arc::new(read)));
-        drop(posted);
+
+        drop(table);
         self.count.send_replace(count);
     }
 
     /// Sets the number of kernel notifications lost since the process started.
     pub(crate) fn announcements_dropped(&self, count: u64) {
-        self.posted().dropped_announcements = count;
+        self.table().dropped_announcements = count;
     }
 
     pub(crate) fn dropped_announcements(&self) -> u64 {
-        self.posted().dropped_announcements
+        self.table().dropped_announcements
     }
 
     /// Returns the readings stored since the update counter was `count`, and the counter's current
     /// value.
     pub(crate) fn since(&self, count: u64) -> (Vec<Arc<ReadFact>>, u64) {
-        let posted = self.posted();
-        let newer = posted.facts.values().filter(|(at, _)| *at > count);
+        let table = self.table();
+        let newer = table.facts.values().filter(|(at, _)| *at > count);
         (
             newer.map(|(_, fact)| Arc::clone(fact)).collect(),
-            posted.count,
+            table.count,
         )
     }
 
     /// Returns the newest reading of the given kind, if there is one.
     pub(crate) fn newest(&self, family: Family) -> Option<Arc<ReadFact>> {
-        let posted = self.posted();
-        posted.facts.get(&family).map(|(_, fact)| Arc::clone(fact))
+        let table = self.table();
+        table.facts.get(&family).map(|(_, fact)| Arc::clone(fact))
     }
 
     /// Waits until there is a reading of this kind taken at `boottime_ms` or later. Returns
@@ -89,8 +91,8 @@ impl LatestFacts {
         self.count.subscribe()
     }
 
-    fn posted(&self) -> MutexGuard<'_, FactTable> {
-        self.posted.lock().unwrap_or_else(PoisonError::into_inner)
+    fn table(&self) -> MutexGuard<'_, FactTable> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

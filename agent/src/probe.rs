@@ -25,7 +25,7 @@ use crate::notify;
 use crate::source::pve_version::CounterChecks;
 use crate::source::{self, Wake};
 
-/// Maximum number of Ceph probes per daemon kind within `IN`.
+/// Maximum number of Ceph probes per daemon kind within `RATE_WINDOW`.
 const MAX_CEPH_PROBES: usize = 240;
 /// The limit for `/etc/pve` probes, each of which is one small read.
 const MAX_ETC_PVE_PROBES: usize = 600;
@@ -33,7 +33,7 @@ const MAX_ETC_PVE_PROBES: usize = 600;
 const MAX_FRAME_STEPS: usize = 60;
 /// The limit for notifications. Each costs about a second of processor time.
 const MAX_NOTIFICATIONS: usize = 30;
-const IN: Duration = Duration::from_secs(60);
+const RATE_WINDOW: Duration = Duration::from_secs(60);
 /// Time limit for an `/etc/pve` probe. A healthy file system answers in about a millisecond.
 const ETC_PVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long an answer waits for the guests and the test logins. The collector waits 7 s.
@@ -50,7 +50,7 @@ enum ProbeRefusal {
         "unknown probe; this agent supports only the /etc/pve check, network tests, the check of guests, notifications, and ceph ok-to-stop"
     )]
     Unknown,
-    #[error("asked {limit} times in {} s; ask again later", IN.as_secs())]
+    #[error("asked {limit} times in {} s; ask again later", RATE_WINDOW.as_secs())]
     TooOften { limit: usize },
     #[error("name 1 to {MAX_IDS} daemons")]
     HowMany,
@@ -118,8 +118,8 @@ pub(crate) struct Prober {
     tester: TesterHandle,
     logins: LoginHandle,
     /// Allows one Ceph probe at a time.
-    turn: Arc<tokio::sync::Mutex<()>>,
-    asked: Arc<Mutex<ProbeHistory>>,
+    ceph_lock: Arc<tokio::sync::Mutex<()>>,
+    history: Arc<Mutex<ProbeHistory>>,
 }
 
 impl Prober {
@@ -136,14 +136,14 @@ impl Prober {
             counter_checks,
             tester,
             logins,
-            turn: Arc::default(),
-            asked: Arc::default(),
+            ceph_lock: Arc::default(),
+            history: Arc::default(),
         }
     }
 
     pub(crate) async fn answer(&self, probe: v1::Probe) -> v1::ProbeAnswer {
         let id = probe.id;
-        let answer = match self.found(probe).await {
+        let answer = match self.run(probe).await {
             Ok(json) => v1::probe_answer::Answer::Json(json),
             Err(refusal) => v1::probe_answer::Answer::Failed(ReadError::from(refusal).into()),
         };
@@ -153,36 +153,34 @@ impl Prober {
         }
     }
 
-    async fn found(&self, probe: v1::Probe) -> Result<String, ProbeRefusal> {
-        let question = probe.question.ok_or(ProbeRefusal::Unknown)?;
-        let checked = ProbeQuestion::checked(question)?;
-        self.asked
+    async fn run(&self, probe: v1::Probe) -> Result<String, ProbeRefusal> {
+        let question = ProbeQuestion::parse(probe.question.ok_or(ProbeRefusal::Unknown)?)?;
+        self.history
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
-            .may(checked.kind(), Instant::now())?;
+            .admit(question.kind(), Instant::now())?;
+
+        match question {
+            ProbeQuestion::EtcPve => etc_pve(&self.counter_checks, &self.latest_facts).await,
+            ProbeQuestion::Guests => self.check_guests().await,
+            ProbeQuestion::NetworkTest(step) => self.network_test(step).await,
+            ProbeQuestion::Notify(notification) => send_notification(&notification).await,
+            ProbeQuestion::CephOkToStop { what, ids } => self.ask_ceph(what, ids).await,
+        }
+    }
+
+    /// Runs `ok-to-stop` on a blocking thread, after all earlier Ceph probes have ended.
+    async fn ask_ceph(&self, what: DaemonKind, ids: Vec<String>) -> Result<String, ProbeRefusal> {
+        let guard = Arc::clone(&self.ceph_lock).lock_owned().await;
+        let is_listed = is_listed(&self.latest_facts, &what, &ids);
         let timeouts = self.timeouts.clone();
-        let asked = match checked {
-            ProbeQuestion::EtcPve => {
-                return etc_pve(&self.counter_checks, &self.latest_facts).await;
-            }
-            ProbeQuestion::Guests => return self.check_guests().await,
-            ProbeQuestion::NetworkTest(step) => return self.network_test(step).await,
-            ProbeQuestion::Notify(notification) => {
-                let outcome = notify::send(&notification).await;
-                let outcome = outcome.map_err(|error| failed(&error))?;
-                return serde_json::to_string(&outcome).map_err(|error| failed(&error));
-            }
-            ProbeQuestion::CephOkToStop { what, ids } => {
-                let turn = Arc::clone(&self.turn).lock_owned().await;
-                let is_listed = is_listed(&self.latest_facts, &what, &ids);
-                spawn_blocking(move || {
-                    let found = ok_to_stop(&Host::live(&timeouts), what, &ids, is_listed);
-                    drop(turn);
-                    found
-                })
-            }
-        };
-        asked.await.unwrap_or_else(|error| Err(failed(&error)))
+
+        let task = spawn_blocking(move || {
+            let answer = ok_to_stop(&Host::live(&timeouts), what, &ids, is_listed);
+            drop(guard);
+            answer
+        });
+        task.await.unwrap_or_else(|error| Err(failed(&error)))
     }
 
     /// Looks for the guests' disks and repeats the test logins. Answers whether the guests were read in time.
@@ -203,6 +201,7 @@ impl Prober {
         let Some(results) = self.logins.repeat(until).await else {
             return;
         };
+
         let mut posts = self.latest_facts.listen();
         let published = async {
             while Snapshot::of(&self.latest_facts, &[Family::Logins]).logins() != Some(&results)
@@ -218,9 +217,16 @@ impl Prober {
         let answer = self.tester.ask(step).await;
         let published = self.latest_facts.has_since(Family::Tests, asked_ms);
         let _ = timeout(REPORT_TIMEOUT, published).await;
+
         let answer = answer.map_err(|error| failed(&error))?;
         serde_json::to_string(&answer).map_err(|error| failed(&error))
     }
+}
+
+async fn send_notification(notification: &Notification) -> Result<String, ProbeRefusal> {
+    let outcome = notify::send(notification).await;
+    let outcome = outcome.map_err(|error| failed(&error))?;
+    serde_json::to_string(&outcome).map_err(|error| failed(&error))
 }
 
 /// Checks that `/etc/pve` answers, and waits until recent changes there are published.
@@ -233,6 +239,7 @@ async fn etc_pve(
     if let Some(error) = check.failed {
         return Err(error.into());
     }
+
     let reported = async {
         for (kind, family) in [
             (Wake::Pve, Family::Ha),
@@ -257,9 +264,9 @@ struct ProbeHistory {
 }
 
 impl ProbeHistory {
-    fn may(&mut self, kind: ProbeKind, now: Instant) -> Result<(), ProbeRefusal> {
+    fn admit(&mut self, kind: ProbeKind, now: Instant) -> Result<(), ProbeRefusal> {
         self.times
-            .retain(|(_, at)| now.saturating_duration_since(*at) < IN);
+            .retain(|(_, at)| now.saturating_duration_since(*at) < RATE_WINDOW);
         let limit = kind.limit();
         if self.times.iter().filter(|(of, _)| of == &kind).count() >= limit {
             return Err(ProbeRefusal::TooOften { limit });
@@ -280,40 +287,42 @@ enum ProbeQuestion {
 }
 
 impl ProbeQuestion {
-    fn checked(question: v1::probe::Question) -> Result<Self, ProbeRefusal> {
-        let ceph = match question {
-            v1::probe::Question::EtcPve(_) => return Ok(Self::EtcPve),
-            v1::probe::Question::CheckGuests(_) => return Ok(Self::Guests),
+    fn parse(question: v1::probe::Question) -> Result<Self, ProbeRefusal> {
+        match question {
+            v1::probe::Question::EtcPve(_) => Ok(Self::EtcPve),
+            v1::probe::Question::CheckGuests(_) => Ok(Self::Guests),
             v1::probe::Question::NetworkTest(test) => {
                 let step = serde_json::from_str(&test.step_json);
-                return step.map(Self::NetworkTest).map_err(|bad| failed(&bad));
+                step.map(Self::NetworkTest).map_err(|error| failed(&error))
             }
-            v1::probe::Question::Notify(asked) => {
-                let notification = serde_json::from_str(&asked.notification_json);
-                return notification.map(Self::Notify).map_err(|bad| failed(&bad));
+            v1::probe::Question::Notify(request) => {
+                let notification = serde_json::from_str(&request.notification_json);
+                notification
+                    .map(Self::Notify)
+                    .map_err(|error| failed(&error))
             }
-            v1::probe::Question::CephOkToStop(ceph) => ceph,
+            v1::probe::Question::CephOkToStop(ceph) => Self::parse_ceph(ceph),
             // This probe is answered in the `uplink` module, not here.
-            v1::probe::Question::WhoDecides(_) => return Err(ProbeRefusal::Unknown),
-        };
+            v1::probe::Question::WhoDecides(_) => Err(ProbeRefusal::Unknown),
+        }
+    }
+
+    fn parse_ceph(ceph: v1::CephOkToStop) -> Result<Self, ProbeRefusal> {
         let what = match ceph.kind() {
             v1::ceph_ok_to_stop::Kind::Mon => DaemonKind::Mon,
             v1::ceph_ok_to_stop::Kind::Osd => DaemonKind::Osd,
             v1::ceph_ok_to_stop::Kind::Mds => DaemonKind::Mds,
             v1::ceph_ok_to_stop::Kind::Unspecified => return Err(ProbeRefusal::Unknown),
         };
+
         let ids = ceph.ids;
         if ids.is_empty() || ids.len() > MAX_IDS {
             return Err(ProbeRefusal::HowMany);
         }
-        let is_id = |id: &String| match what {
-            DaemonKind::Osd => id.len() <= 9 && id.bytes().all(|byte| byte.is_ascii_digit()),
-            _ => is_name(id),
-        };
-        match ids.iter().find(|id| id.is_empty() || !is_id(id)) {
-            Some(id) => Err(ProbeRefusal::Id { id: id.clone() }),
-            None => Ok(Self::CephOkToStop { what, ids }),
+        if let Some(id) = ids.iter().find(|id| !is_daemon_id(&what, id)) {
+            return Err(ProbeRefusal::Id { id: id.clone() });
         }
+        Ok(Self::CephOkToStop { what, ids })
     }
 
     fn kind(&self) -> ProbeKind {
@@ -328,8 +337,17 @@ impl ProbeQuestion {
     }
 }
 
+fn is_daemon_id(kind: &DaemonKind, id: &str) -> bool {
+    match kind {
+        DaemonKind::Osd => {
+            (1..=9).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_digit())
+        }
+        _ => is_daemon_name(id),
+    }
+}
+
 /// Returns whether `id` has only the characters of a daemon name and cannot be taken for an option.
-fn is_name(id: &str) -> bool {
+fn is_daemon_name(id: &str) -> bool {
     let is_usual = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     id.len() <= MAX_ID_BYTES
         && id
@@ -346,9 +364,12 @@ fn is_listed(latest_facts: &LatestFacts, what: &DaemonKind, ids: &[String]) -> b
         return false;
     };
     let daemons = reading.known().and_then(|ceph| ceph.daemons.as_ref());
-    let of_kind = || daemons.into_iter().flatten().filter(|it| it.kind == *what);
-    ids.iter()
-        .all(|id| of_kind().any(|daemon| daemon.id == *id))
+    ids.iter().all(|id| {
+        daemons
+            .into_iter()
+            .flatten()
+            .any(|daemon| daemon.kind == *what && daemon.id == *id)
+    })
 }
 
 /// Runs `ceph … ok-to-stop`. Looks the daemons up first unless they are known to exist, because
@@ -368,11 +389,13 @@ fn ok_to_stop(
             return Err(ProbeRefusal::NoSuchDaemon { id: id.clone() });
         }
     }
+
     let prefix = format!("{what} ok-to-stop");
     let output = ceph(host, json!({"prefix": prefix, "ids": ids}))?;
     // Take the daemon ids from ceph's output, not from the request: an approval covers only the
     // daemons that it names.
     let answer = ceph::ok_to_stop::parse(what, &output.text).map_err(ReadError::from)?;
+
     // Reject output that says "ok to stop" although `ceph` exited with an error.
     if answer.ok == Some(true) && !output.is_success {
         return Err(ProbeRefusal::Contradicts);
@@ -389,10 +412,12 @@ fn known_to_ceph(host: &Host, what: &DaemonKind) -> Result<Vec<String>, ProbeRef
     };
     let output = ceph(host, json!({"prefix": prefix, "format": "json"}))?;
     let output = ceph::parse(&output.text).map_err(ReadError::from)?;
+
     if *what == DaemonKind::Mon {
         let mons = output.monmap.and_then(|map| map.mons).into_iter().flatten();
         return Ok(mons.map(|mon| mon.name).collect());
     }
+
     let daemons = output.daemons.into_iter().flatten();
     let of_kind = daemons.filter(|daemon| daemon.kind == *what);
     Ok(of_kind.map(|daemon| daemon.id).collect())

@@ -35,39 +35,34 @@ pub(crate) fn is_secret_file(path: &str) -> bool {
 /// `totem.key`.
 pub(crate) fn names_a_secret(word: &str) -> bool {
     let word = word.to_ascii_lowercase();
-    let word = word.trim_end_matches(|sign: char| sign.is_ascii_digit());
-    let parts = ["key", "psk"];
-    let compounds = ["privatekey", "presharedkey", "publickey"];
-    word.rsplit(['-', '_', '.', '#'])
-        .next()
-        .is_some_and(|last| parts.contains(&last) || compounds.contains(&last))
-        || ["passw", "passphrase", "secret"]
-            .iter()
-            .any(|inside| word.contains(inside))
+    let word = word.trim_end_matches(|character: char| character.is_ascii_digit());
+    let last_part = word.rsplit(['-', '_', '.', '#']).next().unwrap_or_default();
+
+    let is_key = matches!(
+        last_part,
+        "key" | "psk" | "privatekey" | "presharedkey" | "publickey"
+    );
+    is_key || word.contains("passw") || word.contains("passphrase") || word.contains("secret")
 }
 
 /// Returns the redacted text and the number of changed or dropped lines.
 pub(crate) fn cleaned<'a>(path: &str, text: &'a str) -> (Cow<'a, str>, usize) {
     if path.starts_with("var/log/pve/tasks/") {
-        return only(text, |line| line.starts_with("UPID:"));
+        return keep_lines(text, |line| line.starts_with("UPID:"));
     }
     if path == "var/lib/dpkg/status" {
-        return only(text, is_of_a_package);
+        return keep_lines(text, is_package_line);
     }
     if path == "proc/mounts" {
-        return only(text, is_of_a_device);
+        return keep_lines(text, is_local_mount);
     }
     if is_guests_file(path) {
-        return only(text, |line| {
-            let key = line.split_once(':').map_or("", |(key, _)| key);
-            line.starts_with('[')
-                || guests::config::is_read(key)
-                || guests::config::bound_path(line).is_some()
-        });
+        return keep_lines(text, is_guest_line);
     }
     if let Some(keep) = proxmox_line_filter(path) {
-        return only(text, keep);
+        return keep_lines(text, keep);
     }
+
     let holds_options = path.starts_with("etc/network/")
         || path.ends_with("corosync.conf")
         || path.ends_with("ceph.conf")
@@ -105,6 +100,14 @@ fn is_guests_file(path: &str) -> bool {
     path.starts_with("etc/pve/") && dirs.iter().any(|dir| path.contains(dir))
 }
 
+/// Returns whether a source reads this line of a guest's file.
+fn is_guest_line(line: &str) -> bool {
+    let key = line.split_once(':').map_or("", |(key, _)| key);
+    line.starts_with('[')
+        || guests::config::is_read(key)
+        || guests::config::bound_path(line).is_some()
+}
+
 /// Matches a section header, the blank line that ends a section, or one of `options`.
 fn is_section_or(line: &str, options: &[&str]) -> bool {
     let indented = line.starts_with([' ', '\t']);
@@ -118,7 +121,7 @@ fn without_secrets(text: &str) -> (Cow<'_, str>, usize) {
     let mut clean = String::with_capacity(text.len());
     for line in text.split_inclusive('\n') {
         let content = line.trim_end();
-        match secret_begins(content).and_then(|at| content.get(..at)) {
+        match secret_offset(content).and_then(|at| content.get(..at)) {
             Some(kept) => {
                 changed += 1;
                 clean.push_str(kept);
@@ -128,6 +131,7 @@ fn without_secrets(text: &str) -> (Cow<'_, str>, usize) {
             None => clean.push_str(line),
         }
     }
+
     if changed == 0 {
         return (Cow::Borrowed(text), 0);
     }
@@ -136,26 +140,31 @@ fn without_secrets(text: &str) -> (Cow<'_, str>, usize) {
 
 /// Returns the offset at which a secret's value starts in `line`. In these examples `|` marks it:
 /// `wpa-psk |topsecret`, `key: |…`, `psk=|…`, `totem.key (str) = |…`.
-fn secret_begins(line: &str) -> Option<usize> {
+fn secret_offset(line: &str) -> Option<usize> {
     let mut offset = 0;
-    for piece in line.split_inclusive(|sign: char| sign.is_whitespace() || "=:".contains(sign)) {
+    for piece in line.split_inclusive(is_separator) {
         offset += piece.len();
-        let word = piece.trim_end_matches(|sign: char| sign.is_whitespace() || "=:".contains(sign));
+        let word = piece.trim_end_matches(is_separator);
         if !names_a_secret(word) {
             continue;
         }
+
         let tail = line.get(offset..)?;
         // Keep the type annotation in corosync's map output, such as `(str) = `. It is not secret.
         let value = match tail.split_once(" = ") {
             Some((kind, value)) if kind.starts_with('(') => value,
-            _ => tail.trim_start_matches(|sign: char| sign.is_whitespace() || "=:".contains(sign)),
+            _ => tail.trim_start_matches(is_separator),
         };
         return (!value.is_empty()).then(|| line.len() - value.len());
     }
     None
 }
 
-fn only(text: &str, keep: impl Fn(&str) -> bool) -> (Cow<'_, str>, usize) {
+fn is_separator(character: char) -> bool {
+    character.is_whitespace() || character == '=' || character == ':'
+}
+
+fn keep_lines(text: &str, keep: impl Fn(&str) -> bool) -> (Cow<'_, str>, usize) {
     let mut dropped = 0;
     let mut kept = String::new();
     for line in text.split_inclusive('\n') {
@@ -170,14 +179,14 @@ fn only(text: &str, keep: impl Fn(&str) -> bool) -> (Cow<'_, str>, usize) {
 
 /// Returns whether to keep a line of dpkg's status file: a package's name, status or version, or a
 /// blank separator.
-fn is_of_a_package(line: &str) -> bool {
+fn is_package_line(line: &str) -> bool {
     let fields = ["Package:", "Status:", "Version:"];
     line.trim().is_empty() || fields.iter().any(|field| line.starts_with(field))
 }
 
 /// Returns whether to keep a line of the mount table. Network mounts are dropped, because they
 /// reveal the server, share and user.
-fn is_of_a_device(line: &str) -> bool {
+fn is_local_mount(line: &str) -> bool {
     let device = line.split_ascii_whitespace().next().unwrap_or_default();
     let options = ["password=", "secret=", "username=", "user="];
     let is_remote = device.contains(':') || device.starts_with("//");

@@ -30,28 +30,31 @@ pub(crate) struct Args {
 pub(crate) fn run(args: &Args) -> ExitCode {
     let host = match &args.root {
         None => Host::live(&Timeouts::new(Timeouts::FOR_REPORT)),
-        Some(root) => match tree(root) {
+        Some(root) => match open_capture(root) {
             Ok(host) => host,
             Err(why) => return refuse(args, &why),
         },
     };
+
     let mut report = with_slow_notice(|| source::report(&host));
     if let Reading::Known { value, .. } = &mut report.agent
         && let Ok(config) = Config::read(None)
     {
         last_working::load_into(value, &host, &config.state_dir);
     }
-    let whole = FamilySummary::from_report(&report);
-    if !whole.anything_there {
-        return refuse(args, &nothing(args.root.as_deref()));
+
+    let summary = FamilySummary::from_report(&report);
+    if !summary.anything_there {
+        return refuse(args, &nothing_to_read(args.root.as_deref()));
     }
+
     let printed = if args.json {
         print_json(&report)
     } else {
         print_lines(&report)
     };
     match printed {
-        Ok(()) if whole.anything_known => ExitCode::SUCCESS,
+        Ok(()) if summary.anything_known => ExitCode::SUCCESS,
         Ok(()) => {
             print_error("no source could be read; the report says why");
             ExitCode::from(NO_ANSWER)
@@ -64,13 +67,14 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 }
 
 /// Time after which the user is told that reading is slow. A healthy node is read within a second.
-const LONG: Duration = Duration::from_secs(2);
+const SLOW_AFTER: Duration = Duration::from_secs(2);
 
 /// Runs `read`, and prints a notice on a terminal if it is slow.
 fn with_slow_notice<T>(read: impl FnOnce() -> T) -> T {
     let (is_read, waits) = mpsc::channel::<()>();
     std::thread::spawn(move || {
-        if waits.recv_timeout(LONG) == Err(RecvTimeoutError::Timeout) && io::stderr().is_terminal()
+        if waits.recv_timeout(SLOW_AFTER) == Err(RecvTimeoutError::Timeout)
+            && io::stderr().is_terminal()
         {
             let max_s = Timeouts::FOR_REPORT.as_secs();
             // The report is printed even if this notice cannot be written.
@@ -85,13 +89,13 @@ fn with_slow_notice<T>(read: impl FnOnce() -> T) -> T {
     value
 }
 
-fn tree(root: &Path) -> Result<Host, String> {
+fn open_capture(root: &Path) -> Result<Host, String> {
     let dir = root.display();
     match std::fs::metadata(root) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Err(format!(
             "there is no directory {dir}; --root needs one made by `quorate-agent capture --out DIR` (docs/reference/agent.md)"
         )),
-        Ok(about) if !about.is_dir() => Err(format!(
+        Ok(metadata) if !metadata.is_dir() => Err(format!(
             "{dir} is not a directory. To examine one file, put it at its usual path below a directory, such as \
              DIR/proc/net/bonding/bond0 or DIR/commands/corosync-quorumtool_-s (docs/reference/agent.md)"
         )),
@@ -104,7 +108,7 @@ fn tree(root: &Path) -> Result<Host, String> {
     }
 }
 
-fn nothing(root: Option<&Path>) -> String {
+fn nothing_to_read(root: Option<&Path>) -> String {
     match root {
         Some(root) => format!(
             "{} has no file that the agent reads. Put files at their usual paths, such as \
@@ -153,6 +157,7 @@ fn print_lines(report: &NodeReport) -> io::Result<()> {
             out.write_all(json_text("  not read", problems).as_bytes())?;
         }
     }
+
     if !absent.is_empty() {
         writeln!(out, "not here, or not captured: {}", absent.join(", "))?;
     }
@@ -167,14 +172,14 @@ struct FamilySummary {
 
 impl FamilySummary {
     fn from_report(report: &NodeReport) -> Self {
-        let mut whole = Self {
+        let mut summary = Self {
             anything_there: false,
             anything_known: false,
         };
         for (_, standing) in report.standings() {
-            whole.anything_there |= !standing.is_absent();
-            whole.anything_known |= standing.known;
+            summary.anything_there |= !standing.is_absent();
+            summary.anything_known |= standing.known;
         }
-        whole
+        summary
     }
 }

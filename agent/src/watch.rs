@@ -51,6 +51,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
             return ExitCode::from(NO_ANSWER);
         }
     };
+
     let ended = runtime.block_on(watch(&config, Printer::new(args.json)));
     // A hung source must not block the exit.
     runtime.shutdown_background();
@@ -68,8 +69,9 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 async fn watch(config: &Config, mut printer: Printer) -> io::Result<()> {
     // Leave the initial working directory: its file system may hang or need to be unmounted.
     std::env::set_current_dir("/")?;
+
     // Follow the journal from its current end. Earlier entries are shown by `snapshot`.
-    let mut eyes = SourceSet::open(SourceSetOptions {
+    let mut sources = SourceSet::open(SourceSetOptions {
         timeouts: Timeouts::new(Timeouts::FOR_DAEMON),
         disabled: config.sources_disabled.clone(),
         journal: config.journal(),
@@ -79,15 +81,16 @@ async fn watch(config: &Config, mut printer: Printer) -> io::Result<()> {
         tester: None,
         logins: None,
     })?;
+
     let mut hub = Hub::new();
     let mut is_ready = false;
-    while let Some(news) = eyes.next().await {
-        for timed in hub.apply(news) {
+    while let Some(event) = sources.next().await {
+        for timed in hub.apply(event) {
             printer.print(&timed)?;
         }
         if !is_ready && hub.missing().next().is_none() {
             is_ready = true;
-            for timed in ready(hub.report(), eyes.opened) {
+            for timed in startup_lines(hub.report(), sources.opened) {
                 printer.print(&timed)?;
             }
         }
@@ -99,33 +102,37 @@ async fn watch(config: &Config, mut printer: Printer) -> io::Result<()> {
 const MAX_PROBLEMS: usize = 3;
 
 /// Builds the startup lines, which list the data sources that are watched, absent or failed.
-fn ready(report: &NodeReport, opened: Instant) -> Vec<TimedChange> {
-    let (mut seen, mut absent, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+fn startup_lines(report: &NodeReport, opened: Instant) -> Vec<TimedChange> {
+    let (mut watched, mut absent, mut problems) = (Vec::new(), Vec::new(), Vec::new());
     for (family, standing) in report.standings() {
-        let problems = standing.problems.iter().take(MAX_PROBLEMS);
-        failed.extend(problems.map(|problem| Change::problem(family, problem)));
+        for problem in standing.problems.iter().take(MAX_PROBLEMS) {
+            problems.push(Change::problem(family, problem));
+        }
         match standing.failed {
-            Some(error) => failed.push(Change::failed(family, error)),
-            None if standing.known => seen.push(family.key()),
+            Some(error) => problems.push(Change::failed(family, error)),
+            None if standing.known => watched.push(family.key()),
             None => absent.push(family.key()),
         }
     }
+    if let Some(agent) = report.agent.known() {
+        problems.extend(agent.blind_spots.iter().map(Change::of_the_agent));
+    }
+
     let ms = opened.elapsed().as_secs_f64() * 1000.0;
-    let mut sentence = format!("watching after {ms:.0} ms: {}", list(&seen));
+    let mut sentence = format!("watching after {ms:.0} ms: {}", list(&watched));
     if !absent.is_empty() {
         sentence.push_str("; not here: ");
         sentence.push_str(&list(&absent));
     }
-    let timed = |change| TimedChange {
-        change,
-        noticed: None,
-        at: jiff::Timestamp::now(),
-    };
-    let first = Change::of_the_agent(sentence);
-    let own = report.agent.known();
-    let blind = own.into_iter().flat_map(|agent| &agent.blind_spots);
-    failed.extend(blind.map(Change::of_the_agent));
-    std::iter::once(first).chain(failed).map(timed).collect()
+
+    std::iter::once(Change::of_the_agent(sentence))
+        .chain(problems)
+        .map(|change| TimedChange {
+            change,
+            noticed: None,
+            at: jiff::Timestamp::now(),
+        })
+        .collect()
 }
 
 fn list(names: &[&str]) -> String {
@@ -172,6 +179,7 @@ impl Printer {
             .noticed
             .map(|noticed| noticed.elapsed().as_secs_f64() * 1000.0);
         let TimedChange { change, at, .. } = timed;
+
         if self.json {
             let line = ChangeLine {
                 at: *at,

@@ -22,7 +22,7 @@ struct Leave {
 fn join_output(collector: &FakeCollector, flags: &[&str]) -> String {
     let args = Join::parse_from([&["join", &collector.address()], flags].concat()).args;
     let input = format!(" {} \nmore", collector.token().to_text());
-    masked(&joined(&args, input.as_bytes()).unwrap().join("\n"))
+    masked(&enrol(&args, input.as_bytes()).unwrap().join("\n"))
 }
 
 #[test]

@@ -12,7 +12,7 @@ use crate::clock::boottime_ms;
 fn ceph(kind: v1::ceph_ok_to_stop::Kind, ids: &[&str]) -> Result<ProbeQuestion, ProbeRefusal> {
     let ids = ids.iter().map(|id| (*id).to_owned()).collect();
     let kind = kind.into();
-    ProbeQuestion::checked(v1::probe::Question::CephOkToStop(v1::CephOkToStop {
+    ProbeQuestion::parse(v1::probe::Question::CephOkToStop(v1::CephOkToStop {
         kind,
         ids,
     }))
@@ -47,15 +47,15 @@ fn each_probe_kind_is_rate_limited() {
     let (mut asked, now) = (ProbeHistory::default(), Instant::now());
     let of = ProbeKind::CephOkToStop;
     for _ in 0..MAX_CEPH_PROBES {
-        asked.may(of(DaemonKind::Mon), now).unwrap();
+        asked.admit(of(DaemonKind::Mon), now).unwrap();
     }
-    let refused = asked.may(of(DaemonKind::Mon), now);
+    let refused = asked.admit(of(DaemonKind::Mon), now);
     let limit = MAX_CEPH_PROBES;
     assert_eq!(refused, Err(ProbeRefusal::TooOften { limit }));
     for kind in [of(DaemonKind::Osd), of(DaemonKind::Mds), ProbeKind::EtcPve] {
-        asked.may(kind, now).unwrap();
+        asked.admit(kind, now).unwrap();
     }
-    asked.may(of(DaemonKind::Mon), now + IN).unwrap();
+    asked.admit(of(DaemonKind::Mon), now + RATE_WINDOW).unwrap();
 }
 
 #[tokio::test]
