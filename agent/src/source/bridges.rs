@@ -12,7 +12,7 @@ use facts::link::Link;
 use facts::name::{IfaceName, VlanId, is_guest_interface};
 use facts::parse::bridge_vlan;
 use facts::reading::Reading;
-use facts::text::{Parsed, error_chain};
+use facts::text::Parsed;
 use jiff::Timestamp;
 
 use crate::host::{Host, HostCommand};
@@ -37,51 +37,36 @@ pub(crate) fn collect(host: &Host) -> Reading<Vec<Bridge>> {
     }
 }
 
-const SOURCE: &str = "rtnetlink";
-
 /// Reads the live bridges. Skips the VLAN query if the node has none.
 fn live(host: &Host) -> Reading<Vec<Bridge>> {
     let mut link_builder = ReadingBuilder::default();
     let Some(links) = links::listed(host, &mut link_builder) else {
         return link_builder.fail();
     };
-    // Use a fresh builder, because the `links` module already reports problems with the links.
-    let mut builder = ReadingBuilder::default();
-    if !links
-        .iter()
-        .any(|link| link.kind.as_deref() == Some("bridge"))
-    {
+    let masters: HashSet<&IfaceName> = bridge_names(&links).into_iter().collect();
+    if masters.is_empty() {
         return Reading::Absent;
     }
+
+    // Use a fresh builder, because the `links` module already reports problems with the links.
+    let mut builder = ReadingBuilder::default();
     let names = netlink::names_of(&links);
-    let table = match netlink::bridge_vlans(&names) {
-        Ok(answer) => {
-            answer
-                .problems
-                .into_iter()
-                .for_each(|why| builder.remark(SOURCE, why));
-            answer.value
-        }
-        Err(error) => {
-            builder.remark(SOURCE, error_chain(&error));
-            Vec::new()
-        }
-    };
-    let mut bridges = join(&links, table);
-    let masters: HashSet<&IfaceName> = bridge_names(&links).into_iter().collect();
-    let is_port = |link: &&Link| link.master.as_ref().is_some_and(|it| masters.contains(it));
-    let ports = links.iter().filter(is_port);
-    match netlink::learnt(ports.filter_map(|port| port.ifindex)) {
-        Ok(answer) => {
-            answer
-                .problems
-                .into_iter()
-                .for_each(|why| builder.remark(SOURCE, why));
-            add_seen(&mut bridges, &answer.value, &names);
-            add_tunnels(host, &mut bridges, &links);
-        }
-        Err(error) => builder.remark(SOURCE, error_chain(&error)),
+    let table = builder.kernel_answer(netlink::bridge_vlans(&names));
+    let mut bridges = join(&links, table.unwrap_or_default());
+
+    let ports = links
+        .iter()
+        .filter(|link| {
+            link.master
+                .as_ref()
+                .is_some_and(|master| masters.contains(master))
+        })
+        .filter_map(|port| port.ifindex);
+    if let Some(learnt) = builder.kernel_answer(netlink::learnt(ports)) {
+        add_seen(&mut bridges, &learnt, &names);
+        add_tunnels(host, &mut bridges, &links);
     }
+
     let bridges = builder.value(Timestamp::now(), bridges);
     builder.finish(bridges)
 }
@@ -102,6 +87,7 @@ fn add_seen(bridges: &mut [Bridge], learnt: &netlink::Learnt, names: &netlink::N
             silence: traffic.silence,
         });
     }
+
     for bridge in bridges {
         if let Some(name) = &bridge.name {
             bridge.seen = Some(rows.remove(name).unwrap_or_default());
@@ -149,6 +135,7 @@ fn captured(host: &Host) -> Reading<Vec<Bridge>> {
         Reading::Failed(error) if table.is_none() => return Reading::Failed(error),
         Reading::Failed(_) | Reading::Absent | Reading::NeverHeard => Vec::new(),
     };
+
     let mut table = table.unwrap_or_default();
     table.retain(|port| !is_guest_interface(port.name.as_str()));
     let bridges = join(&links, table);
@@ -163,16 +150,15 @@ fn join(links: &[Link], table: Vec<PortVlans>) -> Vec<Bridge> {
         .collect();
     let names = bridge_names(links);
     let by_name: HashMap<&IfaceName, &Link> = links.iter().map(|link| (&link.name, link)).collect();
-    let mut bridges: Vec<Bridge> = names
-        .iter()
-        .map(|name| {
-            bridge(
-                (*name).clone(),
-                by_name.get(name).copied(),
-                vlans.remove(*name),
-            )
-        })
-        .collect();
+    let mut bridges: Vec<Bridge> = Vec::new();
+    for &name in &names {
+        bridges.push(bridge(
+            name.clone(),
+            by_name.get(name).copied(),
+            vlans.remove(name),
+        ));
+    }
+
     let places: HashMap<&IfaceName, usize> = names.iter().copied().zip(0..).collect();
     for link in links {
         let place = link.master.as_ref().and_then(|master| places.get(master));
@@ -184,6 +170,7 @@ fn join(links: &[Link], table: Vec<PortVlans>) -> Vec<Bridge> {
             });
         }
     }
+
     let orphans: Vec<BridgePort> = table
         .into_iter()
         .filter(|port| vlans.contains_key(&port.name))
@@ -202,9 +189,11 @@ fn join(links: &[Link], table: Vec<PortVlans>) -> Vec<Bridge> {
 }
 
 fn bridge_names(links: &[Link]) -> Vec<&IfaceName> {
-    let bridges = links.iter();
-    let bridges = bridges.filter(|link| link.kind.as_deref() == Some("bridge"));
-    bridges.map(|link| &link.name).collect()
+    links
+        .iter()
+        .filter(|link| link.kind.as_deref() == Some("bridge"))
+        .map(|link| &link.name)
+        .collect()
 }
 
 fn bridge(name: IfaceName, link: Option<&Link>, vlans: Option<Vec<VlanRange>>) -> Bridge {

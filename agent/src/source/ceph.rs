@@ -23,6 +23,8 @@ const CEPH: &str = "/usr/bin/ceph";
 const ROUND_MS: u64 = 90_000;
 /// With this many hosts in a round, the two newest readings are at most a minute old.
 const MIN_HOSTS: u64 = 3;
+const SLICES: &str = "sys/fs/cgroup/system.slice";
+const SLICE_PREFIX: &str = r"system-ceph\x2d";
 
 /// The commands of a capture, which people can also run by hand. If their answers overlap, the
 /// earlier command takes precedence.
@@ -93,11 +95,13 @@ pub(crate) fn collect(host: &Host) -> Reading<Ceph> {
     if !host.is_captured() && configuration.is_none() {
         return builder.finish(None);
     }
+
     if let Some(mut ceph) = ask(host, &mut builder) {
         ceph.networks =
             configuration.and_then(|text| builder.take(&text, Ok(ceph::conf::parse(&text.text))));
         return builder.finish(Some(ceph));
     }
+
     match (builder.finish(None), configuration) {
         // Use this generic error only if no more specific one was recorded.
         (Reading::Absent, Some(text)) => Reading::Failed(ReadError::other(format!(
@@ -119,31 +123,50 @@ pub(crate) fn is_set_up(host: &Host) -> bool {
 /// The agent may not enter Ceph's directories, so it looks at systemd's cgroups: a unit has one
 /// while it runs, and the slice of its template stays.
 pub(super) fn local_daemons(host: &Host) -> Option<LocalCeph> {
-    const SLICES: &str = "sys/fs/cgroup/system.slice";
-    const PREFIX: &str = r"system-ceph\x2d";
-    let list = |dir: &str| host.list(dir).ok().flatten();
-    let of_kind = |kind: DaemonKind| {
-        let unit = format!("ceph-{kind}@");
-        let names = list(&format!("{SLICES}/{PREFIX}{kind}.slice"))?;
-        let ids = names
-            .iter()
-            .filter_map(|it| it.strip_prefix(unit.as_str())?.strip_suffix(".service"));
-        let ids = Vec::from_iter(ids.map(str::to_owned));
-        Some((kind, ids))
-    };
-    let kinds = [DaemonKind::Mon, DaemonKind::Osd].into_iter();
-    let running: BTreeMap<_, _> = kinds.filter_map(of_kind).collect();
-    // cephadm names its slice after the cluster's UUID. The daemons that it adopts move there.
-    let is_cephadm = |name: &String| name.starts_with(PREFIX) && name.matches(r"\x2d").count() > 4;
-    if running.is_empty() || list(SLICES)?.iter().any(is_cephadm) {
+    let mut running = BTreeMap::new();
+    for kind in [DaemonKind::Mon, DaemonKind::Osd] {
+        if let Some(ids) = running_ids(host, &kind) {
+            running.insert(kind, ids);
+        }
+    }
+    if running.is_empty() {
         return None;
     }
+
+    let slices = host.list(SLICES).ok()??;
+    if slices.iter().any(|name| is_cephadm_slice(name)) {
+        return None;
+    }
+
     let files = host.list("etc/ceph").map(Option::unwrap_or_default);
     Some(LocalCeph {
         running,
-        lacks_conf: files.is_ok_and(|names| !names.iter().any(|it| it == "ceph.conf")),
+        lacks_conf: files.is_ok_and(|names| !names.iter().any(|name| name == "ceph.conf")),
         ..LocalCeph::default()
     })
+}
+
+/// Returns the ids of the running daemons of one kind, or `None` if the kind has no slice.
+fn running_ids(host: &Host, kind: &DaemonKind) -> Option<Vec<String>> {
+    let units = host
+        .list(&format!("{SLICES}/{SLICE_PREFIX}{kind}.slice"))
+        .ok()??;
+    let template = format!("ceph-{kind}@");
+
+    let mut ids = Vec::new();
+    for unit in &units {
+        if let Some(instance) = unit.strip_prefix(template.as_str())
+            && let Some(id) = instance.strip_suffix(".service")
+        {
+            ids.push(id.to_owned());
+        }
+    }
+    Some(ids)
+}
+
+/// cephadm names its slice after the cluster's UUID. The daemons that it adopts move there.
+fn is_cephadm_slice(name: &str) -> bool {
+    name.starts_with(SLICE_PREFIX) && name.matches(r"\x2d").count() > 4
 }
 
 /// Returns [`local_daemons`] with their networks. [`collect`] reports an unreadable ceph.conf.
@@ -182,12 +205,9 @@ fn ask(host: &Host, builder: &mut ReadingBuilder) -> Option<Ceph> {
     let mut answers: Vec<Ceph> = Vec::new();
     if host.is_captured() {
         for command in COMMANDS {
-            let texts = builder.ask(host, command);
-            answers.extend(
-                texts
-                    .iter()
-                    .filter_map(|it| builder.take(it, parse(&it.text))),
-            );
+            for output in builder.ask(host, command) {
+                answers.extend(builder.take(&output, parse(&output.text)));
+            }
         }
     } else {
         let output = builder.found("ceph", host.ask_ceph(&queries()))?;
@@ -206,13 +226,15 @@ pub(super) fn next_turn(host: &Host, ceph: &Ceph, now: Timestamp) -> Option<Dura
     let is_known =
         ceph.blocked_pgs().is_some() && ceph.slow_heartbeats.is_some() && ceph.health.is_some();
     let is_quiet = is_known && ceph.faults() == 0;
+
     let name = host.read("proc/sys/kernel/hostname").ok()??.text;
     let name = NodeName::new(name.trim().split('.').next()?).ok()?;
     let daemons = ceph.daemons.as_ref()?;
-    let own = daemons.iter().find(|it| it.is_on(&name))?;
-    let hosts: BTreeSet<&String> = daemons.iter().map(|it| &it.host).collect();
-    let rank = u64::try_from(hosts.iter().position(|it| **it == own.host)?).ok()?;
+    let own = daemons.iter().find(|daemon| daemon.is_on(&name))?;
+    let hosts: BTreeSet<&String> = daemons.iter().map(|daemon| &daemon.host).collect();
+    let rank = u64::try_from(hosts.iter().position(|other| **other == own.host)?).ok()?;
     let count = u64::try_from(hosts.len()).ok()?;
+
     let now_ms = u64::try_from(now.as_millisecond()).ok()?;
     let since_turn_ms = (now_ms + ROUND_MS - ROUND_MS * rank / count) % ROUND_MS;
     (is_quiet && count >= MIN_HOSTS).then_some(Duration::from_millis(ROUND_MS - since_turn_ms))

@@ -38,10 +38,11 @@ pub(crate) fn collect(host: &Host) -> Reading<Clock> {
 }
 
 fn by_systemd(host: &Host, builder: &mut ReadingBuilder) -> Option<Clock> {
-    let is_here = host.is_captured() || builder.found(SYSTEMD, host.list(SYSTEMD)).is_some();
-    is_here
-        .then(|| builder.answer(host, &TIMEDATE, timedatectl::parse))?
-        .flatten()
+    let has_systemd = host.is_captured() || builder.found(SYSTEMD, host.list(SYSTEMD)).is_some();
+    if !has_systemd {
+        return None;
+    }
+    builder.answer(host, &TIMEDATE, timedatectl::parse)
 }
 
 #[cfg(test)]

@@ -48,7 +48,7 @@ struct GuestCache {
 }
 
 /// The cache between reads of a live node. A captured tree is always read in full.
-static REMEMBERED: Mutex<GuestCache> = Mutex::new(GuestCache {
+static CACHE: Mutex<GuestCache> = Mutex::new(GuestCache {
     start_time: None,
     configs: BTreeMap::new(),
     pids: BTreeMap::new(),
@@ -60,37 +60,33 @@ pub(crate) fn collect(host: &Host) -> Reading<Guests> {
     if host.is_captured() {
         return collect_with(host, &mut GuestCache::default());
     }
-    let mut remembered = REMEMBERED.lock().unwrap_or_else(PoisonError::into_inner);
-    collect_with(host, &mut remembered)
+    let mut cache = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    collect_with(host, &mut cache)
 }
 
-fn collect_with(host: &Host, remembered: &mut GuestCache) -> Reading<Guests> {
+fn collect_with(host: &Host, cache: &mut GuestCache) -> Reading<Guests> {
     let mut builder = ReadingBuilder::default();
     let list = builder
         .found(LIST, host.read(LIST))
         .and_then(|text| builder.take(&text, guests::parse_list(&text.text)));
+
     let start_time = pve_version::read(host).ok().flatten();
     let start_time = start_time.and_then(|version| version.start_time);
-    if start_time.is_none() || start_time != remembered.start_time {
-        *remembered = GuestCache {
+    if start_time.is_none() || start_time != cache.start_time {
+        *cache = GuestCache {
             start_time,
             ..GuestCache::default()
         };
     }
-    let Ok((files, left_out)) = files(host, &mut builder) else {
+
+    let Ok((files, left_out)) = list_files(host, &mut builder) else {
         return builder.fail();
     };
     let anything = list.is_some() || !files.is_empty();
-    let running = RunningGuests::read(host, &files, &mut remembered.pids, &mut builder);
-    let mut here = read(
-        host,
-        files,
-        list.as_ref(),
-        remembered,
-        &running,
-        &mut builder,
-    );
+    let running = RunningGuests::read(host, &files, &mut cache.pids, &mut builder);
+    let mut here = read_guests(host, files, list.as_ref(), cache, &running, &mut builder);
     start_files::mark_missing(host, &mut here);
+
     let guests = Guests {
         here,
         left_out,
@@ -109,7 +105,10 @@ struct GuestFile {
 }
 
 /// Returns the files of this node's guests, and the number left out.
-fn files(host: &Host, builder: &mut ReadingBuilder) -> Result<(Vec<GuestFile>, usize), NotRead> {
+fn list_files(
+    host: &Host,
+    builder: &mut ReadingBuilder,
+) -> Result<(Vec<GuestFile>, usize), NotRead> {
     let mut files = Vec::new();
     for (kind, dir, below_node) in [
         (GuestKind::Machine, MACHINES, "qemu-server"),
@@ -126,6 +125,7 @@ fn files(host: &Host, builder: &mut ReadingBuilder) -> Result<(Vec<GuestFile>, u
             dir = format!("etc/pve/nodes/{node}/{below_node}");
             names = builder.seen(&dir, host.list(&dir))?;
         }
+
         for name in names.unwrap_or_default() {
             let id = name.strip_suffix(".conf").and_then(|id| id.parse().ok());
             files.extend(id.map(|id| GuestFile {
@@ -135,21 +135,22 @@ fn files(host: &Host, builder: &mut ReadingBuilder) -> Result<(Vec<GuestFile>, u
             }));
         }
     }
+
     files.sort_by_key(|file| file.id);
     let left_out = files.len().saturating_sub(MAX_GUESTS);
     files.truncate(MAX_GUESTS);
     Ok((files, left_out))
 }
 
-fn read(
+fn read_guests(
     host: &Host,
     files: Vec<GuestFile>,
     list: Option<&GuestList>,
-    remembered: &mut GuestCache,
+    cache: &mut GuestCache,
     running: &RunningGuests,
     builder: &mut ReadingBuilder,
 ) -> Vec<Guest> {
-    let mut before = std::mem::take(&mut remembered.configs);
+    let mut before = std::mem::take(&mut cache.configs);
     let mut failures = 0;
     let mut here = Vec::new();
     for file in files {
@@ -158,6 +159,7 @@ fn read(
         let same = before
             .remove(&file.id)
             .filter(|(known, _)| version == Some(*known));
+
         let parsed = match same {
             // The file's version is unchanged, so the cached contents are current.
             Some((_, parsed)) => Some((parsed, Timestamp::now())),
@@ -179,12 +181,12 @@ fn read(
                 }
             },
         };
-        if let (Some((parsed, _)), Some(version), Some(_)) =
-            (&parsed, version, remembered.start_time)
-        {
+
+        if let (Some((parsed, _)), Some(version), Some(_)) = (&parsed, version, cache.start_time) {
             let kept = (version, parsed.clone());
-            remembered.configs.insert(file.id, kept);
+            cache.configs.insert(file.id, kept);
         }
+
         let config = parsed.and_then(|(parsed, at)| builder.take_from(&file.path, at, Ok(parsed)));
         here.push(Guest {
             running: running.is_running(file.id, &file.kind),

@@ -61,8 +61,8 @@ pub(crate) fn collect(host: &Host) -> Reading<Ha> {
         config: config(host, &mut builder),
         commands: commands(host, &mut builder),
     };
-    let something = ha.manager.is_some() || !ha.lrm.is_empty() || ha.config != HaConfig::default();
-    builder.finish(something.then_some(ha))
+    let is_used = ha.manager.is_some() || !ha.lrm.is_empty() || ha.config != HaConfig::default();
+    builder.finish(is_used.then_some(ha))
 }
 
 fn manager(host: &Host, builder: &mut ReadingBuilder, own: Option<&str>) -> Option<ManagerStatus> {
@@ -72,12 +72,19 @@ fn manager(host: &Host, builder: &mut ReadingBuilder, own: Option<&str>) -> Opti
         // An HA master that was stopped or restarted is no longer the master, however recent its
         // status file is.
         let is_own = manager.master_node.as_ref().map(NodeName::as_str) == own;
-        let is_of_before = |written| crm_runs_since(host).is_none_or(|since| written < since);
-        let leads_no_more =
-            is_own && host.is_there(CRM) && manager.timestamp.is_some_and(is_of_before);
-        manager.is_old = is_old(manager.timestamp, text.at).map(|is_old| is_old || leads_no_more);
+        let has_stepped_down = is_own
+            && host.is_there(CRM)
+            && manager
+                .timestamp
+                .is_some_and(|written| !has_crm_run_since(host, written));
+        manager.is_old =
+            is_old(manager.timestamp, text.at).map(|is_old| is_old || has_stepped_down);
     }
     Some(manager)
+}
+
+fn has_crm_run_since(host: &Host, time: Timestamp) -> bool {
+    crm_runs_since(host).is_some_and(|started| started <= time)
 }
 
 /// Returns when this node's cluster resource manager started, or `None` if it is not running. The
@@ -148,7 +155,7 @@ fn lrms(
     for name in builder.found(NODES, host.list(NODES)).unwrap_or_default() {
         let path = format!("{NODES}/{name}/lrm_status");
         if let Some(text) = builder.found(&path, host.read(&path))
-            && let Some((node, mut status)) = builder.take(&text, named(&name, &text))
+            && let Some((node, mut status)) = builder.take(&text, parse_lrm(&name, &text))
         {
             if !host.is_captured() {
                 let is_own = own == Some(name.as_str());
@@ -163,17 +170,18 @@ fn lrms(
             lrms.insert(node, status);
         }
     }
+
     // Fall back to `etc/pve/local` if no per-node status file was found, as in a partial capture.
     if lrms.is_empty()
         && let Some(text) = builder.found(LOCAL, host.read(LOCAL))
     {
         let name = own.unwrap_or_default();
-        lrms.extend(builder.take(&text, named(name, &text)));
+        lrms.extend(builder.take(&text, parse_lrm(name, &text)));
     }
     lrms
 }
 
-fn named(name: &str, text: &RawText) -> Result<Parsed<(NodeName, LrmStatus)>, Unreadable> {
+fn parse_lrm(name: &str, text: &RawText) -> Result<Parsed<(NodeName, LrmStatus)>, Unreadable> {
     let line = Line {
         number: 1,
         text: &text.source,

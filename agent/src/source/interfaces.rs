@@ -21,7 +21,7 @@ pub(crate) const FILES: &[&str] = &[CURRENT, PENDING, "etc/network/interfaces.d/
 
 /// The only directory in which included files are read. A capture holds no others, and Proxmox VE
 /// writes none elsewhere.
-const WITHIN: &str = "etc/network/";
+const INCLUDE_DIR: &str = "etc/network/";
 /// The maximum number of files in one configuration. More are reported as a problem.
 const MAX_FILES: usize = 200;
 /// ifupdown2 writes this file at the end of each run. Only its time is used.
@@ -57,8 +57,8 @@ pub(crate) fn collect(host: &Host) -> Reading<Interfaces> {
     let mut builder = ReadingBuilder::default();
     let current = configuration(host, &mut builder, CURRENT);
     let pending = configuration(host, &mut builder, PENDING);
-    let something = current.is_some() || pending.is_some();
-    let mut reading = builder.finish(something.then_some(Interfaces { current, pending }));
+    let is_used = current.is_some() || pending.is_some();
+    let mut reading = builder.finish(is_used.then_some(Interfaces { current, pending }));
 
     if let Reading::Known {
         value, problems, ..
@@ -114,17 +114,18 @@ fn configuration(host: &Host, builder: &mut ReadingBuilder, file: &str) -> Optio
         &without_secrets(file, &first.text),
     );
     builder.take(&first, read)?;
+
     let mut named = BTreeSet::from([file.to_owned()]);
     let mut followed = 0;
     while let Some(source) = configuration.sources.get(followed).cloned() {
         followed += 1;
-        for path in files_of(host, builder, &source) {
+        for path in included_files(host, builder, &source) {
             if named.len() >= MAX_FILES {
-                complain(builder, &source, "it names too many files");
+                refuse_include(builder, &source, "it names too many files");
                 return Some(configuration);
             }
             if named.insert(path.clone()) {
-                add(host, builder, &mut configuration, &path, &source);
+                read_included(host, builder, &mut configuration, &path, &source);
             }
         }
     }
@@ -136,7 +137,7 @@ fn without_secrets<'a>(path: &str, text: &'a str) -> Cow<'a, str> {
     cleaned(path, text).0
 }
 
-fn add(
+fn read_included(
     host: &Host,
     builder: &mut ReadingBuilder,
     configuration: &mut Configuration,
@@ -148,14 +149,14 @@ fn add(
             let read = parse_onto(configuration, path, &without_secrets(path, &text.text));
             builder.take(&text, read);
         }
-        Some(None) => complain(builder, source, "there is no such file"),
+        Some(None) => refuse_include(builder, source, "there is no such file"),
         // An empty file is not an error, and read errors are already recorded.
         _ => {}
     }
 }
 
 /// Returns the files that a `source` line includes. The last path component can contain `*`.
-fn files_of(host: &Host, builder: &mut ReadingBuilder, source: &IncludeLine) -> Vec<String> {
+fn included_files(host: &Host, builder: &mut ReadingBuilder, source: &IncludeLine) -> Vec<String> {
     let path = match source.pattern.strip_prefix('/') {
         Some(path) => path.to_owned(),
         // As in ifupdown, a relative path starts at the directory of the including file.
@@ -167,12 +168,10 @@ fn files_of(host: &Host, builder: &mut ReadingBuilder, source: &IncludeLine) -> 
     let path = path.trim_end_matches('/');
     let (dir, last) = path.rsplit_once('/').unwrap_or(("", path));
     let dir_to_list = if source.directory { path } else { dir };
-    let odd = |part: &str| part == ".." || part == ".";
-    if !format!("{path}/").starts_with(WITHIN)
-        || path.split('/').any(odd)
-        || dir_to_list.contains('*')
-    {
-        complain(
+
+    let has_dots = path.split('/').any(|part| part == ".." || part == ".");
+    if !format!("{path}/").starts_with(INCLUDE_DIR) || has_dots || dir_to_list.contains('*') {
+        refuse_include(
             builder,
             source,
             "only files below /etc/network are followed",
@@ -182,28 +181,33 @@ fn files_of(host: &Host, builder: &mut ReadingBuilder, source: &IncludeLine) -> 
     if !source.directory && !last.contains('*') {
         return vec![path.to_owned()];
     }
+
     let pattern = glob::Pattern::new(last);
-    let fits = |name: &&String| {
-        if source.directory {
-            // Like run-parts, skip `x.dpkg-old` and `x~`.
-            name.bytes()
-                .all(|sign| sign.is_ascii_alphanumeric() || b"-_".contains(&sign))
-        } else {
-            !name.starts_with('.') && pattern.as_ref().is_ok_and(|pattern| pattern.matches(name))
-        }
-    };
-    let names = builder
+    let mut paths = Vec::new();
+    for name in builder
         .found(dir_to_list, host.list(dir_to_list))
-        .unwrap_or_default();
-    names
-        .iter()
-        .filter(fits)
-        .map(|name| format!("{dir_to_list}/{name}"))
-        .collect()
+        .unwrap_or_default()
+    {
+        let is_included = if source.directory {
+            is_run_parts_name(&name)
+        } else {
+            !name.starts_with('.') && pattern.as_ref().is_ok_and(|pattern| pattern.matches(&name))
+        };
+        if is_included {
+            paths.push(format!("{dir_to_list}/{name}"));
+        }
+    }
+    paths
+}
+
+/// Like run-parts, this skips `x.dpkg-old` and `x~`.
+fn is_run_parts_name(name: &str) -> bool {
+    name.bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }
 
 /// Records a problem with a `source` line.
-fn complain(builder: &mut ReadingBuilder, source: &IncludeLine, why: &str) {
+fn refuse_include(builder: &mut ReadingBuilder, source: &IncludeLine, why: &str) {
     let line = Line {
         number: source.line_number,
         text: &source.pattern,

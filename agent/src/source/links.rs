@@ -13,7 +13,7 @@ use facts::link::Link;
 use facts::name::{IfaceName, is_guest_interface};
 use facts::parse::{ip, net_class};
 use facts::reading::Reading;
-use facts::text::{Parsed, Unreadable, error_chain};
+use facts::text::{Parsed, Unreadable};
 use jiff::Timestamp;
 
 use crate::host::{Host, HostCommand, HostError, RawText};
@@ -28,7 +28,6 @@ pub(crate) const FILES: &[&str] = &[
 ];
 /// Maximum number of interfaces reported as present in sysfs but missing from the netlink answer.
 const MAX_MISSING: usize = 10;
-const SOURCE: &str = "rtnetlink";
 
 /// The `ip addr` command. With details, it shows everything that `ip link` shows, plus the
 /// addresses.
@@ -80,18 +79,8 @@ fn read_from_kernel(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Lin
         return builder.value(Timestamp::now(), links);
     }
 
-    match netlink::links() {
-        Ok(answer) => {
-            for why in answer.problems {
-                builder.remark(SOURCE, why);
-            }
-            builder.value(Timestamp::now(), answer.value)
-        }
-        Err(error) => {
-            builder.remark(SOURCE, error_chain(&error));
-            None
-        }
-    }
+    let links = builder.kernel_answer(netlink::links())?;
+    builder.value(Timestamp::now(), links)
 }
 
 /// Reads the node's own interfaces one by one, if it has guests. The kernel's list would describe

@@ -240,16 +240,20 @@ pub(crate) fn not_asked(host: &Host, command: &HostCommand) -> Option<&'static s
     if is_ceph && !ceph::is_set_up(host) {
         return Some("this node has no ceph.conf");
     }
-    let is_of_lldp = lldp::COMMANDS.iter().any(|one| one.path == command.path);
-    if is_of_lldp && !host.is_there(lldp::SOCKET) {
+
+    let is_lldp = lldp::COMMANDS.iter().any(|lldp| lldp.path == command.path);
+    if is_lldp && !host.is_there(lldp::SOCKET) {
         return Some("lldpd does not run here");
     }
+
     let is_certificate = certificates::COMMANDS
         .iter()
-        .any(|one| one.args == command.args);
+        .any(|openssl| openssl.args == command.args);
     // If the listing fails, run the command: it reports the error itself.
-    let is_there = || certificates::is_there(host, command).unwrap_or(true);
-    (is_certificate && !is_there()).then_some("this node has no such certificate")
+    if is_certificate && !certificates::is_there(host, command).unwrap_or(true) {
+        return Some("this node has no such certificate");
+    }
+    None
 }
 
 #[cfg(test)]

@@ -30,18 +30,21 @@ fn installed(host: &Host, builder: &mut ReadingBuilder) -> Option<Packages> {
     let offered = builder.file(host, UPDATES, pkgupdates::parse);
     let offered = offered.ok().flatten();
     let mut packages = list(&mut opened.lines, opened.at, offered, builder)?;
+
     for name in packages.versions.keys() {
-        // dpkg rewrites a package's list of files when it unpacks it. Libraries have the architecture
-        // in that name.
-        let mut paths = ["", ":amd64", ":arm64"]
-            .into_iter()
-            .map(|arch| format!("var/lib/dpkg/info/{name}{arch}.list"));
-        let at = paths.find_map(|path| host.written_at(&path));
-        packages
-            .installed_at
-            .extend(at.map(|at| (name.clone(), at)));
+        if let Some(at) = installed_at(host, name) {
+            packages.installed_at.insert(name.clone(), at);
+        }
     }
     Some(packages)
+}
+
+/// dpkg rewrites a package's list of files when it unpacks it. Libraries have the architecture in
+/// that name.
+fn installed_at(host: &Host, package: &str) -> Option<Timestamp> {
+    ["", ":amd64", ":arm64"]
+        .into_iter()
+        .find_map(|arch| host.written_at(&format!("var/lib/dpkg/info/{package}{arch}.list")))
 }
 
 /// Reads the status file line by line. A read error discards the whole result, because the state of

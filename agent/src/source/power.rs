@@ -78,15 +78,17 @@ pub(crate) fn is_shutting_down(reading: &Reading<Power>) -> bool {
 }
 
 fn systemd(host: &Host, builder: &mut ReadingBuilder) -> Option<SystemdState> {
-    let is_here = host.is_captured() || builder.found(SYSTEMD, host.list(SYSTEMD)).is_some();
-    if !is_here {
+    let has_systemd = host.is_captured() || builder.found(SYSTEMD, host.list(SYSTEMD)).is_some();
+    if !has_systemd {
         return None;
     }
+
     let mut systemd: Option<SystemdState> = None;
     for text in builder.ask(host, &SHOW) {
         let read = builder.take(&text, systemctl::show(&text.text)).flatten();
         systemd = systemd.or(read);
     }
+
     match &mut systemd {
         Some(systemd) if systemd.queued_jobs == Some(0) => systemd.jobs = Some(Jobs::default()),
         Some(systemd) => systemd.jobs = jobs(host, builder),
@@ -119,7 +121,7 @@ fn boot_id(host: &Host, builder: &mut ReadingBuilder) -> Option<String> {
     let is_id = id.len() == 36
         && id
             .bytes()
-            .all(|sign| sign.is_ascii_hexdigit() || sign == b'-');
+            .all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
     if !is_id {
         builder.remark(BOOT_ID, "it is not a boot id");
         return None;
@@ -135,12 +137,14 @@ pub(crate) fn booted_at(host: &Host, builder: &mut ReadingBuilder) -> Option<Tim
     let uptime_s = builder.take(&text, proc::uptime(&text.text))?;
     let first = builder.found(FIRST_PROCESS, host.read(FIRST_PROCESS));
     let first = first.and_then(|text| builder.take(&text, proc::started_s(&text.text)));
+
     let uptime = SignedDuration::try_from_secs_f64(uptime_s - first.unwrap_or_default()).ok()?;
     let booted_at = text.at.checked_sub(uptime).ok()?;
     let whole_second = Timestamp::from_second(booted_at.as_second()).ok()?;
     if host.is_captured() {
         return Some(whole_second);
     }
+
     let mut last = LAST_REPORTED.lock().unwrap_or_else(PoisonError::into_inner);
     Some(steady(&mut last, whole_second))
 }

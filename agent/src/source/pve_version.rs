@@ -113,11 +113,12 @@ pub(crate) fn changed(
     };
     let crm_runs_since = ha::crm_runs_since(host);
     let ceph = ceph::local_daemons(host);
+
     let mut wakes = match (&before.counters, &now) {
         (Some(before), Some(now)) => now
             .changed_since(before)
             .into_iter()
-            .filter_map(wake)
+            .filter_map(wake_for_counter)
             .collect(),
         (None, None) => BTreeSet::new(),
         // pmxcfs appeared or disappeared, so everything may have changed. The first check also ends
@@ -145,7 +146,7 @@ pub(crate) fn changed(
 
 /// Returns the kind of change that a version counter indicates. `ha/manager_status` is ignored,
 /// because it changes every 10 s while HA is in use; it is polled instead.
-fn wake(counter: &str) -> Option<Wake> {
+fn wake_for_counter(counter: &str) -> Option<Wake> {
     match counter {
         "vmlist" => Some(Wake::Guests),
         "clinfo"

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use facts::read_error::{ReadError, ReadErrorKind};
 use facts::reading::{Problem, Reading};
-use facts::text::{BadLine, Parsed, Unreadable};
+use facts::text::{BadLine, Parsed, Unreadable, error_chain};
 use jiff::Timestamp;
 
 use crate::host::{Host, HostCommand, HostError, RawText};
+use crate::netlink::{KernelAnswer, NetlinkError};
 
 /// Marks data that exists but could not be read. The builder has recorded the reason. Never treat
 /// such data as absent.
@@ -87,6 +88,26 @@ impl ReadingBuilder {
         })
     }
 
+    /// Returns the value of the kernel's answer, and records its problems or its error.
+    pub(crate) fn kernel_answer<T>(
+        &mut self,
+        answer: Result<KernelAnswer<T>, NetlinkError>,
+    ) -> Option<T> {
+        const SOURCE: &str = "rtnetlink";
+        match answer {
+            Ok(KernelAnswer { value, problems }) => {
+                for why in problems {
+                    self.remark(SOURCE, why);
+                }
+                Some(value)
+            }
+            Err(error) => {
+                self.remark(SOURCE, error_chain(&error));
+                None
+            }
+        }
+    }
+
     /// Reads and parses a file. Returns `None` if it does not exist.
     pub(crate) fn file<T>(
         &mut self,
@@ -103,15 +124,14 @@ impl ReadingBuilder {
 
     /// Returns a command's outputs, and records unavailable ones as problems.
     pub(crate) fn ask(&mut self, host: &Host, command: &HostCommand) -> Vec<Arc<RawText>> {
-        let answers = self.found(command.path, host.ask(command));
-        let readable = answers.into_iter().filter_map(|answer| match answer {
-            Ok(text) => Some(text),
-            Err((source, error)) => {
-                self.error(&source, &error);
-                None
+        let mut texts = Vec::new();
+        for answer in self.found(command.path, host.ask(command)) {
+            match answer {
+                Ok(text) => texts.push(text),
+                Err((source, error)) => self.error(&source, &error),
             }
-        });
-        readable.collect()
+        }
+        texts
     }
 
     /// Parses a command's output. If a capture has several, the first readable one is used.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use facts::name::NodeName;
 use facts::parse::tasks;
 use facts::reading::Reading;
-use facts::tasks::{EndedTask, RunningTask, Task, TaskKind, Tasks};
+use facts::tasks::{EndedTask, Task, TaskKind, Tasks};
 use facts::text::Parsed;
 
 use crate::host::Host;
@@ -119,10 +119,11 @@ fn backs_up_to(host: &Host, task: &Task) -> Option<String> {
 
 /// A task is listed before it writes its log, and writing the log does not wake this source.
 pub(super) fn due_in(tasks: &Tasks) -> Option<Duration> {
-    let lacks_storage = |it: &RunningTask| {
-        it.task.kind == TaskKind::Backup && it.alive == Some(true) && it.storage.is_none()
-    };
-    let is_waiting = tasks.running.iter().any(lacks_storage);
+    let is_waiting = tasks.running.iter().any(|running| {
+        running.task.kind == TaskKind::Backup
+            && running.alive == Some(true)
+            && running.storage.is_none()
+    });
     is_waiting.then_some(BACKUP_START_INTERVAL)
 }
 

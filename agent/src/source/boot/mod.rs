@@ -149,7 +149,7 @@ mod tests {
         let boot = collect(&Host::here());
         let boot = boot.known().unwrap();
         let file_systems = boot.file_systems.as_ref().unwrap();
-        let root = file_systems.iter().find(|one| one.mount_point == "/");
+        let root = file_systems.iter().find(|mount| mount.mount_point == "/");
         assert!(root.unwrap().used_percent.is_some());
     }
 

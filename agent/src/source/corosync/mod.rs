@@ -7,7 +7,7 @@
 mod tests;
 
 use facts::cmap::Cmap;
-use facts::corosync::{Corosync, Member};
+use facts::corosync::Corosync;
 use facts::parse::{cmapctl, quorumtool};
 use facts::reading::Reading;
 use facts::text::Parsed;
@@ -40,15 +40,18 @@ pub(crate) fn collect(host: &Host) -> Reading<Corosync> {
     if !host.is_captured() {
         return read_once(host).corosync;
     }
+
     let mut builder = ReadingBuilder::default();
     let map = map(&mut builder, host);
-    let of_votes = [STATUS, PVECM]
+    let tool_output = [STATUS, PVECM]
         .iter()
         .find_map(|tool| builder.answer(host, tool, quorumtool::parse));
-    let own_id = of_votes.as_ref().and_then(|output| output.node_id);
-    let known = match (of_votes, map) {
+    let own_id = tool_output.as_ref().and_then(|output| output.node_id);
+
+    let known = match (tool_output, map) {
         (Some(output), Some(map)) => Some(with_map(output, map::corosync(&map, own_id))),
-        (output, map) => output.or_else(|| Some(map::corosync(&map?, None))),
+        (None, Some(map)) => Some(map::corosync(&map, None)),
+        (output, None) => output,
     };
     builder.finish(known)
 }
@@ -87,18 +90,15 @@ fn map(builder: &mut ReadingBuilder, host: &Host) -> Option<Cmap> {
 /// from the tool.
 fn with_map(output: Corosync, map: Corosync) -> Corosync {
     let in_map = map.members.unwrap_or_default();
-    let complete = |member: Member| match in_map.iter().find(|it| it.node_id == member.node_id) {
-        Some(known) => Member {
-            name: known.name.clone().or(member.name),
-            addresses: known.addresses.clone().or(member.addresses),
-            config_version: known.config_version,
-            ..member
-        },
-        None => member,
-    };
-    let members = output
-        .members
-        .map(|all| all.into_iter().map(complete).collect());
+    let mut members = output.members;
+    for member in members.iter_mut().flatten() {
+        if let Some(known) = in_map.iter().find(|known| known.node_id == member.node_id) {
+            member.name = known.name.clone().or(member.name.take());
+            member.addresses = known.addresses.clone().or(member.addresses.take());
+            member.config_version = known.config_version;
+        }
+    }
+
     Corosync {
         cluster_name: map.cluster_name.or(output.cluster_name),
         config_version: map.config_version.or(output.config_version),

@@ -42,6 +42,7 @@ impl RunningGuests {
         if host.is_captured() {
             return running;
         }
+
         let machines = files.iter().filter(|file| file.kind == GuestKind::Machine);
         verified.retain(|id, (pid, at)| {
             at.elapsed() < VERIFIED_FOR
@@ -49,10 +50,11 @@ impl RunningGuests {
                 && host.is_there(&format!("proc/{pid}"))
         });
         for file in machines {
-            if let Some(runs) = machine(host, file.id, verified, builder) {
+            if let Some(runs) = is_machine_running(host, file.id, verified, builder) {
                 running.machines.insert(file.id, runs);
             }
         }
+
         if files.iter().any(|file| file.kind == GuestKind::Container) {
             let sockets = builder.found(SOCKETS, host.read(SOCKETS));
             running.containers = sockets.map(|text| guests::running_containers(&text.text));
@@ -70,7 +72,7 @@ impl RunningGuests {
 }
 
 /// Returns whether the pid file exists and its process is this virtual machine.
-fn machine(
+fn is_machine_running(
     host: &Host,
     id: u32,
     verified: &mut VerifiedPids,
@@ -79,12 +81,14 @@ fn machine(
     if verified.contains_key(&id) {
         return Some(true);
     }
+
     let path = format!("{PID_FILES}/{id}.pid");
     let text = match host.read(&path) {
         Ok(None) => return Some(false),
         found => builder.found(&path, found)?,
     };
     let pid: u32 = text.text.trim().parse().ok()?;
+
     let path = format!("proc/{pid}/cmdline");
     let runs = match host.read(&path) {
         Ok(None) => false,

@@ -103,6 +103,7 @@ fn bonds(host: &Host, builder: &mut ReadingBuilder, ovs: &Ovs) -> Option<Vec<Ovs
         builder.remark(&socket, "cannot query ovs-vswitchd: bonds stay unknown");
         return None;
     };
+
     match result_of(&text.text) {
         Ok(output) => text.text = output,
         Err(why) => {
@@ -110,6 +111,7 @@ fn bonds(host: &Host, builder: &mut ReadingBuilder, ovs: &Ovs) -> Option<Vec<Ovs
             return None;
         }
     }
+
     // An empty answer means that there are no bonds, unless the database lists a bonded port.
     let mut ports = ovs.bridges.iter().flat_map(|bridge| &bridge.ports);
     if text.text.trim().is_empty() && !ports.any(|port| port.interfaces.len() > 1) {

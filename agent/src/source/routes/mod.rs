@@ -37,7 +37,7 @@ use watch::Watched;
 
 const SOURCE: &str = "rtnetlink";
 /// How long a read waits for a new host name. This is enough for `/etc/hosts` and a healthy DNS.
-const NEW_NAME_PATIENCE: Duration = Duration::from_secs(1);
+const NEW_NAME_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of neighbour entries.
 const MAX_NEIGHBOURS: usize = 1024;
 /// Delay before reopening a listener whose socket failed.
@@ -170,11 +170,13 @@ impl RouteSource {
         };
         let (wanted, filter) = self.destinations(host, &mut links.kernel, builder)?;
         let table = self.table(filter, builder)?;
+
         let mut paths = Paths::new();
         for (address, source) in &wanted.addresses {
             let route = links.kernel.lookup(*address, *source)?;
             paths.insert(*address, route.as_ref().and_then(first_hop));
         }
+
         let zones = locked(&self.files).zones();
         let mut routes = Routes {
             table: links.routes(&table)?,
@@ -188,6 +190,7 @@ impl RouteSource {
         };
         routes.forwards = forwards(host, &routes);
         routes.ignores_dead_links = ignores_dead_links(host, &routes);
+
         locked(&self.watched).interfaces = links.by_index.into_keys().collect();
         Ok(routes)
     }
@@ -200,19 +203,22 @@ impl RouteSource {
     ) -> io::Result<(Destinations, RouteFilter)> {
         let mut files = locked(&self.files);
         files.refresh(host, builder);
+
         let (configured, connected) = locked(&self.collector).clone();
-        let collector = connected.map(|it| it.to_string()).or(configured);
+        let collector = connected.map(|address| address.to_string()).or(configured);
         let names = files.names(collector.as_deref());
         let answers = self
             .resolver
-            .resolve(&names, Instant::now(), NEW_NAME_PATIENCE);
+            .resolve(&names, Instant::now(), NEW_NAME_TIMEOUT);
         if answers.values().any(Option::is_none) {
             builder.remark("DNS", "some host names are still being resolved");
         }
+
         let wanted = files.destinations(collector.as_deref(), &answers, kernel)?;
         if wanted.is_truncated {
             builder.remark(SOURCE, "there are too many destinations to look up all");
         }
+
         let hosts = wanted.addresses.keys().copied().map(IpNet::from);
         let filter = RouteFilter(hosts.chain(files.networks()).collect());
         Ok((wanted, filter))
@@ -230,6 +236,7 @@ impl RouteSource {
         watched.filter = filter;
         let filter = watched.filter.clone();
         drop(watched);
+
         let table = locked(&self.table).get(&filter, has_changed, Instant::now());
         let mut table = table.map_err(io::Error::other)?;
         if table.len() > MAX_ROUTES {
@@ -237,7 +244,10 @@ impl RouteSource {
             builder.remark(SOURCE, format!("only {MAX_ROUTES} routes are kept"));
         }
         // With `nexthop_compat_mode` off, the kernel gives only the id of a next hop object.
-        if table.iter().any(|it| it.hops.is_empty() && !it.discards) {
+        if table
+            .iter()
+            .any(|route| route.hops.is_empty() && !route.discards)
+        {
             builder.remark(SOURCE, "some routes do not show their next hops");
         }
         Ok(table)
@@ -263,6 +273,7 @@ impl RouteSource {
             } else if !known.has_failed {
                 continue;
             }
+
             let Some(interface) = links.name(index)? else {
                 continue;
             };
@@ -281,12 +292,13 @@ impl RouteSource {
 }
 
 fn first_hop(route: &KernelRoute) -> Option<Hop> {
-    let own = Hop {
-        interface: LOOPBACK,
-        gateway: None,
-    };
-    let other = route.hops.first().copied();
-    route.is_local.then_some(own).or(other)
+    if route.is_local {
+        return Some(Hop {
+            interface: LOOPBACK,
+            gateway: None,
+        });
+    }
+    route.hops.first().copied()
 }
 
 /// Returns the addresses that the kernel resolves to send on these paths, with their interfaces, and
@@ -298,6 +310,7 @@ fn next_addresses(table: &[KernelRoute], paths: &Paths) -> BTreeMap<(IpAddr, u32
             wanted.insert((*address, hop.interface), false);
         }
     }
+
     let hops = table.iter().flat_map(|route| &route.hops);
     for hop in hops.chain(paths.values().flatten()) {
         wanted.extend(hop.gateway.map(|gateway| ((gateway, hop.interface), true)));
@@ -359,11 +372,15 @@ impl Links {
             let next_hop = hop.map(|hop| self.next_hop(hop)).transpose()?.flatten();
             groups.entry(next_hop).or_default().push(*address);
         }
-        let lookup = |(next_hop, destinations)| Lookup {
-            destinations,
-            next_hop,
-        };
-        Ok(groups.into_iter().map(lookup).collect())
+
+        let mut lookups = Vec::new();
+        for (next_hop, destinations) in groups {
+            lookups.push(Lookup {
+                destinations,
+                next_hop,
+            });
+        }
+        Ok(lookups)
     }
 
     /// Returns the port that leads to `mac`, if the interface is a bridge or a VLAN of one.
@@ -390,31 +407,41 @@ fn setting(host: &Host, is_ipv4: bool, interface: &str, key: &str) -> Option<boo
 
 /// Returns the interfaces of the table's routes of one address family.
 fn interfaces(routes: &Routes, is_ipv4: bool) -> BTreeSet<&str> {
-    let table = routes.table.iter();
-    let table = table.filter(|route| route.destination.addr().is_ipv4() == is_ipv4);
-    let hops = table.flat_map(|route| &route.next_hops);
-    let names = hops.map(|hop| hop.interface.as_str());
-    names.filter(|name| *name != "lo").collect()
+    routes
+        .table
+        .iter()
+        .filter(|route| route.destination.addr().is_ipv4() == is_ipv4)
+        .flat_map(|route| &route.next_hops)
+        .map(|hop| hop.interface.as_str())
+        .filter(|name| *name != "lo")
+        .collect()
 }
 
 /// IPv4 forwarding can be enabled for single interfaces, as `ip-forward` in a fabric does.
 fn forwards(host: &Host, routes: &Routes) -> Option<bool> {
-    let is_on = |is_ipv4, interface: &str| setting(host, is_ipv4, interface, "forwarding");
-    let mut own = interfaces(routes, true).into_iter();
+    const KEY: &str = "forwarding";
+    if setting(host, true, "all", KEY)? || setting(host, false, "all", KEY) == Some(true) {
+        return Some(true);
+    }
+
+    let own = interfaces(routes, true);
     Some(
-        is_on(true, "all")?
-            || is_on(false, "all") == Some(true)
-            || own.any(|name| is_on(true, name) == Some(true)),
+        own.into_iter()
+            .any(|name| setting(host, true, name, KEY) == Some(true)),
     )
 }
 
 /// Returns whether the setting applies to all routes of the destinations' address families.
 fn ignores_dead_links(host: &Host, routes: &Routes) -> bool {
-    let destinations = routes.lookups.iter().flat_map(|it| &it.destinations);
+    let destinations = routes
+        .lookups
+        .iter()
+        .flat_map(|lookup| &lookup.destinations);
     let mut families = BTreeSet::from_iter(destinations.map(IpAddr::is_ipv4));
     if families.is_empty() {
         families.insert(true);
     }
+
     families.into_iter().all(|is_ipv4| {
         let key = "ignore_routes_with_linkdown";
         let is_on = |name: &str| setting(host, is_ipv4, name, key) == Some(true);

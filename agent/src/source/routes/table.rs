@@ -71,6 +71,7 @@ impl TableCache {
         {
             return routes.clone();
         }
+
         let dump = routing::routes(MAX_ROUTES + 1, |route| filter.keeps(route));
         let is_large = match &dump {
             Ok((_, listed)) => *listed > LARGE_TABLE,
@@ -79,6 +80,7 @@ impl TableCache {
         self.not_before = is_large.then(|| now + LARGE_TABLE_REST);
         self.expires = Some(now + MAX_AGE);
         self.is_outdated = dump.is_err();
+
         let routes = dump.map(|(routes, _)| routes);
         let routes = routes.map_err(|error| error_chain(&error));
         self.routes.insert(routes).clone()

@@ -108,7 +108,7 @@ impl Node {
         while !std::mem::replace(&mut is_drained, true) {
             let take = |notice| {
                 is_drained = false;
-                is_woken |= locked(&self.source.watched).take(&notice, Instant::now());
+                is_woken |= locked(&self.source.watched).apply(&notice, Instant::now());
             };
             self.listener.receive(Instant::now(), take).unwrap();
         }

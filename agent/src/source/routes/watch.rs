@@ -35,7 +35,7 @@ pub(super) struct Watched {
 
 impl Watched {
     /// Applies a notification, and returns whether the fact may have changed.
-    pub(super) fn take(&mut self, notice: &RoutingNotice, now: Instant) -> bool {
+    pub(super) fn apply(&mut self, notice: &RoutingNotice, now: Instant) -> bool {
         let (wakes, changes_table) = match notice {
             RoutingNotice::Neighbour(entry) => {
                 let known = self.neighbours.get_mut(&(entry.address, entry.interface));
@@ -56,16 +56,18 @@ pub(super) fn listen(watched: &Mutex<Watched>, wake: &impl Fn(Instant)) -> io::R
     let mut state = locked(watched);
     (state.is_listening, state.has_table_changed) = (true, true);
     drop(state);
+
     let (mut wake_at, mut retry_at) = (Instant::now(), Instant::now());
     let mut noticed = None;
     loop {
         let deadline = noticed.map_or(retry_at, |_| wake_at.min(retry_at));
         listener.receive(deadline, |notice| {
             let now = Instant::now();
-            if locked(watched).take(&notice, now) {
+            if locked(watched).apply(&notice, now) {
                 noticed.get_or_insert(now);
             }
         })?;
+
         let now = Instant::now();
         if let Some(noticed) = noticed.take_if(|_| wake_at <= now) {
             wake(noticed);
@@ -100,6 +102,7 @@ fn send_empty(gateway: IpAddr, interface: u32) -> io::Result<()> {
         IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     };
+
     let socket = UdpSocket::bind((any, 0))?;
     setsockopt(&socket, BindToDevice, &name)?;
     socket.set_nonblocking(true)?;
