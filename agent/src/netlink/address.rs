@@ -38,11 +38,13 @@ impl AddressDump {
                 .add("an address message is too short".to_owned());
             return;
         };
+
         // Skip other address families, such as Phonet and MCTP.
         if ![libc::AF_INET, libc::AF_INET6].contains(&i32::from(*family)) {
             return;
         }
-        let mut parts = RawAddress {
+
+        let mut raw = RawAddress {
             prefix_len: *prefix_len,
             scope: *scope,
             local: None,
@@ -52,10 +54,11 @@ impl AddressDump {
         let attributes = message.get(HEADER_BYTES..).unwrap_or_default();
         each(
             attributes,
-            |attribute| parts.take(&attribute),
+            |attribute| raw.take(&attribute),
             |why| bad.push(why),
         );
-        let of = match names.get(&index) {
+
+        let interface = match names.get(&index) {
             Some(name) => name.to_string(),
             None => format!("interface {index}"),
         };
@@ -63,13 +66,14 @@ impl AddressDump {
         if addresses.len() >= MAX_PER_LINK {
             bad.push(format!("only {MAX_PER_LINK} addresses are kept"));
         } else {
-            match parts.finish() {
+            match raw.finish() {
                 Ok(address) => addresses.push(address),
                 Err(BadAttribute(why)) => bad.push(why),
             }
         }
+
         for why in bad {
-            self.unread.add(format!("{of}: address: {why}"));
+            self.unread.add(format!("{interface}: address: {why}"));
         }
     }
 }

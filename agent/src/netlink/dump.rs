@@ -25,10 +25,10 @@ const DEADLINE: Duration = Duration::from_secs(5);
 /// Number of attempts before an interrupted dump is accepted as it is.
 const TRIES: u32 = 4;
 /// Initial receive buffer size: the most that the kernel normally puts into one datagram.
-const ROOM_BYTES: usize = 32 << 10;
+const BUFFER_BYTES: usize = 32 << 10;
 /// Maximum receive buffer size. An interface with hundreds of virtual functions needs a large
 /// datagram, but none exceeds this.
-const MAX_ROOM_BYTES: usize = 4 << 20;
+const MAX_BUFFER_BYTES: usize = 4 << 20;
 const HEADER_BYTES: usize = 16;
 const SEQUENCE: u32 = 1;
 
@@ -50,7 +50,7 @@ pub(crate) enum NetlinkError {
     Deadline { what: &'static str },
     #[error("the list of {what} was lost {TRIES} times: the socket's buffer overflowed")]
     Overrun { what: &'static str },
-    #[error("one piece of the list of {what} is larger than {} MiB", MAX_ROOM_BYTES >> 20)]
+    #[error("one piece of the list of {what} is larger than {} MiB", MAX_BUFFER_BYTES >> 20)]
     TooLarge { what: &'static str },
 }
 
@@ -149,6 +149,7 @@ impl DumpRequest {
             body.extend(libc::IFLA_EXT_MASK.to_ne_bytes());
             body.extend(filter.to_ne_bytes());
         }
+
         let mut header = NetlinkHeader::default();
         let length = HEADER_BYTES + body.len();
         header.length = u32::try_from(length).unwrap_or(u32::MAX);
@@ -180,53 +181,55 @@ enum DumpEnd {
 /// Sends the request and passes each message to `take`. Each attempt gets a fresh value from
 /// `start`.
 pub(super) fn ask<T>(
-    question: &DumpRequest,
+    request: &DumpRequest,
     start: impl Fn() -> T,
     mut take: impl FnMut(&mut T, &[u8]),
 ) -> Result<DumpAnswer<T>, NetlinkError> {
-    let what = question.what;
+    let what = request.what;
     let end = Instant::now() + DEADLINE;
-    let mut room = Vec::with_capacity(ROOM_BYTES);
-    let mut kept = None;
+    let mut buffer = Vec::with_capacity(BUFFER_BYTES);
+    let mut inconsistent = None;
     for _ in 0..TRIES {
         let mut value = start();
-        match one_try(question, end, &mut room, |message| {
+        match try_once(request, end, &mut buffer, |message| {
             take(&mut value, message)
         })? {
             DumpEnd::Done => {
                 let problems = Vec::new();
                 return Ok(DumpAnswer { value, problems });
             }
-            DumpEnd::Changed => kept = Some(value),
+            DumpEnd::Changed => inconsistent = Some(value),
             DumpEnd::Lost => {}
         }
     }
-    let value = kept.ok_or(NetlinkError::Overrun { what })?;
+
+    let value = inconsistent.ok_or(NetlinkError::Overrun { what })?;
     let why =
         format!("{what} changed during each of {TRIES} reads; the list might be inconsistent");
     let problems = vec![why];
     Ok(DumpAnswer { value, problems })
 }
 
-fn one_try(
-    question: &DumpRequest,
+fn try_once(
+    request: &DumpRequest,
     end: Instant,
-    room: &mut Vec<u8>,
+    buffer: &mut Vec<u8>,
     mut take: impl FnMut(&[u8]),
 ) -> Result<DumpEnd, NetlinkError> {
-    let what = question.what;
+    let what = request.what;
     let failed = |source| NetlinkError::Ask { what, source };
     let socket = open(end)?;
     socket
-        .send_to(&question.bytes(), &SocketAddr::new(0, 0), 0)
+        .send_to(&request.bytes(), &SocketAddr::new(0, 0), 0)
         .map_err(failed)?;
-    let mut reading = DumpReader {
-        question,
+
+    let mut reader = DumpReader {
+        request,
         changed: false,
     };
     while Instant::now() < end {
-        room.clear();
-        let (length, from) = match socket.recv_from(room, libc::MSG_TRUNC) {
+        buffer.clear();
+        let (length, from) = match socket.recv_from(buffer, libc::MSG_TRUNC) {
             Ok(received) => received,
             Err(error) => match error.raw_os_error().map(Errno::from_raw) {
                 Some(Errno::EINTR) => continue,
@@ -235,19 +238,21 @@ fn one_try(
                 _ => return Err(failed(error)),
             },
         };
+
         if from.port_number() != 0 {
             // Accept messages only from the kernel.
             continue;
         }
-        if length > room.len() {
-            if length > MAX_ROOM_BYTES {
+        if length > buffer.len() {
+            if length > MAX_BUFFER_BYTES {
                 return Err(NetlinkError::TooLarge { what });
             }
-            room.clear();
-            room.reserve(length);
+            buffer.clear();
+            buffer.reserve(length);
             return Ok(DumpEnd::Lost);
         }
-        if let Some(ended) = reading.piece(room, &mut take)? {
+
+        if let Some(ended) = reader.read_datagram(buffer, &mut take)? {
             return Ok(ended);
         }
     }
@@ -258,6 +263,7 @@ fn open(end: Instant) -> Result<Socket, NetlinkError> {
     let failed = |source| NetlinkError::Open { source };
     let mut socket = Socket::new(NETLINK_ROUTE).map_err(failed)?;
     socket.bind_auto().map_err(failed)?;
+
     let left = end.saturating_duration_since(Instant::now());
     let left = left.max(Duration::from_millis(1));
     let left = TimeVal::new(
@@ -269,13 +275,13 @@ fn open(end: Instant) -> Result<Socket, NetlinkError> {
 }
 
 struct DumpReader<'a> {
-    question: &'a DumpRequest,
+    request: &'a DumpRequest,
     changed: bool,
 }
 
 impl DumpReader<'_> {
     /// Processes one datagram of the dump. If the dump ends with it, returns how it ended.
-    fn piece(
+    fn read_datagram(
         &mut self,
         mut rest: &[u8],
         take: &mut impl FnMut(&[u8]),
@@ -289,10 +295,11 @@ impl DumpReader<'_> {
             if message.sequence_number() != SEQUENCE {
                 continue;
             }
+
             self.changed |= message.flags() & NLM_F_DUMP_INTR != 0;
             match message.message_type() {
                 NLMSG_DONE => {
-                    self.refusal(message.payload())?;
+                    self.check_error(message.payload())?;
                     let ended = if self.changed {
                         DumpEnd::Changed
                     } else {
@@ -300,9 +307,9 @@ impl DumpReader<'_> {
                     };
                     return Ok(Some(ended));
                 }
-                NLMSG_ERROR => self.refusal(message.payload())?,
+                NLMSG_ERROR => self.check_error(message.payload())?,
                 NLMSG_OVERRUN => return Ok(Some(DumpEnd::Lost)),
-                message_type if message_type == self.question.answer_type => {
+                message_type if message_type == self.request.answer_type => {
                     take(message.payload());
                 }
                 _ => {}
@@ -313,12 +320,12 @@ impl DumpReader<'_> {
 
     /// Returns an error if the payload of `NLMSG_DONE` or `NLMSG_ERROR` starts with a negative
     /// error number. Zero means success.
-    fn refusal(&self, payload: &[u8]) -> Result<(), NetlinkError> {
+    fn check_error(&self, payload: &[u8]) -> Result<(), NetlinkError> {
         let number = payload.get(..4).and_then(|bytes| parse_i32(bytes).ok());
         match number {
             None | Some(0..) => Ok(()),
             Some(number) => Err(NetlinkError::Refused {
-                what: self.question.what,
+                what: self.request.what,
                 source: io::Error::from_raw_os_error(number.saturating_neg()),
             }),
         }
@@ -345,12 +352,12 @@ mod tests {
 
     #[track_caller]
     fn check(piece: &[u8], expect: &str) {
-        let mut reading = DumpReader {
-            question: &DumpRequest::LINKS,
+        let mut reader = DumpReader {
+            request: &DumpRequest::LINKS,
             changed: false,
         };
         let mut taken = 0;
-        let ended = match reading.piece(piece, &mut |_| taken += 1) {
+        let ended = match reader.read_datagram(piece, &mut |_| taken += 1) {
             Ok(None) => "more".to_owned(),
             Ok(Some(DumpEnd::Done)) => "done".to_owned(),
             Ok(Some(DumpEnd::Changed)) => "changed".to_owned(),

@@ -84,6 +84,7 @@ impl ForwardingDump {
                 .add("a message on a learnt address is too short".to_owned());
             return None;
         };
+
         let (mut bridge, mut vlan, mut silence) = (None, None, Silence::Long);
         let take = |attribute: Attribute<'_>| {
             match attribute.kind {
@@ -101,6 +102,7 @@ impl ForwardingDump {
         each(attributes, take, |why| {
             unread.add(format!("learnt addresses of interface {port}: {why}"));
         });
+
         let is_learnt =
             state & (libc::NUD_PERMANENT | libc::NUD_NOARP) == 0 && flags & NTF_EXT_LEARNED == 0;
         let bridge = bridge?;

@@ -37,6 +37,7 @@ impl NeighbourDump {
                 .add("a message on a neighbour is too short".to_owned());
             return;
         };
+
         let (mut is_match, mut hardware) = (false, None);
         let take = |attribute: Attribute<'_>| {
             match attribute.kind {
@@ -50,6 +51,7 @@ impl NeighbourDump {
         each(attributes, take, |why| {
             unread.add(format!("a neighbour: {why}"));
         });
+
         // Skip entries whose address resolution is incomplete or failed.
         let answered = state & (libc::NUD_INCOMPLETE | libc::NUD_FAILED) == 0;
         if let Some(hardware) = hardware.filter(|_| is_match && answered) {

@@ -37,6 +37,7 @@ pub(crate) fn has_tso(index: u32) -> io::Result<Option<bool>> {
     let Some(family) = family.and_then(|bytes| parse_u16(bytes).ok()) else {
         return Ok(None);
     };
+
     let (mut request, mut device) = (vec![ETHTOOL_MSG_FEATURES_GET, 1, 0, 0], Vec::new());
     put(
         &mut device,
@@ -49,6 +50,7 @@ pub(crate) fn has_tso(index: u32) -> io::Result<Option<bool>> {
         &device,
     );
     let answer = kernel.get(family, &request, &[Errno::ENODEV])?;
+
     // This set lists only the features that are on.
     Ok(attribute(answer, ETHTOOL_A_FEATURES_ACTIVE).map(|active| {
         nested(active, ETHTOOL_A_BITSET_BITS)
@@ -64,10 +66,11 @@ fn attribute(answer: Option<&[u8]>, kind: u16) -> Option<&[u8]> {
 
 /// Returns the payloads of the attributes of this kind.
 fn nested(bytes: &[u8], kind: u16) -> impl Iterator<Item = &[u8]> {
-    let all = NlasIterator::new(bytes)
+    NlasIterator::new(bytes)
         .map_while(Result::ok)
-        .map(Attribute::new);
-    all.filter(move |it| it.kind == kind).map(|it| it.bytes)
+        .map(Attribute::new)
+        .filter(move |attribute| attribute.kind == kind)
+        .map(|attribute| attribute.bytes)
 }
 
 #[cfg(test)]

@@ -43,6 +43,7 @@ impl VlanDump {
         if is_guest_interface(name.as_str()) {
             return;
         }
+
         let mut vlans = Ranges::default();
         let mut bad = Vec::new();
         let mut inner = Vec::new();
@@ -59,6 +60,7 @@ impl VlanDump {
         each(attributes, take, |why| bad.push(why));
         bad.append(&mut inner);
         bad.extend(vlans.unended());
+
         if !vlans.ranges.is_empty() {
             bad.extend(self.put(name.clone(), vlans.ranges));
         }
@@ -100,6 +102,7 @@ impl Ranges {
             self.begun = Some(info);
             return Ok(());
         }
+
         let first = if info.flags.contains(BridgeVlanInfoFlags::RangeEnd) {
             self.begun
                 .take()
@@ -108,6 +111,7 @@ impl Ranges {
         } else {
             info.vid
         };
+
         let range = VlanRange {
             first: vlan_id(first)?,
             last: vlan_id(info.vid)?,

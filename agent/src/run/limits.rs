@@ -22,8 +22,10 @@ impl Limits {
     }
 
     pub(crate) fn all(&self) -> BTreeMap<String, u64> {
-        let named = |(name, count): (&&str, &u64)| ((*name).to_owned(), *count);
-        self.counts().iter().map(named).collect()
+        self.counts()
+            .iter()
+            .map(|(name, count)| ((*name).to_owned(), *count))
+            .collect()
     }
 
     fn counts(&self) -> std::sync::MutexGuard<'_, BTreeMap<&'static str, u64>> {

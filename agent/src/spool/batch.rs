@@ -13,9 +13,9 @@ use super::segment::{self, HEADER_BYTES, MAX_READ_BYTES};
 use super::{Segment, SpoolItem};
 
 /// Number of JSON bytes at which a batch is full.
-const MAX_HANDED_OUT_BYTES: usize = 1 << 20;
+const MAX_BATCH_BYTES: usize = 1 << 20;
 /// Number of bytes read from a segment file at a time. It exceeds the size of the longest record.
-const PIECE_BYTES: u64 = 128 << 10;
+const CHUNK_BYTES: u64 = 128 << 10;
 /// Number of recent read positions to remember. More than one is needed, because a read is repeated
 /// if its acknowledgement is lost.
 const MAX_PLACES: usize = 8;
@@ -79,7 +79,7 @@ impl RecordBatch {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.items.len() >= self.limit || self.bytes >= MAX_HANDED_OUT_BYTES
+        self.items.len() >= self.limit || self.bytes >= MAX_BATCH_BYTES
     }
 
     /// Adds a segment's records to the batch and returns the offset of the next record. Starts at
@@ -90,25 +90,28 @@ impl RecordBatch {
         segment: &Segment,
         known: Option<RecordPlace>,
     ) -> io::Result<u64> {
-        let known = known.filter(|place| place.segment == segment.first);
-        let begin = known.map(|place| (place.at, place.number));
-        let (mut at, next) = begin.unwrap_or((HEADER_BYTES as u64, segment.first));
+        let (mut at, next) = match known {
+            Some(place) if place.segment == segment.first => (place.at, place.number),
+            _ => (HEADER_BYTES as u64, segment.first),
+        };
         let mut last = next.saturating_sub(1);
         let end = segment.bytes.min(MAX_READ_BYTES);
+
         let mut file = File::open(segment::path(dir, segment.first))?;
-        let mut piece_bytes = PIECE_BYTES;
+        let mut chunk_bytes = CHUNK_BYTES;
         loop {
             let rest = end.saturating_sub(at);
-            let mut piece = Vec::new();
+            let mut chunk = Vec::new();
             file.seek(SeekFrom::Start(at))?;
-            let mut part = (&mut file).take(rest.min(piece_bytes));
-            part.read_to_end(&mut piece)?;
-            match self.take_piece(&piece, rest <= piece_bytes, &mut last) {
+            let mut part = (&mut file).take(rest.min(chunk_bytes));
+            part.read_to_end(&mut chunk)?;
+
+            match self.add_chunk(&chunk, rest <= chunk_bytes, &mut last) {
                 BatchEnd::Enough { bytes } => return Ok(at + bytes as u64),
                 BatchEnd::Whole => return Ok(end),
                 // A whole record always fits in one chunk, so this record is damaged. Read the rest
                 // of the file to find the next intact one.
-                BatchEnd::Part { bytes: 0 } => piece_bytes = MAX_READ_BYTES,
+                BatchEnd::Part { bytes: 0 } => chunk_bytes = MAX_READ_BYTES,
                 BatchEnd::Part { bytes } => at += bytes as u64,
             }
         }
@@ -116,7 +119,7 @@ impl RecordBatch {
 
     /// Adds the records in one chunk of a segment file to the batch. `last` is the number of the
     /// previous record.
-    fn take_piece(&mut self, bytes: &[u8], is_last: bool, last: &mut u64) -> BatchEnd {
+    fn add_chunk(&mut self, bytes: &[u8], is_last: bool, last: &mut u64) -> BatchEnd {
         let mut at = 0;
         while !self.is_full() {
             match step(bytes, at) {

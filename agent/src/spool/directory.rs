@@ -34,6 +34,7 @@ impl SpoolDirectory {
             found.any_header = found.header.clone().or(found.any_header);
             found.segments.push_back(Segment { first, bytes });
         }
+
         let oldest = found.any_header.as_ref().map_or(0, |header| header.oldest);
         while let Some(segment) = found.segments.front()
             && segment.first < oldest
@@ -41,6 +42,7 @@ impl SpoolDirectory {
             std::fs::remove_file(path(dir, segment.first))?;
             found.segments.pop_front();
         }
+
         // Scan the newest segment last. If its header is lost, the journal cursor can be in an
         // earlier segment.
         let mut cursor = None;

@@ -81,6 +81,7 @@ pub(super) fn encode(number: u64, new: &NewRecord, bytes: &mut Vec<u8>) {
     body.extend_from_slice(&cursor_len.to_le_bytes());
     body.extend_from_slice(cursor);
     body.extend_from_slice(new.json.as_bytes());
+
     let length = u32::try_from(body.len()).unwrap_or(u32::MAX).to_le_bytes();
     bytes.extend_from_slice(&length);
     bytes.extend_from_slice(&checksum(&[&length, &body]).to_le_bytes());
@@ -116,6 +117,7 @@ pub(super) fn step(bytes: &[u8], at: usize) -> ScanItem {
             next: at + length,
         };
     }
+
     let is_whole = body_length(rest).is_some_and(|length| rest.len() >= HEAD_BYTES + length);
     let is_zero = rest.iter().all(|byte| *byte == 0);
     if is_zero || !is_whole {
@@ -144,6 +146,7 @@ fn decode(rest: &[u8]) -> Option<(Record, usize)> {
     if checksum(&[length_bytes, body]) != le_u32(stated)? {
         return None;
     }
+
     let number = le_u64(body)?;
     let kind = RecordKind::from_code(*body.get(8)?)?;
     let cursor_len = usize::from(u16::from_le_bytes(body.get(9..11)?.try_into().ok()?));

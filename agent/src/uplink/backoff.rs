@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-const FIRST: Duration = Duration::from_millis(100);
+const FIRST_DELAY: Duration = Duration::from_millis(100);
 /// Maximum reconnect delay. After a collector restarts, it has no data from a node for up to this
 /// long.
 const MAX_DELAY: Duration = Duration::from_secs(8);
 /// How long a connection must last to reset the backoff.
-const GOOD: Duration = Duration::from_secs(10);
+const STABLE_AFTER: Duration = Duration::from_secs(10);
 
 /// The backoff state for one collector.
 #[derive(Debug, Default)]
@@ -20,10 +20,10 @@ impl Backoff {
     /// lasted after the collector accepted it, if it did. `random` adds jitter, because all agents
     /// of a cluster lose their collector at the same moment.
     pub(super) fn pause(&mut self, lived: Option<Duration>, random: u32) -> Duration {
-        if lived.is_some_and(|lived| lived >= GOOD) {
+        if lived.is_some_and(|lived| lived >= STABLE_AFTER) {
             self.failures = 0;
         }
-        let pause = FIRST.saturating_mul(2_u32.saturating_pow(self.failures.min(16)));
+        let pause = FIRST_DELAY.saturating_mul(2_u32.saturating_pow(self.failures.min(16)));
         let half = pause.min(MAX_DELAY) / 2;
         self.failures = self.failures.saturating_add(1);
         half + half.mul_f64(f64::from(random) / f64::from(u32::MAX))
@@ -44,6 +44,6 @@ mod tests {
         assert_eq!(pauses, expected);
         let short = Some(Duration::from_secs(9));
         assert_eq!(backoff.pause(short, 0), MAX_DELAY / 2);
-        assert_eq!(backoff.pause(Some(GOOD), 0), FIRST / 2);
+        assert_eq!(backoff.pause(Some(STABLE_AFTER), 0), FIRST_DELAY / 2);
     }
 }

@@ -46,24 +46,35 @@ pub(super) fn vote(
             .flatten()
             .map(|member| member.node_id),
     );
+
     let text = serde_json::json!([now.as_second(), state]).to_string();
     if host.write(&path(own), text).is_err() {
         // There is no quorum, or no Proxmox VE.
         let before = members.iter().filter(|id| **id < own).count();
         return gone_for.as_secs() / TURN.as_secs() >= before as u64;
     }
-    let vote_of = |id: &u32| {
-        let text = host.read(&path(*id)).ok()??.text;
-        let (at, state): (i64, AlertState) = serde_json::from_str(&text).ok()?;
-        (now.as_second().abs_diff(at) < COUNTS_FOR_S).then_some((*id, state))
-    };
-    let votes = Vec::from_iter(members.iter().filter_map(vote_of));
-    let is_own_turn = votes.iter().all(|(id, state)| match state {
-        AlertState::Pending => *id >= own,
-        AlertState::Failed => true,
-        AlertState::Sent => false,
-    });
-    votes.len() * 2 > members.len() && is_own_turn
+
+    let mut votes = 0;
+    let mut is_own_turn = true;
+    for &id in &members {
+        let Some(state) = read_vote(host, id, now) else {
+            continue;
+        };
+        votes += 1;
+        is_own_turn &= match state {
+            AlertState::Pending => id >= own,
+            AlertState::Failed => true,
+            AlertState::Sent => false,
+        };
+    }
+    votes * 2 > members.len() && is_own_turn
+}
+
+/// Returns `None` if the node has not voted recently.
+fn read_vote(host: &Host, node_id: u32, now: Timestamp) -> Option<AlertState> {
+    let text = host.read(&path(node_id)).ok()??.text;
+    let (at, state): (i64, AlertState) = serde_json::from_str(&text).ok()?;
+    (now.as_second().abs_diff(at) < COUNTS_FOR_S).then_some(state)
 }
 
 /// Removes this node's vote once it reaches the collector again. Performs blocking I/O.

@@ -32,7 +32,7 @@ const ROUTE_GROUPS: &[u32] = &[
 const BUDGET: usize = 128;
 const WINDOW: Duration = Duration::from_millis(100);
 /// Receive buffer size. Only the start of a longer notification is needed.
-const ROOM_BYTES: usize = 4 << 10;
+const BUFFER_BYTES: usize = 4 << 10;
 
 #[derive(Debug)]
 pub(crate) enum RoutingNotice {
@@ -50,7 +50,7 @@ pub(crate) enum RoutingNotice {
 pub(crate) struct RoutingListener {
     routes: Socket,
     neighbours: Socket,
-    room: Vec<u8>,
+    buffer: Vec<u8>,
 }
 
 impl RoutingListener {
@@ -58,7 +58,7 @@ impl RoutingListener {
         Ok(Self {
             routes: subscribe(ROUTE_GROUPS)?,
             neighbours: subscribe(&[libc::RTNLGRP_NEIGH])?,
-            room: Vec::with_capacity(ROOM_BYTES),
+            buffer: Vec::with_capacity(BUFFER_BYTES),
         })
     }
 
@@ -78,13 +78,14 @@ impl RoutingListener {
             Ok(_) => {}
             Err(errno) => return Err(errno.into()),
         }
+
         // Read in batches: waking up costs more than reading.
         sleep(WINDOW);
-        if drain(&self.routes, &mut self.room, &mut take)? {
+        if drain(&self.routes, &mut self.buffer, &mut take)? {
             take(RoutingNotice::AnyRoute);
         }
         // The next regular read makes up for lost notifications about neighbours.
-        drain(&self.neighbours, &mut self.room, &mut take).map(drop)
+        drain(&self.neighbours, &mut self.buffer, &mut take).map(drop)
     }
 }
 
@@ -100,15 +101,15 @@ fn subscribe(groups: &[u32]) -> io::Result<Socket> {
 /// Reads pending notifications, and returns whether any were lost.
 fn drain(
     socket: &Socket,
-    room: &mut Vec<u8>,
+    buffer: &mut Vec<u8>,
     take: &mut impl FnMut(RoutingNotice),
 ) -> io::Result<bool> {
     let mut has_lost = false;
     for _ in 0..BUDGET {
-        room.clear();
-        match socket.recv_from(room, libc::MSG_DONTWAIT) {
+        buffer.clear();
+        match socket.recv_from(buffer, libc::MSG_DONTWAIT) {
             Ok((_, from)) if from.port_number() == 0 => {
-                notice(room).into_iter().for_each(&mut *take);
+                parse_notice(buffer).into_iter().for_each(&mut *take);
             }
             Ok(_) => {}
             Err(error) => match error.raw_os_error().map(Errno::from_raw) {
@@ -121,7 +122,7 @@ fn drain(
     Ok(has_lost)
 }
 
-fn notice(bytes: &[u8]) -> Option<RoutingNotice> {
+fn parse_notice(bytes: &[u8]) -> Option<RoutingNotice> {
     let payload = bytes.get(HEADER_BYTES..)?;
     let header = NetlinkBuffer::new(bytes);
     match header.message_type() {

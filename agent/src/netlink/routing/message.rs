@@ -58,6 +58,7 @@ impl KernelRoute {
         let flags = parse_u32(message.get(8..12)?).ok()?;
         let attributes = message.get(ROUTE_BYTES..)?;
         let address = find(attributes, libc::RTA_DST).map_or(Some(any), address)?;
+
         let is_local = kind == libc::RTN_LOCAL;
         let discards = kind >= libc::RTN_BLACKHOLE;
         // IPv6 names `lo` as the interface of a route that discards.
@@ -66,6 +67,7 @@ impl KernelRoute {
         } else {
             hops(attributes)
         };
+
         Some(Self {
             destination: IpNet::new(address, bits).ok()?,
             metric: number(attributes, libc::RTA_PRIORITY).unwrap_or(0),
@@ -93,13 +95,23 @@ fn hops(attributes: &[u8]) -> Vec<Hop> {
         let interface = number(attributes, libc::RTA_OIF);
         return Vec::from_iter(interface.map(|interface| hop(interface, attributes)));
     };
-    let next = || {
-        let length = usize::from(parse_u16(rest.get(..2)?).ok()?);
-        let found = hop(interface_index(rest)?, rest.get(HOP_BYTES..length)?);
-        rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
-        Some(found)
-    };
-    std::iter::from_fn(next).take(MAX_HOPS).collect()
+
+    let mut hops = Vec::new();
+    while hops.len() < MAX_HOPS
+        && let Some((hop, tail)) = split_hop(rest)
+    {
+        hops.push(hop);
+        rest = tail;
+    }
+    hops
+}
+
+/// Parses the first `struct rtnexthop`, and returns it with the bytes after it.
+fn split_hop(bytes: &[u8]) -> Option<(Hop, &[u8])> {
+    let length = usize::from(parse_u16(bytes.get(..2)?).ok()?);
+    let first = hop(interface_index(bytes)?, bytes.get(HOP_BYTES..length)?);
+    let rest = bytes.get(length.next_multiple_of(4)..).unwrap_or_default();
+    Some((first, rest))
 }
 
 fn hop(interface: u32, attributes: &[u8]) -> Hop {
@@ -174,11 +186,13 @@ impl KernelLink {
         let info = find(attributes, libc::IFLA_LINKINFO).unwrap_or_default();
         let kind = find(info, libc::IFLA_INFO_KIND).unwrap_or_default();
         let data = find(info, libc::IFLA_INFO_DATA).unwrap_or_default();
+
         let short = |key| parse_u16(find(data, key)?).ok();
         let is_bridge = kind == b"bridge\0";
         let filters = is_bridge && matches!(find(data, IFLA_BR_VLAN_FILTERING), Some([1]));
         let is_vlan = kind == b"vlan\0" && find(attributes, libc::IFLA_LINK_NETNSID).is_none();
         let parent = number(attributes, libc::IFLA_LINK).filter(|_| is_vlan);
+
         Some(Self {
             name: IfaceName::new(String::from_utf8_lossy(name).into_owned()).ok()?,
             is_bridge,

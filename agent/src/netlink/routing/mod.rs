@@ -24,7 +24,7 @@ use message::{LINK_BYTES, NEIGHBOUR_BYTES, ROUTE_BYTES};
 
 const HEADER_BYTES: usize = 16;
 /// Receive buffer size. The largest answer is a link without its virtual functions.
-const ROOM_BYTES: usize = 32 << 10;
+const BUFFER_BYTES: usize = 32 << 10;
 const RTA_IP_PROTO: u16 = 27;
 const NDA_MASTER: u16 = 9;
 
@@ -47,7 +47,7 @@ pub(crate) fn routes(
 /// A socket for requests that have one answer.
 pub(crate) struct Kernel {
     socket: Socket,
-    room: Vec<u8>,
+    buffer: Vec<u8>,
 }
 
 impl Kernel {
@@ -62,7 +62,7 @@ impl Kernel {
         socket.connect(&SocketAddr::new(0, 0))?;
         Ok(Self {
             socket,
-            room: Vec::with_capacity(ROOM_BYTES),
+            buffer: Vec::with_capacity(BUFFER_BYTES),
         })
     }
 
@@ -82,6 +82,7 @@ impl Kernel {
             put(&mut request, libc::RTA_SRC, &octets(from));
             put(&mut request, RTA_IP_PROTO, &[libc::IPPROTO_UDP as u8]);
         }
+
         // No route, and routes of the types `unreachable`, `blackhole`, `prohibit` and `throw`.
         let discarded = [
             Errno::ENETUNREACH,
@@ -157,16 +158,18 @@ impl Kernel {
         header.emit(&mut request);
         request.extend(body);
         self.socket.send(&request, 0)?;
+
         // The kernel has queued its answer when `send` returns.
-        self.room.clear();
-        self.socket.recv(&mut self.room, libc::MSG_DONTWAIT)?;
-        let answer = NetlinkBuffer::new_checked(self.room.as_slice())
+        self.buffer.clear();
+        self.socket.recv(&mut self.buffer, libc::MSG_DONTWAIT)?;
+        let answer = NetlinkBuffer::new_checked(self.buffer.as_slice())
             .map_err(|error| io::Error::other(error.to_string()))?;
         let end = answer.length() as usize;
-        let payload = self.room.get(HEADER_BYTES..end).unwrap_or_default();
+        let payload = self.buffer.get(HEADER_BYTES..end).unwrap_or_default();
         if answer.message_type() != NLMSG_ERROR {
             return Ok(Some(payload));
         }
+
         let number = payload.get(..4).and_then(|bytes| parse_i32(bytes).ok());
         let errno = Errno::from_raw(number.unwrap_or_default().saturating_neg());
         if missing.contains(&errno) {
