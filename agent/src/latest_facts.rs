@@ -2,11 +2,13 @@
 //! collector. Older values are dropped, so memory does not grow while a collector is stalled.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use facts::report::Family;
 use proto::fact::ReadFact;
 use tokio::sync::watch;
+
+use crate::lock::locked;
 
 /// A handle to the newest readings. Clones share them.
 #[derive(Debug, Clone)]
@@ -92,7 +94,7 @@ impl LatestFacts {
     }
 
     fn table(&self) -> MutexGuard<'_, FactTable> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.table)
     }
 }
 

@@ -16,6 +16,7 @@ mod json_text;
 mod last_working;
 mod latest_facts;
 mod leave;
+mod lock;
 mod log;
 mod logins;
 mod netlink;

@@ -2,7 +2,7 @@
 //! is rate-limited, and Ceph probes run one at a time. Unknown or too frequent probes get an error.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use facts::ceph::DaemonKind;
@@ -19,6 +19,7 @@ use tokio::time::{timeout, timeout_at};
 use crate::clock::boottime_ms_at;
 use crate::host::{CephOutput, Host, Timeouts};
 use crate::latest_facts::LatestFacts;
+use crate::lock::locked;
 use crate::logins::LoginHandle;
 use crate::network_test::{Snapshot, TesterHandle};
 use crate::notify;
@@ -155,10 +156,7 @@ impl Prober {
 
     async fn run(&self, probe: v1::Probe) -> Result<String, ProbeRefusal> {
         let question = ProbeQuestion::parse(probe.question.ok_or(ProbeRefusal::Unknown)?)?;
-        self.history
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .admit(question.kind(), Instant::now())?;
+        locked(&self.history).admit(question.kind(), Instant::now())?;
 
         match question {
             ProbeQuestion::EtcPve => etc_pve(&self.counter_checks, &self.latest_facts).await,

@@ -19,6 +19,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::timeouts::CommandSlot;
+use crate::lock::locked;
 
 /// Stack size of the worker thread. It can be small, because the thread only calls libraries.
 const STACK_BYTES: usize = 128 << 10;
@@ -206,7 +207,7 @@ impl HangGuard {
     }
 
     fn state(&self) -> MutexGuard<'_, LaneState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.state)
     }
 }
 

@@ -3,13 +3,14 @@
 use std::io::{self, BufRead, BufReader, Read};
 use std::os::fd::AsFd;
 use std::process::{Child, ChildStderr, ChildStdout};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::command::{kill, spawn, wait_for_exit};
 use super::file::is_absence;
+use crate::lock::locked;
 
 /// Maximum amount of standard error that is kept.
 const MAX_STDERR_BYTES: u64 = 4 << 10;
@@ -36,7 +37,7 @@ impl StuckCommand {
     }
 
     fn child(&self) -> MutexGuard<'_, Option<Child>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

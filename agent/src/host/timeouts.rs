@@ -6,12 +6,13 @@ use std::fs::DirBuilder;
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::hang_guard::HangGuard;
 use super::mounts::{MountTable, ServedMounts, local_storage};
 use super::reader::Reader;
+use crate::lock::locked;
 
 /// Maximum number of concurrent commands, including killed ones stuck in the kernel.
 const MAX_COMMANDS: usize = 4;
@@ -164,10 +165,6 @@ impl Timeouts {
         *taken += 1;
         Some(CommandSlot(Arc::clone(&self.slots)))
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[derive(Debug)]

@@ -30,7 +30,7 @@ use std::collections::BTreeSet;
 use std::io::{self, PipeReader, PipeWriter};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::{Builder, JoinHandle};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -41,6 +41,7 @@ use facts::text::Unreadable;
 
 use crate::cost;
 use crate::host::dir_watcher::{DirWatcher, WaitOutcome, pause, write_times};
+use crate::lock::locked;
 use crate::source::journal::volume_name_file;
 use crate::spool::{RecordKind, Spool, SpoolItem};
 
@@ -230,11 +231,6 @@ fn parse_entry(line: &str) -> Result<OneOrMany, Unreadable> {
         });
     }
     Ok(entry)
-}
-
-/// Locks a mutex, ignoring poisoning: a panic leaves no inconsistency that matters.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -18,9 +18,10 @@ use nix::time::{ClockId, clock_gettime};
 use super::cursor::Cursor;
 use super::memory::JournalMemory;
 use super::storm::{Skip, Storm};
-use super::{JournalSettings, SharedSpool, Start, history, locked, pace, parse_entry};
+use super::{JournalSettings, SharedSpool, Start, history, pace, parse_entry};
 use crate::host::dir_watcher::listing;
 use crate::host::stream::{CommandStream, StuckCommand, read_line_limited};
+use crate::lock::locked;
 use crate::source::journal::WARNINGS;
 use crate::spool::{JournalGap, NewRecord, RecordKind};
 

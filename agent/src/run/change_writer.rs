@@ -14,6 +14,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use super::hub::TimedChange;
 use super::limits::Limits;
 use crate::journal::SharedSpool;
+use crate::lock::locked;
 use crate::spool::{NewRecord, RecordKind};
 
 /// Number of changes that can be stored per second on average. `MAX_BURST` is the burst size.
@@ -90,9 +91,7 @@ async fn write(mut waiting: mpsc::Receiver<NewRecord>, spool: SharedSpool, limit
 
         let (spool, count) = (spool.clone(), batch.len());
         let written = spawn_blocking(move || {
-            let mut spool = spool
-                .lock()
-                .unwrap_or_else(std::sync::PoisonError::into_inner);
+            let mut spool = locked(&spool);
             let before = spool.next_number();
             // Ignore the error here: the queue records write errors in its own status.
             let _ = spool.append(&batch);

@@ -2,7 +2,9 @@
 //! affect only one data source are reported with that source's data instead.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
+
+use crate::lock::locked;
 
 /// Hit counts by limit name. Clones share them.
 #[derive(Debug, Clone, Default)]
@@ -29,6 +31,6 @@ impl Limits {
     }
 
     fn counts(&self) -> std::sync::MutexGuard<'_, BTreeMap<&'static str, u64>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }

@@ -2,11 +2,12 @@
 //! a change. Wakes coalesce: ten thousand of them while a source is busy cause one more read, and
 //! no queue grows.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use tokio::sync::Notify;
 
+use crate::lock::locked;
 use crate::source::Wake;
 
 /// The registry of subscribers. Clones share it.
@@ -37,10 +38,7 @@ impl Wakes {
     }
 
     fn notify(&self, noticed: Instant, concerns: impl Fn(&[Wake]) -> bool) {
-        let subscriptions = self
-            .subscriptions
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let subscriptions = locked(&self.subscriptions);
         for (_, subscription) in subscriptions.iter().filter(|(kinds, _)| concerns(kinds)) {
             subscription.first().get_or_insert(noticed);
             subscription.notify.notify_one();
@@ -49,10 +47,7 @@ impl Wakes {
 
     pub(crate) fn listen(&self, to: &'static [Wake]) -> Subscriber {
         let subscription = Arc::<Subscription>::default();
-        let mut subscriptions = self
-            .subscriptions
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut subscriptions = locked(&self.subscriptions);
         subscriptions.push((to, Arc::clone(&subscription)));
         Subscriber(subscription)
     }
@@ -60,7 +55,7 @@ impl Wakes {
 
 impl Subscription {
     fn first(&self) -> std::sync::MutexGuard<'_, Option<Instant>> {
-        self.first.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.first)
     }
 }
 

@@ -4,7 +4,7 @@
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 use std::io::Read as _;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use facts::corosync_conf::{
     ConfCopy, CorosyncConf, CorosyncConfFiles, HostName, KeyFile, KeyState, NextStart,
@@ -17,6 +17,7 @@ use jiff::Timestamp;
 use ring::digest::{SHA256, digest};
 
 use crate::host::{Host, HostError};
+use crate::lock::locked;
 use crate::source::reading_builder::ReadingBuilder;
 
 const CLUSTER: &str = "etc/pve/corosync.conf";
@@ -178,7 +179,7 @@ fn key_file(host: &Host, conf: &CorosyncConf) -> Result<Option<KeyFile>, HostErr
         Some(file) if file.bytes < MIN_KEY_BYTES => KeyState::TooShort,
         Some(file) => {
             let changed_at = file.changed_at.unwrap_or(Timestamp::MAX);
-            let mut in_use = KEY_IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut in_use = locked(&KEY_IN_USE);
             read_at.map_or(KeyState::Present, |at| in_use.judge(at, changed_at, digest))
         }
     };

@@ -6,7 +6,7 @@
 //! guests on other nodes are left to those nodes.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use facts::guests::{Guest, GuestConfig, GuestKind, GuestList, Guests};
 use facts::parse::guests;
@@ -15,6 +15,7 @@ use facts::text::Parsed;
 use jiff::Timestamp;
 
 use crate::host::Host;
+use crate::lock::locked;
 use crate::source::members::own_name;
 use crate::source::pve_version;
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
@@ -60,7 +61,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Guests> {
     if host.is_captured() {
         return collect_with(host, &mut GuestCache::default());
     }
-    let mut cache = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut cache = locked(&CACHE);
     collect_with(host, &mut cache)
 }
 

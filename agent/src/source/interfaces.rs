@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use facts::interfaces::{Configuration, IncludeLine, Interfaces, LastApplied};
 use facts::parse::interfaces::parse_onto;
@@ -12,6 +12,7 @@ use facts::text::{BadLine, Line};
 use jiff::Timestamp;
 
 use crate::host::Host;
+use crate::lock::locked;
 use crate::secret::cleaned;
 use crate::source::reading_builder::ReadingBuilder;
 
@@ -67,7 +68,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Interfaces> {
         && problems.is_empty()
         && !host.is_captured()
     {
-        let mut last_run = LAST_RUN.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_run = locked(&LAST_RUN);
         current.last_applied = last_applied(host, &mut last_run, current);
     }
     reading

@@ -1,7 +1,7 @@
 //! The node's power state: running, starting or shutting down. Read from systemd, its scheduled
 //! shutdowns and the kernel.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use facts::parse::{proc, shutdown, systemctl};
 use facts::power::{Jobs, Power, PowerState, SystemdState};
@@ -10,6 +10,7 @@ use facts::text::Parsed;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::host::{Host, HostCommand};
+use crate::lock::locked;
 use crate::source::reading_builder::ReadingBuilder;
 
 /// The `systemctl` command that prints systemd's state. It needs only one D-Bus call.
@@ -145,7 +146,7 @@ pub(crate) fn booted_at(host: &Host, builder: &mut ReadingBuilder) -> Option<Tim
         return Some(whole_second);
     }
 
-    let mut last = LAST_REPORTED.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut last = locked(&LAST_REPORTED);
     Some(steady(&mut last, whole_second))
 }
 

@@ -4,7 +4,7 @@
 //! UPID. This cannot be checked in a captured tree.
 
 use std::io::Read as _;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use facts::name::NodeName;
@@ -14,6 +14,7 @@ use facts::tasks::{EndedTask, Task, TaskKind, Tasks};
 use facts::text::Parsed;
 
 use crate::host::Host;
+use crate::lock::locked;
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
 use crate::source::task_logs::{self, BackupCache, LOGS};
 
@@ -48,7 +49,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Tasks> {
     let mut tasks = active.unwrap_or_default();
 
     if let Some(history) = history(newer, older) {
-        let mut cache = BACKUP_CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = locked(&BACKUP_CACHE);
         tasks.backups = Some(task_logs::backups(host, &history, &mut cache));
         tasks.failed_migrations = task_logs::failed_migrations(host, &history);
     }

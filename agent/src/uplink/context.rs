@@ -2,7 +2,7 @@
 //! queue, and the connection's status.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use facts::text::error_chain;
@@ -20,6 +20,7 @@ use crate::host::{Host, Timeouts};
 use crate::identity::enrolled::NodeEnrolment;
 use crate::journal::SharedSpool;
 use crate::latest_facts::LatestFacts;
+use crate::lock::locked;
 use crate::probe::Prober;
 use crate::spool::{SpoolError, SpoolItem};
 
@@ -243,12 +244,6 @@ fn random_bytes() -> [u8; 16] {
     let mut bytes = [0; 16];
     let _ = SystemRandom::new().fill(&mut bytes);
     bytes
-}
-
-/// Locks a mutex and ignores poisoning: a panicking thread leaves no inconsistent state that
-/// matters.
-pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

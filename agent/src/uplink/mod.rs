@@ -19,6 +19,7 @@ use std::path::PathBuf;
 use crate::host::Timeouts;
 use crate::journal::SharedSpool;
 use crate::latest_facts::LatestFacts;
+use crate::lock::locked;
 use crate::logins::LoginHandle;
 use crate::network_test::TesterHandle;
 use crate::source::pve_version::CounterChecks;
@@ -76,7 +77,7 @@ impl Uplink {
     }
 
     pub(crate) fn state(&self) -> UplinkState {
-        let status = context::locked(&self.shared.status);
+        let status = locked(&self.shared.status);
         match (status.is_enrolled, &status.connected_to) {
             (false, _) => UplinkState::NotEnrolled,
             (true, None) => UplinkState::Disconnected,
@@ -86,7 +87,7 @@ impl Uplink {
 
     /// The connection's status as JSON.
     pub(crate) fn to_json(&self) -> String {
-        serde_json::to_string(&*context::locked(&self.shared.status))
+        serde_json::to_string(&*locked(&self.shared.status))
             .unwrap_or_else(|error| serde_json::json!({"error": error.to_string()}).to_string())
     }
 }

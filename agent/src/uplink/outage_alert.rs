@@ -11,8 +11,9 @@ use jiff::Timestamp;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
-use super::context::{UplinkContext, locked};
+use super::context::UplinkContext;
 use super::outage_votes::{AlertState, vote, withdraw};
+use crate::lock::locked;
 use crate::notify;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);

@@ -9,9 +9,10 @@ use tokio::sync::watch;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
 
-use super::context::{UplinkContext, locked};
+use super::context::UplinkContext;
 use super::link::CollectorLink;
 use crate::identity::enrolled::NodeEnrolment;
+use crate::lock::locked;
 
 /// Interval between rereads of the enrolment files.
 const REREAD_INTERVAL: Duration = Duration::from_secs(10);

@@ -14,7 +14,7 @@ mod watch;
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -28,6 +28,7 @@ use ipnet::IpNet;
 use jiff::Timestamp;
 
 use crate::host::Host;
+use crate::lock::locked;
 use crate::netlink::routing::{Hop, Kernel, KernelLink, KernelRoute, NeighbourState};
 use crate::source::reading_builder::ReadingBuilder;
 use destinations::{Destinations, Files};
@@ -138,10 +139,6 @@ pub(crate) fn resolution(address: IpAddr, scope: Option<u32>) -> io::Result<Reso
         Some(name) if !is_guest_interface(name.as_str()) => Ok(Resolution::Answered),
         _ => Ok(Resolution::Unknown),
     }
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The next hop of each destination.

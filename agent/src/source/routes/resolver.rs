@@ -10,7 +10,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::locked;
+use crate::lock::locked;
 
 const REFRESH_AFTER: Duration = Duration::from_secs(300);
 /// The delay before a name that did not resolve is tried again.

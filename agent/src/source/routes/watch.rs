@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use nix::sys::socket::{setsockopt, sockopt::BindToDevice};
 
-use super::locked;
 use super::neighbours::Neighbour;
 use super::table::RouteFilter;
+use crate::lock::locked;
 use crate::netlink::routing::{Kernel, RoutingListener, RoutingNotice};
 
 /// Minimum time between two wakes.
