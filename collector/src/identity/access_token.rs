@@ -13,9 +13,10 @@ use jiff::Timestamp;
 use proto::token::fingerprint;
 use rusqlite::{Connection, OptionalExtension as _, params};
 
-use super::{DatabaseContext as _, Identities, IdentityError, random};
+use super::{DatabaseContext as _, Identities, IdentityError, query_all, random};
 
 const SECRET_BYTES: usize = 24;
+const SAVING: &str = "saving an access token";
 /// The most tokens per holder and kind. Above this, the oldest are deleted.
 const MAX_PER_HOLDER: u32 = 32;
 pub(crate) const LINK_LIFETIME: Duration = Duration::from_secs(15 * 60);
@@ -80,24 +81,20 @@ impl Identities {
         let not_after = kind
             .lifetime()
             .map(|lifetime| now.as_second().saturating_add_unsigned(lifetime.as_secs()));
+
         self.borrow_from_reserve();
         self.write(|changes| {
+            let sql = "DELETE FROM access_token WHERE not_after_unix_s <= ?1";
+            changes.execute(sql, params![now.as_second()]).doing(SAVING)?;
+
+            let sql = "INSERT INTO access_token VALUES (?1, ?2, ?3, ?4, ?5)";
             changes
-                .execute("DELETE FROM access_token WHERE not_after_unix_s <= ?1", params![now.as_second()])
-                .and_then(|_| {
-                    changes.execute(
-                        "INSERT INTO access_token VALUES (?1, ?2, ?3, ?4, ?5)",
-                        params![hash(&secret), kind.word(), holder, now.as_second(), not_after],
-                    )
-                })
-                .and_then(|_| {
-                    changes.execute(
-                        "DELETE FROM access_token WHERE rowid IN (
-                            SELECT rowid FROM access_token WHERE kind = ?1 AND holder = ?2 ORDER BY rowid DESC LIMIT -1 OFFSET ?3)",
-                        params![kind.word(), holder, MAX_PER_HOLDER],
-                    )
-                })
-                .doing("saving an access token")
+                .execute(sql, params![hash(&secret), kind.word(), holder, now.as_second(), not_after])
+                .doing(SAVING)?;
+
+            let sql = "DELETE FROM access_token WHERE rowid IN (
+                           SELECT rowid FROM access_token WHERE kind = ?1 AND holder = ?2 ORDER BY rowid DESC LIMIT -1 OFFSET ?3)";
+            changes.execute(sql, params![kind.word(), holder, MAX_PER_HOLDER]).doing(SAVING)
         })?;
         Ok(secret)
     }
@@ -138,17 +135,15 @@ impl Identities {
 
     /// Lists the keys of screens and programs, oldest first.
     pub(crate) fn access_keys(&self) -> Result<Vec<ListedKey>, IdentityError> {
-        let reader = self.reader();
         let sql = "SELECT kind, holder, made_unix_s FROM access_token WHERE kind IN ('wall', 'badge', 'api') ORDER BY made_unix_s, rowid";
-        let mut rows = reader.prepare(sql).doing("listing keys")?;
-        let rows = rows.query_map([], |row| {
+        let keys = query_all(&self.reader(), sql, [], |row| {
             Ok(ListedKey {
                 kind: row.get(0)?,
                 holder: row.get(1)?,
                 made_unix_s: row.get(2)?,
             })
         });
-        rows.and_then(Iterator::collect).doing("listing keys")
+        keys.doing("listing keys")
     }
 
     /// Deletes all keys with this name, in any cluster, and returns their number.

@@ -12,7 +12,7 @@ use nix::unistd::{User, getuid};
 use rusqlite::{Connection, Transaction, params};
 use serde::Serialize;
 
-use super::{DatabaseContext, Identities, IdentityError};
+use super::{DatabaseContext, Identities, IdentityError, query_all};
 use crate::authorization::peer::Peer;
 
 /// The number of audit entries retained: years of history for a large site, about 20 MB.
@@ -90,18 +90,18 @@ pub struct AuditEntry {
 }
 
 impl Identities {
-    /// Runs `what` and appends its audit entry in one transaction.
+    /// Runs `work` and appends its audit entry in one transaction.
     ///
-    /// `what` returns its result and the text of the entry, or `None` for the text if it did
+    /// `work` returns its result and the text of the entry, or `None` for the text if it did
     /// nothing.
-    pub(super) fn act<T, E: From<IdentityError>>(
+    pub(super) fn write_audited<T, E: From<IdentityError>>(
         &self,
         actor: &AuditActor,
         now: Timestamp,
-        what: impl FnOnce(&Transaction<'_>) -> Result<(T, Option<String>), E>,
+        work: impl FnOnce(&Transaction<'_>) -> Result<(T, Option<String>), E>,
     ) -> Result<T, E> {
         self.write(|changes| {
-            let (done, did) = what(changes)?;
+            let (done, did) = work(changes)?;
             if let Some(did) = did {
                 append(changes, actor, &did, now)?;
             }
@@ -116,16 +116,16 @@ impl Identities {
         did: &str,
         now: Timestamp,
     ) -> Result<(), IdentityError> {
-        self.act(actor, now, |_| Ok(((), Some(did.to_owned()))))
+        self.write_audited(actor, now, |_| Ok(((), Some(did.to_owned()))))
     }
 
     /// Records a login to the page. It goes only to the collector's log if writing fails, or if the
     /// person has logged in often: a viewer must not be able to push other entries out.
     pub(crate) fn record_login(&self, person: &Peer, now: Timestamp) {
         let actor = person.actor();
-        let recorded = self.act(&actor, now, |changes| {
-            let has_room = has_room(changes, &actor, LOGGED_IN, now)?;
-            Ok::<_, IdentityError>((has_room, has_room.then(|| LOGGED_IN.to_owned())))
+        let recorded = self.write_audited(&actor, now, |changes| {
+            let is_audited = is_within_hourly_limit(changes, &actor, LOGGED_IN, now)?;
+            Ok::<_, IdentityError>((is_audited, is_audited.then(|| LOGGED_IN.to_owned())))
         });
         match recorded {
             Ok(true) => {}
@@ -150,7 +150,7 @@ impl Identities {
 
     /// Marks the audit entries up to this number as written to the process log.
     pub(crate) fn logged_audit(&self, up_to: i64) -> Result<(), IdentityError> {
-        self.write_here(|changes| {
+        self.write_local(|changes| {
             let sql = "UPDATE audit_position SET logged = ?1";
             changes.execute(sql, params![up_to]).doing(WRITING)?;
             Ok(())
@@ -162,7 +162,7 @@ const READING: &str = "reading the audit log";
 const WRITING: &str = "writing the audit log";
 
 /// Whether an entry that even a viewer can cause is still within its hourly limit.
-pub(super) fn has_room(
+pub(super) fn is_within_hourly_limit(
     changes: &Connection,
     actor: &AuditActor,
     did: &str,
@@ -198,14 +198,13 @@ fn one_line(text: &str) -> String {
 
 fn entries(
     connection: &Connection,
-    which: &str,
+    condition: &str,
     from: i64,
 ) -> Result<Vec<AuditEntry>, IdentityError> {
     let sql = format!(
-        "SELECT number, at_unix_s, who, origin, did FROM audit WHERE {which} ORDER BY number"
+        "SELECT number, at_unix_s, who, origin, did FROM audit WHERE {condition} ORDER BY number"
     );
-    let mut rows = connection.prepare_cached(&sql).doing(READING)?;
-    let rows = rows.query_map(params![from], |row| {
+    let entries = query_all(connection, &sql, params![from], |row| {
         Ok(AuditEntry {
             number: row.get(0)?,
             at: Timestamp::from_second(row.get(1)?).unwrap_or_default(),
@@ -216,7 +215,7 @@ fn entries(
             did: row.get(4)?,
         })
     });
-    rows.and_then(Iterator::collect).doing(READING)
+    entries.doing(READING)
 }
 
 #[cfg(test)]

@@ -35,11 +35,11 @@ pub(crate) const DIR: &str = "ca";
 pub(super) const KEY: &str = "key.pem";
 const CERTIFICATE: &str = "certificate.pem";
 /// The length of a PEM line (RFC 7468).
-const LINE: usize = 64;
+const PEM_LINE_CHARS: usize = 64;
 /// The end of a certificate that does not expire: the year 9999.
 pub(super) const NEVER: Timestamp = Timestamp::constant(253_370_764_800, 0);
 /// The key types allowed for nodes.
-const KEYS: [&rcgen::SignatureAlgorithm; 3] = [
+const ALLOWED_KEYS: [&rcgen::SignatureAlgorithm; 3] = [
     &rcgen::PKCS_ECDSA_P256_SHA256,
     &rcgen::PKCS_ECDSA_P384_SHA384,
     &rcgen::PKCS_ED25519,
@@ -92,9 +92,10 @@ impl ProvenKey {
         let request =
             CertificateSigningRequestParams::from_der(&request).map_err(BadRequest::Request)?;
         let key = request.public_key;
-        let mut allowed = KEYS.into_iter();
-        let algorithm = allowed.find(|allowed| *allowed == key.algorithm());
-        let algorithm = algorithm.ok_or(BadRequest::Key)?;
+        let algorithm = ALLOWED_KEYS
+            .into_iter()
+            .find(|allowed| *allowed == key.algorithm())
+            .ok_or(BadRequest::Key)?;
         Ok(Self { key, algorithm })
     }
 
@@ -118,21 +119,22 @@ impl Ca {
     ) -> Result<CertificateDer<'static>, IdentityError> {
         let dir = state_dir.join(DIR);
         super::make_dir(&dir)?;
-        let sign = |source| CaError::Sign {
+
+        let signing_failed = |source| CaError::Sign {
             what: "the CA's certificate",
             source,
         };
-        let key = KeyPair::generate().map_err(sign)?;
+        let key = KeyPair::generate().map_err(signing_failed)?;
         let mut params = valid_until(NEVER);
         // Each CA has its own name, so that a certificate of an earlier one fails as an unknown issuer.
         let name = format!("Quorate collector {collector} {}", to_hex(&random::<4>()?));
-        params.distinguished_name = called(&name);
+        params.distinguished_name = common_name(&name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let certificate = params.self_signed(&key).map_err(sign)?;
+        let certificate = params.self_signed(&key).map_err(signing_failed)?;
+
         write(&dir.join(KEY), &key.serialize_pem(), 0o600)?;
-        let path = dir.join(CERTIFICATE);
-        write(&path, &certificate.pem(), 0o644)?;
+        write(&dir.join(CERTIFICATE), &certificate.pem(), 0o644)?;
         // Sync, so that a power cut cannot leave a database without its CA.
         let synced = fs::File::open(&dir).and_then(|dir| dir.sync_all());
         synced.map_err(|source| CaError::Write { path: dir, source })?;
@@ -145,15 +147,16 @@ impl Ca {
             path: path.clone(),
             source,
         })?;
-        let parse = |source| CaError::Parse {
+
+        let parsing_failed = |source| CaError::Parse {
             path: path.clone(),
             source,
         };
-        let key = KeyPair::from_pem(&text).map_err(parse)?;
+        let key = KeyPair::from_pem(&text).map_err(parsing_failed)?;
         if !is_key_of(&key, &der) {
             return Err(CaError::OtherKey { path });
         }
-        let issuer = Issuer::from_ca_cert_der(&der, key).map_err(parse)?;
+        let issuer = Issuer::from_ca_cert_der(&der, key).map_err(parsing_failed)?;
         Ok(Self { issuer, der })
     }
 
@@ -164,33 +167,35 @@ impl Ca {
         key: &impl PublicKeyData,
         not_after: Timestamp,
     ) -> Result<IssuedCertificate, IdentityError> {
-        let mut params = valid_until(not_after);
-        let uri = identity.to_string().try_into();
-        let sign = |source| CaError::Sign {
+        let signing_failed = |source| CaError::Sign {
             what: "a certificate",
             source,
         };
-        params.subject_alt_names = vec![SanType::URI(uri.map_err(sign)?)];
-        params.distinguished_name = called(identity.name().as_str());
+        let uri = identity.to_string().try_into().map_err(signing_failed)?;
+
+        let mut params = valid_until(not_after);
+        params.subject_alt_names = vec![SanType::URI(uri)];
+        params.distinguished_name = common_name(identity.name().as_str());
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        self.finish(params, key, not_after)
+        self.issue(params, key, not_after)
     }
 
     /// Creates the collector's server certificate, with a new key that exists only in memory.
     ///
     /// The chain includes the CA, because nodes that are not enrolled know only its fingerprint.
     pub fn server(&self) -> Result<CertifiedKey, IdentityError> {
-        let sign = |source| CaError::Sign {
+        let signing_failed = |source| CaError::Sign {
             what: "the collector's own certificate",
             source,
         };
-        let key = KeyPair::generate().map_err(sign)?;
+        let key = KeyPair::generate().map_err(signing_failed)?;
         let mut params = valid_until(NEVER);
-        let name = SERVER_NAME.try_into().map_err(sign)?;
+        let name = SERVER_NAME.try_into().map_err(signing_failed)?;
         params.subject_alt_names = vec![SanType::DnsName(name)];
-        params.distinguished_name = called(SERVER_NAME);
+        params.distinguished_name = common_name(SERVER_NAME);
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        let signed = self.finish(params, &key, NEVER)?;
+        let signed = self.issue(params, &key, NEVER)?;
+
         let private = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
         let private = rustls::crypto::ring::sign::any_supported_type(&private);
         let private = private.map_err(CaError::ServerKey)?;
@@ -200,7 +205,7 @@ impl Ca {
         ))
     }
 
-    fn finish(
+    fn issue(
         &self,
         mut params: CertificateParams,
         key: &impl PublicKeyData,
@@ -213,6 +218,7 @@ impl Ca {
         params.serial_number = Some(SerialNumber::from_slice(&serial));
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
+
         let certificate = params.signed_by(key, &self.issuer);
         let certificate = certificate.map_err(|source| CaError::Sign {
             what: "a certificate",
@@ -252,7 +258,7 @@ fn is_key_of(key: &KeyPair, der: &CertificateDer<'_>) -> bool {
     })
 }
 
-fn called(name: &str) -> DistinguishedName {
+fn common_name(name: &str) -> DistinguishedName {
     let mut distinguished = DistinguishedName::new();
     distinguished.push(DnType::CommonName, name);
     distinguished
@@ -281,10 +287,9 @@ pub fn pem(der: &[u8]) -> String {
     let encoded = base64::engine::general_purpose::STANDARD.encode(der);
     let mut text = "-----BEGIN CERTIFICATE-----\n".to_owned();
     let mut rest = encoded.as_str();
-    while let Some((line, next)) = rest
-        .split_at_checked(LINE.min(rest.len()))
-        .filter(|it| !it.0.is_empty())
-    {
+    while !rest.is_empty() {
+        // Base64 is ASCII, so it can be split anywhere.
+        let (line, next) = rest.split_at(PEM_LINE_CHARS.min(rest.len()));
         text.push_str(line);
         text.push('\n');
         rest = next;

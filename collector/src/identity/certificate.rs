@@ -15,7 +15,7 @@ use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
 
 use super::audit::AuditActor;
 use super::ca::NEVER;
-use super::{DatabaseContext, Identities, IdentityError, password};
+use super::{DatabaseContext, Identities, IdentityError, password, query_all};
 
 /// The lifetime of an operator's or viewer's certificate.
 pub const PERSON_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
@@ -55,7 +55,7 @@ impl Identities {
             .doing("looking up a certificate")?;
         let found = found.query_row(params![fingerprint(der)], |row| Columns::try_from(row));
         let found = found.optional().doing("looking up a certificate")?;
-        found.map(certificate).transpose()
+        found.map(parse_certificate).transpose()
     }
 
     /// Creates a key and a certificate for a person, and revokes the certificates that it
@@ -80,10 +80,12 @@ impl Identities {
             source,
         })?;
         let hash = fingerprint(rcgen::PublicKeyData::der_bytes(&key));
-        let issued = self.act(actor, now, |changes| {
+
+        let issued = self.write_audited(actor, now, |changes| {
             let not_after = now.checked_add(PERSON_LIFETIME).unwrap_or(NEVER);
             let issued = self.signer()?.sign(identity, &key, not_after)?;
             store(changes, identity, &issued, hash, None, now)?;
+
             let mut did = format!("made a certificate for {identity}: {issued}");
             for older in overridden_by(changes, identity)? {
                 revoke(changes, &older, "other rights", now)?;
@@ -112,7 +114,7 @@ impl Identities {
     /// Revokes all certificates of a person and returns how many were revoked.
     pub fn revoke_person(&self, name: &str, now: Timestamp) -> Result<usize, IdentityError> {
         self.use_reserve();
-        self.act(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), now, |changes| {
             // Names can contain '_', a wildcard in LIKE, so compare the suffix literally.
             let sql = "UPDATE certificate SET revoked_unix_s = ?1, revoked_why = 'operator revoke'
                        WHERE revoked_unix_s IS NULL AND identity NOT LIKE 'quorate://%/node/%'
@@ -128,18 +130,14 @@ impl Identities {
 
     /// Returns those of the given certificate serials that are revoked or unknown.
     pub fn revoked_among(&self, serials: &[String]) -> Result<Vec<String>, IdentityError> {
-        let read = || -> rusqlite::Result<HashSet<String>> {
-            let reader = self.reader();
-            let mut living = reader
-                .prepare_cached("SELECT serial FROM certificate WHERE revoked_unix_s IS NULL")?;
-            living.query_map([], |row| row.get(0))?.collect()
-        };
-        let living = read().doing("looking for revoked certificates")?;
-        Ok(serials
-            .iter()
-            .filter(|serial| !living.contains(*serial))
-            .cloned()
-            .collect())
+        let sql = "SELECT serial FROM certificate WHERE revoked_unix_s IS NULL";
+        let unrevoked: Vec<String> = query_all(&self.reader(), sql, [], |row| row.get(0))
+            .doing("looking for revoked certificates")?;
+        let unrevoked: HashSet<String> = unrevoked.into_iter().collect();
+
+        let mut revoked = serials.to_vec();
+        revoked.retain(|serial| !unrevoked.contains(serial));
+        Ok(revoked)
     }
 }
 
@@ -159,26 +157,28 @@ fn people(connection: &Connection) -> Result<Vec<StoredCertificate>, IdentityErr
     let sql = format!(
         "SELECT {COLUMNS} FROM certificate WHERE identity NOT LIKE 'quorate://%/node/%' ORDER BY identity, made_unix_s"
     );
-    let mut rows = connection.prepare(&sql).doing("listing certificates")?;
-    let rows = rows.query_map([], |row| Columns::try_from(row));
-    let rows: Vec<Columns> = rows
-        .and_then(Iterator::collect)
+    let rows = query_all(connection, &sql, [], |row| Columns::try_from(row))
         .doing("listing certificates")?;
-    rows.into_iter().map(certificate).collect()
+    rows.into_iter().map(parse_certificate).collect()
 }
 
 fn overridden_by(
     connection: &Connection,
     new: &Identity,
 ) -> Result<BTreeSet<Identity>, IdentityError> {
-    let is_overridden = |old: &Identity| {
+    let mut overridden = BTreeSet::new();
+    for certificate in people(connection)? {
+        if certificate.revoked.is_some() {
+            continue;
+        }
+
+        let old = certificate.identity;
         let shares_a_cluster = new.cluster().is_none_or(|cluster| old.belongs_to(cluster));
-        old.name() == new.name() && old != new && shares_a_cluster
-    };
-    let unrevoked = people(connection)?.into_iter();
-    let unrevoked = unrevoked.filter(|known| known.revoked.is_none());
-    let identities = unrevoked.map(|known| known.identity);
-    Ok(identities.filter(is_overridden).collect())
+        if old.name() == new.name() && old != *new && shares_a_cluster {
+            overridden.insert(old);
+        }
+    }
+    Ok(overridden)
 }
 
 pub(super) fn store(
@@ -236,18 +236,21 @@ pub(super) fn revoke(
 
 type Columns = (String, String, i64, Option<i64>);
 
-fn certificate(
+fn parse_certificate(
     (serial, identity, not_after, revoked): Columns,
 ) -> Result<StoredCertificate, IdentityError> {
-    let parsed = Identity::parse(&identity).map_err(|_| IdentityError::Damaged {
-        what: "identity",
-        text: identity,
-    })?;
     Ok(StoredCertificate {
         serial,
-        identity: parsed,
+        identity: parse_identity(identity)?,
         not_after: time(not_after)?,
         revoked: revoked.map(time).transpose()?,
+    })
+}
+
+pub(super) fn parse_identity(text: String) -> Result<Identity, IdentityError> {
+    Identity::parse(&text).map_err(|_| IdentityError::Damaged {
+        what: "identity",
+        text,
     })
 }
 

@@ -18,7 +18,7 @@ use super::audit::AuditActor;
 use super::ca::{NEVER, ProvenKey};
 use super::certificate::{self, IssuedCertificate};
 use super::node::{
-    KnownCluster, NodeStanding, add_cluster, clusters, names, set_standing, standing_of,
+    KnownCluster, NodeStanding, add_cluster, clusters, nodes_of, set_standing, standing_of,
 };
 use super::nodelist::{self, MAX_NODES};
 use super::token::{self, Token, TokenStanding};
@@ -102,23 +102,23 @@ impl Identities {
         let identity = Identity::node(cluster.id.clone(), node.clone());
         let actor = AuditActor::remote(identity.to_string(), from);
 
-        self.act(&actor, now, |changes| {
+        self.write_audited(&actor, now, |changes| {
             let token = token::find(changes, &applicant.token)?.ok_or(NotEnrolled::UnknownToken)?;
-            if let Some(issued) = earlier_answer(changes, &token, &identity, key, now)? {
+            if let Some(issued) = already_issued(changes, &token, &identity, key, now)? {
                 return Ok((issued, None));
             }
 
             check_token(&token, applicant, now)?;
             self.check_authority(applicant)?;
             check_cluster(changes, &token, applicant, now)?;
-            check_name(changes, &token, &identity, applicant)?;
-            check_number(changes, &identity)?;
+            check_name_is_free(changes, &token, &identity, applicant)?;
+            check_node_limit(changes, &identity)?;
 
             // In this order, so that a replacement cannot keep the old key.
             certificate::revoke(changes, &identity, "replaced", now)?;
-            check_key(changes, key)?;
+            check_key_is_not_revoked(changes, key)?;
 
-            spend(changes, &token, applicant)?;
+            spend_token(changes, &token, applicant)?;
             token::revoke_unused(changes, &cluster.id, node, now)?;
             set_standing(changes, &identity, NodeStanding::Enrolled, now)?;
             let issued = self.signer()?.sign(&identity, key, NEVER)?;
@@ -153,7 +153,7 @@ impl Identities {
 
 /// Returns the valid certificate that this key already got with this token. A node asks again if
 /// the answer was lost, and that is no further use of the token.
-fn earlier_answer(
+fn already_issued(
     changes: &Transaction<'_>,
     token: &Token,
     identity: &Identity,
@@ -230,7 +230,7 @@ fn check_cluster(
     for cluster in known {
         if token.cluster.is_none()
             && cluster.name == claimed.name
-            && names(changes, &cluster.id)?
+            && nodes_of(changes, &cluster.id)?
                 .iter()
                 .any(|(name, ..)| nodes.contains(name))
         {
@@ -245,7 +245,7 @@ fn check_cluster(
     Ok(nodelist::add(changes, &claimed.id, &nodes)?)
 }
 
-fn check_name(
+fn check_name_is_free(
     changes: &Transaction<'_>,
     token: &Token,
     identity: &Identity,
@@ -264,7 +264,7 @@ fn check_name(
     })
 }
 
-fn check_key(changes: &Transaction<'_>, key: &ProvenKey) -> Result<(), NotEnrolled> {
+fn check_key_is_not_revoked(changes: &Transaction<'_>, key: &ProvenKey) -> Result<(), NotEnrolled> {
     let sql = "SELECT EXISTS (SELECT 1 FROM certificate WHERE key_hash = ?1 AND revoked_unix_s IS NOT NULL)";
     let is_revoked = changes.query_row(sql, [key.hash()], |row| row.get(0));
     if is_revoked.doing("looking for a revoked key")? {
@@ -273,7 +273,7 @@ fn check_key(changes: &Transaction<'_>, key: &ProvenKey) -> Result<(), NotEnroll
     Ok(())
 }
 
-fn check_number(changes: &Transaction<'_>, identity: &Identity) -> Result<(), NotEnrolled> {
+fn check_node_limit(changes: &Transaction<'_>, identity: &Identity) -> Result<(), NotEnrolled> {
     let others: u32 = changes
         .query_row(
             "SELECT count(*) FROM node
@@ -292,7 +292,7 @@ fn check_number(changes: &Transaction<'_>, identity: &Identity) -> Result<(), No
 }
 
 /// Counts a use of the token, and binds it to this cluster.
-fn spend(
+fn spend_token(
     changes: &Transaction<'_>,
     token: &Token,
     applicant: &Applicant,

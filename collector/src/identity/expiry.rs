@@ -5,10 +5,9 @@
 
 use facts::identity::{ClusterId, Identity};
 use jiff::{SignedDuration, Timestamp};
-use rusqlite::params;
 
-use super::certificate::{new_file_command, time};
-use super::{DatabaseContext, Identities, IdentityError};
+use super::certificate::{new_file_command, parse_identity, time};
+use super::{DatabaseContext, Identities, IdentityError, query_all};
 
 const SOON: SignedDuration = SignedDuration::from_hours(30 * 24);
 
@@ -24,18 +23,23 @@ pub struct Expiry {
 impl Identities {
     pub fn endings(&self, now: Timestamp) -> Result<Vec<Expiry>, IdentityError> {
         let soon = now.saturating_add(SOON).unwrap_or(Timestamp::MAX);
-        let mut endings = self.ending_people(now, soon)?;
-        endings.extend(self.ending_tokens(now, soon)?);
+        let mut endings = self.expiring_people(now, soon)?;
+        endings.extend(self.expiring_tokens(now, soon)?);
         endings.extend(self.old_backup(now)?);
         Ok(endings)
     }
 
     /// Reports an outdated backup. There is no reminder if no backup was ever made.
     fn old_backup(&self, now: Timestamp) -> Result<Option<Expiry>, IdentityError> {
-        let newest = self.newest_backup()?;
-        let newest =
-            newest.filter(|newest| newest.saturating_add(SOON).is_ok_and(|old| old <= now));
-        Ok(newest.map(|newest| Expiry {
+        let Some(newest) = self.newest_backup()? else {
+            return Ok(None);
+        };
+        let is_outdated = newest.saturating_add(SOON).is_ok_and(|due| due <= now);
+        if !is_outdated {
+            return Ok(None);
+        }
+
+        Ok(Some(Expiry {
             cluster: None,
             sentence: format!(
                 "the newest backup of the collector is from {}: make one with `quorate-collector backup FILE`",
@@ -45,16 +49,16 @@ impl Identities {
     }
 
     /// Returns reminders for people whose newest certificate expires soon.
-    fn ending_people(&self, now: Timestamp, soon: Timestamp) -> Result<Vec<Expiry>, IdentityError> {
+    fn expiring_people(
+        &self,
+        now: Timestamp,
+        soon: Timestamp,
+    ) -> Result<Vec<Expiry>, IdentityError> {
         let sql = "SELECT identity, MAX(not_after_unix_s) AS until FROM certificate
                    WHERE revoked_unix_s IS NULL GROUP BY identity HAVING until > ?1 AND until <= ?2";
         let mut endings = Vec::new();
-        for (text, until) in self.ending_rows(sql, now, soon)? {
-            let damaged = |_| IdentityError::Damaged {
-                what: "identity",
-                text: text.clone(),
-            };
-            let identity = Identity::parse(&text).map_err(damaged)?;
+        for (text, until) in self.expiring_rows(sql, now, soon)? {
+            let identity = parse_identity(text)?;
             // Root gets a new certificate when it needs one.
             if identity == Identity::collector_root() {
                 continue;
@@ -73,40 +77,45 @@ impl Identities {
     }
 
     /// Reports long-lived tokens that expire soon. A short-lived token is expected to expire.
-    fn ending_tokens(&self, now: Timestamp, soon: Timestamp) -> Result<Vec<Expiry>, IdentityError> {
+    fn expiring_tokens(
+        &self,
+        now: Timestamp,
+        soon: Timestamp,
+    ) -> Result<Vec<Expiry>, IdentityError> {
         let sql = "SELECT id, not_after_unix_s FROM token
                    WHERE revoked_unix_s IS NULL AND uses_left > 0
                      AND not_after_unix_s > ?1 AND not_after_unix_s <= ?2
                      AND not_after_unix_s - made_unix_s > ?2 - ?1";
-        let rows = self.ending_rows(sql, now, soon)?.into_iter();
-        let ending = |(id, until)| Expiry {
-            cluster: None,
-            sentence: format!(
-                "the token {id} expires on {}: make a new one with `quorate-collector token create`",
-                day(until)
-            ),
-        };
-        Ok(rows.map(ending).collect())
+        let mut endings = Vec::new();
+        for (id, until) in self.expiring_rows(sql, now, soon)? {
+            endings.push(Expiry {
+                cluster: None,
+                sentence: format!(
+                    "the token {id} expires on {}: make a new one with `quorate-collector token create`",
+                    day(until)
+                ),
+            });
+        }
+        Ok(endings)
     }
 
-    fn ending_rows(
+    fn expiring_rows(
         &self,
         sql: &str,
         now: Timestamp,
         soon: Timestamp,
     ) -> Result<Vec<(String, Timestamp)>, IdentityError> {
-        let reader = self.reader();
-        let mut rows = reader
-            .prepare_cached(sql)
-            .doing("listing what expires soon")?;
-        let rows = rows.query_map(params![now.as_second(), soon.as_second()], |row| {
-            Ok((row.get(0)?, row.get(1)?))
-        });
-        let rows: Vec<(String, i64)> = rows
-            .and_then(Iterator::collect)
-            .doing("listing what expires soon")?;
-        let row = |(text, until)| Ok((text, time(until)?));
-        rows.into_iter().map(row).collect()
+        let values = [now.as_second(), soon.as_second()];
+        let rows = query_all(&self.reader(), sql, values, |row| {
+            <(String, i64)>::try_from(row)
+        })
+        .doing("listing what expires soon")?;
+
+        let mut expiring = Vec::new();
+        for (text, until) in rows {
+            expiring.push((text, time(until)?));
+        }
+        Ok(expiring)
     }
 }
 

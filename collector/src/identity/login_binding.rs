@@ -56,12 +56,14 @@ impl Identities {
         from: SocketAddr,
         now: Timestamp,
     ) -> Result<(), BindingError> {
-        let (name, ProviderUser { issuer, subject }) = (account.name(), user);
+        let name = account.name();
+        let ProviderUser { issuer, subject } = user;
         let actor = AuditActor::remote(account.to_string(), from);
-        self.act(&actor, now, |changes| {
+        self.write_audited(&actor, now, |changes| {
             if is_bound(changes, name, user)? {
                 return Ok(((), None));
             }
+
             let sql = "INSERT INTO login_binding (name, issuer, subject) VALUES (?1, ?2, ?3)";
             changes
                 .execute(sql, params![name.as_str(), issuer, subject])
@@ -77,7 +79,7 @@ impl Identities {
         name: &IdentityName,
         now: Timestamp,
     ) -> Result<bool, IdentityError> {
-        self.act(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), now, |changes| {
             let sql = "DELETE FROM login_binding WHERE name = ?1";
             let removed = changes.execute(sql, params![name.as_str()]);
             let was_bound = removed.doing("unbinding an account")? > 0;
@@ -99,6 +101,7 @@ fn is_bound(
     let values = params![name.as_str(), user.issuer, user.subject];
     let found = connection.query_row(sql, values, |row| Ok((row.get(0)?, row.get(1)?)));
     let found: Option<(String, bool)> = found.optional().doing(READING)?;
+
     match found {
         None => Ok(false),
         Some((_, false)) => Err(BindingError::OtherUser(name.clone())),

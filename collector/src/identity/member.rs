@@ -13,7 +13,7 @@ use super::replica::{self, KEY_FILE, URL_FILE};
 use super::{CA_DIR, Identities, IdentityError, ca, random};
 use crate::addresses::AgentAddresses;
 use crate::sql_backend::postgres::Postgres;
-use crate::sql_backend::sql::{Sql, SqlResult, SqlRow};
+use crate::sql_backend::sql::{Sql, SqlResult};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CollectorMember {
@@ -43,12 +43,13 @@ impl Identities {
         loop {
             let position = replica::position(&*self.reader())?;
             let Some(changes) = replica.fetch(&position)? else {
+                // The list in PostgreSQL has lost changes. Any write repairs it.
                 return self.write(|_| Ok(()));
             };
             if changes.is_empty() {
                 return Ok(());
             }
-            self.write_here(|copy| replica.apply(copy, &changes))?;
+            self.write_local(|copy| replica.apply(copy, &changes))?;
             if changes.len() < replica::READ_AT_ONCE {
                 return Ok(());
             }
@@ -59,27 +60,30 @@ impl Identities {
         let rows = self
             .reader()
             .query("SELECT name, addresses FROM member ORDER BY name", &[])?;
-        let member = |row: &SqlRow| {
-            let text: String = row.get(1)?;
-            let addresses = text.split_whitespace().map(str::to_owned).collect();
-            Ok(CollectorMember {
+
+        let mut members = Vec::new();
+        for row in rows {
+            let addresses: String = row.get(1)?;
+            members.push(CollectorMember {
                 name: row.get(0)?,
-                addresses,
-            })
-        };
-        rows.iter().map(member).collect()
+                addresses: addresses.split_whitespace().map(str::to_owned).collect(),
+            });
+        }
+        Ok(members)
     }
 
     /// Returns `own`, followed by the addresses of the other members.
     pub(crate) fn with_other_members(&self, own: &AgentAddresses) -> Vec<String> {
         let mut all = own.fleet.clone();
-        let Some((own, _)) = self.membership() else {
+        let Some((own_name, _)) = self.membership() else {
             return all;
         };
+
         // If the members cannot be read, return only this member's own addresses.
-        let members = self.members().unwrap_or_default().into_iter();
-        for other in members.filter(|member| member.name != own) {
-            all.extend(other.addresses);
+        for member in self.members().unwrap_or_default() {
+            if member.name != own_name {
+                all.extend(member.addresses);
+            }
         }
         all
     }
@@ -90,7 +94,7 @@ impl Identities {
         member: &CollectorMember,
         now: Timestamp,
     ) -> Result<(), IdentityError> {
-        self.act(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), now, |changes| {
             insert(&**changes, member)?;
             Ok(((), Some(format!("added the member {}", member.name))))
         })
@@ -98,24 +102,17 @@ impl Identities {
 
     /// Removes a member and returns whether it existed.
     pub(crate) fn remove_member(&self, name: &str, now: Timestamp) -> Result<bool, IdentityError> {
-        self.act(&AuditActor::terminal(), now, |changes| {
-            let was_there = changes.count(
-                "DELETE FROM member WHERE name = ?1 RETURNING 1",
-                params![name],
-            )? == 1;
-            Ok((
-                was_there,
-                was_there.then(|| format!("removed the member {name}")),
-            ))
+        self.write_audited(&AuditActor::terminal(), now, |changes| {
+            let sql = "DELETE FROM member WHERE name = ?1 RETURNING 1";
+            let existed = changes.count(sql, params![name])? == 1;
+            let did = format!("removed the member {name}");
+            Ok((existed, existed.then_some(did)))
         })
     }
 
     pub(crate) fn keep_store_url(&self, url: &str) -> Result<(), IdentityError> {
-        Ok(ca::write(
-            &self.state_dir().join(CA_DIR).join(URL_FILE),
-            url,
-            0o600,
-        )?)
+        let path = self.state_dir().join(CA_DIR).join(URL_FILE);
+        Ok(ca::write(&path, url, 0o600)?)
     }
 
     /// Writes a new key for the replicated changes. Takes effect on the next `open`.
@@ -132,16 +129,11 @@ impl Identities {
         now: Timestamp,
     ) -> Result<(), IdentityError> {
         self.make_store_key()?;
-        self.act(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), now, |changes| {
             insert(&**changes, member)?;
             changes.query("INSERT INTO replica VALUES (?1)", params![member.name])?;
-            Ok((
-                (),
-                Some(format!(
-                    "moved to PostgreSQL, as the member {}",
-                    member.name
-                )),
-            ))
+            let did = format!("moved to PostgreSQL, as the member {}", member.name);
+            Ok(((), Some(did)))
         })
     }
 
@@ -156,7 +148,8 @@ impl Identities {
         let member = member.ok_or_else(|| IdentityError::NoMember {
             name: name.to_owned(),
         })?;
-        self.write_here(|copy| {
+
+        self.write_local(|copy| {
             copy.query("UPDATE replica SET member = ?1", params![name])?;
             copy.script("DELETE FROM address")?;
             for address in &member.addresses {

@@ -39,14 +39,13 @@ impl MemberKey {
     }
 
     fn is_in(&self, certificate: &CertificateDer<'_>) -> bool {
-        let public_key = |der: &CertificateDer<'_>| {
-            Some(
-                ParsedCertificate::try_from(der)
-                    .ok()?
-                    .subject_public_key_info(),
-            )
+        let Ok(shown) = ParsedCertificate::try_from(certificate) else {
+            return false;
         };
-        public_key(certificate).is_some_and(|shown| Some(shown) == public_key(&self.certificate))
+        let Ok(own) = ParsedCertificate::try_from(&self.certificate) else {
+            return false;
+        };
+        shown.subject_public_key_info() == own.subject_public_key_info()
     }
 }
 
@@ -64,11 +63,12 @@ impl Identities {
             return Ok(None);
         };
         let MemberKey { certificate, key } = &replica.member_key;
-        let (chain, key) = (vec![certificate.clone()], key.clone_key().into());
+        let chain = vec![certificate.clone()];
+        let trusted = std::slice::from_ref(self.ca());
         Ok(Some(proto::tls::client(
             chain,
-            key,
-            std::slice::from_ref(self.ca()),
+            key.clone_key().into(),
+            trusted,
         )?))
     }
 }

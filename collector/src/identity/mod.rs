@@ -45,7 +45,7 @@ use ca::{Ca, CaError};
 pub(crate) const DATABASE: &str = "identity.db";
 pub(crate) use ca::DIR as CA_DIR;
 /// SQLite's busy timeout: how long to wait for another writer.
-const BUSY: Duration = Duration::from_secs(5);
+const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
@@ -153,31 +153,34 @@ impl Identities {
         make_dir(state_dir)?;
         let path = state_dir.join(DATABASE);
         make_file(&path)?;
-        let made_already = IdentityError::MadeAlready {
-            path: state_dir.to_owned(),
-        };
         let mut writer = connect(&path, OpenFlags::default())?;
         schema::prepare(&mut writer, &path)?;
+
         // A concurrent `init` waits here, and then sees the row.
-        let row = writer
+        let changes = writer
             .transaction_with_behavior(TransactionBehavior::Immediate)
             .doing("beginning")?;
-        if schema::collector(&row)?.is_some() {
-            return Err(made_already);
+        if schema::collector(&changes)?.is_some() {
+            return Err(IdentityError::MadeAlready {
+                path: state_dir.to_owned(),
+            });
         }
+
         let id = uuid()?;
         let ca = Ca::make(state_dir, &id)?;
-        row.execute(
-            "INSERT INTO collector (one, id, epoch, ca, made_unix_s) VALUES (1, ?1, 1, ?2, ?3)",
-            params![id, ca.as_ref(), now.as_second()],
-        )
-        .doing("saving the collector's id")?;
+        let sql =
+            "INSERT INTO collector (one, id, epoch, ca, made_unix_s) VALUES (1, ?1, 1, ?2, ?3)";
+        changes
+            .execute(sql, params![id, ca.as_ref(), now.as_second()])
+            .doing("saving the collector's id")?;
         for address in addresses {
-            row.execute("INSERT INTO address (text) VALUES (?1)", params![address])
+            changes
+                .execute("INSERT INTO address (text) VALUES (?1)", params![address])
                 .doing("saving an address")?;
         }
-        audit::append(&row, &AuditActor::terminal(), "made the collector", now)?;
-        row.commit().doing("saving the collector's id")?;
+        audit::append(&changes, &AuditActor::terminal(), "made the collector", now)?;
+        changes.commit().doing("saving the collector's id")?;
+
         Self::open(state_dir)
     }
 
@@ -189,14 +192,15 @@ impl Identities {
         if !path.exists() {
             return Err(not_made());
         }
-        let here = OpenFlags::default() & !OpenFlags::SQLITE_OPEN_CREATE;
-        let mut writer = connect(&path, here)?;
+
+        let without_creating = OpenFlags::default() & !OpenFlags::SQLITE_OPEN_CREATE;
+        let mut writer = connect(&path, without_creating)?;
         schema::prepare(&mut writer, &path)?;
         let own = schema::collector(&writer)?.ok_or_else(not_made)?;
         Ok(Self {
             own,
             replica: replica::IdentityReplica::open(state_dir, &writer)?,
-            reader: Mutex::new(connect(&path, here)?),
+            reader: Mutex::new(connect(&path, without_creating)?),
             read_only: writer
                 .is_readonly("main")
                 .doing("checking that it is writable")?
@@ -232,7 +236,7 @@ impl Identities {
     /// Raises the epoch after a restore, above any that this collector or a copy of it has had.
     /// Also ends all access tokens and passwords: some may have been revoked since the backup.
     pub(crate) fn raise_epoch(&self, now: Timestamp) -> Result<(), IdentityError> {
-        self.act(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), now, |changes| {
             changes
                 .execute(
                     "UPDATE collector SET epoch = MAX(epoch + 1, ?1)",
@@ -246,7 +250,7 @@ impl Identities {
 
     /// Records that a backup was made.
     pub fn backed_up(&self, now: Timestamp) -> Result<(), IdentityError> {
-        self.act(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), now, |changes| {
             changes
                 .execute(
                     "UPDATE collector SET backup_unix_s = ?1",
@@ -281,14 +285,8 @@ impl Identities {
 
     /// Returns the addresses given to `init`, as HOST or HOST:PORT.
     pub fn addresses(&self) -> Result<Vec<String>, IdentityError> {
-        let reader = self.reader();
-        let mut rows = reader
-            .prepare_cached("SELECT text FROM address ORDER BY place")
-            .doing("reading the addresses")?;
-        let texts = rows.query_map([], |row| row.get(0));
-        texts
-            .and_then(Iterator::collect)
-            .doing("reading the addresses")
+        let sql = "SELECT text FROM address ORDER BY place";
+        query_all(&self.reader(), sql, [], |row| row.get(0)).doing("reading the addresses")
     }
 
     /// Returns whether the database is read-only, which prevents enrolment and revocation.
@@ -298,10 +296,12 @@ impl Identities {
 
     /// Fails if the disk was read-only or full on opening and has become writable.
     pub(crate) fn is_up_to_date(&self) -> Result<(), IdentityError> {
-        let is_outdated = |opened| {
-            !read_only::is_unwritable(&self.path) || read_only::stamp(&self.path) != opened
+        let Some(stamp_at_opening) = self.read_only else {
+            return Ok(());
         };
-        if self.read_only.is_some_and(is_outdated) {
+
+        if !read_only::is_unwritable(&self.path) || read_only::stamp(&self.path) != stamp_at_opening
+        {
             let path = self.path.clone();
             return Err(IdentityError::WritableAgain { path });
         }
@@ -321,56 +321,69 @@ impl Identities {
         self.reader.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Runs `what` in a transaction and replicates its changes. Any error rolls it back.
+    /// Runs `work` in a transaction and replicates its changes. Any error rolls it back.
     fn write<T, E: From<IdentityError>>(
         &self,
-        what: impl FnOnce(&Transaction<'_>) -> Result<T, E>,
+        work: impl FnOnce(&Transaction<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
-        self.write_here(|changes| match &self.replica {
-            Some(replica) => replica.write(changes, || what(changes)),
-            None => what(changes),
+        self.write_local(|changes| match &self.replica {
+            Some(replica) => replica.write(changes, || work(changes)),
+            None => work(changes),
         })
     }
 
     /// Like `write`, without replicating to other members.
-    fn write_here<T, E: From<IdentityError>>(
+    fn write_local<T, E: From<IdentityError>>(
         &self,
-        what: impl FnOnce(&Transaction<'_>) -> Result<T, E>,
+        work: impl FnOnce(&Transaction<'_>) -> Result<T, E>,
     ) -> Result<T, E> {
         let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
         let changes = writer
             .transaction_with_behavior(TransactionBehavior::Immediate)
             .doing("beginning")?;
-        let done = what(&changes)?;
+        let done = work(&changes)?;
         changes.commit().doing("committing")?;
         Ok(done)
     }
 }
 
+/// Runs a query and returns all its rows.
+fn query_all<T>(
+    connection: &Connection,
+    sql: &str,
+    values: impl rusqlite::Params,
+    read_row: impl FnMut(&rusqlite::Row<'_>) -> rusqlite::Result<T>,
+) -> rusqlite::Result<Vec<T>> {
+    let mut statement = connection.prepare_cached(sql)?;
+    let rows = statement.query_map(values, read_row)?;
+    rows.collect()
+}
+
+/// Opens the database. On a full or read-only disk, tries to open it at least for reading.
 fn connect(path: &Path, flags: OpenFlags) -> Result<Connection, IdentityError> {
-    let set = |connection: Connection| {
-        connection.busy_timeout(BUSY)?;
-        keep_query_plans(&connection)?;
-        connection.execute_batch("PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON;")?;
-        // SQLite does not read the file until the first query.
-        connection.query_row("PRAGMA user_version", [], |_| Ok(()))?;
-        Ok(connection)
-    };
-    let open = || Connection::open_with_flags(path, flags).and_then(set);
+    let mut opened = Connection::open_with_flags(path, flags).and_then(configure);
     // Even reading needs space, for the index of the write-ahead log.
-    let opened = match open() {
-        Err(_) if reserve::release(path) => open(),
-        opened => opened,
-    };
-    let opened = match opened {
-        Err(_) if read_only::is_closed(path) => read_only::open(path).and_then(set),
-        opened => opened,
-    };
+    if opened.is_err() && reserve::release(path) {
+        opened = Connection::open_with_flags(path, flags).and_then(configure);
+    }
+    if opened.is_err() && read_only::is_closed(path) {
+        opened = read_only::open(path).and_then(configure);
+    }
+
     let path = path.to_owned();
     match opened {
         Err(source) if reserve::is_full(&path) => Err(IdentityError::Full { path, source }),
         opened => opened.map_err(|source| IdentityError::Open { path, source }),
     }
+}
+
+fn configure(connection: Connection) -> rusqlite::Result<Connection> {
+    connection.busy_timeout(BUSY_TIMEOUT)?;
+    keep_query_plans(&connection)?;
+    connection.execute_batch("PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON;")?;
+    // SQLite does not read the file until the first query.
+    connection.query_row("PRAGMA user_version", [], |_| Ok(()))?;
+    Ok(connection)
 }
 
 /// Creates a directory that only its owner can read.
@@ -416,6 +429,7 @@ fn uuid() -> Result<String, IdentityError> {
     let mut number = u128::from_be_bytes(random::<16>()?);
     number = number & !(0xf << 76) | 4 << 76;
     number = number & !(0x3 << 62) | 2 << 62;
+
     let digits = format!("{number:032x}");
     let mut uuid = String::with_capacity(36);
     for (at, digit) in digits.chars().enumerate() {

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::audit::AuditActor;
 use super::certificate::{time, valid_fingerprint};
-use super::{DatabaseContext, Identities, IdentityError};
+use super::{DatabaseContext, Identities, IdentityError, query_all};
 
 /// The enrolment state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -86,24 +86,25 @@ impl Identities {
 
     /// Finds the cluster with this id or name. An empty `text` selects the only cluster.
     pub fn find_cluster(&self, text: &str) -> Result<KnownCluster, NodeError> {
-        let mut fitting = self.clusters()?;
+        let mut candidates = self.clusters()?;
         // Nodes choose the name, so ids take precedence: a name must not shadow another cluster's
         // id.
-        let by_id = fitting
+        let by_id = candidates
             .iter()
             .position(|cluster| cluster.id.as_str() == text);
         if let Some(at) = by_id {
-            return Ok(fitting.swap_remove(at));
+            return Ok(candidates.swap_remove(at));
         }
-        fitting.retain(|cluster| text.is_empty() || cluster.name == text);
-        if fitting.len() > 1 {
-            let ids = fitting.into_iter().map(|cluster| cluster.id.into());
+
+        candidates.retain(|cluster| text.is_empty() || cluster.name == text);
+        if candidates.len() > 1 {
+            let ids = candidates.into_iter().map(|cluster| cluster.id.into());
             return Err(NodeError::SeveralClusters {
                 name: text.to_owned(),
                 ids: ids.collect(),
             });
         }
-        fitting.pop().ok_or_else(|| NodeError::NoSuchCluster {
+        candidates.pop().ok_or_else(|| NodeError::NoSuchCluster {
             text: text.to_owned(),
         })
     }
@@ -114,7 +115,7 @@ impl Identities {
         let mut reader = self.watcher()?;
         let reader = reader.transaction().doing("listing nodes")?;
         for cluster in clusters(&reader)? {
-            for (name, standing, since) in names(&reader, &cluster.id)? {
+            for (name, standing, since) in nodes_of(&reader, &cluster.id)? {
                 let identity = Identity::node(cluster.id.clone(), name.clone());
                 all.push(KnownNode {
                     cluster: cluster.clone(),
@@ -136,7 +137,7 @@ impl Identities {
         now: Timestamp,
     ) -> Result<KnownCluster, NodeError> {
         let cluster = self.find_cluster(text)?;
-        self.act(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), now, |changes| {
             let sql = "UPDATE cluster SET name = ?1 WHERE id = ?2";
             changes
                 .execute(sql, params![name, cluster.id.as_str()])
@@ -150,23 +151,21 @@ impl Identities {
     /// Finds the only node with this name, optionally within the cluster with this id or name.
     pub fn find_node(&self, name: &str, cluster: Option<&str>) -> Result<KnownNode, NodeError> {
         let within = cluster.map(|text| self.find_cluster(text)).transpose()?;
-        let mut fitting = self.nodes()?;
-        fitting.retain(|node| {
-            node.name.as_str() == name
-                && within
-                    .as_ref()
-                    .is_none_or(|only| only.id == node.cluster.id)
-        });
-        if fitting.len() > 1 {
+        let mut candidates = self.nodes()?;
+        candidates.retain(|node| node.name.as_str() == name);
+        if let Some(cluster) = within {
+            candidates.retain(|node| node.cluster.id == cluster.id);
+        }
+        if candidates.len() > 1 {
             return Err(NodeError::Several {
                 name: name.to_owned(),
-                clusters: fitting
+                clusters: candidates
                     .into_iter()
                     .map(|node| node.cluster.to_string())
                     .collect(),
             });
         }
-        fitting.pop().ok_or_else(|| NodeError::NoSuch {
+        candidates.pop().ok_or_else(|| NodeError::NoSuch {
             name: name.to_owned(),
         })
     }
@@ -187,7 +186,7 @@ pub(super) fn standing_of(
         )
         .optional()
         .doing("looking up a node")?;
-    word.map(standing).transpose()
+    word.map(parse_standing).transpose()
 }
 
 pub(super) fn set_standing(
@@ -212,16 +211,16 @@ pub(super) fn set_standing(
 }
 
 pub(super) fn clusters(connection: &Connection) -> Result<Vec<KnownCluster>, IdentityError> {
-    let mut rows = connection
-        .prepare_cached("SELECT id, name FROM cluster ORDER BY name, id")
+    let sql = "SELECT id, name FROM cluster ORDER BY name, id";
+    let rows = query_all(connection, sql, [], |row| <(String, String)>::try_from(row))
         .doing("listing clusters")?;
-    let rows = rows.query_map([], |row| Ok((row.get(0)?, row.get(1)?)));
-    let rows: Vec<(String, String)> = rows.and_then(Iterator::collect).doing("listing clusters")?;
-    let known = rows.into_iter().map(|(id, name)| {
+
+    let mut clusters = Vec::new();
+    for (id, name) in rows {
         let id = cluster_id(id)?;
-        Ok(KnownCluster { id, name })
-    });
-    known.collect()
+        clusters.push(KnownCluster { id, name });
+    }
+    Ok(clusters)
 }
 
 pub(super) fn add_cluster(
@@ -238,29 +237,24 @@ pub(super) fn add_cluster(
     Ok(())
 }
 
-type Name = (NodeName, NodeStanding, Timestamp);
-
-pub(super) fn names(
+/// Returns the nodes of a cluster, each with its enrolment state and the time when that began.
+pub(super) fn nodes_of(
     connection: &Connection,
     cluster: &ClusterId,
-) -> Result<Vec<Name>, IdentityError> {
-    let mut rows = connection
-        .prepare_cached(
-            "SELECT name, standing, since_unix_s FROM node WHERE cluster = ?1 ORDER BY name",
-        )
-        .doing("listing nodes")?;
-    let rows = rows.query_map(params![cluster.as_str()], |row| {
-        Ok((row.get(0)?, row.get(1)?, row.get(2)?))
+) -> Result<Vec<(NodeName, NodeStanding, Timestamp)>, IdentityError> {
+    let sql = "SELECT name, standing, since_unix_s FROM node WHERE cluster = ?1 ORDER BY name";
+    let rows = query_all(connection, sql, [cluster.as_str()], |row| {
+        <(String, String, i64)>::try_from(row)
     });
-    let rows: Vec<(String, String, i64)> =
-        rows.and_then(Iterator::collect).doing("listing nodes")?;
-    let known = rows
-        .into_iter()
-        .map(|(name, word, since)| Ok((node_name(name)?, standing(word)?, time(since)?)));
-    known.collect()
+
+    let mut nodes = Vec::new();
+    for (name, word, since) in rows.doing("listing nodes")? {
+        nodes.push((node_name(name)?, parse_standing(word)?, time(since)?));
+    }
+    Ok(nodes)
 }
 
-fn standing(word: String) -> Result<NodeStanding, IdentityError> {
+fn parse_standing(word: String) -> Result<NodeStanding, IdentityError> {
     let known = NodeStanding::ALL
         .into_iter()
         .find(|known| known.as_str() == word);

@@ -15,7 +15,7 @@ use rusqlite::{Connection, Transaction, params};
 use super::audit::AuditActor;
 use super::certificate::revoke;
 use super::node::{self, NodeStanding, set_standing, standing_of};
-use super::{DatabaseContext, Identities, IdentityError};
+use super::{DatabaseContext, Identities, IdentityError, query_all};
 
 /// The maximum size of a cluster. corosync's own limit is at most 384.
 pub const MAX_NODES: usize = 512;
@@ -24,7 +24,7 @@ pub const MAX_NODES: usize = 512;
 const REVOKED_AFTER: SignedDuration = SignedDuration::from_hours(24);
 /// How long a newly enrolled node can be missing from the nodelist without counting as having left.
 /// The other nodes may not have reported it yet.
-const NEW_FOR: Duration = Duration::from_secs(60);
+const NEW_NODE_GRACE: Duration = Duration::from_secs(60);
 
 /// The members of a cluster, as far as they are known.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -41,15 +41,20 @@ pub struct Nodelist {
 impl Identities {
     pub fn nodelist(&self, cluster: &ClusterId) -> Result<Nodelist, IdentityError> {
         let reader = self.reader();
-        let names = listed(&reader, cluster)?;
+        let names = listed_names(&reader, cluster)?;
+
         let (mut voters, mut others) = (BTreeSet::new(), BTreeSet::new());
-        for (name, standing, _) in node::names(&reader, cluster)? {
-            match (standing, names.contains(&name)) {
-                (NodeStanding::Enrolled, true) => voters.insert(name),
-                (NodeStanding::Enrolled, false) => others.insert(name),
-                _ => false,
-            };
+        for (name, standing, _) in node::nodes_of(&reader, cluster)? {
+            if standing != NodeStanding::Enrolled {
+                continue;
+            }
+            if names.contains(&name) {
+                voters.insert(name);
+            } else {
+                others.insert(name);
+            }
         }
+
         if voters.is_empty() {
             voters.clone_from(&others);
         }
@@ -88,7 +93,7 @@ impl Identities {
         now: Timestamp,
     ) -> Result<Vec<NodeName>, IdentityError> {
         self.write(|changes| {
-            let before = listed(changes, cluster)?;
+            let before = listed_names(changes, cluster)?;
             for gone in before.difference(names) {
                 changes
                     .execute(
@@ -97,10 +102,13 @@ impl Identities {
                     )
                     .doing("changing a nodelist")?;
             }
+
             let mut left = Vec::new();
-            for (name, standing, since) in node::names(changes, cluster)? {
-                let is_new = !before.contains(&name)
-                    && now < since.saturating_add(NEW_FOR).unwrap_or(Timestamp::MAX);
+            for (name, standing, since) in node::nodes_of(changes, cluster)? {
+                let grace_ends = since
+                    .saturating_add(NEW_NODE_GRACE)
+                    .unwrap_or(Timestamp::MAX);
+                let is_new = !before.contains(&name) && now < grace_ends;
                 if standing == NodeStanding::Enrolled && !names.contains(&name) && !is_new {
                     let identity = Identity::node(cluster.clone(), name.clone());
                     set_standing(changes, &identity, NodeStanding::Left, now)?;
@@ -117,12 +125,14 @@ impl Identities {
         if left_before(&self.reader(), before)?.is_empty() {
             return Ok(Vec::new());
         }
-        self.act(&AuditActor::collector(), now, |changes| {
+
+        self.write_audited(&AuditActor::collector(), now, |changes| {
             let gone = left_before(changes, before)?;
             for identity in &gone {
                 revoke(changes, identity, "not in the nodelist any more", now)?;
                 set_standing(changes, identity, NodeStanding::Removed, now)?;
             }
+
             let names: Vec<String> = gone.iter().map(ToString::to_string).collect();
             let names = names.join(", ");
             let did = format!("revoked {names}: not in the nodelist of the cluster for a day");
@@ -147,35 +157,28 @@ pub(super) fn add(
     Ok(())
 }
 
-fn listed(
+fn listed_names(
     connection: &Connection,
     cluster: &ClusterId,
 ) -> Result<BTreeSet<NodeName>, IdentityError> {
-    let mut rows = connection
-        .prepare_cached("SELECT name FROM nodelist WHERE cluster = ?1")
-        .doing("looking up a nodelist")?;
-    let rows = rows.query_map(params![cluster.as_str()], |row| row.get(0));
-    let rows: Vec<String> = rows
-        .and_then(Iterator::collect)
+    let sql = "SELECT name FROM nodelist WHERE cluster = ?1";
+    let rows: Vec<String> = query_all(connection, sql, [cluster.as_str()], |row| row.get(0))
         .doing("looking up a nodelist")?;
     rows.into_iter().map(node::node_name).collect()
 }
 
 fn left_before(connection: &Connection, before: Timestamp) -> Result<Vec<Identity>, IdentityError> {
-    let mut rows = connection
-        .prepare_cached(
-            "SELECT cluster, name FROM node WHERE standing = 'left' AND since_unix_s <= ?1",
-        )
-        .doing("looking for nodes that left")?;
-    let rows = rows.query_map(params![before.as_second()], |row| {
-        Ok((row.get(0)?, row.get(1)?))
+    let sql = "SELECT cluster, name FROM node WHERE standing = 'left' AND since_unix_s <= ?1";
+    let rows = query_all(connection, sql, [before.as_second()], |row| {
+        <(String, String)>::try_from(row)
     });
-    let rows: Vec<(String, String)> = rows
-        .and_then(Iterator::collect)
-        .doing("looking for nodes that left")?;
-    let known = rows.into_iter().map(|(cluster, name)| {
-        let cluster = node::cluster_id(cluster)?;
-        Ok(Identity::node(cluster, node::node_name(name)?))
-    });
-    known.collect()
+
+    let mut nodes = Vec::new();
+    for (cluster, name) in rows.doing("looking for nodes that left")? {
+        nodes.push(Identity::node(
+            node::cluster_id(cluster)?,
+            node::node_name(name)?,
+        ));
+    }
+    Ok(nodes)
 }

@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use rusqlite::{Connection, OptionalExtension as _, params};
 
 use super::ca::{self, CaError};
+use super::certificate::parse_identity;
 use super::{DatabaseContext as _, Identities, IdentityError, audit, random};
 use crate::authorization::peer::Peer;
 
@@ -66,7 +67,7 @@ impl Identities {
         let actor = person.actor();
 
         self.borrow_from_reserve();
-        self.act(&actor, now, |changes| {
+        self.write_audited(&actor, now, |changes| {
             if replaces.is_some() && stored(changes, name)?.as_ref() != replaces {
                 return Ok((false, None));
             }
@@ -81,7 +82,7 @@ impl Identities {
             let sql = "DELETE FROM access_token WHERE holder IN (SELECT serial FROM certificate WHERE identity = ?1)";
             changes.execute(sql, [identity]).doing(SAVING)?;
 
-            if !audit::has_room(changes, &actor, WAS_SET, now)? {
+            if !audit::is_within_hourly_limit(changes, &actor, WAS_SET, now)? {
                 tracing::info!("{actor} {WAS_SET}");
                 return Ok((true, None));
             }
@@ -95,6 +96,7 @@ impl Identities {
         Ok(hash.map_err(hash_error)?.to_string())
     }
 
+    /// Returns the secret that keys all password hashes: the CA's key.
     fn pepper(&self) -> Result<Vec<u8>, CaError> {
         let path = self.state_dir().join(ca::DIR).join(ca::KEY);
         std::fs::read(&path).map_err(|source| CaError::Read { path, source })
@@ -123,13 +125,8 @@ fn stored(connection: &Connection, name: &str) -> Result<Option<StoredPassword>,
         return Ok(None);
     };
 
-    match Identity::parse(&text) {
-        Ok(identity) => Ok(Some(StoredPassword { identity, hash })),
-        Err(_) => Err(IdentityError::Damaged {
-            what: "identity",
-            text,
-        }),
-    }
+    let identity = parse_identity(text)?;
+    Ok(Some(StoredPassword { identity, hash }))
 }
 
 /// Deletes the passwords of revoked people, so that a new certificate does not bring one back.

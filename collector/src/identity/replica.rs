@@ -50,6 +50,7 @@ impl IdentityReplica {
             let path = state_dir.join(CA_DIR).join(name);
             std::fs::read_to_string(&path).map_err(|source| CaError::Read { path, source })
         };
+
         row_changes::record(writer)?;
         let key = hmac::Key::new(hmac::HMAC_SHA256, read(KEY_FILE)?.trim().as_bytes());
         Ok(Some(Self {
@@ -69,13 +70,16 @@ impl IdentityReplica {
     ) -> Result<T, E> {
         let written = self.store.transaction(SqlAccess::Write, |sql| {
             sql.script("LOCK TABLE identity_change IN EXCLUSIVE MODE")?;
-            let (of_list, own) = (position(sql)?, position(copy)?);
-            if has(copy, &of_list)? {
-                sql.insert("identity_change", &changes_after(copy, of_list.0)?)?;
+
+            // Repair the list if it has lost changes that this member still has.
+            let (shared_position, local_position) = (position(sql)?, position(copy)?);
+            if has_change(copy, &shared_position)? {
+                sql.insert("identity_change", &changes_after(copy, shared_position.0)?)?;
             }
-            if !has(sql, &own)? {
+            if !has_change(sql, &local_position)? {
                 return Ok(Err(IdentityError::LostChanges.into()));
             }
+
             loop {
                 let missed = changes_after(sql, position(copy)?.0)?;
                 if let Err(error) = self.apply(copy, &missed) {
@@ -85,6 +89,7 @@ impl IdentityReplica {
                     break;
                 }
             }
+
             let done = work();
             if done.is_ok() {
                 self.publish(sql, copy)?;
@@ -101,18 +106,19 @@ impl IdentityReplica {
         }
         let (last, before) = position(copy)?;
         let number = last + 1;
-        let mac = hmac::sign(&self.key, &signed(number, &before, &body));
-        push(sql, number, &body, mac.as_ref(), KEPT_CHANGES)?;
-        push(copy, number, &body, mac.as_ref(), KEPT_IN_COPY)
+        let mac = hmac::sign(&self.key, &signed_text(number, &before, &body));
+        append_change(sql, number, &body, mac.as_ref(), KEPT_CHANGES)?;
+        append_change(copy, number, &body, mac.as_ref(), KEPT_IN_COPY)
     }
 
     /// Fetches the changes that follow `after`, a change's number and MAC. Returns `None` if the
     /// list in PostgreSQL has lost that change; the next write repairs the list.
     pub(super) fn fetch(&self, after: &(i64, Vec<u8>)) -> SqlResult<Option<Vec<SqlRow>>> {
         self.store.transaction(SqlAccess::Read, |sql| {
-            has(sql, after)?
-                .then(|| changes_after(sql, after.0))
-                .transpose()
+            if !has_change(sql, after)? {
+                return Ok(None);
+            }
+            changes_after(sql, after.0).map(Some)
         })
     }
 
@@ -124,19 +130,21 @@ impl IdentityReplica {
             if change.get::<i64>(0)? <= last {
                 continue;
             }
-            let (number, body, mac): (_, String, Vec<u8>) =
-                (last + 1, change.get(1)?, change.get(2)?);
-            hmac::verify(&self.key, &signed(number, &before, &body), &mac)
+
+            let number = last + 1;
+            let body: String = change.get(1)?;
+            let mac: Vec<u8> = change.get(2)?;
+            hmac::verify(&self.key, &signed_text(number, &before, &body), &mac)
                 .map_err(|_| IdentityError::BrokenList { number })?;
             copy.script(&body)?;
-            push(copy, number, &body, &mac, KEPT_IN_COPY)?;
+            append_change(copy, number, &body, &mac, KEPT_IN_COPY)?;
         }
         row_changes::take(copy)?;
         Ok(())
     }
 }
 
-fn signed(number: i64, mac_before: &[u8], body: &str) -> Vec<u8> {
+fn signed_text(number: i64, mac_before: &[u8], body: &str) -> Vec<u8> {
     [&number.to_be_bytes(), mac_before, body.as_bytes()].concat()
 }
 
@@ -149,19 +157,14 @@ fn changes_after(sql: &dyn Sql, after: i64) -> SqlResult<Vec<SqlRow>> {
 
 /// Returns the number and MAC of the last change in a database, either the shared or the local one.
 pub(super) fn position(list: &dyn Sql) -> SqlResult<(i64, Vec<u8>)> {
-    match list
-        .query(
-            "SELECT number, mac FROM identity_change ORDER BY number DESC LIMIT 1",
-            &[],
-        )?
-        .pop()
-    {
+    let last = "SELECT number, mac FROM identity_change ORDER BY number DESC LIMIT 1";
+    match list.query(last, &[])?.pop() {
         Some(row) => Ok((row.get(0)?, row.get(1)?)),
         None => Ok((0, vec![0; 32])),
     }
 }
 
-fn push(list: &dyn Sql, number: i64, body: &str, mac: &[u8], kept: i64) -> SqlResult<()> {
+fn append_change(list: &dyn Sql, number: i64, body: &str, mac: &[u8], kept: i64) -> SqlResult<()> {
     list.execute(
         "INSERT INTO identity_change VALUES (?1, ?2, ?3)",
         params![number, body, mac],
@@ -173,7 +176,7 @@ fn push(list: &dyn Sql, number: i64, body: &str, mac: &[u8], kept: i64) -> SqlRe
 }
 
 /// Returns whether the list has a change with this number and MAC.
-fn has(list: &dyn Sql, (number, mac): &(i64, Vec<u8>)) -> SqlResult<bool> {
+fn has_change(list: &dyn Sql, (number, mac): &(i64, Vec<u8>)) -> SqlResult<bool> {
     let same = "SELECT count(*) FROM identity_change WHERE number = ?1 AND mac = ?2";
     Ok(*number == 0 || list.count(same, params![number, mac])? == 1)
 }

@@ -18,10 +18,11 @@ impl Identities {
     /// Creates the placeholder file if it is missing and the disk has twice its size free.
     pub(crate) fn keep_reserve(&self) -> io::Result<()> {
         let path = self.path.with_file_name(FILE);
-        let has_it = path.metadata().is_ok_and(|kept| kept.len() == SIZE);
-        if has_it || free_bytes(&self.path)? < 2 * SIZE {
+        let is_complete = path.metadata().is_ok_and(|file| file.len() == SIZE);
+        if is_complete || free_bytes(&self.path)? < 2 * SIZE {
             return Ok(());
         }
+
         let mut file = File::create(path)?;
         for _ in 0..BLOCKS {
             // Use random data: zeros take no space on a compressing file system.
@@ -39,23 +40,26 @@ impl Identities {
     /// Releases enough of the reserve for one small write if the disk is full, so that people can
     /// still log in. Half of it stays for revocations.
     pub(super) fn borrow_from_reserve(&self) {
-        let block = SIZE / BLOCKS;
-        let shrink = || -> io::Result<()> {
-            if free_bytes(&self.path)? >= block {
-                return Ok(());
-            }
-            let path = self.path.with_file_name(FILE);
-            let file = File::options().write(true).open(path)?;
-            let left = file.metadata()?.len().saturating_sub(block);
-            if left >= SIZE / 2 {
-                file.set_len(left)?;
-                file.sync_all()?;
-            }
-            Ok(())
-        };
         // If this fails, the database reports the full disk.
-        let _ = shrink();
+        let _ = release_one_block(&self.path);
     }
+}
+
+fn release_one_block(database: &Path) -> io::Result<()> {
+    let block = SIZE / BLOCKS;
+    if free_bytes(database)? >= block {
+        return Ok(());
+    }
+
+    let file = File::options()
+        .write(true)
+        .open(database.with_file_name(FILE))?;
+    let left = file.metadata()?.len().saturating_sub(block);
+    if left >= SIZE / 2 {
+        file.set_len(left)?;
+        file.sync_all()?;
+    }
+    Ok(())
 }
 
 /// Releases the reserve next to `database` if the disk is full. Returns whether it did.

@@ -11,7 +11,6 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::ca::pem;
-use super::certificate::StoredCertificate;
 use super::{Identities, IdentityError};
 
 /// The file with certificate and key, in the state directory.
@@ -25,15 +24,15 @@ impl Identities {
         let path = self.state_dir().join(FILE);
         // An unreadable file is replaced.
         let saved = std::fs::read_to_string(&path).unwrap_or_default();
-        let is_good = |known: StoredCertificate| {
-            known.revoked.is_none() && known.not_after.duration_since(now) > RENEWED_BEFORE
-        };
         if let Ok(der) = CertificateDer::from_pem_slice(saved.as_bytes())
             && PrivateKeyDer::from_pem_slice(saved.as_bytes()).is_ok()
-            && self.certificate(&der)?.is_some_and(is_good)
+            && let Some(stored) = self.certificate(&der)?
+            && stored.revoked.is_none()
+            && stored.not_after.duration_since(now) > RENEWED_BEFORE
         {
             return Ok(saved);
         }
+
         let (issued, key) = self.add_person(&Identity::collector_root(), now)?;
         let text = pem(&issued.der) + &key.serialize_pem();
         match save(self.state_dir(), &path, &text) {

@@ -12,6 +12,14 @@ const SHARED_COLUMNS: &str = "
     WHERE list.type = 'table' AND list.name NOT LIKE 'sqlite_%' AND list.name NOT IN ('address', 'replica', 'identity_change', 'audit_position')
     ORDER BY list.name, col.cid";
 
+/// A row of [`SHARED_COLUMNS`].
+struct Column {
+    table: String,
+    name: String,
+    /// The SQL type.
+    kind: String,
+}
+
 /// Starts recording this connection's changes. Rows keep their rowid, which orders them by age.
 pub(super) fn record(writer: &Connection) -> SqlResult<()> {
     // Only temporary triggers run. A stored one can only come from a thief of the members' key, and
@@ -19,40 +27,46 @@ pub(super) fn record(writer: &Connection) -> SqlResult<()> {
     writer.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, false)?;
 
     writer.script("PRAGMA temp_store = MEMORY; CREATE TEMP TABLE changed (statement TEXT)")?;
-    let mut columns: Vec<[String; 3]> = Vec::new();
+
+    let mut columns = Vec::new();
     for row in writer.query(SHARED_COLUMNS, &[])? {
-        columns.push([row.get(0)?, row.get(1)?, row.get(2)?]);
+        columns.push(Column {
+            table: row.get(0)?,
+            name: row.get(1)?,
+            kind: row.get(2)?,
+        });
     }
-    for columns in columns.chunk_by(|one, other| one[0] == other[0]) {
-        let Some([table, ..]) = columns.first() else {
-            continue;
-        };
-        let names =
-            Vec::from_iter(columns.iter().map(|[_, name, _]| format!("\"{name}\""))).join(",");
-        let values = Vec::from_iter(columns.iter().map(|[_, name, kind]| literal(name, kind)))
-            .join(" || ',' || ");
-        for (event, statement) in [
-            (
-                "INSERT",
-                format!(
-                    "'INSERT OR REPLACE INTO {table} (rowid,{names}) VALUES (' || NEW.rowid || ',' || {values} || ')'"
-                ),
-            ),
-            (
-                "UPDATE",
-                format!(
-                    "'UPDATE {table} SET ({names}) = (' || {values} || ') WHERE rowid = ' || OLD.rowid"
-                ),
-            ),
-            (
-                "DELETE",
-                format!("'DELETE FROM {table} WHERE rowid = ' || OLD.rowid"),
-            ),
-        ] {
-            writer.script(&format!(
-                "CREATE TEMP TRIGGER {table}_{event} AFTER {event} ON main.{table} BEGIN INSERT INTO changed VALUES ({statement}); END"
-            ))?;
-        }
+    for of_table in columns.chunk_by(|left, right| left.table == right.table) {
+        create_triggers(writer, of_table)?;
+    }
+    Ok(())
+}
+
+/// Creates the triggers that record each change to one table, given its columns.
+fn create_triggers(writer: &Connection, columns: &[Column]) -> SqlResult<()> {
+    let Some(Column { table, .. }) = columns.first() else {
+        return Ok(());
+    };
+
+    let (mut names, mut values) = (Vec::new(), Vec::new());
+    for column in columns {
+        names.push(format!("\"{}\"", column.name));
+        values.push(literal(&column.name, &column.kind));
+    }
+    let names = names.join(",");
+    let values = values.join(" || ',' || ");
+
+    let insert = format!(
+        "'INSERT OR REPLACE INTO {table} (rowid,{names}) VALUES (' || NEW.rowid || ',' || {values} || ')'"
+    );
+    let update = format!(
+        "'UPDATE {table} SET ({names}) = (' || {values} || ') WHERE rowid = ' || OLD.rowid"
+    );
+    let delete = format!("'DELETE FROM {table} WHERE rowid = ' || OLD.rowid");
+    for (event, statement) in [("INSERT", insert), ("UPDATE", update), ("DELETE", delete)] {
+        writer.script(&format!(
+            "CREATE TEMP TRIGGER {table}_{event} AFTER {event} ON main.{table} BEGIN INSERT INTO changed VALUES ({statement}); END"
+        ))?;
     }
     Ok(())
 }

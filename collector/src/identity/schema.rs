@@ -13,7 +13,7 @@ const TABLES: &str = include_str!("../../schema/identity.sql");
 
 /// Creates the tables if they are missing.
 pub(super) fn prepare(connection: &mut Connection, path: &Path) -> Result<(), IdentityError> {
-    let found = format(connection)?;
+    let found = stored_format(connection)?;
     if found > FORMAT {
         return Err(IdentityError::Newer {
             path: path.to_owned(),
@@ -27,21 +27,23 @@ pub(super) fn prepare(connection: &mut Connection, path: &Path) -> Result<(), Id
     connection
         .query_row("PRAGMA journal_mode = WAL", [], |_| Ok(()))
         .doing("choosing the journal")?;
+
     let changes = connection
         .transaction_with_behavior(TransactionBehavior::Immediate)
         .doing("making the tables")?;
     // Another process may have made them meanwhile.
-    let found = format(&changes)?;
+    let found = stored_format(&changes)?;
     if found >= FORMAT {
         return Ok(());
     }
+
     changes.execute_batch(TABLES).doing("making the tables")?;
     let version = format!("PRAGMA user_version = {FORMAT}");
     changes.execute_batch(&version).doing("making the tables")?;
     changes.commit().doing("making the tables")
 }
 
-fn format(connection: &Connection) -> Result<i64, IdentityError> {
+fn stored_format(connection: &Connection) -> Result<i64, IdentityError> {
     connection
         .query_row("PRAGMA user_version", [], |row| row.get(0))
         .doing("reading its format")

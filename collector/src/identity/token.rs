@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use super::audit::AuditActor;
 use super::certificate::time;
-use super::{DatabaseContext, Identities, IdentityError, random};
+use super::{DatabaseContext, Identities, IdentityError, query_all, random};
 
 /// The default lifetime of a token.
 pub const JOIN_LIFETIME: Duration = Duration::from_secs(86_400);
@@ -131,7 +131,7 @@ impl Identities {
 
         let sql = "INSERT INTO token (id, secret_hash, cluster, replaces, made_unix_s, not_after_unix_s, uses_left)
                    VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)";
-        self.act(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), now, |changes| {
             forget_old(changes, now)?;
             let row = params![
                 new.id,
@@ -148,17 +148,15 @@ impl Identities {
     }
 
     pub fn tokens(&self) -> Result<Vec<Token>, IdentityError> {
-        let reader = self.reader();
         let sql = format!("SELECT {COLUMNS} FROM token ORDER BY made_unix_s, id");
-        let mut rows = reader.prepare(&sql).doing("listing tokens")?;
-        let rows = rows.query_map([], |row| Columns::try_from(row));
-        let rows: Vec<Columns> = rows.and_then(Iterator::collect).doing("listing tokens")?;
-        rows.into_iter().map(token).collect()
+        let rows = query_all(&self.reader(), &sql, [], |row| Columns::try_from(row))
+            .doing("listing tokens")?;
+        rows.into_iter().map(parse_token).collect()
     }
 
     pub fn revoke_token(&self, id: &str, now: Timestamp) -> Result<(), TokenError> {
         self.use_reserve();
-        self.act(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), now, |changes| {
             let sql =
                 "UPDATE token SET revoked_unix_s = coalesce(revoked_unix_s, ?1) WHERE id = ?2";
             let revoked = changes.execute(sql, params![now.as_second(), id]);
@@ -214,7 +212,7 @@ pub(super) fn find(
         Columns::try_from(row)
     });
     let found = found.optional().doing("looking up a token")?;
-    found.map(token).transpose()
+    found.map(parse_token).transpose()
 }
 
 /// Deletes tokens that expired long ago. Clients notice no difference, because expired and unknown
@@ -238,7 +236,7 @@ type Columns = (
     Option<i64>,
 );
 
-fn token(
+fn parse_token(
     (id, replaces, cluster, not_after, uses_left, revoked): Columns,
 ) -> Result<Token, IdentityError> {
     Ok(Token {
