@@ -32,8 +32,9 @@ impl ConnectionTable {
         let number = self.next;
         self.next += 1;
         self.by_owner.insert((open.owner.clone(), number));
-        self.by_expiry
-            .extend(open.not_after.map(|until| (until, number)));
+        if let Some(until) = open.not_after {
+            self.by_expiry.insert((until, number));
+        }
         self.open.insert(number, open);
         number
     }
@@ -110,15 +111,17 @@ impl Connections {
     ) -> (ConnectionEntry, oneshot::Receiver<()>, Option<SocketAddr>) {
         let (close, closed) = oneshot::channel();
         let mut table = self.table();
-        let own = table.owned_by(&owner);
-        let victim = if own.len() >= self.max_per_client {
-            own.first().copied()
+
+        let owned = table.owned_by(&owner);
+        let to_evict = if owned.len() >= self.max_per_client {
+            owned.first().copied()
         } else if table.open.len() >= self.max {
             table.open.first_key_value().map(|(number, _)| *number)
         } else {
             None
         };
-        let victim = victim.and_then(|number| table.remove(number));
+        let evicted = to_evict.and_then(|number| table.remove(number));
+
         let open = OpenConnection {
             owner,
             address,
@@ -126,11 +129,11 @@ impl Connections {
             _close: close,
         };
         let number = table.insert(open);
-        let place = ConnectionEntry {
+        let entry = ConnectionEntry {
             number,
             connections: Arc::clone(self),
         };
-        (place, closed, victim)
+        (entry, closed, evicted)
     }
 
     /// Returns the distinct owners (certificate serials or addresses) of open connections.

@@ -45,20 +45,21 @@ impl<T> Handshakes<T> {
     }
 
     /// Returns the id that the next handshake will get.
-    pub(super) fn next(&self) -> u64 {
+    pub(super) fn next_number(&self) -> u64 {
         self.next
     }
 
     /// Registers a handshake and returns the one that it evicts, if any.
-    pub(super) fn enter(&mut self, from: IpAddr, what: T) -> Option<T> {
-        let of_same = self.by_source.get(&from);
-        let victim = match of_same {
+    pub(super) fn enter(&mut self, from: IpAddr, handshake: T) -> Option<T> {
+        let from_same_source = self.by_source.get(&from);
+        let victim = match from_same_source {
             Some(same) if same.len() >= self.max_per_client => same.first().copied(),
             _ if self.open.len() >= self.max => self.oldest(),
             _ => None,
         };
         let victim = victim.and_then(|number| self.leave(number));
-        self.open.insert(self.next, (from, what));
+
+        self.open.insert(self.next, (from, handshake));
         self.by_source.entry(from).or_default().insert(self.next);
         self.next += 1;
         victim
@@ -66,14 +67,14 @@ impl<T> Handshakes<T> {
 
     /// Removes a handshake that succeeded or failed.
     pub(super) fn leave(&mut self, number: u64) -> Option<T> {
-        let (from, what) = self.open.remove(&number)?;
+        let (from, handshake) = self.open.remove(&number)?;
         if let Some(same) = self.by_source.get_mut(&from) {
             same.remove(&number);
             if same.is_empty() {
                 self.by_source.remove(&from);
             }
         }
-        Some(what)
+        Some(handshake)
     }
 
     /// Evicts the oldest handshake, to free a file descriptor.
@@ -116,7 +117,7 @@ mod tests {
         assert_eq!(handshakes.enter(from("192.0.2.2"), 2), None);
         assert_eq!(handshakes.enter(from("192.0.2.3"), 3), Some(1));
         assert_eq!(handshakes.drop_oldest(), Some(2));
-        assert_eq!(handshakes.next(), 3);
+        assert_eq!(handshakes.next_number(), 3);
     }
 
     #[test]

@@ -40,7 +40,8 @@ const MAX_WAITING: usize = 16_384;
 const MAX_WAIT: Duration = Duration::from_secs(5);
 /// The length of the kernel's accept queue.
 const BACKLOG: u32 = 4_096;
-const THROUGH: usize = 256;
+/// The most established connections that can wait for the server.
+const MAX_ESTABLISHED: usize = 256;
 /// The maximum number of handshakes per address and minute. One agent that is refused retries ten
 /// times per minute.
 const MAX_PER_MINUTE: u32 = 12_000;
@@ -104,16 +105,19 @@ impl Admission for PeerAdmission {
         certificates: Option<&[CertificateDer<'_>]>,
         address: SocketAddr,
     ) -> Result<AdmittedClient<Peer>, Refusal> {
-        let shown = certificates.and_then(<[_]>::first);
         let refused = |reason, more| Refusal { reason, more };
-        let shown = shown.ok_or_else(|| refused(RefusalReason::NoCertificate, String::new()))?;
-        let known = self.identities.certificate(shown);
-        let known =
-            known.map_err(|error| refused(RefusalReason::NotGivenOut, error_chain(&error)))?;
-        let known = known.ok_or_else(|| refused(RefusalReason::NotGivenOut, String::new()))?;
+        let Some(shown) = certificates.and_then(<[_]>::first) else {
+            return Err(refused(RefusalReason::NoCertificate, String::new()));
+        };
+        let known = match self.identities.certificate(shown) {
+            Ok(Some(known)) => known,
+            Ok(None) => return Err(refused(RefusalReason::NotGivenOut, String::new())),
+            Err(error) => return Err(refused(RefusalReason::NotGivenOut, error_chain(&error))),
+        };
         if known.revoked.is_some() {
             return Err(refused(RefusalReason::Revoked, known.identity.to_string()));
         }
+
         let peer = Peer {
             identity: known.identity,
             serial: known.serial.clone(),
@@ -183,6 +187,7 @@ pub(crate) fn bind_with_send_buffer(
     } else {
         TcpSocket::new_v4()?
     };
+
     socket.set_reuseaddr(true)?;
     if let Some(bytes) = bytes {
         socket.set_send_buffer_size(bytes)?;
@@ -195,7 +200,7 @@ pub(crate) fn bind_with_send_buffer(
 /// listener.
 #[derive(Debug)]
 pub struct Incoming<G> {
-    through: mpsc::Receiver<Connection<G>>,
+    established: mpsc::Receiver<Connection<G>>,
     accepting: JoinHandle<()>,
 }
 
@@ -209,44 +214,44 @@ impl<G> Stream for Incoming<G> {
     type Item = io::Result<Connection<G>>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.through.poll_recv(cx).map(|next| next.map(Ok))
+        self.established.poll_recv(cx).map(|next| next.map(Ok))
     }
 }
 
 /// The state that all handshakes of a listener share.
 struct TlsListener<H: Admission> {
-    host: H,
+    admission: H,
     tls: TlsAcceptor,
     connections: Arc<Connections>,
     refusals: Arc<Refusals>,
     handshakes: Mutex<Handshakes<(AbortHandle, SocketAddr)>>,
     recent: Mutex<RateLimit>,
-    through: mpsc::Sender<Connection<H::Guest>>,
+    established: mpsc::Sender<Connection<H::Guest>>,
 }
 
 /// Starts accepting connections on `listener`.
 pub fn open<H: Admission>(
     listener: TcpListener,
     tls: Arc<ServerConfig>,
-    host: H,
+    admission: H,
     connections: Arc<Connections>,
     refusals: Arc<Refusals>,
 ) -> Incoming<H::Guest> {
-    let (sender, through) = mpsc::channel(THROUGH);
+    let (sender, established) = mpsc::channel(MAX_ESTABLISHED);
     let this = Arc::new(TlsListener {
-        host,
+        admission,
         tls: TlsAcceptor::from(tls),
         connections,
         refusals,
         handshakes: Mutex::new(Handshakes::new(MAX_HANDSHAKES, MAX_PER_ADDRESS)),
         recent: Mutex::new(RateLimit::new(MAX_PER_MINUTE)),
-        through: sender,
+        established: sender,
     });
     Incoming {
-        through,
+        established,
         accepting: tokio::spawn(async move {
             let (queue, waiting) = mpsc::channel(MAX_WAITING);
-            tokio::join!(this.accept(listener, queue), this.pace(waiting));
+            tokio::join!(this.accept(listener, queue), this.start_handshakes(waiting));
         }),
     }
 }
@@ -274,19 +279,19 @@ impl<H: Admission> TlsListener<H> {
     /// Starts the queued handshakes, yielding to other tasks after each small batch. Connections
     /// that are dropped first count neither towards the batch nor towards their address's rate
     /// limit.
-    async fn pace(self: &Arc<Self>, mut waiting: mpsc::Receiver<WaitingClient>) {
-        let mut begun = 0;
+    async fn start_handshakes(self: &Arc<Self>, mut waiting: mpsc::Receiver<WaitingClient>) {
+        let mut started = 0;
         // Bypass tokio's cooperative budget, which a connection flood uses up in `accept`.
-        while let Some((tcp, address, came)) = tokio::task::unconstrained(waiting.recv()).await {
-            if came.elapsed() > MAX_WAIT {
+        while let Some((tcp, address, arrived)) = tokio::task::unconstrained(waiting.recv()).await {
+            if arrived.elapsed() > MAX_WAIT {
                 self.refusals.refuse(RefusalReason::GaveWay, address, "");
-            } else if self.is_too_often(address) {
+            } else if self.is_over_rate_limit(address) {
                 self.refusals
                     .refuse(RefusalReason::TooManyHandshakes, address, "");
             } else {
-                self.begin(tcp, address);
-                begun = (begun + 1) % HANDSHAKES_PER_ROUND;
-                if begun == 0 {
+                self.spawn_handshake(tcp, address);
+                started = (started + 1) % HANDSHAKES_PER_ROUND;
+                if started == 0 {
                     tokio::task::yield_now().await;
                 }
             }
@@ -294,7 +299,7 @@ impl<H: Admission> TlsListener<H> {
     }
 
     /// Whether the address is over its rate limit. If not, counts this handshake.
-    fn is_too_often(&self, address: SocketAddr) -> bool {
+    fn is_over_rate_limit(&self, address: SocketAddr) -> bool {
         let (from, now) = (source(address), Instant::now());
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         let is_too_many = recent.is_too_many(from, now);
@@ -304,70 +309,73 @@ impl<H: Admission> TlsListener<H> {
         is_too_many
     }
 
-    fn begin(self: &Arc<Self>, tcp: TcpStream, address: SocketAddr) {
-        let victim = {
+    fn spawn_handshake(self: &Arc<Self>, tcp: TcpStream, address: SocketAddr) {
+        let evicted = {
             let mut handshakes = self.handshakes();
-            let number = handshakes.next();
+            let number = handshakes.next_number();
             let this = Arc::clone(self);
             let task = tokio::spawn(async move {
-                this.shake(tcp, address).await;
+                this.handshake(tcp, address).await;
                 this.handshakes().leave(number);
             });
             handshakes.enter(source(address), (task.abort_handle(), address))
         };
-        self.evict(victim);
+        self.evict(evicted);
     }
 
-    fn evict(&self, victim: Option<(AbortHandle, SocketAddr)>) {
-        if let Some((task, address)) = victim {
+    fn evict(&self, evicted: Option<(AbortHandle, SocketAddr)>) {
+        if let Some((task, address)) = evicted {
             task.abort();
             self.refusals.refuse(RefusalReason::GaveWay, address, "");
         }
     }
 
-    async fn shake(&self, tcp: TcpStream, address: SocketAddr) {
+    async fn handshake(&self, tcp: TcpStream, address: SocketAddr) {
         // If this fails, the connection only has more latency.
         let _ = tcp.set_nodelay(true);
         let handshake = Box::pin(async {
-            let tcp = self.host.intercept(tcp).await?;
+            let tcp = self.admission.intercept(tcp).await?;
             Some(self.tls.accept(tcp).await)
         });
         let tls = match timeout(HANDSHAKE, handshake).await {
             Ok(None) => return,
             Ok(Some(Ok(tls))) => tls,
             Ok(Some(Err(error))) => {
-                let (reason, more) = why(&error);
+                let (reason, more) = refusal_for(&error);
                 return self.refusals.refuse(reason, address, more);
             }
             Err(_) => return self.refusals.refuse(RefusalReason::TooSlow, address, ""),
         };
+
         let Some(admitted) = self.admit(&tls, address) else {
             return;
         };
-        let (place, closed, victim) =
+        let (entry, closed, evicted) =
             self.connections
                 .enter(admitted.owner, address, admitted.not_after);
-        if let Some(victim) = victim {
+        if let Some(evicted) = evicted {
             self.refusals
-                .refuse(RefusalReason::TooManyConnections, victim, "");
+                .refuse(RefusalReason::TooManyConnections, evicted, "");
         }
-        if let Some(longest) = self.host.longest() {
-            self.close_after(longest, place.number());
+        if let Some(longest) = self.admission.longest() {
+            self.close_after(longest, entry.number());
         }
+
         let connection = Connection {
             tls,
             guest: admitted.guest,
             closed,
             is_closed: false,
-            _place: place,
+            _entry: entry,
         };
         // Check the certificate again: if it was revoked before this connection was registered,
         // nothing else would close the connection.
         if self.admit(&connection.tls, address).is_none() {
             return;
         }
+
         // An error means that the listener was closed meanwhile.
-        let _ = self.through.send(connection).await;
+        let _ = self.established.send(connection).await;
     }
 
     fn admit(
@@ -376,7 +384,7 @@ impl<H: Admission> TlsListener<H> {
         address: SocketAddr,
     ) -> Option<AdmittedClient<H::Guest>> {
         let certificates = tls.get_ref().1.peer_certificates();
-        match self.host.admit(certificates, address) {
+        match self.admission.admit(certificates, address) {
             Ok(admitted) => Some(admitted),
             Err(Refusal { reason, more }) => {
                 self.refusals.refuse(reason, address, more);
@@ -415,11 +423,12 @@ pub(crate) fn is_connection_error(error: &io::Error) -> bool {
 }
 
 /// Maps a handshake error to a refusal reason and details for the log.
-fn why(error: &io::Error) -> (RefusalReason, String) {
+fn refusal_for(error: &io::Error) -> (RefusalReason, String) {
     let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
     let Some(tls) = inner else {
         return (RefusalReason::HungUp, String::new());
     };
+
     let reason = match tls {
         rustls::Error::NoCertificatesPresented => RefusalReason::NoCertificate,
         rustls::Error::InvalidCertificate(bad) => match bad {
@@ -434,6 +443,7 @@ fn why(error: &io::Error) -> (RefusalReason, String) {
         rustls::Error::AlertReceived(_) => RefusalReason::NotTrusted,
         _ => RefusalReason::NotTls,
     };
+
     let more = match reason {
         RefusalReason::OtherCa
         | RefusalReason::TlsVersion
@@ -452,7 +462,7 @@ pub struct Connection<G> {
     guest: G,
     closed: oneshot::Receiver<()>,
     is_closed: bool,
-    _place: ConnectionEntry,
+    _entry: ConnectionEntry,
 }
 
 impl<G> Connection<G> {
@@ -462,7 +472,7 @@ impl<G> Connection<G> {
             guest,
             closed: self.closed,
             is_closed: self.is_closed,
-            _place: self._place,
+            _entry: self._entry,
         }
     }
 

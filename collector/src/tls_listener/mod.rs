@@ -48,7 +48,7 @@ pub fn with_certificates(
         .with_protocol_versions(&[&version::TLS13])
         .map_err(TlsError::Credentials)?;
     let config = builder.with_client_cert_verifier(Arc::new(verifier));
-    Ok(finished(config.with_cert_resolver(own)))
+    Ok(without_resumption(config.with_cert_resolver(own)))
 }
 
 /// Builds the TLS configuration for enrolment, where clients have no certificate yet.
@@ -56,12 +56,13 @@ pub fn for_unauthenticated(own: Arc<SingleCertAndKey>) -> Result<Arc<ServerConfi
     let builder = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])
         .map_err(TlsError::Credentials)?;
-    Ok(finished(
+    Ok(without_resumption(
         builder.with_no_client_auth().with_cert_resolver(own),
     ))
 }
 
-fn finished(mut config: ServerConfig) -> Arc<ServerConfig> {
+/// Sets the protocol, and turns off session resumption.
+fn without_resumption(mut config: ServerConfig) -> Arc<ServerConfig> {
     config.alpn_protocols = vec![ALPN.to_vec()];
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;

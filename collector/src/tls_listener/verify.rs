@@ -37,6 +37,7 @@ impl ClientVerifier {
         if self.identities.is_member_certificate(certificate) {
             return Ok(());
         }
+
         let known = self.identities.certificate(certificate);
         // Reject the client if the database cannot be read.
         let known = known.map_err(|error| Error::General(error_chain(&error)))?;
