@@ -83,14 +83,14 @@ impl Postgres {
             SqlAccess::Read => ("BEGIN ISOLATION LEVEL REPEATABLE READ", END_OF_READ),
             SqlAccess::Write => ("BEGIN ISOLATION LEVEL READ COMMITTED", "COMMIT"),
         };
-        let idle = {
-            let mut idle = self.idle();
-            idle.retain(|connection| !connection.client.is_closed());
-            idle.pop()
+        let connection = match self.take_idle() {
+            Some(connection) => connection,
+            None => self.connect()?,
         };
-        let connection = idle.map_or_else(|| self.connect(), Ok)?;
+
         let done = connection.script(begin).and_then(|()| work(&connection));
         let done = done.and_then(|done| connection.script(end).map(|()| done));
+
         let mut idle = self.idle();
         if done.is_err() {
             // Drop the idle connections too: they lead to the same server, which may have failed.
@@ -101,15 +101,19 @@ impl Postgres {
         done
     }
 
+    fn take_idle(&self) -> Option<PostgresConnection> {
+        let mut idle = self.idle();
+        idle.retain(|connection| !connection.client.is_closed());
+        idle.pop()
+    }
+
     fn idle(&self) -> MutexGuard<'_, Vec<PostgresConnection>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn connect(&self) -> SqlResult<PostgresConnection> {
-        let (config, tls) = (
-            self.config.clone(),
-            MakeRustlsConnect::new(self.tls.client()?),
-        );
+        let config = self.config.clone();
+        let tls = MakeRustlsConnect::new(self.tls.client()?);
         let connection = wait_for(async move {
             let (client, socket) = config.connect(tls).await?;
             Ok(PostgresConnection {
@@ -139,6 +143,7 @@ fn connect_error(error: tokio_postgres::Error) -> DatabaseError {
     if let Some(bad @ rustls::Error::InvalidCertificate(_)) = proto::dial::tls_error(&error) {
         return DatabaseError::Certificate(bad.clone());
     }
+
     let cause = error
         .source()
         .and_then(|cause| cause.downcast_ref::<io::Error>());
@@ -166,7 +171,8 @@ impl PostgresConnection {
         if let Some(prepared) = self.prepared.borrow().get(statement) {
             return Ok(prepared.clone());
         }
-        let (client, text) = (Arc::clone(&self.client), statement.replace('?', "$"));
+        let client = Arc::clone(&self.client);
+        let text = statement.replace('?', "$");
         let prepared = wait_for(async move { client.prepare_typed(&text, &types).await })?;
         self.prepared
             .borrow_mut()
@@ -177,14 +183,16 @@ impl PostgresConnection {
 
 impl Sql for PostgresConnection {
     fn query(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<Vec<SqlRow>> {
-        let typed = parameters.iter().map(|value| parameter(*value));
+        let typed = parameters.iter().map(|value| convert_parameter(*value));
         let (types, values): (Vec<_>, Vec<_>) = typed.collect::<SqlResult<_>>()?;
-        let (client, statement) = (Arc::clone(&self.client), self.prepare(statement, types)?);
+        let statement = self.prepare(statement, types)?;
+
+        let client = Arc::clone(&self.client);
         let rows = wait_for(async move {
             let values = Vec::from_iter(values.iter().map(|value| &**value as _));
             client.query(&statement, &values).await
         })?;
-        rows.iter().map(row).collect()
+        rows.iter().map(convert_row).collect()
     }
 
     fn script(&self, statements: &str) -> SqlResult<()> {
@@ -198,6 +206,7 @@ impl Sql for PostgresConnection {
     }
 }
 
+/// Runs `work` on the driver's thread, and blocks until it ends or times out.
 fn wait_for<T: Send + 'static>(
     work: impl Future<Output = Result<T, tokio_postgres::Error>> + Send + 'static,
 ) -> SqlResult<T> {
@@ -209,7 +218,7 @@ fn wait_for<T: Send + 'static>(
     Ok(result.map_err(|_| DatabaseError::Timeout)??)
 }
 
-fn parameter(
+fn convert_parameter(
     value: &dyn ToSql,
 ) -> SqlResult<(Type, Box<dyn tokio_postgres::types::ToSql + Send + Sync>)> {
     let output = value.to_sql()?;
@@ -231,13 +240,14 @@ fn parameter(
     }
 }
 
-fn row(row: &Row) -> SqlResult<SqlRow> {
-    let values = row.columns().iter().enumerate().map(|(at, column)| {
-        Ok(match *column.type_() {
-            Type::INT8 => Value::from(row.try_get::<_, Option<i64>>(at)?),
-            Type::BYTEA => Value::from(row.try_get::<_, Option<Vec<u8>>>(at)?),
-            _ => Value::from(row.try_get::<_, Option<String>>(at)?),
-        })
-    });
-    values.collect::<SqlResult<_>>().map(SqlRow)
+fn convert_row(row: &Row) -> SqlResult<SqlRow> {
+    let mut values = Vec::with_capacity(row.len());
+    for (index, column) in row.columns().iter().enumerate() {
+        values.push(match *column.type_() {
+            Type::INT8 => Value::from(row.try_get::<_, Option<i64>>(index)?),
+            Type::BYTEA => Value::from(row.try_get::<_, Option<Vec<u8>>>(index)?),
+            _ => Value::from(row.try_get::<_, Option<String>>(index)?),
+        });
+    }
+    Ok(SqlRow(values))
 }

@@ -46,6 +46,7 @@ impl Check {
                 );
             }
         };
+
         match roots {
             None | Some("system") if checks_name => Ok(Self::System),
             // Anybody can get a certificate from a public CA.
@@ -72,8 +73,9 @@ impl PostgresTls {
     /// Splits a URL into the settings for TLS and the rest.
     pub(super) fn parse(url: &str) -> SqlResult<(Config, Self)> {
         // A password can contain a question mark.
-        let (login, place) = url.split_at(url.find('@').unwrap_or_default());
-        let (place, query) = place.split_once('?').unwrap_or((place, ""));
+        let (login, location) = url.split_at(url.find('@').unwrap_or_default());
+        let (location, query) = location.split_once('?').unwrap_or((location, ""));
+
         let (mut mode, mut roots, mut rest) = (None, None, Vec::new());
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             let decoded = |value| Some(percent_decode_str(value).decode_utf8_lossy());
@@ -83,8 +85,11 @@ impl PostgresTls {
                 _ => rest.push(pair),
             }
         }
+
         let separator = if rest.is_empty() { "" } else { "?" };
-        let mut config: Config = format!("{login}{place}{separator}{}", rest.join("&")).parse()?;
+        let mut config: Config =
+            format!("{login}{location}{separator}{}", rest.join("&")).parse()?;
+
         let mut check = Check::of(mode.as_deref(), roots.as_deref()).map_err(DatabaseError::Url)?;
         let is_socket = |host: &Host| matches!(host, Host::Unix(_));
         let is_local =
@@ -96,6 +101,7 @@ impl PostgresTls {
             Check::Plain => SslMode::Disable,
             _ => SslMode::Require,
         });
+
         let client = OnceLock::new();
         Ok((config, Self { check, client }))
     }
@@ -108,6 +114,7 @@ impl PostgresTls {
         if let Some(client) = self.client.get() {
             return Ok(client.clone());
         }
+
         let builder = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()?;
         let verifier = |roots, checks_name| {
@@ -117,6 +124,7 @@ impl PostgresTls {
                 algorithms: provider().signature_verification_algorithms,
             })
         };
+
         let builder = match &self.check {
             Check::Plain => builder.with_root_certificates(RootCertStore::empty()),
             Check::System => builder.with_platform_verifier()?,

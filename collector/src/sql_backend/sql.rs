@@ -79,23 +79,29 @@ pub(crate) trait Sql {
             if rows.len() < size {
                 continue;
             }
-            let row = |row| {
-                let marks = (1..=columns).map(|column| format!("?{}", row * columns + column));
-                format!("({})", Vec::from_iter(marks).join(","))
-            };
-            let values = Vec::from_iter((0..size).map(row)).join(",");
-            let statement = format!("INSERT INTO {table} VALUES {values}");
-            while let Some((some, rest)) = rows.split_at_checked(size) {
-                let values = some.iter().flat_map(|row| &row.0);
-                self.execute(
-                    &statement,
-                    &Vec::from_iter(values.map(|value| value as &dyn ToSql)),
-                )?;
+
+            let statement = format!("INSERT INTO {table} VALUES {}", placeholders(size, columns));
+            while let Some((batch, rest)) = rows.split_at_checked(size) {
+                let mut values: Vec<&dyn ToSql> = Vec::new();
+                for value in batch.iter().flat_map(|row| &row.0) {
+                    values.push(value);
+                }
+                self.execute(&statement, &values)?;
                 rows = rest;
             }
         }
         Ok(())
     }
+}
+
+/// Returns the parameters of an `INSERT`, such as `(?1,?2),(?3,?4)`.
+fn placeholders(rows: usize, columns: usize) -> String {
+    let mut tuples = Vec::new();
+    for row in 0..rows {
+        let marks = (1..=columns).map(|column| format!("?{}", row * columns + column));
+        tuples.push(format!("({})", Vec::from_iter(marks).join(",")));
+    }
+    tuples.join(",")
 }
 
 #[derive(Debug)]

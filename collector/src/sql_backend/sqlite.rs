@@ -32,6 +32,7 @@ impl SqliteFile {
             reader.busy_timeout(LOCK_TIMEOUT)?;
             return work(&*reader.transaction()?);
         }
+
         let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
         let transaction = writer.transaction_with_behavior(TransactionBehavior::Immediate)?;
         let done = work(&*transaction)?;
