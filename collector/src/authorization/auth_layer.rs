@@ -21,7 +21,7 @@ use crate::authorization::role;
 pub(crate) struct AuthLayer {
     refusals: Arc<Refusals>,
     quota: Arc<Quota>,
-    by_role: bool,
+    checks_roles: bool,
 }
 
 impl AuthLayer {
@@ -30,7 +30,7 @@ impl AuthLayer {
         Self {
             refusals,
             quota: Arc::new(Quota::new(PER_CERTIFICATE)),
-            by_role: true,
+            checks_roles: true,
         }
     }
 
@@ -39,31 +39,31 @@ impl AuthLayer {
         Self {
             refusals,
             quota: Arc::new(Quota::new(PER_CERTIFICATE)),
-            by_role: false,
+            checks_roles: false,
         }
     }
 
     /// Attaches the caller's identity and quota permit to the request, or rejects it.
     fn admit(&self, request: &mut Request<Body>) -> Result<(), Status> {
-        if !self.by_role {
+        if !self.checks_roles {
             return Ok(());
         }
+
         let peer = request.extensions().get::<Peer>();
         let peer = peer.ok_or_else(|| Status::unauthenticated("cannot identify the caller"))?;
-        let judged = role::judge(peer, request.uri().path(), request.headers());
-        let asker = judged.inspect_err(|status| {
-            let more = format!("{}: {}", peer.identity, status.message());
+
+        let asker =
+            role::judge(peer, request.uri().path(), request.headers()).inspect_err(|status| {
+                self.refusals
+                    .refuse_request(RefusalReason::NotAllowed, peer, status)
+            })?;
+        let permit = self.quota.acquire(&peer.identity).inspect_err(|status| {
             self.refusals
-                .refuse(RefusalReason::NotAllowed, peer.address, more);
+                .refuse_request(RefusalReason::TooManyQuestions, peer, status);
         })?;
-        let turn = self.quota.turn(&peer.identity);
-        let turn = turn.inspect_err(|status| {
-            let more = format!("{}: {}", peer.identity, status.message());
-            self.refusals
-                .refuse(RefusalReason::TooManyQuestions, peer.address, more);
-        })?;
+
         request.extensions_mut().insert(asker);
-        request.extensions_mut().insert(turn);
+        request.extensions_mut().insert(permit);
         Ok(())
     }
 }
@@ -103,17 +103,19 @@ where
         if let Err(status) = self.auth.admit(&mut request) {
             return Box::pin(async move { Ok(status.into_http()) });
         }
+
         let refusals = Arc::clone(&self.auth.refusals);
         let extensions = request.extensions();
-        let address = extensions
-            .get::<Peer>()
-            .map(|peer| peer.address)
-            .or_else(|| extensions.get::<Stranger>().map(|it| it.address));
+        let address = match extensions.get::<Peer>() {
+            Some(peer) => Some(peer.address),
+            None => extensions.get::<Stranger>().map(|client| client.address),
+        };
         let path = request.uri().path().to_owned();
-        let turn = extensions.get::<QuotaPermit>().cloned();
+        let permit = extensions.get::<QuotaPermit>().cloned();
+
         let answer = self.inner.call(request);
         Box::pin(async move {
-            let _turn = turn;
+            let _permit = permit;
             let response = answer.await?;
             if let Some(address) = address
                 && is_too_large(&response)

@@ -22,12 +22,14 @@ impl ConcurrencyLimit {
     }
 
     /// Acquires a permit. Returns `None` if the caller has reached its limit.
-    pub(crate) fn open(&self, caller: &Identity) -> Option<OwnedSemaphorePermit> {
+    pub(crate) fn try_acquire(&self, caller: &Identity) -> Option<OwnedSemaphorePermit> {
         let by_caller = self.by_caller.lock();
         let mut by_caller = by_caller.unwrap_or_else(PoisonError::into_inner);
-        by_caller.retain(|_, open| open.available_permits() < self.limit);
-        let open = by_caller.entry(caller.to_string());
-        let open = open.or_insert_with(|| Arc::new(Semaphore::new(self.limit)));
-        Arc::clone(open).try_acquire_owned().ok()
+        by_caller.retain(|_, semaphore| semaphore.available_permits() < self.limit);
+
+        let semaphore = by_caller
+            .entry(caller.to_string())
+            .or_insert_with(|| Arc::new(Semaphore::new(self.limit)));
+        Arc::clone(semaphore).try_acquire_owned().ok()
     }
 }

@@ -24,7 +24,7 @@ pub(crate) struct QuotaPermit(
 );
 
 /// Returns the request's permit, for work that continues after the caller has gone.
-pub(crate) fn turn<T>(request: &Request<T>) -> Option<QuotaPermit> {
+pub(crate) fn permit_of<T>(request: &Request<T>) -> Option<QuotaPermit> {
     request.extensions().get::<QuotaPermit>().cloned()
 }
 
@@ -46,19 +46,22 @@ impl Quota {
         }
     }
 
-    pub(crate) fn turn(&self, caller: &Identity) -> Result<QuotaPermit, Status> {
+    /// Counts a request, or refuses it if the caller has reached a limit.
+    pub(crate) fn acquire(&self, caller: &Identity) -> Result<QuotaPermit, Status> {
         let (service, at_once, per_minute) = self.limits;
-        let permit = self.at_once.open(caller).ok_or_else(|| {
+        let permit = self.at_once.try_acquire(caller).ok_or_else(|| {
             Status::resource_exhausted(format!(
                 "{service}: you already have {at_once} requests running; wait for one to finish"
             ))
         })?;
+
         let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
         if recent.is_too_many(caller.to_string(), Instant::now()) {
             return Err(Status::resource_exhausted(format!(
                 "{service}: you reached the limit of {per_minute} requests a minute; try again in a minute"
             )));
         }
+
         recent.add(caller.to_string(), Instant::now());
         Ok(QuotaPermit(Arc::new(permit)))
     }
@@ -73,11 +76,11 @@ mod tests {
         let quota = Quota::new(("test", 1, 2));
         let anna = Identity::parse("quorate://all/viewer/anna").unwrap();
 
-        let running = quota.turn(&anna).unwrap();
-        quota.turn(&anna).unwrap_err();
+        let running = quota.acquire(&anna).unwrap();
+        quota.acquire(&anna).unwrap_err();
         drop(running);
 
-        quota.turn(&anna).unwrap();
-        quota.turn(&anna).unwrap_err();
+        quota.acquire(&anna).unwrap();
+        quota.acquire(&anna).unwrap_err();
     }
 }

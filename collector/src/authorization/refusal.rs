@@ -5,8 +5,12 @@
 
 use std::fmt::Display;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+
+use tonic::Status;
+
+use super::peer::Peer;
 
 /// The maximum number of log lines per reason in one [`WINDOW`].
 const MAX_LINES: u32 = 20;
@@ -91,11 +95,11 @@ struct Count {
 impl Count {
     /// Ends the log rate limit's time window if it has expired, and returns the number of
     /// suppressed lines, if any.
-    fn turn(&mut self, now: Instant) -> Option<u64> {
-        let is_over = |began| now.saturating_duration_since(began) >= WINDOW;
-        if !self.began.is_some_and(is_over) {
+    fn end_expired_window(&mut self, now: Instant) -> Option<u64> {
+        if now.saturating_duration_since(self.began?) < WINDOW {
             return None;
         }
+
         self.began = None;
         self.logged = 0;
         let suppressed = std::mem::take(&mut self.suppressed);
@@ -134,53 +138,59 @@ impl Default for Refusals {
 }
 
 impl Refusals {
-    /// Counts a refusal and logs it, subject to the rate limit. `more` adds details and can be
-    /// empty.
-    pub fn refuse(&self, reason: RefusalReason, address: SocketAddr, more: impl Display) {
+    /// Counts a refusal and logs it, subject to the rate limit. `detail` can be empty.
+    pub fn refuse(&self, reason: RefusalReason, address: SocketAddr, detail: impl Display) {
         let now = Instant::now();
         let mut is_logged = false;
-        self.each(|counted, count| {
-            if counted == reason {
-                log_suppressed(reason, count.turn(now));
+        for (counted, count) in self.lock().iter_mut() {
+            if *counted == reason {
+                log_suppressed(reason, count.end_expired_window(now));
                 is_logged = count.add(now);
             }
-        });
-        if is_logged {
-            let more = more.to_string();
-            let joint = if more.is_empty() { "" } else { ": " };
-            tracing::warn!("refused {address}: {}{joint}{more}", reason.sentence());
         }
+
+        if is_logged {
+            let detail = detail.to_string();
+            let separator = if detail.is_empty() { "" } else { ": " };
+            tracing::warn!(
+                "refused {address}: {}{separator}{detail}",
+                reason.sentence()
+            );
+        }
+    }
+
+    /// Counts and logs a request of `peer` that was refused with `status`.
+    pub(crate) fn refuse_request(&self, reason: RefusalReason, peer: &Peer, status: &Status) {
+        let detail = format!("{}: {}", peer.identity, status.message());
+        self.refuse(reason, peer.address, detail);
     }
 
     /// Logs the number of suppressed lines for each expired window. Call this periodically.
     pub fn flush(&self) {
         let now = Instant::now();
-        self.each(|reason, count| log_suppressed(reason, count.turn(now)));
+        for (reason, count) in self.lock().iter_mut() {
+            log_suppressed(*reason, count.end_expired_window(now));
+        }
     }
 
     /// Returns the number of refusals for this reason since the collector started.
     pub fn count(&self, reason: RefusalReason) -> u64 {
-        let mut total = 0;
-        self.each(|counted, count| {
-            if counted == reason {
-                total = count.total;
-            }
-        });
-        total
+        self.lock()
+            .iter()
+            .find(|(counted, _)| *counted == reason)
+            .map_or(0, |(_, count)| count.total)
     }
 
     /// Returns a consistent snapshot of the counts of all reasons.
     pub fn counts(&self) -> Vec<(RefusalReason, u64)> {
-        let mut counts = Vec::with_capacity(RefusalReason::ALL.len());
-        self.each(|reason, count| counts.push((reason, count.total)));
-        counts
+        self.lock()
+            .iter()
+            .map(|(reason, count)| (*reason, count.total))
+            .collect()
     }
 
-    fn each(&self, mut what: impl FnMut(RefusalReason, &mut Count)) {
-        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
-        for (reason, count) in counts.iter_mut() {
-            what(*reason, count);
-        }
+    fn lock(&self) -> MutexGuard<'_, Vec<(RefusalReason, Count)>> {
+        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -204,10 +214,10 @@ mod tests {
         let mut count = Count::default();
         let logged = (0..5_000).filter(|_| count.add(begun)).count();
         assert_eq!(logged, 20);
-        assert_eq!(count.turn(begun + WINDOW / 2), None);
-        assert_eq!(count.turn(begun + WINDOW), Some(4_980));
+        assert_eq!(count.end_expired_window(begun + WINDOW / 2), None);
+        assert_eq!(count.end_expired_window(begun + WINDOW), Some(4_980));
         assert!(count.add(begun + WINDOW));
-        assert_eq!(count.turn(begun + 3 * WINDOW), None);
+        assert_eq!(count.end_expired_window(begun + 3 * WINDOW), None);
         assert_eq!(count.total, 5_001);
     }
 }

@@ -196,20 +196,24 @@ impl Asker {
                 self.peer.identity
             )));
         }
+        if self.scope != OwnNode {
+            return Ok(());
+        }
+
         // A request that names no node concerns the whole cluster.
-        if self.scope == OwnNode && nodes.is_empty() {
+        if nodes.is_empty() {
             return Err(Status::permission_denied(format!(
                 "{} can do this only for itself, not for the whole cluster",
                 own.as_str()
             )));
         }
         match nodes.iter().find(|node| node.as_str() != own.as_str()) {
-            Some(other) if self.scope == OwnNode => Err(Status::permission_denied(format!(
+            Some(other) => Err(Status::permission_denied(format!(
                 "{} can do this only for itself, not for {}",
                 own.as_str(),
                 other.as_str()
             ))),
-            _ => Ok(()),
+            None => Ok(()),
         }
     }
 
@@ -226,14 +230,7 @@ impl Asker {
 pub fn judge(peer: &Peer, path: &str, headers: &HeaderMap) -> Result<Asker, Status> {
     let caller = caller(peer, headers)?;
     let called = path.trim_start_matches('/');
-    let service = called.split('/').next().unwrap_or_default();
-    let row = MATRIX
-        .iter()
-        .find(|(row, _)| *row == called || *row == service);
-    let scopes = row.map(|(_, scopes)| scopes);
-    let at = Caller::ALL.iter().position(|known| *known == caller);
-    let scope = scopes.and_then(|scopes| scopes.get(at?)).copied();
-    match scope {
+    match scope_of(caller, called) {
         None => Err(Status::permission_denied(format!(
             "this collector does not offer {called}: if it is older than this program, upgrade the collector"
         ))),
@@ -247,6 +244,16 @@ pub fn judge(peer: &Peer, path: &str, headers: &HeaderMap) -> Result<Asker, Stat
             scope,
         }),
     }
+}
+
+/// Looks up `SERVICE/METHOD` in the permission table. Returns `None` if it has no row.
+fn scope_of(caller: Caller, called: &str) -> Option<Scope> {
+    let service = called.split('/').next().unwrap_or_default();
+    let (_, scopes) = MATRIX
+        .iter()
+        .find(|(row, _)| *row == called || *row == service)?;
+    let column = Caller::ALL.iter().position(|known| *known == caller)?;
+    scopes.get(column).copied()
 }
 
 fn caller(peer: &Peer, headers: &HeaderMap) -> Result<Caller, Status> {

@@ -65,10 +65,10 @@ impl Enrol {
     async fn apply(
         &self,
         applicant: Applicant,
-        stranger: Stranger,
+        client: Stranger,
     ) -> Result<Result<IssuedCertificate, NotEnrolled>, Status> {
         let identities = Arc::clone(&self.identities);
-        let apply = move || identities.enrol(&applicant, stranger.address, Timestamp::now());
+        let apply = move || identities.enrol(&applicant, client.address, Timestamp::now());
         let applied = tokio::task::spawn_blocking(apply).await;
         applied.map_err(|_| Status::internal("internal error in the collector; its log says why"))
     }
@@ -77,16 +77,15 @@ impl Enrol {
         self.failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn refuse(&self, stranger: Stranger, node: &str, refused: &NotEnrolled) -> Status {
+    fn refuse(&self, client: Stranger, node: &str, refused: &NotEnrolled) -> Status {
         let (reason, status) = refusal_answer(refused);
         let why = error_chain(refused);
         if status.code() == Code::Internal {
-            tracing::error!("{node:?} at {} cannot enrol: {why}", stranger.address);
+            tracing::error!("{node:?} at {} cannot enrol: {why}", client.address);
         } else {
-            self.failures()
-                .add(source(stranger.address), Instant::now());
+            self.failures().add(source(client.address), Instant::now());
             let more = format!("{node:?} wants to enrol: {why}");
-            self.refusals.refuse(reason, stranger.address, more);
+            self.refusals.refuse(reason, client.address, more);
         }
         status
     }
@@ -98,16 +97,17 @@ impl Enrolment for Enrol {
         &self,
         request: Request<v1::EnrolRequest>,
     ) -> Result<Response<v1::EnrolResponse>, Status> {
-        let stranger = request.extensions().get::<Stranger>().copied();
-        let stranger = stranger.ok_or_else(|| Status::internal("cannot identify the caller"))?;
-        let from = source(stranger.address);
+        let client = request.extensions().get::<Stranger>().copied();
+        let client = client.ok_or_else(|| Status::internal("cannot identify the caller"))?;
+        let from = source(client.address);
         if self.failures().is_too_many(from, Instant::now()) {
             self.refusals
-                .refuse(RefusalReason::TooManyFailures, stranger.address, "");
+                .refuse(RefusalReason::TooManyFailures, client.address, "");
             return Err(Status::resource_exhausted(
                 "too many attempts from this address failed: wait a minute",
             ));
         }
+
         let request = request.into_inner();
         let node: String = request.node.chars().take(MAX_NAME_BYTES).collect();
         let applicant = applicant(request).inspect_err(|status| {
@@ -117,10 +117,12 @@ impl Enrolment for Enrol {
                 _ => (RefusalReason::BadRequest, status.message()),
             };
             let more = format!("{node:?} wants to enrol: {more}");
-            self.refusals.refuse(reason, stranger.address, more);
+            self.refusals.refuse(reason, client.address, more);
         })?;
-        let issued = self.apply(applicant, stranger).await?;
-        let issued = issued.map_err(|refused| self.refuse(stranger, &node, &refused))?;
+
+        let issued = self.apply(applicant, client).await?;
+        let issued = issued.map_err(|refused| self.refuse(client, &node, &refused))?;
+
         let credentials = v1::Credentials {
             chain: vec![issued.der],
             trust: vec![self.identities.ca().to_vec()],
@@ -172,6 +174,7 @@ pub fn applicant(request: v1::EnrolRequest) -> Result<Applicant, Status> {
         .token
         .parse()
         .map_err(|_| Status::unauthenticated(BAD_TOKEN))?;
+
     let cluster = request
         .cluster
         .ok_or_else(|| Status::invalid_argument("cluster: it is missing"))?;
@@ -182,6 +185,7 @@ pub fn applicant(request: v1::EnrolRequest) -> Result<Applicant, Status> {
     if cluster.name.contains(is_unprintable) {
         return Err(Status::invalid_argument("cluster.name: it is not one line"));
     }
+
     let node = node_name("node", request.node)?;
     let nodelist = nodelist(request.nodelist)?;
     if !nodelist.is_empty() && !nodelist.contains(&node) {
@@ -190,6 +194,7 @@ pub fn applicant(request: v1::EnrolRequest) -> Result<Applicant, Status> {
             node.as_str()
         )));
     }
+
     if let Some(authority) = &request.authority
         && !is_uuid(&authority.collector)
     {

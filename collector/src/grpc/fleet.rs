@@ -83,13 +83,17 @@ impl Fleet for FleetService {
     ) -> Result<Response<Self::StreamStream>, Status> {
         let peer = peer(&request)?;
         let (cluster, node) = agent_identity(&peer)?;
-        let without_hello = self.without_hello.open(&peer.identity).ok_or_else(|| {
-            let why = format!("{MAX_WITHOUT_HELLO} streams of {node} wait for their Hello already");
-            let more = format!("{}: {why}", peer.identity);
-            self.refusals
-                .refuse(RefusalReason::TooManyConnections, peer.address, more);
-            Status::resource_exhausted(why)
-        })?;
+        let without_hello = self
+            .without_hello
+            .try_acquire(&peer.identity)
+            .ok_or_else(|| {
+                let why =
+                    format!("{MAX_WITHOUT_HELLO} streams of {node} wait for their Hello already");
+                let more = format!("{}: {why}", peer.identity);
+                self.refusals
+                    .refuse(RefusalReason::TooManyConnections, peer.address, more);
+                Status::resource_exhausted(why)
+            })?;
 
         let (to_agent, from_here) = agent_channel();
         let stream = AgentStream {

@@ -15,7 +15,7 @@ use proto::v1::gate_server::{Gate, GateServer};
 use tonic::{Code, Request, Response, Status};
 use views::convert::FromModel;
 
-use crate::authorization::quota::turn;
+use crate::authorization::quota::permit_of;
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::authorization::role::{Asker, asker};
 use crate::clusters::keepers::Keepers;
@@ -399,7 +399,7 @@ impl Gate for GateService {
         &self,
         request: Request<v1::PreviewRequest>,
     ) -> Result<Response<v1::PreviewResponse>, Status> {
-        let (asker, turn) = (asker(&request)?, turn(&request));
+        let (asker, permit) = (asker(&request)?, permit_of(&request));
         let cluster = self.authorize(&asker, &request.get_ref().cluster, &[])?;
         let Ok(keeper) = self.judging_keeper(&cluster).await else {
             return Ok(Response::new(v1::PreviewResponse::default()));
@@ -411,7 +411,7 @@ impl Gate for GateService {
 
         let declared = self.keepers.declared().clone();
         let judge = move || {
-            let _turn = turn;
+            let _permit = permit;
             let preview = Preview {
                 view: &keeper.view(),
                 declared: &declared,

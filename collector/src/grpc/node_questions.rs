@@ -79,11 +79,11 @@ pub(crate) async fn check_guests(
 
 /// All callers that arrived before the node was asked share the result.
 async fn are_guests_late(keeper: &Keeper, node: &NodeName) -> bool {
-    let came_ms = keeper.now().mono_ms;
+    let arrived_ms = keeper.now().mono_ms;
     let last = keeper.answer_cache().of_guests(node).await;
     let mut last = last.lock().await;
     if let Some((asked_ms, is_late)) = *last
-        && came_ms < asked_ms
+        && arrived_ms < asked_ms
     {
         return is_late;
     }
@@ -101,33 +101,18 @@ async fn are_guests_late(keeper: &Keeper, node: &NodeName) -> bool {
 /// Returns a finding for each node whose `/etc/pve` hangs. All callers that arrived before the
 /// nodes were asked share the result.
 async fn hanging(keeper: &Keeper) -> Vec<Finding> {
-    let came_ms = keeper.now().mono_ms;
+    let arrived_ms = keeper.now().mono_ms;
     let mut last = keeper.answer_cache().hanging.lock().await;
     if let Some((asked_at_ms, found)) = &*last
-        && came_ms < *asked_at_ms
+        && arrived_ms < *asked_at_ms
     {
         return found.clone();
     }
+
     let asked_at_ms = keeper.now().mono_ms;
     let mut asked = JoinSet::new();
     for node in with_pmxcfs(keeper) {
-        let keeper = keeper.clone();
-        asked.spawn(async move {
-            let question = Question::EtcPve(EtcPve {});
-            match timeout(ETC_PVE_WITHIN, keeper.ask(&node, question)).await {
-                Err(_) | Ok(Err(QuestionError::Late { .. })) => {
-                    let why = format!("no report for {} s", ETC_PVE_WITHIN.as_secs());
-                    Some(no_answer_from(&node, &why))
-                }
-                Ok(Err(QuestionError::Failed { error, .. }))
-                    if error.kind == ReadErrorKind::Timeout =>
-                {
-                    Some(pmxcfs_hangs_on(&node, &error))
-                }
-                // Other errors need no finding here: they show in the node's regular reports.
-                Ok(_) => None,
-            }
-        });
+        asked.spawn(check_etc_pve(keeper.clone(), node));
     }
     let found: Vec<Finding> = asked.join_all().await.into_iter().flatten().collect();
     // Wait for the cluster's task, so that its view includes everything that the nodes reported
@@ -137,14 +122,33 @@ async fn hanging(keeper: &Keeper) -> Vec<Finding> {
     found
 }
 
+/// Returns a finding if the node does not answer, or if its `/etc/pve` hangs.
+async fn check_etc_pve(keeper: Keeper, node: NodeName) -> Option<Finding> {
+    let question = Question::EtcPve(EtcPve {});
+    match timeout(ETC_PVE_WITHIN, keeper.ask(&node, question)).await {
+        Err(_) | Ok(Err(QuestionError::Late { .. })) => {
+            let why = format!("no report for {} s", ETC_PVE_WITHIN.as_secs());
+            Some(no_answer_from(&node, &why))
+        }
+        Ok(Err(QuestionError::Failed { error, .. })) if error.kind == ReadErrorKind::Timeout => {
+            Some(pmxcfs_hangs_on(&node, &error))
+        }
+        // Other errors need no finding here: they show in the node's regular reports.
+        Ok(_) => None,
+    }
+}
+
 /// Returns the nodes that could read the member list, which pmxcfs generates.
 fn with_pmxcfs(keeper: &Keeper) -> Vec<NodeName> {
     let view = keeper.view();
-    let nodes = view.nodes.iter().filter(|(_, node)| {
+    let mut nodes = Vec::new();
+    for (name, node) in &view.nodes {
         let members = node.facts.get(&Family::Members);
-        members.is_some_and(|aged| aged.fact.standing().known)
-    });
-    nodes.map(|(name, _)| name.clone()).collect()
+        if members.is_some_and(|held| held.fact.standing().known) {
+            nodes.push(name.clone());
+        }
+    }
+    nodes
 }
 
 #[cfg(test)]

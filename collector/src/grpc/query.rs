@@ -22,7 +22,7 @@ use tonic::{Request, Response, Status};
 use views::convert::{cluster_health, node_health, overview};
 
 use super::find_cluster;
-use crate::authorization::quota::turn;
+use crate::authorization::quota::permit_of;
 use crate::authorization::role::asker;
 use crate::clusters::keepers::Keepers;
 use crate::declarations::Declarations;
@@ -71,7 +71,7 @@ impl Query for QueryService {
         &self,
         request: Request<v1::GetStatusRequest>,
     ) -> Result<Response<v1::GetStatusResponse>, Status> {
-        let (asker, turn) = (asker(&request)?, turn(&request));
+        let (asker, permit) = (asker(&request)?, permit_of(&request));
         let request = request.into_inner();
         let wanted = request.cluster.clone();
         let found = find_cluster::clusters(&self.keepers, &asker, &wanted).await;
@@ -88,7 +88,7 @@ impl Query for QueryService {
         let receivers = (self.receivers)();
         let declared = self.keepers.declared().clone();
         let describe = move || {
-            let _turn = turn;
+            let _permit = permit;
             let mut clusters = Vec::new();
             for keeper in found {
                 let (view, now) = (keeper.view(), keeper.now());
@@ -114,14 +114,14 @@ impl Query for QueryService {
         &self,
         request: Request<v1::FindThingsRequest>,
     ) -> Result<Response<v1::FindThingsResponse>, Status> {
-        let (asker, turn) = (asker(&request)?, turn(&request));
+        let (asker, permit) = (asker(&request)?, permit_of(&request));
         let wanted = request.into_inner();
         let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
         keeper.refresh().await;
 
         let declared = self.keepers.declared().clone();
         let find = move || {
-            let _turn = turn;
+            let _permit = permit;
             find_things(&keeper.view(), &declared, &wanted, keeper.now())
         };
         run_blocking(find).await.map(Response::new)
@@ -158,12 +158,12 @@ impl Query for QueryService {
         &self,
         request: Request<v1::GetNetworkRequest>,
     ) -> Result<Response<v1::GetNetworkResponse>, Status> {
-        let (asker, turn) = (asker(&request)?, turn(&request));
+        let (asker, permit) = (asker(&request)?, permit_of(&request));
         let wanted = request.into_inner();
         let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
         let trace = move || {
-            let _turn = turn;
+            let _permit = permit;
             network(&keeper.view(), &declared, &wanted.node, keeper.now())
         };
         run_blocking(trace).await.map(Response::new)
@@ -173,12 +173,12 @@ impl Query for QueryService {
         &self,
         request: Request<v1::GetPathRequest>,
     ) -> Result<Response<v1::GetPathResponse>, Status> {
-        let (asker, turn) = (asker(&request)?, turn(&request));
+        let (asker, permit) = (asker(&request)?, permit_of(&request));
         let wanted = request.into_inner();
         let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
         let trace = move || {
-            let _turn = turn;
+            let _permit = permit;
             path(&keeper.view(), &declared, &wanted, keeper.now())
         };
         run_blocking(trace).await.map(Response::new)
@@ -188,12 +188,12 @@ impl Query for QueryService {
         &self,
         request: Request<v1::WhatIfRequest>,
     ) -> Result<Response<v1::WhatIfResponse>, Status> {
-        let (asker, turn) = (asker(&request)?, turn(&request));
+        let (asker, permit) = (asker(&request)?, permit_of(&request));
         let wanted = request.into_inner();
         let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
         let simulate = move || {
-            let _turn = turn;
+            let _permit = permit;
             what_if(&keeper.view(), &declared, &wanted.failures, keeper.now())
         };
         run_blocking(simulate).await.map(Response::new)
@@ -242,12 +242,12 @@ impl Query for QueryService {
         &self,
         request: Request<v1::ListRisksRequest>,
     ) -> Result<Response<v1::ListRisksResponse>, Status> {
-        let (asker, turn) = (asker(&request)?, turn(&request));
+        let (asker, permit) = (asker(&request)?, permit_of(&request));
         let wanted = request.into_inner();
         let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
         let simulate = move || {
-            let _turn = turn;
+            let _permit = permit;
             risks(&keeper.view(), &declared, wanted.with_pairs, keeper.now())
         };
         run_blocking(simulate).await.map(Response::new)

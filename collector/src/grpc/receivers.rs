@@ -40,11 +40,14 @@ pub type Receivers = Arc<dyn Fn() -> Vec<ReceiverHealth> + Send + Sync>;
 
 /// The receivers, each with the number of this cluster's alerts that wait for it.
 pub(crate) fn messages(receivers: &[ReceiverHealth], view: &ClusterView) -> Vec<v1::Receiver> {
-    let message = |health: &ReceiverHealth| v1::Receiver {
-        pending: alerts(view).map(|alerts| alerts.owed_to(&health.name).count() as u64),
-        ..health.message()
-    };
-    receivers.iter().map(message).collect()
+    let mut messages = Vec::new();
+    for health in receivers {
+        messages.push(v1::Receiver {
+            pending: alerts(view).map(|alerts| alerts.owed_to(&health.name).count() as u64),
+            ..health.message()
+        });
+    }
+    messages
 }
 
 /// The number of this cluster's alerts that were given up.

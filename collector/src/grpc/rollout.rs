@@ -6,7 +6,7 @@ use std::time::Duration;
 use facts::logins::Login;
 use facts::name::NodeName;
 use facts::report::Facts as _;
-use judge::gate::{Action, Answer, CephAnswer, Reason, ReasonKind, Request, Verdict};
+use judge::gate::{Action, Answer, CephAnswer, ReasonKind, Request, Verdict};
 use judge::lease::rollout::Decision;
 use judge::lease::{Leases, clock};
 use judge::placement::{Fate, Transfer};
@@ -41,14 +41,15 @@ pub(crate) fn change(
             return Err(Status::invalid_argument("change: it is missing or unknown"));
         }
     };
-    let nodes = request
-        .nodes
-        .iter()
-        .map(|it| node_name("nodes", it.clone()));
     let reason = reason(&request.reason)?;
+    let mut nodes = Vec::new();
+    for name in &request.nodes {
+        nodes.push(node_name("nodes", name.clone())?);
+    }
+
     Ok(LeaseRequest::Rollout(RolloutRequest {
         change,
-        nodes: nodes.collect::<Result<_, _>>()?,
+        nodes,
         must_reboot: request.must_reboot,
         decision: Decision { by, reason },
     }))
@@ -69,13 +70,15 @@ fn upgrade(node: &NodeName) -> Request {
 /// Returns the waiting nodes, in the order of work. None can go down during a maintenance.
 pub(crate) fn waiting(known: &LeaseView<'_>) -> Result<Vec<NodeName>, Status> {
     let leases = known.decided()?;
+    if leases.current().is_some() {
+        return Ok(Vec::new());
+    }
+
     let nodes = Progress::new(&known.scene(), &known.view.found, leases).nodes;
-    let can_begin =
-        |it: &NodeProgress| it.status == rollout::Status::Waiting && leases.current().is_none();
     Ok(nodes
         .into_iter()
-        .filter(can_begin)
-        .map(|it| it.name)
+        .filter(|node| node.status == rollout::Status::Waiting)
+        .map(|node| node.name)
         .collect())
 }
 
@@ -117,51 +120,54 @@ fn has_failed_login(keeper: &Keeper, declared: &Declarations, node: &NodeName) -
 pub(crate) fn message(known: &LeaseView<'_>, answers: &PlanAnswers) -> Result<v1::Rollout, Status> {
     let (leases, scene) = (known.decided()?, known.scene());
     let progress = Progress::new(&scene, &known.view.found, leases);
-    let judge = |node: &NodeName| {
-        let fresh = FreshAnswers {
-            ceph: answers.ceph.get(node).cloned().unwrap_or_default(),
-            hanging: answers.common.hanging.clone(),
-        };
-        basis(
-            known.view,
-            known.declared,
-            upgrade(node),
-            "",
-            known.now,
-            fresh,
-        )
-        .judge()
-    };
-    let waiting = progress
-        .nodes
-        .iter()
-        .filter(|it| it.status == rollout::Status::Waiting);
-    let verdicts = BTreeMap::from_iter(waiting.map(|it| (&it.name, judge(&it.name))));
+
+    let mut verdicts = BTreeMap::new();
+    for node in &progress.nodes {
+        if node.status == rollout::Status::Waiting {
+            verdicts.insert(&node.name, judge_upgrade(known, answers, &node.name));
+        }
+    }
+
+    let mut nodes = Vec::new();
+    for node in &progress.nodes {
+        nodes.push(node_message(
+            known,
+            &progress,
+            leases,
+            node,
+            verdicts.get(&node.name),
+        ));
+    }
+
+    let mut commands = Vec::new();
+    for step in rollout::commands(&scene, &progress) {
+        commands.push(v1::RolloutCommand {
+            purpose: step.purpose,
+            node: step.node.map(|node| node.to_string()),
+            command: step.command.to_string(),
+            undo: step.undo.to_string(),
+        });
+    }
+
     let next = progress.next();
-    let verdict = next.and_then(|it| verdicts.get(&it.name));
-    let nodes = progress.nodes.iter();
-    let nodes = nodes.map(|it| node(known, &progress, leases, it, verdicts.get(&it.name)));
-    let commands = rollout::commands(&scene, &progress).into_iter();
-    let commands = commands.map(|it| v1::RolloutCommand {
-        purpose: it.purpose,
-        node: it.node.map(|node| node.to_string()),
-        command: it.command.to_string(),
-        undo: it.undo.to_string(),
-    });
+    let verdict = next.and_then(|node| verdicts.get(&node.name));
     let mut message = v1::Rollout {
         state: v1::RolloutState::Planned.into(),
         summary: progress.summary(verdict),
-        nodes: nodes.collect(),
-        next: next.map(|it| it.name.to_string()),
+        nodes,
+        next: next.map(|node| node.name.to_string()),
         verdict: verdict.cloned().map(IntoMessage::into_message),
-        commands: commands.collect(),
+        commands,
         ..v1::Rollout::default()
     };
+
     match leases.rollout() {
         Some(open) if open.is_open() => {
             message.state = v1::RolloutState::Open.into();
-            (message.number, message.began_unix_ms) = (open.number, open.began_unix_ms);
-            (message.owner, message.reason) = (open.owner.clone(), open.reason.clone());
+            message.number = open.number;
+            message.began_unix_ms = open.began_unix_ms;
+            message.owner = open.owner.clone();
+            message.reason = open.reason.clone();
         }
         Some(past) => {
             let (began, ending) = (clock(past.began_unix_ms), rollout::ending(past));
@@ -172,8 +178,37 @@ pub(crate) fn message(known: &LeaseView<'_>, answers: &PlanAnswers) -> Result<v1
     Ok(message)
 }
 
+fn judge_upgrade(known: &LeaseView<'_>, answers: &PlanAnswers, node: &NodeName) -> Verdict {
+    let fresh = FreshAnswers {
+        ceph: answers.ceph.get(node).cloned().unwrap_or_default(),
+        hanging: answers.common.hanging.clone(),
+    };
+    basis(
+        known.view,
+        known.declared,
+        upgrade(node),
+        "",
+        known.now,
+        fresh,
+    )
+    .judge()
+}
+
+/// Returns the reasons that keep a node from going down.
+fn obstacles(verdict: &Verdict, leases: &Leases) -> Vec<v1::Reason> {
+    let mut obstacles = Vec::new();
+    for reason in &verdict.reasons {
+        // While a node is in maintenance, its absence would be listed for all others.
+        let is_listed = leases.current().is_none() || reason.kind == ReasonKind::CanaryFailed;
+        if reason.answer > Answer::Go && is_listed {
+            obstacles.push(reason.clone().into_message());
+        }
+    }
+    obstacles
+}
+
 /// `verdict` is set for a waiting node.
-fn node(
+fn node_message(
     known: &LeaseView<'_>,
     progress: &Progress<'_>,
     leases: &Leases,
@@ -189,26 +224,25 @@ fn node(
         rollout::Status::Done => State::Done,
         rollout::Status::Skipped => State::Skipped,
     };
-    // While a node is in maintenance, its absence would be listed for all others.
-    let is_obstacle = |reason: &&Reason| {
-        reason.answer > Answer::Go
-            && (leases.current().is_none() || reason.kind == ReasonKind::CanaryFailed)
-    };
-    let reasons = verdict.into_iter().flat_map(|it| &it.reasons);
     let guests = match state {
         State::Waiting | State::InMaintenance => {
             rollout::guests(&known.scene(), progress, &node.name)
         }
         _ => Vec::new(),
     };
+
     let lease = progress.rollout.and(leases.in_rollout(&node.name).next());
-    let mut differences = lease.map(|it| known.differences(it)).unwrap_or_default();
-    differences.retain(|it| it.node == node.name.as_str());
+    let mut differences = lease
+        .map(|lease| known.differences(lease))
+        .unwrap_or_default();
+    differences.retain(|difference| difference.node == node.name.as_str());
+
     let updates = node.work.updates;
     let scene = known.scene();
     let has_osds = scene
         .node(&node.name)
         .is_some_and(|node| rollout::has_osds(&node));
+
     v1::RolloutNode {
         name: node.name.to_string(),
         state: state.into(),
@@ -216,11 +250,9 @@ fn node(
         updates: updates.map(|count| u32::try_from(count).unwrap_or(u32::MAX)),
         needs_reboot: node.work.needs_reboot,
         hosts_collector: node.hosts_collector,
-        obstacles: reasons
-            .filter(is_obstacle)
-            .cloned()
-            .map(IntoMessage::into_message)
-            .collect(),
+        obstacles: verdict
+            .map(|verdict| obstacles(verdict, leases))
+            .unwrap_or_default(),
         guests: guests.iter().map(guest).collect(),
         differences,
         has_osds,

@@ -14,10 +14,10 @@ use tonic::{Code, Status};
 use super::compression::Precompressed;
 use super::maker::PageMaker;
 use super::openapi;
-use super::reader::HERE;
+use super::reader::LOCAL_ADDRESS;
 use super::server::WebServer;
-use super::target::values;
-use super::validator::validator;
+use super::target::{last_value, values};
+use super::validator::etag;
 use super::visitor::bearer;
 use crate::authorization::peer::Peer;
 use crate::identity::access_token::AccessTokenKind;
@@ -37,36 +37,39 @@ pub(super) async fn show(
     }
 
     let query = uri.query().unwrap_or_default();
-    let Some(peer) = server.program(&parts, query, &name) else {
+    let Some(peer) = server.api_caller(&parts, query, &name) else {
         let why = "no login: send a key of `quorate-collector key add NAME --api` as `Authorization: Bearer KEY`";
         return failure(StatusCode::UNAUTHORIZED, why);
     };
 
-    let wanted = values(query, "cluster").pop().unwrap_or_default();
-    let maker = server.page_maker(&peer, &wanted).await;
-    let made = match maker.check_cluster() {
-        Ok(()) => object(&server, &maker, &name, query).await,
-        Err(status) => Err(status),
+    let maker = server
+        .page_maker(&peer, &last_value(query, "cluster"))
+        .await;
+    if let Err(status) = maker.check_cluster() {
+        return failure(http_code(&status), status.message());
+    }
+    let text = match render_json(&server, &maker, &name, query).await {
+        Ok(text) => text,
+        Err(status) => return failure(http_code(&status), status.message()),
     };
-    match made {
-        Ok(text) => {
-            let validator = validator([text.as_str()]);
-            let mut response = answer(StatusCode::OK, text);
-            let headers = response.headers_mut();
-            headers.extend(validator.map(|tag| (ETAG, tag)));
-            headers.insert(CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
-            response
-        }
-        Err(status) => {
-            let code = match status.code() {
-                Code::NotFound => StatusCode::NOT_FOUND,
-                Code::InvalidArgument => StatusCode::BAD_REQUEST,
-                Code::PermissionDenied => StatusCode::FORBIDDEN,
-                Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
-                _ => StatusCode::SERVICE_UNAVAILABLE,
-            };
-            failure(code, status.message())
-        }
+
+    let tag = etag([text.as_str()]);
+    let mut response = json_response(StatusCode::OK, text);
+    let headers = response.headers_mut();
+    if let Some(tag) = tag {
+        headers.insert(ETAG, tag);
+    }
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("private, no-cache"));
+    response
+}
+
+fn http_code(status: &Status) -> StatusCode {
+    match status.code() {
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::InvalidArgument => StatusCode::BAD_REQUEST,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        _ => StatusCode::SERVICE_UNAVAILABLE,
     }
 }
 
@@ -74,23 +77,27 @@ impl WebServer {
     /// Authenticates a program by its key, or a person by the browser session. A wall key gives
     /// access to the glance only and can be in the URL. Other keys cannot, because proxies log
     /// URLs.
-    pub(super) fn program(&self, parts: &Parts, query: &str, name: &str) -> Option<Peer> {
-        let of_wall = |key: &str| {
-            let of_wall = self.of_key(AccessTokenKind::Wall, key, HERE);
-            of_wall.filter(|_| name == "glance")
-        };
-        match (bearer(&parts.headers), values(query, "key").pop()) {
-            (Some(key), _) => {
-                let of_api = self.of_key(AccessTokenKind::Api, key, HERE);
-                of_api.or_else(|| of_wall(key))
-            }
-            (None, Some(key)) => of_wall(&key),
-            (None, None) => Some(self.visitor(parts)?.peer),
+    pub(super) fn api_caller(&self, parts: &Parts, query: &str, name: &str) -> Option<Peer> {
+        if let Some(key) = bearer(&parts.headers) {
+            return self
+                .key_holder(AccessTokenKind::Api, key, LOCAL_ADDRESS)
+                .or_else(|| self.wall_caller(key, name));
         }
+        if let Some(key) = values(query, "key").pop() {
+            return self.wall_caller(&key, name);
+        }
+        Some(self.visitor(parts)?.peer)
+    }
+
+    /// Returns the holder of a wall key, if that key opens the endpoint `name`.
+    fn wall_caller(&self, key: &str, name: &str) -> Option<Peer> {
+        let holder = self.key_holder(AccessTokenKind::Wall, key, LOCAL_ADDRESS)?;
+        (name == "glance").then_some(holder)
     }
 }
 
-async fn object(
+/// Returns the JSON text of the endpoint `name`.
+async fn render_json(
     server: &WebServer,
     maker: &PageMaker,
     name: &str,
@@ -113,7 +120,7 @@ async fn object(
             })
         }
         "network" => {
-            let node = values(query, "node").pop().unwrap_or_default();
+            let node = last_value(query, "node");
             let request = v1::GetNetworkRequest { cluster, node };
             json::to_line(maker.services.query().get_network(request).await?.get_ref())
         }
@@ -196,12 +203,12 @@ fn glance(status: &v1::ClusterStatus) -> v1::Glance {
     }
 }
 
-fn answer(code: StatusCode, text: String) -> Response {
+fn json_response(code: StatusCode, text: String) -> Response {
     (code, [(CONTENT_TYPE, "application/json")], text).into_response()
 }
 
 fn failure(code: StatusCode, why: &str) -> Response {
-    answer(code, json::error_line(why))
+    json_response(code, json::error_line(why))
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use proto::v1::Answer;
 use views::take_down::TakeDownAnswer;
 
 use super::forms::ClusterQuery;
-use super::reader::HERE;
+use super::reader::LOCAL_ADDRESS;
 use super::server::WebServer;
 use crate::identity::access_token::AccessTokenKind;
 
@@ -21,28 +21,29 @@ pub(super) async fn show(
     Path((key, picture)): Path<(String, String)>,
     Query(asked): Query<ClusterQuery>,
 ) -> Response {
-    let Some(peer) = server.of_key(AccessTokenKind::Badge, &key, HERE) else {
+    let Some(peer) = server.key_holder(AccessTokenKind::Badge, &key, LOCAL_ADDRESS) else {
         return StatusCode::NOT_FOUND.into_response();
     };
     let Some(name) = picture.strip_suffix(".svg") else {
         return StatusCode::NOT_FOUND.into_response();
     };
+
     let maker = server.page_maker(&peer, &asked.cluster).await;
-    let mut known = maker.take_downs().into_iter();
-    let known = known.find(|known| known.target.name() == name);
-    let answer = match known.map(|known| known.answer) {
+    let take_down = maker
+        .take_downs()
+        .into_iter()
+        .find(|take_down| take_down.target.name() == name);
+    let answer = match take_down.map(|take_down| take_down.answer) {
         Some(TakeDownAnswer::Verdict(verdict)) => verdict.answer(),
         Some(TakeDownAnswer::Ask | TakeDownAnswer::Unknown) | None => Answer::Unknown,
     };
+
     let svg = views::badge::svg(name, answer, Timestamp::now());
     // An image cannot load a style sheet, so allow inline styles.
     let policy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'";
-    (
-        [
-            (CONTENT_TYPE, "image/svg+xml"),
-            (CONTENT_SECURITY_POLICY, policy),
-        ],
-        svg,
-    )
-        .into_response()
+    let headers = [
+        (CONTENT_TYPE, "image/svg+xml"),
+        (CONTENT_SECURITY_POLICY, policy),
+    ];
+    (headers, svg).into_response()
 }

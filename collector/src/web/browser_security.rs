@@ -24,18 +24,20 @@ pub(super) async fn protect_browser(
 ) -> Response {
     let wall = format!("{}/wall/", server.settings.base);
     let is_wall = request.uri().path().starts_with(&wall);
-    let refused = refusal(&server, &request);
+
+    let refused = reason_to_refuse(&server, &request);
     let mut response = match refused {
         None => next.run(request).await,
         Some(why) => {
-            if let Some(stranger) = request.extensions().get::<Stranger>() {
+            if let Some(client) = request.extensions().get::<Stranger>() {
                 server
                     .refusals
-                    .refuse(RefusalReason::BadRequest, stranger.address, why);
+                    .refuse(RefusalReason::BadRequest, client.address, why);
             }
             (StatusCode::FORBIDDEN, format!("{why}\n")).into_response()
         }
     };
+
     // Only the read-only wall screen can be embedded in a frame. A framed page with buttons would
     // allow clickjacking.
     let frames: &[String] = match is_wall {
@@ -47,37 +49,43 @@ pub(super) async fn protect_browser(
 }
 
 /// Returns the reason to reject the request, if there is one.
-fn refusal(server: &WebServer, request: &Request) -> Option<&'static str> {
-    let of_uri = request
-        .uri()
-        .authority()
-        .map(|authority| authority.as_str());
-    let of_header = request.headers().get(header::HOST);
-    let host = of_uri.or_else(|| of_header?.to_str().ok());
-    if !host.is_some_and(|host| server.settings.is_own_host(host)) {
+fn reason_to_refuse(server: &WebServer, request: &Request) -> Option<&'static str> {
+    let Some(host) = host_of(request).filter(|host| server.settings.is_own_host(host)) else {
         return Some(
             "unknown host name for this page: use its IP address, or put the URL into `alerts.page` of collector.toml",
         );
-    }
-    let is_read = [Method::GET, Method::HEAD].contains(request.method());
-    // Reject cross-site writes. Browsers send `Sec-Fetch-Site` over HTTPS and to localhost, and
-    // pages cannot forge it. Otherwise `Origin` decides. A client that sends neither is no browser.
-    // This also protects the login forms, which have no session for a CSRF token.
-    let headers = request.headers();
-    let is_own = match (headers.get(SEC_FETCH_SITE), headers.get(header::ORIGIN)) {
-        (Some(site), _) => site == "same-origin",
-        (None, Some(origin)) => {
-            let origin = origin.to_str().unwrap_or_default();
-            server
-                .settings
-                .is_own_origin(origin, host.unwrap_or_default())
-        }
-        (None, None) => true,
     };
-    if !is_read && !is_own {
+
+    // Reject cross-site writes.
+    let is_read = [Method::GET, Method::HEAD].contains(request.method());
+    if !is_read && !is_same_origin(server, request.headers(), host) {
         return Some("this form came from another site: reload the page and try again");
     }
     None
+}
+
+/// Returns the host that the client asks for. HTTP/2 has it in the URI, and HTTP/1.1 in a header.
+fn host_of(request: &Request) -> Option<&str> {
+    match request.uri().authority() {
+        Some(authority) => Some(authority.as_str()),
+        None => request.headers().get(header::HOST)?.to_str().ok(),
+    }
+}
+
+/// Whether the request comes from one of our own pages, or from no browser.
+///
+/// Browsers send `Sec-Fetch-Site` over HTTPS and to localhost, and pages cannot forge it. Otherwise
+/// `Origin` decides. A client that sends neither is no browser. This also protects the login forms,
+/// which have no session for a CSRF token.
+fn is_same_origin(server: &WebServer, headers: &HeaderMap, host: &str) -> bool {
+    if let Some(site) = headers.get(SEC_FETCH_SITE) {
+        return site == "same-origin";
+    }
+    let Some(origin) = headers.get(header::ORIGIN) else {
+        return true;
+    };
+    let origin = origin.to_str().unwrap_or_default();
+    server.settings.is_own_origin(origin, host)
 }
 
 /// Adds the security headers. `frames` lists the origins that can embed the page in a frame.
@@ -95,6 +103,7 @@ fn add_headers(frames: &[String], headers: &mut HeaderMap) {
             .entry(header::CONTENT_SECURITY_POLICY)
             .or_insert(policy);
     }
+
     let fixed = [
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         // With `no-referrer`, our own forms would have the `Origin` null.

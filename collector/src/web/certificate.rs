@@ -23,8 +23,8 @@ use rustls::{ServerConfig, version};
 use tokio::time::sleep;
 
 /// The file in the state directory with the self-signed certificate and its key.
-const OWN: &str = "page.pem";
-const PACE: Duration = Duration::from_secs(10);
+const SELF_SIGNED_FILE: &str = "page.pem";
+const RELOAD_EVERY: Duration = Duration::from_secs(10);
 /// The ALPN protocols. The oldest browsers with TLS 1.3 offer only HTTP/1.1.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
@@ -57,7 +57,7 @@ pub(crate) enum PageCertificateError {
 pub(crate) struct CertificateFiles {
     certificate: PathBuf,
     key: PathBuf,
-    is_own: bool,
+    is_self_signed: bool,
 }
 
 /// The contents of the certificate file and the key file.
@@ -69,32 +69,35 @@ impl CertificateFiles {
         Self {
             certificate,
             key,
-            is_own: false,
+            is_self_signed: false,
         }
     }
 
     /// Uses the self-signed certificate. If it does not exist yet, creates it for `names`.
     pub(crate) fn own(state_dir: &Path, names: Vec<String>) -> Result<Self, PageCertificateError> {
-        let path = state_dir.join(OWN);
+        let path = state_dir.join(SELF_SIGNED_FILE);
         if !path.exists() {
-            make(&path, names)?;
+            write_self_signed(&path, names)?;
         }
         Ok(Self {
             certificate: path.clone(),
             key: path,
-            is_own: true,
+            is_self_signed: true,
         })
     }
 
     /// Returns the fingerprint of the self-signed certificate, formatted as browsers show it.
     /// Returns `None` for the operator's certificate.
     pub(crate) fn fingerprint(&self) -> Result<Option<String>, PageCertificateError> {
-        if !self.is_own {
+        if !self.is_self_signed {
             return Ok(None);
         }
         let key = self.parse(&self.read()?)?;
-        let digits = |der: &CertificateDer<'_>| fingerprint(der).map(|byte| format!("{byte:02X}"));
-        Ok(key.cert.first().map(|der| digits(der).join(":")))
+        let Some(der) = key.cert.first() else {
+            return Ok(None);
+        };
+        let digits = fingerprint(der).map(|byte| format!("{byte:02X}"));
+        Ok(Some(digits.join(":")))
     }
 
     fn read(&self) -> Result<FileTexts, PageCertificateError> {
@@ -135,27 +138,29 @@ fn self_signed(names: Vec<String>) -> Result<String, rcgen::Error> {
     Ok(params.self_signed(&key)?.pem() + &key.serialize_pem())
 }
 
-fn make(path: &Path, names: Vec<String>) -> Result<(), PageCertificateError> {
+fn write_self_signed(path: &Path, names: Vec<String>) -> Result<(), PageCertificateError> {
     let text = self_signed(names).map_err(PageCertificateError::Make)?;
-    let write = |source| PageCertificateError::Write {
+    create_private_file(path, &text).map_err(|source| PageCertificateError::Write {
         path: path.to_owned(),
         source,
-    };
-    // Never overwrite an existing file: its fingerprint may have been shown already.
-    let file = OpenOptions::new()
+    })
+}
+
+/// Never overwrites an existing file: its fingerprint may have been shown already.
+fn create_private_file(path: &Path, text: &str) -> io::Result<()> {
+    let created = OpenOptions::new()
         .write(true)
         .create_new(true)
         .mode(0o600)
         .open(path);
-    match file {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
-        file => {
-            let mut file = file.map_err(write)?;
-            file.write_all(text.as_bytes())
-                .and_then(|()| file.sync_all())
-                .map_err(write)
-        }
-    }
+    let mut file = match created {
+        Ok(file) => file,
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => return Ok(()),
+        Err(error) => return Err(error),
+    };
+
+    file.write_all(text.as_bytes())?;
+    file.sync_all()
 }
 
 /// The certificate that is currently served.
@@ -176,26 +181,28 @@ impl PageCertificate {
             files,
             current: RwLock::new(Arc::new(current)),
         });
+
         let builder = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(&[&version::TLS13])
             .map_err(PageCertificateError::Tls)?;
         let resolver = Arc::clone(&shown);
         let mut config = builder.with_no_client_auth().with_cert_resolver(resolver);
         config.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
-        Ok((Arc::new(config), shown.follow(texts)))
+        Ok((Arc::new(config), shown.reload_on_change(texts)))
     }
 
     /// Reloads the files when they change. While they are missing or invalid, the old certificate
     /// stays in use.
-    async fn follow(self: Arc<Self>, mut seen: FileTexts) {
+    async fn reload_on_change(self: Arc<Self>, mut seen: FileTexts) {
         loop {
-            sleep(PACE).await;
+            sleep(RELOAD_EVERY).await;
             let Ok(texts) = self.files.read() else {
                 continue;
             };
             if texts == seen {
                 continue;
             }
+
             match self.files.parse(&texts) {
                 Ok(key) => {
                     let current = self.current.write();

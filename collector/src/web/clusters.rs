@@ -42,7 +42,7 @@ impl WebServer {
     }
 
     /// Whether this member watches the cluster. A standalone collector watches all.
-    pub(super) fn is_here(&self, cluster: &ClusterId) -> bool {
+    pub(super) fn watches(&self, cluster: &ClusterId) -> bool {
         self.outlooks.keepers().member_epoch(cluster).is_ok()
     }
 

@@ -47,6 +47,7 @@ pub(super) async fn finish_compression(response: Response) -> Response {
     if !is_compressing {
         return response;
     }
+
     let (parts, body) = response.into_parts();
     match to_bytes(body, usize::MAX).await {
         Ok(bytes) => Response::from_parts(parts, Body::from(bytes)),
@@ -59,13 +60,25 @@ pub(super) async fn finish_compression(response: Response) -> Response {
 
 /// Whether the request accepts gzip, as in `Accept-Encoding: br, gzip;q=0.8`.
 fn accepts_gzip(request: &HeaderMap) -> bool {
-    let values = request.get_all(ACCEPT_ENCODING).iter();
-    let lists = values.filter_map(|value| value.to_str().ok());
-    lists.flat_map(|list| list.split(',')).any(|entry| {
-        let (coding, weight) = entry.split_once(';').unwrap_or((entry, "q=1"));
-        let weight = weight.split_once('=').map(|(_, q)| q.trim().parse::<f32>());
-        coding.trim().eq_ignore_ascii_case("gzip") && matches!(weight, Some(Ok(q)) if q > 0.0)
-    })
+    request
+        .get_all(ACCEPT_ENCODING)
+        .iter()
+        .filter_map(|value| value.to_str().ok())
+        .flat_map(|list| list.split(','))
+        .any(allows_gzip)
+}
+
+/// Whether one entry of `Accept-Encoding` names gzip, with a weight above 0.
+fn allows_gzip(entry: &str) -> bool {
+    let (coding, parameter) = entry.split_once(';').unwrap_or((entry, "q=1"));
+    let Some((_, weight)) = parameter.split_once('=') else {
+        return false;
+    };
+    coding.trim().eq_ignore_ascii_case("gzip")
+        && weight
+            .trim()
+            .parse::<f32>()
+            .is_ok_and(|weight| weight > 0.0)
 }
 
 #[cfg(test)]

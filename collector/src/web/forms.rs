@@ -24,7 +24,7 @@ pub(super) const MAX_BODY_BYTES: usize = 16 << 10;
 /// The fields of all forms. `token` is the CSRF token from the page's frame.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct ActForm {
+pub(super) struct OperatorForm {
     token: String,
     target: Option<FormTarget>,
     action: String,
@@ -43,34 +43,35 @@ pub(super) struct ClusterQuery {
 }
 
 /// A form submission with a verified CSRF token.
-struct Acting<'a> {
+struct Submission<'a> {
     server: &'a WebServer,
     visitor: Visitor,
     maker: PageMaker,
-    form: ActForm,
+    form: OperatorForm,
 }
 
-impl<'a> Acting<'a> {
-    async fn begin(
+impl<'a> Submission<'a> {
+    /// Checks the CSRF token and the cluster. The error is the page that shows the refusal.
+    async fn verify(
         server: &'a WebServer,
         visitor: Visitor,
-        asked: &ClusterQuery,
-        form: ActForm,
+        query: &ClusterQuery,
+        form: OperatorForm,
     ) -> Result<Self, Response> {
-        let maker = server.page_maker(&visitor.peer, &asked.cluster).await;
-        let acting = Self {
+        let maker = server.page_maker(&visitor.peer, &query.cluster).await;
+        let submission = Self {
             server,
             visitor,
             maker,
             form,
         };
-        if acting.form.token != acting.visitor.form_token {
+        if submission.form.token != submission.visitor.form_token {
             let why = "this form belongs to another login: reload the page and try again";
-            return Err(acting.refused(&Status::permission_denied(why)));
+            return Err(submission.refused(&Status::permission_denied(why)));
         }
-        match acting.maker.check_cluster() {
-            Ok(()) => Ok(acting),
-            Err(status) => Err(acting.refused(&status)),
+        match submission.maker.check_cluster() {
+            Ok(()) => Ok(submission),
+            Err(status) => Err(submission.refused(&status)),
         }
     }
 
@@ -94,7 +95,7 @@ impl<'a> Acting<'a> {
 
     /// Redirects to the live maintenance page on success. After a refusal, shows the form again so
     /// that it can be corrected.
-    async fn maintenance(&self, answer: Result<v1::LeaseResponse, Status>) -> Response {
+    async fn maintenance_response(&self, answer: Result<v1::LeaseResponse, Status>) -> Response {
         let answer = match answer {
             Ok(answer) if answer.is_done() => {
                 return Redirect::to(&self.maker.links.maintenance()).into_response();
@@ -114,7 +115,7 @@ impl<'a> Acting<'a> {
     }
 
     /// Redirects to the incident on success, or shows the error.
-    fn incident(&self, number: u64, answer: Result<v1::MuteResponse, Status>) -> Response {
+    fn mute_response(&self, number: u64, answer: Result<v1::MuteResponse, Status>) -> Response {
         match answer.map(|answer| answer.outcome.unwrap_or_default()) {
             Ok(outcome) if outcome.is_done() => {
                 Redirect::to(&self.maker.links.incident(number)).into_response()
@@ -128,70 +129,69 @@ impl<'a> Acting<'a> {
 pub(super) async fn begin_maintenance(
     State(server): State<Arc<WebServer>>,
     visitor: Visitor,
-    Query(asked): Query<ClusterQuery>,
-    Form(form): Form<ActForm>,
+    Query(query): Query<ClusterQuery>,
+    Form(form): Form<OperatorForm>,
 ) -> Response {
-    let acting = match Acting::begin(&server, visitor, &asked, form).await {
-        Ok(acting) => acting,
+    let submission = match Submission::verify(&server, visitor, &query, form).await {
+        Ok(submission) => submission,
         Err(refused) => return refused,
     };
-    let (node, switch) = acting.node_and_switch();
+    let (node, switch) = submission.node_and_switch();
+    let minutes = submission.form.minutes.parse().unwrap_or(0_u32);
     let request = v1::BeginRequest {
         check: Some(v1::CheckRequest {
-            cluster: acting.maker.cluster_id(),
+            cluster: submission.maker.cluster_id(),
             nodes: node.into_iter().collect(),
             switches: switch.clone().into_iter().collect(),
-            action: acting.action().into(),
+            action: submission.action().into(),
             ..v1::CheckRequest::default()
         }),
-        reason: acting.form.reason.clone(),
-        planned_s: acting
-            .form
-            .minutes
-            .parse()
-            .unwrap_or(0_u32)
-            .saturating_mul(60),
-        r#override: typed_again(&acting, &switch.unwrap_or_default()),
+        reason: submission.form.reason.clone(),
+        planned_s: minutes.saturating_mul(60),
+        r#override: confirmation(&submission, &switch.unwrap_or_default()),
         ..v1::BeginRequest::default()
     };
-    let answer = acting.maker.services.gate().begin(request).await;
-    acting
-        .maintenance(answer.map(tonic::Response::into_inner))
+    let answer = submission.maker.services.gate().begin(request).await;
+    submission
+        .maintenance_response(answer.map(tonic::Response::into_inner))
         .await
 }
 
 /// Returns the confirmation that the user typed to force maintenance. If that is the switch's name,
 /// returns the switch's id instead, which the service expects.
-fn typed_again(acting: &Acting<'_>, switch: &str) -> String {
-    let typed = acting.form.r#override.trim();
-    let mut things = acting.maker.things().into_iter();
-    let is_named = things.any(|thing| match thing {
-        TakeDownTarget::Switch { id, name } => id == switch && name == typed,
-        TakeDownTarget::Node(_) => false,
-    });
-    if is_named { switch } else { typed }.to_owned()
+fn confirmation(submission: &Submission<'_>, switch: &str) -> String {
+    let typed = submission.form.r#override.trim();
+    for target in submission.maker.take_down_targets() {
+        if let TakeDownTarget::Switch { id, name } = target
+            && id == switch
+            && name == typed
+        {
+            return id;
+        }
+    }
+    typed.to_owned()
 }
 
 pub(super) async fn end_maintenance(
     State(server): State<Arc<WebServer>>,
     visitor: Visitor,
-    Query(asked): Query<ClusterQuery>,
-    Form(form): Form<ActForm>,
+    Query(query): Query<ClusterQuery>,
+    Form(form): Form<OperatorForm>,
 ) -> Response {
-    let acting = match Acting::begin(&server, visitor, &asked, form).await {
-        Ok(acting) => acting,
+    let submission = match Submission::verify(&server, visitor, &query, form).await {
+        Ok(submission) => submission,
         Err(refused) => return refused,
     };
-    let (node, switch) = acting.node_and_switch();
+    let (node, switch) = submission.node_and_switch();
     let request = v1::EndRequest {
-        cluster: acting.maker.cluster_id(),
+        cluster: submission.maker.cluster_id(),
         node: node.unwrap_or_default(),
         switch: switch.unwrap_or_default(),
-        not_rebooted: !acting.form.not_rebooted.is_empty(),
+        not_rebooted: !submission.form.not_rebooted.is_empty(),
     };
-    let answer = acting.maker.services.gate().end(request).await;
-    acting
-        .maintenance(answer.map(tonic::Response::into_inner))
+    let answer = submission.maker.services.gate().end(request).await;
+    submission
+        .maintenance_response(answer.map(tonic::Response::into_inner))
         .await
 }
 
@@ -199,44 +199,46 @@ pub(super) async fn unmute(
     State(server): State<Arc<WebServer>>,
     visitor: Visitor,
     Path(incident): Path<u64>,
-    Query(asked): Query<ClusterQuery>,
-    Form(form): Form<ActForm>,
+    Query(query): Query<ClusterQuery>,
+    Form(form): Form<OperatorForm>,
 ) -> Response {
-    let acting = match Acting::begin(&server, visitor, &asked, form).await {
-        Ok(acting) => acting,
+    let submission = match Submission::verify(&server, visitor, &query, form).await {
+        Ok(submission) => submission,
         Err(refused) => return refused,
     };
+
     let request = v1::UnmuteRequest {
-        cluster: acting.maker.cluster_id(),
+        cluster: submission.maker.cluster_id(),
         incident,
     };
-    let answer = acting.maker.services.alerts().unmute(request).await;
-    acting.incident(incident, answer.map(tonic::Response::into_inner))
+    let answer = submission.maker.services.alerts().unmute(request).await;
+    submission.mute_response(incident, answer.map(tonic::Response::into_inner))
 }
 
 pub(super) async fn mute(
     State(server): State<Arc<WebServer>>,
     visitor: Visitor,
     Path(incident): Path<u64>,
-    Query(asked): Query<ClusterQuery>,
-    Form(form): Form<ActForm>,
+    Query(query): Query<ClusterQuery>,
+    Form(form): Form<OperatorForm>,
 ) -> Response {
-    let acting = match Acting::begin(&server, visitor, &asked, form).await {
-        Ok(acting) => acting,
+    let submission = match Submission::verify(&server, visitor, &query, form).await {
+        Ok(submission) => submission,
         Err(refused) => return refused,
     };
-    let hours = acting.form.hours.parse().unwrap_or(0_u32);
+
+    let hours = submission.form.hours.parse().unwrap_or(0_u32);
     let until = Timestamp::now().saturating_add(SignedDuration::from_hours(hours.into()));
     let request = v1::MuteRequest {
-        cluster: acting.maker.cluster_id(),
+        cluster: submission.maker.cluster_id(),
         incident,
         until_unix_ms: until.map_or(0, Timestamp::as_millisecond),
-        reason: acting.form.reason.clone(),
+        reason: submission.form.reason.clone(),
         accept: !matches!(
-            acting.form.accept.as_str(),
+            submission.form.accept.as_str(),
             "" | "0" | "false" | "no" | "off"
         ),
     };
-    let answer = acting.maker.services.alerts().mute(request).await;
-    acting.incident(incident, answer.map(tonic::Response::into_inner))
+    let answer = submission.maker.services.alerts().mute(request).await;
+    submission.mute_response(incident, answer.map(tonic::Response::into_inner))
 }

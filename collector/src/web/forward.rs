@@ -21,9 +21,9 @@ use tokio::time::{Instant, sleep, timeout};
 use tower::ServiceExt as _;
 
 use super::forms::MAX_BODY_BYTES;
-use super::reader::HERE;
+use super::reader::LOCAL_ADDRESS;
 use super::server::WebServer;
-use super::target::{Target, values};
+use super::target::{Target, last_value, values};
 use crate::authorization::peer::{Peer, Stranger};
 use crate::identity::access_token::AccessTokenKind;
 
@@ -68,6 +68,7 @@ pub(super) async fn to_decider(
     if server.identities.membership().is_none() {
         return next.run(request).await;
     }
+
     let (parts, body) = request.into_parts();
     let mut caller = server.caller(&parts);
     if caller.is_none() {
@@ -75,23 +76,25 @@ pub(super) async fn to_decider(
         server.outlooks.keepers().caught_up().await;
         caller = server.caller(&parts);
     }
-    let remote = caller.and_then(|(peer, wanted)| {
-        let cluster = server.cluster_id(&peer.identity, &wanted)?;
-        (!server.is_here(&cluster)).then_some((peer, cluster))
-    });
-    let Some((peer, cluster)) = remote else {
+    let Some((peer, wanted)) = caller else {
         return next.run(Request::from_parts(parts, body)).await;
     };
+    let cluster = server.cluster_id(&peer.identity, &wanted);
+    let Some(cluster) = cluster.filter(|cluster| !server.watches(cluster)) else {
+        return next.run(Request::from_parts(parts, body)).await;
+    };
+
     if parts.extensions.get::<Forwarded>().is_some() {
         return StatusCode::MISDIRECTED_REQUEST.into_response();
     }
-    let _turn = match server.forward_quota.turn(&peer.identity) {
-        Ok(turn) => turn,
+    let _permit = match server.forward_quota.acquire(&peer.identity) {
+        Ok(permit) => permit,
         Err(status) => {
             let why = format!("{}\n", status.message());
             return (StatusCode::TOO_MANY_REQUESTS, why).into_response();
         }
     };
+
     let Ok(body) = to_bytes(body, MAX_BODY_BYTES).await else {
         return StatusCode::PAYLOAD_TOO_LARGE.into_response();
     };
@@ -110,21 +113,26 @@ impl WebServer {
         let peer = match path.split('/').collect::<Vec<_>>().as_slice() {
             ["", "live"] => return of_page(Target::of_page(&values(query, "page").pop()?)?),
             ["", "settings"] => self.visitor(parts)?.peer,
-            ["", "badge", key, _] => self.of_key(AccessTokenKind::Badge, key, HERE)?,
-            ["", "api", "v1", name] => self.program(parts, query, name)?,
+            ["", "badge", key, _] => self.key_holder(AccessTokenKind::Badge, key, LOCAL_ADDRESS)?,
+            ["", "api", "v1", name] => self.api_caller(parts, query, name)?,
             _ if parts.method.is_safe() => return of_page(Target::parse(path, query)?),
             _ => self.visitor(parts)?.peer,
         };
-        Some((peer, values(query, "cluster").pop().unwrap_or_default()))
+        Some((peer, last_value(query, "cluster")))
     }
 
     /// Returns the other member's response, or `None` if no other member has handled the request.
     async fn forward(&self, cluster: &ClusterId, parts: &Parts, body: &Bytes) -> Option<Response> {
-        let tls = self.identities.member_tls().inspect_err(|error| {
-            tracing::error!("cannot forward a request: {}", error_chain(error));
-        });
-        let (tls, deadline) = (Arc::new(tls.ok()??), Instant::now() + TAKEOVER_TIMEOUT);
-        while !self.is_here(cluster) && Instant::now() < deadline {
+        let tls = match self.identities.member_tls() {
+            Ok(tls) => Arc::new(tls?),
+            Err(error) => {
+                tracing::error!("cannot forward a request: {}", error_chain(&error));
+                return None;
+            }
+        };
+
+        let deadline = Instant::now() + TAKEOVER_TIMEOUT;
+        while !self.watches(cluster) && Instant::now() < deadline {
             for address in self.outlooks.keepers().placement()?.addresses_for(cluster) {
                 if let Some(response) = send(&address, &tls, parts, body).await {
                     return Some(response);
@@ -148,7 +156,9 @@ async fn send(
     let mut request = Request::new(tonic::body::Body::new(Body::from(body.clone())));
     *request.method_mut() = parts.method.clone();
     *request.uri_mut() = without_host(&parts.uri);
-    let (headers, client) = (request.headers_mut(), parts.extensions.get::<Stranger>()?);
+
+    let client = parts.extensions.get::<Stranger>()?;
+    let headers = request.headers_mut();
     headers.clone_from(&parts.headers);
     headers.remove(HOST);
     headers.insert(CLIENT, client.address.to_string().parse().ok()?);

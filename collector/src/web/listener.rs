@@ -75,7 +75,7 @@ impl WebListener {
     pub(crate) async fn serve(
         self,
         tls: Option<Arc<ServerConfig>>,
-        host: BrowserAdmission,
+        admission: BrowserAdmission,
         router: Router,
         refusals: Arc<Refusals>,
     ) {
@@ -89,7 +89,7 @@ impl WebListener {
         let Some(tls) = tls else {
             return accept_plain(&self.listener, &handler, &connections).await;
         };
-        let mut incoming = listener::open(self.listener, tls, host, connections, refusals);
+        let mut incoming = listener::open(self.listener, tls, admission, connections, refusals);
         while let Some(Ok(connection)) = incoming.next().await {
             let address = connection.connect_info().address;
             tokio::spawn(handler.clone().serve(connection, address));
@@ -130,19 +130,22 @@ async fn accept_plain(
                 continue;
             }
         };
-        let (place, closed, victim) = connections.enter(source(address).to_string(), address, None);
-        if let Some(victim) = victim {
+
+        let (entry, closed, evicted) =
+            connections.enter(source(address).to_string(), address, None);
+        if let Some(evicted) = evicted {
             handler
                 .refusals
-                .refuse(RefusalReason::TooManyConnections, victim, "");
+                .refuse(RefusalReason::TooManyConnections, evicted, "");
         }
+
         // If this fails, responses only have more latency.
         let _ = tcp.set_nodelay(true);
-        let answered = handler.clone().serve(tcp, address);
+        let serving = handler.clone().serve(tcp, address);
         tokio::spawn(async move {
-            let _place = place;
+            let _entry = entry;
             tokio::select! {
-                () = answered => {}
+                () = serving => {}
                 _ = closed => {}
             }
         });
@@ -166,12 +169,16 @@ impl ConnectionHandler {
         address: SocketAddr,
     ) {
         let backlog = self.backlog.register(address);
+        let metered = backlog.service(self.router);
         let has_asked = Arc::new(AtomicBool::new(false));
-        let (asks, metered) = (Arc::clone(&has_asked), backlog.service(self.router));
-        let service = service_fn(move |request| {
-            asks.store(true, Ordering::Relaxed);
-            metered.call(request)
+        let service = service_fn({
+            let has_asked = Arc::clone(&has_asked);
+            move |request| {
+                has_asked.store(true, Ordering::Relaxed);
+                metered.call(request)
+            }
         });
+
         let mut http = auto::Builder::new(TokioExecutor::new());
         if self.is_http2_only {
             http = http.http2_only();
@@ -186,6 +193,7 @@ impl ConnectionHandler {
             .max_concurrent_streams(STREAMS)
             .initial_connection_window_size(WINDOW_BYTES)
             .initial_stream_window_size(WINDOW_BYTES);
+
         // hyper has no timeout before the first byte.
         let silent = async {
             sleep(HEAD_TIMEOUT).await;

@@ -34,7 +34,7 @@ use super::target::{PagePlace, Target};
 /// The most events buffered for one browser.
 const MAX_UNSENT: usize = 64;
 /// The minimum time between two renderings of a page, so that a burst of changes is rendered once.
-const REST: Duration = Duration::from_millis(100);
+const RENDER_PAUSE: Duration = Duration::from_millis(100);
 /// How long a page that is useless without the first outlook waits for it, before it shows an error.
 const OUTLOOK_TIMEOUT: Duration = Duration::from_secs(6);
 /// The interval for rechecking a reader's access. Any certificate change also triggers a check.
@@ -96,8 +96,9 @@ impl WebServer {
         let Some(rights) = shared_reader(&key.rights) else {
             return;
         };
+
         let mut memory = PageMemory::default();
-        let begun = Instant::now();
+        let started = Instant::now();
         loop {
             let (cluster, place) = (&key.target.cluster, &key.target.place);
             let maker = match place {
@@ -109,13 +110,15 @@ impl WebServer {
                 _ => self.page_maker(&rights, cluster).await,
             };
             let page = maker.page(&key.target, &mut memory).await;
+
             let lacks_outlook = maker.sources.is_some() && maker.outlook.is_none();
             let is_early =
-                lacks_outlook && page.code.is_server_error() && begun.elapsed() < OUTLOOK_TIMEOUT;
+                lacks_outlook && page.code.is_server_error() && started.elapsed() < OUTLOOK_TIMEOUT;
             if !is_early {
                 sender.send_replace(Some(Arc::new(page)));
             }
-            sleep(REST).await;
+
+            sleep(RENDER_PAUSE).await;
             let changed = async {
                 match maker.sources {
                     Some(sources) => sources.changed().await,
@@ -123,7 +126,8 @@ impl WebServer {
                 }
             };
             // Render again even without a change, to update ages and send the keep-alive event.
-            let _ = timeout(Duration::from_millis(ALIVE_EVERY_MS) - REST, changed).await;
+            let longest_wait = Duration::from_millis(ALIVE_EVERY_MS) - RENDER_PAUSE;
+            let _ = timeout(longest_wait, changed).await;
         }
     }
 }
@@ -137,34 +141,40 @@ pub(super) struct LiveQuery {
 /// Streams the changes of one page for as long as the reader has access.
 pub(super) async fn live(
     State(server): State<Arc<WebServer>>,
-    Query(asked): Query<LiveQuery>,
+    Query(query): Query<LiveQuery>,
     parts: Parts,
 ) -> Response {
-    let Some(target) = Target::of_page(&asked.page) else {
+    let Some(target) = Target::of_page(&query.page) else {
         return StatusCode::NOT_FOUND.into_response();
     };
     let Some(reader) = server.reader(&parts, &target) else {
         return StatusCode::UNAUTHORIZED.into_response();
     };
+
     // An error page in the stream would make the browser reload. Without a stream it shows
     // UNKNOWN, and retries until it reaches the member that has the cluster.
     let cluster = server.cluster_id(&reader.peer.identity, &target.cluster);
-    let has_moved =
-        move |server: &WebServer| cluster.as_ref().is_some_and(|it| !server.is_here(it));
+    let has_moved = move |server: &WebServer| {
+        cluster
+            .as_ref()
+            .is_some_and(|cluster| !server.watches(cluster))
+    };
     if has_moved(&server) {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     }
-    let turn = match server.turn(&reader) {
-        Ok(turn) => turn,
+
+    let permit = match server.page_permit(&reader) {
+        Ok(permit) => permit,
         Err(refused) => return refused.into_response(),
     };
     let page = server.live_page(&PageKey {
         rights: reader.rights,
         target: target.clone(),
     });
-    let (events, answered) = mpsc::channel(MAX_UNSENT);
+
+    let (events, to_browser) = mpsc::channel(MAX_UNSENT);
     tokio::spawn(async move {
-        let _turn = turn;
+        let _permit = permit;
         let mut checked = Instant::now();
         let mut identities = server.identity_changes.clone();
         let is_still_allowed = || {
@@ -179,8 +189,23 @@ pub(super) async fn live(
         };
         send_changes(page, is_still_allowed, events).await;
     });
-    let stream = Sse::new(ReceiverStream::new(answered));
+
+    let stream = Sse::new(ReceiverStream::new(to_browser));
     ([(X_ACCEL_BUFFERING, "no")], stream).into_response()
+}
+
+/// Returns an event for each region that differs from those `sent` before, and the keep-alive event.
+fn events_for(page: &RenderedPage, sent: &[Region]) -> Vec<Event> {
+    let mut events = Vec::new();
+    for region in &page.regions {
+        if !sent.contains(region) {
+            events.push(Event::default().event(REGION).data(&region.html));
+        }
+    }
+
+    let clock = Timestamp::now().as_millisecond().to_string();
+    events.push(Event::default().event(ALIVE).data(clock));
+    events
 }
 
 /// Sends the changed parts of the page until the browser disconnects or the reader loses access.
@@ -191,19 +216,16 @@ async fn send_changes(
 ) {
     let mut sent: Vec<Region> = Vec::new();
     while is_still_allowed() {
-        let now = page.borrow_and_update().clone();
-        if let Some(now) = now {
-            let changed = now.regions.iter().filter(|region| !sent.contains(region));
-            let regions = changed.map(|region| Event::default().event(REGION).data(&region.html));
-            let clock = Timestamp::now().as_millisecond().to_string();
-            let alive = Event::default().event(ALIVE).data(clock);
-            for event in regions.chain([alive]) {
+        let newest = page.borrow_and_update().clone();
+        if let Some(newest) = newest {
+            for event in events_for(&newest, &sent) {
                 if events.send(Ok(event)).await.is_err() {
                     return;
                 }
             }
-            sent.clone_from(&now.regions);
+            sent.clone_from(&newest.regions);
         }
+
         tokio::select! {
             changed = page.changed() => if changed.is_err() { return },
             () = events.closed() => return,

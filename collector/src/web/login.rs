@@ -40,16 +40,16 @@ pub(super) fn login_failed(server: &WebServer, code: StatusCode, why: &str) -> R
     login_page(
         server,
         code,
-        LoginWords {
+        LoginFields {
             why,
-            ..LoginWords::default()
+            ..LoginFields::default()
         },
     )
 }
 
 /// The variable parts of the login page.
 #[derive(Clone, Copy, Default)]
-struct LoginWords<'a> {
+struct LoginFields<'a> {
     token: &'a str,
     operator: &'a str,
     has_password: bool,
@@ -66,10 +66,10 @@ pub(super) async fn show(
     Path(link): Path<String>,
 ) -> Response {
     server.await_token(AccessTokenKind::Link, &link).await;
-    match server.person_of(&link, origin) {
+    match server.link_owner(&link, origin) {
         Ok(Some(person)) => link_page(&server, StatusCode::OK, &link, &person, ""),
         Ok(None) => link_is_gone(&server),
-        Err(error) => unavailable(&error),
+        Err(error) => logins_unavailable(&error),
     }
 }
 
@@ -80,13 +80,13 @@ fn link_page(
     person: &Peer,
     why: &str,
 ) -> Response {
-    let words = LoginWords {
+    let fields = LoginFields {
         token: link,
         operator: person.identity.name().as_str(),
         has_password: server.identities.has_password(&person.identity),
         why,
     };
-    login_page(server, code, words)
+    login_page(server, code, fields)
 }
 
 fn link_is_gone(server: &WebServer) -> Response {
@@ -97,7 +97,7 @@ fn link_is_gone(server: &WebServer) -> Response {
     )
 }
 
-fn login_page(server: &WebServer, code: StatusCode, words: LoginWords<'_>) -> Response {
+fn login_page(server: &WebServer, code: StatusCode, fields: LoginFields<'_>) -> Response {
     let links = Links {
         base: server.settings.base.clone(),
         cluster: String::new(),
@@ -117,16 +117,17 @@ fn login_page(server: &WebServer, code: StatusCode, words: LoginWords<'_>) -> Re
     };
     let page = LoginPage {
         context,
-        token: words.token,
-        operator: words.operator,
+        token: fields.token,
+        operator: fields.operator,
         provider: server.provider.as_ref().map_or("", Provider::host),
-        has_password: words.has_password,
-        why: words.why,
+        has_password: fields.has_password,
+        why: fields.why,
     };
     (code, Html(frame.render(&page))).into_response()
 }
 
-fn unavailable(error: &IdentityError) -> Response {
+/// Logs the error, and returns the response for a login that cannot be handled.
+pub(super) fn logins_unavailable(error: &IdentityError) -> Response {
     tracing::error!("logins fail: {}", error_chain(error));
     StatusCode::SERVICE_UNAVAILABLE.into_response()
 }
@@ -140,10 +141,10 @@ pub(super) async fn log_in(
 ) -> Response {
     // A valid link always works, even if somebody is guessing from the same address.
     server.await_token(AccessTokenKind::Link, &link).await;
-    let person = match server.person_of(&link, origin) {
+    let person = match server.link_owner(&link, origin) {
         Ok(Some(person)) => person,
         Ok(None) => return refuse_link(&server, origin),
-        Err(error) => return unavailable(&error),
+        Err(error) => return logins_unavailable(&error),
     };
 
     // A mistake in the form does not use up the link.
@@ -160,7 +161,7 @@ pub(super) async fn log_in(
     match server.redeem(&link, &person, password).await {
         Ok(Some(session)) => logged_in(&server, &session, origin),
         Ok(None) => refuse_link(&server, origin),
-        Err(error) => unavailable(&error),
+        Err(error) => logins_unavailable(&error),
     }
 }
 
@@ -184,20 +185,20 @@ pub(super) async fn with_password(
     match server.password_session(&form, origin).await {
         Ok(session) => logged_in(&server, &session, origin),
         Err(error) => {
-            let words = LoginWords {
+            let fields = LoginFields {
                 operator: &form.name,
                 why: &error.to_string(),
-                ..LoginWords::default()
+                ..LoginFields::default()
             };
-            login_page(&server, error.code(), words)
+            login_page(&server, error.code(), fields)
         }
     }
 }
 
 fn logged_in(server: &WebServer, session: &str, origin: Origin) -> Response {
     let cookie = server.cookie(session, SESSION_LIFETIME.as_secs(), origin);
-    let first = format!("{}/", server.settings.base);
-    ([(SET_COOKIE, cookie)], Redirect::to(&first)).into_response()
+    let start_page = format!("{}/", server.settings.base);
+    ([(SET_COOKIE, cookie)], Redirect::to(&start_page)).into_response()
 }
 
 pub(super) async fn log_out(
@@ -251,7 +252,7 @@ impl WebServer {
     }
 
     /// Returns the person that the link would log in, or `None` if the link is invalid or expired.
-    fn person_of(&self, link: &str, origin: Origin) -> Result<Option<Peer>, IdentityError> {
+    fn link_owner(&self, link: &str, origin: Origin) -> Result<Option<Peer>, IdentityError> {
         let holder =
             self.identities
                 .access_token_holder(AccessTokenKind::Link, link, Timestamp::now())?;

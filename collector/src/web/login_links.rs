@@ -35,10 +35,11 @@ impl PageSettings {
         now: Timestamp,
     ) -> Result<v1::LoginLink, LinkError> {
         let files = self.certificate_files(state_dir)?;
-        let fingerprint = files
-            .map(|files| files.fingerprint())
-            .transpose()?
-            .flatten();
+        let fingerprint = match files {
+            Some(files) => files.fingerprint()?,
+            None => None,
+        };
+
         let secret = identities.make_access_token(AccessTokenKind::Link, serial, now)?;
         Ok(v1::LoginLink {
             url: format!("{}/login/{secret}", self.address()),
@@ -73,6 +74,7 @@ impl Page for LoginService {
         let (name, serial) = (asker.name(), asker.peer.serial);
         let (page, state_dir) = (self.page.clone(), self.state_dir.clone());
         let identities = Arc::clone(&self.identities);
+
         // Creating a link blocks on the disk.
         let link = run_blocking(move || {
             let link = page.login_link(&state_dir, &identities, &serial, Timestamp::now());

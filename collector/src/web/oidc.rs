@@ -23,7 +23,7 @@ use facts::identity::Role;
 use facts::text::error_chain;
 use serde::Deserialize;
 
-use super::login::login_failed;
+use super::login::{login_failed, logins_unavailable};
 use super::server::WebServer;
 use super::visitor::{Origin, cookie};
 use crate::identity::access_token::SESSION_LIFETIME;
@@ -67,17 +67,15 @@ pub(super) async fn begin(State(server): State<Arc<WebServer>>, origin: Origin) 
     };
     let secret = match random::<SECRET_BYTES>() {
         Ok(bytes) => URL_SAFE_NO_PAD.encode(bytes),
-        Err(error) => {
-            tracing::error!("logins fail: {}", error_chain(&error));
-            return StatusCode::SERVICE_UNAVAILABLE.into_response();
-        }
+        Err(error) => return logins_unavailable(&error),
     };
+
     match provider.login_address(&server.attempt(&secret)).await {
         Ok(address) => {
             let cookie = server.login_cookie(&secret, LOGIN_TIMEOUT_S, origin);
             ([(SET_COOKIE, cookie)], Redirect::to(&address)).into_response()
         }
-        Err(error) => unavailable(&server, &error),
+        Err(error) => provider_failed(&server, &error),
     }
 }
 
@@ -94,6 +92,7 @@ pub(super) async fn finish(
     if server.is_guessing(origin) {
         return StatusCode::TOO_MANY_REQUESTS.into_response();
     }
+
     let secret = cookie(&headers, &server.login_cookie_name());
     let attempt = secret.map(|secret| server.attempt(secret));
     let Some(attempt) = attempt.filter(|attempt| attempt.state == answer.state) else {
@@ -113,39 +112,39 @@ pub(super) async fn finish(
             "The provider did not log you in.",
         );
     }
+
     let account = match provider.user_of(&attempt, &answer.code).await {
         Ok((user, name)) => server.account_of(user, &name, origin.address).await,
         Err(OidcError::UnverifiedMail(address)) => Err(NoAccount::UnverifiedMail(address)),
         Err(error) => {
             server.count_failed_login(origin);
-            return unavailable(&server, &error);
+            return provider_failed(&server, &error);
         }
     };
     let person = match account {
         Ok(person) => person,
         Err(why) => return why.respond(&server, origin.address),
     };
-    match server.open_session(&person) {
-        Ok(session) => {
-            let first = format!("{}/", server.settings.base);
-            let cookies = [
-                (
-                    SET_COOKIE,
-                    server.cookie(&session, SESSION_LIFETIME.as_secs(), origin),
-                ),
-                (SET_COOKIE, server.login_cookie("", 0, origin)),
-            ];
-            (axum::response::AppendHeaders(cookies), Redirect::to(&first)).into_response()
-        }
-        Err(error) => {
-            tracing::error!("logins fail: {}", error_chain(&error));
-            StatusCode::SERVICE_UNAVAILABLE.into_response()
-        }
-    }
+    let session = match server.open_session(&person) {
+        Ok(session) => session,
+        Err(error) => return logins_unavailable(&error),
+    };
+
+    let session_cookie = server.cookie(&session, SESSION_LIFETIME.as_secs(), origin);
+    let cookies = [
+        (SET_COOKIE, session_cookie),
+        (SET_COOKIE, server.login_cookie("", 0, origin)),
+    ];
+    let start_page = format!("{}/", server.settings.base);
+    (
+        axum::response::AppendHeaders(cookies),
+        Redirect::to(&start_page),
+    )
+        .into_response()
 }
 
 /// Logs the cause and shows a page which says that the provider login failed.
-fn unavailable(server: &WebServer, error: &OidcError) -> Response {
+fn provider_failed(server: &WebServer, error: &OidcError) -> Response {
     tracing::error!("a login by the provider failed: {}", error_chain(error));
     let why = "The login by the provider failed. The collector's log says why.";
     login_failed(server, StatusCode::BAD_GATEWAY, why)

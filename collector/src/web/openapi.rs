@@ -36,7 +36,7 @@ const SWITCH: &str = "^[ -~]{1,64}$";
 const FAILURE: &str = "^([A-Za-z0-9._-]{1,63}|(mute:)?(switch|lacp):[ -~]{1,64}|(mute:)?port:[A-Za-z0-9._-]{1,63}/[A-Za-z0-9._-]{1,15}|link:[0-7]|\
                        vlan:[1-9][0-9]{0,2}|device:qdevice|(mute:)?switches:unknown)$";
 
-const ALL: &[ApiRow] = &[
+const ENDPOINTS: &[ApiRow] = &[
     row(
         "glance",
         "The cluster in ten flat fields",
@@ -110,7 +110,7 @@ const ERRORS: &[(&str, &str)] = &[
 ];
 
 pub(super) fn names() -> Vec<&'static str> {
-    ALL.iter().map(|row| row.name).collect()
+    ENDPOINTS.iter().map(|row| row.name).collect()
 }
 
 /// Builds the OpenAPI document. `base` is the prefix of all paths.
@@ -121,11 +121,12 @@ pub(super) fn document(base: &str) -> Value {
     });
     let mut schemas = settings.into_generator();
     let error = content(&schemas.subschema_for::<v1::ErrorResponse>());
-    let paths = ALL.iter().map(|row| {
+
+    let mut paths = Map::new();
+    for row in ENDPOINTS {
         let schema = (row.schema)(&mut schemas);
-        (format!("/{}", row.name), path(row, &schema, &error))
-    });
-    let paths: Map<String, Value> = paths.collect();
+        paths.insert(format!("/{}", row.name), path_item(row, &schema, &error));
+    }
     json!({
         "openapi": "3.1.0",
         "info": { "title": "Quorate", "version": env!("CARGO_PKG_VERSION") },
@@ -139,24 +140,26 @@ pub(super) fn document(base: &str) -> Value {
     })
 }
 
-fn path(row: &ApiRow, schema: &Schema, error: &Value) -> Value {
-    let cluster = json!({
+/// Describes one endpoint.
+fn path_item(row: &ApiRow, schema: &Schema, error: &Value) -> Value {
+    let mut parameters = vec![json!({
         "name": "cluster", "in": "query", "schema": { "type": "string" },
         "description": "By name or id; not needed where there is only one"
-    });
-    let several = row.parameters.iter().map(|(name, pattern)| {
+    })];
+    for (name, pattern) in row.parameters {
         let value = json!({ "type": "string", "pattern": pattern });
         let schema = json!({ "type": "array", "items": value });
-        json!({ "name": name, "in": "query", "schema": schema })
-    });
-    let parameters: Vec<Value> = [cluster].into_iter().chain(several).collect();
-    let answer = json!({ "description": row.summary, "content": content(schema) });
-    let errors = ERRORS.iter().map(|(code, words)| {
-        let answer = json!({ "description": words, "content": error });
-        ((*code).to_owned(), answer)
-    });
-    let responses = [("200".to_owned(), answer)].into_iter().chain(errors);
-    let responses: Map<String, Value> = responses.collect();
+        parameters.push(json!({ "name": name, "in": "query", "schema": schema }));
+    }
+
+    let mut responses = Map::new();
+    let success = json!({ "description": row.summary, "content": content(schema) });
+    responses.insert("200".to_owned(), success);
+    for (code, description) in ERRORS {
+        let failure = json!({ "description": description, "content": error });
+        responses.insert((*code).to_owned(), failure);
+    }
+
     json!({ "get": {
         "operationId": row.name,
         "summary": row.summary,

@@ -31,20 +31,20 @@ use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::view::ClusterView;
 
 /// The interval for recomputing the outlook if nothing changes.
-const PACE: Duration = Duration::from_secs(10);
+const RECOMPUTE_EVERY: Duration = Duration::from_secs(10);
 /// The interval for asking the nodes whether `/etc/pve` responds. If it hangs, this takes seconds.
-const ASKING_PACE: Duration = Duration::from_secs(10);
+const ASK_EVERY: Duration = Duration::from_secs(10);
 /// The pause after computing the outlook, as a multiple of the time that the computation took. This
 /// limits CPU use.
-const REST: u32 = 4;
+const PAUSE_FACTOR: u32 = 4;
 /// The longest pause between two computations, which bounds the delay before a change is evaluated.
-const MAX_REST: Duration = Duration::from_secs(2);
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 /// How long the outlook is still computed without a viewer, so that it is ready for the next page.
 const LINGER: Duration = Duration::from_secs(30);
 
 const _: () = assert!(
-    PACE.as_millis() * 2 < VALID_MS as u128,
+    RECOMPUTE_EVERY.as_millis() * 2 < VALID_MS as u128,
     "a verdict is renewed before it is over"
 );
 
@@ -73,8 +73,9 @@ impl VerdictOutlook {
         let is_valid = self.judged.elapsed() < Duration::from_millis(VALID_MS.into());
         let mut take_downs = self.take_downs.clone();
         if !is_valid {
-            let answers = take_downs.iter_mut().map(|one| &mut one.answer);
-            answers.for_each(|answer| *answer = TakeDownAnswer::Unknown);
+            for take_down in &mut take_downs {
+                take_down.answer = TakeDownAnswer::Unknown;
+            }
         }
         take_downs
     }
@@ -103,17 +104,17 @@ impl Outlooks {
         let gate = Arc::clone(&self.gate);
         let key = cluster.id.clone();
         self.shared.subscribe(&key, |sender| async move {
-            Judging { gate, cluster }.run(&sender).await;
+            OutlookTask { gate, cluster }.run(&sender).await;
         })
     }
 }
 
-struct Judging {
+struct OutlookTask {
     gate: Arc<GateService>,
     cluster: KnownCluster,
 }
 
-impl Judging {
+impl OutlookTask {
     async fn run(self, sender: &SharedSender<VerdictOutlook>) {
         let (answers_sender, fresh_answers) = watch::channel(None);
         tokio::join!(
@@ -134,7 +135,7 @@ impl Judging {
                 // answers.
                 answers_sender.send_replace(Some(FreshAnswers::default()));
             }
-            sleep(ASKING_PACE).await;
+            sleep(ASK_EVERY).await;
         }
     }
 
@@ -148,22 +149,24 @@ impl Judging {
         loop {
             let Ok(keeper) = self.gate.keepers.keeper(&self.cluster.id).await else {
                 sender.send_replace(None);
-                sleep(ASKING_PACE).await;
+                sleep(ASK_EVERY).await;
                 continue;
             };
+
             let why_not = self.gate.judging_keeper(&self.cluster).await.err();
             let mut views = keeper.views();
             let view = Arc::clone(&views.borrow_and_update());
-            let (begun, version) = (Instant::now(), PageVersion::of(&view));
+            let (started, version) = (Instant::now(), PageVersion::of(&view));
             let answers = fresh_answers.borrow().clone().unwrap_or_default();
 
             let outlook = self.judge(keeper.now(), view, answers, why_not).await;
             sender.send_replace(Some(Arc::new(outlook)));
-            sleep((begun.elapsed() * REST).min(MAX_REST)).await;
+
+            sleep((started.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE)).await;
             let changed = views.wait_for(|view| PageVersion::of(view) != version);
             // Wait for a change or the next periodic update. Errors are ignored: the cluster's task
             // ends with the collector.
-            let _ = timeout(PACE, changed).await;
+            let _ = timeout(RECOMPUTE_EVERY, changed).await;
         }
     }
 

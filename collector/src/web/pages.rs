@@ -33,7 +33,7 @@ use super::trends::TrendsMemory;
 use crate::grpc::incidents::pending_reset;
 
 /// How long an open page caches the result of a full maintenance check, which queries Ceph.
-const ASKED_FOR: Duration = Duration::from_secs(25);
+const FULL_CHECK_LIFETIME: Duration = Duration::from_secs(25);
 /// The number of history entries on a node's page.
 const HISTORY_LINES: u32 = 60;
 /// How long before an incident opened its displayed history starts, to include possible causes.
@@ -45,13 +45,13 @@ const MAX_ENTRIES: usize = 1_000;
 #[derive(Default)]
 pub(super) struct PageMemory {
     asked: Option<(Instant, v1::Verdict)>,
-    played: Option<PlayedWhatIf>,
+    simulation: Option<Simulation>,
     trends: TrendsMemory,
 }
 
 /// The cached result of a failure simulation. It is valid until the cluster's `VerdictOutlook` is
 /// recomputed.
-struct PlayedWhatIf {
+struct Simulation {
     of_outlook: Instant,
     failures: Vec<v1::Failure>,
     answer: v1::WhatIfResponse,
@@ -60,21 +60,22 @@ struct PlayedWhatIf {
 impl PageMaker {
     /// Renders the page, or an error page if that fails.
     pub(super) async fn page(&self, target: &Target, memory: &mut PageMemory) -> RenderedPage {
-        let mut made = match self.check_cluster() {
+        let mut result = match self.check_cluster() {
             Ok(()) => {
                 self.refresh_trends(target, &mut memory.trends).await;
                 self.page_at(&target.place, memory).await
             }
             Err(status) => Err(status),
         };
-        if let Ok(page) = &mut made {
+        if let Ok(page) = &mut result {
             memory.trends.add_plots(page);
         }
-        self.finished(made)
+        self.finished(result)
     }
 
-    pub(super) fn finished(&self, made: Result<RenderedPage, Status>) -> RenderedPage {
-        let mut page = made.unwrap_or_else(|status| self.refused(&status));
+    /// Completes a page with the reader's context, or turns an error into a page.
+    pub(super) fn finished(&self, result: Result<RenderedPage, Status>) -> RenderedPage {
+        let mut page = result.unwrap_or_else(|status| self.refused(&status));
 
         let sources = self.sources.as_ref();
         let reset = sources.and_then(|sources| pending_reset(&sources.view()));
@@ -131,9 +132,9 @@ impl PageMaker {
     }
 
     /// Returns all nodes and switches of the cluster.
-    pub(super) fn things(&self) -> Vec<TakeDownTarget> {
-        let known = self.take_downs().into_iter();
-        known.map(|known| known.target).collect()
+    pub(super) fn take_down_targets(&self) -> Vec<TakeDownTarget> {
+        let take_downs = self.take_downs().into_iter();
+        take_downs.map(|take_down| take_down.target).collect()
     }
 
     /// Fails if the requested cluster is ambiguous or unknown. Without this check the services
@@ -145,7 +146,9 @@ impl PageMaker {
     /// Returns the cluster id for requests to the services.
     pub(super) fn cluster_id(&self) -> String {
         let cluster = self.cluster.as_ref().ok().and_then(Option::as_ref);
-        cluster.map(|it| it.id.clone()).unwrap_or_default()
+        cluster
+            .map(|cluster| cluster.id.clone())
+            .unwrap_or_default()
     }
 
     async fn page_at(
@@ -223,12 +226,8 @@ impl PageMaker {
             with_closed_incidents: true,
             with_overview,
         };
-        Ok(self
-            .services
-            .query()
-            .get_status(request)
-            .await?
-            .into_inner())
+        let response = self.services.query().get_status(request).await?;
+        Ok(response.into_inner())
     }
 
     async fn first_screen(&self, mode: Mode<'_>) -> Result<RenderedPage, Status> {
@@ -282,11 +281,11 @@ impl PageMaker {
         memory: &mut PageMemory,
     ) -> Result<v1::WhatIfResponse, Status> {
         let judged = self.outlook.as_ref().map(|outlook| outlook.judged());
-        if let Some(played) = &memory.played
-            && Some(played.of_outlook) == judged
-            && played.failures == failures
+        if let Some(simulation) = &memory.simulation
+            && Some(simulation.of_outlook) == judged
+            && simulation.failures == failures
         {
-            return Ok(played.answer.clone());
+            return Ok(simulation.answer.clone());
         }
 
         let request = v1::WhatIfRequest {
@@ -295,7 +294,7 @@ impl PageMaker {
         };
         let answer = self.services.query().what_if(request).await?.into_inner();
 
-        memory.played = judged.map(|of_outlook| PlayedWhatIf {
+        memory.simulation = judged.map(|of_outlook| Simulation {
             of_outlook,
             failures: failures.to_vec(),
             answer: answer.clone(),
@@ -384,7 +383,7 @@ impl PageMaker {
     async fn take_down(&self, target: TakeDownTarget, memory: &mut PageMemory) -> TakeDown {
         let mut take_down = TakeDown::find(&self.take_downs(), target);
         if take_down.answer == TakeDownAnswer::Ask {
-            let verdict = self.ask(&take_down.target, memory).await;
+            let verdict = self.full_check(&take_down.target, memory).await;
             take_down.answer = verdict.map_or(TakeDownAnswer::Unknown, TakeDownAnswer::Verdict);
         }
         take_down
@@ -392,24 +391,26 @@ impl PageMaker {
 
     /// Checks whether a node or switch is safe to take down. This includes querying Ceph, as
     /// `quorate check` does.
-    async fn ask(
+    async fn full_check(
         &self,
-        thing: &TakeDownTarget,
+        target: &TakeDownTarget,
         memory: &mut PageMemory,
     ) -> Result<v1::Verdict, Status> {
         if let Some((asked, verdict)) = &memory.asked
-            && asked.elapsed() < ASKED_FOR
+            && asked.elapsed() < FULL_CHECK_LIFETIME
         {
             return Ok(verdict.clone());
         }
+
         let mut request = v1::CheckRequest {
             cluster: self.cluster_id(),
             ..v1::CheckRequest::default()
         };
-        match thing {
+        match target {
             TakeDownTarget::Node(name) => request.nodes.push(name.clone()),
             TakeDownTarget::Switch { id, .. } => request.switches.push(id.clone()),
         }
+
         let asked = Instant::now();
         let verdict = self.services.gate().check(request).await?.into_inner();
         memory.asked = Some((asked, verdict.clone()));
@@ -447,6 +448,7 @@ impl PageMaker {
             cluster: self.cluster_id(),
         };
         let leases = self.services.gate().list_leases(request).await?;
+
         let (cluster, is_watch) = (self.cluster_id(), true);
         let request = v1::GetRolloutRequest { cluster, is_watch };
         let rollout = self.services.gate().get_rollout(request).await.ok();
@@ -454,7 +456,7 @@ impl PageMaker {
             context: self.context(),
             leases: &leases.into_inner(),
             rollout: rollout.as_ref().map(tonic::Response::get_ref),
-            targets: &self.things(),
+            targets: &self.take_down_targets(),
             wanted,
             answer,
         }))
@@ -474,6 +476,7 @@ impl PageMaker {
             .list_history(request)
             .await?
             .into_inner();
+
         let mut entries = Vec::new();
         while let Some(part) = parts.message().await? {
             entries.extend(part.into_entry());

@@ -22,7 +22,7 @@ use super::clusters::first_cluster;
 use super::live::{PageKey, RenderedPage};
 use super::server::WebServer;
 use super::target::{PagePlace, Target};
-use super::validator::validator;
+use super::validator::etag;
 use super::visitor::Visitor;
 use crate::authorization::peer::Peer;
 use crate::authorization::quota::QuotaPermit;
@@ -31,9 +31,9 @@ use crate::identity::access_token::AccessTokenKind;
 
 /// The user name for shared renderings, in the log and in the services' quotas.
 const SHARED: &str = "page";
-pub(super) const HERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+pub(super) const LOCAL_ADDRESS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
-const OLDEST: Duration = Duration::from_millis(SILENT_MS);
+const MAX_PAGE_AGE: Duration = Duration::from_millis(SILENT_MS);
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A client that is allowed to read a page.
@@ -52,13 +52,14 @@ impl WebServer {
     /// page requires its key and does not accept a session.
     pub(super) fn reader(&self, parts: &Parts, target: &Target) -> Option<Reader> {
         if let PagePlace::Wall(key) = &target.place {
-            let peer = self.of_key(AccessTokenKind::Wall, key, HERE)?;
+            let peer = self.key_holder(AccessTokenKind::Wall, key, LOCAL_ADDRESS)?;
             return Some(Reader {
                 rights: peer.identity.to_string(),
                 peer,
                 person: None,
             });
         }
+
         let visitor = self.visitor(parts)?;
         let identity = &visitor.peer.identity;
         let (cluster, role) = (identity.cluster().cloned(), identity.role());
@@ -72,12 +73,11 @@ impl WebServer {
 
     /// Takes a quota permit, to be held while the request is served. The error is the response for
     /// a client that is over its quota.
-    pub(super) fn turn(&self, reader: &Reader) -> Result<QuotaPermit, (StatusCode, String)> {
+    pub(super) fn page_permit(&self, reader: &Reader) -> Result<QuotaPermit, (StatusCode, String)> {
         let peer = &reader.peer;
-        self.page_quota.turn(&peer.identity).map_err(|status| {
-            let more = format!("{}: {}", peer.identity, status.message());
+        self.page_quota.acquire(&peer.identity).map_err(|status| {
             self.refusals
-                .refuse(RefusalReason::TooManyQuestions, peer.address, more);
+                .refuse_request(RefusalReason::TooManyQuestions, peer, &status);
             let why = format!("{}\n", status.message());
             (StatusCode::TOO_MANY_REQUESTS, why)
         })
@@ -103,10 +103,11 @@ impl WebServer {
             live,
         };
         let mut response = (page.code, Html(frame.render(page))).into_response();
+
         let regions = page.regions.iter().map(|region| region.html.as_str());
         let of_frame = [page.title.as_str(), frame.cluster_name(), frame.token, live];
-        if let Some(validator) = validator(regions.chain(of_frame)) {
-            response.headers_mut().insert(ETAG, validator);
+        if let Some(tag) = etag(regions.chain(of_frame)) {
+            response.headers_mut().insert(ETAG, tag);
         }
         response
     }
@@ -118,48 +119,52 @@ pub(super) fn shared_reader(rights: &str) -> Option<Peer> {
     Some(Peer {
         identity: Identity::parse(rights).ok()?,
         serial: String::new(),
-        address: HERE,
+        address: LOCAL_ADDRESS,
     })
 }
 
 /// Handles all read-only pages.
 pub(super) async fn show(State(server): State<Arc<WebServer>>, uri: Uri, parts: Parts) -> Response {
     let base = server.settings.base.as_str();
-    let path = uri.path().strip_prefix(base);
-    if path.is_none_or(str::is_empty) {
+    let path = uri.path().strip_prefix(base).unwrap_or_default();
+    if path.is_empty() {
         // Redirect to the base path, so that the bare host name works too.
         return Redirect::to(&format!("{base}/")).into_response();
     }
-    let (path, query) = (path.unwrap_or_default(), uri.query().unwrap_or_default());
+
+    let query = uri.query().unwrap_or_default();
     let Some(target) = Target::parse(path, query) else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let address = format!("{path}?{query}");
+
     let Some(reader) = server.reader(&parts, &target) else {
         return super::login::not_logged_in(&server);
     };
-    let _turn = match server.turn(&reader) {
-        Ok(turn) => turn,
+    let _permit = match server.page_permit(&reader) {
+        Ok(permit) => permit,
         Err(refused) => return refused.into_response(),
     };
+
     let mut page = server.live_page(&PageKey {
         rights: reader.rights.clone(),
         target: target.clone(),
     });
     // Require a recent rendering. If rendering stalls, an old page would look current.
-    let is_new = |page: &Option<Arc<RenderedPage>>| {
+    let is_recent = |page: &Option<Arc<RenderedPage>>| {
         page.as_ref()
-            .is_some_and(|page| page.made.elapsed() < OLDEST)
+            .is_some_and(|page| page.made.elapsed() < MAX_PAGE_AGE)
     };
-    let newest = timeout(TIMEOUT, page.wait_for(is_new)).await;
+    let newest = timeout(TIMEOUT, page.wait_for(is_recent)).await;
     let Some(page) = newest.ok().and_then(|page| page.ok()?.clone()) else {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
+
     if let Some(redirect) = first_cluster(&page, &target) {
         return redirect.into_response();
     }
+
     let live = form_urlencoded::Serializer::new(format!("{}/live?", server.settings.base))
-        .append_pair("page", &address)
+        .append_pair("page", &format!("{path}?{query}"))
         .finish();
     server.framed(&page, reader.person.as_ref(), &live)
 }
@@ -173,6 +178,6 @@ pub(super) async fn asset(
     let Some(asset) = server.assets.get(name.as_str()) else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let for_ever = [(CACHE_CONTROL, "public, max-age=31536000, immutable")];
-    (for_ever, asset.response(&headers)).into_response()
+    let forever = [(CACHE_CONTROL, "public, max-age=31536000, immutable")];
+    (forever, asset.response(&headers)).into_response()
 }

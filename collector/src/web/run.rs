@@ -32,7 +32,7 @@ pub(crate) struct Web {
     listener: WebListener,
     tls: Option<Arc<ServerConfig>>,
     /// The future that reloads the certificate when its files change.
-    following: Pin<Box<dyn Future<Output = ()> + Send>>,
+    certificate_reload: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
 
 impl Web {
@@ -43,19 +43,22 @@ impl Web {
     ) -> anyhow::Result<Self> {
         let listener = WebListener::bind(settings.listen)?;
         settings.listen = listener.address();
+
         let files = settings.certificate_files(state_dir)?;
         let opened = files.map(PageCertificate::open).transpose()?;
-        let (tls, following): (_, Pin<Box<dyn Future<Output = ()> + Send>>) = match opened {
-            Some((tls, following)) => (Some(tls), Box::pin(following)),
+        let (tls, certificate_reload): (_, Pin<Box<dyn Future<Output = ()> + Send>>) = match opened
+        {
+            Some((tls, certificate_reload)) => (Some(tls), Box::pin(certificate_reload)),
             None => (None, Box::pin(std::future::pending())),
         };
+
         Ok(Self {
             settings,
             state_dir: state_dir.to_owned(),
             transport,
             listener,
             tls,
-            following,
+            certificate_reload,
         })
     }
 
@@ -85,16 +88,15 @@ impl Web {
             services,
             Outlooks::new(gate),
         ));
+
         let (router, refusals) = (routes(server), collector.refusals());
-        let (members, forwarded) = (
-            collector.member_connections(),
-            forward::accept(router.clone()),
-        );
+        let members = collector.member_connections();
+        let forwarded = forward::accept(router.clone());
         async move {
             tokio::spawn(serve_members(members, forwarded, Arc::clone(&refusals)));
             tokio::select! {
                 () = self.listener.serve(self.tls, admission, router, refusals) => {}
-                () = self.following => {}
+                () = self.certificate_reload => {}
             }
         }
     }

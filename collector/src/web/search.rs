@@ -5,16 +5,14 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::http::Uri;
 use axum::response::{IntoResponse as _, Redirect, Response};
-use jiff::Timestamp;
 use proto::v1;
 use tonic::Status;
-use views::PageContext;
 use views::search::{SearchPage, address};
 
 use super::maker::PageMaker;
 use super::pages::rendered;
 use super::server::WebServer;
-use super::target::values;
+use super::target::last_value;
 use super::visitor::Visitor;
 
 pub(super) async fn show(
@@ -23,8 +21,8 @@ pub(super) async fn show(
     uri: Uri,
 ) -> Response {
     let query = uri.query().unwrap_or_default();
-    let typed = values(query, "q").pop().unwrap_or_default();
-    let cluster = values(query, "cluster").pop().unwrap_or_default();
+    let typed = last_value(query, "q");
+    let cluster = last_value(query, "cluster");
     let maker = server.page_maker(&visitor.peer, &cluster).await;
 
     let found = search(&maker, &typed).await;
@@ -34,14 +32,9 @@ pub(super) async fn show(
         return Redirect::to(&address(only, &maker.links)).into_response();
     }
 
-    let context = PageContext {
-        links: &maker.links,
-        now: Timestamp::now(),
-        can_act: maker.can_act,
-    };
     let page = found.map(|found| {
         rendered(&SearchPage {
-            context,
+            context: maker.context(),
             typed: typed.trim(),
             found: &found,
         })
@@ -57,10 +50,6 @@ async fn search(maker: &PageMaker, typed: &str) -> Result<v1::FindThingsResponse
         kinds: Vec::new(),
         is_search: true,
     };
-    Ok(maker
-        .services
-        .query()
-        .find_things(request)
-        .await?
-        .into_inner())
+    let found = maker.services.query().find_things(request).await?;
+    Ok(found.into_inner())
 }

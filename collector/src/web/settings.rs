@@ -44,14 +44,15 @@ impl PageSettings {
         &self,
         state_dir: &Path,
     ) -> Result<Option<CertificateFiles>, PageCertificateError> {
-        match &self.certificate {
-            _ if !self.has_tls => Ok(None),
-            Some((certificate, key)) => {
-                let (certificate, key) = (certificate.clone(), key.clone());
-                Ok(Some(CertificateFiles::named(certificate, key)))
-            }
-            None => CertificateFiles::own(state_dir, self.names()).map(Some),
+        if !self.has_tls {
+            return Ok(None);
         }
+
+        let files = match &self.certificate {
+            Some((certificate, key)) => CertificateFiles::named(certificate.clone(), key.clone()),
+            None => CertificateFiles::own(state_dir, self.own_names())?,
+        };
+        Ok(Some(files))
     }
 
     /// Returns the URL of the start page, without a trailing `/`.
@@ -59,14 +60,13 @@ impl PageSettings {
         if !self.url.is_empty() {
             return self.url.clone();
         }
+
         let scheme = if self.has_tls { "https" } else { "http" };
-        let host = match self
-            .hosts()
-            .first()
-            .filter(|_| self.listen.ip().is_unspecified())
-        {
-            Some(host) => format!("{host}:{}", self.listen.port()),
-            None => self.listen.to_string(),
+        let host = match self.hosts().first() {
+            Some(host) if self.listen.ip().is_unspecified() => {
+                format!("{host}:{}", self.listen.port())
+            }
+            _ => self.listen.to_string(),
         };
         format!("{scheme}://{host}{}", self.base)
     }
@@ -79,7 +79,7 @@ impl PageSettings {
         let ip = name.trim_start_matches('[').trim_end_matches(']');
         ip.parse::<IpAddr>().is_ok()
             || self
-                .names()
+                .own_names()
                 .iter()
                 .any(|own| own.eq_ignore_ascii_case(name))
     }
@@ -123,8 +123,8 @@ impl PageSettings {
             .filter(|authority| !authority.is_empty())
     }
 
-    /// Returns the names and addresses for the certificate.
-    fn names(&self) -> Vec<String> {
+    /// Returns the page's host names and addresses. The self-signed certificate lists them.
+    fn own_names(&self) -> Vec<String> {
         let mut hosts = vec!["localhost", "127.0.0.1"];
         hosts.extend(self.hosts());
         hosts.extend(self.public_authority().map(without_port));
@@ -180,7 +180,10 @@ pub(super) mod tests {
     fn other_addresses_are_offered_and_certified() {
         let open = settings("[::]:7462", "");
         assert_eq!(open.other_hosts(), ["pve-mon", "[2001:db8::1]"]);
-        assert_eq!(open.names()[2..], ["pve-mon.lan", "pve-mon", "2001:db8::1"]);
+        assert_eq!(
+            open.own_names()[2..],
+            ["pve-mon.lan", "pve-mon", "2001:db8::1"]
+        );
         assert_eq!(settings("0.0.0.0:7462", "").other_hosts(), ["pve-mon"]);
         assert!(settings("127.0.0.1:7462", "").other_hosts().is_empty());
     }

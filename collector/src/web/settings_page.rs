@@ -34,7 +34,7 @@ pub(super) async fn show(
     visitor: Visitor,
     Query(query): Query<ClusterQuery>,
 ) -> Response {
-    page(&server, &visitor, &query, StatusCode::OK, "").await
+    render(&server, &visitor, &query, StatusCode::OK, "").await
 }
 
 pub(super) async fn test(
@@ -44,7 +44,7 @@ pub(super) async fn test(
     Form(form): Form<TestForm>,
 ) -> Response {
     if form.token != visitor.form_token {
-        return page(
+        return render(
             &server,
             &visitor,
             &query,
@@ -75,7 +75,7 @@ pub(super) async fn test(
             (code, format!("No test was sent: {}.", status.message()))
         }
     };
-    page(&server, &visitor, &query, code, &result).await
+    render(&server, &visitor, &query, code, &result).await
 }
 
 pub(super) async fn change_password(
@@ -86,7 +86,7 @@ pub(super) async fn change_password(
     Form(form): Form<PasswordForm>,
 ) -> Response {
     if form.token != visitor.form_token {
-        return page(
+        return render(
             &server,
             &visitor,
             &query,
@@ -103,18 +103,18 @@ pub(super) async fn change_password(
                 PasswordError::Wrong => "The current password is wrong.".to_owned(),
                 _ => error.to_string(),
             };
-            return page(&server, &visitor, &query, error.code(), &why).await;
+            return render(&server, &visitor, &query, error.code(), &why).await;
         }
     };
 
     let cookie = server.cookie(&session, SESSION_LIFETIME.as_secs(), origin);
     let visitor = Visitor::new(visitor.peer, &session);
     let result = "Your password is changed, and your other logins have ended.";
-    let page = page(&server, &visitor, &query, StatusCode::OK, result).await;
+    let page = render(&server, &visitor, &query, StatusCode::OK, result).await;
     ([(SET_COOKIE, cookie)], page).into_response()
 }
 
-async fn page(
+async fn render(
     server: &WebServer,
     visitor: &Visitor,
     query: &ClusterQuery,
@@ -122,7 +122,7 @@ async fn page(
     result: &str,
 ) -> Response {
     let identity = &visitor.peer.identity;
-    let _permit = match server.page_quota.turn(identity) {
+    let _permit = match server.page_quota.acquire(identity) {
         Ok(permit) => permit,
         Err(status) => {
             return (StatusCode::TOO_MANY_REQUESTS, status.message().to_owned()).into_response();

@@ -54,10 +54,11 @@ impl<K: Ord + Clone + Send + 'static, T: Send + Sync + 'static> SharedValues<K, 
         if let Some(sender) = senders.get(key) {
             return sender.subscribe();
         }
+
         let (sender, receiver) = watch::channel(None);
         senders.insert(key.clone(), sender.clone());
         let working = tokio::spawn(work(sender.clone()));
-        tokio::spawn(look_after(
+        tokio::spawn(stop_when_unused(
             Arc::clone(&self.senders),
             key.clone(),
             sender,
@@ -73,7 +74,8 @@ impl<K: Ord + Clone + Send + 'static, T: Send + Sync + 'static> SharedValues<K, 
     }
 }
 
-async fn look_after<K: Ord, T>(
+/// Aborts a value's task and removes its key once it has no subscribers, or when the task ends.
+async fn stop_when_unused<K: Ord, T>(
     all: Senders<K, T>,
     key: K,
     sender: SharedSender<T>,

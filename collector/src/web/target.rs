@@ -43,15 +43,14 @@ impl Target {
     /// Parses a path, which is relative to the base and starts with a slash. Returns `None` if
     /// there is no such page.
     pub(super) fn parse(path: &str, query: &str) -> Option<Self> {
-        let words: Option<Vec<String>> = path
-            .strip_prefix('/')?
-            .split('/')
-            .map(|word| Some(percent_decode_str(word).decode_utf8().ok()?.into_owned()))
-            .collect();
-        let words = words?;
-        let words: Vec<&str> = words.iter().map(String::as_str).collect();
-        let value = |key: &str| values(query, key).pop().unwrap_or_default();
-        let place = match words.as_slice() {
+        let mut decoded = Vec::new();
+        for segment in path.strip_prefix('/')?.split('/') {
+            decoded.push(percent_decode_str(segment).decode_utf8().ok()?.into_owned());
+        }
+        let segments: Vec<&str> = decoded.iter().map(String::as_str).collect();
+
+        let value = |key: &str| last_value(query, key);
+        let place = match segments.as_slice() {
             [""] if value("simulate").is_empty() && value("down").is_empty() => PagePlace::Cluster,
             [""] => PagePlace::WhatIf(values(query, "down")),
             ["network"] => PagePlace::Network,
@@ -74,6 +73,11 @@ impl Target {
             range: TrendRange::from_word(&value("range")),
         })
     }
+}
+
+/// Returns the last non-empty value of a query parameter, or an empty string.
+pub(super) fn last_value(query: &str, key: &str) -> String {
+    values(query, key).pop().unwrap_or_default()
 }
 
 /// Returns all non-empty values of a query parameter.

@@ -93,12 +93,15 @@ impl PageMaker {
             from_unix_ms: Timestamp::now().as_millisecond() - range.length_ms(),
             to_unix_ms: None,
         };
-        Ok(self
-            .services
-            .query()
-            .get_trends(request)
-            .await?
-            .into_inner())
+        self.get_trends(request).await
+    }
+
+    async fn get_trends(
+        &self,
+        request: v1::GetTrendsRequest,
+    ) -> Result<v1::GetTrendsResponse, Status> {
+        let response = self.services.query().get_trends(request).await?;
+        Ok(response.into_inner())
     }
 
     /// Returns the trends that concern an incident, for the time around it.
@@ -118,12 +121,7 @@ impl PageMaker {
             from_unix_ms: from_ms - margin_ms,
             to_unix_ms: Some(to_ms + margin_ms),
         };
-        let mut trends = self
-            .services
-            .query()
-            .get_trends(request)
-            .await?
-            .into_inner();
+        let mut trends = self.get_trends(request).await?;
         // The service moves a period that is too old into the time that it still has.
         if trends.from_unix_ms > to_ms {
             return Ok(v1::GetTrendsResponse::default());

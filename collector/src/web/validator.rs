@@ -12,7 +12,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use proto::token::fingerprint;
 
 /// Computes the `ETag` of a response that consists of these texts.
-pub(super) fn validator<'a>(texts: impl IntoIterator<Item = &'a str>) -> Option<HeaderValue> {
+pub(super) fn etag<'a>(texts: impl IntoIterator<Item = &'a str>) -> Option<HeaderValue> {
     let hashes = texts.into_iter().map(|text| fingerprint(text.as_bytes()));
     let hash = fingerprint(&hashes.collect::<Vec<_>>().concat());
     HeaderValue::from_str(&format!("W/\"{}\"", URL_SAFE_NO_PAD.encode(hash))).ok()

@@ -109,7 +109,7 @@ impl WebServer {
 
     /// Returns the holder of a key of this kind. The key comes from the URL or from `Authorization:
     /// Bearer KEY`.
-    pub(super) fn of_key(
+    pub(super) fn key_holder(
         &self,
         kind: AccessTokenKind,
         key: &str,
@@ -132,19 +132,25 @@ impl WebServer {
     /// secret.
     fn proxy_visitor(&self, parts: &Parts, address: SocketAddr) -> Option<Visitor> {
         let login = self.settings.proxy_login.as_ref()?;
-        let stranger = parts.extensions.get::<Stranger>()?;
+        let client = parts.extensions.get::<Stranger>()?;
         let secret = parts.headers.get(PROXY_SECRET)?;
         // Compare hashes, so that the timing reveals nothing about the secret.
-        let is_known = self.is_proxy(stranger.address.ip())
+        let is_trusted_proxy = self.is_proxy(client.address.ip())
             && fingerprint(secret.as_bytes()) == fingerprint(login.secret.get().as_bytes());
+
         let mut names = parts.headers.get_all(&login.user_header).iter();
         let name = IdentityName::new(names.next()?.to_str().ok()?).ok()?;
         // A proxy that appends its header lets the client's own header through.
-        if !is_known || names.next().is_some() {
+        if !is_trusted_proxy || names.next().is_some() {
             return None;
         }
-        let peer = self.person(address, |known| *known.identity.name() == name)?;
+
+        let peer = self.person_named(&name, address)?;
         Some(Visitor::new(peer, login.secret.get()))
+    }
+
+    pub(super) fn person_named(&self, name: &IdentityName, address: SocketAddr) -> Option<Peer> {
+        self.person(address, |known| known.identity.name() == name)
     }
 
     /// Returns the person with the newest matching certificate that is valid now, by the same rules
@@ -182,12 +188,12 @@ impl WebServer {
 
     /// Determines the request's source. Forwarding headers count only from a trusted proxy.
     fn origin(&self, parts: &Parts) -> Option<Origin> {
-        let stranger = parts.extensions.get::<Stranger>()?;
+        let client = parts.extensions.get::<Stranger>()?;
         let direct = Origin {
-            address: stranger.address,
+            address: client.address,
             is_secure: self.settings.has_tls,
         };
-        if !self.is_proxy(stranger.address.ip()) {
+        if !self.is_proxy(client.address.ip()) {
             return Some(direct);
         }
 
@@ -196,9 +202,9 @@ impl WebServer {
         // existing one.
         let lines = parts.headers.get_all(FORWARDED_FOR).iter();
         let lines: Vec<&str> = lines.filter_map(|line| line.to_str().ok()).collect();
-        let asked_by = self.last_untrusted_address(&lines.join(","));
+        let forwarded_for = self.last_untrusted_address(&lines.join(","));
         Some(Origin {
-            address: asked_by.map_or(direct.address, |ip| SocketAddr::new(ip, 0)),
+            address: forwarded_for.map_or(direct.address, |ip| SocketAddr::new(ip, 0)),
             is_secure: header(FORWARDED_PROTO).map_or(direct.is_secure, |proto| proto == "https"),
         })
     }

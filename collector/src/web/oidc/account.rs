@@ -59,6 +59,7 @@ impl NoAccount {
             let why = "The login failed. The collector's log says why.";
             return login_failed(server, StatusCode::SERVICE_UNAVAILABLE, why);
         }
+
         let more = format!("login by the provider: {self}");
         server
             .refusals
@@ -75,29 +76,38 @@ impl WebServer {
         name: &str,
         address: SocketAddr,
     ) -> Result<Peer, NoAccount> {
-        let (server, name) = (Arc::clone(self), IdentityName::new(name)?);
-        let find = move || {
-            // Check first, so that a conflict creates no account.
-            let is_bound = server.identities.is_bound(&name, &user)?;
-            let person = || server.person(address, |known| *known.identity.name() == name);
-            let newcomers = server
-                .provider
-                .as_ref()
-                .and_then(|it| it.settings.newcomers);
-            if let (None, Some(role)) = (person(), newcomers) {
-                server.admit_newcomer(&name, role, address)?;
-            }
-            let person = person().ok_or_else(|| NoAccount::Unknown(name.clone()))?;
-            if !is_bound {
-                let now = Timestamp::now();
-                server
-                    .identities
-                    .bind(&person.identity, &user, address, now)?;
-            }
-            Ok(person)
+        let name = IdentityName::new(name)?;
+        let server = Arc::clone(self);
+        let found =
+            tokio::task::spawn_blocking(move || server.find_and_bind(&user, &name, address));
+        found.await.map_err(|_| NoAccount::Aborted)?
+    }
+
+    /// The blocking part of [`Self::account_of`].
+    fn find_and_bind(
+        &self,
+        user: &ProviderUser,
+        name: &IdentityName,
+        address: SocketAddr,
+    ) -> Result<Peer, NoAccount> {
+        // Check first, so that a conflict creates no account.
+        let is_bound = self.identities.is_bound(name, user)?;
+
+        if self.person_named(name, address).is_none()
+            && let Some(provider) = &self.provider
+            && let Some(role) = provider.settings.newcomers
+        {
+            self.admit_newcomer(name, role, address)?;
+        }
+        let Some(person) = self.person_named(name, address) else {
+            return Err(NoAccount::Unknown(name.clone()));
         };
-        let found = tokio::task::spawn_blocking(find).await;
-        found.map_err(|_| NoAccount::Aborted)?
+
+        if !is_bound {
+            self.identities
+                .bind(&person.identity, user, address, Timestamp::now())?;
+        }
+        Ok(person)
     }
 
     /// Creates a certificate for a new user, or replaces an expired one. A revoked user gets none.
@@ -114,6 +124,7 @@ impl WebServer {
             None if namesakes.is_empty() => Identity::person(None, role, name.clone())?,
             None => return Ok(()),
         };
+
         let actor = AuditActor::remote("the login by the provider".to_owned(), address);
         self.identities
             .add_person_as(&actor, &identity, Timestamp::now())?;

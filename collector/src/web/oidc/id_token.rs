@@ -68,11 +68,13 @@ pub(super) fn verify(
     if header.crit.is_some() {
         return Err(IdTokenError::Signature);
     }
+
     let mut validation = Validation::new(header.alg);
     validation.leeway = LEEWAY_S;
     validation.set_issuer(&[expected.issuer]);
     validation.set_audience(&[expected.client]);
     validation.set_required_spec_claims(&["iss", "sub", "aud", "exp"]);
+
     for key in keys.candidates(header.kid.as_ref()) {
         let error = match jsonwebtoken::decode::<TokenClaims>(token, &key, &validation) {
             Ok(token) => return token.claims.check(expected),

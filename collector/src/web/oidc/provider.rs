@@ -138,8 +138,11 @@ impl Provider {
         code: &str,
     ) -> Result<(ProviderUser, String), OidcError> {
         let metadata = self.metadata().await?;
-        let answer: TokenAnswer = self.ask(self.redemption(&metadata, attempt, code)).await?;
+        let answer: TokenAnswer = self
+            .send(self.token_request(&metadata, attempt, code))
+            .await?;
         let keys: ProviderKeys = self.get(&metadata.jwks_uri, None).await?;
+
         let settings = &self.settings;
         let expected = ExpectedToken {
             issuer: &settings.issuer,
@@ -149,6 +152,7 @@ impl Provider {
         let mut claims = verify(&answer.id_token, &keys, expected)?;
         let subject = Value::from(claims.sub.as_str());
         claims.others.insert("sub".to_owned(), subject.clone());
+
         // Some providers keep the token small and return the other claims from the userinfo
         // endpoint.
         let lacks_verification =
@@ -162,6 +166,7 @@ impl Provider {
                 claims.others = user_info;
             }
         }
+
         let name = user_name(&claims.others, &settings.user)?;
         let user = ProviderUser {
             issuer: settings.issuer.clone(),
@@ -178,6 +183,7 @@ impl Provider {
         {
             return Ok(Arc::clone(metadata));
         }
+
         let issuer = &self.settings.issuer;
         let address = format!(
             "{}/.well-known/openid-configuration",
@@ -190,12 +196,13 @@ impl Provider {
                 claimed: metadata.issuer.clone(),
             });
         }
+
         *known = Some((Instant::now(), Arc::clone(&metadata)));
         Ok(metadata)
     }
 
     /// Builds the request that exchanges the code for tokens.
-    fn redemption(
+    fn token_request(
         &self,
         metadata: &ProviderMetadata,
         attempt: &LoginAttempt,
@@ -214,20 +221,22 @@ impl Provider {
                 "application/x-www-form-urlencoded".to_owned(),
             ),
         ];
+
         let methods = metadata.token_endpoint_auth_methods_supported.as_deref();
-        let takes_basic =
-            methods.is_none_or(|methods| methods.iter().any(|it| it == "client_secret_basic"));
-        if secret.is_empty() || !takes_basic {
+        let supports_basic = methods
+            .is_none_or(|methods| methods.iter().any(|method| method == "client_secret_basic"));
+        if secret.is_empty() {
             form.append_pair("client_id", client);
-            if !secret.is_empty() {
-                form.append_pair("client_secret", secret);
-            }
+        } else if !supports_basic {
+            form.append_pair("client_id", client);
+            form.append_pair("client_secret", secret);
         } else {
             let quoted =
                 |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
             let basic = STANDARD.encode(format!("{}:{}", quoted(client), quoted(secret)));
             headers.push(("authorization", format!("Basic {basic}")));
         }
+
         HttpRequest {
             method: "POST",
             url: metadata.token_endpoint.clone(),
@@ -249,10 +258,10 @@ impl Provider {
             headers,
             body: String::new(),
         };
-        self.ask(request).await
+        self.send(request).await
     }
 
-    async fn ask<T: DeserializeOwned>(&self, request: HttpRequest) -> Result<T, OidcError> {
+    async fn send<T: DeserializeOwned>(&self, request: HttpRequest) -> Result<T, OidcError> {
         let address = request.url.clone();
         let answer = self.transport.carry(&ChatRequest::Http(request)).await;
         let answer = match answer {
@@ -263,9 +272,10 @@ impl Provider {
             return Err(OidcError::Refused {
                 address,
                 status: answer.status,
-                detail: detail(&answer.body),
+                detail: error_detail(&answer.body),
             });
         }
+
         let read = serde_json::from_str(&answer.body);
         read.map_err(|source| OidcError::Unreadable { address, source })
     }
@@ -294,7 +304,7 @@ fn is_mail_verified(claims: &Map<String, Value>) -> Option<bool> {
 }
 
 /// Formats the error code in a response (RFC 6749, section 5.2), such as `: invalid_client`.
-fn detail(body: &str) -> String {
+fn error_detail(body: &str) -> String {
     #[derive(Default, Deserialize)]
     struct ProviderRefusal {
         error: String,
