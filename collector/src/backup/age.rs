@@ -33,7 +33,7 @@ impl Age {
     }
 
     /// Waits for `age` to exit. Close the pipe or read it to the end first.
-    pub(super) fn end(mut self) -> io::Result<()> {
+    pub(super) fn wait(mut self) -> io::Result<()> {
         match self.0.wait()? {
             status if status.success() => Ok(()),
             status => Err(io::Error::other(format!("age failed ({status})"))),

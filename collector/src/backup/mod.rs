@@ -76,38 +76,26 @@ pub fn write(
     now: Timestamp,
     mut progress: impl FnMut(BackupProgress<'_>),
 ) -> Result<u64, BackupError> {
-    if to.symlink_metadata().is_ok() {
-        return Err(BackupError::There {
-            path: to.to_owned(),
-        });
-    }
-    if !state_dir.join(IDENTITY).exists() {
-        return Err(BackupError::NoCollector {
-            path: state_dir.to_owned(),
-        });
-    }
-    // A backup without the ledger would take the place of a good one. A member's is in PostgreSQL.
-    if !Identities::has_store(state_dir) {
-        sqlite_schema::existing(&state_dir.join(LEDGER)).map_err(BackupError::NoLedger)?;
-    }
+    check_paths(state_dir, to)?;
 
     let failed = |source| BackupError::Write {
         path: to.to_owned(),
         source,
     };
     let parent = to.parent().filter(|parent| !parent.as_os_str().is_empty());
-    let beside = parent.unwrap_or(Path::new("."));
+    let target_dir = parent.unwrap_or(Path::new("."));
     // The temporary archive and the temporary directory are private to their owner, and are deleted
     // on failure.
     let mut temporary = tempfile::Builder::new();
     let temporary = temporary.prefix(".quorate-backup-");
-    let copies_in = if is_ours(beside) {
-        beside
+    let copies_in = if is_ours(target_dir) {
+        target_dir
     } else {
         Path::new(FALLBACK_TEMP_DIR)
     };
     let work = temporary.tempdir_in(copies_in).map_err(failed)?;
-    let archive = temporary.tempfile_in(beside).map_err(failed)?;
+    let archive = temporary.tempfile_in(target_dir).map_err(failed)?;
+
     // With a recipient, pipe the archive through `age`, so that the CA's keys never reach the
     // backup disk unencrypted.
     let (age, mut pipe) = match recipient {
@@ -117,6 +105,7 @@ pub fn write(
             (Some(age), pipe)
         }
     };
+
     let mut tar = tar::Builder::new(&mut pipe);
     // Copy the identities last, so that every node in the ledger has its certificate.
     for name in [LEDGER, IDENTITY] {
@@ -138,7 +127,10 @@ pub fn write(
     tar.finish().map_err(failed)?;
     drop(tar);
     drop(pipe);
-    age.map_or(Ok(()), Age::end).map_err(failed)?;
+    if let Some(age) = age {
+        age.wait().map_err(failed)?;
+    }
+
     archive.as_file().sync_all().map_err(failed)?;
     let bytes = archive.as_file().metadata().map_err(failed)?.len();
     archive
@@ -149,10 +141,29 @@ pub fn write(
             },
             _ => failed(error.error),
         })?;
-    File::open(beside)
+    File::open(target_dir)
         .and_then(|dir| dir.sync_all())
         .map_err(failed)?;
     Ok(bytes)
+}
+
+/// Checks that `to` is a new file, and that `state_dir` has everything that a backup needs.
+fn check_paths(state_dir: &Path, to: &Path) -> Result<(), BackupError> {
+    if to.symlink_metadata().is_ok() {
+        return Err(BackupError::There {
+            path: to.to_owned(),
+        });
+    }
+    if !state_dir.join(IDENTITY).exists() {
+        return Err(BackupError::NoCollector {
+            path: state_dir.to_owned(),
+        });
+    }
+    // A backup without the ledger would take the place of a good one. A member's is in PostgreSQL.
+    if !Identities::has_store(state_dir) {
+        sqlite_schema::existing(&state_dir.join(LEDGER)).map_err(BackupError::NoLedger)?;
+    }
+    Ok(())
 }
 
 /// Returns whether only root and the current user can replace a directory inside `dir`.
@@ -162,13 +173,16 @@ fn is_ours(dir: &Path) -> bool {
     let Ok(dir) = dir.canonicalize() else {
         return false;
     };
-    let is_safe = |about: fs::Metadata| {
-        let is_sticky = about.mode() & STICKY != 0;
-        [0, geteuid().as_raw()].contains(&about.uid())
-            && (about.mode() & OTHERS_WRITE == 0 || is_sticky)
+    dir.ancestors().all(is_protected)
+}
+
+fn is_protected(dir: &Path) -> bool {
+    let Ok(metadata) = fs::metadata(dir) else {
+        return false;
     };
-    dir.ancestors()
-        .all(|dir| fs::metadata(dir).is_ok_and(is_safe))
+    let has_trusted_owner = [0, geteuid().as_raw()].contains(&metadata.uid());
+    let is_sticky = metadata.mode() & STICKY != 0;
+    has_trusted_owner && (metadata.mode() & OTHERS_WRITE == 0 || is_sticky)
 }
 
 /// Reads the CA files, keyed by their names in the archive.
@@ -232,29 +246,32 @@ fn copy_database(from: &Path, to: &Path, mut progress: impl FnMut(u64)) -> Resul
     source
         .execute_batch("BEGIN; SELECT COUNT(*) FROM sqlite_schema;")
         .map_err(failed)?;
+
     let mut copy = Connection::open(to).map_err(failed)?;
     // The copy needs no journal or fsync: the finished archive is synced, and an interrupted backup
     // starts over.
     copy.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF;")
         .map_err(failed)?;
+
     let backup = Backup::new(&source, &mut copy).map_err(failed)?;
-    let end = Instant::now() + LOCK_TIMEOUT;
+    let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
         match backup.step(PAGES_PER_STEP).map_err(failed)? {
             StepResult::Done => break,
             StepResult::More => {}
-            _ if Instant::now() < end => std::thread::sleep(BETWEEN_ATTEMPTS),
+            _ if Instant::now() < deadline => std::thread::sleep(BETWEEN_ATTEMPTS),
             _ => {
                 return Err(BackupError::Locked {
                     path: from.to_owned(),
                 });
             }
         }
-        let all = backup.progress();
-        let done = u64::try_from(all.pagecount - all.remaining).unwrap_or_default();
-        progress(done * 100 / u64::try_from(all.pagecount).unwrap_or(1).max(1));
+        let pages = backup.progress();
+        let done = u64::try_from(pages.pagecount - pages.remaining).unwrap_or_default();
+        progress(done * 100 / u64::try_from(pages.pagecount).unwrap_or(1).max(1));
     }
     drop(backup);
+
     // Make the copy a single file, without a write-ahead log.
     copy.query_row("PRAGMA journal_mode = DELETE", [], |_| Ok(()))
         .map_err(failed)?;

@@ -62,25 +62,8 @@ impl Archive {
 /// This is separate from [`restore`], because the file may be readable by root but not by the owner
 /// of the state directory.
 pub fn open(path: &Path, identity: Option<&Path>) -> Result<Archive, RestoreError> {
-    let opened = File::open(path).and_then(|mut file| {
-        let mut first = Vec::new();
-        let all = age::MAGIC.len() as u64;
-        (&mut file).take(all).read_to_end(&mut first)?;
-        file.rewind()?;
-        match (first == age::MAGIC, identity) {
-            (false, _) => Ok((None, file)),
-            (true, Some(identity)) => {
-                let (age, pipe) = Age::decrypt(identity, file)?;
-                Ok((Some(age), pipe))
-            }
-            (true, None) => {
-                let why = "it is encrypted: pass its key with `--identity FILE`";
-                Err(io::Error::other(why))
-            }
-        }
-    });
     let path = path.to_owned();
-    match opened {
+    match open_decrypted(&path, identity) {
         Ok((age, file)) => Ok(Archive {
             path,
             file,
@@ -89,6 +72,26 @@ pub fn open(path: &Path, identity: Option<&Path>) -> Result<Archive, RestoreErro
         }),
         Err(source) => Err(RestoreError::Read { path, source }),
     }
+}
+
+/// Returns the file, or `age` and its output if the file is encrypted.
+fn open_decrypted(path: &Path, identity: Option<&Path>) -> io::Result<(Option<Age>, File)> {
+    let mut file = File::open(path)?;
+    let mut start = Vec::new();
+    (&mut file)
+        .take(age::MAGIC.len() as u64)
+        .read_to_end(&mut start)?;
+    file.rewind()?;
+    if start != age::MAGIC {
+        return Ok((None, file));
+    }
+
+    let Some(identity) = identity else {
+        let why = "it is encrypted: pass its key with `--identity FILE`";
+        return Err(io::Error::other(why));
+    };
+    let (age, pipe) = Age::decrypt(identity, file)?;
+    Ok((Some(age), pipe))
 }
 
 /// Restores a backup into `state_dir`.
@@ -104,6 +107,7 @@ pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), Re
             });
         }
     }
+
     let failed = |source| RestoreError::Write {
         path: state_dir.to_owned(),
         source,
@@ -113,18 +117,20 @@ pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), Re
         .prefix(".quorate-restore-")
         .tempdir_in(state_dir)
         .map_err(failed)?;
+
     let unpacked = unpack(from.file, work.path());
-    let whole = unpacked.and_then(|()| from.age.map_or(Ok(()), Age::end));
+    let whole = unpacked.and_then(|()| from.age.map_or(Ok(()), Age::wait));
     whole.map_err(|error| RestoreError::NoBackup {
         path: from.path,
         what: error.to_string(),
     })?;
     prepare_restored_state(work.path(), from.member.as_deref(), now)?;
+
     // Move identity.db into place last, because its presence marks the directory as initialised.
     for what in [CA_DIR, LEDGER, IDENTITY] {
-        let place = work.path().join(what);
-        if place.exists() {
-            fs::rename(&place, state_dir.join(what)).map_err(failed)?;
+        let unpacked = work.path().join(what);
+        if unpacked.exists() {
+            fs::rename(&unpacked, state_dir.join(what)).map_err(failed)?;
         }
     }
     File::open(state_dir)
@@ -164,18 +170,17 @@ fn unpack(archive: File, into: &Path) -> io::Result<()> {
     for entry in archive.entries()? {
         let mut entry = entry?;
         let path = entry.path()?.into_owned();
-        let place = place(&path).filter(|_| entry.header().entry_type().is_file());
-        let place = place.ok_or_else(|| {
-            io::Error::new(
-                io::ErrorKind::InvalidData,
-                format!("unexpected entry {}", path.display()),
-            )
-        })?;
+        let is_file = entry.header().entry_type().is_file();
+        let Some(relative_path) = allowed_path(&path).filter(|_| is_file) else {
+            let why = format!("unexpected entry {}", path.display());
+            return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+        };
+
         let mut file = fs::OpenOptions::new()
             .write(true)
             .create_new(true)
             .mode(FILE_MODE)
-            .open(into.join(place))?;
+            .open(into.join(relative_path))?;
         io::copy(&mut entry, &mut file)?;
         file.sync_all()?;
     }
@@ -184,15 +189,16 @@ fn unpack(archive: File, into: &Path) -> io::Result<()> {
     File::open(into.join(CA_DIR))?.sync_all()
 }
 
-fn place(path: &Path) -> Option<PathBuf> {
-    let parts: Vec<Component<'_>> = path.components().collect();
-    let names: Vec<&str> = parts
-        .iter()
-        .map(|part| match part {
-            Component::Normal(name) => name.to_str(),
-            _ => None,
-        })
-        .collect::<Option<_>>()?;
+/// Returns the path within the state directory, or `None` if a backup has no such entry.
+fn allowed_path(path: &Path) -> Option<PathBuf> {
+    let mut names = Vec::new();
+    for component in path.components() {
+        let Component::Normal(name) = component else {
+            return None;
+        };
+        names.push(name.to_str()?);
+    }
+
     match names.as_slice() {
         [name] if [IDENTITY, LEDGER].contains(name) => Some(PathBuf::from(name)),
         [CA_DIR, name] => Some(Path::new(CA_DIR).join(name)),
