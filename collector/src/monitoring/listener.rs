@@ -56,10 +56,10 @@ impl HttpListener {
     pub(crate) async fn serve(self, sources: MetricSources) {
         tracing::info!("health and metrics are on http://{}", self.address);
         let refusals = Arc::clone(&sources.refusals);
-        let (handler, looking) = MetricsHandler::new(sources);
+        let (handler, measuring) = MetricsHandler::new(sources);
         tokio::select! {
             () = self.accept(routes(handler), refusals) => {}
-            () = looking => {}
+            () = measuring => {}
         }
     }
 
@@ -69,13 +69,13 @@ impl HttpListener {
         loop {
             match self.listener.accept().await {
                 Ok((tcp, address)) => {
-                    let visit = HttpConnection {
+                    let connection = HttpConnection {
                         address,
                         connections: Arc::clone(&connections),
                         backlog: Arc::clone(&backlog),
                         refusals: Arc::clone(&refusals),
                     };
-                    tokio::spawn(visit.answer(tcp, router.clone()));
+                    tokio::spawn(connection.answer(tcp, router.clone()));
                 }
                 Err(error) if is_connection_error(&error) => {}
                 Err(error) => {
@@ -98,17 +98,19 @@ impl HttpConnection {
     async fn answer(self, tcp: TcpStream, router: Router) {
         let refuse = |reason, more: &str| self.refusals.refuse(reason, self.address, more);
         let owner = source(self.address).to_string();
-        let (_place, closed, victim) = self.connections.enter(owner, self.address, None);
-        if let Some(victim) = victim {
+        let (_entry, closed, evicted) = self.connections.enter(owner, self.address, None);
+        if let Some(evicted) = evicted {
             self.refusals
-                .refuse(RefusalReason::TooManyConnections, victim, "");
+                .refuse(RefusalReason::TooManyConnections, evicted, "");
         }
+
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new())
             .header_read_timeout(HEAD_TIMEOUT)
             .max_buf_size(MAX_HEAD_BYTES)
             .max_headers(MAX_HEADERS)
             .keep_alive(false);
+
         let backlog = self.backlog.register(self.address);
         let (io, service) = (backlog.io(tcp), backlog.service(router));
         tokio::select! {
@@ -132,20 +134,20 @@ pub(super) fn routes(handler: Arc<MetricsHandler>) -> Router {
         .route("/readyz", get(health::readyz))
         .route("/metrics", get(metrics::answer))
         .method_not_allowed_fallback(only_get)
-        .fallback(not_here)
+        .fallback(not_found)
         .with_state(handler)
 }
 
 /// Builds an uncacheable response with one line of text.
-pub(super) fn line(status: StatusCode, words: &str) -> Response {
+pub(super) fn line(status: StatusCode, text: &str) -> Response {
     let headers = [
         (header::CONTENT_TYPE, "text/plain; charset=utf-8"),
         (header::CACHE_CONTROL, "no-store"),
     ];
-    (status, headers, format!("{words}\n")).into_response()
+    (status, headers, format!("{text}\n")).into_response()
 }
 
-async fn not_here() -> Response {
+async fn not_found() -> Response {
     line(
         StatusCode::NOT_FOUND,
         "not found; try /healthz, /readyz or /metrics",
@@ -153,8 +155,8 @@ async fn not_here() -> Response {
 }
 
 async fn only_get() -> Response {
-    let words = "use GET or HEAD";
-    let mut response = line(StatusCode::METHOD_NOT_ALLOWED, words);
+    let text = "use GET or HEAD";
+    let mut response = line(StatusCode::METHOD_NOT_ALLOWED, text);
     let allow = header::HeaderValue::from_static("GET, HEAD");
     response.headers_mut().insert(header::ALLOW, allow);
     response

@@ -58,14 +58,14 @@ impl MetricsHandler {
     /// Returns the handler, and a future that must be polled while the handler is in use.
     pub(super) fn new(sources: MetricSources) -> (Arc<Self>, impl Future<Output = ()>) {
         let (size, ledger_bytes) = watch::channel(None);
-        let looking = ledger_size::measure(sources.ledger.clone(), size);
+        let measuring = ledger_size::measure(sources.ledger.clone(), size);
         let handler = Self {
             sources,
             started: Timestamp::now(),
             ledger_bytes,
             reader: Arc::default(),
         };
-        (Arc::new(handler), looking)
+        (Arc::new(handler), measuring)
     }
 
     /// Returns whether the last write to the ledger succeeded.
@@ -76,19 +76,19 @@ impl MetricsHandler {
     /// Renders all metrics. Returns `None` during shutdown, or if rendering panics.
     async fn text(&self) -> Option<String> {
         let mut reader = Arc::clone(&self.reader).lock_owned().await;
-        let mut picture = self.picture().await;
+        let mut snapshot = self.snapshot().await;
         let declared = self.sources.keepers.declared().clone();
 
         // Health is read from the published views, so the clusters' tasks do none of this work.
         // The lock is held until rendering ends, even if the client has gone.
         let written = tokio::task::spawn_blocking(move || {
-            reader.read(&mut picture.clusters, &declared, Instant::now());
-            text(&picture)
+            reader.read(&mut snapshot.clusters, &declared, Instant::now());
+            text(&snapshot)
         });
         written.await.ok()
     }
 
-    async fn picture(&self) -> MetricsSnapshot {
+    async fn snapshot(&self) -> MetricsSnapshot {
         let keepers = &self.sources.keepers;
 
         let all = keepers.all().await;
@@ -110,18 +110,18 @@ impl MetricsHandler {
     }
 }
 
-fn text(picture: &MetricsSnapshot) -> String {
+fn text(snapshot: &MetricsSnapshot) -> String {
     let mut text = String::new();
-    table::ALL
-        .iter()
-        .for_each(|family| family.write(picture, &mut text));
+    for family in table::ALL {
+        family.write(snapshot, &mut text);
+    }
     text
 }
 
 pub(super) async fn answer(State(handler): State<Arc<MetricsHandler>>) -> Response {
     let Some(text) = handler.text().await else {
-        let words = "cannot render the metrics; this is a bug, please report it";
-        return line(StatusCode::INTERNAL_SERVER_ERROR, words);
+        let why = "cannot render the metrics; this is a bug, please report it";
+        return line(StatusCode::INTERNAL_SERVER_ERROR, why);
     };
     let headers = [
         (

@@ -27,16 +27,16 @@ fn number(state: State) -> u8 {
     }
 }
 
-pub(super) fn complete(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    for cluster in &picture.clusters {
+pub(super) fn complete(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    for cluster in &snapshot.clusters {
         let view = &cluster.view;
         let value = u8::from(cluster.elements.is_complete);
         lines.add(&[&view.name, view.cluster.as_str()], value);
     }
 }
 
-pub(super) fn states(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    for cluster in &picture.clusters {
+pub(super) fn states(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    for cluster in &snapshot.clusters {
         let (title, id) = (cluster.view.name.as_str(), cluster.view.cluster.as_str());
         for sample in &cluster.elements.samples {
             let Labels { kind, name, peer } = &sample.labels;
@@ -46,8 +46,8 @@ pub(super) fn states(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     }
 }
 
-pub(super) fn guests(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    for cluster in &picture.clusters {
+pub(super) fn guests(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    for cluster in &snapshot.clusters {
         let (title, id) = (cluster.view.name.as_str(), cluster.view.cluster.as_str());
         for (node, guests) in &cluster.elements.guests {
             for state in STATES {
@@ -61,11 +61,11 @@ pub(super) fn guests(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
 
 /// Adds one line for each port and bond whose value is known.
 fn each_interface<T: Display>(
-    picture: &MetricsSnapshot,
+    snapshot: &MetricsSnapshot,
     lines: &mut MetricLines<'_>,
     value: impl Fn(&Measures) -> Option<T>,
 ) {
-    for cluster in &picture.clusters {
+    for cluster in &snapshot.clusters {
         let (title, id) = (cluster.view.name.as_str(), cluster.view.cluster.as_str());
         for sample in &cluster.elements.samples {
             let Labels { kind, name, .. } = &sample.labels;
@@ -81,11 +81,11 @@ fn each_interface<T: Display>(
 
 /// Adds one line for each corosync link whose value is known.
 fn each_link<T: Display>(
-    picture: &MetricsSnapshot,
+    snapshot: &MetricsSnapshot,
     lines: &mut MetricLines<'_>,
     value: impl Fn(&Measures) -> Option<T>,
 ) {
-    for cluster in &picture.clusters {
+    for cluster in &snapshot.clusters {
         let (title, id) = (cluster.view.name.as_str(), cluster.view.cluster.as_str());
         for sample in &cluster.elements.samples {
             let Labels { kind, name, peer } = &sample.labels;
@@ -107,42 +107,42 @@ fn loss_ratio(measures: &Measures) -> Option<f64> {
     measures.loss_permille.map(|permille| permille as f64 / 1e3)
 }
 
-pub(super) fn interface_latency(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_interface(picture, lines, latency_seconds);
+pub(super) fn interface_latency(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_interface(snapshot, lines, latency_seconds);
 }
 
-pub(super) fn interface_loss(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_interface(picture, lines, loss_ratio);
+pub(super) fn interface_loss(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_interface(snapshot, lines, loss_ratio);
 }
 
-pub(super) fn receive_errors(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_interface(picture, lines, |measures| measures.receive_errors);
+pub(super) fn receive_errors(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_interface(snapshot, lines, |measures| measures.receive_errors);
 }
 
-pub(super) fn transmit_errors(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_interface(picture, lines, |measures| measures.transmit_errors);
+pub(super) fn transmit_errors(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_interface(snapshot, lines, |measures| measures.transmit_errors);
 }
 
-pub(super) fn missed_frames(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_interface(picture, lines, |measures| measures.missed_frames);
+pub(super) fn missed_frames(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_interface(snapshot, lines, |measures| measures.missed_frames);
 }
 
-pub(super) fn carrier_changes(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_interface(picture, lines, |measures| measures.carrier_changes);
+pub(super) fn carrier_changes(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_interface(snapshot, lines, |measures| measures.carrier_changes);
 }
 
-pub(super) fn link_latency(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_link(picture, lines, latency_seconds);
+pub(super) fn link_latency(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_link(snapshot, lines, latency_seconds);
 }
 
-pub(super) fn link_loss(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_link(picture, lines, loss_ratio);
+pub(super) fn link_loss(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_link(snapshot, lines, loss_ratio);
 }
 
-pub(super) fn link_errors(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_link(picture, lines, |measures| measures.transmit_errors);
+pub(super) fn link_errors(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_link(snapshot, lines, |measures| measures.transmit_errors);
 }
 
-pub(super) fn link_disconnects(picture: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_link(picture, lines, |measures| measures.disconnects);
+pub(super) fn link_disconnects(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    each_link(snapshot, lines, |measures| measures.disconnects);
 }

@@ -18,13 +18,13 @@ pub(super) struct MetricFamily {
 }
 
 impl MetricFamily {
-    pub(super) fn write(&'static self, picture: &MetricsSnapshot, text: &mut String) {
+    pub(super) fn write(&'static self, snapshot: &MetricsSnapshot, text: &mut String) {
         let Self {
             name, kind, help, ..
         } = self;
         // Writing to a `String` cannot fail.
         let _ = write!(text, "# HELP {name} {help}\n# TYPE {name} {kind}\n");
-        (self.values)(picture, &mut MetricLines { family: self, text });
+        (self.values)(snapshot, &mut MetricLines { family: self, text });
     }
 }
 

@@ -18,13 +18,13 @@ const LOG: &str = "-wal";
 pub(super) async fn measure(ledger: PathBuf, size: watch::Sender<Option<u64>>) {
     loop {
         let ledger = ledger.clone();
-        let mut looking = spawn_blocking(move || bytes(&ledger));
-        let found = match timeout(TIMEOUT, &mut looking).await {
-            Ok(looked) => looked,
+        let mut measuring = spawn_blocking(move || bytes(&ledger));
+        let found = match timeout(TIMEOUT, &mut measuring).await {
+            Ok(measured) => measured,
             Err(_) => {
                 size.send_replace(None);
                 // Do not start a second measurement while one hangs.
-                looking.await
+                measuring.await
             }
         };
         size.send_replace(found.ok().flatten());

@@ -32,7 +32,7 @@ pub(super) struct ClusterMetrics {
     pub(super) now: Now,
     /// Empty until an `ElementReader` has read them.
     pub(super) elements: ClusterElements,
-    words: OnceLock<Vec<PartitionVotes>>,
+    partitions: OnceLock<Vec<PartitionVotes>>,
 }
 
 impl ClusterMetrics {
@@ -41,24 +41,24 @@ impl ClusterMetrics {
             view,
             now,
             elements: ClusterElements::default(),
-            words: OnceLock::new(),
+            partitions: OnceLock::new(),
         }
     }
 
     /// Returns whether any partition is quorate, or `None` if no connected node reports that.
     pub(super) fn is_quorate(&self) -> Option<bool> {
-        let words = self.words();
-        (!words.is_empty()).then(|| words.iter().any(|word| word.quorate))
+        let partitions = self.partitions();
+        (!partitions.is_empty()).then(|| partitions.iter().any(|partition| partition.quorate))
     }
 
     /// Returns the votes of the quorate partition, or else of the largest one. If quorate nodes
     /// disagree, the smallest margin wins.
     pub(super) fn votes(&self) -> Option<&PartitionVotes> {
-        let words = self.words();
-        let quorate = words.iter().filter(|word| word.quorate);
+        let partitions = self.partitions();
+        let quorate = partitions.iter().filter(|partition| partition.quorate);
         quorate
-            .min_by_key(|word| word.may_be_lost())
-            .or(words.first())
+            .min_by_key(|partition| partition.may_be_lost())
+            .or(partitions.first())
     }
 
     /// Returns whether the cluster's state could be read from the ledger.
@@ -67,8 +67,9 @@ impl ClusterMetrics {
     }
 
     /// Returns the votes of each partition. They are expensive, so they are computed on first use.
-    fn words(&self) -> &[PartitionVotes] {
-        self.words.get_or_init(|| votes_of(&self.view, self.now))
+    fn partitions(&self) -> &[PartitionVotes] {
+        self.partitions
+            .get_or_init(|| votes_of(&self.view, self.now))
     }
 }
 
