@@ -4,6 +4,7 @@
 //! collector listens on.
 
 use std::net::Ipv6Addr;
+use std::num::NonZeroU16;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is not an address: HOST, HOST:PORT, or [IPV6]:PORT")]
@@ -20,42 +21,51 @@ pub struct HostAddress {
 
 impl HostAddress {
     pub fn parse(text: &str) -> Result<Self, BadAddress> {
-        let bad = || BadAddress {
+        Self::try_parse(text).ok_or_else(|| BadAddress {
             text: text.to_owned(),
-        };
-        let (host, port) = match text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-            Some((ip, rest)) => {
-                ip.parse::<Ipv6Addr>().map_err(|_| bad())?;
-                let port = match rest.strip_prefix(':') {
-                    Some(port) => Some(port),
-                    None if rest.is_empty() => None,
-                    None => return Err(bad()),
-                };
-                (format!("[{ip}]"), port)
-            }
-            None if text.parse::<Ipv6Addr>().is_ok() => (format!("[{text}]"), None),
-            None => match text.split_once(':') {
-                Some((host, port)) => (host.to_owned(), Some(port)),
-                None => (text.to_owned(), None),
-            },
-        };
-        let is_host = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte);
-        if host.is_empty() || !host.bytes().all(is_host) {
-            return Err(bad());
+        })
+    }
+
+    fn try_parse(text: &str) -> Option<Self> {
+        let (host, port) = split_port(text)?;
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte);
+        if host.is_empty() || !host.bytes().all(is_allowed) {
+            return None;
         }
-        let port = port.map(str::parse).transpose().map_err(|_| bad())?;
-        if port == Some(0) {
-            return Err(bad());
-        }
-        Ok(Self { host, port })
+
+        let port = match port {
+            Some(digits) => Some(digits.parse::<NonZeroU16>().ok()?.get()),
+            None => None,
+        };
+        Some(Self { host, port })
     }
 
     pub(crate) fn host(&self) -> &str {
         &self.host
     }
 
-    pub(crate) fn with(&self, port: u16) -> String {
+    pub(crate) fn with_port(&self, port: u16) -> String {
         format!("{}:{port}", self.host)
+    }
+}
+
+/// Splits an address into its host and its port. An IPv6 host gets brackets.
+fn split_port(text: &str) -> Option<(String, Option<&str>)> {
+    if let Some((ip, rest)) = text.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
+        ip.parse::<Ipv6Addr>().ok()?;
+        let port = match rest {
+            "" => None,
+            rest => Some(rest.strip_prefix(':')?),
+        };
+        return Some((format!("[{ip}]"), port));
+    }
+    if text.parse::<Ipv6Addr>().is_ok() {
+        return Some((format!("[{text}]"), None));
+    }
+
+    match text.split_once(':') {
+        Some((host, port)) => Some((host.to_owned(), Some(port))),
+        None => Some((text.to_owned(), None)),
     }
 }
 
@@ -70,14 +80,12 @@ impl AgentAddresses {
     /// Combines each host with the port for agents (`fleet_port`) and the port for enrolment. An
     /// explicit port in an address overrides only `fleet_port`.
     pub fn new(addresses: &[HostAddress], fleet_port: u16, enrolment_port: u16) -> Self {
-        let fleet = |address: &HostAddress| address.with(address.port.unwrap_or(fleet_port));
-        Self {
-            fleet: addresses.iter().map(fleet).collect(),
-            enrolment: addresses
-                .iter()
-                .map(|address| address.with(enrolment_port))
-                .collect(),
+        let (mut fleet, mut enrolment) = (Vec::new(), Vec::new());
+        for address in addresses {
+            fleet.push(address.with_port(address.port.unwrap_or(fleet_port)));
+            enrolment.push(address.with_port(enrolment_port));
         }
+        Self { fleet, enrolment }
     }
 }
 

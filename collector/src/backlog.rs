@@ -116,14 +116,18 @@ impl BacklogTable {
         }
     }
 
+    /// Returns the id and the bytes of the connection to evict: of the address that has reserved the
+    /// most, the one with the oldest reservation.
     fn victim(&self) -> Option<(u64, usize)> {
         let mut by_source = BTreeMap::<IpAddr, usize>::new();
         for usage in self.connections.values() {
             *by_source.entry(usage.source).or_default() += usage.bytes;
         }
         let (largest, _) = by_source.into_iter().max_by_key(|(_, bytes)| *bytes)?;
-        let connections = self.connections.iter();
-        let (_, id, bytes) = connections
+
+        let (_, id, bytes) = self
+            .connections
+            .iter()
             .filter(|(_, usage)| usage.source == largest)
             .filter_map(|(id, usage)| Some((usage.reserved_at.keys().next()?, *id, usage.bytes)))
             .min()?;

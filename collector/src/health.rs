@@ -9,7 +9,7 @@ use tonic_health::server::HealthReporter;
 
 /// The gRPC services that are healthy only while the ledger database is writable. The empty name
 /// stands for the whole collector.
-const PROMISING: [&str; 2] = ["", "quorate.v1.Gate"];
+const NEED_THE_LEDGER: [&str; 2] = ["", "quorate.v1.Gate"];
 
 /// Keeps the health status in step with `can_write`, which says whether the ledger is writable.
 pub(crate) async fn follow(health: HealthReporter, mut can_write: watch::Receiver<bool>) {
@@ -19,7 +19,7 @@ pub(crate) async fn follow(health: HealthReporter, mut can_write: watch::Receive
         } else {
             ServingStatus::NotServing
         };
-        for name in PROMISING {
+        for name in NEED_THE_LEDGER {
             health.set_service_status(name, status).await;
         }
         if can_write.changed().await.is_err() {

@@ -97,23 +97,17 @@ pub struct Collector {
 impl Collector {
     /// Binds the ports, so that errors appear before any client is served.
     pub async fn bind(identities: Identities, listen: &Listen) -> Result<Self, ServeError> {
-        let bound = |key, address| {
-            let listener = listener::bind(address).and_then(|it| Ok((it.local_addr()?, it)));
-            listener.map_err(|source| ServeError::Bind {
-                key,
-                address,
-                source,
-            })
-        };
-        let (fleet, listener) = bound("listen", listen.fleet)?;
+        let (fleet, listener) = bind_port("listen", listen.fleet)?;
         // Bind and close again, to check that the port is available and to resolve port 0.
-        let (enrolment, _) = bound("enrolment.listen", listen.enrolment)?;
+        let (enrolment, _) = bind_port("enrolment.listen", listen.enrolment)?;
+
         let texts = match listen.addresses.as_slice() {
             [] => identities.addresses()?,
             configured => configured.to_vec(),
         };
         let addresses = texts.iter().map(|text| HostAddress::parse(text));
         let addresses: Vec<HostAddress> = addresses.collect::<Result<_, _>>()?;
+
         let identities = Arc::new(identities);
         let refusals = Arc::default();
         Ok(Self {
@@ -189,8 +183,8 @@ impl Collector {
         until: impl Future<Output = ()>,
     ) -> Result<(), ServeError> {
         let tls = with_certificates(&self.identities, Arc::clone(&self.own))?;
-        let strangers = for_unauthenticated(Arc::clone(&self.own))?;
-        let host = PeerAdmission {
+        let enrolment_tls = for_unauthenticated(Arc::clone(&self.own))?;
+        let admission = PeerAdmission {
             identities: Arc::clone(&self.identities),
         };
         let (is_open, opened) = watch::channel(false);
@@ -210,7 +204,7 @@ impl Collector {
         let incoming = listener::open(
             self.listener,
             tls,
-            FleetAdmission(host),
+            FleetAdmission(admission),
             self.connections,
             Arc::clone(&self.refusals),
         );
@@ -221,9 +215,10 @@ impl Collector {
                 with_members(response, &keepers)
             }))
             .serve_with_incoming(routes.prepare(), incoming);
+
         let enrolment = Enrolment {
             address: self.enrolment,
-            tls: strangers,
+            tls: enrolment_tls,
             service: Enrol::service(self.identities, Arc::clone(&self.refusals), self.advertised),
             connections: Connections::new(MAX_ENROLMENTS, MAX_ENROLMENTS_PER_ADDRESS),
             refusals: self.refusals,
@@ -235,6 +230,19 @@ impl Collector {
             () = until => Ok(()),
         }
     }
+}
+
+/// Returns the bound address and its listener. `key` is the address's key in the configuration.
+fn bind_port(
+    key: &'static str,
+    address: SocketAddr,
+) -> Result<(SocketAddr, TcpListener), ServeError> {
+    let bound = listener::bind(address).and_then(|listener| Ok((listener.local_addr()?, listener)));
+    bound.map_err(|source| ServeError::Bind {
+        key,
+        address,
+        source,
+    })
 }
 
 /// Adds the members' addresses to a response, so that an operator's file can learn them.
@@ -288,13 +296,13 @@ impl Enrolment {
     }
 
     async fn answer(&self, listener: TcpListener) {
-        let host = EnrolmentAdmission {
+        let admission = EnrolmentAdmission {
             longest: Some(ENROLMENT_TIMEOUT),
         };
         let incoming = listener::open(
             listener,
             Arc::clone(&self.tls),
-            host,
+            admission,
             Arc::clone(&self.connections),
             Arc::clone(&self.refusals),
         );

@@ -90,6 +90,7 @@ impl TrendRecorder {
         if due.is_empty() {
             return 0;
         }
+
         let ids = Vec::from_iter(due.iter().map(|(id, ..)| id.clone()));
         let written = self.write(due).await;
         if let Err(why) = &written {
@@ -97,8 +98,9 @@ impl TrendRecorder {
         }
         let mut clusters = self.clusters();
         for id in &ids {
-            let recording = clusters.get_mut(id);
-            if recording.is_some_and(|it| !it.finish_save(now_unix_ms, written.is_ok())) {
+            if let Some(recording) = clusters.get_mut(id)
+                && !recording.finish_save(now_unix_ms, written.is_ok())
+            {
                 clusters.remove(id);
             }
         }
@@ -107,13 +109,20 @@ impl TrendRecorder {
 
     fn due(&self, now_unix_ms: i64, wait_ms: u64) -> Vec<(ClusterId, i64, Trends)> {
         let clusters = self.clusters();
+        let mut waiting = Vec::from_iter(clusters.iter());
         // The absolute difference also ends the wait if the clock was set back.
-        let all = clusters.iter();
-        let due = all.filter(|(_, it)| now_unix_ms.abs_diff(it.tried_unix_ms) >= wait_ms);
-        let mut due = Vec::from_iter(due);
-        due.sort_by_key(|(_, it)| it.tried_unix_ms);
-        let first = due.into_iter().take(MAX_SAVED_AT_ONCE);
-        Vec::from_iter(first.map(|(id, it)| (id.clone(), it.began_unix_ms, it.trends.clone())))
+        waiting.retain(|(_, recording)| now_unix_ms.abs_diff(recording.tried_unix_ms) >= wait_ms);
+        waiting.sort_by_key(|(_, recording)| recording.tried_unix_ms);
+
+        let mut due = Vec::new();
+        for (id, recording) in waiting.into_iter().take(MAX_SAVED_AT_ONCE) {
+            due.push((
+                id.clone(),
+                recording.began_unix_ms,
+                recording.trends.clone(),
+            ));
+        }
+        due
     }
 
     async fn write(&self, due: Vec<(ClusterId, i64, Trends)>) -> Result<(), String> {
@@ -121,11 +130,14 @@ impl TrendRecorder {
             return Ok(());
         };
         let rows = spawn_blocking(move || {
-            let all = due.iter();
-            let rows = all.filter_map(|(id, began, it)| TrendRow::new(id.as_str(), *began, it));
-            Vec::from_iter(rows)
+            let mut rows: Vec<TrendRow> = Vec::new();
+            for (id, began_unix_ms, trends) in &due {
+                rows.extend(TrendRow::new(id.as_str(), *began_unix_ms, trends));
+            }
+            rows
         });
         let rows = rows.await.map_err(|error| error.to_string())?;
+
         let saved = timeout(SAVE_TIMEOUT, store.save_trends(rows)).await;
         let saved = saved.map_err(|_| NO_ANSWER.to_owned())?;
         saved.map_err(|error| error_chain(&error))
@@ -148,12 +160,14 @@ impl TrendRecorder {
         let Some(store) = &self.store else {
             return (trends, None);
         };
+
         let mut rows = match timeout(time_limit, store.trends(id, &window.period)).await {
             Ok(Ok(rows)) => rows,
             Ok(Err(error)) => return (trends, Some(error_chain(&error))),
             Err(_) => return (trends, Some(NO_ANSWER.to_owned())),
         };
         rows.retain(|row| Some(row.began_unix_ms) != began_unix_ms);
+
         let period = window.period.clone();
         let merged = spawn_blocking(move || {
             let mut why = None;
@@ -184,7 +198,8 @@ impl Recording {
             let oldest = minutes(now_unix_ms).saturating_sub(MAX_UNSAVED);
             self.trends.merge(&all, &(oldest..Minutes::MAX));
         } else if now_unix_ms.abs_diff(self.began_unix_ms) >= ROW_MS {
-            (self.began_unix_ms, self.trends) = (now_unix_ms, Trends::new(FINE_STEP));
+            self.began_unix_ms = now_unix_ms;
+            self.trends = Trends::new(FINE_STEP);
         }
         std::mem::take(&mut self.is_active) || !is_saved
     }

@@ -145,7 +145,7 @@ impl Verdicts {
     ) -> Result<Vec<VerdictLine>, VerdictsError> {
         let mut lines = self.begun.list(cluster.clone(), limit).await?;
         lines.extend(self.checked.list(cluster, limit).await?);
-        lines.sort_unstable_by(|one, other| other.id.cmp(&one.id));
+        lines.sort_unstable_by(|left, right| right.id.cmp(&left.id));
         lines.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
         Ok(lines)
     }
@@ -194,6 +194,7 @@ impl VerdictStore {
         {
             return id;
         }
+
         let count = self.not_kept.fetch_add(1, Ordering::Relaxed) + 1;
         if count.is_power_of_two() {
             tracing::warn!(
@@ -236,8 +237,8 @@ impl VerdictStore {
 
 /// Creates a unique id that sorts by time: the milliseconds and a random suffix.
 fn id(now_unix_ms: i64) -> String {
-    let chance = RandomState::new().hash_one(now_unix_ms) & 0xf_ffff;
-    format!("{now_unix_ms:011x}{chance:05x}")
+    let random = RandomState::new().hash_one(now_unix_ms) & 0xf_ffff;
+    format!("{now_unix_ms:011x}{random:05x}")
 }
 
 fn work(mut file: VerdictFile, waiting: &Receiver<VerdictJob>) {
@@ -246,7 +247,9 @@ fn work(mut file: VerdictFile, waiting: &Receiver<VerdictJob>) {
         match job {
             VerdictJob::Keep(id, given) => {
                 let kept = file.keep(&id, &given);
-                if let (Err(error), false) = (&kept, is_failing) {
+                if let Err(error) = &kept
+                    && !is_failing
+                {
                     tracing::error!("cannot write verdicts: {}", error_chain(error));
                 }
                 is_failing = kept.is_err();
