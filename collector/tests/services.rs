@@ -64,7 +64,7 @@ async fn serve() -> Channel {
         .keeper(&ClusterId::new(CLUSTER).unwrap())
         .await
         .unwrap();
-    keeper.called("pve".to_owned()).await;
+    keeper.set_name("pve".to_owned()).await;
     keeper
         .enrolled(facts::name::NodeName::new("pve-02").unwrap())
         .await;

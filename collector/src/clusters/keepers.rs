@@ -400,13 +400,13 @@ impl Keepers {
     }
 
     /// Sets the alert policy of all clusters.
-    pub async fn alert_by(&self, policy: Arc<Policy>) {
+    pub async fn set_policy(&self, policy: Arc<Policy>) {
         // Lock in the same order as `keeper()`, so that a cluster task that is starting cannot miss
         // the new policy.
         let keepers = self.keepers.read().await;
         *self.policy.lock().await = Arc::clone(&policy);
         for keeper in keepers.values() {
-            keeper.alert_by(Arc::clone(&policy)).await;
+            keeper.set_policy(Arc::clone(&policy)).await;
         }
     }
 

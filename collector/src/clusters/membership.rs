@@ -72,7 +72,7 @@ struct ClusterAgreement {
 
 impl ClusterAgreement {
     /// Returns the warning to log now, if any.
-    fn news(&mut self, too_few: Option<TooFew>, now: Now) -> Option<TooFew> {
+    fn due_warning(&mut self, too_few: Option<TooFew>, now: Now) -> Option<TooFew> {
         let settled = self.too_few.settled(too_few, now)?;
         let is_logged = self.logged.as_ref().is_some_and(|(logged, at_ms)| {
             *logged == settled || now.mono_ms.saturating_sub(*at_ms) < LOG_INTERVAL_MS
@@ -90,7 +90,7 @@ impl ClusterAgreement {
 pub struct MembershipTracker {
     identities: Arc<Identities>,
     keepers: Arc<Keepers>,
-    looked: BTreeMap<ClusterId, ClusterAgreement>,
+    agreements: BTreeMap<ClusterId, ClusterAgreement>,
 }
 
 impl MembershipTracker {
@@ -98,7 +98,7 @@ impl MembershipTracker {
         Self {
             identities,
             keepers,
-            looked: BTreeMap::new(),
+            agreements: BTreeMap::new(),
         }
     }
 
@@ -114,22 +114,27 @@ impl MembershipTracker {
 
     async fn update(&mut self) {
         let keepers = self.keepers.all().await;
-        let all = self.ask(move |identities| {
-            let with_nodelist =
-                |(cluster, keeper)| (identities.nodelist(&cluster), cluster, keeper);
-            Ok(Vec::from_iter(keepers.into_iter().map(with_nodelist)))
+        let all = self.with_identities(move |identities| {
+            let mut all = Vec::new();
+            for (cluster, keeper) in keepers {
+                all.push((identities.nodelist(&cluster), cluster, keeper));
+            }
+            Ok(all)
         });
+
         for (known, cluster, keeper) in all.await.unwrap_or_default() {
             let Ok(known) = known.inspect_err(log_failure) else {
                 continue;
             };
+
             let (view, now) = (keeper.view(), keeper.now());
-            let looked = self.looked.entry(cluster.clone()).or_default();
+            let agreement = self.agreements.entry(cluster.clone()).or_default();
             let NodelistVotes { agreed, too_few } = count(&view, &known, now);
-            if let Some(too_few) = looked.news(too_few, now) {
+            if let Some(too_few) = agreement.due_warning(too_few, now) {
                 tracing::warn!("cluster {cluster}: {too_few}");
             }
-            let settled = looked.agreed.settled(agreed.clone(), now);
+
+            let settled = agreement.agreed.settled(agreed.clone(), now);
             if let Some(new) = agreed.filter(|agreed| !agreed.is_subset(&known.names)) {
                 self.add(cluster.clone(), new).await;
             }
@@ -138,19 +143,22 @@ impl MembershipTracker {
                 self.cut(cluster, all).await;
             }
         }
-        self.ask(|identities| identities.revoke_left(Timestamp::now()))
+        self.with_identities(|identities| identities.revoke_left(Timestamp::now()))
             .await;
     }
 
     async fn add(&self, cluster: ClusterId, names: BTreeSet<NodeName>) {
-        self.ask(move |identities| identities.add_to_nodelist(&cluster, &names, Timestamp::now()))
-            .await;
+        self.with_identities(move |identities| {
+            identities.add_to_nodelist(&cluster, &names, Timestamp::now())
+        })
+        .await;
     }
 
     async fn cut(&self, cluster: ClusterId, names: BTreeSet<NodeName>) {
-        let of = cluster.clone();
-        let left =
-            self.ask(move |identities| identities.cut_nodelist(&of, &names, Timestamp::now()));
+        let id = cluster.clone();
+        let left = self.with_identities(move |identities| {
+            identities.cut_nodelist(&id, &names, Timestamp::now())
+        });
         let left = left.await.unwrap_or_default();
         if !left.is_empty() {
             tracing::warn!(
@@ -161,13 +169,13 @@ impl MembershipTracker {
         }
     }
 
-    /// Runs `ask` on a blocking thread, and logs its error.
-    async fn ask<T: Send + 'static>(
+    /// Runs `work` on a blocking thread, and logs its error.
+    async fn with_identities<T: Send + 'static>(
         &self,
-        ask: impl FnOnce(&Identities) -> Result<T, IdentityError> + Send + 'static,
+        work: impl FnOnce(&Identities) -> Result<T, IdentityError> + Send + 'static,
     ) -> Option<T> {
         let identities = Arc::clone(&self.identities);
-        let answer = tokio::task::spawn_blocking(move || ask(&identities)).await;
+        let answer = tokio::task::spawn_blocking(move || work(&identities)).await;
         answer.ok()?.inspect_err(log_failure).ok()
     }
 }

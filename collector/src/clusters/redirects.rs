@@ -9,7 +9,8 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use tokio::time::Instant;
 
-const TIMES: u32 = 3;
+/// The number of redirects after which a node counts as stranded.
+const STRANDED_AFTER: u32 = 3;
 /// How long a redirect is remembered. An agent retries at least every 30 seconds, so one that stays
 /// away longer has reached the other collector.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(75);
@@ -28,18 +29,19 @@ impl RedirectCounts {
     }
 
     pub(crate) fn forget(&mut self, cluster: &ClusterId) {
-        self.0.retain(|(of, ..), _| of != cluster);
+        self.0.retain(|(id, ..), _| id != cluster);
     }
 
     pub(crate) fn stranded(&mut self) -> StrandedNodes {
         self.0
             .retain(|_, (_, last)| last.elapsed() < FORGOTTEN_AFTER);
+
         let mut stranded = StrandedNodes::new();
-        for ((cluster, epoch, node), _) in self.0.iter().filter(|(_, (times, _))| *times >= TIMES) {
-            stranded
-                .entry((cluster.clone(), *epoch))
-                .or_default()
-                .push(node.clone());
+        for ((cluster, epoch, node), (times, _)) in &self.0 {
+            if *times >= STRANDED_AFTER {
+                let nodes = stranded.entry((cluster.clone(), *epoch)).or_default();
+                nodes.push(node.clone());
+            }
         }
         stranded
     }

@@ -21,10 +21,10 @@ use crate::keeper::handle::Keeper;
 
 /// The refresh interval while identity.db is unchanged. Needed because expiry warnings depend on
 /// time alone.
-const EVERY: Duration = Duration::from_hours(1);
+const REFRESH_EVERY: Duration = Duration::from_hours(1);
 /// The pause after each update, multiplied by the number of clusters. Each update lists all nodes,
 /// so the pause batches changes while thousands enrol.
-const REST_PER_CLUSTER: Duration = Duration::from_millis(2);
+const PAUSE_PER_CLUSTER: Duration = Duration::from_millis(2);
 
 #[derive(Debug, thiserror::Error)]
 pub enum RosterError {
@@ -32,7 +32,7 @@ pub enum RosterError {
     Identity(#[from] IdentityError),
 
     #[error("listing the nodes was aborted")]
-    BrokeOff,
+    Aborted,
 }
 
 /// The data in identity.db that the keepers need.
@@ -72,14 +72,14 @@ impl Roster {
     pub async fn run(mut self, mut changes: watch::Receiver<u64>) {
         loop {
             tokio::select! {
-                changed = timeout(EVERY, changes.changed()) => if matches!(changed, Ok(Err(_))) { return },
+                changed = timeout(REFRESH_EVERY, changes.changed()) => if matches!(changed, Ok(Err(_))) { return },
                 _ = self.moves.changed() => {}
             }
             if let Err(error) = self.update_keepers().await {
                 tracing::error!("{}", error_chain(&error));
             }
             tokio::time::sleep(
-                REST_PER_CLUSTER * u32::try_from(self.rosters.len()).unwrap_or_default(),
+                PAUSE_PER_CLUSTER * u32::try_from(self.rosters.len()).unwrap_or_default(),
             )
             .await;
         }
@@ -90,6 +90,7 @@ impl Roster {
     pub async fn update_keepers(&mut self) -> Result<(), RosterError> {
         let (nodes, endings, backup, records) = self.known().await?;
         self.keepers.was_backed_up(backup);
+
         // Start the clusters side by side, because each one can wait for a ledger that hangs.
         let clusters = BTreeSet::from_iter(nodes.iter().map(|node| node.cluster.id.clone()));
         let mut starting = JoinSet::new();
@@ -100,12 +101,14 @@ impl Roster {
             }
         }
         starting.join_all().await;
+
         for node in nodes {
             // Skip clusters that another collector is in charge of.
             let Ok(keeper) = self.keepers.keeper(&node.cluster.id).await else {
                 self.rosters.remove(&node.cluster.id);
                 continue;
             };
+
             let roster = self.rosters.entry(node.cluster.id.clone()).or_default();
             roster.update(&keeper, &node.cluster, &endings).await;
             let records = records.get(&node.cluster.id).cloned().unwrap_or_default();
@@ -132,7 +135,7 @@ impl Roster {
             ))
         });
         let listed: Result<Result<_, IdentityError>, _> = listed.await;
-        Ok(listed.map_err(|_| RosterError::BrokeOff)??)
+        Ok(listed.map_err(|_| RosterError::Aborted)??)
     }
 }
 
@@ -150,12 +153,17 @@ impl ClusterRoster {
         }
         if self.name.as_ref() != Some(&cluster.name) {
             self.name = Some(cluster.name.clone());
-            keeper.called(cluster.name.clone()).await;
+            keeper.set_name(cluster.name.clone()).await;
         }
-        let is_of = |ending: &&Expiry| ending.cluster.as_ref().is_none_or(|of| *of == cluster.id);
-        let sentences = || endings.iter().filter(is_of).map(|ending| &ending.sentence);
-        if !sentences().eq(&self.endings) {
-            self.endings = sentences().cloned().collect();
+
+        let mut sentences = Vec::new();
+        for ending in endings {
+            if ending.cluster.as_ref().is_none_or(|id| *id == cluster.id) {
+                sentences.push(&ending.sentence);
+            }
+        }
+        if !sentences.iter().copied().eq(&self.endings) {
+            self.endings = sentences.into_iter().cloned().collect();
             keeper.ends_soon(self.endings.clone()).await;
         }
     }

@@ -269,8 +269,8 @@ impl Actor {
             KeeperCommand::Lease { ask, answer } => self.lease(&ask, answer, now),
             KeeperCommand::Alerts { ask, answer } => self.alerts(&ask, answer, now),
             KeeperCommand::Settled(step) => self.state.settled(*step, now),
-            KeeperCommand::AlertBy(policy) => self.state.alert_by(policy),
-            KeeperCommand::Called(name) => self.state.called(&name),
+            KeeperCommand::SetPolicy(policy) => self.state.set_policy(policy),
+            KeeperCommand::SetName(name) => self.state.set_name(&name),
             KeeperCommand::Enrolled(node) => self.state.enrolled(&node),
             KeeperCommand::Left(node) => self.state.left(&node),
             KeeperCommand::Revoked(node) => self.state.revoked(&node),
@@ -278,7 +278,7 @@ impl Actor {
             KeeperCommand::IdentityRecords(records) => self.state.set_identity_records(records),
             KeeperCommand::EndsSoon(sentences) => self.state.ends_soon(sentences),
             // Sending fails only if the caller has stopped waiting.
-            KeeperCommand::Turn(taken) => drop(taken.send(())),
+            KeeperCommand::Ping(taken) => drop(taken.send(())),
             KeeperCommand::Refresh(done) => {
                 self.state.refresh(now);
                 self.publish_view();

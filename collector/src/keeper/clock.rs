@@ -37,7 +37,7 @@ impl BootClock {
     }
 
     /// Records the arrival of a message.
-    pub(super) fn came(&mut self, mono_ms: u64, boottime_ms: u64) {
+    pub(super) fn record_arrival(&mut self, mono_ms: u64, boottime_ms: u64) {
         let difference = mono_ms.cast_signed() - boottime_ms.cast_signed();
         if mono_ms >= self.bucket_began_ms.saturating_add(BUCKET_MS) {
             self.bucket_began_ms = mono_ms;
@@ -83,7 +83,7 @@ mod tests {
         let mut clock = BootClock::new(6_002, 5_000);
         clock.round_trip(4_000);
         // This message is read and sent at uptime 6000, but arrives 40 s late.
-        clock.came(47_000, 6_000);
+        clock.record_arrival(47_000, 6_000);
         let read_at = clock.read_at_ms(6_000);
         assert!((6_990..=7_000).contains(&read_at), "{read_at}");
     }
@@ -92,7 +92,7 @@ mod tests {
     fn reply_to_welcome_bounds_transit_time_until_a_round_trip_is_known() {
         let mut clock = BootClock::new(6_500, 5_000);
         clock.welcomed(6_500);
-        clock.came(7_500, 6_000);
+        clock.record_arrival(7_500, 6_000);
         assert!(clock.read_at_ms(6_000) <= 7_000);
     }
 
@@ -101,7 +101,7 @@ mod tests {
         let mut clock = BootClock::new(1_000, 0);
         for minute in 1..=60 {
             // The node's clock loses 60 ms a minute.
-            clock.came(1_000 + minute * 60_000, minute * 59_940);
+            clock.record_arrival(1_000 + minute * 60_000, minute * 59_940);
         }
         let age = 1_000 + 60 * 60_000 - clock.read_at_ms(60 * 59_940);
         assert!((0..=660).contains(&age), "{age}");

@@ -31,12 +31,15 @@ pub(super) fn memory_bytes(fact: &v1::Fact) -> usize {
     let Some(State::Known(known)) = &fact.state else {
         return fact.encoded_len();
     };
-    let of_byte = |byte| match byte {
-        b'{' => OBJECT_BYTES,
-        b',' => VALUE_BYTES,
-        _ => 0,
-    };
-    let values: usize = known.json.bytes().map(of_byte).sum();
+
+    let mut values = 0;
+    for byte in known.json.bytes() {
+        values += match byte {
+            b'{' => OBJECT_BYTES,
+            b',' => VALUE_BYTES,
+            _ => 0,
+        };
+    }
     fact.encoded_len() + values + known.problems.len() * OBJECT_BYTES
 }
 

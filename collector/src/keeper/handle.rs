@@ -81,8 +81,8 @@ pub(super) enum KeeperCommand {
     },
     /// Reports that an alert was delivered or given up.
     Settled(Box<AlertStep>),
-    AlertBy(Arc<Policy>),
-    Called(String),
+    SetPolicy(Arc<Policy>),
+    SetName(String),
     Enrolled(NodeName),
     Left(NodeName),
     Revoked(NodeName),
@@ -90,7 +90,7 @@ pub(super) enum KeeperCommand {
     IdentityRecords(IdentityRecords),
     EndsSoon(Vec<String>),
     /// A liveness check.
-    Turn(oneshot::Sender<()>),
+    Ping(oneshot::Sender<()>),
     /// A liveness check that first runs the rules if their findings are outdated.
     Refresh(oneshot::Sender<()>),
     /// Stops the actor, which answers with the alert changes that it has not tried to save.
@@ -119,7 +119,7 @@ impl ClustersWithPendingAlerts {
 /// The parameters for starting an actor.
 pub struct ActorOptions {
     pub cluster: ClusterId,
-    /// The cluster's name, or empty if it follows with [`Keeper::called`].
+    /// The cluster's name, or empty if it follows with [`Keeper::set_name`].
     pub name: String,
     pub own: CollectorRole,
     /// The collector's version.
@@ -167,29 +167,31 @@ impl std::fmt::Debug for KeeperCommand {
 
 impl Keeper {
     /// Starts the actor. `remembered` says when each node last reported before this start.
-    pub fn start(beginning: ActorOptions, remembered: &[(NodeName, Timestamp)]) -> Option<Self> {
-        let clock = beginning.clock;
+    pub fn start(options: ActorOptions, remembered: &[(NodeName, Timestamp)]) -> Option<Self> {
+        let clock = options.clock;
         let mut state = KeeperState::new(
-            beginning.cluster.clone(),
-            beginning.own.clone(),
-            beginning.version,
-            beginning.writer,
-            beginning.snapshot.clone().unwrap_or_default(),
+            options.cluster.clone(),
+            options.own.clone(),
+            options.version,
+            options.writer,
+            options.snapshot.clone().unwrap_or_default(),
         );
-        state.called(&beginning.name);
-        state.declare(beginning.declared.clone());
-        state.alert_by(Arc::clone(&beginning.policy));
-        if let Err(why) = &beginning.snapshot {
+        state.set_name(&options.name);
+        state.declare(options.declared.clone());
+        state.set_policy(Arc::clone(&options.policy));
+
+        if let Err(why) = &options.snapshot {
             state.ledger_is_unread(why, clock.now());
         }
         for (node, before) in remembered {
             state.remembered(node, *before);
         }
+
         // The `?` never returns early: the first call of `view` on a new state always yields a
         // view.
         let (publish, view) = watch::channel(Arc::new(state.view(clock.now())?));
-        let (commands, to_do) = mpsc::channel(MAX_COMMANDS);
-        actor::begin(state, beginning, publish, to_do);
+        let (commands, command_receiver) = mpsc::channel(MAX_COMMANDS);
+        actor::begin(state, options, publish, command_receiver);
         Some(Self {
             commands,
             view,
@@ -284,13 +286,13 @@ impl Keeper {
     }
 
     /// Sets the alert routing policy.
-    pub async fn alert_by(&self, policy: Arc<Policy>) {
-        self.send(KeeperCommand::AlertBy(policy)).await;
+    pub async fn set_policy(&self, policy: Arc<Policy>) {
+        self.send(KeeperCommand::SetPolicy(policy)).await;
     }
 
     /// Sets the cluster's name.
-    pub async fn called(&self, name: String) {
-        self.send(KeeperCommand::Called(name)).await;
+    pub async fn set_name(&self, name: String) {
+        self.send(KeeperCommand::SetName(name)).await;
     }
 
     /// Reports that a node got a certificate, or had one when the collector started.
@@ -327,7 +329,7 @@ impl Keeper {
     /// Waits until the actor responds. Returns `false` if it has stopped.
     pub async fn is_responsive(&self) -> bool {
         let (taken, wait) = oneshot::channel();
-        self.send(KeeperCommand::Turn(taken)).await;
+        self.send(KeeperCommand::Ping(taken)).await;
         wait.await.is_ok()
     }
 

@@ -95,7 +95,7 @@ impl NodeState {
 
         match &mut self.boot {
             Some((boot, clock)) if *boot == greeting.boot_id => {
-                clock.came(now.mono_ms, greeting.boottime_ms);
+                clock.record_arrival(now.mono_ms, greeting.boottime_ms);
             }
             _ => {
                 // Facts from before a reboot no longer describe the node.
@@ -153,7 +153,7 @@ impl NodeState {
     pub(super) fn note_message(&mut self, now: Now, boottime_ms: u64) {
         self.note_heard(now);
         if let Some((_, clock)) = &mut self.boot {
-            clock.came(now.mono_ms, boottime_ms);
+            clock.record_arrival(now.mono_ms, boottime_ms);
         }
     }
 

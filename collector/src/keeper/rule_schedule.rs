@@ -65,7 +65,8 @@ impl RuleSchedule {
             || (has_settled && !self.is_current(now_ms))
             || now_ms >= self.rules_ms + AWAKE_RULES_EVERY_MS;
         if runs {
-            (self.rules_ms, self.has_measures) = (now_ms, false);
+            self.rules_ms = now_ms;
+            self.has_measures = false;
         }
         runs
     }
@@ -78,7 +79,8 @@ impl RuleSchedule {
     /// Records an update that contains only measurements. These already waited a minute on the
     /// node, so they do not trigger the rules.
     pub(super) fn took_measures(&mut self, had_news: bool) {
-        (self.has_news, self.has_measures) = (had_news, true);
+        self.has_news = had_news;
+        self.has_measures = true;
     }
 
     pub(super) fn note_node_reported(&mut self, now_ms: u64) {

@@ -15,12 +15,11 @@ use std::time::Duration;
 
 use alerts::alert::{Message, MessageKind};
 use config_file::KeyConflict;
-use jiff::Timestamp;
 use judge::finding::Severity;
 use serde_json::{Value as Json, json};
 
-use super::parts::{PLAIN_BYTES, bearer, fitted, http, lines, link, plain_lines, set};
-use super::row::{missing, name, web_address, word};
+use super::parts::{PLAIN_BYTES, bearer, fitted, http, lines, link, plain_lines, rfc3339, set};
+use super::row::{missing, name, user_with_password, web_address, word};
 use super::{
     Chat, ChatRequest, OutgoingMessage, Receiver, Secret, SecretError, SecretText, secret,
 };
@@ -48,17 +47,7 @@ fn check_row(row: &AlertmanagerRow) -> Vec<KeyConflict> {
         ("name", !row.name.is_empty()),
         ("server", !row.server.is_empty()),
     ]);
-    if row.user.is_empty() == row.password.is_set() {
-        let key = if row.user.is_empty() {
-            "user"
-        } else {
-            "password"
-        };
-        found.push(KeyConflict::new(
-            key,
-            "is missing: `user` and `password` go together",
-        ));
-    }
+    found.extend(user_with_password(&row.user, &row.password));
     if row.token.is_set() && row.password.is_set() {
         found.push(KeyConflict::new(
             "token",
@@ -93,9 +82,9 @@ impl Receiver for AlertmanagerRow {
             Login::Token(self.token.reveal(&self.name, "token")?)
         } else if self.password.is_set() {
             let password = self.password.reveal(&self.name, "password")?;
-            let both = format!("{}:{}", self.user, password.get());
-            let both = base64::engine::general_purpose::STANDARD.encode(both);
-            Login::Password(password, SecretText::new(both))
+            let credentials = format!("{}:{}", self.user, password.get());
+            let credentials = base64::engine::general_purpose::STANDARD.encode(credentials);
+            Login::Password(password, SecretText::new(credentials))
         } else {
             Login::None
         };
@@ -111,7 +100,9 @@ impl Chat for Alertmanager {
         let headers = match &self.login {
             Login::None => Vec::new(),
             Login::Token(token) => vec![bearer(token)],
-            Login::Password(_, both) => vec![("authorization", format!("Basic {}", both.get()))],
+            Login::Password(_, credentials) => {
+                vec![("authorization", format!("Basic {}", credentials.get()))]
+            }
         };
         let url = format!("{}/api/v2/alerts", self.server);
         Some(http("POST", url, headers, &alerts(sending)))
@@ -129,7 +120,7 @@ impl Chat for Alertmanager {
         match &self.login {
             Login::None => Vec::new(),
             Login::Token(token) => vec![token.get()],
-            Login::Password(password, both) => vec![password.get(), both.get()],
+            Login::Password(password, credentials) => vec![password.get(), credentials.get()],
         }
     }
 }
@@ -142,16 +133,18 @@ fn alerts(sending: &OutgoingMessage<'_>) -> Json {
         sending.now_unix_ms.saturating_add(AHEAD_MS)
     };
     let mut alerts = vec![alert(sending, message.severity, ends)];
+
     let is_fresh = sending.now_unix_ms.saturating_sub(message.at_unix_ms) < ENDING_MS;
-    if let Some(before) =
-        below(message.severity).filter(|_| message.kind == MessageKind::Worse && is_fresh)
+    if message.kind == MessageKind::Worse
+        && is_fresh
+        && let Some(before) = severity_below(message.severity)
     {
         alerts.push(alert(sending, before, message.at_unix_ms));
     }
     Json::Array(alerts)
 }
 
-fn below(severity: Severity) -> Option<Severity> {
+fn severity_below(severity: Severity) -> Option<Severity> {
     match severity {
         Severity::Critical => Some(Severity::Warning),
         Severity::Warning => Some(Severity::Info),
@@ -167,9 +160,9 @@ fn alert(sending: &OutgoingMessage<'_>, severity: Severity, ends_unix_ms: i64) -
             "summary": fitted(&message.text.attributed(), ANNOTATION_BYTES, PLAIN_BYTES),
             "description": plain_lines(&lines(sending), ANNOTATION_BYTES, PLAIN_BYTES),
         },
-        "startsAt": moment(message.began_unix_ms),
+        "startsAt": rfc3339(message.began_unix_ms),
         // Alertmanager rejects an alert that ends before it starts.
-        "endsAt": moment(ends_unix_ms.max(message.began_unix_ms.saturating_add(1))),
+        "endsAt": rfc3339(ends_unix_ms.max(message.began_unix_ms.saturating_add(1))),
     });
     if let Some(link) = link(message) {
         set(&mut alert, "generatorURL", json!(link));
@@ -181,13 +174,14 @@ fn alert(sending: &OutgoingMessage<'_>, severity: Severity, ends_unix_ms: i64) -
 fn labels(message: &Message, severity: Severity) -> Json {
     let label = |text: &str| fitted(text, LABEL_BYTES, PLAIN_BYTES);
     let mut labels = json!({
-    "alertname": label(&message.rule),
-            "cluster": label(&message.cluster),
-            "cluster_id": label(&message.cluster_id),
-            "severity": severity.to_string(),
-            "subject": label(&message.subject),
-            "incident": message.incident.to_string(),
+        "alertname": label(&message.rule),
+        "cluster": label(&message.cluster),
+        "cluster_id": label(&message.cluster_id),
+        "severity": severity.to_string(),
+        "subject": label(&message.subject),
+        "incident": message.incident.to_string(),
     });
+
     // Put the number of different alarms in a label, so that a new one notifies even at the same
     // severity: for example, lost quorum after a dead switch.
     let rules = BTreeSet::from_iter(message.alarms.iter().map(|alarm| alarm.rule));
@@ -195,12 +189,6 @@ fn labels(message: &Message, severity: Severity) -> Json {
         set(&mut labels, "alarms", json!(rules.len().to_string()));
     }
     labels
-}
-
-fn moment(unix_ms: i64) -> String {
-    Timestamp::from_millisecond(unix_ms)
-        .unwrap_or(Timestamp::UNIX_EPOCH)
-        .to_string()
 }
 
 #[cfg(test)]

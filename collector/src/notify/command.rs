@@ -85,6 +85,7 @@ impl Chat for CommandChat {
         if message.kind == MessageKind::Changed && !self.changes {
             return None;
         }
+
         let variable =
             |text: &str| fitted(text, VARIABLE_BYTES, PLAIN_BYTES).replace(['\n', '\0'], " ");
         let environment = BTreeMap::from([

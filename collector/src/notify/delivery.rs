@@ -27,7 +27,7 @@ use crate::grpc::receivers::Receivers;
 
 /// The pause before a receiver is opened again. It is also the time after which one that is still
 /// being opened counts as disabled.
-const OPEN_AGAIN: Duration = Duration::from_secs(3);
+const REOPEN_AFTER: Duration = Duration::from_secs(3);
 
 /// The receivers and the policy.
 #[derive(Debug)]
@@ -59,10 +59,10 @@ impl DeliveryService {
         Arc::new(move || health.all())
     }
 
-    /// Delivers alerts using the latest configuration from `orders`. When the channel closes,
+    /// Delivers alerts using the latest configuration from `configs`. When the channel closes,
     /// finishes the messages in flight and returns.
-    pub(crate) async fn run(self, mut orders: mpsc::Receiver<DeliveryConfig>) {
-        let mut next = orders.recv().await;
+    pub(crate) async fn run(self, mut configs: mpsc::Receiver<DeliveryConfig>) {
+        let mut next = configs.recv().await;
         let Some(first) = &next else { return };
         let policy = watch::Sender::new(Arc::new(first.policy.clone()));
         let check = SelfCheck {
@@ -72,15 +72,16 @@ impl DeliveryService {
             has_reload_failed: self.has_reload_failed.clone(),
             policy: policy.subscribe(),
         };
+
         let delivering = async {
             let mut outboxes = BTreeMap::new();
-            while let Some(given) = next {
-                policy.send_replace(Arc::new(given.policy.clone()));
-                let workers = self.begin(given, &mut outboxes, &check);
-                next = orders.recv().await;
+            while let Some(config) = next {
+                policy.send_replace(Arc::new(config.policy.clone()));
+                let workers = self.start_workers(config, &mut outboxes, &check);
+                next = configs.recv().await;
                 // Stop all old workers before starting new ones, so that no message is sent twice at
                 // once.
-                outboxes = workers.end().await;
+                outboxes = workers.stop().await;
             }
         };
         tokio::select! {
@@ -89,16 +90,17 @@ impl DeliveryService {
         }
     }
 
-    fn begin(
+    fn start_workers(
         &self,
-        orders: DeliveryConfig,
+        config: DeliveryConfig,
         outboxes: &mut BTreeMap<String, Outbox>,
         check: &SelfCheck,
     ) -> WorkerSet {
-        let tables = Arc::new(orders.receivers);
+        let tables = Arc::new(config.receivers);
         let rows = tables.named();
         self.health
-            .are(rows.iter().map(|row| (row.receiver.name(), row.kind)));
+            .set_receivers(rows.iter().map(|row| (row.receiver.name(), row.kind)));
+
         let (stop, stops) = watch::channel(false);
         let mut workers = JoinSet::new();
         for row in &rows {
@@ -116,17 +118,19 @@ impl DeliveryService {
             };
             workers.spawn(async move { (name, supervisor.run(outbox).await) });
         }
+
         // A stuck keeper can block this task, but not the workers.
         let mut background = JoinSet::new();
         let (check, transport) = (check.clone(), self.transport.clone());
         background.spawn(async move {
-            check.keepers.alert_by(Arc::new(orders.policy)).await;
-            if let Some(heartbeat) = orders.heartbeat {
+            check.keepers.set_policy(Arc::new(config.policy)).await;
+            if let Some(heartbeat) = config.heartbeat {
                 // After this, each receiver is either open or disabled.
-                sleep(OPEN_AGAIN * 2).await;
+                sleep(REOPEN_AFTER * 2).await;
                 heartbeat.run(&check, &transport).await;
             }
         });
+
         WorkerSet {
             stop,
             workers,
@@ -148,13 +152,16 @@ struct Supervisor {
 
 impl Supervisor {
     async fn run(self, mut outbox: Outbox) -> Outbox {
-        let (mut stops, mut pause) = (self.stops.clone(), Duration::ZERO);
+        let mut stops = self.stops.clone();
+        let mut pause = Duration::ZERO;
         loop {
             let receiver = tokio::select! {
                 receiver = self.open(pause) => Arc::new(receiver),
                 _ = stops.wait_for(|stops| *stops) => return outbox,
             };
-            self.health.uses(&receiver, self.state_dir.as_deref());
+            self.health
+                .set_destination(&receiver, self.state_dir.as_deref());
+
             let worker = Worker {
                 receiver,
                 keepers: Arc::clone(&self.keepers),
@@ -169,16 +176,20 @@ impl Supervisor {
                     tracing::error!(receiver = self.name, "alert worker crashed: {error}")
                 }
             }
+
             let why = "its worker crashed; this is a bug, please report it";
             self.health.failed(&self.name, why, false);
-            (outbox, pause) = (Outbox::new(&self.name), OPEN_AGAIN);
+            outbox = Outbox::new(&self.name);
+            pause = REOPEN_AFTER;
         }
     }
 
     /// Waits for `pause`, and then tries to open the receiver until that succeeds.
     async fn open(&self, mut pause: Duration) -> OpenReceiver {
         loop {
-            sleep(std::mem::replace(&mut pause, OPEN_AGAIN)).await;
+            sleep(pause).await;
+            pause = REOPEN_AFTER;
+
             let (tables, name) = (Arc::clone(&self.tables), self.name.clone());
             // A secret can be on a file system that hangs, such as /etc/pve.
             let mut opening = spawn_blocking(move || {
@@ -186,13 +197,14 @@ impl Supervisor {
                 let row = rows.iter().find(|row| row.receiver.name() == name)?;
                 Some(row.open())
             });
-            let opened = match timeout(OPEN_AGAIN, &mut opening).await {
+            let opened = match timeout(REOPEN_AFTER, &mut opening).await {
                 Ok(opened) => opened,
                 Err(_) => {
                     self.disable("reading its files hangs");
                     opening.await
                 }
             };
+
             match opened.ok().flatten() {
                 Some(Ok(receiver)) => {
                     if self.health.opened(&self.name) {
@@ -224,7 +236,7 @@ struct WorkerSet {
 impl WorkerSet {
     /// Waits for the messages in flight and returns the outboxes. The next workers need them to
     /// avoid resending messages whose delivery is not on disk yet.
-    async fn end(mut self) -> BTreeMap<String, Outbox> {
+    async fn stop(mut self) -> BTreeMap<String, Outbox> {
         self.background.shutdown().await;
         self.stop.send_replace(true);
         let mut outboxes = BTreeMap::new();

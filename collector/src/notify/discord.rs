@@ -29,7 +29,7 @@ const FIELD_CHARS: usize = 1_024;
 const UNKNOWN_MESSAGE: u64 = 10_008;
 /// The error codes for an archived thread and for a forum URL without a thread. Both are problems
 /// of the URL, not of the message.
-const THREADS: [u64; 2] = [50_083, 220_001];
+const THREAD_ERRORS: [u64; 2] = [50_083, 220_001];
 
 config_file::keys! {
     struct DiscordRow;
@@ -60,7 +60,7 @@ impl Receiver for DiscordRow {
 
 impl Discord {
     /// Splits the URL into its base and its query, which can select a thread.
-    fn parts(&self) -> (&str, Option<&str>) {
+    fn split_url(&self) -> (&str, Option<&str>) {
         match self.url.get().split_once('?') {
             Some((url, query)) => (url, Some(query)),
             None => (self.url.get(), None),
@@ -70,7 +70,7 @@ impl Discord {
 
 impl Chat for Discord {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
-        let (url, query) = self.parts();
+        let (url, query) = self.split_url();
         let payload = payload(sending);
         Some(match send_mode(sending)? {
             SendMode::New => {
@@ -91,28 +91,19 @@ impl Chat for Discord {
     }
 
     fn read(&self, sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
-        let came = body(answer);
+        let reply = body(answer);
+        let code = at(&reply, "/code").as_u64();
         match answer.status {
-            200..=299 => delivered(sending, at(&came, "/id").as_str().map(str::to_owned)),
-            404 if at(&came, "/code") == UNKNOWN_MESSAGE => DeliveryOutcome::FirstIsGone,
-            400 if at(&came, "/code")
-                .as_u64()
-                .is_some_and(|code| THREADS.contains(&code)) =>
-            {
-                later(answer)
-            }
-            429 => {
-                let header = answer.headers.get("x-ratelimit-reset-after");
-                let header = header.and_then(|text| text.trim().parse().ok());
-                let header = header.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-                match seconds(at(&came, "/retry_after")).or(header) {
-                    Some(after) => DeliveryOutcome::Later {
-                        after: Some(after),
-                        why: summary(answer),
-                    },
-                    None => later(answer),
-                }
-            }
+            200..=299 => delivered(sending, at(&reply, "/id").as_str().map(str::to_owned)),
+            404 if code == Some(UNKNOWN_MESSAGE) => DeliveryOutcome::FirstIsGone,
+            400 if code.is_some_and(|code| THREAD_ERRORS.contains(&code)) => later(answer),
+            429 => match rate_limit_delay(answer, &reply) {
+                Some(after) => DeliveryOutcome::Later {
+                    after: Some(after),
+                    why: summary(answer),
+                },
+                None => later(answer),
+            },
             _ => by_status(answer),
         }
     }
@@ -125,9 +116,19 @@ impl Chat for Discord {
     fn secrets(&self) -> Vec<&str> {
         let mut secrets = self.url.secrets();
         // Mask the base URL too, because the URL for editing a message starts with it.
-        secrets.push(self.parts().0);
+        secrets.push(self.split_url().0);
         secrets
     }
+}
+
+/// Returns how long Discord asks to wait. The body takes precedence over the header.
+fn rate_limit_delay(answer: &ChatAnswer, json: &Json) -> Option<Duration> {
+    if let Some(delay) = seconds(at(json, "/retry_after")) {
+        return Some(delay);
+    }
+
+    let header = answer.headers.get("x-ratelimit-reset-after")?;
+    Duration::try_from_secs_f64(header.trim().parse().ok()?).ok()
 }
 
 fn payload(sending: &OutgoingMessage<'_>) -> Json {
@@ -152,15 +153,17 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
 /// Converts lines to embed fields. A field's value must not be empty.
 fn fields(lines: &[MessageLine]) -> Vec<Json> {
     let shared = fitted_lines(lines, FIELDS_CHARS, 0, MARKDOWN);
-    let cut = lines.iter().zip(shared).map(|(line, (label, words))| {
+    let mut fields = Vec::new();
+    for (line, (label, words)) in lines.iter().zip(shared) {
         let words = match utf16(&words) {
             0 => "…".to_owned(),
             long if long > FIELD_CHARS => fitted(&line.words, FIELD_CHARS, MARKDOWN),
             _ => words,
         };
-        json!({"name": fitted(label, FIELD_CHARS, PLAIN), "value": words, "inline": false})
-    });
-    cut.collect()
+        let name = fitted(label, FIELD_CHARS, PLAIN);
+        fields.push(json!({"name": name, "value": words, "inline": false}));
+    }
+    fields
 }
 
 #[cfg(test)]

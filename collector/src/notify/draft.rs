@@ -77,22 +77,17 @@ impl Draft {
         text
     }
 
+    /// Converts what a person typed to a value in TOML's syntax.
     fn literal(&self, key: &DeclaredKey, typed: &str) -> String {
         if is_secret(key) {
             return quoted(typed);
         }
 
-        let is_list = self.accepts(key, "[]").is_ok();
+        if self.accepts(key, "[]").is_ok() {
+            return list_literal(typed);
+        }
+
         match Value::parse(typed).map(toml::Spanned::into_inner) {
-            Ok(Value::Array(_)) if is_list => typed.to_owned(),
-            Ok(Value::String(_)) if is_list => format!("[{typed}]"),
-            _ if is_list => {
-                let items = typed
-                    .split(',')
-                    .map(str::trim)
-                    .filter(|item| !item.is_empty());
-                format!("[{}]", Vec::from_iter(items.map(quoted)).join(", "))
-            }
             Ok(Value::String(_)) => typed.to_owned(),
             Ok(_) if self.accepts(key, &quoted(typed)).is_err() => typed.to_owned(),
             _ => quoted(typed),
@@ -106,6 +101,21 @@ impl Draft {
 
 pub(crate) fn is_secret(key: &DeclaredKey) -> bool {
     key.type_id == TypeId::of::<Secret>()
+}
+
+/// Converts a TOML array, one string in quotes, or items separated by commas to a TOML array.
+fn list_literal(typed: &str) -> String {
+    match Value::parse(typed).map(toml::Spanned::into_inner) {
+        Ok(Value::Array(_)) => typed.to_owned(),
+        Ok(Value::String(_)) => format!("[{typed}]"),
+        _ => {
+            let items = typed
+                .split(',')
+                .map(str::trim)
+                .filter(|item| !item.is_empty());
+            format!("[{}]", Vec::from_iter(items.map(quoted)).join(", "))
+        }
+    }
 }
 
 /// Without control characters, a JSON string is also a TOML string.

@@ -7,7 +7,7 @@
 use serde_json::json;
 
 use super::parts::{
-    PLAIN_BYTES, Tone, fitted, http, is_news, lines, link, plain_lines, set, title,
+    PLAIN_BYTES, Tone, http, is_news, lead_line, lines, link, plain_lines, set, title,
 };
 use super::row::{missing, name, web_address};
 use super::{
@@ -59,11 +59,11 @@ impl Chat for Gotify {
         if !is_news(message) {
             return None;
         }
-        let (title, whole) = title(message, TITLE_BYTES, PLAIN_BYTES);
-        let mut text = whole.map_or(String::new(), |whole| {
-            fitted(&whole, HEADLINE_BYTES, PLAIN_BYTES) + "\n"
-        });
+
+        let (title, lead) = title(message, TITLE_BYTES, PLAIN_BYTES);
+        let mut text = lead_line(lead.as_deref(), HEADLINE_BYTES, PLAIN_BYTES, "\n");
         text.push_str(&plain_lines(&lines(sending), LINES_BYTES, PLAIN_BYTES));
+
         let mut extras = json!({"client::display": {"contentType": "text/plain"}});
         if let Some(link) = link(message) {
             set(
@@ -72,6 +72,7 @@ impl Chat for Gotify {
                 json!({"click": {"url": link}}),
             );
         }
+
         let payload = json!({
             "title": title,
             "message": text,

@@ -58,7 +58,10 @@ impl ReceiverFailure {
 
 impl DeliveryHealth {
     /// Sets the list of receivers. Receivers that remain in the list keep their health.
-    pub(super) fn are<'a>(&self, receivers: impl IntoIterator<Item = (&'a str, &'static str)>) {
+    pub(super) fn set_receivers<'a>(
+        &self,
+        receivers: impl IntoIterator<Item = (&'a str, &'static str)>,
+    ) {
         let mut known = self.lock();
         let mut before = std::mem::take(&mut *known);
         for (name, kind) in receivers {
@@ -68,7 +71,7 @@ impl DeliveryHealth {
     }
 
     /// Records which destination a receiver's worker sends to from now on.
-    pub(super) fn uses(&self, receiver: &Arc<OpenReceiver>, state_dir: Option<&Path>) {
+    pub(super) fn set_destination(&self, receiver: &Arc<OpenReceiver>, state_dir: Option<&Path>) {
         let mut known = self.lock();
         let Some(state) = known.get_mut(&receiver.name) else {
             return;
@@ -93,7 +96,7 @@ impl DeliveryHealth {
         }
         match &result {
             Ok(()) => {
-                self.arrived(name);
+                self.delivered(name);
             }
             // No worker retries a test, so a probe must find out when the receiver works again.
             Err(why) => {
@@ -116,7 +119,7 @@ impl DeliveryHealth {
     }
 
     /// Records a delivery. Returns whether the receiver was failing before.
-    pub(super) fn arrived(&self, name: &str) -> bool {
+    pub(super) fn delivered(&self, name: &str) -> bool {
         if let Some(record) = self.lock().get(name).and_then(|state| state.record.clone()) {
             record.delivered(wall_clock::unix_ms());
         }
@@ -125,7 +128,7 @@ impl DeliveryHealth {
 
     /// Records that the receiver does not fail. Returns whether it did before.
     pub(super) fn recovered(&self, name: &str) -> bool {
-        self.change(name, |failure| failure.take().is_some())
+        self.update_failure(name, |failure| failure.take().is_some())
     }
 
     /// Records a failure. Returns whether it is the first one since the last delivery.
@@ -133,9 +136,9 @@ impl DeliveryHealth {
         if let Some(record) = self.lock().get(name).and_then(|state| state.record.clone()) {
             record.failed();
         }
-        self.change(name, |failure| {
+        self.update_failure(name, |failure| {
             let is_first = failure.is_none();
-            renew(failure, why).is_critical |= is_critical;
+            start_or_update(failure, why).is_critical |= is_critical;
             is_first
         })
     }
@@ -145,14 +148,17 @@ impl DeliveryHealth {
         if let Some(state) = self.lock().get_mut(name) {
             (state.open, state.record) = (None, None);
         }
-        self.change(name, |failure| {
-            !std::mem::replace(&mut renew(failure, why).is_disabled, true)
+        self.update_failure(name, |failure| {
+            let failure = start_or_update(failure, why);
+            let was_disabled = failure.is_disabled;
+            failure.is_disabled = true;
+            !was_disabled
         })
     }
 
     /// Records that the receiver was opened. Returns whether it was disabled before.
     pub(super) fn opened(&self, name: &str) -> bool {
-        self.change(name, |failure| {
+        self.update_failure(name, |failure| {
             failure.take_if(|failure| failure.is_disabled).is_some()
         })
     }
@@ -192,15 +198,16 @@ impl DeliveryHealth {
         all
     }
 
-    fn change(
+    /// Runs `update` on the receiver's failure. Returns `false` for an unknown receiver.
+    fn update_failure(
         &self,
         name: &str,
-        change: impl FnOnce(&mut Option<ReceiverFailure>) -> bool,
+        update: impl FnOnce(&mut Option<ReceiverFailure>) -> bool,
     ) -> bool {
         let mut known = self.lock();
         known
             .get_mut(name)
-            .is_some_and(|state| change(&mut state.failure))
+            .is_some_and(|state| update(&mut state.failure))
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, ReceiverState>> {
@@ -211,7 +218,10 @@ impl DeliveryHealth {
 }
 
 /// Starts a failure, or gives the current one a new reason.
-fn renew<'a>(failure: &'a mut Option<ReceiverFailure>, why: &str) -> &'a mut ReceiverFailure {
+fn start_or_update<'a>(
+    failure: &'a mut Option<ReceiverFailure>,
+    why: &str,
+) -> &'a mut ReceiverFailure {
     let failure = failure.get_or_insert_with(|| ReceiverFailure {
         since: Instant::now(),
         since_unix_ms: wall_clock::unix_ms(),

@@ -147,12 +147,12 @@ mod tests {
         };
         let cluster = ClusterId::new("00000000-0000-4000-8000-000000000001").unwrap();
         let keeper = check.keepers.keeper(&cluster).await.unwrap();
-        keeper.called("pve".to_owned()).await;
+        keeper.set_name("pve".to_owned()).await;
         let reason = async || reason_to_pause(&check).await.unwrap_or_default();
         let set = |policy: Policy| routes.send_replace(Arc::new(policy));
         assert_eq!(reason().await, "no receiver is configured");
         set(policy(&["ops"]));
-        check.health.are([("ops", "webhook")]);
+        check.health.set_receivers([("ops", "webhook")]);
         assert_eq!(reason().await, "");
 
         check.health.disabled("ops", "no secret");
@@ -163,7 +163,7 @@ mod tests {
         // Only the monotonic clock advances here.
         tokio::time::sleep(RECEIVER_RESTART).await;
         assert_eq!(reason().await, "alerts do not reach receiver ops");
-        check.health.arrived("ops");
+        check.health.delivered("ops");
 
         let mut misspelt = policy(&["ops"]);
         misspelt.routes[0].clusters = vec![Pattern::new("pev").unwrap()];

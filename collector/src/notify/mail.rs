@@ -10,16 +10,16 @@ use std::time::{Duration, UNIX_EPOCH};
 use config_file::value::{refused, text, texts};
 use config_file::{KeyConflict, Taken, Value};
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
-use lettre::message::{Mailbox, Message as Letter, MultiPart, SinglePart};
+use lettre::message::{Mailbox, Message as Email, MultiPart, SinglePart};
 
 use alerts::alert::MessageLine;
 
 use super::parts::{
     HTML_BYTES, PLAIN_BYTES, Tone, fitted, fitted_lines, is_news, lines, link, plain_lines,
 };
-use super::row::{missing, name, word};
+use super::row::{missing, name, user_with_password, word};
 use super::{
-    Chat, ChatAnswer, ChatRequest, DeliveryOutcome, Mail as Sent, MailSecurity, MailServer,
+    Chat, ChatAnswer, ChatRequest, DeliveryOutcome, Mail, MailSecurity, MailServer,
     OutgoingMessage, Receiver, Secret, SecretError, later, secret, summary,
 };
 
@@ -54,17 +54,7 @@ fn check_row(row: &MailRow) -> Vec<KeyConflict> {
         ("from", row.from.is_some()),
         ("to", !row.to.is_empty()),
     ]);
-    if row.user.is_empty() == row.password.is_set() {
-        let key = if row.user.is_empty() {
-            "user"
-        } else {
-            "password"
-        };
-        found.push(KeyConflict::new(
-            key,
-            "is missing: `user` and `password` go together",
-        ));
-    }
+    found.extend(user_with_password(&row.user, &row.password));
     if row.security == MailSecurity::None && !row.user.is_empty() {
         let why = "is \"none\": a password would be sent in the clear; \"starttls\" and \"tls\" encrypt it";
         found.push(KeyConflict::new("security", why));
@@ -95,26 +85,26 @@ fn mailbox(value: &Value<'_>) -> Taken<Option<Mailbox>> {
     if text.is_empty() {
         return Ok(None);
     }
-    parsed(text, MAILBOX).map(Some)
+    parse_mailbox(text, MAILBOX).map(Some)
 }
 
 fn mailboxes(value: &Value<'_>) -> Taken<Vec<Mailbox>> {
     const ALLOWED: &str = "a list of at most 50 addresses in quotes, such as [\"ops@example.com\"]";
-    let boxes = texts(value, ALLOWED)?.into_iter();
-    let boxes: Vec<Mailbox> = boxes
-        .map(|text| parsed(text, ALLOWED))
-        .collect::<Taken<_>>()?;
+    let mut boxes = Vec::new();
+    for address in texts(value, ALLOWED)? {
+        boxes.push(parse_mailbox(address, ALLOWED)?);
+    }
     if boxes.len() > MAX_TO {
         return Err(refused(ALLOWED, format_args!("one of {}", boxes.len())));
     }
     Ok(boxes)
 }
 
-fn parsed(text: &str, allowed: &str) -> Taken<Mailbox> {
-    let parsed = text.parse().ok();
-    parsed
-        .filter(|_| !text.chars().any(char::is_control))
-        .ok_or_else(|| refused(allowed, format_args!("{text:?}")))
+fn parse_mailbox(text: &str, allowed: &str) -> Taken<Mailbox> {
+    match text.parse::<Mailbox>() {
+        Ok(mailbox) if !text.chars().any(char::is_control) => Ok(mailbox),
+        _ => Err(refused(allowed, format_args!("{text:?}"))),
+    }
 }
 
 #[derive(Debug)]
@@ -130,11 +120,6 @@ impl Receiver for MailRow {
     }
 
     fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
-        let wrong = |key, why| SecretError::Wrong {
-            receiver: self.name.clone(),
-            key,
-            why,
-        };
         let login = if self.user.is_empty() {
             None
         } else {
@@ -149,6 +134,12 @@ impl Receiver for MailRow {
             (0, MailSecurity::None) => 25,
             (port, _) => port,
         };
+        let from = self.from.clone().ok_or_else(|| SecretError::Wrong {
+            receiver: self.name.clone(),
+            key: "from",
+            why: "is missing",
+        })?;
+
         let mail = MailChat {
             server: MailServer {
                 host: self.server.clone(),
@@ -156,10 +147,7 @@ impl Receiver for MailRow {
                 security: self.security,
                 login,
             },
-            from: self
-                .from
-                .clone()
-                .ok_or_else(|| wrong("from", "is missing"))?,
+            from,
             to: self.to.clone(),
         };
         Ok(Box::new(mail))
@@ -173,7 +161,7 @@ impl Chat for MailChat {
         }
         // This cannot fail: addresses and headers were validated earlier.
         let email = self.email(sending).ok()?;
-        Some(ChatRequest::Mail(Box::new(Sent {
+        Some(ChatRequest::Mail(Box::new(Mail {
             server: self.server.clone(),
             from: self.from.email.clone(),
             to: self.to.iter().map(|to| to.email.clone()).collect(),
@@ -200,60 +188,64 @@ impl Chat for MailChat {
     }
 
     fn secrets(&self) -> Vec<&str> {
-        let login = self.server.login.as_ref();
-        login
-            .map(|(_, password)| password.get())
-            .into_iter()
-            .collect()
+        match &self.server.login {
+            Some((_, password)) => vec![password.get()],
+            None => Vec::new(),
+        }
     }
 }
 
 impl MailChat {
-    fn email(&self, sending: &OutgoingMessage<'_>) -> Result<Letter, lettre::error::Error> {
+    fn email(&self, sending: &OutgoingMessage<'_>) -> Result<Email, lettre::error::Error> {
         let message = sending.message;
         let at = Duration::from_millis(u64::try_from(sending.now_unix_ms).unwrap_or_default());
-        let thread = self.id("thread", sending.thread);
-        let mut builder = Letter::builder()
+        let thread = self.message_id("thread", sending.thread);
+        let mut builder = Email::builder()
             .from(self.from.clone())
             .date(UNIX_EPOCH + at)
             .subject(fitted(&message.summary(), SUBJECT_BYTES, PLAIN_BYTES).replace('\n', " "))
-            .message_id(Some(self.id("message", sending.key)))
+            .message_id(Some(self.message_id("message", sending.key)))
             .in_reply_to(thread.clone())
             .references(thread)
-            .raw_header(raw("Auto-Submitted", "auto-generated"))
-            .raw_header(raw("X-Quorate-Kind", message.kind.name()));
+            .raw_header(raw_header("Auto-Submitted", "auto-generated"))
+            .raw_header(raw_header("X-Quorate-Kind", message.kind.name()));
         for to in &self.to {
             builder = builder.to(to.clone());
         }
-        let boundary = format!("quorate-{}", safe(sending.key));
+
+        let boundary = format!("quorate-{}", safe_key(sending.key));
         let parts = MultiPart::alternative()
             .boundary(boundary)
             .singlepart(
                 SinglePart::builder()
                     .header(ContentType::TEXT_PLAIN)
-                    .body(plain(sending)),
+                    .body(plain_body(sending)),
             )
             .singlepart(
                 SinglePart::builder()
                     .header(ContentType::TEXT_HTML)
-                    .body(html(sending)),
+                    .body(html_body(sending)),
             );
         builder.multipart(parts)
     }
 
     /// Builds a message id of the form `<quorate.WHAT.KEY@DOMAIN>`.
-    fn id(&self, what: &str, of: &str) -> String {
-        format!("<quorate.{what}.{}@{}>", safe(of), self.from.email.domain())
+    fn message_id(&self, what: &str, of: &str) -> String {
+        format!(
+            "<quorate.{what}.{}@{}>",
+            safe_key(of),
+            self.from.email.domain()
+        )
     }
 }
 
-fn raw(name: &'static str, value: &str) -> HeaderValue {
+fn raw_header(name: &'static str, value: &str) -> HeaderValue {
     HeaderValue::new(HeaderName::new_from_ascii_str(name), value.to_owned())
 }
 
 /// Converts a key to at most 60 characters that are valid in an id and in a MIME boundary.
 /// Different keys give different results.
-fn safe(key: &str) -> String {
+fn safe_key(key: &str) -> String {
     let is_safe = key.len() <= 60
         && key
             .bytes()
@@ -261,18 +253,19 @@ fn safe(key: &str) -> String {
     if is_safe && !key.is_empty() {
         return key.to_owned();
     }
+
     let digest = ring::digest::digest(&ring::digest::SHA256, key.as_bytes());
     let bytes = digest.as_ref().iter().take(20);
     bytes.map(|byte| format!("{byte:02x}")).collect()
 }
 
-fn plain(sending: &OutgoingMessage<'_>) -> String {
+fn plain_body(sending: &OutgoingMessage<'_>) -> String {
     let headline = fitted(&sending.message.summary(), HEADLINE_BYTES, PLAIN_BYTES);
     let below = plain_lines(&lines(sending), LINES_BYTES, PLAIN_BYTES);
     format!("{headline}\n\n{below}\n")
 }
 
-fn html(sending: &OutgoingMessage<'_>) -> String {
+fn html_body(sending: &OutgoingMessage<'_>) -> String {
     let message = sending.message;
     let headline = fitted(&message.summary(), HEADLINE_BYTES, HTML_BYTES);
     let colour = Tone::from_message(message).hex();
@@ -280,6 +273,7 @@ fn html(sending: &OutgoingMessage<'_>) -> String {
         "<!DOCTYPE html>\n<html><body style=\"font-family: sans-serif\">\n\
          <p style=\"border-left: 6px solid {colour}; padding-left: 10px\"><b>{headline}</b></p>\n<table cellpadding=\"4\">\n"
     );
+
     let link = link(message).map(|link| fitted(link, usize::MAX, HTML_BYTES));
     for (label, words) in fitted_lines(&lines(sending), LINES_BYTES, 0, HTML_BYTES) {
         let words = match &link {
@@ -330,8 +324,8 @@ mod tests {
 
     #[test]
     fn unsafe_keys_are_hashed_to_distinct_ids() {
-        assert_eq!(safe("a-1"), "a-1");
-        let (one, other) = (safe("a@b>\r\nBcc: x"), safe("a@b>\r\nBcc: y"));
+        assert_eq!(safe_key("a-1"), "a-1");
+        let (one, other) = (safe_key("a@b>\r\nBcc: x"), safe_key("a@b>\r\nBcc: y"));
         assert_eq!((one.len(), one == other), (40, false));
     }
 }

@@ -14,6 +14,7 @@ impl SecretMask {
             secrets.push(in_json.trim_matches('"').to_owned());
             secrets.push(secret.to_owned());
         }
+
         secrets.retain(|secret| !secret.is_empty());
         // Longest first, because one secret can contain another.
         secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
@@ -30,8 +31,10 @@ impl SecretMask {
     }
 
     pub(crate) fn hide(&self, text: &str) -> String {
-        self.0
-            .iter()
-            .fold(text.to_owned(), |text, secret| text.replace(secret, "***"))
+        let mut text = text.to_owned();
+        for secret in &self.0 {
+            text = text.replace(secret, "***");
+        }
+        text
     }
 }

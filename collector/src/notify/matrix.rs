@@ -91,6 +91,7 @@ impl Chat for Matrix {
             }
             (SendMode::New, None) => {}
         }
+
         let url = format!(
             "{}/_matrix/client/v3/rooms/{}/send/m.room.message/{}",
             self.homeserver,
@@ -101,15 +102,15 @@ impl Chat for Matrix {
     }
 
     fn read(&self, sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
-        let came = body(answer);
+        let reply = body(answer);
         match (
             answer.status,
-            at(&came, "/errcode").as_str().unwrap_or_default(),
+            at(&reply, "/errcode").as_str().unwrap_or_default(),
         ) {
             (200..=299, _) => {
-                delivered(sending, at(&came, "/event_id").as_str().map(str::to_owned))
+                delivered(sending, at(&reply, "/event_id").as_str().map(str::to_owned))
             }
-            (_, "M_LIMIT_EXCEEDED") => match at(&came, "/retry_after_ms").as_u64() {
+            (_, "M_LIMIT_EXCEEDED") => match at(&reply, "/retry_after_ms").as_u64() {
                 Some(ms) => DeliveryOutcome::Later {
                     after: Some(std::time::Duration::from_millis(ms)),
                     why: summary(answer),
@@ -138,6 +139,7 @@ fn content(sending: &OutgoingMessage<'_>) -> Json {
         Tone::from_message(message).hex(),
         fitted(&headline, HEADLINE_BYTES, HTML_BYTES)
     );
+
     let link = link(message).filter(|link| link.len() <= LINES_BYTES / 4);
     for (label, words) in fitted_lines(&lines, LINES_BYTES, "<br><i>:</i> ".len(), HTML_BYTES) {
         let words = match link {
@@ -149,6 +151,7 @@ fn content(sending: &OutgoingMessage<'_>) -> Json {
         };
         html.push_str(&format!("<br><i>{label}:</i> {words}"));
     }
+
     let body = format!(
         "{}\n{}",
         fitted(&headline, HEADLINE_BYTES, PLAIN_BYTES),

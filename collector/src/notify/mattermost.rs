@@ -11,7 +11,7 @@ use serde_json::{Value as Json, json};
 
 use super::parts::{
     MARKDOWN, NO_MENTIONS, SendMode, Tone, at, bearer, body, delivered, fitted, fitted_lines, http,
-    is_news, lines, link, path_segment, send_mode, set, title,
+    is_news, lead_line, lines, link, path_segment, send_mode, set, title,
 };
 use super::row::{SecretUrl, missing, name, url_or_token, web_address, word};
 use super::{
@@ -88,6 +88,7 @@ impl Chat for Mattermost {
                 channel_id,
             } => (server, token, channel_id),
         };
+
         let headers = vec![bearer(token)];
         Some(match send_mode(sending)? {
             SendMode::New => {
@@ -103,21 +104,25 @@ impl Chat for Mattermost {
     }
 
     fn read(&self, sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
-        let came = body(answer);
+        let reply = body(answer);
         if matches!(self, Self::Bot { .. }) && (200..=299).contains(&answer.status) {
-            return delivered(sending, at(&came, "/id").as_str().map(str::to_owned));
+            return delivered(sending, at(&reply, "/id").as_str().map(str::to_owned));
         }
+
         let is_edit = matches!(self, Self::Bot { .. })
             && matches!(send_mode(sending), Some(SendMode::Edit(_)));
         let is_too_late =
-            at(&came, "/id") == "api.post.update_post.permissions_time_limit.app_error";
+            at(&reply, "/id") == "api.post.update_post.permissions_time_limit.app_error";
         if is_edit && (answer.status == 404 || is_too_late) {
             return DeliveryOutcome::FirstIsGone;
         }
-        let error = at(&came, "/id").as_str().unwrap_or_default();
+
+        let error = at(&reply, "/id").as_str().unwrap_or_default();
         match error.strip_prefix("web.incoming_webhook.") {
             // A problem with the webhook or its channel, not with the message.
-            Some(of) if !of.starts_with("text") && !of.starts_with("parse") => later(answer),
+            Some(cause) if !cause.starts_with("text") && !cause.starts_with("parse") => {
+                later(answer)
+            }
             _ => by_status(answer),
         }
     }
@@ -132,11 +137,10 @@ impl Chat for Mattermost {
 
 fn attachments(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
-    let (title, whole) = title(message, TITLE_CHARS, MARKDOWN);
-    let mut text = whole.map_or(String::new(), |whole| {
-        fitted(&whole, HEADLINE_CHARS, MARKDOWN) + "\n"
-    });
-    text.push_str(&marked(&lines(sending)));
+    let (title, lead) = title(message, TITLE_CHARS, MARKDOWN);
+    let mut text = lead_line(lead.as_deref(), HEADLINE_CHARS, MARKDOWN, "\n");
+    text.push_str(&markdown_lines(&lines(sending)));
+
     let mut attachment = json!({
         // The text of notifications. It is not parsed as Markdown.
         "fallback": fitted(&message.summary(), TITLE_CHARS, NO_MENTIONS),
@@ -150,7 +154,7 @@ fn attachments(sending: &OutgoingMessage<'_>) -> Json {
     json!([attachment])
 }
 
-fn marked(lines: &[MessageLine]) -> String {
+fn markdown_lines(lines: &[MessageLine]) -> String {
     let rendered = fitted_lines(lines, LINES_CHARS, "**:**   \n".len(), MARKDOWN);
     let rendered = rendered
         .into_iter()

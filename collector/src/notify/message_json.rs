@@ -3,11 +3,10 @@
 //! `docs/reference/alerts.md` documents the format. Fields can be added freely; `version` changes when a
 //! field is removed or changes its meaning.
 
-use jiff::Timestamp;
 use serde_json::{Value as Json, json};
 
 use super::OutgoingMessage;
-use super::parts::{PLAIN_BYTES, fitted};
+use super::parts::{PLAIN_BYTES, fitted, rfc3339};
 
 const VERSION: u32 = 1;
 /// The limit for each text field, far above the length of any real sentence.
@@ -16,46 +15,54 @@ const MAX_TEXTS: usize = 32;
 
 pub(super) fn message_json(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
-    let text = |text: &str| fitted(text, TEXT_BYTES, PLAIN_BYTES);
-    let texts = |texts: &[String]| -> Vec<String> {
-        texts.iter().take(MAX_TEXTS).map(|one| text(one)).collect()
-    };
-    let people = message.text.people.iter().take(MAX_TEXTS).map(
-        |one| json!({"action": one.action, "name": text(&one.name), "reason": text(&one.reason)}),
-    );
+    let mut people = Vec::new();
+    for person in message.text.people.iter().take(MAX_TEXTS) {
+        people.push(json!({
+            "action": person.action,
+            "name": limited(&person.name),
+            "reason": limited(&person.reason),
+        }));
+    }
+
     json!({
         "version": VERSION,
         "delivery": sending.key,
         "thread": sending.thread,
         "kind": message.kind.name(),
-        "cluster": {"id": text(&message.cluster_id), "name": text(&message.cluster)},
+        "cluster": {"id": limited(&message.cluster_id), "name": limited(&message.cluster)},
         "incident": {
             "number": message.incident,
-            "rule": text(&message.rule),
-            "subject": text(&message.subject),
+            "rule": limited(&message.rule),
+            "subject": limited(&message.subject),
             "severity": message.severity.to_string(),
-            "headline": text(&message.text.title()),
-            "detail": text(&message.text.details()),
+            "headline": limited(&message.text.title()),
+            "detail": limited(&message.text.details()),
             "guests": views::convert::guests(&message.text),
-            "people": Vec::from_iter(people),
-            "began": moment(message.began_unix_ms),
-            "at": moment(message.at_unix_ms),
+            "people": people,
+            "began": rfc3339(message.began_unix_ms),
+            "at": rfc3339(message.at_unix_ms),
             "explains": message.explains,
         },
-        "summary": text(&message.summary()),
-        "quorum": text(&message.quorum),
-        "evidence": texts(&message.evidence),
-        "others": texts(&message.others),
-        "remedy": texts(&message.remedy),
-        "link": text(&message.link),
+        "summary": limited(&message.summary()),
+        "quorum": limited(&message.quorum),
+        "evidence": limited_list(&message.evidence),
+        "others": limited_list(&message.others),
+        "remedy": limited_list(&message.remedy),
+        "link": limited(&message.link),
         "recorded": sending.is_recorded,
     })
 }
 
-fn moment(unix_ms: i64) -> String {
-    Timestamp::from_millisecond(unix_ms)
-        .unwrap_or(Timestamp::UNIX_EPOCH)
-        .to_string()
+fn limited(text: &str) -> String {
+    fitted(text, TEXT_BYTES, PLAIN_BYTES)
+}
+
+fn limited_list(texts: &[String]) -> Vec<String> {
+    texts
+        .iter()
+        .take(MAX_TEXTS)
+        .map(|text| limited(text))
+        .collect()
 }
 
 #[cfg(test)]

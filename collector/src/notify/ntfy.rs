@@ -9,7 +9,7 @@ use config_file::KeyConflict;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
-    PLAIN_BYTES, Tone, bearer, fitted, http, is_news, lines, link, plain_lines, set, title,
+    PLAIN_BYTES, Tone, bearer, http, is_news, lead_line, lines, link, plain_lines, set, title,
 };
 use super::row::{missing, name, web_address};
 use super::{
@@ -65,14 +65,12 @@ impl Receiver for NtfyRow {
                 why: "must be at most 64 letters, digits, _ and -",
             });
         }
-        let token = self
-            .token
-            .is_set()
-            .then(|| self.token.reveal(&self.name, "token"));
+
+        let token = self.token.reveal_if_set(&self.name, "token")?;
         Ok(Box::new(Ntfy {
             server: self.server.clone(),
             topic,
-            token: token.transpose()?,
+            token,
         }))
     }
 }
@@ -94,12 +92,11 @@ impl Chat for Ntfy {
 impl Ntfy {
     fn payload(&self, sending: &OutgoingMessage<'_>) -> Json {
         let message = sending.message;
-        let (title, whole) = title(message, TITLE_BYTES, PLAIN_BYTES);
-        let mut text = whole.map_or(String::new(), |whole| {
-            fitted(&whole, HEADLINE_BYTES, PLAIN_BYTES) + "\n"
-        });
+        let (title, lead) = title(message, TITLE_BYTES, PLAIN_BYTES);
+        let mut text = lead_line(lead.as_deref(), HEADLINE_BYTES, PLAIN_BYTES, "\n");
         text.push_str(&plain_lines(&lines(sending), LINES_BYTES, PLAIN_BYTES));
-        let (priority, tag) = looks(Tone::from_message(message));
+
+        let (priority, tag) = priority_and_tag(Tone::from_message(message));
         let mut payload = json!({
             "topic": self.topic.get(),
             "title": title,
@@ -115,7 +112,7 @@ impl Ntfy {
 }
 
 /// Returns ntfy's priority (1 to 5) and its name for the emoji shown before the title.
-fn looks(tone: Tone) -> (u8, &'static str) {
+fn priority_and_tag(tone: Tone) -> (u8, &'static str) {
     match tone {
         Tone::Critical => (5, "red_circle"),
         Tone::Warning => (4, "orange_circle"),

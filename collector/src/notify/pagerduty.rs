@@ -10,7 +10,7 @@ use judge::finding::Severity;
 use proto::hex::to_hex;
 use serde_json::{Map, Value as Json, json};
 
-use super::parts::{PLAIN, PLAIN_BYTES, fitted, fitted_lines, http, lines, link, set};
+use super::parts::{PLAIN, PLAIN_BYTES, fitted, fitted_lines, http, lines, link, rfc3339, set};
 use super::row::{missing, name, web_address};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
@@ -71,6 +71,7 @@ impl Chat for PagerDuty {
             | MessageKind::Again
             | MessageKind::Reminder => false,
         };
+
         let mut event = json!({
             "routing_key": self.routing_key.get(),
             "event_action": if is_end { "resolve" } else { "trigger" },
@@ -144,6 +145,7 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
             }
         }
     }
+
     // PagerDuty rejects an empty `source`, so use the cluster's id if it has no name.
     let source = if message.cluster.is_empty() {
         &message.cluster_id
@@ -158,7 +160,7 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
             Severity::Warning => "warning",
             Severity::Info => "info",
         },
-        "timestamp": jiff::Timestamp::from_millisecond(message.at_unix_ms).unwrap_or(jiff::Timestamp::UNIX_EPOCH).to_string(),
+        "timestamp": rfc3339(message.at_unix_ms),
         "component": word(&message.subject),
         "group": word(&message.cluster),
         "class": word(&message.rule),

@@ -199,7 +199,7 @@ pub(super) fn fitted(text: &str, room: usize, format: Format) -> String {
 
 /// Returns the largest length limit per text with which all texts fit into `room`. Long texts are
 /// thus truncated and short ones stay whole.
-pub(super) fn share(room: usize, sizes: &[usize]) -> usize {
+pub(super) fn fair_share(room: usize, sizes: &[usize]) -> usize {
     let (mut enough, mut too_much) = (0, room + 1);
     while enough + 1 < too_much {
         let middle = enough.midpoint(too_much);
@@ -226,7 +226,7 @@ pub(super) fn fitted_lines(
         let escaped = fitted(&line.words, usize::MAX, format);
         sizes.push((format.size)(line.label) + around + (format.size)(&escaped));
     }
-    let max_size = share(room, &sizes);
+    let max_size = fair_share(room, &sizes);
 
     let mut cut = Vec::new();
     for line in lines {
@@ -260,6 +260,22 @@ pub(super) fn title(message: &Message, room: usize, format: Format) -> (String, 
         fitted(&title, room, format),
         Some(lead).filter(|lead| !lead.is_empty()),
     )
+}
+
+/// Returns the first line of the body, as [`title`] returned it, with `end` appended. Without such a
+/// line, the result is empty.
+pub(super) fn lead_line(lead: Option<&str>, room: usize, format: Format, end: &str) -> String {
+    match lead {
+        Some(lead) => fitted(lead, room, format) + end,
+        None => String::new(),
+    }
+}
+
+/// Formats a time as in RFC 3339.
+pub(super) fn rfc3339(unix_ms: i64) -> String {
+    jiff::Timestamp::from_millisecond(unix_ms)
+        .unwrap_or(jiff::Timestamp::UNIX_EPOCH)
+        .to_string()
 }
 
 /// Returns the message's link if it is a plain HTTP or HTTPS URL.
@@ -320,6 +336,7 @@ pub(super) fn delivered(sending: &OutgoingMessage<'_>, receipt: Option<String>) 
     DeliveryOutcome::Delivered { receipt }
 }
 
+/// Reads a JSON number as a duration in seconds.
 pub(super) fn seconds(value: &Json) -> Option<Duration> {
     Duration::try_from_secs_f64(value.as_f64()?).ok()
 }
@@ -362,10 +379,10 @@ mod tests {
 
     #[test]
     fn long_texts_are_truncated_first() {
-        assert_eq!(share(100, &[10, 10]), 100);
-        assert_eq!(share(100, &[10, 200, 300]), 45);
-        assert_eq!(share(2, &[9, 9, 9]), 0);
-        assert_eq!(share(9, &[]), 9);
+        assert_eq!(fair_share(100, &[10, 10]), 100);
+        assert_eq!(fair_share(100, &[10, 200, 300]), 45);
+        assert_eq!(fair_share(2, &[9, 9, 9]), 0);
+        assert_eq!(fair_share(9, &[]), 9);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use facts::notification::{MAX_TEXT_BYTES, MAX_TITLE_BYTES, Notification, Notific
 use judge::finding::Severity;
 
 use super::collector_watch::is_own;
-use super::parts::{PLAIN_BYTES, fitted, is_news, lines, plain_lines, title};
+use super::parts::{PLAIN_BYTES, is_news, lead_line, lines, plain_lines, title};
 use super::row::name;
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, NodeCall, OutgoingMessage, Receiver,
@@ -50,9 +50,7 @@ impl Chat for Proxmox {
         }
 
         let (title, lead) = title(message, MAX_TITLE_BYTES, PLAIN_BYTES);
-        let mut text = lead.map_or(String::new(), |lead| {
-            fitted(&lead, HEADLINE_BYTES, PLAIN_BYTES) + "\n\n"
-        });
+        let mut text = lead_line(lead.as_deref(), HEADLINE_BYTES, PLAIN_BYTES, "\n\n");
         text.push_str(&plain_lines(&lines(sending), LINES_BYTES, PLAIN_BYTES));
 
         // RESOLVED keeps the incident's severity, so that it reaches the same targets.

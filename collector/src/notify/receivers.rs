@@ -54,7 +54,8 @@ impl ReceiverRow<'_> {
 /// Finds the receiver that a person means. Case matters only if two names differ in nothing else.
 pub(crate) fn find_name<'a>(names: &[&'a str], wanted: &str) -> Result<&'a str, String> {
     let exact = names.iter().find(|name| **name == wanted);
-    match exact.or_else(|| names.iter().find(|name| name.eq_ignore_ascii_case(wanted))) {
+    let in_any_case = names.iter().find(|name| name.eq_ignore_ascii_case(wanted));
+    match exact.or(in_any_case) {
         Some(name) => Ok(name),
         None if names.is_empty() => Err(format!(
             "there is no receiver {wanted:?}: the configuration names none"

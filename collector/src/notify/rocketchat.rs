@@ -12,8 +12,8 @@ use serde_json::{Value as Json, json};
 use alerts::alert::MessageLine;
 
 use super::parts::{
-    Format, SendMode, Tone, at, body, delivered, fitted, fitted_lines, http, is_news, lines, link,
-    send_mode, set, title, utf16,
+    Format, SendMode, Tone, at, body, delivered, fitted, fitted_lines, http, is_news, lead_line,
+    lines, link, send_mode, set, title, utf16,
 };
 use super::row::{SecretUrl, missing, name, url_or_token, web_address, word};
 use super::{
@@ -25,7 +25,7 @@ const HEADLINE_CHARS: usize = 1_000;
 const TITLE_CHARS: usize = 300;
 const LINES_CHARS: usize = 3_000;
 
-const MARKED: Format = Format {
+const MARKUP: Format = Format {
     escape: |c| match c {
         '*' => Some("\\*"),
         '_' => Some("\\_"),
@@ -101,8 +101,8 @@ impl Chat for RocketChat {
         let (server, token, user_id, channel) = match self {
             Self::Webhook(url) => {
                 let is_sent = is_news(sending.message);
-                return is_sent
-                    .then(|| http("POST", url.get().to_owned(), Vec::new(), &attached(sending)));
+                let url = url.get().to_owned();
+                return is_sent.then(|| http("POST", url, Vec::new(), &with_attachment(sending)));
             }
             Self::User {
                 server,
@@ -111,12 +111,13 @@ impl Chat for RocketChat {
                 channel,
             } => (server, token, user_id, channel),
         };
+
         let headers = vec![
             ("x-auth-token", token.get().to_owned()),
             ("x-user-id", user_id.clone()),
         ];
-        let text = words(sending);
-        let (verb, payload) = match send_mode(sending)? {
+        let text = message_text(sending);
+        let (method, payload) = match send_mode(sending)? {
             SendMode::Edit(first) => {
                 let (room, id) = first.split_once('/').unwrap_or(("", first));
                 (
@@ -136,22 +137,23 @@ impl Chat for RocketChat {
         };
         Some(http(
             "POST",
-            format!("{server}/api/v1/{verb}"),
+            format!("{server}/api/v1/{method}"),
             headers,
             &payload,
         ))
     }
 
     fn read(&self, sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
-        let came = body(answer);
-        let error = at(&came, "/error").as_str().unwrap_or_default();
-        let ids = at(&came, "/message/rid")
+        let reply = body(answer);
+        let error = at(&reply, "/error").as_str().unwrap_or_default();
+        let ids = at(&reply, "/message/rid")
             .as_str()
-            .zip(at(&came, "/message/_id").as_str());
+            .zip(at(&reply, "/message/_id").as_str());
         let is_hook = matches!(self, Self::Webhook(_));
+
         match answer.status {
             200..=299 if is_hook => DeliveryOutcome::Delivered { receipt: None },
-            200 if *at(&came, "/success") == true => {
+            200 if *at(&reply, "/success") == true => {
                 delivered(sending, ids.map(|(room, id)| format!("{room}/{id}")))
             }
             _ if error.contains("error-message-size-exceeded") => DeliveryOutcome::Refused {
@@ -174,13 +176,12 @@ impl Chat for RocketChat {
 }
 
 /// Builds a message with a coloured attachment, for messages that are never edited.
-fn attached(sending: &OutgoingMessage<'_>) -> Json {
+fn with_attachment(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
-    let (title, whole) = title(message, TITLE_CHARS, MARKED);
-    let mut text = whole.map_or(String::new(), |whole| {
-        fitted(&whole, HEADLINE_CHARS, MARKED) + "\n"
-    });
-    text.push_str(&marked(sending));
+    let (title, lead) = title(message, TITLE_CHARS, MARKUP);
+    let mut text = lead_line(lead.as_deref(), HEADLINE_CHARS, MARKUP, "\n");
+    text.push_str(&markdown_lines(sending));
+
     let mut attachment =
         json!({"color": Tone::from_message(message).hex(), "title": title, "text": text});
     if let Some(link) = link(message) {
@@ -190,14 +191,14 @@ fn attached(sending: &OutgoingMessage<'_>) -> Json {
 }
 
 /// Builds the message text. The headline has no markup, because phones would show it literally.
-fn words(sending: &OutgoingMessage<'_>) -> String {
-    let headline = fitted(&sending.message.summary(), HEADLINE_CHARS, MARKED);
-    format!("{headline}\n{}", marked(sending))
+fn message_text(sending: &OutgoingMessage<'_>) -> String {
+    let headline = fitted(&sending.message.summary(), HEADLINE_CHARS, MARKUP);
+    format!("{headline}\n{}", markdown_lines(sending))
 }
 
-fn marked(sending: &OutgoingMessage<'_>) -> String {
+fn markdown_lines(sending: &OutgoingMessage<'_>) -> String {
     let link = link(sending.message);
-    let rendered = fitted_lines(&lines(sending), LINES_CHARS, "**: \n".len(), MARKED);
+    let rendered = fitted_lines(&lines(sending), LINES_CHARS, "**: \n".len(), MARKUP);
     let rendered = rendered.into_iter().map(|(label, words)| match link {
         // Rocket.Chat links a URL automatically if it is not escaped.
         Some(link) if label == MessageLine::LINK_LABEL => format!("*page*: {link}"),

@@ -138,6 +138,17 @@ pub(super) fn missing(keys: &[(&'static str, bool)]) -> Vec<KeyConflict> {
     unset(keys, "is missing")
 }
 
+/// Returns a conflict if only one of `user` and `password` is set.
+pub(super) fn user_with_password(user: &str, password: &Secret) -> Option<KeyConflict> {
+    let missing_key = match (user.is_empty(), password.is_set()) {
+        (true, true) => "user",
+        (false, false) => "password",
+        _ => return None,
+    };
+    let why = "is missing: `user` and `password` go together";
+    Some(KeyConflict::new(missing_key, why))
+}
+
 fn unset(keys: &[(&'static str, bool)], why: &str) -> Vec<KeyConflict> {
     let unset = keys.iter().filter(|(_, is_set)| !is_set);
     unset.map(|(key, _)| KeyConflict::new(key, why)).collect()

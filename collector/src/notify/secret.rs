@@ -116,6 +116,7 @@ impl Secret {
                 source,
             })
         };
+
         let text = match self {
             Self::Unset => String::new(),
             Self::Written(text) => text.clone(),
@@ -135,12 +136,24 @@ impl Secret {
                 read(PathBuf::from(folder).join(name))?
             }
         };
+
         let text = text.trim();
-        let is_usable =
-            !text.is_empty() && text.len() <= MAX_BYTES && !text.chars().any(char::is_control);
-        is_usable
-            .then(|| SecretText::new(text))
-            .ok_or(SecretError::Unusable { receiver, key })
+        if text.is_empty() || text.len() > MAX_BYTES || text.chars().any(char::is_control) {
+            return Err(SecretError::Unusable { receiver, key });
+        }
+        Ok(SecretText::new(text))
+    }
+
+    /// Like [`Self::reveal`], for a key that is optional.
+    pub(super) fn reveal_if_set(
+        &self,
+        receiver: &str,
+        key: &'static str,
+    ) -> Result<Option<SecretText>, SecretError> {
+        if !self.is_set() {
+            return Ok(None);
+        }
+        self.reveal(receiver, key).map(Some)
     }
 }
 
@@ -149,22 +162,27 @@ impl Secret {
 pub(crate) fn secret(value: &Value<'_>) -> Taken<Secret> {
     const ALLOWED: &str = "a secret in quotes, or better \"file:/absolute/path\", \"env:NAME\" or \"credential:NAME\"";
     let text = text(value, ALLOWED)?;
-    let named = |name: &str| -> Option<String> {
-        let is_name = !name.is_empty()
-            && name
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
-            && !name.starts_with('.');
-        is_name.then(|| name.to_owned())
-    };
-    // Do not quote the value: it may be the secret, with a typo in its prefix.
-    let wrong = || refused(ALLOWED, "a prefix with an invalid path or name");
+    if text.is_empty() {
+        return Ok(Secret::Unset);
+    }
+
     match text.split_once(':') {
-        _ if text.is_empty() => Ok(Secret::Unset),
         Some(("file", path)) if path.starts_with('/') => Ok(Secret::File(PathBuf::from(path))),
-        Some(("env", name)) => named(name).map(Secret::Environment).ok_or_else(wrong),
-        Some(("credential", name)) => named(name).map(Secret::Credential).ok_or_else(wrong),
-        Some(("file", _)) => Err(wrong()),
+        Some(("env", name)) if is_name(name) => Ok(Secret::Environment(name.to_owned())),
+        Some(("credential", name)) if is_name(name) => Ok(Secret::Credential(name.to_owned())),
+        // Do not quote the value: it may be the secret, with a typo in its prefix.
+        Some(("file" | "env" | "credential", _)) => {
+            Err(refused(ALLOWED, "a prefix with an invalid path or name"))
+        }
         _ => Ok(Secret::Written(text.to_owned())),
     }
+}
+
+/// Whether the text can name an environment variable or a systemd credential.
+fn is_name(text: &str) -> bool {
+    !text.is_empty()
+        && !text.starts_with('.')
+        && text
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
 }

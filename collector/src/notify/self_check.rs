@@ -20,7 +20,7 @@ use crate::clusters::placement::ClusterPlacement;
 use crate::keeper::handle::CollectorClock;
 use crate::keeper::view::ClusterView;
 
-const EVERY: Duration = Duration::from_secs(5);
+const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// The file with the collector's incidents and their alerts, relative to the state directory.
 const FILE: &str = "collector-incidents.json";
 /// The limit for an error, which can quote a server.
@@ -66,7 +66,7 @@ impl SelfCheck {
                 let json = own.borrow().to_json();
                 file.save(json).await;
             }
-            sleep(EVERY).await;
+            sleep(CHECK_EVERY).await;
         }
     }
 
@@ -94,13 +94,18 @@ impl SelfCheck {
 
     /// Returns the reason why the store cannot be used, if there is one.
     pub(super) fn store_error(&self, views: &[Arc<ClusterView>]) -> Option<String> {
-        let of_cluster = views.iter().find_map(|view| view.ledger_error.clone());
-        let of_member = self
-            .keepers
-            .placement()
-            .and_then(|placement| placement.store_error.clone());
-        let of_file = (!*self.can_write.borrow()).then(|| "cannot write the ledger".to_owned());
-        of_member.or(of_cluster).or(of_file)
+        if let Some(placement) = self.keepers.placement()
+            && let Some(error) = &placement.store_error
+        {
+            return Some(error.clone());
+        }
+        if let Some(error) = views.iter().find_map(|view| view.ledger_error.clone()) {
+            return Some(error);
+        }
+        if !*self.can_write.borrow() {
+            return Some("cannot write the ledger".to_owned());
+        }
+        None
     }
 
     fn record(
@@ -180,7 +185,7 @@ impl StateFile {
     async fn load(&mut self) -> Vec<u8> {
         let path = self.path.clone();
         let reading = spawn_blocking(move || std::fs::read(path).unwrap_or_default());
-        let json = tokio::time::timeout(EVERY, reading).await;
+        let json = tokio::time::timeout(CHECK_EVERY, reading).await;
         self.saved = json.ok().and_then(Result::ok).unwrap_or_default();
         self.saved.clone()
     }
@@ -257,7 +262,7 @@ mod tests {
         let keepers = Keepers::new(Arc::new(Memory::new()), None, "0", 7, role);
         let keepers = Arc::new(keepers.with_member_mode(true));
         let policy = Arc::new(policy(&["down", "up"]));
-        keepers.alert_by(Arc::clone(&policy)).await;
+        keepers.set_policy(Arc::clone(&policy)).await;
         let placing = keepers.place(|placement| {
             let placed = PlacedCluster::default();
             placement.clusters.insert(cluster.clone(), placed);
@@ -305,14 +310,14 @@ mod tests {
 
         // Without the store nobody may be watching, so the thread stays open, even after a restart.
         keepers.place(|placement| placement.clusters.clear()).await;
-        sleep(EVERY * 3).await;
+        sleep(CHECK_EVERY * 3).await;
         own.send_modify(|own| *own = CollectorWatch::from_json(&own.to_json(), 0));
         assert_eq!(pending(), [vec![Opened], vec![]]);
 
         keepers
             .place(|placement| placement.store_error = None)
             .await;
-        sleep(EVERY * 3).await;
+        sleep(CHECK_EVERY * 3).await;
         assert_eq!(pending(), [vec![Opened, Joined], vec![Joined]]);
         wall_clock::SIMULATED.set(None);
     }

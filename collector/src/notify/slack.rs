@@ -111,7 +111,8 @@ impl Chat for Slack {
                 channel,
             } => (api, token, channel),
         };
-        let verb = match (send_mode(sending)?, sending.first) {
+
+        let method = match (send_mode(sending)?, sending.first) {
             (SendMode::Edit(first), _) => {
                 let (channel, ts) = first.split_once('/').unwrap_or((channel, first));
                 set(&mut payload, "channel", json!(channel));
@@ -131,7 +132,7 @@ impl Chat for Slack {
         };
         Some(http(
             "POST",
-            format!("{api}/{verb}"),
+            format!("{api}/{method}"),
             vec![bearer(token)],
             &payload,
         ))
@@ -145,17 +146,18 @@ impl Chat for Slack {
                 _ => by_status(answer),
             };
         }
-        let came = body(answer);
-        if at(&came, "/ok") == true {
-            let receipt = at(&came, "/channel")
+
+        let reply = body(answer);
+        if at(&reply, "/ok") == true {
+            let receipt = at(&reply, "/channel")
                 .as_str()
-                .zip(at(&came, "/ts").as_str());
+                .zip(at(&reply, "/ts").as_str());
             return delivered(
                 sending,
                 receipt.map(|(channel, ts)| format!("{channel}/{ts}")),
             );
         }
-        match at(&came, "/error").as_str().unwrap_or_default() {
+        match at(&reply, "/error").as_str().unwrap_or_default() {
             "message_not_found"
             | "thread_not_found"
             | "cant_update_message"
@@ -192,26 +194,27 @@ impl Chat for Slack {
 
 fn payload(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
-    let (header, whole) = title(message, HEADER_CHARS, PLAIN_TEXT);
-    let mut below = Vec::new();
-    if let Some(whole) = whole {
-        let text = fitted(&whole, SECTION_CHARS, PLAIN_TEXT);
-        below.push(json!({"type": "section", "text": {"type": "plain_text", "text": text, "emoji": false}}));
+    let (header, lead) = title(message, HEADER_CHARS, PLAIN_TEXT);
+    let mut blocks = Vec::new();
+    if let Some(lead) = lead {
+        let text = fitted(&lead, SECTION_CHARS, PLAIN_TEXT);
+        blocks.push(json!({"type": "section", "text": {"type": "plain_text", "text": text, "emoji": false}}));
     }
+
     let lines = lines(sending);
-    below.push(json!({"type": "section", "text": {"type": "mrkdwn", "text": marked(&lines, link(message)), "verbatim": true}}));
+    blocks.push(json!({"type": "section", "text": {"type": "mrkdwn", "text": markdown_lines(&lines, link(message)), "verbatim": true}}));
     json!({
         // The text of notifications. In a message with blocks it appears nowhere else.
         "text": fitted(&message.summary(), FALLBACK_CHARS, MRKDWN),
         "blocks": [{"type": "header", "text": {"type": "plain_text", "text": header, "emoji": false}}],
-        "attachments": [{"color": Tone::from_message(message).hex(), "blocks": below}],
+        "attachments": [{"color": Tone::from_message(message).hex(), "blocks": blocks}],
     })
 }
 
 /// Formats the lines with bold labels, and the incident's page as a link.
-fn marked(lines: &[MessageLine], link: Option<&str>) -> String {
-    let linked = link.map_or(0, |link| utf16(link) + "<|open>".len());
-    let room = SECTION_CHARS - linked;
+fn markdown_lines(lines: &[MessageLine], link: Option<&str>) -> String {
+    let link_size = link.map_or(0, |link| utf16(link) + "<|open>".len());
+    let room = SECTION_CHARS - link_size;
     let rendered = fitted_lines(lines, room, "*:* \n".len(), MRKDWN);
     let rendered = rendered.into_iter().map(|(label, words)| match link {
         // A link is Slack markup, so it is not escaped like text.

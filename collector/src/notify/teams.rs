@@ -50,15 +50,11 @@ impl Receiver for TeamsRow {
 
 impl Chat for Teams {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
-        let is_sent = is_news(sending.message);
-        is_sent.then(|| {
-            http(
-                "POST",
-                self.url.get().to_owned(),
-                Vec::new(),
-                &payload(sending),
-            )
-        })
+        if !is_news(sending.message) {
+            return None;
+        }
+        let url = self.url.get().to_owned();
+        Some(http("POST", url, Vec::new(), &payload(sending)))
     }
 
     fn read(&self, _sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
@@ -82,21 +78,21 @@ impl Chat for Teams {
 fn payload(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
     let headline = fitted(&message.summary(), HEADLINE_BYTES, PLAIN_BYTES);
-    let rendered = fitted_lines(&lines(sending), LINES_BYTES, 0, PLAIN_BYTES);
-    let rendered = rendered.into_iter().map(|(label, words)| {
-        runs(&[
-            json!({"type": "TextRun", "text": format!("{label}: "), "weight": "bolder"}),
-            json!({"type": "TextRun", "text": words}),
-        ])
-    });
+
     let run = json!({"type": "TextRun", "text": headline, "weight": "bolder", "size": "medium"});
     let mut card_body = vec![json!({
         "type": "Container",
         "style": style(Tone::from_message(message)),
         "bleed": true,
-        "items": [runs(&[run])],
+        "items": [rich_text(&[run])],
     })];
-    card_body.extend(rendered);
+    for (label, words) in fitted_lines(&lines(sending), LINES_BYTES, 0, PLAIN_BYTES) {
+        card_body.push(rich_text(&[
+            json!({"type": "TextRun", "text": format!("{label}: "), "weight": "bolder"}),
+            json!({"type": "TextRun", "text": words}),
+        ]));
+    }
+
     let mut card = json!({
         "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
         "type": "AdaptiveCard",
@@ -122,7 +118,7 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
     })
 }
 
-fn runs(runs: &[Json]) -> Json {
+fn rich_text(runs: &[Json]) -> Json {
     json!({"type": "RichTextBlock", "inlines": runs})
 }
 

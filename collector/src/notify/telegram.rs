@@ -31,12 +31,12 @@ config_file::keys! {
     /// A number, or `@channel`.
     "chat_id" => chat_id: String = String::new(), word, IfNeeded("Chat id: a number, or @channel");
     /// The topic, in a group that has topics.
-    "topic_id" => topic_id: Option<u32> = None, topic;
+    "topic_id" => topic_id: Option<u32> = None, topic_id;
     "api" => api: String = "https://api.telegram.org".to_owned(), web_address;
 }
 
 /// Parses a topic id. 0 means unset, so that the example configuration can list the key.
-fn topic(value: &config_file::Value<'_>) -> config_file::Taken<Option<u32>> {
+fn topic_id(value: &config_file::Value<'_>) -> config_file::Taken<Option<u32>> {
     let number = config_file::value::whole_number(value, "the topic", &(0..=u32::MAX))?;
     Ok((number > 0).then_some(number))
 }
@@ -93,9 +93,9 @@ impl Chat for Telegram {
             "parse_mode": "HTML",
             "link_preview_options": {"is_disabled": true},
         });
-        let verb = match send_mode(sending)? {
+        let method = match send_mode(sending)? {
             SendMode::Edit(first) => {
-                set(&mut payload, "message_id", id(first));
+                set(&mut payload, "message_id", message_id(first));
                 "editMessageText"
             }
             SendMode::New => {
@@ -106,29 +106,31 @@ impl Chat for Telegram {
                     set(
                         &mut payload,
                         "reply_parameters",
-                        json!({"message_id": id(first), "allow_sending_without_reply": true}),
+                        json!({"message_id": message_id(first), "allow_sending_without_reply": true}),
                     );
                 }
                 "sendMessage"
             }
         };
-        let url = format!("{}/bot{}/{verb}", self.api, self.token.get());
+
+        let url = format!("{}/bot{}/{method}", self.api, self.token.get());
         Some(http("POST", url, Vec::new(), &payload))
     }
 
     fn read(&self, sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
-        let came = body(answer);
-        if at(&came, "/ok") == true {
-            let id = at(&came, "/result/message_id").as_i64();
+        let reply = body(answer);
+        if at(&reply, "/ok") == true {
+            let id = at(&reply, "/result/message_id").as_i64();
             return delivered(sending, id.map(|id| id.to_string()));
         }
-        if let Some(after) = seconds(at(&came, "/parameters/retry_after")) {
+        if let Some(after) = seconds(at(&reply, "/parameters/retry_after")) {
             return DeliveryOutcome::Later {
                 after: Some(after),
                 why: summary(answer),
             };
         }
-        let why = at(&came, "/description")
+
+        let why = at(&reply, "/description")
             .as_str()
             .unwrap_or_default()
             .to_ascii_lowercase();
@@ -165,7 +167,7 @@ impl Chat for Telegram {
 }
 
 /// Converts a stored message id back to the number that Telegram expects.
-fn id(receipt: &str) -> Json {
+fn message_id(receipt: &str) -> Json {
     receipt
         .parse::<i64>()
         .map_or_else(|_| json!(receipt), |id| json!(id))
@@ -174,15 +176,17 @@ fn id(receipt: &str) -> Json {
 fn text(sending: &OutgoingMessage<'_>) -> String {
     let headline = fitted(&sending.message.summary(), HEADLINE_CHARS, HTML_NO_MENTIONS);
     let mut text = format!("<b>{headline}</b>");
+
     let link = link(sending.message);
-    let linked = link.map_or(0, |link| {
+    let link_size = link.map_or(0, |link| {
         utf16(&fitted(link, usize::MAX, HTML)) + "\n<a href=\"\">open the incident</a>".len()
     });
-    let mut below = lines(sending);
-    below.retain(|line| link.is_none() || !line.is_link);
+
+    let mut details = lines(sending);
+    details.retain(|line| link.is_none() || !line.is_link);
     for (label, words) in fitted_lines(
-        &below,
-        LINES_CHARS - linked.min(LINES_CHARS),
+        &details,
+        LINES_CHARS - link_size.min(LINES_CHARS),
         "\n<i>:</i> ".len(),
         HTML_NO_MENTIONS,
     ) {

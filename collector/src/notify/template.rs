@@ -49,23 +49,29 @@ impl Template {
         let media_type = media_type.trim().to_ascii_lowercase();
         let is_json = media_type == "application/json" || media_type.ends_with("+json");
         let is_html = media_type == "text/html" || media_type.ends_with("+xml");
+
         let mut engine = Environment::new();
         engine.set_undefined_behavior(UndefinedBehavior::Strict);
         engine.set_fuel(Some(MAX_STEPS));
-        engine.set_auto_escape_callback(move |_| match () {
-            () if is_json => AutoEscape::Json,
-            () if is_html => AutoEscape::Html,
-            () => AutoEscape::None,
+        engine.set_auto_escape_callback(move |_| {
+            if is_json {
+                AutoEscape::Json
+            } else if is_html {
+                AutoEscape::Html
+            } else {
+                AutoEscape::None
+            }
         });
         engine
             .add_template_owned(name.clone(), text)
             .map_err(|error| error.to_string())?;
+
         let template = Self {
             engine,
             name,
             is_json,
         };
-        template.try_all()?;
+        template.render_all_samples()?;
         Ok(template)
     }
 
@@ -87,7 +93,7 @@ impl Template {
         Ok(body)
     }
 
-    fn try_all(&self) -> Result<(), String> {
+    fn render_all_samples(&self) -> Result<(), String> {
         for (_, sample) in SAMPLES {
             for kind in KINDS {
                 let whole = Message { kind, ..sample() };

@@ -52,11 +52,12 @@ impl Transport {
         // reqwest and lettre use the process-wide provider. If one is already installed, it is the
         // same: the program has only one.
         let _ = rustls::crypto::ring::default_provider().install_default();
+
         let trusting = client().build();
         let has_no_ca_certificates = trusting.is_err();
         if let Err(error) = &trusting {
             let why = "HTTPS alerts disabled: no CA certificates installed";
-            tracing::warn!("{}", words(why, error));
+            tracing::warn!("{}", with_causes(why, error));
         }
         let http = trusting
             .or_else(|_| client().tls_certs_only([]).build())
@@ -99,6 +100,7 @@ impl Transport {
             tokio::time::sleep(delay).await;
             return answer;
         }
+
         let lacks_ca = self.has_no_ca_certificates && request.url.starts_with("https:");
         // The certificates may have been installed since the start.
         let trusting = lacks_ca.then(|| client().build().ok()).flatten();
@@ -112,47 +114,56 @@ impl Transport {
             } else {
                 "no answer"
             };
-            words(why, &error.without_url())
+            with_causes(why, &error.without_url())
         };
+
         let method = reqwest::Method::from_bytes(request.method.as_bytes());
         let method = method.map_err(|_| format!("{} is not an HTTP method", request.method))?;
         let http = trusting.as_ref().unwrap_or(&self.http);
-        let mut going = http.request(method, &request.url);
+        let mut builder = http.request(method, &request.url);
         for (name, value) in &request.headers {
-            going = going.header(*name, value);
+            builder = builder.header(*name, value);
         }
-        let mut came = going
+
+        let response = builder
             .body(request.body.clone())
             .send()
             .await
             .map_err(failed)?;
-        let headers = came.headers().iter().filter_map(|(name, value)| {
-            Some((name.as_str().to_owned(), value.to_str().ok()?.to_owned()))
-        });
-        let headers: BTreeMap<String, String> = headers.collect();
-        let status = came.status().as_u16();
-        let mut body = Vec::new();
-        while body.len() < MAX_ANSWER_BYTES {
-            match came.chunk().await {
-                Ok(Some(chunk)) => body.extend_from_slice(&chunk),
-                Ok(None) => break,
-                // Ignore an incomplete body, because the status is enough. At worst the message's
-                // id is missing.
-                Err(error) => {
-                    tracing::debug!(
-                        "{}",
-                        words("the answer is incomplete", &error.without_url())
-                    );
-                    break;
-                }
+        Ok(read_answer(response).await)
+    }
+}
+
+/// Reads the status, the headers and the start of the body.
+async fn read_answer(mut response: reqwest::Response) -> ChatAnswer {
+    let status = response.status().as_u16();
+    let mut headers = BTreeMap::new();
+    for (name, value) in response.headers() {
+        if let Ok(value) = value.to_str() {
+            headers.insert(name.as_str().to_owned(), value.to_owned());
+        }
+    }
+
+    let mut body = Vec::new();
+    while body.len() < MAX_ANSWER_BYTES {
+        match response.chunk().await {
+            Ok(Some(chunk)) => body.extend_from_slice(&chunk),
+            Ok(None) => break,
+            // Ignore an incomplete body, because the status is enough. At worst the message's id is
+            // missing.
+            Err(error) => {
+                let why = with_causes("the answer is incomplete", &error.without_url());
+                tracing::debug!("{why}");
+                break;
             }
         }
-        body.truncate(MAX_ANSWER_BYTES);
-        Ok(ChatAnswer {
-            status,
-            headers,
-            body: String::from_utf8_lossy(&body).into_owned(),
-        })
+    }
+    body.truncate(MAX_ANSWER_BYTES);
+
+    ChatAnswer {
+        status,
+        headers,
+        body: String::from_utf8_lossy(&body).into_owned(),
     }
 }
 
@@ -164,16 +175,16 @@ fn client() -> reqwest::ClientBuilder {
 }
 
 /// Appends the error's chain of sources to `why`, without repeating any text.
-fn words(why: &str, error: &dyn Error) -> String {
+fn with_causes(why: &str, error: &dyn Error) -> String {
     let mut message = why.to_owned();
     let mut source = error.source();
-    while let Some(deeper) = source {
-        let text = deeper.to_string();
+    while let Some(cause) = source {
+        let text = cause.to_string();
         if !message.contains(&text) {
             message.push_str(": ");
             message.push_str(&text);
         }
-        source = deeper.source();
+        source = cause.source();
     }
     message
 }

@@ -50,11 +50,11 @@ fn check_row(row: &WebhookRow) -> Vec<KeyConflict> {
 fn content_type(value: &Value<'_>) -> Taken<String> {
     const ALLOWED: &str = "a media type in quotes, such as \"text/plain; charset=utf-8\"";
     let content_type = text(value, ALLOWED)?;
-    let is_one = content_type.contains('/')
+    let is_media_type = content_type.contains('/')
         && content_type
             .chars()
             .all(|c| c.is_ascii_graphic() || c == ' ');
-    if is_one {
+    if is_media_type {
         Ok(content_type.to_owned())
     } else {
         Err(refused(ALLOWED, format_args!("{content_type:?}")))
@@ -76,14 +76,9 @@ impl Receiver for WebhookRow {
     }
 
     fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
-        let key = self
-            .key
-            .is_set()
-            .then(|| self.key.reveal(&self.name, "key"));
-        let key = key.transpose()?;
-        if key
-            .as_ref()
-            .is_some_and(|key| key.get().len() < MIN_KEY_BYTES)
+        let key = self.key.reveal_if_set(&self.name, "key")?;
+        if let Some(key) = &key
+            && key.get().len() < MIN_KEY_BYTES
         {
             return Err(SecretError::Wrong {
                 receiver: self.name.clone(),
@@ -91,6 +86,7 @@ impl Receiver for WebhookRow {
                 why: "must have at least 16 characters: `openssl rand -hex 32` makes one",
             });
         }
+
         let template = self.template.as_ref();
         let template = template.map(|path| Template::read(path, &self.content_type, &self.name));
         Ok(Box::new(Webhook {
@@ -108,11 +104,12 @@ impl Chat for Webhook {
         if sending.message.kind == MessageKind::Changed && !self.changes {
             return None;
         }
+
         let (content_type, body) = self.body(sending);
         let timestamp = sending.now_unix_ms.div_euclid(1_000).to_string();
         let mut headers = vec![
             ("content-type", content_type.to_owned()),
-            ("quorate-delivery", header(sending.key)),
+            ("quorate-delivery", header_value(sending.key)),
             ("quorate-timestamp", timestamp.clone()),
         ];
         if let Some(key) = &self.key {
@@ -157,7 +154,7 @@ fn signature(key: &SecretText, timestamp: &str, body: &str) -> String {
 }
 
 /// Replaces the characters that are not safe in a header value.
-fn header(key: &str) -> String {
+fn header_value(key: &str) -> String {
     key.chars()
         .map(|c| if c.is_ascii_graphic() { c } else { '_' })
         .collect()

@@ -40,9 +40,9 @@ const STOP_GRACE: Duration = Duration::from_millis(2_500);
 /// The number of threads that one incident uses on a service that notifies once per thread.
 const MAX_THREADS: u32 = 8;
 /// The number of attempts for a refused message. The refusal may have come from a proxy.
-const REFUSALS: u32 = 3;
+const MAX_REFUSALS: u32 = 3;
 /// The pause after a failed repeat. Several attempts must fail before the receiver counts as failing.
-const REPEAT_AGAIN: Duration = Duration::from_secs(10);
+const REPEAT_RETRY: Duration = Duration::from_secs(10);
 
 /// The worker's access to the network: [`Transport`], or a simulation in tests.
 pub(super) trait RequestSender: Sync {
@@ -91,21 +91,24 @@ impl<S: RequestSender> Worker<S> {
         };
         let mut repeat_at = self.next_repeat();
         let mut own = self.health.collector.subscribe();
+
         // The next message is chosen after the pause, because a critical one can arrive during it.
-        while self.waits_until(state.free_at).await {
+        while self.sleep_unless_stopped(state.free_at).await {
             // A poisoned message keeps the worker busy indefinitely, and open alerts must not
             // expire meanwhile.
             if state.backoff.is_failing() && repeat_at.is_some_and(|at| at <= Instant::now()) {
                 repeat_at = self.repeat_all().await;
             }
+
             own.mark_unchanged();
-            let owing = self.news.borrow_and_update().0.clone();
-            if self.deliver_next(&mut state, &owing).await {
-                if owing.len() > BATCH {
-                    self.deliver_batch(&mut state, &owing).await;
+            let pending_clusters = self.news.borrow_and_update().0.clone();
+            if self.deliver_next(&mut state, &pending_clusters).await {
+                if pending_clusters.len() > BATCH {
+                    self.deliver_batch(&mut state, &pending_clusters).await;
                 }
                 continue;
             }
+
             self.health.idle(&self.receiver.name);
             tokio::select! {
                 changed = self.news.changed() => if changed.is_err() {
@@ -113,7 +116,7 @@ impl<S: RequestSender> Worker<S> {
                 },
                 _ = own.changed() => {}
                 _ = self.stops.changed() => {}
-                () = until(repeat_at) => repeat_at = self.repeat_all().await,
+                () = sleep_until_some(repeat_at) => repeat_at = self.repeat_all().await,
             }
         }
         state.outbox
@@ -133,15 +136,15 @@ impl<S: RequestSender> Worker<S> {
 
     /// Delivers up to `BATCH` messages. Stops at a failure, because the next message to try may
     /// then belong to a cluster outside the batch.
-    async fn deliver_batch(&self, state: &mut WorkerState, owing: &BTreeSet<ClusterId>) {
+    async fn deliver_batch(&self, state: &mut WorkerState, pending_clusters: &BTreeSet<ClusterId>) {
         let next = state
             .outbox
-            .next_clusters(&self.keepers.views_of(owing).await, BATCH);
+            .next_clusters(&self.keepers.views_of(pending_clusters).await, BATCH);
         let deadline = Instant::now() + BATCH_TIME;
         for _ in 0..BATCH {
             if state.backoff.is_failing()
                 || state.free_at > deadline
-                || !self.waits_until(state.free_at).await
+                || !self.sleep_unless_stopped(state.free_at).await
                 || !self.deliver_next(state, &next).await
             {
                 break;
@@ -159,9 +162,11 @@ impl<S: RequestSender> Worker<S> {
         let views = self.keepers.views_of(&clusters).await;
         let own = self.health.collector.borrow().alerts();
         state.outbox.set_own_alerts(own);
+
         for (cluster, alert) in state.outbox.overtaken(&views) {
             self.skip(state, &cluster, &alert).await;
         }
+
         let Some(mut next) = state.outbox.next(&views) else {
             return false;
         };
@@ -184,6 +189,7 @@ impl<S: RequestSender> Worker<S> {
         let Some(keeper) = self.keepers.running(cluster).await else {
             return;
         };
+
         let (view, now) = (keeper.view(), keeper.now());
         next.message.refresh(&AlertInput {
             incidents: &view.incidents,
@@ -197,7 +203,10 @@ impl<S: RequestSender> Worker<S> {
     }
 
     async fn deliver(&self, state: &mut WorkerState, next: NextMessage) {
-        let first = next.first.as_deref().and_then(|first| self.of_here(first));
+        let first = next
+            .first
+            .as_deref()
+            .and_then(|first| self.message_id_in(first));
         let started = Instant::now();
         let mut outcome = self.send(&next, first).await;
         if outcome == Some(DeliveryOutcome::FirstIsGone) {
@@ -210,39 +219,40 @@ impl<S: RequestSender> Worker<S> {
         if outcome.is_some() {
             state.free_at = Instant::now() + self.receiver.chat.pause();
         }
+
         match outcome {
-            None => self.arrived(state, &next, None).await,
+            None => self.record_delivery(state, &next, None).await,
             Some(DeliveryOutcome::Delivered { receipt }) => {
                 state.backoff.reset();
                 state.outbox.restore_order();
-                if self.health.arrived(&self.receiver.name) {
+                if self.health.delivered(&self.receiver.name) {
                     tracing::info!(receiver = self.receiver.name, "alert delivery works again");
                 }
-                self.arrived(state, &next, receipt).await;
+                self.record_delivery(state, &next, receipt).await;
             }
             Some(DeliveryOutcome::Unwanted { why }) => {
                 tracing::info!(receiver = self.receiver.name, "alert not passed on: {why}");
                 state.backoff.reset();
                 self.health.recovered(&self.receiver.name);
-                self.arrived(state, &next, None).await;
+                self.record_delivery(state, &next, None).await;
             }
             Some(DeliveryOutcome::Later { after, why }) => {
-                self.failed(state, &next, started, after, &why);
+                self.schedule_retry(state, &next, started, after, &why);
             }
             Some(DeliveryOutcome::FirstIsGone) => {
                 let why =
                     "the receiver reports a missing earlier message, but this alert refers to none";
-                self.failed(state, &next, started, None, why);
+                self.schedule_retry(state, &next, started, None, why);
             }
             Some(DeliveryOutcome::Refused { why }) => {
                 let key = (next.cluster.clone(), next.alert.id);
                 let refusals = state.refusals.entry(key).or_default();
                 *refusals += 1;
-                if *refusals >= REFUSALS {
-                    let why = format!("it was refused {REFUSALS} times: {why}");
+                if *refusals >= MAX_REFUSALS {
+                    let why = format!("it was refused {MAX_REFUSALS} times: {why}");
                     return self.give_up(state, &next, why).await;
                 }
-                self.failed(state, &next, started, None, &why);
+                self.schedule_retry(state, &next, started, None, &why);
             }
         }
     }
@@ -259,7 +269,7 @@ impl<S: RequestSender> Worker<S> {
                 is_recorded: next.is_recorded,
                 now_unix_ms: wall_clock::unix_ms(),
             };
-            outcome = self.carry(&sending).await;
+            outcome = self.attempt(&sending).await;
             if !matches!(outcome, Some(DeliveryOutcome::Delivered { .. })) {
                 break;
             }
@@ -269,46 +279,52 @@ impl<S: RequestSender> Worker<S> {
 
     /// The service's threads that a message goes to; see [`super::Chat::notifies_once`].
     fn threads(&self, next: &NextMessage) -> Vec<String> {
-        let numbers = match next.worsenings {
-            _ if !self.receiver.chat.notifies_once() => 0..=0,
-            worsenings if next.message.kind.is_end() => 0..=worsenings.min(MAX_THREADS - 1),
-            worsenings => worsenings % MAX_THREADS..=worsenings % MAX_THREADS,
-        };
-        let thread = |number| match number {
-            0 => next.alert.thread(),
-            number => format!("{}-worse-{number}", next.alert.thread()),
-        };
-        numbers.map(thread).collect()
+        if !self.receiver.chat.notifies_once() {
+            return vec![next.alert.thread()];
+        }
+        if next.message.kind.is_end() {
+            let last = next.worsenings.min(MAX_THREADS - 1);
+            return (0..=last)
+                .map(|number| thread_key(&next.alert, number))
+                .collect();
+        }
+        vec![thread_key(&next.alert, next.worsenings % MAX_THREADS)]
     }
 
-    async fn carry(&self, sending: &OutgoingMessage<'_>) -> Option<DeliveryOutcome> {
+    /// Builds a request, sends it and interprets the response. Returns `None` if the service skips
+    /// the message.
+    async fn attempt(&self, sending: &OutgoingMessage<'_>) -> Option<DeliveryOutcome> {
         let chat = &self.receiver.chat;
-        let is_for = match sending.message.kind {
+        let is_wanted = match sending.message.kind {
             MessageKind::Closed => chat.shows_what_is_open(),
             MessageKind::Weekly | MessageKind::Progress => !chat.shows_what_is_open(),
             _ => true,
         };
-        if !is_for {
+        if !is_wanted {
             return None;
         }
+
         // Catch panics: building the request processes untrusted text, and one bad message must not
         // stop all others.
-        let made = catch_unwind(AssertUnwindSafe(|| chat.request(sending)));
-        let Ok(request) = made else {
+        let built = catch_unwind(AssertUnwindSafe(|| chat.request(sending)));
+        let Ok(request) = built else {
             return Some(worker_crashed());
         };
-        Some(match self.exchange(&request?).await {
-            Ok(answer) => {
-                let answer = SecretMask::new(&**chat).answer(answer);
-                let read = catch_unwind(AssertUnwindSafe(|| chat.read(sending, &answer)));
-                let mut outcome = read.unwrap_or_else(|_| worker_crashed());
-                if let (429, DeliveryOutcome::Later { after, .. }) = (answer.status, &mut outcome) {
-                    after.get_or_insert_default();
-                }
-                outcome
-            }
-            Err(why) => DeliveryOutcome::Later { after: None, why },
-        })
+
+        let answer = match self.exchange(&request?).await {
+            Ok(answer) => SecretMask::new(&**chat).answer(answer),
+            Err(why) => return Some(DeliveryOutcome::Later { after: None, why }),
+        };
+
+        let read = catch_unwind(AssertUnwindSafe(|| chat.read(sending, &answer)));
+        let mut outcome = read.unwrap_or_else(|_| worker_crashed());
+        // A delay marks a rate limit, so a 429 gets one even if the service names none.
+        if answer.status == 429
+            && let DeliveryOutcome::Later { after, .. } = &mut outcome
+        {
+            after.get_or_insert_default();
+        }
+        Some(outcome)
     }
 
     /// Sends a request. Abandons it soon after the worker is stopped.
@@ -346,7 +362,12 @@ impl<S: RequestSender> Worker<S> {
         }
     }
 
-    async fn arrived(&self, state: &mut WorkerState, next: &NextMessage, receipt: Option<String>) {
+    async fn record_delivery(
+        &self,
+        state: &mut WorkerState,
+        next: &NextMessage,
+        receipt: Option<String>,
+    ) {
         let receipt = receipt.map(|receipt| format!("{} {receipt}", self.receiver.place));
         self.settle(state, next, receipt.as_deref()).await;
         let step = AlertStep::Delivered {
@@ -392,7 +413,7 @@ impl<S: RequestSender> Worker<S> {
         self.record(&next.cluster, step).await;
     }
 
-    fn failed(
+    fn schedule_retry(
         &self,
         state: &mut WorkerState,
         next: &NextMessage,
@@ -420,7 +441,7 @@ impl<S: RequestSender> Worker<S> {
     }
 
     /// Sleeps until `at`. Returns `false` if the worker is stopped first.
-    async fn waits_until(&self, at: Instant) -> bool {
+    async fn sleep_unless_stopped(&self, at: Instant) -> bool {
         let mut stops = self.stops.clone();
         tokio::select! {
             biased;
@@ -434,9 +455,15 @@ impl<S: RequestSender> Worker<S> {
     async fn repeat(&self, views: &[Arc<ClusterView>]) -> Option<Duration> {
         let now_unix_ms = wall_clock::unix_ms();
         let own = self.health.collector.borrow().alerts();
-        let sending = views.iter().filter(|view| view.sends_alerts());
-        let clusters = sending.map(|view| (&view.alerts, view.are_alerts_kept));
-        for (alerts, is_recorded) in Vec::from_iter(clusters.chain([(&own, true)])) {
+        let mut origins = Vec::new();
+        for view in views {
+            if view.sends_alerts() {
+                origins.push((&view.alerts, view.are_alerts_kept));
+            }
+        }
+        origins.push((&own, true));
+
+        for (alerts, is_recorded) in origins {
             for (head, thread) in alerts.threads_of(&self.receiver.name) {
                 if thread.is_over || thread.last.kind == MessageKind::Progress {
                     continue;
@@ -446,6 +473,7 @@ impl<S: RequestSender> Worker<S> {
                 if *self.stops.borrow() || self.news.has_changed().unwrap_or(true) {
                     return None;
                 }
+
                 let key = format!("repeat-{head}-{now_unix_ms}");
                 let sending = OutgoingMessage {
                     message: &for_delivery(&thread.last),
@@ -454,13 +482,14 @@ impl<S: RequestSender> Worker<S> {
                     first: thread
                         .receipt
                         .as_deref()
-                        .and_then(|first| self.of_here(first)),
+                        .and_then(|first| self.message_id_in(first)),
                     is_recorded,
                     now_unix_ms,
                 };
-                let (after, why) = match self.carry(&sending).await {
+
+                let (after, why) = match self.attempt(&sending).await {
                     Some(DeliveryOutcome::Delivered { .. }) => {
-                        self.health.arrived(&self.receiver.name);
+                        self.health.delivered(&self.receiver.name);
                         continue;
                     }
                     None
@@ -475,7 +504,7 @@ impl<S: RequestSender> Worker<S> {
                     .failed(&self.receiver.name, &why, is_critical(&thread.last));
                 // Open alerts expire, so a long `Retry-After` gets no more than the usual interval.
                 let every = self.receiver.chat.repeats_every()?;
-                return Some(after.unwrap_or_default().max(REPEAT_AGAIN).min(every));
+                return Some(after.unwrap_or_default().max(REPEAT_RETRY).min(every));
             }
         }
         None
@@ -483,7 +512,7 @@ impl<S: RequestSender> Worker<S> {
 
     /// Extracts the service's own message id from a stored receipt. Returns `None` if the receiver
     /// has since been reconfigured to another channel or service.
-    fn of_here<'a>(&self, receipt: &'a str) -> Option<&'a str> {
+    fn message_id_in<'a>(&self, receipt: &'a str) -> Option<&'a str> {
         let (place, receipt) = receipt.split_once(' ')?;
         (place == self.receiver.place).then_some(receipt)
     }
@@ -505,6 +534,14 @@ impl<S: RequestSender> Worker<S> {
     }
 }
 
+/// Returns the key of an incident's first thread, or of a later one that a worsening has started.
+fn thread_key(alert: &Owed, number: u32) -> String {
+    match number {
+        0 => alert.thread(),
+        number => format!("{}-worse-{number}", alert.thread()),
+    }
+}
+
 fn is_critical(message: &Message) -> bool {
     message.severity == Severity::Critical && !message.kind.is_end()
 }
@@ -515,7 +552,8 @@ fn worker_crashed() -> DeliveryOutcome {
     }
 }
 
-async fn until(at: Option<Instant>) {
+/// Sleeps forever if `at` is `None`.
+async fn sleep_until_some(at: Option<Instant>) {
     match at {
         Some(at) => sleep_until(at).await,
         None => std::future::pending().await,

@@ -231,7 +231,7 @@ async fn serve(
     let keepers = Arc::new(keepers.declaring(config.declarations()));
 
     let keeper = keepers.keeper(&cluster_id()).await.unwrap();
-    keeper.called(CLUSTER_NAME.to_owned()).await;
+    keeper.set_name(CLUSTER_NAME.to_owned()).await;
     for node in nodes {
         keeper.enrolled(node).await;
     }

@@ -340,13 +340,13 @@ fn missing_majority_is_logged_once() {
     let mut looked = ClusterAgreement::default();
     let logged: Vec<u64> = (0..200)
         .map(|look| look * 10)
-        .filter(|seconds| looked.news(reported("pve-03"), at(*seconds)).is_some())
+        .filter(|seconds| looked.due_warning(reported("pve-03"), at(*seconds)).is_some())
         .collect();
     assert_eq!(logged, [60]);
     // A result that changes every minute does not flood the log.
     let logged = (200..1_000).filter(|look| {
         let what = format!("pve-{}", look / 8);
-        looked.news(reported(&what), at(look * 10)).is_some()
+        looked.due_warning(reported(&what), at(look * 10)).is_some()
     });
     assert!(logged.count() <= 14, "once in ten minutes");
 }

@@ -39,13 +39,14 @@ impl KeeperState {
         heartbeat: &HeartbeatMessage,
         now: Now,
     ) {
-        let every_ms = self
-            .own
-            .member_epoch
-            .map_or(ANSWER_EVERY_MS, |_| MEMBER_ANSWERS_EVERY_MS);
+        let every_ms = match self.own.member_epoch {
+            Some(_) => MEMBER_ANSWERS_EVERY_MS,
+            None => ANSWER_EVERY_MS,
+        };
         let Some(open) = self.node(name).stream.as_mut() else {
             return;
         };
+
         // Allow half a heartbeat of slack, or every answer would be one heartbeat late.
         let early_ms = u64::from(HEARTBEAT_MS / 2);
         let is_due = open

@@ -28,7 +28,7 @@ pub enum AlertAnswer {
 
 impl KeeperState {
     /// Sets the alert routing policy. Called at the start and on each reload.
-    pub fn alert_by(&mut self, policy: Arc<Policy>) {
+    pub fn set_policy(&mut self, policy: Arc<Policy>) {
         self.policy = policy;
         self.rules.schedule.has_news = true;
     }

@@ -63,7 +63,7 @@ fn repaired(harness: &KeeperHarness) -> Vec<v1::Fact> {
 /// receivers.
 fn alerted(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
     let mut harness = KeeperHarness::with(ledger, 1);
-    harness.state.alert_by(policy());
+    harness.state.set_policy(policy());
     let stream = harness.open(hello("pve-01"));
     let fact = degraded_bond(&harness);
     harness.say(stream, report(1, vec![fact]));
@@ -121,7 +121,7 @@ fn alert_stays_pending_until_delivered() {
     assert_eq!(pending(&alerts, "mail"), [(1, MessageKind::Opened)]);
 
     let mut again = KeeperHarness::with(Arc::clone(&harness.ledger), 2);
-    again.state.alert_by(policy());
+    again.state.set_policy(policy());
     again.advance(60_000);
     let alerts = again.view().alerts;
     assert_eq!(
@@ -148,7 +148,7 @@ fn resolved_alert_is_queued_once_after_the_opening_alert() {
 #[test]
 fn alerts_continue_while_the_ledger_is_unwritable() {
     let mut harness = KeeperHarness::new();
-    harness.state.alert_by(policy());
+    harness.state.set_policy(policy());
     harness.is_stuck = true;
     let stream = harness.open(hello("pve-01"));
     let fact = degraded_bond(&harness);
@@ -166,7 +166,7 @@ fn alerts_continue_while_the_ledger_is_unwritable() {
 #[test]
 fn mute_needs_an_incident_and_delays_its_alerts() {
     let mut harness = KeeperHarness::new();
-    harness.state.alert_by(policy());
+    harness.state.set_policy(policy());
     let mut new = NewMute {
         incident: 1,
         until_unix_ms: harness.now.unix_ms + 150_000,
@@ -213,7 +213,7 @@ fn slow_ledger_does_not_resend_delivered_alerts() {
     let mut harness = KeeperHarness::new();
     let mut policy = Policy::clone(&policy());
     policy.routes[0].rules = vec!["pmxcfs-silent".to_owned().try_into().unwrap()];
-    harness.state.alert_by(Arc::new(policy));
+    harness.state.set_policy(Arc::new(policy));
     let stream = harness.open(hello("pve-01"));
     // This alert is queued at once, in the append that opens its incident.
     let fact = v1::Fact {
@@ -262,7 +262,7 @@ fn alerted_without_ledger(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
     harness.is_stuck = true;
     harness.now.unix_ms += 3_600_000;
     harness.state.ledger_is_unread("it is damaged", harness.now);
-    harness.state.alert_by(policy());
+    harness.state.set_policy(policy());
     let stream = harness.open(hello("pve-01"));
     let fact = degraded_bond(&harness);
     harness.say(stream, report(1, vec![fact]));
@@ -325,7 +325,7 @@ fn clock_set_back_does_not_delay_a_reminder() {
     let (mut harness, stream) = alerted(Arc::new(Memory::new()));
     let mut policy = Policy::clone(&policy());
     policy.routes[0].repeat_ms = Some(600_000);
-    harness.state.alert_by(Arc::new(policy));
+    harness.state.set_policy(Arc::new(policy));
     let reminders = |harness: &mut KeeperHarness, revision, ms| {
         let fact = degraded_bond(harness);
         harness.say(stream, report(revision, vec![fact]));

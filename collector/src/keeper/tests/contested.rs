@@ -35,7 +35,7 @@ fn policy() -> Arc<Policy> {
 #[test]
 fn rival_collector_stops_leases_but_not_alerts() {
     let mut harness = KeeperHarness::new();
-    harness.state.alert_by(policy());
+    harness.state.set_policy(policy());
     let stream = harness.open(hello_with_authority("pve-01", COLLECTOR, own().epoch + 1));
     let alone = r#"{"node_id":1,"quorate":false,"total_votes":1,"expected_votes":3,"quorum":2,
         "members":[{"node_id":1,"votes":1}]}"#;

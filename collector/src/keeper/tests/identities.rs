@@ -18,7 +18,7 @@ fn harness() -> KeeperHarness {
         tells_end: true,
     };
     let mut harness = KeeperHarness::new();
-    harness.state.alert_by(Arc::new(Policy {
+    harness.state.set_policy(Arc::new(Policy {
         receivers: route.to.clone(),
         routes: vec![route],
         page: String::new(),

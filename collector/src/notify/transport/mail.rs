@@ -12,7 +12,7 @@ use lettre::transport::smtp::client::{Tls, TlsParameters};
 use lettre::transport::smtp::response::Response;
 use lettre::{AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor};
 
-use super::words;
+use super::with_causes;
 use crate::notify::{ChatAnswer, Mail, MailSecurity, MailServer};
 
 /// The timeout for each SMTP step.
@@ -23,7 +23,7 @@ const TIMEOUT_OVER_ALL: Duration = Duration::from_secs(60);
 
 pub(super) async fn carry(mail: &Mail) -> Result<ChatAnswer, String> {
     let envelope = Envelope::new(Some(mail.from.clone()), mail.to.clone());
-    let envelope = envelope.map_err(|error| words("the mail has no recipient", &error))?;
+    let envelope = envelope.map_err(|error| with_causes("the mail has no recipient", &error))?;
     let transport = transport(&mail.server)?;
     let sending = transport.send_raw(&envelope, &mail.formatted);
     match tokio::time::timeout(TIMEOUT_OVER_ALL, sending).await {
@@ -36,7 +36,7 @@ pub(super) async fn carry(mail: &Mail) -> Result<ChatAnswer, String> {
 fn transport(server: &MailServer) -> Result<AsyncSmtpTransport<Tokio1Executor>, String> {
     let parameters = || {
         TlsParameters::new(server.host.clone())
-            .map_err(|error| words("cannot set up TLS for this host name", &error))
+            .map_err(|error| with_causes("cannot set up TLS for this host name", &error))
     };
     let tls = match server.security {
         MailSecurity::StartTls => Tls::Required(parameters()?),
@@ -72,7 +72,7 @@ fn refused(error: &SmtpError) -> Result<ChatAnswer, String> {
         } else {
             "cannot send the mail"
         };
-        return Err(words(why, error));
+        return Err(with_causes(why, error));
     };
     Ok(ChatAnswer {
         status: code.into(),

@@ -39,10 +39,16 @@ pub(super) async fn carry(
         .spawn()
         .map_err(|error| format!("cannot start the program: {error}"))?;
     let group = ProcessGroup::new(&child);
+
     let (mut output, mut errors) = (Vec::new(), Vec::new());
-    let (out, err) = (child.stdout.take(), child.stderr.take());
+    let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
     let input = child.stdin.take();
-    let reading = async { tokio::join!(take(out, &mut output), take(err, &mut errors)) };
+    let reading = async {
+        tokio::join!(
+            read_output(stdout, &mut output),
+            read_output(stderr, &mut errors)
+        )
+    };
     let ending = async {
         if let Some(mut input) = input {
             // The program does not have to read its input. Only its exit code counts.
@@ -50,6 +56,7 @@ pub(super) async fn carry(
         }
         child.wait().await
     };
+
     let ended = timeout(time_limit, with_remaining_output(ending, reading)).await;
     let status = match ended {
         Ok(Ok(status)) => status,
@@ -61,7 +68,8 @@ pub(super) async fn carry(
             ));
         }
     };
-    group.ended();
+    group.disarm();
+
     output.extend_from_slice(&errors);
     output.truncate(MAX_OUTPUT_BYTES);
     // Report death by a signal as shells do.
@@ -93,7 +101,7 @@ async fn with_remaining_output<T, U>(
 }
 
 /// Reads the pipe to its end and stores the first `MAX_OUTPUT_BYTES`.
-async fn take(pipe: Option<impl AsyncRead + Unpin>, kept: &mut Vec<u8>) {
+async fn read_output(pipe: Option<impl AsyncRead + Unpin>, kept: &mut Vec<u8>) {
     let Some(mut pipe) = pipe else { return };
     let mut buffer = [0; 1_024];
     while let Ok(count @ 1..) = pipe.read(&mut buffer).await {
@@ -112,7 +120,7 @@ impl ProcessGroup {
         Self(id.map(Pid::from_raw))
     }
 
-    fn ended(mut self) {
+    fn disarm(mut self) {
         self.0 = None;
     }
 }

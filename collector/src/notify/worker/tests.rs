@@ -224,7 +224,7 @@ async fn run(
     fault: impl Fn(Number, Duration) -> Option<Fault> + Send + Sync,
 ) -> Vec<Attempt> {
     let keepers = keepers(messages).await;
-    health.are([(RECEIVER, "webhook")]);
+    health.set_receivers([(RECEIVER, "webhook")]);
     let (stop, stops) = watch::channel(false);
     let attempts = Arc::default();
     let worker = Worker {
