@@ -13,7 +13,7 @@ use crate::identity::audit::AuditEntry;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     /// Only entries of the last TIME, such as 12h or 7d
     #[arg(long, value_name = "TIME", value_parser = lifetime::parse)]
     since: Option<Duration>,
@@ -22,7 +22,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let (_, identities) = args.place.open()?;
+    let (_, identities) = args.config_file.open()?;
     let since = match args.since {
         Some(ago) => Timestamp::now().saturating_sub(ago)?,
         None => Timestamp::MIN,

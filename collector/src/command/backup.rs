@@ -20,7 +20,7 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 #[derive(Debug, clap::Args)]
 pub(crate) struct Backup {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     /// The file to create; it must not exist
     file: PathBuf,
     /// Encrypt it for this key of `age` (age1…, from `age-keygen`)
@@ -32,7 +32,7 @@ pub(crate) struct Backup {
 #[derive(Debug, clap::Args)]
 pub(crate) struct Restore {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     /// The file from `quorate-collector backup`
     file: PathBuf,
     /// The key file from `age-keygen`, for an encrypted backup
@@ -44,7 +44,7 @@ pub(crate) struct Restore {
 }
 
 pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
-    let config = args.place.read()?;
+    let config = args.config_file.read()?;
     let mut last_progress = Instant::now();
     let bytes = backup::write(
         &config.state_dir,
@@ -58,19 +58,21 @@ pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
             }
         },
     )?;
+
     // The backup is valid even if its time cannot be recorded in identity.db, for example on a
     // failed disk.
-    let kept = args.place.open().and_then(|(_, identities)| {
+    let recorded = args.config_file.open().and_then(|(_, identities)| {
         identities.backed_up(Timestamp::now())?;
         Ok(())
     });
-    if let Err(error) = kept {
+    if let Err(error) = recorded {
         let why = error_chain(error.as_ref());
         note(format!("`quorate status` will not show this backup: {why}"));
     }
     if Identities::has_store(&config.state_dir) {
         note("Events, incidents and maintenance are in PostgreSQL: back that up, too.");
     }
+
     let (secret, identity) = match args.recipient {
         None => ("It holds the CA's key: keep it secret.", ""),
         Some(_) => (
@@ -90,7 +92,7 @@ pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
 pub(crate) fn restore(args: &Restore) -> anyhow::Result<()> {
     // Open the backup as the calling user, then write as the collector's user.
     let backup = restore::open(&args.file, args.identity.as_deref())?;
-    let config = args.place.read_as_owner()?;
+    let config = args.config_file.read_as_owner()?;
     restore::restore(
         backup.for_member(args.member.clone()),
         &config.state_dir,

@@ -11,11 +11,11 @@ use judge::rule::quorate::collector_config::unmatched_route;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
 }
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let config = args.place.read_as_owner()?;
+    let config = args.config_file.read_as_owner()?;
     // Read the receivers' secrets, so that an unreadable one is found now and not when an alert is
     // due.
     let receivers = config.receivers.open()?;
@@ -23,6 +23,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         heartbeat.reveal_url()?;
     }
     warn_about_routes(&config);
+
     let site = config.site();
     print(format!(
         "the configuration is valid: state in {}, agents and people on {}, enrolment on {}; declared: {}, {}; {}; {}",
@@ -46,10 +47,13 @@ fn warn_about_routes(config: &Config) {
     if policy.routes.iter().all(|route| route.clusters.is_empty()) {
         return;
     }
+
     // Before `init`, no cluster is known.
-    let clusters = Identities::open(&config.state_dir).and_then(|known| known.clusters());
+    let clusters = Identities::open(&config.state_dir).and_then(|identities| identities.clusters());
     let clusters = clusters.unwrap_or_default();
-    let names = clusters.iter().flat_map(|it| [it.id.as_str(), &it.name]);
+    let names = clusters
+        .iter()
+        .flat_map(|cluster| [cluster.id.as_str(), &cluster.name]);
     for pattern in policy.unmatched_clusters(&Vec::from_iter(names)) {
         let found = unmatched_route(&pattern);
         note(format!(
@@ -60,7 +64,7 @@ fn warn_about_routes(config: &Config) {
     }
 }
 
-fn counted(count: usize, one: &str, several: &str) -> String {
-    let what = if count == 1 { one } else { several };
+fn counted(count: usize, singular: &str, plural: &str) -> String {
+    let what = if count == 1 { singular } else { plural };
     format!("{count} {what}")
 }

@@ -17,7 +17,7 @@ use crate::process::machine::host_name;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     /// Where the nodes reach this collector: HOST or HOST:PORT; can be repeated. Default: the host name
     #[arg(long = "address", value_name = "ADDRESS", value_parser = address)]
     addresses: Vec<String>,
@@ -33,20 +33,21 @@ fn address(text: &str) -> Result<String, String> {
 }
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let config = args.place.read_as_owner()?;
+    let config = args.config_file.read_as_owner()?;
     let now = Timestamp::now();
     let addresses = match args.addresses.as_slice() {
         [] => host_name().into_iter().collect(),
         given => given.to_vec(),
     };
-    let store = args
-        .store
-        .as_deref()
-        .map(TargetStore::connect)
-        .transpose()?;
-    store.iter().try_for_each(TargetStore::check_empty)?;
-    let made = Identities::init(&config.state_dir, &addresses, now);
-    let mut identities = made.map_err(explain)?;
+    let store = match &args.store {
+        Some(url) => Some(TargetStore::connect(url)?),
+        None => None,
+    };
+    if let Some(store) = &store {
+        store.check_empty()?;
+    }
+
+    let mut identities = Identities::init(&config.state_dir, &addresses, now).map_err(explain)?;
     drop(sqlite_schema::open(&config.state_dir.join(LEDGER))?);
     if let Some(store) = store {
         let moved = store.move_in(&config, identities);
@@ -55,6 +56,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         )?;
         identities = Identities::open(&config.state_dir)?;
     }
+
     let token = identities.make_token(None, JOIN_USES, JOIN_LIFETIME, now)?;
     print(format!(
         "Created the collector {}. Its state is in {}: keep that directory and its copies secret.\n\nStart it \

@@ -27,7 +27,7 @@ pub(crate) enum KeyCommand {
 #[derive(Debug, clap::Args)]
 pub(crate) struct Add {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     /// A name for the key: letters, digits, '-', '_' and '.'
     #[arg(value_parser = name)]
     name: NodeName,
@@ -42,7 +42,7 @@ pub(crate) struct Add {
 #[derive(Debug, clap::Args)]
 pub(crate) struct Revoke {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     #[arg(value_parser = name)]
     name: NodeName,
 }
@@ -56,7 +56,7 @@ pub(crate) fn run(command: &KeyCommand) -> anyhow::Result<()> {
 }
 
 fn revoke(args: &Revoke) -> anyhow::Result<()> {
-    let (_, identities) = args.place.open()?;
+    let (_, identities) = args.config_file.open()?;
     let name = &args.name;
     if identities.end_access_keys(name.as_str())? == 0 {
         bail!("there is no key for {name}: see `quorate-collector key list`");
@@ -68,7 +68,7 @@ fn revoke(args: &Revoke) -> anyhow::Result<()> {
 }
 
 fn add(args: &Add) -> anyhow::Result<()> {
-    let (config, identities) = args.place.open()?;
+    let (config, identities) = args.config_file.open()?;
     let Some(page) = config.page(&identities)? else {
         bail!("keys need the page, which is off: set `web.listen` in the configuration");
     };
@@ -131,7 +131,7 @@ struct KeyRow {
 }
 
 fn list(args: &ListArgs) -> anyhow::Result<()> {
-    let (_, identities) = args.place.open()?;
+    let (_, identities) = args.config_file.open()?;
     let mut listed = Vec::new();
     for key in identities.access_keys()? {
         let holder = Identity::parse(&key.holder)?;

@@ -6,23 +6,23 @@ use std::time::Duration;
 const MAX_LIFETIME: Duration = Duration::from_secs(366 * 86_400);
 
 pub(crate) fn parse(text: &str) -> Result<Duration, String> {
-    let allowed = || "expected a number with s, m, h or d, such as 24h; at most 366d".to_owned();
-    let unit = text.chars().next_back().ok_or_else(allowed)?;
-    let number = text.strip_suffix(unit).unwrap_or_default();
-    let seconds = match unit {
+    match parse_duration(text) {
+        Some(lifetime) if !lifetime.is_zero() && lifetime <= MAX_LIFETIME => Ok(lifetime),
+        _ => Err("expected a number with s, m, h or d, such as 24h; at most 366d".to_owned()),
+    }
+}
+
+fn parse_duration(text: &str) -> Option<Duration> {
+    let unit = text.chars().next_back()?;
+    let unit_seconds = match unit {
         's' => 1,
         'm' => 60,
         'h' => 3_600,
         'd' => 86_400,
-        _ => return Err(allowed()),
+        _ => return None,
     };
-    number
-        .parse::<u64>()
-        .ok()
-        .and_then(|number| number.checked_mul(seconds))
-        .map(Duration::from_secs)
-        .filter(|lifetime| !lifetime.is_zero() && *lifetime <= MAX_LIFETIME)
-        .ok_or_else(allowed)
+    let number: u64 = text.strip_suffix(unit)?.parse().ok()?;
+    number.checked_mul(unit_seconds).map(Duration::from_secs)
 }
 
 #[cfg(test)]

@@ -36,7 +36,7 @@ pub(crate) enum MemberCommand {
 #[derive(Debug, clap::Args)]
 pub(crate) struct AddMemberArgs {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     /// The new member's name, such as its host name
     #[arg(value_parser = |name: &str| NodeName::new(name))]
     name: NodeName,
@@ -52,7 +52,7 @@ pub(crate) struct AddMemberArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct RemoveMemberArgs {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     /// The member's name in `member list`
     name: String,
 }
@@ -66,7 +66,7 @@ pub(crate) fn run(command: &MemberCommand) -> Result<()> {
 }
 
 fn add(args: &AddMemberArgs) -> Result<()> {
-    let (config, now) = (args.place.read()?, Timestamp::now());
+    let (config, now) = (args.config_file.read()?, Timestamp::now());
     let member = CollectorMember {
         name: args.name.to_string(),
         addresses: config.with_ports(&args.addresses)?.fleet,
@@ -77,7 +77,7 @@ fn add(args: &AddMemberArgs) -> Result<()> {
     );
     // Write the file before dropping root. The new member finds its own entry in the store.
     backup::write(&config.state_dir, &args.out, None, now, |_| {})?;
-    args.place.open()?.1.add_member(&member, now)?;
+    args.config_file.open()?.1.add_member(&member, now)?;
     let (name, file) = (&member.name, args.out.display());
     print(format!(
         "{name} is a member. Copy {file} and collector.toml to it, and run there:\n\n    {}\n    \
@@ -97,7 +97,7 @@ struct MemberRow {
 }
 
 fn list(args: &ListArgs) -> Result<()> {
-    let (_, identities) = args.place.open()?;
+    let (_, identities) = args.config_file.open()?;
     let Some((_, store)) = identities.membership() else {
         anyhow::bail!(
             "this collector has no members: they need PostgreSQL, see `quorate-collector move --help`"
@@ -170,7 +170,7 @@ fn activity(store: &Postgres) -> Result<BTreeMap<String, (bool, usize)>> {
 }
 
 fn remove(args: &RemoveMemberArgs) -> Result<()> {
-    let (name, (_, identities)) = (&args.name, args.place.open()?);
+    let (name, (_, identities)) = (&args.name, args.config_file.open()?);
     let is_own = identities.membership().is_some_and(|(own, _)| own == name);
     ensure!(!is_own, "{name} is this member: remove it on another one");
     ensure!(

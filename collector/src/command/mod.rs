@@ -89,13 +89,13 @@ fn cluster_id(text: &str) -> Result<ClusterId, String> {
 #[derive(Debug, clap::Args)]
 pub(crate) struct ListArgs {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     #[command(flatten)]
     output: OutputArg,
 }
 
 fn become_owner(config: &Config) -> anyhow::Result<()> {
-    owner::take_on(&config.state_dir).with_context(|| {
+    owner::switch_to_owner(&config.state_dir).with_context(|| {
         format!(
             "cannot switch from root to the owner of {}",
             config.state_dir.display()

@@ -23,14 +23,14 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     /// An empty database, `postgres://USER:PASSWORD@HOST1,HOST2/DATABASE`; `-` reads it from standard input, which keeps the password out of `ps`
     #[arg(long, value_name = "URL")]
     to: String,
 }
 
 pub(crate) fn run(args: &Args) -> Result<()> {
-    let config = args.place.read_as_owner()?;
+    let config = args.config_file.read_as_owner()?;
     let identities = Identities::open(&config.state_dir).map_err(super::explain)?;
     let store = TargetStore::connect(&args.to)?;
     if identities.membership().is_some() {
@@ -43,6 +43,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
             "This member uses the new URL after a restart. Do the same on the other members.",
         );
     }
+
     store.move_in(&config, identities)?;
     print(format!(
         "This collector is on PostgreSQL now. Start it, and add members with `quorate-collector member add`.\n\
@@ -66,6 +67,7 @@ impl TargetStore {
         };
         let server = Postgres::new(&url)
             .context("cannot use this URL; its form is postgres://USER:PASSWORD@HOST/DATABASE")?;
+
         let asked = server.transaction(SqlAccess::Write, |sql| {
             Ok((tables::owner(sql)?, tables::synchronous_standbys(sql)?))
         });
@@ -104,6 +106,7 @@ impl TargetStore {
             "an earlier move was interrupted: drop this database, create it again, and repeat. Nothing is lost"
         );
         self.check_empty()?;
+
         let member = CollectorMember {
             name: host_name().context("this machine has no valid host name")?,
             addresses: config.own_addresses(&identities)?.fleet,
@@ -118,6 +121,7 @@ impl TargetStore {
             .context(
                 "the collector runs: stop it first, with `systemctl stop quorate-collector`",
             )?;
+
         let mut last_progress = Instant::now();
         let progress = |rows| {
             if last_progress.elapsed() >= PROGRESS_EVERY {
@@ -130,6 +134,7 @@ impl TargetStore {
             postgres_schema::copy_rows(&ledger, sql, progress)
         });
         copied.context("cannot copy the ledger; this collector stays as it was")?;
+
         identities.keep_store_url(&self.url)?;
         identities.become_first_member(&member, Timestamp::now())?;
         drop(ledger);

@@ -24,7 +24,7 @@ pub(crate) enum NodeCommand {
 #[derive(Debug, clap::Args)]
 pub(crate) struct RevokeNode {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     name: String,
     /// The cluster's id or name; needed if several clusters have a node with this name
     #[arg(long, value_name = "CLUSTER")]
@@ -35,7 +35,7 @@ pub(crate) struct RevokeNode {
 #[derive(Debug, clap::Args)]
 pub(crate) struct RenameCluster {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     /// The cluster's id or current name
     cluster: String,
     /// The new name
@@ -47,7 +47,7 @@ pub(crate) fn run(command: &NodeCommand) -> anyhow::Result<()> {
     match command {
         NodeCommand::List(args) => list(args),
         NodeCommand::Revoke(args) => {
-            let (config, identities) = args.place.open()?;
+            let (config, identities) = args.config_file.open()?;
             let cluster = identities.revoke_node(&args.name, args.cluster.as_deref(), now)?;
             print(format!(
                 "revoked {} of the cluster {}; `quorate install` joins it again",
@@ -58,7 +58,7 @@ pub(crate) fn run(command: &NodeCommand) -> anyhow::Result<()> {
             lease_warning(&args.name, lease).map_or(Ok(()), print)
         }
         NodeCommand::RenameCluster(args) => {
-            let (_, identities) = args.place.open()?;
+            let (_, identities) = args.config_file.open()?;
             let cluster = identities.rename_cluster(&args.cluster, &args.name, now)?;
             print(format!(
                 "the cluster {} is called {} now",
@@ -88,7 +88,7 @@ fn lease_warning(name: &str, lease: Result<Option<Lease>, LedgerError>) -> Optio
 }
 
 fn list(args: &ListArgs) -> anyhow::Result<()> {
-    let (_, identities) = args.place.open()?;
+    let (_, identities) = args.config_file.open()?;
     let nodes = identities.nodes()?;
     if args.output.json {
         return print_json(&nodes);

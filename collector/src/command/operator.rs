@@ -37,7 +37,7 @@ pub(crate) enum OperatorCommand {
 #[derive(Debug, clap::Args)]
 pub(crate) struct AddOperator {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     /// A name or a mail address. For single sign-on: the value of the claim that `oidc.user` names
     #[arg(value_parser = IdentityName::new, allow_hyphen_values = true)]
     name: IdentityName,
@@ -61,7 +61,7 @@ pub(crate) enum OperatorRole {
 #[derive(Debug, clap::Args)]
 pub(crate) struct RevokeOperator {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     #[arg(value_parser = IdentityName::existing, allow_hyphen_values = true)]
     name: IdentityName,
 }
@@ -70,7 +70,7 @@ pub(crate) struct RevokeOperator {
 #[derive(Debug, clap::Args)]
 pub(crate) struct UnbindOperator {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     #[arg(value_parser = IdentityName::new, allow_hyphen_values = true)]
     name: IdentityName,
 }
@@ -79,7 +79,7 @@ pub(crate) struct UnbindOperator {
 #[derive(Debug, clap::Args)]
 pub(crate) struct RootOperator {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
 }
 
 pub(super) fn name(text: &str) -> Result<NodeName, String> {
@@ -94,7 +94,7 @@ pub(crate) fn run(command: &OperatorCommand) -> anyhow::Result<()> {
         OperatorCommand::List(args) => list(args),
         OperatorCommand::Root(args) => print_json(&root(args)?),
         OperatorCommand::Revoke(args) => {
-            let (_, identities) = args.place.open()?;
+            let (_, identities) = args.config_file.open()?;
             let name = args.name.as_str();
             match identities.revoke_person(name, Timestamp::now())? {
                 0 => {
@@ -103,8 +103,8 @@ pub(crate) fn run(command: &OperatorCommand) -> anyhow::Result<()> {
                 _ => print(format!("revoked all certificates of {name}")),
             }
         }
-        OperatorCommand::Unbind(UnbindOperator { place, name }) => {
-            let (_, identities) = place.open()?;
+        OperatorCommand::Unbind(UnbindOperator { config_file, name }) => {
+            let (_, identities) = config_file.open()?;
             if !identities.unbind(name, Timestamp::now())? {
                 bail!("{name} is not bound to a user of the provider");
             }
@@ -146,7 +146,7 @@ impl Credentials {
 
 /// Runs before every `quorate` command of root, so it does not wait for the other members.
 fn root(args: &RootOperator) -> anyhow::Result<Option<Credentials>> {
-    let config = Config::read(args.place.config.as_deref())?;
+    let config = Config::read(args.config_file.config.as_deref())?;
     become_owner(&config)?;
     let identities = match Identities::open(&config.state_dir) {
         Err(IdentityError::NotMade { .. }) => return Ok(None),
@@ -174,7 +174,7 @@ fn root(args: &RootOperator) -> anyhow::Result<Option<Credentials>> {
 fn add(args: &AddOperator) -> anyhow::Result<()> {
     // Create the file first, as the calling user, so that no certificate is issued and then lost.
     let file = args.out.as_deref().map(create_private_file).transpose()?;
-    let (config, identities) = args.place.open()?;
+    let (config, identities) = args.config_file.open()?;
     let role = match args.role {
         OperatorRole::Operator => Role::Operator,
         OperatorRole::Viewer => Role::Viewer,
@@ -256,7 +256,7 @@ struct OperatorRow {
 }
 
 fn list(args: &ListArgs) -> anyhow::Result<()> {
-    let (_, identities) = args.place.open()?;
+    let (_, identities) = args.config_file.open()?;
     let now = Timestamp::now();
     let people = identities.people()?.into_iter().map(|known| OperatorRow {
         name: known.identity.name().as_str().to_owned(),

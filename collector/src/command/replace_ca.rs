@@ -11,11 +11,11 @@ use crate::exit::print;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
 }
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let (_, identities) = args.place.open()?;
+    let (_, identities) = args.config_file.open()?;
     let has_members = identities.membership().is_some();
     identities.replace_ca(Timestamp::now())?;
 

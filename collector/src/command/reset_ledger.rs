@@ -16,15 +16,16 @@ use crate::ledger::{LEDGER, LedgerError, sqlite_schema};
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
 }
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let (config, identities) = args.place.open()?;
+    let (config, identities) = args.config_file.open()?;
     ensure!(
         identities.membership().is_none(),
         "this collector's ledger is in PostgreSQL: restore that database instead"
     );
+
     let path = config.state_dir.join(LEDGER);
     match sqlite_schema::existing(&path).and_then(|_| sqlite_schema::open(&path)) {
         Ok(_) => bail!(
@@ -34,11 +35,13 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         Err(LedgerError::Damaged { .. } | LedgerError::Missing { .. }) => {}
         Err(error) => return Err(error.into()),
     }
+
     let now = Timestamp::now();
     // Use another name at first, so that a running collector never opens half a ledger.
     let work = tempfile::tempdir_in(&config.state_dir)?;
     let new = work.path().join(LEDGER);
     drop(sqlite_schema::open(&new)?);
+
     identities.record(&AuditActor::terminal(), "reset the ledger", now)?;
     let old = format!("{LEDGER}.damaged-{}", now.as_second());
     replace(&config.state_dir, &new, &old)

@@ -71,25 +71,29 @@ const LAST_HEARD: &str = "last-heard";
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
 }
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let (config, identities) = args.place.open()?;
+    let (config, identities) = args.config_file.open()?;
     log::begin();
-    raise_descriptors();
+    raise_open_file_limit();
     let runtime =
         crate::process::runtime::start().context("cannot start the collector's threads")?;
-    runtime.block_on(live(&config, identities, &args.place))
+    runtime.block_on(run_collector(&config, identities, &args.config_file))
 }
 
-async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> anyhow::Result<()> {
+async fn run_collector(
+    config: &Config,
+    identities: Identities,
+    config_file: &ConfigArg,
+) -> anyhow::Result<()> {
     let systemd = Arc::new(Systemd::of_the_environment());
     systemd.status("Reading the ledger");
-    let ended = signals(Arc::clone(&systemd)).context("cannot install the signal handlers")?;
+    let stop = stop_signal(Arc::clone(&systemd)).context("cannot install the signal handlers")?;
     // Install the handler before announcing readiness: an unhandled SIGHUP terminates the process.
     let hangup = signal(SignalKind::hangup()).context("cannot install the SIGHUP handler")?;
-    let (orders, transport) = (config.orders(), Transport::new()?);
+    let (delivery_config, transport) = (config.delivery_config(), Transport::new()?);
     let ledger = Arc::new(open_ledger(config, &identities).await?);
     let collector = Collector::bind(identities, &config.listen()).await?;
     let _running = running::announce(&config.state_dir);
@@ -105,8 +109,8 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
         Arc::clone(&keepers),
         collector.refusals(),
     );
-    let (give, taken) = mpsc::channel(1);
-    give.send(orders).await?;
+    let (configs_sender, configs) = mpsc::channel(1);
+    configs_sender.send(delivery_config).await?;
     let reload_failed = watch::Sender::new(false);
     let identities = collector.identities();
     let member_name = identities.membership().map_or("", |(name, _)| name);
@@ -120,8 +124,8 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
         collector_id: identities.id().to_owned(),
         member: member_name.to_owned(),
     };
-    let http = answer_http(http, sources(config, &collector, &delivery, &gate));
-    let supervised = SystemdWatchdog::new(
+    let http = serve_http(http, metric_sources(config, &collector, &delivery, &gate));
+    let watchdog = SystemdWatchdog::new(
         Arc::clone(&systemd),
         Arc::clone(&keepers),
         Arc::clone(&ledger),
@@ -135,14 +139,14 @@ async fn live(config: &Config, identities: Identities, place: &ConfigArg) -> any
     let (routes, page) = serve_page(page, &collector, routes, gate);
     let changes = collector.changes();
     let member = run_member(collector.identities(), Arc::clone(&keepers), &ledger);
-    let mut delivery = tokio::spawn(delivery.run(taken));
+    let mut delivery = tokio::spawn(delivery.run(configs));
     let ended: anyhow::Result<()> = tokio::select! {
-        ended = collector.serve(routes, Arc::clone(&keepers), ended) => ended.map_err(anyhow::Error::from),
+        ended = collector.serve(routes, Arc::clone(&keepers), stop) => ended.map_err(anyhow::Error::from),
         () = roster.run(changes) => bail!("the task that updates the node list stopped"),
         () = departures.run() => bail!("the task that finds removed nodes stopped"),
         _ = &mut delivery => bail!("alert delivery stopped"),
-        () = supervised.attend() => bail!("the task that reports to systemd stopped"),
-        failed = reload(hangup, place, give, &reload_failed, &systemd) => failed,
+        () = watchdog.run() => bail!("the task that reports to systemd stopped"),
+        failed = reload(hangup, config_file, configs_sender, &reload_failed, &systemd) => failed,
         () = member => bail!("this member's heartbeat stopped"),
         () = page => bail!("the web server stopped"),
         () = http => bail!("the server for /healthz, /readyz and /metrics stopped"),
@@ -237,12 +241,13 @@ fn open_http(listen: SocketAddr) -> Option<HttpListener> {
 
 /// Binds the port of the web UI. A failure is only logged, so that monitoring continues.
 fn open_page(config: &Config, collector: &Collector, transport: &Transport) -> Option<Web> {
-    let opened = config.page(&collector.identities()).and_then(|settings| {
-        let open = |settings| Web::open(settings, &config.state_dir, transport.clone());
-        settings.map(open).transpose()
-    });
+    let opened = match config.page(&collector.identities()) {
+        Ok(Some(settings)) => Web::open(settings, &config.state_dir, transport.clone()),
+        Ok(None) => return None,
+        Err(error) => Err(error),
+    };
     match opened {
-        Ok(web) => web,
+        Ok(web) => Some(web),
         Err(error) => {
             tracing::error!(
                 "page disabled: {}; fix [web] in the configuration, or set `listen` there to \"\" for no page",
@@ -278,7 +283,7 @@ fn serve_page(
 }
 
 /// Collects the data sources for the local health and metrics endpoints.
-fn sources(
+fn metric_sources(
     config: &Config,
     collector: &Collector,
     delivery: &DeliveryService,
@@ -296,7 +301,7 @@ fn sources(
 }
 
 /// Serves health and metrics. Never completes if they are disabled.
-async fn answer_http(listener: Option<HttpListener>, sources: MetricSources) {
+async fn serve_http(listener: Option<HttpListener>, sources: MetricSources) {
     match listener {
         Some(listener) => listener.serve(sources).await,
         None => pending().await,
@@ -314,16 +319,16 @@ fn keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> 
     };
     let version = env!("CARGO_PKG_VERSION");
     let trends = TrendRecorder::new(Arc::clone(&ledger));
-    Keepers::new(ledger, Some(last_heard), version, writer(), own)
+    Keepers::new(ledger, Some(last_heard), version, writer_id(), own)
         .recording(trends)
         .with_member_mode(is_member)
-        .declaring(declared(config))
+        .declaring(declarations(config))
         .keeping(Verdicts::open(&config.state_dir.join(VERDICTS)))
 }
 
 /// Returns the network layout and thresholds from the configuration, plus the identity of this
 /// machine.
-fn declared(config: &Config) -> Declarations {
+fn declarations(config: &Config) -> Declarations {
     let mut declarations = config.declarations();
     Arc::make_mut(&mut declarations.site).machine = machine::this();
     declarations
@@ -332,19 +337,19 @@ fn declared(config: &Config) -> Declarations {
 /// Reloads the receivers, routes and heartbeat on each SIGHUP. An invalid file changes nothing.
 async fn reload(
     mut hangup: Signal,
-    place: &ConfigArg,
-    give: mpsc::Sender<DeliveryConfig>,
+    config_file: &ConfigArg,
+    configs_sender: mpsc::Sender<DeliveryConfig>,
     has_failed: &watch::Sender<bool>,
     systemd: &Systemd,
 ) -> anyhow::Result<()> {
     while hangup.recv().await.is_some() {
         systemd.reloading("Reloading the configuration");
-        let read = place.read().map_err(anyhow::Error::from);
+        let read = config_file.read().map_err(anyhow::Error::from);
         has_failed.send_replace(read.is_err());
-        match read.map(|config| config.orders()) {
-            Ok(orders) => {
+        match read.map(|config| config.delivery_config()) {
+            Ok(delivery_config) => {
                 tracing::info!("{RELOADED}");
-                give.send(orders).await?;
+                configs_sender.send(delivery_config).await?;
                 systemd.ready("Reloaded the configuration");
             }
             Err(error) => {
@@ -360,12 +365,12 @@ async fn reload(
 }
 
 /// Returns a random id for this run of the collector.
-fn writer() -> u64 {
+fn writer_id() -> u64 {
     RandomState::new().hash_one(std::process::id())
 }
 
 /// Returns a future that resolves on SIGTERM or SIGINT.
-fn signals(systemd: Arc<Systemd>) -> io::Result<impl Future<Output = ()>> {
+fn stop_signal(systemd: Arc<Systemd>) -> io::Result<impl Future<Output = ()>> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     Ok(async move {
@@ -382,7 +387,7 @@ fn signals(systemd: Arc<Systemd>) -> io::Result<impl Future<Output = ()>> {
 /// 1,024.
 ///
 /// If raising fails, the listener logs an error once it runs out of descriptors.
-fn raise_descriptors() {
+fn raise_open_file_limit() {
     let raised = getrlimit(Resource::RLIMIT_NOFILE)
         .and_then(|(_, hard_limit)| setrlimit(Resource::RLIMIT_NOFILE, hard_limit, hard_limit));
     if let Err(error) = raised {

@@ -44,18 +44,20 @@ fn columns<const N: usize>(heads: [&str; N], rows: &[[String; N]]) -> String {
             *width = (*width).max(cell.chars().count());
         }
     }
-    let line = |cells: [&str; N]| {
-        let cells = cells.iter().zip(widths);
-        let padded = cells.map(|(cell, width)| format!("{cell:width$}"));
-        let line = padded.collect::<Vec<_>>().join("  ");
-        line.trim_end().to_owned()
-    };
-    let mut lines = vec![line(heads)];
-    lines.extend(
-        rows.iter()
-            .map(|row| line(row.each_ref().map(String::as_str))),
-    );
+
+    let mut lines = vec![padded_line(heads, widths)];
+    for row in rows {
+        lines.push(padded_line(row.each_ref().map(String::as_str), widths));
+    }
     lines.join("\n")
+}
+
+fn padded_line<const N: usize>(cells: [&str; N], widths: [usize; N]) -> String {
+    let mut padded = Vec::new();
+    for (cell, width) in cells.into_iter().zip(widths) {
+        padded.push(format!("{cell:width$}"));
+    }
+    padded.join("  ").trim_end().to_owned()
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ pub(crate) enum TokenCommand {
 #[derive(Debug, clap::Args)]
 pub(crate) struct CreateToken {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     /// How long it is valid
     #[arg(long = "for", value_name = "TIME", default_value = "24h", value_parser = lifetime::parse)]
     lifetime: Duration,
@@ -47,7 +47,7 @@ pub(crate) struct CreateToken {
 #[derive(Debug, clap::Args)]
 pub(crate) struct RevokeToken {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     /// The token's id in `token list`
     id: String,
 }
@@ -57,7 +57,7 @@ pub(crate) fn run(command: &TokenCommand) -> anyhow::Result<()> {
         TokenCommand::Create(args) => create(args),
         TokenCommand::List(args) => list(args),
         TokenCommand::Revoke(args) => {
-            let (_, identities) = args.place.open()?;
+            let (_, identities) = args.config_file.open()?;
             identities.revoke_token(&args.id, Timestamp::now())?;
             print(format!("token {} is revoked", args.id))
         }
@@ -75,7 +75,7 @@ struct NewTokenJson {
 }
 
 fn create(args: &CreateToken) -> anyhow::Result<()> {
-    let (config, identities) = args.place.open()?;
+    let (config, identities) = args.config_file.open()?;
     let (new, purpose) = make(args, &identities)?;
     let mut command = join_command(&config, &identities, &new)?;
     if args.replace.is_some() {
@@ -136,7 +136,7 @@ struct TokenRow {
 }
 
 fn list(args: &ListArgs) -> anyhow::Result<()> {
-    let (_, identities) = args.place.open()?;
+    let (_, identities) = args.config_file.open()?;
     let now = Timestamp::now();
     let tokens: Vec<TokenRow> = identities
         .tokens()?

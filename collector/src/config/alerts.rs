@@ -69,7 +69,7 @@ impl Config {
     /// Builds the delivery configuration. Its secrets are read later.
     ///
     /// Without routes, all receivers get every warning and critical alert.
-    pub(crate) fn orders(&self) -> DeliveryConfig {
+    pub(crate) fn delivery_config(&self) -> DeliveryConfig {
         DeliveryConfig {
             receivers: self.receivers.clone(),
             policy: self.policy(),
@@ -78,12 +78,8 @@ impl Config {
     }
 
     pub(crate) fn policy(&self) -> Policy {
-        let receivers: BTreeSet<String> = self
-            .receivers
-            .named()
-            .iter()
-            .map(|named| named.receiver.name().to_owned())
-            .collect();
+        let names = self.receivers.names();
+        let receivers: BTreeSet<String> = names.into_iter().map(str::to_owned).collect();
         let mut routes: Vec<Route> = self
             .routes
             .iter()
@@ -156,11 +152,7 @@ impl RouteRow {
 
 /// Finds routes with unknown receivers, and receivers that are in no route.
 pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
-    let receivers = config.receivers.named();
-    let names: Vec<&str> = receivers
-        .iter()
-        .map(|named| named.receiver.name())
-        .collect();
+    let names = config.receivers.names();
     let mut found = Vec::new();
     for (row, route) in config.routes.iter().enumerate() {
         for to in &route.to {
@@ -175,12 +167,11 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
         }
     }
 
-    let is_routed = |name: &str| {
-        config.routes.is_empty() || config.routes.iter().any(|route| route.leads_to(name))
-    };
-    for named in &receivers {
+    for named in config.receivers.named() {
         let name = named.receiver.name();
-        if !name.is_empty() && !is_routed(name) {
+        let is_routed =
+            config.routes.is_empty() || config.routes.iter().any(|route| route.leads_to(name));
+        if !name.is_empty() && !is_routed {
             let why = format!(
                 "{name:?} is in no [[route]], so it would get no alerts: add it to a route, or remove it"
             );

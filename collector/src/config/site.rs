@@ -56,13 +56,15 @@ impl Settings for ThresholdTable {
     }
 
     fn contradictions(&self) -> Vec<KeyConflict> {
-        let is_turned = self.0.latency_critical_us < self.0.latency_warning_us;
+        if self.0.latency_critical_us >= self.0.latency_warning_us {
+            return Vec::new();
+        }
+
         let why = format!(
             "must be at least `thresholds.latency_warning_us`, which is {}",
             self.0.latency_warning_us
         );
-        let found = is_turned.then(|| KeyConflict::new("latency_critical_us", why));
-        found.into_iter().collect()
+        vec![KeyConflict::new("latency_critical_us", why)]
     }
 }
 
@@ -146,7 +148,7 @@ impl Config {
 pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
     let mut found = Vec::new();
     let mut named = BTreeMap::new();
-    let mut of_port: BTreeMap<String, &str> = BTreeMap::new();
+    let mut switch_of_port: BTreeMap<String, &str> = BTreeMap::new();
     for (row, switch) in config.switches.iter().enumerate() {
         if !switch.name.is_empty() && named.insert(&switch.name, row).is_some() {
             let why = format!(
@@ -156,12 +158,13 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
             found.push(KeyConflict::new("switch.name", why).in_row(row));
         }
         for port in &switch.ports {
-            if let Some(other) = of_port.insert(port.to_string(), &switch.name) {
+            if let Some(other) = switch_of_port.insert(port.to_string(), &switch.name) {
                 let why = format!("names {port}, which already belongs to switch {other:?}");
                 found.push(KeyConflict::new("switch.ports", why).in_row(row));
             }
         }
     }
+
     let mut placed = Vec::new();
     for (row, dependency) in config.dependencies.iter().enumerate() {
         let Some(service) = dependency.service else {
@@ -177,25 +180,28 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
 }
 
 fn check_switch(row: &SwitchRow) -> Vec<KeyConflict> {
-    let name = row
-        .name
-        .is_empty()
-        .then(|| KeyConflict::new("name", "is missing"));
-    let ports = (row.ports.is_empty() && row.servers.is_empty())
-        .then(|| KeyConflict::new("ports", "is missing: list ports, servers or both"));
-    name.into_iter().chain(ports).collect()
+    let mut found = Vec::new();
+    if row.name.is_empty() {
+        found.push(KeyConflict::new("name", "is missing"));
+    }
+    if row.ports.is_empty() && row.servers.is_empty() {
+        found.push(KeyConflict::new(
+            "ports",
+            "is missing: list ports, servers or both",
+        ));
+    }
+    found
 }
 
 fn check_dependency(row: &DependencyRow) -> Vec<KeyConflict> {
-    let service = row
-        .service
-        .is_none()
-        .then(|| KeyConflict::new("service", "is missing"));
-    let on = row
-        .on
-        .is_none()
-        .then(|| KeyConflict::new("on", "is missing"));
-    service.into_iter().chain(on).collect()
+    let mut found = Vec::new();
+    if row.service.is_none() {
+        found.push(KeyConflict::new("service", "is missing"));
+    }
+    if row.on.is_none() {
+        found.push(KeyConflict::new("on", "is missing"));
+    }
+    found
 }
 
 fn switch_name(value: &Value<'_>) -> Taken<String> {

@@ -116,11 +116,14 @@ pub(super) fn frames(value: &Value<'_>) -> Taken<Vec<String>> {
 
 pub(super) fn proxies(value: &Value<'_>) -> Taken<Vec<IpAddr>> {
     const ALLOWED: &str = "a list of IP addresses in quotes, such as [\"192.0.2.7\"]";
-    let address = |text: &str| {
-        let address = text.parse::<IpAddr>();
-        address.map_err(|_| refused(ALLOWED, format_args!("{text:?}")))
-    };
-    texts(value, ALLOWED)?.into_iter().map(address).collect()
+    let mut proxies = Vec::new();
+    for address in texts(value, ALLOWED)? {
+        let Ok(ip) = address.parse() else {
+            return Err(refused(ALLOWED, format_args!("{address:?}")));
+        };
+        proxies.push(ip);
+    }
+    Ok(proxies)
 }
 
 /// Parses a header name. An empty string means none.

@@ -58,7 +58,7 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: 
     let mut was_away = false;
     while let Ok((result, same)) = spawn_blocking(move || (pulse.beat(), pulse)).await {
         pulse = same;
-        ledger.is_written(result.is_ok());
+        ledger.set_can_write(result.is_ok());
         match &result {
             Ok(()) => {
                 if was_away {
@@ -158,7 +158,7 @@ impl MemberPulse {
         self.run = run;
 
         counters.retain(|name, _| members.iter().any(|member| member.name == *name));
-        let raised = self.liveness.see(counters);
+        let raised = self.liveness.record(counters);
         let last_began = self.last_began.replace(began);
         let mut next = ClusterPlacement {
             own: own.to_owned(),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use rusqlite::params;
 
 use crate::ledger::postgres_schema;
-use crate::sql_backend::sql::{Sql, SqlResult, SqlRow, number};
+use crate::sql_backend::sql::{Sql, SqlResult, number};
 
 /// The schema version of all shared tables. It also covers the tables of `identity.db`, because the
 /// shared change log refers to them by name.
@@ -57,11 +57,11 @@ pub(crate) fn counters(sql: &dyn Sql) -> SqlResult<BTreeMap<String, u64>> {
 
 /// Returns the decider and epoch of each cluster.
 pub(crate) fn deciders(sql: &dyn Sql) -> SqlResult<BTreeMap<String, (String, u64)>> {
-    let decider = |row: &SqlRow| Ok((row.get(0)?, (row.get(1)?, row.count(2)?)));
-    sql.query("SELECT cluster, decider, epoch FROM head", &[])?
-        .iter()
-        .map(decider)
-        .collect()
+    let mut deciders = BTreeMap::new();
+    for row in sql.query("SELECT cluster, decider, epoch FROM head", &[])? {
+        deciders.insert(row.get(0)?, (row.get(1)?, row.count(2)?));
+    }
+    Ok(deciders)
 }
 
 /// Takes over a cluster by raising its epoch. Returns `false` if the epoch is no longer

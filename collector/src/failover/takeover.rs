@@ -30,21 +30,22 @@ pub(super) enum TakeReason {
 
 impl Liveness {
     /// Records the latest heartbeat counters and returns the collectors whose counter advanced.
-    pub(super) fn see(&mut self, counters: BTreeMap<String, u64>) -> Vec<String> {
+    pub(super) fn record(&mut self, counters: BTreeMap<String, u64>) -> Vec<String> {
         let living: Vec<String> = self.living().cloned().collect();
         let before = std::mem::take(&mut self.counters);
         let mut raised = Vec::new();
         for (name, counter) in counters {
-            let still_for = match before.get(&name) {
-                Some((same, still_for)) if *same == counter => still_for.saturating_add(1),
+            let unchanged_for = match before.get(&name) {
+                Some((same, unchanged_for)) if *same == counter => unchanged_for.saturating_add(1),
                 Some(_) => {
                     raised.push(name.clone());
                     0
                 }
                 None => 0,
             };
-            self.counters.insert(name, (counter, still_for));
+            self.counters.insert(name, (counter, unchanged_for));
         }
+
         self.steady_for = if self.living().eq(&living) {
             self.steady_for.saturating_add(1)
         } else {
@@ -56,11 +57,11 @@ impl Liveness {
     /// Restarts the timeout of all live collectors after a database outage, which may have stopped
     /// their heartbeats too.
     pub(super) fn store_was_away(&mut self) {
-        let waiting = self
-            .counters
-            .values_mut()
-            .filter(|(_, still_for)| *still_for < DEAD_AFTER);
-        waiting.for_each(|(_, still_for)| *still_for = 0);
+        for (_, unchanged_for) in self.counters.values_mut() {
+            if *unchanged_for < DEAD_AFTER {
+                *unchanged_for = 0;
+            }
+        }
     }
 
     pub(super) fn is_alive(&self, member: &str) -> bool {
@@ -71,7 +72,7 @@ impl Liveness {
         let living = self
             .counters
             .iter()
-            .filter(|(_, (_, still_for))| *still_for < DEAD_AFTER);
+            .filter(|(_, (_, unchanged_for))| *unchanged_for < DEAD_AFTER);
         living.map(|(name, _)| name)
     }
 
@@ -88,6 +89,7 @@ impl Liveness {
             // This collector was in charge of the cluster before it restarted.
             return Some(TakeReason::NoDecider);
         }
+
         let best = self
             .living()
             .max_by_key(|name| fingerprint(format!("{cluster} {name}").as_bytes()))?;
@@ -109,7 +111,7 @@ mod tests {
     fn pulses(liveness: &mut Liveness, counters: std::ops::Range<u64>) {
         for counter in counters {
             let all = [("a", counter), ("b", counter), ("c", 7)];
-            liveness.see(all.map(|(name, counter)| (name.to_owned(), counter)).into());
+            liveness.record(all.map(|(name, counter)| (name.to_owned(), counter)).into());
         }
     }
 

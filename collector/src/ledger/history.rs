@@ -30,25 +30,28 @@ pub(super) fn steps(sql: &dyn Sql, cluster: &str, after: u64) -> SqlResult<Vec<K
 
 pub(super) fn newest(sql: &dyn Sql, wanted: &NewestWanted) -> SqlResult<Newest> {
     let (cluster, node) = (wanted.cluster.as_str(), wanted.node.as_ref());
-    let of_event = |row: &SqlRow| {
-        let of: String = row.get(2)?;
-        let fits = node.map(NodeName::as_str).is_none_or(|node| node == of);
+    let event_time = |row: &SqlRow| {
+        let event_node: String = row.get(2)?;
+        let fits = node
+            .map(NodeName::as_str)
+            .is_none_or(|node| node == event_node);
         Ok(fits.then_some(row.get(1)?))
     };
-    let of_step = |row: &SqlRow| {
+    let step_time = |row: &SqlRow| {
         let kept = step(row)?;
         Ok(node
             .is_none_or(|node| kept.is_about(node))
             .then_some(kept.step.at_unix_ms))
     };
+
     Ok(Newest {
         events: marks(
             sql,
             wanted,
             "SELECT place, kept_unix_ms, node FROM event",
-            of_event,
+            event_time,
         )?,
-        steps: marks(sql, wanted, STEPS, of_step)?,
+        steps: marks(sql, wanted, STEPS, step_time)?,
         last_event: head(sql, cluster)?.last_place,
         last_step: sql.count(
             "SELECT MAX(place) FROM transition WHERE cluster = ?1",
@@ -81,10 +84,16 @@ fn marks(
         }
         SqlResult::Ok((!rows.is_empty()).then_some(page))
     };
-    let mut broken = None;
-    let pages = std::iter::from_fn(|| next_page().map_err(|error| broken = Some(error)).ok()?);
+
+    // The iterator reads a page only when it is needed, and ends at an error.
+    let mut first_error = None;
+    let pages = std::iter::from_fn(|| {
+        next_page()
+            .map_err(|error| first_error = Some(error))
+            .ok()?
+    });
     let marks = wanted.marks(pages.flatten());
-    broken.map_or(Ok(marks), Err)
+    first_error.map_or(Ok(marks), Err)
 }
 
 fn step(row: &SqlRow) -> SqlResult<KeptStep> {

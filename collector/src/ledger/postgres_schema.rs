@@ -31,15 +31,17 @@ pub(crate) fn copy_rows(
 ) -> SqlResult<()> {
     let mut copied = 0;
     for table in TABLES {
-        let mut all = from.prepare(&format!("SELECT * FROM {table}"))?;
-        let mut rows = all.query_map([], |row| SqlRow::try_from(row))?.peekable();
+        let mut statement = from.prepare(&format!("SELECT * FROM {table}"))?;
+        let mut rows = statement
+            .query_map([], |row| SqlRow::try_from(row))?
+            .peekable();
         while rows.peek().is_some() {
-            let some: Vec<SqlRow> = rows
+            let batch: Vec<SqlRow> = rows
                 .by_ref()
                 .take(COPIED_AT_ONCE)
                 .collect::<Result<_, _>>()?;
-            to.insert(table, &some)?;
-            copied += some.len();
+            to.insert(table, &batch)?;
+            copied += batch.len();
             progress(copied);
         }
     }

@@ -24,7 +24,7 @@ use super::{AppendOutcome, EventsWanted, Ledger, LedgerError, Newest, NewestWant
 use crate::sql_backend::postgres::Postgres;
 
 /// The interval between attempts to open the file.
-const AGAIN: Duration = Duration::from_secs(5);
+const RETRY_EVERY: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 enum StoreState {
@@ -32,7 +32,7 @@ enum StoreState {
     Closed {
         why: String,
         /// The time of the next attempt.
-        again: Instant,
+        retry_at: Instant,
         /// The file's modification time, if its content is at fault.
         rejected: Option<SystemTime>,
     },
@@ -42,7 +42,7 @@ enum StoreState {
 #[derive(Debug)]
 pub struct LedgerStore {
     path: PathBuf,
-    place: Mutex<StoreState>,
+    state: Mutex<StoreState>,
     can_write: watch::Sender<bool>,
     /// The last append, if its result is unknown. A read that finds it shows that it succeeded.
     in_doubt: Mutex<Option<(ClusterId, DecisionId)>>,
@@ -51,16 +51,16 @@ pub struct LedgerStore {
 impl LedgerStore {
     /// Opens the file, or logs why it stays closed.
     pub async fn open(path: &Path) -> Self {
-        let place = place(path, open(path).await);
-        if let StoreState::Closed { why, .. } = &place {
+        let state = state_after_opening(path, open(path).await);
+        if let StoreState::Closed { why, .. } = &state {
             tracing::error!(
                 "{why}; monitoring continues in memory, and events are not acknowledged"
             );
         }
-        let (can_write, _) = watch::channel(matches!(place, StoreState::Open(_)));
+        let (can_write, _) = watch::channel(matches!(state, StoreState::Open(_)));
         Self {
             path: path.to_owned(),
-            place: Mutex::new(place),
+            state: Mutex::new(state),
             can_write,
             in_doubt: Mutex::default(),
         }
@@ -71,7 +71,7 @@ impl LedgerStore {
         let ledger = Arc::new(SqlLedger::on_postgres(server)?);
         Ok(Self {
             path: PathBuf::new(),
-            place: Mutex::new(StoreState::Open(ledger)),
+            state: Mutex::new(StoreState::Open(ledger)),
             can_write: watch::Sender::new(false),
             in_doubt: Mutex::default(),
         })
@@ -84,9 +84,9 @@ impl LedgerStore {
 
     /// Returns the state of the writer. It counts as idle while the file is closed or being opened.
     pub fn writer(&self) -> Writer {
-        match self.place.try_lock().as_deref() {
+        match self.state.try_lock().as_deref() {
             Ok(StoreState::Open(file)) => file.writer(),
-            _ => Writer::Rests,
+            _ => Writer::Idle,
         }
     }
 
@@ -95,7 +95,7 @@ impl LedgerStore {
         loop {
             match self.file().await {
                 Ok(file) => file.retain_for_ever(retention).await,
-                Err(_) => tokio::time::sleep(AGAIN).await,
+                Err(_) => tokio::time::sleep(RETRY_EVERY).await,
             }
         }
     }
@@ -114,19 +114,19 @@ impl LedgerStore {
     }
 
     async fn file(&self) -> Result<Arc<SqlLedger>, LedgerError> {
-        let mut held = self.place.lock().await;
+        let mut state = self.state.lock().await;
         if let StoreState::Closed {
-            again, rejected, ..
-        } = &mut *held
-            && *again <= Instant::now()
+            retry_at, rejected, ..
+        } = &mut *state
+            && *retry_at <= Instant::now()
         {
-            *again = Instant::now() + AGAIN;
+            *retry_at = Instant::now() + RETRY_EVERY;
             if rejected.is_none() || *rejected != modified(&self.path) {
-                *held = place(&self.path, open(&self.path).await);
-                self.is_written(matches!(&*held, StoreState::Open(_)));
+                *state = state_after_opening(&self.path, open(&self.path).await);
+                self.set_can_write(matches!(&*state, StoreState::Open(_)));
             }
         }
-        match &*held {
+        match &*state {
             StoreState::Open(file) => Ok(Arc::clone(file)),
             StoreState::Closed { why, .. } => Err(LedgerError::Closed { why: why.clone() }),
         }
@@ -136,14 +136,14 @@ impl LedgerStore {
         let is_unknown = matches!(outcome, AppendOutcome::Unknown { .. });
         let mut in_doubt = self.in_doubt.lock().await;
         *in_doubt = is_unknown.then(|| (cluster.clone(), id));
-        self.is_written(!is_unknown);
+        self.set_can_write(!is_unknown);
     }
 
-    pub(crate) fn is_written(&self, is_written: bool) {
+    pub(crate) fn set_can_write(&self, can_write: bool) {
         self.can_write.send_if_modified(|before| {
-            let is_other = *before != is_written;
-            *before = is_written;
-            is_other
+            let has_changed = *before != can_write;
+            *before = can_write;
+            has_changed
         });
     }
 }
@@ -163,12 +163,12 @@ fn modified(path: &Path) -> Option<SystemTime> {
     existing(path).ok()?.modified().ok()
 }
 
-fn place(path: &Path, opened: Result<SqlLedger, LedgerError>) -> StoreState {
+fn state_after_opening(path: &Path, opened: Result<SqlLedger, LedgerError>) -> StoreState {
     match opened {
         Ok(file) => StoreState::Open(Arc::new(file)),
         Err(error) => StoreState::Closed {
             why: error_chain(&error),
-            again: Instant::now() + AGAIN,
+            retry_at: Instant::now() + RETRY_EVERY,
             rejected: match error {
                 LedgerError::Damaged { .. } | LedgerError::Newer { .. } => modified(path),
                 _ => None,
@@ -203,12 +203,13 @@ impl Ledger for LedgerStore {
         after: Revision,
     ) -> Result<Vec<LedgerRecord>, LedgerError> {
         let records = self.file().await?.read(cluster, after).await?;
-        let is_found = |(of, id): &mut (ClusterId, DecisionId)| {
-            of == cluster && records.iter().any(|record| record.id == *id)
+
+        let is_found = |(doubted, id): &mut (ClusterId, DecisionId)| {
+            doubted == cluster && records.iter().any(|record| record.id == *id)
         };
         let mut in_doubt = self.in_doubt.lock().await;
         if in_doubt.take_if(is_found).is_some() {
-            self.is_written(true);
+            self.set_can_write(true);
         }
         Ok(records)
     }
@@ -320,8 +321,8 @@ mod tests {
             }
             let store = LedgerStore::open(&path).await;
             let retry = async || {
-                if let StoreState::Closed { again, .. } = &mut *store.place.lock().await {
-                    *again = Instant::now();
+                if let StoreState::Closed { retry_at, .. } = &mut *store.state.lock().await {
+                    *retry_at = Instant::now();
                 }
                 store.snapshot(&cluster).await
             };

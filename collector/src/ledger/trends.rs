@@ -127,6 +127,7 @@ pub(super) fn retain(sql: &dyn Sql, cluster: &str, now_unix_ms: i64) -> SqlResul
         "DELETE FROM trend WHERE cluster = ?1 AND began_unix_ms < ?2 AND to_minute <= ?3",
         params![cluster, unix_ms(oldest), oldest],
     )?;
+
     let midnight = step_start(now.saturating_sub(FINE_AGE), DAY);
     let condition = format!(
         "began_unix_ms < ?2 AND to_minute <= ?3 AND step_minutes = {FINE_STEP}
@@ -134,6 +135,7 @@ pub(super) fn retain(sql: &dyn Sql, cluster: &str, now_unix_ms: i64) -> SqlResul
     );
     let wanted = params![cluster, unix_ms(midnight), midnight];
     let rows = select(sql, &condition, wanted)?;
+
     let mut day = Trends::new(COARSE_STEP);
     for row in &rows {
         // A damaged row is dropped. An error would stop the retention of events too.
@@ -145,7 +147,11 @@ pub(super) fn retain(sql: &dyn Sql, cluster: &str, now_unix_ms: i64) -> SqlResul
             params![cluster, row.began_unix_ms],
         )?;
     }
-    let first = rows.first();
-    let joined = first.and_then(|it| TrendRow::new(cluster, it.began_unix_ms, &day));
-    joined.map_or(Ok(()), |row| save(sql, &row))
+
+    if let Some(first) = rows.first()
+        && let Some(joined) = TrendRow::new(cluster, first.began_unix_ms, &day)
+    {
+        save(sql, &joined)?;
+    }
+    Ok(())
 }

@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Writer {
     /// The writer is idle.
-    Rests,
+    Idle,
     /// The writer is busy with the job of this number. Each job has a new number.
-    Works(u64),
+    Busy(u64),
     /// The writer thread has ended, which never happens in normal operation.
     Gone,
 }
@@ -25,12 +25,12 @@ pub(super) struct WriterProgress {
 
 /// A guard that marks a job as finished when dropped.
 #[derive(Debug)]
-pub(super) struct WorkPiece<'a>(&'a WriterProgress);
+pub(super) struct JobGuard<'a>(&'a WriterProgress);
 
 impl WriterProgress {
-    pub(super) fn begin(&self) -> WorkPiece<'_> {
+    pub(super) fn begin(&self) -> JobGuard<'_> {
         self.begun.fetch_add(1, Ordering::SeqCst);
-        WorkPiece(self)
+        JobGuard(self)
     }
 
     pub(super) fn standing(&self) -> Writer {
@@ -39,14 +39,14 @@ impl WriterProgress {
         let ended = self.ended.load(Ordering::SeqCst);
         let begun = self.begun.load(Ordering::SeqCst);
         if begun == ended {
-            Writer::Rests
+            Writer::Idle
         } else {
-            Writer::Works(begun)
+            Writer::Busy(begun)
         }
     }
 }
 
-impl Drop for WorkPiece<'_> {
+impl Drop for JobGuard<'_> {
     fn drop(&mut self) {
         self.0.ended.fetch_add(1, Ordering::SeqCst);
     }
@@ -59,12 +59,12 @@ mod tests {
     #[test]
     fn each_job_has_a_new_number() {
         let work = WriterProgress::default();
-        assert_eq!(work.standing(), Writer::Rests);
+        assert_eq!(work.standing(), Writer::Idle);
         let piece = work.begin();
-        assert_eq!(work.standing(), Writer::Works(1));
+        assert_eq!(work.standing(), Writer::Busy(1));
         drop(piece);
-        assert_eq!(work.standing(), Writer::Rests);
+        assert_eq!(work.standing(), Writer::Idle);
         let _again = work.begin();
-        assert_eq!(work.standing(), Writer::Works(2));
+        assert_eq!(work.standing(), Writer::Busy(2));
     }
 }

@@ -77,7 +77,10 @@ impl JournalSocket {
     /// Opens a socket to the systemd journal. Returns `None` if standard error is not the journal,
     /// or if the journal is not listening.
     fn open() -> Option<Self> {
-        is_journal().then(|| Self::at(Path::new(JOURNAL)).ok())?
+        if !is_journal() {
+            return None;
+        }
+        Self::at(Path::new(JOURNAL)).ok()
     }
 
     fn at(path: &Path) -> io::Result<Self> {
@@ -92,8 +95,8 @@ impl JournalSocket {
 }
 
 impl<S: Subscriber> Layer<S> for JournalSocket {
-    fn enabled(&self, about: &Metadata<'_>, _: Context<'_, S>) -> bool {
-        *about.level() <= MAX_LEVEL
+    fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
+        *metadata.level() <= MAX_LEVEL
     }
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
@@ -104,6 +107,7 @@ impl<S: Subscriber> Layer<S> for JournalSocket {
         let mut line = String::new();
         // Log the line even if a field cannot be formatted.
         let _ = EscapedFields.format_fields(Writer::new(&mut line), event);
+
         let mut entry = JournalEntry::default();
         entry.add("PRIORITY", priority(*event.metadata().level()));
         entry.add("SYSLOG_IDENTIFIER", NAME);

@@ -16,16 +16,22 @@ const INTERFACES: &str = "/sys/class/net";
 /// Describes this machine. Unreadable values are omitted and then match no node.
 pub(crate) fn this() -> CollectorMachine {
     let boot_id = fs::read_to_string(BOOT_ID).ok();
-    let interfaces = fs::read_dir(INTERFACES).into_iter().flatten().flatten();
-    let cards = interfaces.filter_map(|interface| card(&interface.path()));
-    let hardware_addresses: BTreeSet<_> = cards.filter(|card| !card.is_zero()).collect();
+    let mut hardware_addresses = BTreeSet::new();
+    for interface in fs::read_dir(INTERFACES).into_iter().flatten().flatten() {
+        if let Some(address) = hardware_address(&interface.path())
+            && !address.is_zero()
+        {
+            hardware_addresses.insert(address);
+        }
+    }
+
     CollectorMachine {
         boot_id: boot_id.map(|id| id.trim().to_owned()),
         hardware_addresses,
     }
 }
 
-fn card(interface: &Path) -> Option<HardwareAddress> {
+fn hardware_address(interface: &Path) -> Option<HardwareAddress> {
     let text = fs::read_to_string(interface.join("address")).ok()?;
     text.trim().parse().ok()
 }

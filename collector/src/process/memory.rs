@@ -34,36 +34,45 @@ pub(crate) fn check_room() -> Result<(), MemoryFull> {
 
 /// Compares memory use with the limits. Unreadable limits are ignored.
 fn check(read: impl Fn(&Path) -> Option<String>) -> Result<(), MemoryFull> {
-    let after = |file: &str, key: &str| {
-        Some(
-            read(Path::new(file))?
-                .split_once(key)?
-                .1
-                .split_whitespace()
-                .next()?
-                .to_owned(),
-        )
+    let used_mib = kib_field_in_mib(&read, "/proc/self/status", "RssAnon:");
+    let (Some(used_mib), Some(limit_mib)) = (used_mib, lowest_limit_mib(&read)) else {
+        return Ok(());
     };
-    let mib = |file, key| Some(after(file, key)?.parse::<u64>().ok()? >> 10);
-    let group = format!(
-        "/sys/fs/cgroup{}",
-        after("/proc/self/cgroup", "0::").unwrap_or_default()
-    );
-    let of_group =
-        |dir: &Path| Some(read(&dir.join("memory.max"))?.trim().parse::<u64>().ok()? >> 20);
-    let limits = Path::new(&group)
-        .ancestors()
-        .filter_map(of_group)
-        .chain(mib("/proc/meminfo", "MemTotal:"));
-    match (mib("/proc/self/status", "RssAnon:"), limits.min()) {
-        (Some(used_mib), Some(limit_mib)) if used_mib * 100 >= limit_mib * FULL_PERCENT => {
-            Err(MemoryFull {
-                used_mib,
-                limit_mib,
-            })
-        }
-        _ => Ok(()),
+
+    if used_mib * 100 >= limit_mib * FULL_PERCENT {
+        return Err(MemoryFull {
+            used_mib,
+            limit_mib,
+        });
     }
+    Ok(())
+}
+
+fn lowest_limit_mib(read: &impl Fn(&Path) -> Option<String>) -> Option<u64> {
+    let mut limits = Vec::from_iter(kib_field_in_mib(read, "/proc/meminfo", "MemTotal:"));
+
+    let group = field(read, "/proc/self/cgroup", "0::").unwrap_or_default();
+    let group = format!("/sys/fs/cgroup{group}");
+    for dir in Path::new(&group).ancestors() {
+        if let Some(text) = read(&dir.join("memory.max"))
+            && let Ok(bytes) = text.trim().parse::<u64>()
+        {
+            limits.push(bytes >> 20);
+        }
+    }
+    limits.into_iter().min()
+}
+
+fn kib_field_in_mib(read: &impl Fn(&Path) -> Option<String>, file: &str, key: &str) -> Option<u64> {
+    let kib: u64 = field(read, file, key)?.parse().ok()?;
+    Some(kib >> 10)
+}
+
+/// Returns the first word after `key` in a file.
+fn field(read: &impl Fn(&Path) -> Option<String>, file: &str, key: &str) -> Option<String> {
+    let text = read(Path::new(file))?;
+    let (_, rest) = text.split_once(key)?;
+    rest.split_whitespace().next().map(str::to_owned)
 }
 
 #[cfg(test)]

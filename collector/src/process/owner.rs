@@ -14,17 +14,18 @@ use crate::identity::audit::AuditActor;
 
 /// If running as root, permanently switches to the owner of the state directory. Does nothing if
 /// the directory does not exist yet. Call this before starting any thread.
-pub(crate) fn take_on(state_dir: &Path) -> io::Result<()> {
-    let Ok(about) = std::fs::metadata(state_dir) else {
+pub(crate) fn switch_to_owner(state_dir: &Path) -> io::Result<()> {
+    let Ok(metadata) = std::fs::metadata(state_dir) else {
         return Ok(());
     };
-    if !geteuid().is_root() || about.uid() == 0 {
+    if !geteuid().is_root() || metadata.uid() == 0 {
         return Ok(());
     }
+
     // Record the real user for the audit log while it is still known.
     AuditActor::terminal();
-    let group = Gid::from_raw(about.gid());
+    let group = Gid::from_raw(metadata.gid());
     setgroups(&[group])?;
     setgid(group)?;
-    Ok(setuid(Uid::from_raw(about.uid()))?)
+    Ok(setuid(Uid::from_raw(metadata.uid()))?)
 }

@@ -26,21 +26,21 @@ use crate::ledger::store::LedgerStore;
 use crate::ledger::writer::Writer;
 
 /// The interval of status updates if systemd's watchdog is off.
-const PACE: Duration = Duration::from_secs(20);
+const STATUS_EVERY: Duration = Duration::from_secs(20);
 /// How long a cluster's task (its keeper) has to respond before it counts as hung. It normally
 /// takes milliseconds.
-const TURN_TIMEOUT: Duration = Duration::from_secs(10);
+const KEEPER_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the database writer can spend on one job before it counts as stalled. A job at most
 /// stores a few minutes of events or deletes a batch of old ones.
 const WRITER_TIMEOUT: Duration = Duration::from_mins(15);
 const DISK_TIMEOUT: Duration = Duration::from_secs(10);
 /// The name of the temporary file that tests whether the disk accepts writes.
-const TRIED: &str = "tried-whether-the-disk-writes";
+const TEST_FILE: &str = "tried-whether-the-disk-writes";
 
 /// A hang that a restart would fix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CollectorHang {
-    #[error("the task of cluster {cluster} is stuck for {} s", TURN_TIMEOUT.as_secs())]
+    #[error("the task of cluster {cluster} is stuck for {} s", KEEPER_TIMEOUT.as_secs())]
     Keeper { cluster: ClusterId },
     #[error("the task of cluster {cluster} stopped")]
     KeeperEnded { cluster: ClusterId },
@@ -84,13 +84,15 @@ impl SystemdWatchdog {
     }
 
     /// Reports readiness, then keeps sending the status and watchdog pings. Never returns.
-    pub(crate) async fn attend(mut self) {
+    pub(crate) async fn run(mut self) {
         if !self.systemd.is_there() {
             return std::future::pending().await;
         }
-        self.last_status = self.sentence();
+
+        self.last_status = self.status_line();
         self.systemd.ready(&self.last_status);
-        let mut pace = interval(self.systemd.pace().unwrap_or(PACE));
+
+        let mut pace = interval(self.systemd.pace().unwrap_or(STATUS_EVERY));
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut before = None;
         loop {
@@ -104,10 +106,11 @@ impl SystemdWatchdog {
                 Some(_) => {}
             }
             before = hang;
-            let now = self.sentence();
-            if now != self.last_status {
-                self.systemd.status(&now);
-                self.last_status = now;
+
+            let status = self.status_line();
+            if status != self.last_status {
+                self.systemd.status(&status);
+                self.last_status = status;
             }
         }
     }
@@ -117,44 +120,40 @@ impl SystemdWatchdog {
         if let Some(keepers) = self.keepers.try_list() {
             check_responsive(keepers).await?;
         }
-        match self.ledger.writer() {
-            Writer::Gone => return Err(CollectorHang::WriterEnded),
-            writer if self.writing.is_late(writer, Instant::now()) => {}
-            _ => return Ok(()),
+
+        let writer = self.ledger.writer();
+        if writer == Writer::Gone {
+            return Err(CollectorHang::WriterEnded);
         }
-        if self.disk.writes().await {
+        if self.writing.is_late(writer, Instant::now()) && self.disk.writes().await {
             return Err(CollectorHang::WriterHangs);
         }
         Ok(())
     }
 
-    fn sentence(&self) -> String {
+    fn status_line(&self) -> String {
         let (mut clusters, mut nodes, mut connected) = (0, 0, 0);
         for (_, keeper) in self.keepers.try_list().unwrap_or_default() {
             let view = keeper.view();
-            let hearings = view.nodes.values().map(|node| &node.hearing);
             clusters += 1;
             nodes += view.nodes.len();
-            connected += hearings
-                .filter(|it| **it == ConnectionState::Connected)
+            connected += view
+                .nodes
+                .values()
+                .filter(|node| node.hearing == ConnectionState::Connected)
                 .count();
         }
-        sentence(clusters, (connected, nodes), *self.can_write.borrow())
+        status_line(clusters, (connected, nodes), *self.can_write.borrow())
     }
 }
 
 /// Formats the status line. `node_counts` is the number of connected nodes and the total.
-fn sentence(clusters: usize, node_counts: (usize, usize), can_write: bool) -> String {
+fn status_line(clusters: usize, node_counts: (usize, usize), can_write: bool) -> String {
+    let (connected, nodes) = node_counts;
     let watched = match clusters {
         0 => "Waiting for the first node to join".to_owned(),
-        1 => format!(
-            "{} of {} nodes report, in 1 cluster",
-            node_counts.0, node_counts.1
-        ),
-        _ => format!(
-            "{} of {} nodes report, in {clusters} clusters",
-            node_counts.0, node_counts.1
-        ),
+        1 => format!("{connected} of {nodes} nodes report, in 1 cluster"),
+        _ => format!("{connected} of {nodes} nodes report, in {clusters} clusters"),
     };
     if can_write {
         watched
@@ -169,10 +168,10 @@ fn sentence(clusters: usize, node_counts: (usize, usize), can_write: bool) -> St
 pub(crate) async fn check_responsive(
     keepers: Vec<(ClusterId, Keeper)>,
 ) -> Result<(), CollectorHang> {
-    let mut turns = JoinSet::new();
+    let mut checks = JoinSet::new();
     for (cluster, keeper) in keepers {
-        turns.spawn(async move {
-            match timeout(TURN_TIMEOUT, keeper.is_responsive()).await {
+        checks.spawn(async move {
+            match timeout(KEEPER_TIMEOUT, keeper.is_responsive()).await {
                 Ok(true) => Ok(()),
                 // Not a hang: the cluster's task was stopped on purpose, to hand the cluster to
                 // another machine.
@@ -182,9 +181,9 @@ pub(crate) async fn check_responsive(
             }
         });
     }
-    while let Some(turn) = turns.join_next().await {
+    while let Some(check) = checks.join_next().await {
         // These tasks do not panic and are never aborted.
-        turn.unwrap_or(Ok(()))?;
+        check.unwrap_or(Ok(()))?;
     }
     Ok(())
 }
@@ -192,21 +191,21 @@ pub(crate) async fn check_responsive(
 /// Tracks how long the database writer has been on the same job.
 #[derive(Debug, Default)]
 struct WriterWatch {
-    piece: Option<(u64, Instant)>,
+    job: Option<(u64, Instant)>,
 }
 
 impl WriterWatch {
     fn is_late(&mut self, writer: Writer, now: Instant) -> bool {
-        let Writer::Works(piece) = writer else {
-            self.piece = None;
+        let Writer::Busy(job) = writer else {
+            self.job = None;
             return false;
         };
-        match self.piece {
-            Some((before, since)) if before == piece => {
+        match self.job {
+            Some((before, since)) if before == job => {
                 now.saturating_duration_since(since) >= WRITER_TIMEOUT
             }
             _ => {
-                self.piece = Some((piece, now));
+                self.job = Some((job, now));
                 false
             }
         }
@@ -225,7 +224,7 @@ struct StateDisk {
 impl StateDisk {
     fn new(state_dir: &Path) -> Self {
         Self {
-            file: state_dir.join(TRIED),
+            file: state_dir.join(TEST_FILE),
             time_limit: DISK_TIMEOUT,
             trial: None,
         }
@@ -265,13 +264,13 @@ mod tests {
         let mut writing = WriterWatch::default();
         let began = Instant::now();
         let late = began + WRITER_TIMEOUT;
-        assert!(!writing.is_late(Writer::Works(1), began));
-        assert!(!writing.is_late(Writer::Works(1), late - TICK));
+        assert!(!writing.is_late(Writer::Busy(1), began));
+        assert!(!writing.is_late(Writer::Busy(1), late - TICK));
         // The writer is slow, but it makes progress.
-        assert!(!writing.is_late(Writer::Works(2), late));
-        assert!(writing.is_late(Writer::Works(2), late + WRITER_TIMEOUT));
-        assert!(!writing.is_late(Writer::Rests, late + WRITER_TIMEOUT));
-        assert!(!writing.is_late(Writer::Works(2), late + WRITER_TIMEOUT));
+        assert!(!writing.is_late(Writer::Busy(2), late));
+        assert!(writing.is_late(Writer::Busy(2), late + WRITER_TIMEOUT));
+        assert!(!writing.is_late(Writer::Idle, late + WRITER_TIMEOUT));
+        assert!(!writing.is_late(Writer::Busy(2), late + WRITER_TIMEOUT));
     }
 
     #[tokio::test]
@@ -308,8 +307,8 @@ mod tests {
 
     #[test]
     fn status_shows_connected_nodes_and_ledger_failure() {
-        expect!["Waiting for the first node to join"].assert_eq(&sentence(0, (0, 0), true));
-        expect!["3 of 4 nodes report, in 1 cluster"].assert_eq(&sentence(1, (3, 4), true));
-        expect!["9 of 12 nodes report, in 2 clusters; cannot write the ledger: events are not saved, and maintenance cannot begin"].assert_eq(&sentence(2, (9, 12), false));
+        expect!["Waiting for the first node to join"].assert_eq(&status_line(0, (0, 0), true));
+        expect!["3 of 4 nodes report, in 1 cluster"].assert_eq(&status_line(1, (3, 4), true));
+        expect!["9 of 12 nodes report, in 2 clusters; cannot write the ledger: events are not saved, and maintenance cannot begin"].assert_eq(&status_line(2, (9, 12), false));
     }
 }

@@ -238,7 +238,7 @@ async fn serve(
     started.set(keeper).unwrap();
 
     let (configs, configured) = mpsc::channel(1);
-    configs.send(config.orders()).await.unwrap();
+    configs.send(config.delivery_config()).await.unwrap();
     let can_write = watch::Sender::new(true);
     let delivery = DeliveryService {
         keepers,

@@ -21,7 +21,7 @@ use crate::wall_clock;
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     /// The service, such as telegram or mail
     kind: Option<String>,
     /// Its settings; the value - is read from standard input
@@ -33,7 +33,7 @@ pub(crate) struct Args {
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<()> {
-    let file = ConfigText::open(args.place.config.as_deref())?;
+    let file = ConfigText::open(args.config_file.config.as_deref())?;
     let can_ask = io::stdin().is_terminal();
 
     let mut draft = match &args.kind {
@@ -134,12 +134,12 @@ fn test(file: &ConfigText, name: &str) -> anyhow::Result<bool> {
         .stdin(Stdio::piped());
     let mut child = command.spawn().context(FAILED)?;
 
-    let written = child
-        .stdin
-        .take()
-        .map(|mut input| input.write_all(file.text.as_bytes()));
+    let written = match child.stdin.take() {
+        Some(mut input) => input.write_all(file.text.as_bytes()),
+        None => Ok(()),
+    };
     let status = child.wait().context(FAILED)?;
-    written.transpose().context(FAILED)?;
+    written.context(FAILED)?;
     Ok(status.success())
 }
 

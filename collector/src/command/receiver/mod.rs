@@ -23,7 +23,7 @@ pub(crate) enum ReceiverCommand {
     /// Removes a receiver from the configuration
     Remove {
         #[command(flatten)]
-        place: ConfigArg,
+        config_file: ConfigArg,
         /// The receiver's name
         name: String,
     },
@@ -38,14 +38,14 @@ pub(crate) enum ReceiverCommand {
 pub(crate) fn run(command: &ReceiverCommand) -> anyhow::Result<()> {
     match command {
         ReceiverCommand::Add(args) => add::run(args),
-        ReceiverCommand::Remove { place, name } => remove(place, name),
+        ReceiverCommand::Remove { config_file, name } => remove(config_file, name),
         ReceiverCommand::Trace(args) => trace::run(args),
         ReceiverCommand::Probe { name } => add::probe(name),
     }
 }
 
-fn remove(place: &ConfigArg, name: &str) -> anyhow::Result<()> {
-    let file = ConfigText::open(place.config.as_deref())?;
+fn remove(config_file: &ConfigArg, name: &str) -> anyhow::Result<()> {
+    let file = ConfigText::open(config_file.config.as_deref())?;
     let mut routes = String::new();
     let file = file.change(|file| {
         routes = file.own_routes(name)?;

@@ -16,8 +16,8 @@ use crate::exit::print;
 use crate::notify::receivers::OpenReceiver;
 use crate::notify::sample::{KINDS, SAMPLES};
 use crate::notify::{
-    ChatAnswer, ChatRequest, DeliveryOutcome, Mail, MailSecurity, OutgoingMessage, SecretMask,
-    Transport,
+    ChatAnswer, ChatRequest, DeliveryOutcome, HttpRequest, Mail, MailSecurity, OutgoingMessage,
+    ProgramCall, SecretMask, Transport,
 };
 
 /// How long the sample incident has lasted. An "opened" message uses zero instead.
@@ -27,7 +27,7 @@ const LASTED: Duration = Duration::from_secs(425);
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
-    place: ConfigArg,
+    config_file: ConfigArg,
     /// The receiver's name in the configuration
     receiver: String,
     /// The sample incident to send
@@ -50,10 +50,10 @@ fn kinds() -> PossibleValuesParser {
 }
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let config = args.place.read_as_owner()?;
-    let opened = config.receivers.find(&args.receiver)?.open()?;
+    let config = args.config_file.read_as_owner()?;
+    let receiver = config.receivers.find(&args.receiver)?.open()?;
     let message = sample(args, Timestamp::now()).context("there is no such sample")?;
-    super::runtime()?.block_on(send(&opened, &message, args.first.as_deref()))
+    super::runtime()?.block_on(send(&receiver, &message, args.first.as_deref()))
 }
 
 fn sample(args: &Args, now: Timestamp) -> Option<Message> {
@@ -61,6 +61,7 @@ fn sample(args: &Args, now: Timestamp) -> Option<Message> {
         .iter()
         .find(|(rule, _)| rule.name == args.incident)?;
     let kind = KINDS.into_iter().find(|kind| kind.name() == args.kind)?;
+
     let at_unix_ms = now.as_millisecond();
     let lasted = if kind == MessageKind::Opened {
         Duration::ZERO
@@ -75,7 +76,11 @@ fn sample(args: &Args, now: Timestamp) -> Option<Message> {
     })
 }
 
-async fn send(opened: &OpenReceiver, message: &Message, first: Option<&str>) -> anyhow::Result<()> {
+async fn send(
+    receiver: &OpenReceiver,
+    message: &Message,
+    first: Option<&str>,
+) -> anyhow::Result<()> {
     let now_unix_ms = message.at_unix_ms;
     let sending = OutgoingMessage {
         message,
@@ -87,13 +92,14 @@ async fn send(opened: &OpenReceiver, message: &Message, first: Option<&str>) -> 
         is_recorded: true,
         now_unix_ms,
     };
-    let mask = SecretMask::new(&*opened.chat);
-    let Some(request) = opened.chat.request(&sending) else {
+
+    let mask = SecretMask::new(&*receiver.chat);
+    let Some(request) = receiver.chat.request(&sending) else {
         bail!(
             "{} gets no {:?} message: {} cannot edit a sent message{}",
-            opened.name,
+            receiver.name,
             message.kind.name(),
-            opened.kind,
+            receiver.kind,
             if first.is_none() {
                 " without its receipt (--first)"
             } else {
@@ -103,33 +109,34 @@ async fn send(opened: &OpenReceiver, message: &Message, first: Option<&str>) -> 
     };
     print(mask.hide(&format!(
         "to {} ({})\n{}",
-        opened.name,
-        opened.kind,
-        shown(&request)
+        receiver.name,
+        receiver.kind,
+        describe_request(&request)
     )))?;
-    if let Some(every) = opened.chat.repeats_every() {
+    if let Some(every) = receiver.chat.repeats_every() {
         let every = every.as_secs();
         print(format!(
             "this is repeated every {every} s while the incident is open\n"
         ))?;
     }
-    let begun = Instant::now();
-    let carried = Transport::new()?.carry(&request).await;
-    let took = begun.elapsed().as_millis();
-    let answer = match carried {
+
+    let started = Instant::now();
+    let result = Transport::new()?.carry(&request).await;
+    let elapsed_ms = started.elapsed().as_millis();
+    let answer = match result {
         Ok(answer) => mask.answer(answer),
         Err(why) => bail!("not delivered: {}", mask.hide(&why)),
     };
     print(mask.hide(&format!(
-        "answered {} after {took} ms\n{}",
+        "answered {} after {elapsed_ms} ms\n{}",
         answer.status,
-        came(&answer)
+        describe_answer(&answer)
     )))?;
-    conclude(opened.chat.read(&sending, &answer), &mask)
+    print_outcome(receiver.chat.read(&sending, &answer), &mask)
 }
 
 /// Prints the outcome of the test alert. Returns an error unless it was delivered.
-fn conclude(outcome: DeliveryOutcome, mask: &SecretMask) -> anyhow::Result<()> {
+fn print_outcome(outcome: DeliveryOutcome, mask: &SecretMask) -> anyhow::Result<()> {
     match outcome {
         DeliveryOutcome::Delivered {
             receipt: Some(receipt),
@@ -156,22 +163,10 @@ fn conclude(outcome: DeliveryOutcome, mask: &SecretMask) -> anyhow::Result<()> {
     }
 }
 
-fn shown(request: &ChatRequest) -> String {
+fn describe_request(request: &ChatRequest) -> String {
     match request {
-        ChatRequest::Http(http) => {
-            let headers: String = http
-                .headers
-                .iter()
-                .map(|(name, value)| format!("{name}: {value}\n"))
-                .collect();
-            format!(
-                "{} {}\n{headers}\n{}\n",
-                http.method,
-                http.url,
-                pretty(&http.body)
-            )
-        }
-        ChatRequest::Mail(mail) => by_mail(mail),
+        ChatRequest::Http(http) => describe_http(http),
+        ChatRequest::Mail(mail) => describe_mail(mail),
         ChatRequest::Node(call) => {
             let sent = &call.notification;
             format!(
@@ -181,69 +176,67 @@ fn shown(request: &ChatRequest) -> String {
                 sent.text
             )
         }
-        ChatRequest::Command(command) => {
-            let environment: String = command
-                .environment
-                .iter()
-                .map(|(name, value)| format!("{name}={value}\n"))
-                .collect();
-            let program = command.program.display();
-            format!(
-                "{program} {:?}\n{environment}\n{}\n",
-                command.arguments,
-                pretty(&command.input)
-            )
-        }
+        ChatRequest::Command(command) => describe_program(command),
     }
 }
 
-fn by_mail(mail: &Mail) -> String {
+fn describe_http(http: &HttpRequest) -> String {
+    let mut text = format!("{} {}\n", http.method, http.url);
+    for (name, value) in &http.headers {
+        text += &format!("{name}: {value}\n");
+    }
+    format!("{text}\n{}\n", pretty(&http.body))
+}
+
+fn describe_program(call: &ProgramCall) -> String {
+    let mut text = format!("{} {:?}\n", call.program.display(), call.arguments);
+    for (name, value) in &call.environment {
+        text += &format!("{name}={value}\n");
+    }
+    format!("{text}\n{}\n", pretty(&call.input))
+}
+
+fn describe_mail(mail: &Mail) -> String {
     let server = &mail.server;
-    let mut shown = format!("{} port {}, ", server.host, server.port);
-    shown.push_str(match server.security {
+    let mut text = format!("{} port {}, ", server.host, server.port);
+    text.push_str(match server.security {
         MailSecurity::StartTls => "STARTTLS",
         MailSecurity::Tls => "TLS",
         MailSecurity::None => "in the clear",
     });
     if let Some((user, _)) = &server.login {
         // Writing to a `String` cannot fail.
-        let _ = write!(shown, ", as {user} with password ***");
+        let _ = write!(text, ", as {user} with password ***");
     }
-    let _ = writeln!(shown, "\nfrom {}", mail.from);
+    let _ = writeln!(text, "\nfrom {}", mail.from);
     for to in &mail.to {
-        let _ = writeln!(shown, "to {to}");
+        let _ = writeln!(text, "to {to}");
     }
     format!(
-        "{shown}\n{}",
+        "{text}\n{}",
         String::from_utf8_lossy(&mail.formatted).replace('\r', "")
     )
 }
 
-fn came(answer: &ChatAnswer) -> String {
-    let mut shown = String::new();
+fn describe_answer(answer: &ChatAnswer) -> String {
+    let mut text = String::new();
     for name in ["retry-after", "content-type"] {
         if let Some(value) = answer.headers.get(name) {
-            let _ = writeln!(shown, "{name}: {value}");
+            let _ = writeln!(text, "{name}: {value}");
         }
     }
     if !answer.body.trim().is_empty() {
-        let _ = writeln!(shown, "{}", pretty(&answer.body));
+        let _ = writeln!(text, "{}", pretty(&answer.body));
     }
-    shown
+    text
 }
 
 /// Pretty-prints JSON. In other text, replaces control characters with spaces.
 fn pretty(body: &str) -> String {
-    let json: Option<Json> = serde_json::from_str(body).ok();
-    let json = json.and_then(|json| serde_json::to_string_pretty(&json).ok());
-    json.unwrap_or_else(|| {
-        let plain = |c: char| {
-            if is_unprintable(c) && c != '\n' {
-                ' '
-            } else {
-                c
-            }
-        };
-        body.chars().map(plain).collect()
-    })
+    if let Ok(json) = serde_json::from_str::<Json>(body)
+        && let Ok(indented) = serde_json::to_string_pretty(&json)
+    {
+        return indented;
+    }
+    body.replace(|c: char| is_unprintable(c) && c != '\n', " ")
 }
