@@ -340,7 +340,11 @@ fn missing_majority_is_logged_once() {
     let mut looked = ClusterAgreement::default();
     let logged: Vec<u64> = (0..200)
         .map(|look| look * 10)
-        .filter(|seconds| looked.due_warning(reported("pve-03"), at(*seconds)).is_some())
+        .filter(|seconds| {
+            looked
+                .due_warning(reported("pve-03"), at(*seconds))
+                .is_some()
+        })
         .collect();
     assert_eq!(logged, [60]);
     // A result that changes every minute does not flood the log.
