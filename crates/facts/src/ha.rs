@@ -63,6 +63,18 @@ impl Ha {
         }
     }
 
+    /// Whether the node's LRM was asked to stop, and all its services are frozen. It then releases
+    /// its watchdog and exits, but its last status still says `active`.
+    pub fn is_frozen_for_lrm_stop(&self, node: &NodeName) -> bool {
+        let (Some(lrm), Some(manager)) = (self.lrm.get(node), &self.manager) else {
+            return false;
+        };
+
+        lrm.mode == Some(LrmMode::Restart)
+            && lrm.state == Some(LrmState::Active)
+            && manager.active_services(node) == Some(0)
+    }
+
     /// Whether HA manages any service.
     pub fn has_services(&self) -> bool {
         self.services().next().is_some()

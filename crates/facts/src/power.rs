@@ -32,6 +32,21 @@ impl Power {
         let mode = queued.or_else(|| self.scheduled.as_ref()?.mode.clone());
         mode.map_or(ShutdownKind::Unknown, |mode| ShutdownKind::from_mode(&mode))
     }
+
+    /// Whether the node is known to run normally, and systemd neither stops nor starts this unit.
+    pub fn is_unit_settled(&self, unit: &str) -> bool {
+        let Some(jobs) = self
+            .systemd
+            .as_ref()
+            .and_then(|systemd| systemd.jobs.as_ref())
+        else {
+            return false;
+        };
+
+        self.state == PowerState::Running
+            && jobs.not_kept == 0
+            && jobs.listed.iter().all(|job| job.unit != unit)
+    }
 }
 
 /// The kind of shutdown, which determines whether the node comes back by itself.

@@ -48,8 +48,21 @@ pub fn fault<'a>(
 }
 
 /// Returns whether the node's watchdog is armed. One report that it is armed is enough.
+///
+/// A stopped LRM has released its watchdog. But one that is still stopping holds it, so frozen
+/// services count only once the node reports that systemd has finished.
 pub fn armed(nodes: &[FreshNode<'_>], name: &NodeName) -> Armed {
-    witness::armed(witnesses(nodes).iter().map(|(_, ha)| ha.armed(name)))
+    let own = nodes.iter().find(|node| node.name() == name);
+    let power = own.and_then(|node| node.power());
+    let is_settled = power.is_some_and(|power| power.is_unit_settled("pve-ha-lrm.service"));
+
+    witness::armed(witnesses(nodes).iter().map(|(_, ha)| {
+        if is_settled && ha.is_frozen_for_lrm_stop(name) {
+            Armed::No
+        } else {
+            ha.armed(name)
+        }
+    }))
 }
 
 /// Returns the error if pmxcfs does not answer on this node.
@@ -236,5 +249,70 @@ fn service_state(service: &HaService) -> (State, &'static str) {
             | ServiceState::Migrate
             | ServiceState::Relocate,
         ) => (State::Working, "managed by HA"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use facts::power::{JobState, JobVerb, SystemdJob};
+    use facts::reading::Reading;
+
+    use super::*;
+    use crate::cluster::ha_testing::with_ha;
+    use crate::cluster::testing::{ClusterFixture, name, value};
+
+    /// Returns a cluster in which the LRM of pve-02 was asked to stop, and its pmxcfs then hung.
+    fn after_stop_request(service_state: &ServiceState) -> ClusterFixture {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        with_ha(&mut fixture);
+        fixture.edit_all(|_, report| {
+            let ha = value(&mut report.ha);
+            ha.lrm.get_mut(&name("pve-02")).unwrap().mode = Some(LrmMode::Restart);
+            let services = ha.manager.as_mut().unwrap().service_status.as_mut();
+            services.unwrap().get_mut("vm:101").unwrap().state = Some(service_state.clone());
+        });
+        fixture.edit("pve-02", |report| {
+            report.members = Reading::Failed(ReadError::timeout("no answer"));
+            report.ha = Reading::Failed(ReadError::timeout("no answer"));
+        });
+        fixture
+    }
+
+    fn watchdog(fixture: &ClusterFixture) -> Armed {
+        let nodes = Vec::from_iter(fixture.cluster.fresh(fixture.now));
+        armed(&nodes, &name("pve-02"))
+    }
+
+    #[test]
+    fn stopped_lrm_holds_no_watchdog() {
+        let fixture = after_stop_request(&ServiceState::Freeze);
+        assert_eq!(watchdog(&fixture), Armed::No);
+    }
+
+    #[test]
+    fn lrm_holds_its_watchdog_until_it_has_stopped() {
+        let not_frozen = after_stop_request(&ServiceState::Started);
+        assert_eq!(watchdog(&not_frozen), Armed::Yes);
+
+        let mut stopping = after_stop_request(&ServiceState::Freeze);
+        stopping.edit("pve-02", |report| {
+            let systemd = value(&mut report.power).systemd.as_mut().unwrap();
+            systemd.jobs.as_mut().unwrap().listed.push(SystemdJob {
+                unit: "pve-ha-lrm.service".to_owned(),
+                verb: JobVerb::Stop,
+                state: JobState::Running,
+            });
+        });
+        assert_eq!(watchdog(&stopping), Armed::Yes);
+
+        let mut rebooting = after_stop_request(&ServiceState::Freeze);
+        rebooting.edit("pve-02", |report| {
+            value(&mut report.power).state = PowerState::ShuttingDown;
+        });
+        assert_eq!(watchdog(&rebooting), Armed::Yes);
+
+        let mut unknown = after_stop_request(&ServiceState::Freeze);
+        unknown.edit("pve-02", |report| value(&mut report.power).systemd = None);
+        assert_eq!(watchdog(&unknown), Armed::Yes);
     }
 }
