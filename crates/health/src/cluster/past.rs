@@ -15,17 +15,15 @@ use facts::bond::Bond;
 use facts::bridge::Bridge;
 use facts::ceph::Ceph;
 use facts::cmap::Cmap;
-use facts::corosync::Corosync;
 use facts::ha::{FencingState, Ha, HaNodeState, LrmState};
 use facts::hardware_address::HardwareAddress;
 use facts::host::{HostLoad, PortTraffic};
 use facts::link::Link;
 use facts::lldp::Neighbour;
 use facts::name::{IfaceName, NodeName};
-use facts::power::{Power, PowerState, ShutdownKind};
+use facts::power::{PowerState, ShutdownKind};
 use facts::read_error::ReadErrorKind;
-use facts::reading::Reading;
-use facts::report::{Fact, Family};
+use facts::report::{Facts as _, Family};
 
 /// The maximum number of interfaces, of bonds and of corosync keys in a node's history. A limit is
 /// needed because guest interfaces come and go.
@@ -192,6 +190,40 @@ impl PortPast {
         }
     }
 
+    fn learn_carrier(&mut self, was: Option<bool>, is: Option<bool>, now: Now) {
+        match (was, is) {
+            (Some(true), Some(false)) => {
+                self.carrier.happened(now);
+                self.lost_carrier_ms = Some(now.mono_ms);
+            }
+            (Some(false), Some(true)) => {
+                self.carrier.happened(now);
+                self.got_carrier_ms = Some(now.mono_ms);
+            }
+            _ => {}
+        }
+
+        if is == Some(true) {
+            self.lost_carrier_ms = None;
+        }
+    }
+
+    fn learn_errors(&mut self, link: &Link, now: Now) {
+        let Some(statistics) = &link.statistics else {
+            return;
+        };
+
+        if let Some(count) = statistics.rx_crc_errors.or(statistics.rx_errors) {
+            self.damaged.count(count, now);
+        }
+        if let Some(count) = statistics.tx_errors {
+            self.tx_errors.count(count, now);
+        }
+        if let Some(count) = statistics.carrier_changes {
+            self.carrier_changes.count(count, now);
+        }
+    }
+
     /// Records the load and the dropped frames between two readings that are `seconds` apart.
     fn learn_traffic(
         &mut self,
@@ -321,7 +353,7 @@ pub struct NodePast {
     pub regained_pmxcfs_ms: Option<u64>,
     /// When corosync last stopped in an orderly way.
     pub stopped_corosync_ms: Option<u64>,
-    /// The wall-clock times at which pmxcfs stopped answering and (below) the LRM lost its lock.
+    /// The wall-clock time at which pmxcfs stopped answering.
     pub lost_pmxcfs_unix_ms: Option<i64>,
     /// The wall-clock time at which the node's HA resource manager (LRM) lost its lock.
     pub lost_lock_unix_ms: Option<i64>,
@@ -421,7 +453,66 @@ impl NodePast {
         }
     }
 
-    fn hearing(&mut self, seen: &NodeFacts, now: Now) {
+    /// Updates the history with the facts that have changed between two reports.
+    pub(super) fn learn(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
+        self.learn_silence(seen, now);
+        if !before.boot_id.is_empty() && before.boot_id != seen.boot_id {
+            self.learn_boot(now);
+        }
+        self.learn_power(seen, now);
+        self.learn_ceph(before, seen);
+
+        if is_new(Family::Links, before, seen)
+            && let Some(links) = seen.links()
+        {
+            let was = before.links().map_or(&[][..], Vec::as_slice);
+            self.learn_links(was, links, now);
+        }
+        if is_new(Family::Bridges, before, seen)
+            && let (Some(was), Some(is)) = (before.bridges(), seen.bridges())
+        {
+            self.learn_bridges(was, is, now);
+        }
+        if is_new(Family::Bonds, before, seen)
+            && let Some(bonds) = seen.bonds()
+        {
+            self.learn_bonds(bonds, now);
+        }
+        if is_new(Family::Lldp, before, seen)
+            && let Some(neighbours) = seen.lldp()
+        {
+            self.learn_switches(neighbours);
+        }
+        if is_new(Family::Host, before, seen)
+            && let (Some(was), Some(is)) = (before.host(), seen.host())
+        {
+            self.learn_traffic(was, is, now);
+        }
+
+        if is_new(Family::Corosync, before, seen) {
+            self.learn_quorum(before, seen, now);
+        }
+        if is_new(Family::Cmap, before, seen)
+            && let Some(cmap) = seen.cmap()
+        {
+            self.learn_knet(before.cmap(), cmap, now);
+        }
+        if is_new(Family::Ha, before, seen)
+            && let Some(ha) = seen.ha()
+        {
+            self.learn_ha(ha, now);
+        }
+    }
+
+    /// Returns the history of a port, or `None` if there is no room for a new one.
+    fn port_mut(&mut self, name: &IfaceName) -> Option<&mut PortPast> {
+        if self.ports.len() >= MAX_REMEMBERED && !self.ports.contains_key(name) {
+            return None;
+        }
+        Some(self.ports.entry(name.clone()).or_default())
+    }
+
+    fn learn_silence(&mut self, seen: &NodeFacts, now: Now) {
         if let (Some(since_ms), ConnectionState::Connected) = (self.silent_since_ms, seen.hearing) {
             self.last_return = Some(Return {
                 at_ms: now.mono_ms,
@@ -437,104 +528,39 @@ impl NodePast {
         };
     }
 
-    fn ceph(&mut self, before: &NodeFacts, seen: &NodeFacts) {
-        let is = seen.facts.get(&Family::Ceph);
-        if is.is_none_or(|held| held.fact.standing().failed.is_none()) {
+    fn learn_boot(&mut self, now: Now) {
+        self.boots.happened(now);
+        self.lost_quorum_ms = None;
+        self.had_quorum = false;
+
+        // A reboot resets the counters. A port's best speed stays valid.
+        for port in self.ports.values_mut() {
+            port.damaged = Counter::default();
+            port.tx_errors = Counter::default();
+            port.carrier_changes = Counter::default();
+            port.short_outages = TransitionTimes::default();
+        }
+    }
+
+    fn learn_ceph(&mut self, before: &NodeFacts, seen: &NodeFacts) {
+        if failure_of(Family::Ceph, seen).is_none() {
             self.last_ceph = None;
-        } else if let Some(held) = before.facts.get(&Family::Ceph)
-            && let Fact::Ceph(was) = &*held.fact
-            && let Some(was) = was.known()
-        {
+        } else if let Some(was) = before.ceph() {
             self.last_ceph = Some(Box::new(was.clone()));
         }
     }
 
-    pub(super) fn learn(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
-        self.hearing(seen, now);
-        if !before.boot_id.is_empty() && before.boot_id != seen.boot_id {
-            self.boots.happened(now);
-            (self.lost_quorum_ms, self.had_quorum) = (None, false);
-            // A reboot resets the counters. A port's best speed stays valid.
-            for port in self.ports.values_mut() {
-                port.damaged = Counter::default();
-                port.tx_errors = Counter::default();
-                port.carrier_changes = Counter::default();
-                port.short_outages = TransitionTimes::default();
-            }
-        }
-        self.power(seen, now);
-        self.ceph(before, seen);
-
-        let news = |family| {
-            let is = seen.facts.get(&family)?;
-            let was = before.facts.get(&family);
-            let is_news = was.is_none_or(|was| !Arc::ptr_eq(&was.fact, &is.fact));
-            is_news.then(|| (was.map(|was| &*was.fact), &*is.fact))
-        };
-        if let Some((was, Fact::Links(links))) = news(Family::Links)
-            && let Some(links) = links.known()
-        {
-            let was = match was {
-                Some(Fact::Links(was)) => was.known().map_or(&[][..], Vec::as_slice),
-                _ => &[],
-            };
-            self.links(was, links, now);
-        }
-        if let Some((Some(Fact::Bridges(was)), Fact::Bridges(is))) = news(Family::Bridges)
-            && let Some((was, is)) = was.known().zip(is.known())
-        {
-            self.bridges(was, is, now);
-        }
-        if let Some((_, Fact::Bonds(bonds))) = news(Family::Bonds)
-            && let Some(bonds) = bonds.known()
-        {
-            self.bonds(bonds, now);
-        }
-        if let Some((_, Fact::Lldp(neighbours))) = news(Family::Lldp)
-            && let Some(neighbours) = neighbours.known()
-        {
-            self.lldp(neighbours);
-        }
-        if let Some((was, Fact::Corosync(is))) = news(Family::Corosync) {
-            let was = match was {
-                Some(Fact::Corosync(was)) => was,
-                _ => &Reading::NeverHeard,
-            };
-            self.quorum(was, is, now);
-        }
-        if let Some((was, Fact::Cmap(cmap))) = news(Family::Cmap)
-            && let Some(cmap) = cmap.known()
-        {
-            let was = match was {
-                Some(Fact::Cmap(was)) => was.known(),
-                _ => None,
-            };
-            self.knet(was, cmap, now);
-        }
-        if let Some((_, Fact::Ha(ha))) = news(Family::Ha)
-            && let Some(ha) = ha.known()
-        {
-            self.ha(ha, now);
-        }
-        if let Some((Some(Fact::Host(was)), Fact::Host(is))) = news(Family::Host)
-            && let Some((was, is)) = was.known().zip(is.known())
-        {
-            self.traffic(was, is, now);
-        }
-    }
-
     /// Without a working corosync a node has no quorum either.
-    fn quorum(&mut self, was: &Reading<Corosync>, is: &Reading<Corosync>, now: Now) {
+    fn learn_quorum(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
         use ReadErrorKind::{Crashed, Stopped, Timeout};
-        let state = |reading: &Reading<Corosync>| match reading {
-            Reading::Failed(error) => (None, Some(error.kind)),
-            _ => (reading.known().and_then(|corosync| corosync.quorate), None),
-        };
-        let ((was_quorate, old_failure), (is_quorate, failure)) = (state(was), state(is));
-        if failure == Some(Stopped) && old_failure != failure {
+
+        let failure = failure_of(Family::Corosync, seen);
+        if failure == Some(Stopped) && failure_of(Family::Corosync, before) != failure {
             self.stopped_corosync_ms = Some(now.mono_ms);
         }
 
+        let was_quorate = before.corosync().and_then(|corosync| corosync.quorate);
+        let is_quorate = seen.corosync().and_then(|corosync| corosync.quorate);
         if is_quorate == Some(true) {
             if self.lost_quorum_ms.take().is_some() || was_quorate == Some(false) {
                 self.regained_quorum_ms = Some(now.mono_ms);
@@ -552,7 +578,7 @@ impl NodePast {
 
     /// Records when a shutdown last got rid of a guest, an HA service or a systemd job.
     pub(super) fn learn_shutdown(&mut self, name: &NodeName, seen: &NodeFacts, now: Now) {
-        let Some(power) = power_of(seen) else {
+        let Some(power) = seen.power() else {
             return;
         };
         if power.state != PowerState::ShuttingDown {
@@ -560,23 +586,20 @@ impl NodePast {
             return;
         }
 
-        let count = |fact: &Fact| match fact {
-            Fact::Guests(guests) => {
-                let here = guests.known()?.here.iter();
-                Some(here.filter(|guest| guest.running == Some(true)).count())
-            }
-            Fact::Ha(ha) => ha.known()?.manager.as_ref()?.active_services(name),
-            Fact::Power(_) => usize::try_from(power.systemd.as_ref()?.queued_jobs?).ok(),
-            _ => None,
-        };
-        let counts = [Family::Guests, Family::Ha, Family::Power]
-            .map(|family| count(&seen.facts.get(&family)?.fact));
+        let guests = seen.guests().map(|guests| {
+            let here = guests.here.iter();
+            here.filter(|guest| guest.running == Some(true)).count()
+        });
+        let manager = seen.ha().and_then(|ha| ha.manager.as_ref());
+        let services = manager.and_then(|manager| manager.active_services(name));
+        let systemd = power.systemd.as_ref();
+        let jobs = systemd.and_then(|systemd| usize::try_from(systemd.queued_jobs?).ok());
 
         let progress = self.shutdown_progress.get_or_insert(ShutdownProgress {
             left: [None; 3],
             at_unix_ms: now.unix_ms,
         });
-        for (left, count) in progress.left.iter_mut().zip(counts) {
+        for (left, count) in progress.left.iter_mut().zip([guests, services, jobs]) {
             if count.is_some_and(|count| Remaining::update(left, count)) {
                 progress.at_unix_ms = now.unix_ms;
             }
@@ -585,30 +608,24 @@ impl NodePast {
 
     /// Records when the conditions that start a watchdog countdown began.
     pub(super) fn learn_countdowns(&mut self, name: &NodeName, seen: &NodeFacts, now: Now) {
-        let fact = |family| seen.facts.get(&family).map(|held| &*held.fact);
-        let since = |before: Option<i64>, is_so: bool| is_so.then(|| before.unwrap_or(now.unix_ms));
-
-        let has_failed =
-            fact(Family::Members).is_some_and(|members| members.standing().failed.is_some());
-        if self.lost_pmxcfs_unix_ms.is_some() && !has_failed {
+        if failure_of(Family::Members, seen).is_some() {
+            self.lost_pmxcfs_unix_ms.get_or_insert(now.unix_ms);
+        } else if self.lost_pmxcfs_unix_ms.take().is_some() {
             self.regained_pmxcfs_ms = Some(now.mono_ms);
         }
-        self.lost_pmxcfs_unix_ms = since(self.lost_pmxcfs_unix_ms, has_failed);
 
-        let state = match fact(Family::Ha) {
-            Some(Fact::Ha(ha)) => ha.known().and_then(|ha| ha.lrm.get(name)?.state.as_ref()),
-            _ => None,
-        };
-        self.lost_lock_unix_ms = since(
-            self.lost_lock_unix_ms,
-            state == Some(&LrmState::LostAgentLock),
-        );
+        let lrm = seen.ha().and_then(|ha| ha.lrm.get(name));
+        if lrm.is_some_and(|lrm| lrm.state == Some(LrmState::LostAgentLock)) {
+            self.lost_lock_unix_ms.get_or_insert(now.unix_ms);
+        } else {
+            self.lost_lock_unix_ms = None;
+        }
     }
 
-    fn power(&mut self, seen: &NodeFacts, now: Now) {
+    fn learn_power(&mut self, seen: &NodeFacts, now: Now) {
         self.going_down.take_if(|going| !going.is_of(&seen.boot_id));
 
-        let Some(power) = power_of(seen) else {
+        let Some(power) = seen.power() else {
             return;
         };
         if power.state != PowerState::ShuttingDown {
@@ -627,27 +644,29 @@ impl NodePast {
         }
     }
 
-    fn ha(&mut self, ha: &Ha, now: Now) {
+    fn learn_ha(&mut self, ha: &Ha, now: Now) {
         let manager = ha.manager.as_ref();
-        let nodes = manager.into_iter().flat_map(|manager| &manager.node_status);
-        let in_maintenance = nodes.filter(|(_, state)| **state == HaNodeState::Maintenance);
-        let since = in_maintenance.take(MAX_REMEMBERED).map(|(node, _)| {
-            let since = self.maintenance_since_ms.get(node);
-            (node.clone(), since.copied().unwrap_or(now.mono_ms))
-        });
-        self.maintenance_since_ms = since.collect();
+
+        let before = std::mem::take(&mut self.maintenance_since_ms);
+        for (node, state) in manager.into_iter().flat_map(|manager| &manager.node_status) {
+            if *state == HaNodeState::Maintenance
+                && self.maintenance_since_ms.len() < MAX_REMEMBERED
+            {
+                let since_ms = before.get(node).copied().unwrap_or(now.mono_ms);
+                self.maintenance_since_ms.insert(node.clone(), since_ms);
+            }
+        }
 
         let disarm = manager.and_then(|manager| manager.disarm.as_ref());
         let is_disarmed = disarm.is_some_and(|disarm| disarm.state != Some(FencingState::Armed));
         self.disarmed_since_ms = is_disarmed.then(|| self.disarmed_since_ms.unwrap_or(now.mono_ms));
     }
 
-    fn links(&mut self, was: &[Link], links: &[Link], now: Now) {
+    fn learn_links(&mut self, was: &[Link], links: &[Link], now: Now) {
         for link in links {
-            if self.ports.len() >= MAX_REMEMBERED && !self.ports.contains_key(&link.name) {
+            let Some(port) = self.port_mut(&link.name) else {
                 continue;
-            }
-            let port = self.ports.entry(link.name.clone()).or_default();
+            };
             port.best_speed_mbps = port.best_speed_mbps.max(link.speed_mbps);
 
             let before = was.iter().find(|before| before.name == link.name);
@@ -657,41 +676,16 @@ impl NodePast {
             if !was.is_empty() && !is_same {
                 port.learns_since_ms = Some(now.mono_ms);
             }
+
             if let Some(before) = before {
                 port.learn_outage(before, link, now);
             }
-
-            if let Some((was, is)) = before.and_then(|before| before.carrier.zip(link.carrier))
-                && was != is
-            {
-                port.carrier.happened(now);
-                port.lost_carrier_ms = (!is).then_some(now.mono_ms);
-                if is {
-                    port.got_carrier_ms = Some(now.mono_ms);
-                }
-            }
-            if link.carrier == Some(true) {
-                port.lost_carrier_ms = None;
-            }
-
-            let Some(statistics) = &link.statistics else {
-                continue;
-            };
-            let damaged = statistics.rx_crc_errors.or(statistics.rx_errors);
-            let counters = [
-                (&mut port.damaged, damaged),
-                (&mut port.tx_errors, statistics.tx_errors),
-                (&mut port.carrier_changes, statistics.carrier_changes),
-            ];
-            for (counter, count) in counters {
-                if let Some(count) = count {
-                    counter.count(count, now);
-                }
-            }
+            port.learn_carrier(before.and_then(|before| before.carrier), link.carrier, now);
+            port.learn_errors(link, now);
         }
     }
 
-    fn traffic(&mut self, was: &HostLoad, is: &HostLoad, now: Now) {
+    fn learn_traffic(&mut self, was: &HostLoad, is: &HostLoad, now: Now) {
         let Some(seconds) = NonZeroU64::new(is.uptime_s.saturating_sub(was.uptime_s)) else {
             return;
         };
@@ -705,7 +699,7 @@ impl NodePast {
         }
     }
 
-    fn bridges(&mut self, was: &[Bridge], bridges: &[Bridge], now: Now) {
+    fn learn_bridges(&mut self, was: &[Bridge], bridges: &[Bridge], now: Now) {
         for bridge in bridges {
             let before = was.iter().find(|before| before.name == bridge.name);
             for port in &bridge.ports {
@@ -718,7 +712,7 @@ impl NodePast {
         }
     }
 
-    fn bonds(&mut self, bonds: &[Bond], now: Now) {
+    fn learn_bonds(&mut self, bonds: &[Bond], now: Now) {
         for bond in bonds {
             if self.bonds.len() >= MAX_REMEMBERED && !self.bonds.contains_key(&bond.name) {
                 continue;
@@ -734,33 +728,29 @@ impl NodePast {
             }
 
             for port in &bond.slaves {
-                let partner = port.partner_mac.as_ref().filter(|mac| !mac.is_zero());
-                if let Some(partner) = partner
-                    && (self.ports.len() < MAX_REMEMBERED || self.ports.contains_key(&port.name))
+                if let Some(partner) = &port.partner_mac
+                    && !partner.is_zero()
+                    && let Some(past) = self.port_mut(&port.name)
                 {
-                    let past = self.ports.entry(port.name.clone()).or_default();
                     past.lacp_partner = Some(partner.clone());
                 }
             }
         }
     }
 
-    fn lldp(&mut self, neighbours: &[Neighbour]) {
+    fn learn_switches(&mut self, neighbours: &[Neighbour]) {
         let ports: BTreeSet<&IfaceName> = neighbours
             .iter()
             .filter_map(|neighbour| neighbour.interface.as_ref())
             .collect();
         for port in ports {
-            let has_room = self.ports.len() < MAX_REMEMBERED || self.ports.contains_key(port);
             if let Some((id, name)) = facts::lldp::chassis_on(neighbours, port)
-                && has_room
+                && let Some(past) = self.port_mut(port)
             {
                 let switch = neighbours.iter().find(|neighbour| {
                     neighbour.interface.as_ref() == Some(port)
                         && neighbour.chassis.id.as_ref() == Some(&id)
                 });
-
-                let past = self.ports.entry(port.clone()).or_default();
                 past.chassis = Some(SwitchChassis {
                     id,
                     name,
@@ -770,7 +760,7 @@ impl NodePast {
         }
     }
 
-    fn knet(&mut self, was: Option<&Cmap>, cmap: &Cmap, now: Now) {
+    fn learn_knet(&mut self, was: Option<&Cmap>, cmap: &Cmap, now: Now) {
         if let Some(count) = cmap.count("stats.srp.mcast_retx") {
             self.retransmits.count(count, now);
         }
@@ -801,9 +791,15 @@ impl GoingDown {
     }
 }
 
-fn power_of(seen: &NodeFacts) -> Option<&Power> {
-    match &*seen.facts.get(&Family::Power)?.fact {
-        Fact::Power(power) => power.known(),
-        _ => None,
-    }
+/// Whether `seen` has another fact of this family than `before`.
+fn is_new(family: Family, before: &NodeFacts, seen: &NodeFacts) -> bool {
+    let Some(is) = seen.facts.get(&family) else {
+        return false;
+    };
+    let was = before.facts.get(&family);
+    was.is_none_or(|was| !Arc::ptr_eq(&was.fact, &is.fact))
+}
+
+fn failure_of(family: Family, facts: &NodeFacts) -> Option<ReadErrorKind> {
+    Some(facts.fact(family)?.standing().failed?.kind)
 }
