@@ -75,12 +75,14 @@ pub fn edge(what_if: &mut WhatIf) -> FailureMargin {
     let nodes = what_if.nodes_by_votes();
     let certain = search(what_if, &nodes, false);
     let possible = search(what_if, &nodes, true);
+
     let fewer = match (&certain, &possible) {
         (Some(certain), Some(possible)) => possible.len() < certain.len(),
         (None, Some(_)) => true,
         _ => false,
     };
     let found = if fewer { possible } else { certain };
+
     FailureMargin {
         failures: found.as_ref().map(Vec::len),
         names: found
@@ -94,8 +96,45 @@ pub fn edge(what_if: &mut WhatIf) -> FailureMargin {
     }
 }
 
+/// Returns the smallest set of parts whose failure costs quorum. With `possibly`, it is enough that
+/// it might.
 fn search(what_if: &mut WhatIf, nodes: &[Element], possibly: bool) -> Option<Vec<Element>> {
-    let is_tried = |part: &&Element| match part {
+    let shared: Vec<Element> = what_if
+        .parts()
+        .filter(|part| is_shared(part, possibly))
+        .take(MAX_TRIED)
+        .cloned()
+        .collect();
+
+    let mut best: Option<Vec<Element>> = None;
+    let mut choices: Vec<Vec<Element>> = vec![Vec::new()];
+    for _ in 0..=MAX_SHARED {
+        if let Some(best) = &best {
+            choices.retain(|choice| choice.len() < best.len());
+        }
+
+        let mut larger = Vec::new();
+        for choice in choices {
+            // Only a smaller set than the best one is of use.
+            let max_parts = match &best {
+                Some(best) => best.len().saturating_sub(1),
+                None => nodes.len(),
+            };
+            if let Some(max_nodes) = max_parts.checked_sub(choice.len())
+                && let Some(count) = fewest_nodes(what_if, &choice, nodes, max_nodes, possibly)
+            {
+                let parts = choice.iter().chain(nodes.iter().take(count));
+                best = Some(parts.cloned().collect());
+            }
+            larger.extend(with_one_more(&choice, &shared));
+        }
+        choices = larger;
+    }
+    best
+}
+
+fn is_shared(part: &Element, possibly: bool) -> bool {
+    match part {
         Element::Switch(_)
         | Element::SwitchLink(..)
         | Element::SiteVlan(_)
@@ -103,81 +142,56 @@ fn search(what_if: &mut WhatIf, nodes: &[Element], possibly: bool) -> Option<Vec
         | Element::Qdevice => true,
         Element::LacpSystem(_) | Element::UnknownSwitches => possibly,
         _ => false,
-    };
-    let shared: Vec<Element> = what_if
-        .parts()
-        .filter(is_tried)
-        .take(MAX_TRIED)
-        .cloned()
-        .collect();
-    let mut best: Option<Vec<Element>> = None;
-    let mut choices: Vec<Vec<Element>> = vec![Vec::new()];
-    for _ in 0..=MAX_SHARED {
-        let mut larger = Vec::new();
-        let is_of_use =
-            |choice: &Vec<Element>| best.as_ref().is_none_or(|best| choice.len() < best.len());
-        choices.retain(is_of_use);
-        for choice in choices {
-            let room = best
-                .as_ref()
-                .map_or(nodes.len(), |best| best.len().saturating_sub(1));
-            let room = room.checked_sub(choice.len());
-            let upon = room.and_then(|room| fewest(what_if, &choice, nodes, room, possibly));
-            if let Some(many) = upon {
-                best = Some(
-                    choice
-                        .iter()
-                        .chain(nodes.iter().take(many))
-                        .cloned()
-                        .collect(),
-                );
-            }
-            let last = choice
-                .last()
-                .and_then(|last| shared.iter().position(|it| it == last));
-            let next = last.map_or(0, |last| last + 1);
-            let grown = shared.iter().skip(next);
-            larger
-                .extend(grown.map(|part| [choice.as_slice(), std::slice::from_ref(part)].concat()));
-        }
-        choices = larger;
     }
-    best
 }
 
-/// Returns how many nodes, up to `room`, must fail in addition to `choice` to cost quorum.
+/// Extends `choice` by each of the `shared` parts that come after its last one.
+fn with_one_more(choice: &[Element], shared: &[Element]) -> Vec<Vec<Element>> {
+    let last = shared.iter().position(|part| Some(part) == choice.last());
+    let later = shared.iter().skip(last.map_or(0, |last| last + 1));
+    later
+        .map(|part| [choice, std::slice::from_ref(part)].concat())
+        .collect()
+}
+
+/// Returns how many nodes, up to `max_nodes`, must fail in addition to `choice` to cost quorum.
 ///
 /// A binary search works, because losing more nodes never restores quorum.
-fn fewest(
+fn fewest_nodes(
     what_if: &mut WhatIf,
     choice: &[Element],
     nodes: &[Element],
-    room: usize,
+    max_nodes: usize,
     possibly: bool,
 ) -> Option<usize> {
-    let mut costs = |many: usize| {
-        let parts = choice.iter().chain(nodes.iter().take(many));
-        let failed = parts.filter_map(|part| Some((what_if.id_of(part)?, FailureMode::Dark)));
-        let failed: Vec<_> = failed.collect();
-        let (worst, rank) = what_if.rank_of(&failed);
-        let is_lost = rank == Rank::QuorumLostEverywhere;
-        is_lost || possibly && worst == Rank::QuorumLostEverywhere
+    let mut is_enough = |count: usize| {
+        let parts = choice.iter().chain(nodes.iter().take(count));
+        costs_quorum(what_if, parts, possibly)
     };
-    let room = room.min(nodes.len());
-    if !costs(room) {
+
+    let (mut low, mut high) = (0_usize, max_nodes.min(nodes.len()));
+    if !is_enough(high) {
         return None;
     }
-    let (mut enough, mut too_few) = (room, None);
-    loop {
-        let low = too_few.map_or(0, |few: usize| few + 1);
-        if low >= enough {
-            return Some(enough);
-        }
-        let middle = low.midpoint(enough);
-        if costs(middle) {
-            enough = middle;
+    while low < high {
+        let middle = low.midpoint(high);
+        if is_enough(middle) {
+            high = middle;
         } else {
-            too_few = Some(middle);
+            low = middle + 1;
         }
     }
+    Some(high)
+}
+
+fn costs_quorum<'a>(
+    what_if: &mut WhatIf,
+    parts: impl Iterator<Item = &'a Element>,
+    possibly: bool,
+) -> bool {
+    let ids = parts.filter_map(|part| what_if.id_of(part));
+    let failed = Vec::from_iter(ids.map(|id| (id, FailureMode::Dark)));
+
+    let (worst, certain) = what_if.rank_of(&failed);
+    certain == Rank::QuorumLostEverywhere || (possibly && worst == Rank::QuorumLostEverywhere)
 }

@@ -25,26 +25,26 @@ impl NodeMask {
             .is_some_and(|word| word >> (place % 64) & 1 == 1)
     }
 
-    fn each(mut self, other: &Self, act: impl Fn(u64, u64) -> u64) -> Self {
+    fn combine(mut self, other: &Self, operation: impl Fn(u64, u64) -> u64) -> Self {
         for (word, other) in self.0.iter_mut().zip(other.0) {
-            *word = act(*word, other);
+            *word = operation(*word, other);
         }
         self
     }
 
     #[must_use]
     pub(crate) fn and(self, other: &Self) -> Self {
-        self.each(other, |one, other| one & other)
+        self.combine(other, |left, right| left & right)
     }
 
     #[must_use]
     pub(crate) fn or(self, other: &Self) -> Self {
-        self.each(other, |one, other| one | other)
+        self.combine(other, |left, right| left | right)
     }
 
     #[must_use]
     pub(crate) fn minus(self, other: &Self) -> Self {
-        self.each(other, |one, other| one & !other)
+        self.combine(other, |left, right| left & !right)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -73,10 +73,10 @@ impl NodeMask {
         })
     }
 
-    /// Returns the subset with the `many` lowest node indices.
+    /// Returns the subset with the `count` lowest node indices.
     #[must_use]
-    pub(crate) fn lowest(&self, many: usize) -> Self {
-        Self::from_places(self.iter().take(many))
+    pub(crate) fn lowest(&self, count: usize) -> Self {
+        Self::from_places(self.iter().take(count))
     }
 }
 

@@ -20,155 +20,189 @@ pub(crate) enum ReachableGroup {
     Unknown(NodeMask),
 }
 
-/// Splits a membership into the groups that remain when the `removed` nodes and the `affected`
-/// addresses fail.
+/// Splits a membership into the groups that remain when the `removed` nodes and the addresses
+/// in `impact` fail.
 pub(crate) fn groups(
     together: &Membership,
     removed: &NodeMask,
     links: &[Reachability],
-    affected: &Impact,
+    impact: &Impact,
 ) -> Vec<ReachableGroup> {
     let alive = together.members.minus(removed);
-    if affected.is_nothing() {
+    if impact.is_nothing() {
         let left = (!alive.is_empty()).then_some(ReachableGroup::Whole(alive));
         return left.into_iter().collect();
     }
 
-    let rows = Rows::new(&alive, links, affected);
+    let rows = Rows::new(&alive, links, impact);
     let mut left = alive;
     let mut groups = Vec::new();
     while let Some(seed) = left.iter().next() {
         let component = rows.component(seed, &alive);
         left = left.minus(&component);
-        groups.push(rows.judge(component, links, affected));
+        groups.push(rows.classify(component, links, impact));
     }
     groups
 }
 
+/// For each node, the nodes that it reaches after the failures, itself included.
 struct Rows {
     certain: Vec<NodeMask>,
+    /// Includes the certain ones.
     possible: Vec<NodeMask>,
 }
 
 impl Rows {
-    fn new(alive: &NodeMask, links: &[Reachability], affected: &Impact) -> Self {
-        let many = alive.iter().last().map_or(0, |last| last + 1);
-        let mut certain = vec![NodeMask::default(); many];
+    fn new(alive: &NodeMask, links: &[Reachability], impact: &Impact) -> Self {
+        let count = alive.iter().last().map_or(0, |last| last + 1);
+        let mut certain = vec![NodeMask::default(); count];
         let mut possible = certain.clone();
-        for node in alive.iter() {
-            let (mut touched, mut yes, mut perhaps) = (
-                NodeMask::default(),
-                NodeMask::default(),
-                NodeMask::default(),
-            );
-            let mut has_link = NodeMask::default();
-            for (index, link_state) in links.iter().enumerate() {
-                let (cut, perhaps_cut) = affected.cut_from(index, node);
-                let down = affected.down.get(index).map_or(cut, |down| down.or(&cut));
-                let doubtful = affected.unknown.get(index).copied().unwrap_or_default();
-                let doubtful = doubtful.or(&perhaps_cut);
-                let affected = down.or(&doubtful);
-                let up = link_state.up.get(node).copied().unwrap_or_default();
-                let linked = up.or(&link_state.unknown.get(node).copied().unwrap_or_default());
-                has_link = has_link.or(&linked);
-                touched = touched.or(&if affected.has(node) {
-                    linked
-                } else {
-                    linked.and(&affected)
-                });
-                if !affected.has(node) {
-                    yes = yes.or(&up.minus(&affected));
-                }
-                if !down.has(node) {
-                    perhaps = perhaps.or(&linked.minus(&down));
-                }
-            }
 
-            // Peers whose connections the failures do not touch stay reachable: they are in the
-            // same membership now.
-            let left_alone = alive.minus(&touched).and(&has_link);
-            let own = NodeMask::from_places([node]);
-            let row = |mask: NodeMask| mask.or(&left_alone).and(alive).or(&own);
-            if let (Some(one), Some(other)) = (certain.get_mut(node), possible.get_mut(node)) {
-                *one = row(yes);
-                *other = row(perhaps.or(&yes));
+        for node in alive.iter() {
+            if let (Some(certain), Some(possible)) = (certain.get_mut(node), possible.get_mut(node))
+            {
+                (*certain, *possible) = reached_from(node, alive, links, impact);
             }
         }
         Self { certain, possible }
     }
 
+    /// Returns the nodes that `seed` possibly reaches, directly or over other nodes.
     fn component(&self, seed: usize, alive: &NodeMask) -> NodeMask {
         let mut component = NodeMask::from_places([seed]);
         let mut open = component;
         while let Some(node) = open.iter().next() {
             open = open.minus(&NodeMask::from_places([node]));
-            let row = self.possible.get(node).copied().unwrap_or_default();
-            let new = row.and(alive).minus(&component);
+            let new = mask_at(&self.possible, node).and(alive).minus(&component);
             component = component.or(&new);
             open = open.or(&new);
         }
         component
     }
 
-    fn judge(
+    fn classify(
         &self,
         component: NodeMask,
         links: &[Reachability],
-        affected: &Impact,
+        impact: &Impact,
     ) -> ReachableGroup {
-        let row = |rows: &[NodeMask], node: usize| rows.get(node).copied().unwrap_or_default();
-        let is_clique = |of: &NodeMask| of.iter().all(|node| row(&self.certain, node).holds(of));
-        if is_clique(&component) {
+        if self.is_clique(&component) {
             return ReachableGroup::Whole(component);
         }
-
-        let is_certain = component
-            .iter()
-            .all(|node| row(&self.certain, node) == row(&self.possible, node));
-        if is_certain {
+        if component.iter().all(|node| self.is_certain(node)) {
             return ReachableGroup::Broken(component);
         }
 
-        let doubtful = affected
-            .unknown
-            .iter()
-            .fold(NodeMask::default(), |all, mask| all.or(mask));
+        let mut doubtful = NodeMask::default();
+        for on_link in &impact.unknown {
+            doubtful = doubtful.or(on_link);
+        }
         let perhaps = component.and(&doubtful);
         let core = component.minus(&perhaps);
-        let core_is_whole = !core.is_empty() && is_clique(&core);
 
-        let mut over = Vec::new();
-        for (index, link_state) in links.iter().enumerate() {
-            let unknown = affected.unknown.get(index).copied().unwrap_or_default();
-            let down = affected.down.get(index).copied().unwrap_or_default();
-            for node in perhaps.and(&unknown).iter() {
-                let up = row(&link_state.up, node).minus(&down);
-                if !up.and(&component).is_empty() {
-                    over.push((node, index, up));
-                }
-            }
-        }
-
-        // An uncertain node can join the core only over a link that reaches all of the core.
-        // Several uncertain nodes must use the same link, so that they also reach each other.
-        let reaches_all = over.iter().all(|(_, _, up)| up.holds(&core));
-        let one_link = over
-            .iter()
-            .all(|(_, index, _)| Some(*index) == over.first().map(|(_, first, _)| *first));
-        let alone = perhaps.len() == 1;
-        let nothing_certain = perhaps.iter().all(|node| {
-            row(&self.certain, node).and(&core).is_empty() || row(&self.certain, node).holds(&core)
-        });
-
-        if affected.cuts.is_empty()
-            && core_is_whole
-            && reaches_all
-            && nothing_certain
-            && (alone || one_link)
+        if impact.cuts.is_empty()
+            && !core.is_empty()
+            && self.is_clique(&core)
+            && perhaps
+                .iter()
+                .all(|node| self.reaches_all_or_none(node, &core))
+            && can_join(&perhaps, &core, links, impact)
         {
             ReachableGroup::Around { core, perhaps }
         } else {
             ReachableGroup::Unknown(component)
         }
     }
+
+    /// Whether all of these nodes certainly reach each other.
+    fn is_clique(&self, nodes: &NodeMask) -> bool {
+        nodes
+            .iter()
+            .all(|node| mask_at(&self.certain, node).holds(nodes))
+    }
+
+    /// Whether it is known which nodes this one reaches.
+    fn is_certain(&self, node: usize) -> bool {
+        mask_at(&self.certain, node) == mask_at(&self.possible, node)
+    }
+
+    fn reaches_all_or_none(&self, node: usize, others: &NodeMask) -> bool {
+        let reached = mask_at(&self.certain, node);
+        reached.and(others).is_empty() || reached.holds(others)
+    }
+}
+
+/// Returns the nodes that `node` reaches over any link: for certain, and possibly.
+fn reached_from(
+    node: usize,
+    alive: &NodeMask,
+    links: &[Reachability],
+    impact: &Impact,
+) -> (NodeMask, NodeMask) {
+    let mut certain = NodeMask::default();
+    let mut possible = NodeMask::default();
+    let mut peers = NodeMask::default();
+    let mut affected_peers = NodeMask::default();
+
+    for (index, link) in links.iter().enumerate() {
+        let (cut, perhaps_cut) = impact.cut_from(index, node);
+        let down = mask_at(&impact.down, index).or(&cut);
+        let doubtful = mask_at(&impact.unknown, index).or(&perhaps_cut);
+        let affected = down.or(&doubtful);
+
+        let up = mask_at(&link.up, node);
+        let linked = up.or(&mask_at(&link.unknown, node));
+        peers = peers.or(&linked);
+
+        if affected.has(node) {
+            affected_peers = affected_peers.or(&linked);
+        } else {
+            affected_peers = affected_peers.or(&linked.and(&affected));
+            certain = certain.or(&up.minus(&affected));
+        }
+        if !down.has(node) {
+            possible = possible.or(&linked.minus(&down));
+        }
+    }
+
+    // Peers whose connections the failures do not touch stay reachable: they are in the same
+    // membership now.
+    certain = certain.or(&peers.minus(&affected_peers)).and(alive);
+    certain.set(node);
+    (certain, possible.and(alive).or(&certain))
+}
+
+/// Whether the `uncertain` nodes would form one group with `core` if their doubtful links work.
+///
+/// Each such link must reach all of the core. Several uncertain nodes must use the same link, so
+/// that they also reach each other.
+fn can_join(
+    uncertain: &NodeMask,
+    core: &NodeMask,
+    links: &[Reachability],
+    impact: &Impact,
+) -> bool {
+    let component = core.or(uncertain);
+
+    let mut first_link = None;
+    for (index, link) in links.iter().enumerate() {
+        let down = mask_at(&impact.down, index);
+        for node in uncertain.and(&mask_at(&impact.unknown, index)).iter() {
+            let reached = mask_at(&link.up, node).minus(&down);
+            if reached.and(&component).is_empty() {
+                continue;
+            }
+
+            let is_other_link = *first_link.get_or_insert(index) != index;
+            if !reached.holds(core) || (is_other_link && uncertain.len() > 1) {
+                return false;
+            }
+        }
+    }
+    true
+}
+
+/// Returns an empty mask if the index is out of range.
+fn mask_at(masks: &[NodeMask], index: usize) -> NodeMask {
+    masks.get(index).copied().unwrap_or_default()
 }

@@ -58,7 +58,7 @@ impl WhatIf {
         let mut losses: BTreeMap<&Purpose, NeedLoss> = BTreeMap::new();
         for effect in graph.evaluate(&failures.with_unplaced_servers()) {
             let (node, need) = (effect.node, effect.need);
-            if !counts(need)
+            if !is_worth_reporting(need)
                 || effect.after == PathState::Up
                 || graph.state_after(node, need, &failures) != PathState::Up
             {
@@ -70,7 +70,9 @@ impl WhatIf {
                 .or_insert_with(|| NeedLoss::new(need, PathState::Unknown));
             loss.add(node, need, &failures.unplaced_servers);
         }
-        losses.first_key_value()?;
+        if losses.is_empty() {
+            return None;
+        }
 
         let mut names = BTreeSet::new();
         for address in losses.values().flat_map(|loss| &loss.servers) {
@@ -86,7 +88,7 @@ impl WhatIf {
     }
 }
 
-fn counts(need: &Need) -> bool {
+fn is_worth_reporting(need: &Need) -> bool {
     match need.purpose {
         Purpose::Storage(_) => need.is_in_use(),
         Purpose::Gateway => true,
