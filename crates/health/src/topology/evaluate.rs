@@ -127,8 +127,9 @@ impl Graph {
             absent: failures.absent.clone(),
             ..Failures::default()
         };
-        let mut effects: BTreeMap<(&NodeName, usize), Effect<'a>> = BTreeMap::new();
         let divided = self.divided_purposes(failures);
+
+        let mut effects: BTreeMap<(&NodeName, usize), Effect<'a>> = BTreeMap::new();
         for (name, node) in &self.nodes {
             let is_concerned = failures.is_everywhere()
                 || node.depends_on_nodes
@@ -136,32 +137,34 @@ impl Graph {
             if !is_concerned || failures.is_down(name) {
                 continue;
             }
-            let [before, after] = [&present, failures].map(|it| Local::new(self, name, node, it));
+
+            let before = Local::new(self, name, node, &present);
+            let after = Local::new(self, name, node, failures);
             for (index, need) in node.needs.iter().enumerate() {
-                // It is unknown on which side of a split a server is.
                 let is_divided =
                     divided.contains(&need.purpose) && !need.purpose.is_between_nodes();
-                if after.touches(need) || is_divided {
-                    let limit = if is_divided {
-                        PathState::Unknown
-                    } else {
-                        PathState::Up
-                    };
-                    let effect = Effect {
-                        node: name,
-                        need,
-                        before: before.need(need),
-                        after: after.need(need).min(limit),
-                        lost_peers: Vec::new(),
-                    };
-                    effects.insert((name, index), effect);
+                if !is_divided && !after.touches(need) {
+                    continue;
                 }
+
+                let mut effect = Effect {
+                    node: name,
+                    need,
+                    before: before.need_state(need),
+                    after: after.need_state(need),
+                    lost_peers: Vec::new(),
+                };
+                if is_divided {
+                    // It is unknown on which side of a split a server is.
+                    effect.after = effect.after.min(PathState::Unknown);
+                }
+                effects.insert((name, index), effect);
             }
         }
+
         for network in &self.networks {
-            let mut members = network.members.iter();
             let is_touched = network.is_mesh
-                && members.any(|(name, index)| {
+                && network.members.iter().any(|(name, index)| {
                     failures.nodes.contains(name) || effects.contains_key(&(name, *index))
                 });
             // All members have the same purpose.
@@ -169,7 +172,7 @@ impl Graph {
                 && self
                     .members(network)
                     .next()
-                    .is_some_and(|(_, _, it)| divided.contains(&it.purpose));
+                    .is_some_and(|(_, _, need)| divided.contains(&need.purpose));
             if is_touched || is_divided {
                 self.evaluate_pairs(network, [&present, failures], &mut effects);
             }
@@ -184,10 +187,10 @@ impl Graph {
 
     /// Like [`Self::state`], after some failures.
     pub fn state_after(&self, name: &NodeName, need: &Need, failures: &Failures) -> PathState {
-        let node = self.nodes.get(name);
-        node.map_or(PathState::Unknown, |it| {
-            Local::new(self, name, it, failures).need(need)
-        })
+        match self.nodes.get(name) {
+            Some(node) => Local::new(self, name, node, failures).need_state(need),
+            None => PathState::Unknown,
+        }
     }
 
     /// Returns whether two nodes reach each other by these needs of this graph, after some failures.
@@ -196,59 +199,32 @@ impl Graph {
         if ends.iter().any(|need| !need.is_traced()) {
             return Some(PathState::Unknown);
         }
-        self.networks.iter().find_map(|network| {
+
+        for network in &self.networks {
             let members: Vec<_> = self.members(network).collect();
-            let [one, other] = ends.map(|need| {
-                let mut needs = members.iter().map(|(_, _, it)| *it);
-                needs.position(|it| std::ptr::eq(it, need))
+            let places = ends.map(|end| {
+                members
+                    .iter()
+                    .position(|(_, _, need)| std::ptr::eq(*need, end))
             });
-            let (one, other) = one.zip(other)?;
-            Some(self.reachability(&members, failures).get(one, other))
-        })
+            if let [Some(from), Some(to)] = places {
+                return Some(self.reachability(&members, failures).get(from, to));
+            }
+        }
+        None
     }
 
     /// Returns the ports that would take over traffic although echo tests may never pass them, with the
     /// need that they would carry: standby ports, and the rest of a bond that hashes only addresses.
     pub fn takeovers<'a>(&'a self, failures: &Failures) -> Vec<Takeover<'a>> {
         let mut takeovers = Vec::new();
-        for effect in self
-            .evaluate(failures)
-            .into_iter()
-            .filter(|it| it.after == PathState::Up)
-        {
-            let Some(node) = self.nodes.get(effect.node) else {
-                continue;
-            };
-            let local = Local::new(self, effect.node, node, failures);
-            let paths = effect
-                .need
-                .paths
-                .iter()
-                .filter(|_| effect.need.basis == Basis::Traced);
-            let working: Vec<&Path> = paths.filter(|it| local.path(it) == PathState::Up).collect();
-            let is_rerouted = working.iter().all(|path| path.is_backup);
-            for path in working
-                .into_iter()
-                .filter(|it| is_rerouted || !it.is_backup)
+        for effect in self.evaluate(failures) {
+            if effect.after == PathState::Up
+                && effect.need.basis == Basis::Traced
+                && let Some(node) = self.nodes.get(effect.node)
             {
-                let mut ports = Vec::from_iter(local.carrying(&path.stack));
-                let hashing = path.stack.bond().filter(|bond| bond.hashes_addresses);
-                let is_rehashed = hashing.is_some() && ports.len() < path.stack.ports.len();
-                ports.retain(|port| port.is_standby || is_rerouted || is_rehashed);
-                for port in ports {
-                    let kind = match hashing {
-                        Some(bond) => TakeoverKind::Hashed(&bond.bond),
-                        None if port.is_standby => TakeoverKind::Standby,
-                        None => TakeoverKind::BackupRoute,
-                    };
-                    takeovers.push(Takeover {
-                        node: effect.node,
-                        need: effect.need,
-                        stack: &path.stack,
-                        port: &port.name,
-                        kind,
-                    });
-                }
+                let local = Local::new(self, effect.node, node, failures);
+                local.add_takeovers(&effect, &mut takeovers);
             }
         }
         takeovers
@@ -256,20 +232,28 @@ impl Graph {
 
     /// Returns the purposes that have ports on both sides of a split.
     fn divided_purposes(&self, failures: &Failures) -> BTreeSet<&Purpose> {
-        let on = |side: &BTreeSet<PortId>| -> BTreeSet<&Purpose> {
-            let mut purposes = BTreeSet::new();
-            for (name, port) in side {
-                let needs = self.nodes.get(name).into_iter().flat_map(|it| &it.needs);
-                let needs =
-                    needs.filter(|need| need.paths.iter().any(|it| it.stack.has_port(port)));
-                purposes.extend(needs.map(|need| &need.purpose));
+        let mut divided = BTreeSet::new();
+        for [left, right] in &failures.splits {
+            let (left, right) = (self.purposes_on(left), self.purposes_on(right));
+            divided.extend(left.intersection(&right).copied());
+        }
+        divided
+    }
+
+    /// Returns the purposes of the needs that use any of these ports.
+    fn purposes_on(&self, ports: &BTreeSet<PortId>) -> BTreeSet<&Purpose> {
+        let mut purposes = BTreeSet::new();
+        for (name, port) in ports {
+            let Some(node) = self.nodes.get(name) else {
+                continue;
+            };
+            for need in &node.needs {
+                if need.paths.iter().any(|path| path.stack.has_port(port)) {
+                    purposes.insert(&need.purpose);
+                }
             }
-            purposes
-        };
-        let splits = failures.splits.iter();
-        splits
-            .flat_map(|[one, other]| &on(one) & &on(other))
-            .collect()
+        }
+        purposes
     }
 
     /// Replaces the effects on a network's members with those that follow from who reaches whom.
@@ -280,45 +264,49 @@ impl Graph {
         effects: &mut BTreeMap<(&'a NodeName, usize), Effect<'a>>,
     ) {
         let members: Vec<_> = self.members(network).collect();
-        let [before, after] = [present, failures].map(|it| self.reachability(&members, it));
-        let staying = members.iter().enumerate();
-        let staying = Vec::from_iter(staying.filter(|(_, (name, ..))| !failures.is_down(name)));
-        let peers_of = |own: usize| {
-            let others = staying.iter().copied();
-            others.filter(move |(other, _)| *other != own)
-        };
-        let best = |states: &Reachability, own: usize| {
-            let states = peers_of(own).map(|(other, _)| states.get(own, other));
-            states.max().unwrap_or(PathState::Up)
-        };
-        let own_states: Vec<PathState> = (0..members.len()).map(|own| best(&after, own)).collect();
-        let indices = network.members.iter().map(|(_, index)| *index);
-        for (own, ((name, _, need), index)) in members.iter().zip(indices).enumerate() {
-            let Some(state) = own_states
-                .get(own)
-                .copied()
-                .filter(|_| !failures.is_down(name))
-            else {
+        let before = self.reachability(&members, present);
+        let after = self.reachability(&members, failures);
+
+        let mut staying = Vec::with_capacity(members.len());
+        for (place, &(name, ..)) in members.iter().enumerate() {
+            if !failures.is_down(name) {
+                staying.push((place, name));
+            }
+        }
+        let best_states = Vec::from_iter((0..members.len()).map(|own| after.best(own, &staying)));
+
+        for &(own, name) in &staying {
+            let (Some(&(_, _, need)), Some(&(_, index)), Some(&state)) = (
+                members.get(own),
+                network.members.get(own),
+                best_states.get(own),
+            ) else {
                 continue;
             };
-            let lost = peers_of(own).filter_map(|(other, (node, ..))| {
-                let (before, after) = (before.get(own, other), after.get(own, other));
-                let is_apart = after < state.min(*own_states.get(other)?);
-                is_apart.then_some(LostPeer {
-                    node,
-                    before,
-                    after,
-                })
-            });
-            let effect = Effect {
-                node: name,
-                need,
-                before: best(&before, own),
-                after: state,
-                lost_peers: lost.collect(),
-            };
-            let is_hit = state < PathState::Up || !effect.lost_peers.is_empty();
-            if is_hit || effects.contains_key(&(*name, index)) {
+
+            let mut lost_peers = Vec::new();
+            for &(peer, node) in &staying {
+                if peer != own
+                    && let Some(&peer_state) = best_states.get(peer)
+                    && after.get(own, peer) < state.min(peer_state)
+                {
+                    lost_peers.push(LostPeer {
+                        node,
+                        before: before.get(own, peer),
+                        after: after.get(own, peer),
+                    });
+                }
+            }
+
+            let is_hit = state < PathState::Up || !lost_peers.is_empty();
+            if is_hit || effects.contains_key(&(name, index)) {
+                let effect = Effect {
+                    node: name,
+                    need,
+                    before: before.best(own, &staying),
+                    after: state,
+                    lost_peers,
+                };
                 effects.insert((name, index), effect);
             }
         }
@@ -330,52 +318,36 @@ impl Graph {
         members: &[(&NodeName, &GraphNode, &Need)],
         failures: &Failures,
     ) -> Reachability {
-        let locals = members
-            .iter()
-            .map(|(name, node, _)| Local::new(self, name, node, failures));
-        let locals: Vec<_> = locals
-            .zip(members.iter().map(|(_, _, need)| *need))
-            .collect();
-        let size = members.len();
-        let mut halves = Reachability {
-            size,
-            states: Vec::with_capacity(size * size),
-        };
-        for (one, need) in &locals {
-            halves.states.extend(
-                locals
-                    .iter()
-                    .map(|(other, _)| one.towards(need, other.name)),
-            );
+        let mut locals = Vec::with_capacity(members.len());
+        for &(name, node, need) in members {
+            locals.push((Local::new(self, name, node, failures), need));
         }
+
+        let mut halves = Reachability::new(members.len());
+        for (local, need) in &locals {
+            let row = locals
+                .iter()
+                .map(|(peer, _)| local.towards(need, peer.name));
+            halves.states.extend(row);
+        }
+
         let sides = Vec::from_iter(locals.iter().map(|(local, need)| local.sides(need)));
-        let mut states = Reachability {
-            size,
-            states: Vec::with_capacity(size * size),
-        };
-        for (one, own) in sides.iter().enumerate() {
-            states
-                .states
-                .extend(sides.iter().enumerate().map(|(other, theirs)| {
-                    let both_ways = halves.get(one, other).min(halves.get(other, one));
-                    both_ways.min(across_splits(own, theirs))
-                }));
-        }
-        for (relay, _) in members
-            .iter()
-            .enumerate()
-            .filter(|(_, (_, _, it))| it.forwards)
-        {
-            for (one, other) in
-                (0..states.size).flat_map(|it| (0..members.len()).map(move |to| (it, to)))
-            {
-                let relayed = states.get(one, relay).min(states.get(relay, other));
-                if let Some(state) = states.states.get_mut(one * states.size + other) {
-                    *state = relayed.max(*state);
-                }
+        let mut matrix = Reachability::new(members.len());
+        for (from, own) in sides.iter().enumerate() {
+            for (to, theirs) in sides.iter().enumerate() {
+                let both_ways = halves.get(from, to).min(halves.get(to, from));
+                matrix
+                    .states
+                    .push(both_ways.min(across_splits(own, theirs)));
             }
         }
-        states
+
+        for (place, (_, _, need)) in members.iter().enumerate() {
+            if need.forwards {
+                matrix.add_relay(place);
+            }
+        }
+        matrix
     }
 }
 
@@ -386,9 +358,37 @@ struct Reachability {
 }
 
 impl Reachability {
-    fn get(&self, one: usize, other: usize) -> PathState {
-        let state = self.states.get(one * self.size + other);
+    /// Creates an empty matrix, to be filled row by row.
+    fn new(size: usize) -> Self {
+        Self {
+            size,
+            states: Vec::with_capacity(size * size),
+        }
+    }
+
+    fn get(&self, from: usize, to: usize) -> PathState {
+        let state = self.states.get(from * self.size + to);
         state.copied().unwrap_or(PathState::Unknown)
+    }
+
+    /// Returns the best state between one member and any other of `members`.
+    fn best(&self, own: usize, members: &[(usize, &NodeName)]) -> PathState {
+        let peers = members.iter().filter(|(place, _)| *place != own);
+        let states = peers.map(|(place, _)| self.get(own, *place));
+        states.max().unwrap_or(PathState::Up)
+    }
+
+    /// Lets all members reach each other through this one.
+    fn add_relay(&mut self, relay: usize) {
+        let size = self.size;
+        for from in 0..size {
+            for to in 0..size {
+                let relayed = self.get(from, relay).min(self.get(relay, to));
+                if let Some(state) = self.states.get_mut(from * size + to) {
+                    *state = relayed.max(*state);
+                }
+            }
+        }
     }
 }
 
@@ -447,14 +447,54 @@ impl<'a> Local<'a> {
 
     /// Returns for each split whether the need's traffic enters its first and its second side.
     fn sides(&self, need: &Need) -> Vec<[bool; 2]> {
-        let is_on = |side: &BTreeSet<PortId>| {
-            let mut ports = need.paths.iter().flat_map(|it| self.carrying(&it.stack));
-            ports.any(|port| side.contains(&(self.name.clone(), port.name.clone())))
-        };
-        let splits = self.failures.splits.iter();
-        splits
-            .map(|[one, other]| [is_on(one), is_on(other)])
-            .collect()
+        let mut sides = Vec::new();
+        for [left, right] in &self.failures.splits {
+            sides.push([self.enters(need, left), self.enters(need, right)]);
+        }
+        sides
+    }
+
+    /// Whether any of these ports carries the need's traffic.
+    fn enters(&self, need: &Need, side: &BTreeSet<PortId>) -> bool {
+        let mut ports = need
+            .paths
+            .iter()
+            .flat_map(|path| self.carrying(&path.stack));
+        ports.any(|port| side.contains(&(self.name.clone(), port.name.clone())))
+    }
+
+    /// Adds the ports that take over a need which still works.
+    fn add_takeovers<'e>(&self, effect: &Effect<'e>, takeovers: &mut Vec<Takeover<'e>>) {
+        let need = effect.need;
+        let mut working = Vec::from_iter(&need.paths);
+        working.retain(|path| self.path_state(path) == PathState::Up);
+        let is_rerouted = working.iter().all(|path| path.is_backup);
+
+        for path in working {
+            if path.is_backup && !is_rerouted {
+                continue;
+            }
+
+            let mut ports = Vec::from_iter(self.carrying(&path.stack));
+            let hashing = path.stack.bond().filter(|bond| bond.hashes_addresses);
+            let is_rehashed = hashing.is_some() && ports.len() < path.stack.ports.len();
+            ports.retain(|port| port.is_standby || is_rerouted || is_rehashed);
+
+            for port in ports {
+                let kind = match hashing {
+                    Some(bond) => TakeoverKind::Hashed(&bond.bond),
+                    None if port.is_standby => TakeoverKind::Standby,
+                    None => TakeoverKind::BackupRoute,
+                };
+                takeovers.push(Takeover {
+                    node: effect.node,
+                    need,
+                    stack: &path.stack,
+                    port: &port.name,
+                    kind,
+                });
+            }
+        }
     }
 
     fn failure_of(&self, interface: &IfaceName) -> Option<PortFailure> {
@@ -467,50 +507,60 @@ impl<'a> Local<'a> {
 
     /// Whether a layer above the ports fails.
     fn breaks(&self, stack: &Stack) -> bool {
-        let is_same = |other: &&Stack| other.top() == stack.top() && other.vlans == stack.vlans;
-        stack.through.iter().any(|it| self.failure_of(it).is_some())
+        stack
+            .through
+            .iter()
+            .any(|name| self.failure_of(name).is_some())
             || stack
                 .vlans
                 .iter()
-                .any(|it| self.failures.vlans.contains(it))
-            || self.failed_stacks.iter().any(is_same)
+                .any(|vlan| self.failures.vlans.contains(vlan))
+            || self
+                .failed_stacks
+                .iter()
+                .any(|failed| failed.top() == stack.top() && failed.vlans == stack.vlans)
     }
 
+    /// Whether the need depends on anything that fails, or might.
     fn touches(&self, need: &Need) -> bool {
         let is_hidden = !self.node.is_current
             || need.paths.is_empty()
             || need
                 .stacks()
-                .any(|it| it.ports.is_empty() && !it.is_internal);
-        let touches_port = |port: &StackPort| {
-            let peer = port.peer.as_ref();
-            self.failure_of(&port.name).is_some()
-                || peer.is_some_and(|it| self.failures.nodes.contains(it))
-        };
-        let touches_path = |path: &Path| {
-            self.breaks(&path.stack)
-                || self.failures.has_server_of(path)
-                || path.stack.ports.iter().any(touches_port)
-                || path
-                    .hosts
-                    .iter()
-                    .any(|host| self.host(host) < PathState::Up)
-        };
+                .any(|stack| stack.ports.is_empty() && !stack.is_internal);
+
         self.is_in_failed_network(need)
             || (is_hidden && (self.failures.is_outside || self.interfaces.is_some()))
             || (need.basis == Basis::Untraced && !self.failures.nodes.is_empty())
-            || need.paths.iter().any(touches_path)
+            || need.paths.iter().any(|path| self.touches_path(path))
     }
 
-    fn need(&self, need: &Need) -> PathState {
+    fn touches_path(&self, path: &Path) -> bool {
+        self.breaks(&path.stack)
+            || self.failures.has_server_of(path)
+            || path.stack.ports.iter().any(|port| self.touches_port(port))
+            || path
+                .hosts
+                .iter()
+                .any(|host| self.host_state(host) < PathState::Up)
+    }
+
+    fn touches_port(&self, port: &StackPort) -> bool {
+        let peer = port.peer.as_ref();
+        self.failure_of(&port.name).is_some()
+            || peer.is_some_and(|peer| self.failures.nodes.contains(peer))
+    }
+
+    fn need_state(&self, need: &Need) -> PathState {
         if self.is_in_failed_network(need) {
             return PathState::Down;
         }
+
         let mut states = need.paths.iter().map(|path| match need.purpose {
             _ if self.fails_over_in_vain(need, &path.stack) => PathState::Down,
             _ if self.graph.tested.is_failed_server(self.name, need, path) => PathState::Down,
-            Purpose::Guests { .. } => self.guest_path(path),
-            _ => self.path(path),
+            Purpose::Guests { .. } => self.guest_path_state(path),
+            _ => self.path_state(path),
         });
         match need.basis {
             _ if !self.node.is_current || need.paths.is_empty() => PathState::Unknown,
@@ -520,7 +570,7 @@ impl<'a> Local<'a> {
                 if need
                     .paths
                     .iter()
-                    .all(|it| self.path(it) == PathState::Up || is_dark(&it.stack)) =>
+                    .all(|path| self.path_state(path) == PathState::Up || is_dark(&path.stack)) =>
             {
                 states.max().unwrap_or(PathState::Unknown)
             }
@@ -536,66 +586,69 @@ impl<'a> Local<'a> {
         if tested.drops.is_empty() {
             return false;
         }
+
         let breaks = |port: &StackPort| tested.breaks(self.name, &port.name, need, stack);
         let mut ports = stack.ports.iter();
-        ports.any(|it| it.state != PathState::Down && !it.is_standby && !breaks(it))
+        ports.any(|port| port.state != PathState::Down && !port.is_standby && !breaks(port))
             && self.carrying(stack).next().is_some()
             && self.carrying(stack).all(breaks)
     }
 
-    /// Guests lose nothing with a cable that only leads to the guests of a node that is down. It
-    /// leads further if that node bridges it to a switch.
-    fn guest_path(&self, path: &Path) -> PathState {
-        let is_dead_end = |port: &StackPort| {
-            let peer = port
-                .peer
-                .as_ref()
-                .filter(|peer| self.failures.is_down(peer));
-            peer.and_then(|peer| self.graph.nodes.get(peer))
-                .is_some_and(|peer| {
-                    let stacks = peer
-                        .needs
-                        .iter()
-                        .flat_map(Need::stacks)
-                        .filter(|it| it.is_bridged());
-                    let mut ours = stacks.filter(|it| {
-                        it.ports
-                            .iter()
-                            .any(|it| it.peer.as_ref() == Some(self.name))
-                    });
-                    ours.all(|stack| stack.ports.iter().all(|port| port.peer.is_some()))
-                })
-        };
-        match path
-            .stack
-            .ports
-            .iter()
-            .filter(|port| is_dead_end(port))
-            .count()
-        {
-            0 => self.path(path),
-            all if all == path.stack.ports.len() => PathState::Up,
-            _ => self.stack(&path.stack, |port| !is_dead_end(port)),
+    /// Guests lose nothing with a cable that only leads to the guests of a node that is down.
+    fn guest_path_state(&self, path: &Path) -> PathState {
+        let ports = &path.stack.ports;
+        let dead_ends = ports.iter().filter(|port| self.is_dead_end(port)).count();
+
+        if dead_ends == 0 {
+            self.path_state(path)
+        } else if dead_ends == ports.len() {
+            PathState::Up
+        } else {
+            self.stack_state(&path.stack, |port| !self.is_dead_end(port))
         }
     }
 
-    fn path(&self, path: &Path) -> PathState {
+    /// Whether the port's cable leads to a node that is down, and that does not bridge it to a switch.
+    fn is_dead_end(&self, port: &StackPort) -> bool {
+        let down_peer = port
+            .peer
+            .as_ref()
+            .filter(|peer| self.failures.is_down(peer));
+        let Some(peer) = down_peer.and_then(|peer| self.graph.nodes.get(peer)) else {
+            return false;
+        };
+
+        for stack in peer.needs.iter().flat_map(Need::stacks) {
+            if stack.is_bridged()
+                && stack
+                    .ports
+                    .iter()
+                    .any(|port| port.peer.as_ref() == Some(self.name))
+                && stack.ports.iter().any(|port| port.peer.is_none())
+            {
+                return false;
+            }
+        }
+        true
+    }
+
+    fn path_state(&self, path: &Path) -> PathState {
         if self.failures.has_server_of(path) {
             return PathState::Down;
         }
 
-        let hosts = path.hosts.iter().map(|host| self.host(host));
         // Beside an uplink, a cable to another node leads only to that node.
         let has_uplink =
-            path.stack.is_bridged() && path.stack.ports.iter().any(|it| it.peer.is_none());
-        hosts.fold(
-            self.stack(&path.stack, |it| !has_uplink || it.peer.is_none()),
-            Ord::min,
-        )
+            path.stack.is_bridged() && path.stack.ports.iter().any(|port| port.peer.is_none());
+        let mut state = self.stack_state(&path.stack, |port| !has_uplink || port.peer.is_none());
+        for host in &path.hosts {
+            state = state.min(self.host_state(host));
+        }
+        state
     }
 
     /// Returns whether the node that runs a router or a server can be reached from outside.
-    fn host(&self, host: &Host) -> PathState {
+    fn host_state(&self, host: &Host) -> PathState {
         if host.node == *self.name {
             return PathState::Up;
         }
@@ -605,6 +658,7 @@ impl<'a> Local<'a> {
         let Some(node) = self.graph.nodes.get(&host.node) else {
             return PathState::Unknown;
         };
+
         let local = Local::new(self.graph, &host.node, node, self.failures);
         let card = host
             .guest
@@ -613,9 +667,9 @@ impl<'a> Local<'a> {
         let stacks = card
             .into_iter()
             .flat_map(Need::stacks)
-            .filter(|it| !it.is_untraced());
+            .filter(|stack| !stack.is_untraced());
         stacks
-            .map(|it| local.stack(it, |_| true))
+            .map(|stack| local.stack_state(stack, |_| true))
             .max()
             .unwrap_or(PathState::Up)
     }
@@ -626,14 +680,16 @@ impl<'a> Local<'a> {
             return PathState::Down;
         }
         if !self.node.is_current || need.basis != Basis::Traced || self.is_in_failed_network(need) {
-            return self.need(need);
+            return self.need_state(need);
         }
-        let leads_there = |port: &StackPort| port.peer.as_ref().is_none_or(|it| it == peer);
+
+        let leads_there =
+            |port: &StackPort| port.peer.as_ref().is_none_or(|far_end| far_end == peer);
         let paths = need
             .paths
             .iter()
             .filter(|path| path.next_nodes.contains(peer));
-        let states = paths.map(|path| self.stack(&path.stack, leads_there));
+        let states = paths.map(|path| self.stack_state(&path.stack, leads_there));
         states.max().unwrap_or(PathState::Down)
     }
 
@@ -641,7 +697,7 @@ impl<'a> Local<'a> {
         let is_peer_down = port
             .peer
             .as_ref()
-            .is_some_and(|it| self.failures.is_down(it));
+            .is_some_and(|peer| self.failures.is_down(peer));
         match (port.state, self.failure_of(&port.name)) {
             _ if is_peer_down => PortCondition::Down,
             (PathState::Down, _) | (_, Some(PortFailure::Dark)) => PortCondition::Down,
@@ -656,13 +712,13 @@ impl<'a> Local<'a> {
         let live = stack
             .ports
             .iter()
-            .filter(|it| self.condition(it) != PortCondition::Down);
+            .filter(|port| self.condition(port) != PortCondition::Down);
         let has_active = live.clone().any(|port| !port.is_standby);
         live.filter(move |port| !has_active || !port.is_standby)
     }
 
     /// Returns the state of a stack, counting only the ports that `counts` accepts.
-    fn stack(&self, stack: &Stack, counts: impl Fn(&StackPort) -> bool) -> PathState {
+    fn stack_state(&self, stack: &Stack, counts: impl Fn(&StackPort) -> bool) -> PathState {
         if stack.defect.is_some() || self.breaks(stack) {
             return PathState::Down;
         }
@@ -673,19 +729,25 @@ impl<'a> Local<'a> {
                 PathState::Unknown
             };
         }
+
         // A port that is down already carries nothing that could be lost.
         let ports = || {
             stack
                 .ports
                 .iter()
-                .filter(|it| it.state != PathState::Down && counts(it))
+                .filter(|port| port.state != PathState::Down && counts(port))
         };
-        let count = |wanted| ports().filter(|it| self.condition(it) == wanted).count();
+        let count = |wanted| {
+            ports()
+                .filter(|port| self.condition(port) == wanted)
+                .count()
+        };
         let (up, unknown) = (count(PortCondition::Up), count(PortCondition::Unknown));
         let at_least = stack.bond().map_or(1, |bond| bond.at_least as usize);
         if up + unknown < at_least {
             return PathState::Down;
         }
+
         let by_carrier = if up >= at_least {
             PathState::Up
         } else {
@@ -694,17 +756,22 @@ impl<'a> Local<'a> {
         match &stack.grouping {
             PortGrouping::Several if up < ports().count() => PathState::Unknown,
             PortGrouping::Bond(bond) if count(PortCondition::Mute) > 0 => {
-                let carrying = self.carrying(stack).map(|port| self.condition(port));
-                by_carrier.min(match (bond.failover, Vec::from_iter(carrying).as_slice()) {
-                    (Failover::LacpFast, _) if self.failures.is_fast_lacp_in_time => PathState::Up,
-                    (Failover::Broadcast, _) | (Failover::ActiveBackup, [PortCondition::Up]) => {
-                        PathState::Up
-                    }
-                    (Failover::ActiveBackup, [PortCondition::Mute]) => PathState::Down,
-                    _ => PathState::Unknown,
-                })
+                by_carrier.min(self.with_mute_port(stack, bond.failover))
             }
             _ => by_carrier,
+        }
+    }
+
+    /// Returns the state of a bond in which a port keeps its carrier, but passes nothing.
+    fn with_mute_port(&self, stack: &Stack, failover: Failover) -> PathState {
+        let carrying = Vec::from_iter(self.carrying(stack).map(|port| self.condition(port)));
+        match (failover, carrying.as_slice()) {
+            (Failover::LacpFast, _) if self.failures.is_fast_lacp_in_time => PathState::Up,
+            (Failover::Broadcast, _) | (Failover::ActiveBackup, [PortCondition::Up]) => {
+                PathState::Up
+            }
+            (Failover::ActiveBackup, [PortCondition::Mute]) => PathState::Down,
+            _ => PathState::Unknown,
         }
     }
 }
