@@ -46,6 +46,13 @@ impl Purpose {
         matches!(self, Self::Guests { .. } | Self::ZoneExit(_))
     }
 
+    fn guest_vlan(&self) -> Option<u16> {
+        match self {
+            Self::Guests { vlan, .. } => *vlan,
+            _ => None,
+        }
+    }
+
     /// Whether the far ends are other nodes of the cluster.
     pub fn is_between_nodes(&self) -> bool {
         match self {
@@ -90,21 +97,35 @@ impl fmt::Display for Purpose {
 pub fn names<'a>(purposes: impl IntoIterator<Item = &'a Purpose>) -> Vec<String> {
     let mut purposes: Vec<&Purpose> = purposes.into_iter().collect();
     purposes.dedup();
-    let tag = |purpose: &Purpose| match purpose {
-        Purpose::Guests { bridge, vlan } => vlan.map(|vlan| (bridge.clone(), vlan)),
-        _ => None,
-    };
-    let bridge = |purpose: &Purpose| tag(purpose).map(|(bridge, _)| bridge);
-    let runs = purposes.chunk_by(|one, next| bridge(one).is_some() && bridge(one) == bridge(next));
-    let names = runs.filter_map(|run| {
-        let first = *run.first()?;
-        let vlans = run.iter().filter_map(|it| Some(tag(it)?.1));
-        Some(match bridge(first).filter(|_| run.len() > 1) {
-            Some(bridge) => format!("guest VLANs {} on {bridge}", name_list::listed(vlans)),
-            None => first.to_string(),
-        })
-    });
-    names.collect()
+
+    let mut names = Vec::new();
+    for run in purposes.chunk_by(|purpose, next| are_vlans_of_one_bridge(purpose, next)) {
+        match run {
+            [Purpose::Guests { bridge, .. }, _, ..] => {
+                let vlans =
+                    name_list::listed(run.iter().filter_map(|purpose| purpose.guest_vlan()));
+                names.push(format!("guest VLANs {vlans} on {bridge}"));
+            }
+            _ => names.extend(run.iter().map(|purpose| purpose.to_string())),
+        }
+    }
+    names
+}
+
+fn are_vlans_of_one_bridge(purpose: &Purpose, other: &Purpose) -> bool {
+    match (purpose, other) {
+        (
+            Purpose::Guests {
+                bridge,
+                vlan: Some(_),
+            },
+            Purpose::Guests {
+                bridge: other_bridge,
+                vlan: Some(_),
+            },
+        ) => bridge == other_bridge,
+        _ => false,
+    }
 }
 
 /// Lists the first few purposes, and counts the rest.

@@ -54,16 +54,21 @@ impl UnknownName {
     /// Returns the closest names, or none if no name is close.
     fn suggestions(&self) -> Vec<&str> {
         let typed = normalized(&self.name);
-        let typos = |known: &str| strsim::osa_distance(&typed, &normalized(known));
-        let known = self.known.iter().map(String::as_str);
         // Allow fewer typos in a short name, or any other short name would match.
-        let limit = MAX_TYPOS.min(typed.len() / 2);
-        let fewest = known
-            .clone()
-            .map(typos)
-            .filter(|typos| *typos <= limit)
-            .min();
-        known.filter(|known| Some(typos(known)) == fewest).collect()
+        let mut max_typos = MAX_TYPOS.min(typed.len() / 2);
+
+        let mut closest = Vec::new();
+        for known in &self.known {
+            let typos = strsim::osa_distance(&typed, &normalized(known));
+            if typos < max_typos {
+                max_typos = typos;
+                closest.clear();
+            }
+            if typos == max_typos {
+                closest.push(known.as_str());
+            }
+        }
+        closest
     }
 }
 
@@ -76,6 +81,7 @@ impl fmt::Display for UnknownName {
         if let Some(reason) = self.reason {
             return write!(f, "; {reason}");
         }
+
         match self.suggestions().as_slice() {
             [] if self.known.is_empty() => Ok(()),
             [] => write!(f, "; choose from {}", listed(&self.known)),

@@ -102,25 +102,24 @@ pub fn tool_disagreement(node: &FreshNode<'_>) -> Option<(String, String)> {
 }
 
 /// Detects the usual case without formatting. If this is `false`, the words can still be equal.
-fn are_equal(one: &Corosync, other: &Corosync) -> bool {
-    let ids = one.members.iter().flatten().map(|member| member.node_id);
+fn are_equal(corosync: &Corosync, other: &Corosync) -> bool {
+    let ids = corosync
+        .members
+        .iter()
+        .flatten()
+        .map(|member| member.node_id);
     let other_ids = other.members.iter().flatten().map(|member| member.node_id);
 
-    one.total_votes == other.total_votes
-        && one.expected_votes == other.expected_votes
-        && one.quorum == other.quorum
+    corosync.total_votes == other.total_votes
+        && corosync.expected_votes == other.expected_votes
+        && corosync.quorum == other.quorum
         && ids.eq(other_ids)
 }
 
 /// Returns `3 of 4 votes, 3 needed, members 1 2 4`, or `None` if a value is unknown.
 fn describe(corosync: &Corosync) -> Option<String> {
-    let ids = BTreeSet::from_iter(
-        corosync
-            .members
-            .as_ref()?
-            .iter()
-            .map(|member| member.node_id),
-    );
+    let members = corosync.members.as_ref()?;
+    let ids = BTreeSet::from_iter(members.iter().map(|member| member.node_id));
     let ids = Vec::from_iter(ids.iter().map(u32::to_string));
 
     Some(format!(
@@ -192,10 +191,12 @@ impl fmt::Display for PartitionVotes {
             (Some(votes), None) => write!(f, "{votes} votes")?,
             (None, _) => f.write_str("unknown how many votes")?,
         }
+
         let Some(needed) = self.needed else {
             return f.write_str(", unknown how many are needed");
         };
         write!(f, ", {needed} needed")?;
+
         let Some(votes) = self.votes else {
             return Ok(());
         };

@@ -72,13 +72,13 @@ pub enum Metric {
 impl Metric {
     /// Combines two values of one step. Counts add up. Of levels the higher one stays, because an
     /// average would hide a bad minute.
-    fn combine(self, one: u32, other: u32) -> u32 {
+    fn combine(self, known: u32, new: u32) -> u32 {
         match self {
             Self::LinkDrops | Self::Retransmits | Self::PortErrors | Self::PortFlaps => {
-                one.saturating_add(other)
+                known.saturating_add(new)
             }
             Self::LatencyUs | Self::LossPermille | Self::ReceivedKbps | Self::SentKbps => {
-                one.max(other)
+                known.max(new)
             }
         }
     }
@@ -116,7 +116,8 @@ impl NodeTrends {
     /// Adds a value to the step that starts at `start`.
     pub fn add(&mut self, metric: Metric, origin: &Origin, start: Minutes, value: u32) {
         let mut all = self.series.iter_mut();
-        if let Some(series) = all.find(|it| it.metric == metric && it.origin == *origin) {
+        if let Some(series) = all.find(|series| series.metric == metric && series.origin == *origin)
+        {
             let known = series.points.entry(start).or_default();
             *known = metric.combine(*known, value);
         } else if self.series.len() < MAX_SERIES {
@@ -148,7 +149,10 @@ impl NodeTrends {
     }
 
     fn times(&self) -> impl Iterator<Item = Minutes> {
-        let points = self.series.iter().flat_map(|it| it.points.keys().copied());
+        let points = self
+            .series
+            .iter()
+            .flat_map(|series| series.points.keys().copied());
         let backups = self.backups.iter().flat_map(|(from, to)| [*from, *to]);
         let changes = self.changes.iter().map(|change| change.at_unix_ms);
         points.chain(backups.chain(changes).map(minutes))
@@ -175,10 +179,13 @@ impl Trends {
         for (name, theirs) in &other.nodes {
             let own = self.nodes.entry(name.clone()).or_default();
             own.is_truncated |= theirs.is_truncated;
+
             for series in &theirs.series {
-                for (time, value) in series.points.iter().filter(|it| period.contains(it.0)) {
-                    let start = step_start(*time, self.step);
-                    own.add(series.metric, &series.origin, start, *value);
+                for (time, value) in &series.points {
+                    if period.contains(time) {
+                        let start = step_start(*time, self.step);
+                        own.add(series.metric, &series.origin, start, *value);
+                    }
                 }
             }
             for (from, to) in &theirs.backups {
@@ -215,24 +222,30 @@ impl Window {
         let oldest = now.saturating_sub(MAX_AGE);
         let to = to.clamp(oldest, now);
         let from = from.clamp(oldest, to);
-        let with_step = |step: Minutes| {
-            let margin = (WINDOW_STEPS.start * step).saturating_sub(to - from) / 2;
-            let last = step_start(to.saturating_add(margin).min(now), step);
-            let first = from.saturating_sub(margin);
-            let first = first.min(last.saturating_sub(WINDOW_STEPS.start * step));
-            Self {
-                period: step_start(first, step)..last.saturating_add(step),
-                step,
+
+        for step in [FINE_STEP, COARSE_STEP] {
+            let window = Self::with_step(from, to, now, step);
+            let is_kept = step > FINE_STEP || now - window.period.start <= FINE_AGE;
+            if is_kept && window.steps() < WINDOW_STEPS.end {
+                return window;
             }
-        };
-        let fits = |it: &Self| {
-            let is_kept = it.step > FINE_STEP || now - it.period.start <= FINE_AGE;
-            is_kept && it.steps() < WINDOW_STEPS.end
-        };
-        let mut windows = [FINE_STEP, COARSE_STEP].into_iter().map(with_step);
-        windows
-            .find(fits)
-            .unwrap_or_else(|| with_step(OVERVIEW_STEP))
+        }
+        Self::with_step(from, to, now, OVERVIEW_STEP)
+    }
+
+    /// Rounds the period to whole steps, and widens it to the minimum number of them.
+    fn with_step(from: Minutes, to: Minutes, now: Minutes, step: Minutes) -> Self {
+        let min_length = WINDOW_STEPS.start * step;
+        let margin = min_length.saturating_sub(to - from) / 2;
+
+        let last = step_start(to.saturating_add(margin).min(now), step);
+        let first = from
+            .saturating_sub(margin)
+            .min(last.saturating_sub(min_length));
+        Self {
+            period: step_start(first, step)..last.saturating_add(step),
+            step,
+        }
     }
 
     pub fn steps(&self) -> u32 {

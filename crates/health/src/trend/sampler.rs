@@ -8,7 +8,7 @@ use facts::host::HostLoad;
 use facts::link::{Link, Statistics};
 use facts::name::NodeName;
 use facts::report::{Fact, Facts, Family};
-use facts::tasks::{TaskKind, Tasks};
+use facts::tasks::{Task, TaskKind, Tasks};
 
 use super::{
     FINE_STEP, Metric, Minutes, NodeTrends, Origin, Trends, minutes, settings, step_start,
@@ -49,9 +49,11 @@ impl Sampler {
     pub fn sample(&mut self, cluster: &Cluster, now: Now, trends: &mut Trends) {
         self.nodes
             .retain(|name, _| cluster.nodes.contains_key(name));
+
         for node in cluster.fresh(now) {
             let baseline = self.nodes.entry(node.name().clone()).or_default();
             let own = trends.nodes.entry(node.name().clone()).or_default();
+
             if baseline.boot_id != node.node.seen.boot_id {
                 if !baseline.boot_id.is_empty() {
                     baseline.booted_unix_ms = now.unix_ms;
@@ -59,6 +61,7 @@ impl Sampler {
                 baseline.boot_id.clone_from(&node.node.seen.boot_id);
                 baseline.measured.clear();
             }
+
             baseline.measure(&node, own);
             if now.unix_ms.abs_diff(baseline.booted_unix_ms) >= BOOT_SETTLES_MS {
                 baseline.compare_settings(&node, own);
@@ -76,9 +79,15 @@ impl Baseline {
             start,
             unix_ms: node.now.unix_ms,
         };
-        for fact in MEASURED.into_iter().filter_map(|it| known(node, it)) {
+
+        for family in MEASURED {
+            let Some(fact) = known(node, family) else {
+                continue;
+            };
             let before = self.measured.insert(fact.family(), Arc::clone(fact));
-            let is_same = before.as_ref().is_some_and(|it| Arc::ptr_eq(it, fact));
+            let is_same = before
+                .as_ref()
+                .is_some_and(|before| Arc::ptr_eq(before, fact));
             // Most samples of a quiet node end here. A running backup lasts without a new fact.
             if !is_same || is_new_step || fact.family() == Family::Tasks {
                 sample.add_fact(before.as_deref(), fact);
@@ -87,10 +96,11 @@ impl Baseline {
     }
 
     fn compare_settings(&mut self, node: &FreshNode<'_>, trends: &mut NodeTrends) {
-        let families = settings::FAMILIES.into_iter();
-        for fact in families.filter_map(|it| known(node, it)) {
-            let before = self.configured.insert(fact.family(), Arc::clone(fact));
-            if let Some(before) = before.filter(|it| !Arc::ptr_eq(it, fact)) {
+        for family in settings::FAMILIES {
+            if let Some(fact) = known(node, family)
+                && let Some(before) = self.configured.insert(fact.family(), Arc::clone(fact))
+                && !Arc::ptr_eq(&before, fact)
+            {
                 for change in settings::changes(&before, fact, node.now.unix_ms) {
                     trends.add_change(change);
                 }
@@ -139,7 +149,8 @@ impl Sample<'_> {
 
     fn add(&mut self, metric: Metric, origin: &Origin, value: Option<u64>) {
         if let Some(value) = value {
-            self.trends.add(metric, origin, self.start, narrow(value));
+            self.trends
+                .add(metric, origin, self.start, saturating_u32(value));
         }
     }
 
@@ -148,14 +159,18 @@ impl Sample<'_> {
         let growth_of = |key: &str| growth(before.count(key), cmap.count(key));
         let retransmits = growth_of("stats.srp.mcast_retx");
         self.add(Metric::Retransmits, &Origin::Node, retransmits);
+
         for (key, value) in cmap.below(LINKS) {
             let Some((path, field)) = key.rsplit_once('.') else {
                 continue;
             };
-            let number = path.split_once(".link").and_then(|it| it.1.parse().ok());
+            let number = path
+                .split_once(".link")
+                .and_then(|(_, number)| number.parse().ok());
             let Some(link) = number.map(Origin::Link) else {
                 continue;
             };
+
             match field {
                 // The latency of a lost peer is that from before the loss.
                 RECENT_LATENCY if cmap.count(&format!("{LINKS}{path}.connected")) != Some(0) => {
@@ -174,24 +189,28 @@ impl Sample<'_> {
     }
 
     fn add_ports(&mut self, before: &[Link], links: &[Link]) {
-        let is_used = |link: &&Link| is_port(link) && link.admin_up != Some(false);
-        let mut ports = links.iter().filter(is_used);
+        let mut ports = links
+            .iter()
+            .filter(|link| is_port(link) && link.admin_up != Some(false));
         for port in ports.by_ref().take(MAX_PORTS) {
-            let earlier = before.iter().find(|it| it.name == port.name);
-            let growth_of = |counter: fn(&Statistics) -> Option<u64>| {
-                let count = |link: &Link| counter(link.statistics.as_ref()?);
-                growth(earlier.and_then(count), count(port))
-            };
-            let errors = growth_of(|it| Some(it.rx_errors?.saturating_add(it.tx_errors?)));
-            // The kernel counts both directions. An odd change is a loss if the carrier is gone.
-            let is_down = u64::from(port.carrier == Some(false));
-            let changes = growth_of(|it| it.carrier_changes);
-            let flaps = changes.map(|changes| changes.saturating_add(is_down) / 2);
-            let origin = Origin::Port(port.name.clone());
-            self.add(Metric::PortErrors, &origin, errors);
-            self.add(Metric::PortFlaps, &origin, flaps);
+            if let Some(earlier) = before.iter().find(|link| link.name == port.name)
+                && let (Some(was), Some(is)) = (&earlier.statistics, &port.statistics)
+            {
+                self.add_port(port, was, is);
+            }
         }
         self.trends.is_truncated |= ports.next().is_some();
+    }
+
+    fn add_port(&mut self, port: &Link, was: &Statistics, is: &Statistics) {
+        let origin = Origin::Port(port.name.clone());
+        self.add(Metric::PortErrors, &origin, growth(errors(was), errors(is)));
+
+        // The kernel counts both directions. An odd change is a loss if the carrier is gone.
+        let is_down = u64::from(port.carrier == Some(false));
+        let changes = growth(was.carrier_changes, is.carrier_changes);
+        let flaps = changes.map(|changes| changes.saturating_add(is_down) / 2);
+        self.add(Metric::PortFlaps, &origin, flaps);
     }
 
     /// Adds the average rates between two readings to every step between them.
@@ -200,10 +219,16 @@ impl Sample<'_> {
         if !(1..=MAX_TRAFFIC_INTERVAL_S).contains(&seconds) {
             return;
         }
+
         let since_unix_ms = self.unix_ms.saturating_sub_unsigned(seconds * 1_000);
         let first = step_start(minutes(since_unix_ms), FINE_STEP);
+
         for port in host.traffic.iter().take(MAX_PORTS) {
-            let Some(earlier) = before.traffic.iter().find(|it| it.name == port.name) else {
+            let Some(earlier) = before
+                .traffic
+                .iter()
+                .find(|earlier| earlier.name == port.name)
+            else {
                 continue;
             };
             let origin = Origin::Port(port.name.clone());
@@ -214,7 +239,7 @@ impl Sample<'_> {
                 let Some(bytes) = is.checked_sub(was) else {
                     continue;
                 };
-                let kbps = narrow(bytes / 125 / seconds);
+                let kbps = saturating_u32(bytes / 125 / seconds);
                 for start in (first..=self.start).step_by(FINE_STEP as usize) {
                     self.trends.add(metric, &origin, start, kbps);
                 }
@@ -225,18 +250,33 @@ impl Sample<'_> {
 
     /// Adds the backups that run, and those that have ended since `before`.
     fn add_backups(&mut self, before: Option<&Tasks>, tasks: &Tasks) {
-        let seen_until = before.and_then(|it| it.ended.iter().filter_map(|it| it.ended).max());
-        let ended = tasks.ended.iter().filter(|it| it.ended > seen_until);
-        let ended = ended.filter_map(|it| Some((&it.task, it.ended?.as_millisecond())));
-        let now_ms = self.unix_ms;
-        let running = tasks.running.iter().filter(|it| it.alive != Some(false));
-        for (task, to_ms) in ended.chain(running.map(|it| (&it.task, now_ms))) {
-            let from_ms = task.started.as_millisecond();
-            if task.kind == TaskKind::Backup && from_ms <= now_ms {
-                self.trends.add_backup(from_ms, to_ms.min(now_ms));
+        let seen_until =
+            before.and_then(|before| before.ended.iter().filter_map(|entry| entry.ended).max());
+        for entry in &tasks.ended {
+            if let Some(ended) = entry.ended
+                && Some(ended) > seen_until
+            {
+                self.add_if_backup(&entry.task, ended.as_millisecond());
+            }
+        }
+
+        for entry in &tasks.running {
+            if entry.alive != Some(false) {
+                self.add_if_backup(&entry.task, self.unix_ms);
             }
         }
     }
+
+    fn add_if_backup(&mut self, task: &Task, to_ms: i64) {
+        let from_ms = task.started.as_millisecond();
+        if task.kind == TaskKind::Backup && from_ms <= self.unix_ms {
+            self.trends.add_backup(from_ms, to_ms.min(self.unix_ms));
+        }
+    }
+}
+
+fn errors(statistics: &Statistics) -> Option<u64> {
+    Some(statistics.rx_errors?.saturating_add(statistics.tx_errors?))
 }
 
 /// Returns by how much a counter has grown. That is unknown if it was reset.
@@ -244,6 +284,6 @@ fn growth(before: Option<u64>, now: Option<u64>) -> Option<u64> {
     now?.checked_sub(before?)
 }
 
-fn narrow(value: u64) -> u32 {
+fn saturating_u32(value: u64) -> u32 {
     u32::try_from(value).unwrap_or(u32::MAX)
 }

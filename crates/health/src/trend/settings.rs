@@ -74,39 +74,54 @@ type Settings<'a> = BTreeMap<(&'a str, Setting), Option<String>>;
 /// Compares two facts of one kind. A value that is unknown in either is no change.
 pub(super) fn changes(before: &Fact, after: &Fact, at_unix_ms: i64) -> Vec<SettingChange> {
     let (was, is) = (settings(before), settings(after));
-    let value = |fact: &Fact, known: Option<&Option<String>>, setting: Setting| {
-        // An interface that is gone has no addresses, unless it may just be unreadable.
-        let is_none = setting == Setting::Addresses && fact.standing().problems.is_empty();
-        let missing = || is_none.then(|| NONE.to_owned());
-        known.map_or_else(missing, Clone::clone)
-    };
     let gone = was.keys().filter(|key| !is.contains_key(*key));
-    let changed = is.keys().chain(gone).filter_map(|key| {
+
+    let mut changes = Vec::new();
+    for key in is.keys().chain(gone) {
         let (subject, setting) = *key;
-        let before = value(before, was.get(key), setting)?;
-        let after = value(after, is.get(key), setting)?;
-        (before != after).then(|| SettingChange {
-            at_unix_ms,
-            subject: cut(subject),
-            setting,
-            before: cut(&before),
-            after: cut(&after),
-        })
-    });
-    changed.collect()
+        if let Some(old) = value_of(before, setting, was.get(key))
+            && let Some(new) = value_of(after, setting, is.get(key))
+            && old != new
+        {
+            changes.push(SettingChange {
+                at_unix_ms,
+                subject: shortened(subject),
+                setting,
+                before: shortened(old),
+                after: shortened(new),
+            });
+        }
+    }
+    changes
+}
+
+/// Returns the value of a setting, given its `entry` among the settings of `fact`.
+fn value_of<'a>(
+    fact: &Fact,
+    setting: Setting,
+    entry: Option<&'a Option<String>>,
+) -> Option<&'a str> {
+    if let Some(value) = entry {
+        return value.as_deref();
+    }
+
+    // An interface that is gone has no addresses, unless it may just be unreadable.
+    let is_none = setting == Setting::Addresses && fact.standing().problems.is_empty();
+    is_none.then_some(NONE)
 }
 
 fn settings(fact: &Fact) -> Settings<'_> {
     let known = match fact {
-        Fact::Links(reading) => reading.known().map(|it| of_links(it)),
-        Fact::Bridges(reading) => reading.known().map(|it| of_bridges(it)),
+        Fact::Links(reading) => reading.known().map(|links| of_links(links)),
+        Fact::Bridges(reading) => reading.known().map(|bridges| of_bridges(bridges)),
         Fact::Ovs(reading) => reading.known().map(of_ovs),
-        Fact::Corosync(reading) => reading.known().map(|it| {
-            let version = text(it.config_version);
+        Fact::Corosync(reading) => reading.known().map(|corosync| {
+            let version = text(corosync.config_version);
             Settings::from([(("corosync.conf", Setting::Version), version)])
         }),
         _ => None,
     };
+
     let mut settings = known.unwrap_or_default();
     settings.retain(|(subject, _), _| !is_guest_interface(subject));
     settings
@@ -131,12 +146,17 @@ fn of_links(links: &[Link]) -> Settings<'_> {
 }
 
 fn of_bridges(bridges: &[Bridge]) -> Settings<'_> {
-    let aware = bridges.iter().filter(|it| it.vlan_filtering == Some(true));
-    let ports = aware.flat_map(|bridge| &bridge.ports).map(|port| {
-        let value = port.vlans.as_deref().map(vlans);
-        ((port.name.as_str(), Setting::Vlans), value)
-    });
-    ports.collect()
+    let mut settings = Settings::new();
+    for bridge in bridges {
+        if bridge.vlan_filtering != Some(true) {
+            continue;
+        }
+        for port in &bridge.ports {
+            let value = port.vlans.as_deref().map(vlans);
+            settings.insert((port.name.as_str(), Setting::Vlans), value);
+        }
+    }
+    settings
 }
 
 fn of_ovs(ovs: &Ovs) -> Settings<'_> {
@@ -157,12 +177,17 @@ fn of_ovs(ovs: &Ovs) -> Settings<'_> {
 
 /// Lists the addresses that somebody configured. Link-local ones come and go with the carrier.
 fn addresses(addresses: &[Address]) -> String {
-    let configured = addresses.iter();
-    let configured = configured.filter(|it| it.scope.as_deref() != Some("link"));
-    let mut words = Vec::from_iter(configured.map(|it| match it.prefix_len {
-        Some(length) => format!("{}/{length}", it.address),
-        None => it.address.to_string(),
-    }));
+    let mut words = Vec::new();
+    for address in addresses {
+        if address.scope.as_deref() == Some("link") {
+            continue;
+        }
+        words.push(match address.prefix_len {
+            Some(length) => format!("{}/{length}", address.address),
+            None => address.address.to_string(),
+        });
+    }
+
     words.sort();
     list(words.iter(), NONE)
 }
@@ -190,7 +215,7 @@ fn text(value: Option<impl ToString>) -> Option<String> {
     value.map(|value| value.to_string())
 }
 
-fn cut(text: &str) -> String {
+fn shortened(text: &str) -> String {
     let more = text.chars().nth(MAX_CHARS).map(|_| '…');
     text.chars().take(MAX_CHARS).chain(more).collect()
 }
