@@ -13,12 +13,14 @@ use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 pub fn parse(name: IfaceName, text: &str) -> Result<Parsed<Bond>, Unreadable> {
     let mut bad_lines = BadLines::default();
     let mut reader = BondParser::read(name.clone(), lines(text), &mut bad_lines);
+
     if let Some(cut) = reader.cut_line(text) {
         bad_lines = BadLines::default();
         let before = lines(text).take_while(|line| line.number < cut.number);
         reader = BondParser::read(name, before, &mut bad_lines);
         bad_lines.push(BadLine::new(cut, "the text is cut off here"));
     }
+
     if reader.known_lines == 0 {
         return Err(Unreadable::foreign(text));
     }
@@ -40,7 +42,7 @@ enum BondSection {
 
 struct BondParser<'a> {
     bond: Bond,
-    part: BondSection,
+    section: BondSection,
     known_lines: usize,
     last_known: Option<Line<'a>>,
     /// The key of the last line in the first port's block, set once a second port follows. Used to
@@ -76,7 +78,7 @@ impl<'a> BondParser<'a> {
     ) -> Self {
         let mut reader = BondParser {
             bond: empty(name),
-            part: BondSection::Header,
+            section: BondSection::Header,
             known_lines: 0,
             last_known: None,
             end_of_first_port: None,
@@ -96,6 +98,7 @@ impl<'a> BondParser<'a> {
     fn cut_line(&self, text: &str) -> Option<Line<'a>> {
         let last = self.last_known.filter(|_| !text.ends_with('\n'))?;
         let (key, value) = last.key_value().unwrap_or((last.text.trim(), ""));
+
         let no_ports = self.bond.slaves.is_empty();
         let is_whole = match self.end_of_first_port {
             // No port was read yet. A single line counts as an excerpt, not as a truncated file.
@@ -111,19 +114,20 @@ impl<'a> BondParser<'a> {
     }
 
     fn line(&mut self, line: Line<'a>) -> Result<(), BadLine> {
-        if self.section(line)? {
+        if self.begin_section(line)? {
             self.known_lines += 1;
             return Ok(());
         }
         let Some((key, value)) = line.key_value() else {
             return Ok(());
         };
-        let known = match self.part {
-            BondSection::Header => self.header(line, key, value),
-            BondSection::Lacp => self.lacp(line, key, value),
-            BondSection::ActiveAggregator => self.aggregator(line, key, value),
-            BondSection::Port => self.port(line, key, value),
-            BondSection::ActorPdu | BondSection::PartnerPdu => self.pdu(line, key, value),
+
+        let known = match self.section {
+            BondSection::Header => self.read_header(line, key, value),
+            BondSection::Lacp => self.read_lacp(line, key, value),
+            BondSection::ActiveAggregator => self.read_aggregator(line, key, value),
+            BondSection::Port => self.read_port(line, key, value),
+            BondSection::ActorPdu | BondSection::PartnerPdu => self.read_pdu(line, key, value),
             BondSection::NamelessPort => Ok(false),
         };
         self.known_lines += usize::from(known.as_ref().copied().unwrap_or(true));
@@ -131,7 +135,7 @@ impl<'a> BondParser<'a> {
     }
 
     /// Handles a line that starts a new section. Returns false for other lines.
-    fn section(&mut self, line: Line<'a>) -> Result<bool, BadLine> {
+    fn begin_section(&mut self, line: Line<'a>) -> Result<bool, BadLine> {
         let text = line.text.trim();
         if let Some(name) = text.strip_prefix("Slave Interface:") {
             return self.begin_port(line, name.trim()).map(|()| true);
@@ -139,9 +143,9 @@ impl<'a> BondParser<'a> {
         match text {
             "802.3ad info" => {
                 self.bond.lacp.get_or_insert_default();
-                self.part = BondSection::Lacp;
+                self.section = BondSection::Lacp;
             }
-            "Active Aggregator Info:" => self.part = BondSection::ActiveAggregator,
+            "Active Aggregator Info:" => self.section = BondSection::ActiveAggregator,
             "details actor lacp pdu:" => return self.begin_pdu(line, BondSection::ActorPdu),
             "details partner lacp pdu:" => return self.begin_pdu(line, BondSection::PartnerPdu),
             _ if text.starts_with("bond ") && text.ends_with(" has no active aggregator") => {}
@@ -155,28 +159,31 @@ impl<'a> BondParser<'a> {
             let end = self.last_known.and_then(Line::key_value);
             self.end_of_first_port = self.end_of_first_port.or(end.map(|(key, _)| key));
         }
-        self.part = BondSection::NamelessPort;
+
+        self.section = BondSection::NamelessPort;
         if self.bond.slaves.len() >= MAX_PORTS {
             return Err(BadLine::new(
                 line,
                 format!("a bond has at most {MAX_PORTS} ports here"),
             ));
         }
+
         let name = IfaceName::new(name).map_err(|bad| BadLine::new(line, bad.to_string()))?;
         self.bond.slaves.push(empty_port(name));
-        self.part = BondSection::Port;
+        self.section = BondSection::Port;
         Ok(())
     }
 
-    fn begin_pdu(&mut self, line: Line<'_>, part: BondSection) -> Result<bool, BadLine> {
+    fn begin_pdu(&mut self, line: Line<'_>, section: BondSection) -> Result<bool, BadLine> {
         if self.bond.slaves.is_empty() {
             return Err(BadLine::new(line, ORPHAN));
         }
-        self.part = part;
+        self.section = section;
         Ok(true)
     }
 
-    fn header(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
+    /// Returns whether the key is known, as do the methods below.
+    fn read_header(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
         let bond = &mut self.bond;
         match key {
             "Bonding Mode" => {
@@ -214,7 +221,7 @@ impl<'a> BondParser<'a> {
         Ok(true)
     }
 
-    fn lacp(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
+    fn read_lacp(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
         let lacp = self.bond.lacp.get_or_insert_default();
         match key {
             "LACP rate" => lacp.rate = Some(LacpRate::from_word(&word(line, value)?)),
@@ -228,7 +235,7 @@ impl<'a> BondParser<'a> {
         Ok(true)
     }
 
-    fn aggregator(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
+    fn read_aggregator(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
         let lacp = self.bond.lacp.get_or_insert_default();
         match key {
             "Aggregator ID" => {
@@ -241,7 +248,7 @@ impl<'a> BondParser<'a> {
         Ok(true)
     }
 
-    fn port(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
+    fn read_port(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
         let Some(port) = self.bond.slaves.last_mut() else {
             return Ok(false);
         };
@@ -268,11 +275,11 @@ impl<'a> BondParser<'a> {
         Ok(true)
     }
 
-    fn pdu(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
+    fn read_pdu(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
         let Some(port) = self.bond.slaves.last_mut() else {
             return Ok(false);
         };
-        let of_partner = matches!(self.part, BondSection::PartnerPdu);
+        let of_partner = matches!(self.section, BondSection::PartnerPdu);
         match key {
             "system mac address" if of_partner => port.partner_mac = Some(address(line, value)?),
             "port state" => {
@@ -303,8 +310,9 @@ fn is_port_key(key: &str) -> bool {
         "Link Failure Count",
         "Permanent HW addr",
         "Slave queue ID",
+        "Aggregator ID",
     ];
-    keys.contains(&key) || key == "Aggregator ID"
+    keys.contains(&key)
 }
 
 fn word(line: Line<'_>, value: &str) -> Result<String, BadLine> {

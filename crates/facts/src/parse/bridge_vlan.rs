@@ -27,12 +27,11 @@ struct VlanEntry {
 
 impl VlanEntry {
     fn range(&self) -> VlanRange {
-        let has = |flag: &str| self.flags.iter().any(|it| it == flag);
         VlanRange {
             first: self.vlan,
             last: self.last.unwrap_or(self.vlan),
-            pvid: has("PVID"),
-            untagged: has("Egress Untagged"),
+            pvid: self.flags.iter().any(|flag| flag == "PVID"),
+            untagged: self.flags.iter().any(|flag| flag == "Egress Untagged"),
         }
     }
 }
@@ -40,6 +39,7 @@ impl VlanEntry {
 /// Parses the VLAN table. A port with unsorted VLANs is skipped and reported.
 pub fn parse(text: &str) -> Result<Parsed<Vec<PortVlans>>, Unreadable> {
     let ports: Vec<VlanPort> = Unreadable::unless_json(text)?;
+
     let (mut value, mut bad_lines) = (Vec::new(), BadLines::default());
     for port in ports.into_iter().take(MAX_PORTS) {
         let mut vlans = Vec::new();
@@ -47,6 +47,7 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<PortVlans>>, Unreadable> {
         for entry in &port.vlans {
             entry.range().join(&mut vlans);
         }
+
         if is_in_order(&vlans) {
             let name = port.ifname;
             value.push(PortVlans { name, vlans });
@@ -64,7 +65,7 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<PortVlans>>, Unreadable> {
 fn is_in_order(ranges: &[VlanRange]) -> bool {
     let mut pairs = ranges.iter().zip(ranges.iter().skip(1));
     ranges.iter().all(|range| range.first <= range.last)
-        && pairs.all(|(one, next)| one.last < next.first)
+        && pairs.all(|(range, next)| range.last < next.first)
 }
 
 #[cfg(test)]

@@ -18,18 +18,22 @@ pub fn parse(text: &str) -> Result<Parsed<Cmap>, Unreadable> {
     let mut bad_lines = BadLines::default();
     let mut complaint = None;
     let mut known_lines = 0_usize;
-    let mut over = None;
+    let mut overflow = None;
     for line in lines(text) {
         if is_complaint(line.text) {
             complaint.get_or_insert(line);
             bad_lines.push(BadLine::new(line, "the tool says that it failed here"));
             continue;
         }
-        let Some(entry) = split(line) else { continue };
+
+        let Some(entry) = split(line.text) else {
+            continue;
+        };
         known_lines += 1;
         let Some((key, value)) = bad_lines.keep(read(line, &entry)) else {
             continue;
         };
+
         let value = match (key.as_str(), value) {
             ("totem.key", CmapValue::Str(_)) => CmapValue::Str(SECRET.to_owned().into()),
             (_, value) => value,
@@ -37,11 +41,12 @@ pub fn parse(text: &str) -> Result<Parsed<Cmap>, Unreadable> {
         if map.len() < MAX_KEYS || map.contains_key(key.as_str()) {
             map.insert(key.into(), value);
         } else {
-            let (_, dropped) = over.get_or_insert((line, 0_usize));
+            let (_, dropped) = overflow.get_or_insert((line, 0_usize));
             *dropped += 1;
         }
     }
-    if let Some((line, dropped)) = over {
+
+    if let Some((line, dropped)) = overflow {
         let why = format!("more than {MAX_KEYS} keys: {dropped} from here on are not kept");
         bad_lines.push(BadLine::new(line, why));
     }
@@ -61,8 +66,8 @@ struct CmapLine<'a> {
 
 /// Returns `None` if the line is not a key. A string value may contain brackets and ` = `, but a
 /// key may not, so the first bracket starts the type.
-fn split(line: Line<'_>) -> Option<CmapLine<'_>> {
-    let (key, rest) = line.text.trim_start().split_once(" (")?;
+fn split(line: &str) -> Option<CmapLine<'_>> {
+    let (key, rest) = line.trim_start().split_once(" (")?;
     let (kind, rest) = rest.split_once(')')?;
     let is_key = (1..=MAX_KEY_BYTES).contains(&key.len())
         && key
@@ -123,14 +128,10 @@ fn is_complaint(line: &str) -> bool {
         "ERROR",
         "Error",
     ];
-    let holds = ["command not found", "No such file or directory"];
+    let phrases = ["command not found", "No such file or directory"];
+
     begins.iter().any(|begin| line.starts_with(begin))
-        || (split(Line {
-            number: 1,
-            text: line,
-        })
-        .is_none()
-            && holds.iter().any(|held| line.contains(held)))
+        || (split(line).is_none() && phrases.iter().any(|phrase| line.contains(phrase)))
 }
 
 #[cfg(test)]

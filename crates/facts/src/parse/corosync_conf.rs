@@ -42,6 +42,7 @@ pub fn parse(text: &str) -> Result<Parsed<CorosyncConf>, Unreadable> {
         number: 1,
         text: "",
     };
+
     let unended = unended_line(text);
     for line in lines(text) {
         last = line;
@@ -53,6 +54,7 @@ pub fn parse(text: &str) -> Result<Parsed<CorosyncConf>, Unreadable> {
         }
         bad_lines.keep(reader.line(line));
     }
+
     if !reader.has_section {
         return Err(Unreadable::foreign(text));
     }
@@ -73,6 +75,7 @@ pub fn running(cmap: &Cmap) -> Option<CorosyncConf> {
         too_deep: 0,
         has_section: true,
     };
+
     let mut last_node = None;
     for (key, value) in cmap.entries() {
         let Some((mut section, name)) = key.rsplit_once('.') else {
@@ -86,12 +89,14 @@ pub fn running(cmap: &Cmap) -> Option<CorosyncConf> {
         } else if !key.starts_with("quorum.") {
             continue;
         }
-        let number = value.as_count().map(|it| it.to_string());
+
+        let number = value.as_count().map(|count| count.to_string());
         if let Some(text) = cmap.text(key).or(number.as_deref()) {
             reader.path = vec![section.to_owned()];
             reader.setting(Line { number: 1, text }, name, text).ok()?;
         }
     }
+
     let conf = reader.conf;
     (conf.quorum.provider.is_some() && !conf.nodes.is_empty()).then_some(conf)
 }
@@ -126,6 +131,7 @@ impl ConfParser {
                 "expected a section, a setting or a closing brace",
             ));
         }
+
         if self.too_deep > 0 {
             self.too_deep -= 1;
             return Ok(());
@@ -146,6 +152,7 @@ impl ConfParser {
             self.too_deep += 1;
             return Err(BadLine::new(line, "sections are nested too deeply"));
         }
+
         self.path.push(section.to_owned());
         match self.path.join(".").as_str() {
             "nodelist.node" => self.conf.nodes.push(ConfNode::default()),
@@ -155,6 +162,7 @@ impl ConfParser {
             }
             _ => {}
         }
+
         if section.is_empty() {
             return Err(BadLine::new(line, "the section has no name"));
         }
@@ -170,7 +178,7 @@ impl ConfParser {
     fn setting(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<(), BadLine> {
         let path = self.path.join(".");
         let known = match path.as_str() {
-            "totem" => totem(&mut self.conf.totem, line, key, value)?,
+            "totem" => totem_setting(&mut self.conf.totem, line, key, value)?,
             "totem.interface" => match self.conf.totem.interfaces.last_mut() {
                 Some(interface) => interface_setting(interface, line, key, value)?,
                 None => false,
@@ -179,13 +187,14 @@ impl ConfParser {
                 Some(node) => node_setting(node, line, key, value)?,
                 None => false,
             },
-            "quorum" => quorum(&mut self.conf.quorum, line, key, value)?,
-            "quorum.device" => device(self.device(), line, key, value)?,
+            "quorum" => quorum_setting(&mut self.conf.quorum, line, key, value)?,
+            "quorum.device" => device_setting(self.device(), line, key, value)?,
             _ if path.starts_with("quorum.device.") => {
                 device_model(self.device(), &path, key, value)
             }
             _ => false,
         };
+
         if !known {
             let value = match (path.as_str(), key) {
                 ("totem", "key") => SECRET,
@@ -210,7 +219,13 @@ impl ConfParser {
     }
 }
 
-fn totem(totem: &mut Totem, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
+/// Returns whether the key is known, as do the functions below.
+fn totem_setting(
+    totem: &mut Totem,
+    line: Line<'_>,
+    key: &str,
+    value: &str,
+) -> Result<bool, BadLine> {
     match key {
         "version" => totem.version = Some(line.number(value, "the version")?),
         "cluster_name" => totem.cluster_name = Some(value.to_owned()),
@@ -273,7 +288,7 @@ fn ring_number(key: &str) -> Option<LinkNumber> {
     LinkNumber::from_str(key.strip_prefix("ring")?.strip_suffix("_addr")?).ok()
 }
 
-fn quorum(
+fn quorum_setting(
     quorum: &mut QuorumSection,
     line: Line<'_>,
     key: &str,
@@ -283,30 +298,30 @@ fn quorum(
         "provider" => quorum.provider = Some(value.to_owned()),
         "expected_votes" => quorum.expected_votes = Some(line.number(value, "the vote count")?),
         "votes" => quorum.votes = Some(line.number(value, "the vote count")?),
-        "two_node" => quorum.two_node = Some(switch(line, value)?),
-        "wait_for_all" => quorum.wait_for_all = Some(switch(line, value)?),
-        "last_man_standing" => quorum.last_man_standing = Some(switch(line, value)?),
+        "two_node" => quorum.two_node = Some(flag(line, value)?),
+        "wait_for_all" => quorum.wait_for_all = Some(flag(line, value)?),
+        "last_man_standing" => quorum.last_man_standing = Some(flag(line, value)?),
         "last_man_standing_window" => {
             quorum.last_man_standing_window_ms = Some(line.number(value, "the time")?);
         }
-        "auto_tie_breaker" => quorum.auto_tie_breaker = Some(switch(line, value)?),
+        "auto_tie_breaker" => quorum.auto_tie_breaker = Some(flag(line, value)?),
         "auto_tie_breaker_node" => quorum.auto_tie_breaker_node = Some(value.to_owned()),
-        "allow_downscale" => quorum.allow_downscale = Some(switch(line, value)?),
-        "expected_votes_tracking" => quorum.expected_votes_tracking = Some(switch(line, value)?),
+        "allow_downscale" => quorum.allow_downscale = Some(flag(line, value)?),
+        "expected_votes_tracking" => quorum.expected_votes_tracking = Some(flag(line, value)?),
         _ => return Ok(false),
     }
     Ok(true)
 }
 
 /// Parses a flag. Corosync accepts a number from 0 to 255, but not `yes` or `on`.
-fn switch(line: Line<'_>, value: &str) -> Result<bool, BadLine> {
+fn flag(line: Line<'_>, value: &str) -> Result<bool, BadLine> {
     match value.parse::<u8>() {
         Ok(number) => Ok(number != 0),
         Err(_) => Err(BadLine::new(line, "corosync takes only 0 or 1 here")),
     }
 }
 
-fn device(
+fn device_setting(
     device: &mut DeviceSection,
     line: Line<'_>,
     key: &str,

@@ -84,7 +84,7 @@ pub struct DpkgParser {
     is_outdated: bool,
     bad_lines: BadLines,
     line_number: usize,
-    is_known: bool,
+    has_package: bool,
     first_line: Option<String>,
 }
 
@@ -120,7 +120,7 @@ impl DpkgParser {
 
     pub fn line(&mut self, text: &str) {
         self.line_number += 1;
-        if self.first_line.is_some() && is_of_no_interest(text) {
+        if self.first_line.is_some() && can_skip(text) {
             return;
         }
         let text = text.trim_end();
@@ -131,6 +131,7 @@ impl DpkgParser {
         if self.first_line.is_none() {
             self.first_line = Some(text.to_owned());
         }
+
         let Some((field, value)) = text.split_once(':') else {
             return;
         };
@@ -151,16 +152,20 @@ impl DpkgParser {
     /// Returns the result. Fails if the text had no package.
     pub fn finish(mut self) -> Result<Parsed<Packages>, Unreadable> {
         self.end_paragraph();
-        if !self.is_known {
+        if !self.has_package {
             return Err(Unreadable::foreign(&self.first_line.unwrap_or_default()));
         }
+
         self.packages.manager_version = self.packages.versions.get("pve-manager").cloned();
         self.packages.unsettled = Some(self.unsettled);
+
         // A new package only comes with an update that depends on it.
         let is_outdated = self.is_outdated;
         self.packages.updates = self.updates.map(|all| {
             let waiting = all.into_iter().filter(|_| is_outdated);
-            waiting.map(|(name, it)| (name, it.version)).collect()
+            waiting
+                .map(|(name, update)| (name, update.version))
+                .collect()
         });
         Ok(self.bad_lines.with(self.packages))
     }
@@ -174,7 +179,8 @@ impl DpkgParser {
         let Some((number, status)) = status.filter(|_| !package.is_empty()) else {
             return;
         };
-        self.is_known = true;
+        self.has_package = true;
+
         let mut words = status.split_whitespace();
         let (Some(want), Some(flag), Some(state), None) =
             (words.next(), words.next(), words.next(), words.next())
@@ -188,14 +194,15 @@ impl DpkgParser {
             self.bad_lines.push(BadLine::new(line, why));
             return;
         };
+
         let state = DpkgState::from_word(state);
         let reinstall_required = flag != "ok";
-        self.remember(&package, want, &state, version.as_deref());
+        self.add_if_relevant(&package, want, &state, version.as_deref());
         if !matches!(state, DpkgState::ConfigFiles | DpkgState::NotInstalled) {
             self.check_update(&package, version.as_deref().filter(|_| want == "install"));
         }
         if reinstall_required || !state.is_settled() {
-            self.keep(UnsettledPackage {
+            self.add_unsettled(UnsettledPackage {
                 package,
                 version,
                 state,
@@ -204,13 +211,20 @@ impl DpkgParser {
         }
     }
 
-    fn remember(&mut self, package: &str, want: &str, state: &DpkgState, version: Option<&str>) {
-        if !matters(package) {
+    fn add_if_relevant(
+        &mut self,
+        package: &str,
+        want: &str,
+        state: &DpkgState,
+        version: Option<&str>,
+    ) {
+        if !is_relevant(package) {
             return;
         }
         if want == "hold" {
             self.packages.on_hold.insert(package.to_owned());
         }
+
         match (state, version) {
             (DpkgState::ConfigFiles | DpkgState::NotInstalled, _) => {}
             (_, Some(version)) if self.packages.versions.len() < MAX_VERSIONS => {
@@ -234,9 +248,10 @@ impl DpkgParser {
         let Some(updates) = &mut self.updates else {
             return;
         };
+
         let old = updates
             .get(package)
-            .and_then(|it| it.old_version.as_deref());
+            .and_then(|update| update.old_version.as_deref());
         if old.is_some() && old == upgradable {
             self.is_outdated = true;
         } else {
@@ -244,7 +259,7 @@ impl DpkgParser {
         }
     }
 
-    fn keep(&mut self, unsettled: UnsettledPackage) {
+    fn add_unsettled(&mut self, unsettled: UnsettledPackage) {
         if self.unsettled.len() < MAX_UNSETTLED {
             self.unsettled.push(unsettled);
         } else {
@@ -255,7 +270,7 @@ impl DpkgParser {
 
 /// Whether the line is an unneeded field or a continuation line, judged by its first two bytes.
 /// This shortcut skips nine of ten lines.
-fn is_of_no_interest(line: &str) -> bool {
+fn can_skip(line: &str) -> bool {
     match line.as_bytes() {
         [b' ' | b'\t', second, ..] => !second.is_ascii_whitespace(),
         [first, ..] => first.is_ascii_alphabetic() && !matches!(first, b'P' | b'S' | b'V'),
@@ -263,7 +278,7 @@ fn is_of_no_interest(line: &str) -> bool {
     }
 }
 
-fn matters(package: &str) -> bool {
+fn is_relevant(package: &str) -> bool {
     MATTERS.iter().any(|known| match known.strip_suffix('*') {
         Some(begin) => package.starts_with(begin),
         None => package == *known,

@@ -10,7 +10,7 @@ use crate::ha_config::{
 };
 use crate::name::NodeName;
 use crate::parse::section_config::{Section, flag, properties, property, sections};
-use crate::text::{BadLine, BadLines, MAX_BAD_LINE_CHARS, Parsed, Unreadable, lines};
+use crate::text::{BadLine, BadLines, Line, MAX_BAD_LINE_CHARS, Parsed, Unreadable, lines};
 
 /// The keys of `datacenter.cfg` that are read; others can hold a password.
 pub const DATACENTER_KEYS: &[&str] = &["ha", "migration", "fencing", "crs"];
@@ -30,7 +30,7 @@ pub fn parse_resources(text: &str) -> Result<Parsed<Vec<HaResource>>, Unreadable
             id: format!("{}:{}", section.kind, section.id),
             group: section.text("group"),
             state: section.text("state").map(RequestedState::from),
-            unknown: unknown(&section, is_guest, is_resource_option),
+            unknown: unknown_settings(&section, is_guest, is_resource_option),
         });
     }
     Ok(bad_lines.with(resources))
@@ -44,7 +44,7 @@ pub fn parse_groups(text: &str) -> Result<Parsed<Vec<HaGroup>>, Unreadable> {
             id: section.id.to_owned(),
             nodes: section.nodes("nodes", &mut bad_lines).unwrap_or_default(),
             restricted: section.flag("restricted", &mut bad_lines) == Some(true),
-            unknown: unknown(&section, section.kind == "group", is_group_option),
+            unknown: unknown_settings(&section, section.kind == "group", is_group_option),
         });
     }
     Ok(bad_lines.with(groups))
@@ -64,7 +64,7 @@ pub fn parse_rules(text: &str) -> Result<Parsed<Vec<HaRule>>, Unreadable> {
             nodes: section.nodes("nodes", &mut bad_lines).unwrap_or_default(),
             strict: section.flag("strict", &mut bad_lines) == Some(true),
             affinity: section.text("affinity").map(Affinity::from),
-            unknown: unknown(&section, is_known, |key, value| {
+            unknown: unknown_settings(&section, is_known, |key, value| {
                 is_rule_option(&kind, key, value)
             }),
             kind,
@@ -74,7 +74,7 @@ pub fn parse_rules(text: &str) -> Result<Parsed<Vec<HaRule>>, Unreadable> {
 }
 
 /// Quotes the header of a section of an unknown type, or else the options that are not known.
-fn unknown(
+fn unknown_settings(
     section: &Section<'_>,
     is_known_type: bool,
     is_known_option: impl Fn(&str, &str) -> bool,
@@ -160,15 +160,13 @@ fn unknown_properties(key: &str, text: &str) -> Vec<String> {
 /// skipped.
 pub fn parse_datacenter(text: &str) -> Result<Parsed<Datacenter>, Unreadable> {
     let mut datacenter = Datacenter::default();
-    let mut anything = false;
-    for line in lines(text) {
-        if line.is_blank() || line.text.starts_with('#') {
-            continue;
-        }
+    let mut has_setting = false;
+    for line in lines(text).filter(|line| has_content(*line)) {
         let Some((key, value)) = line.key_value() else {
             continue;
         };
-        anything |= !key.contains(' ');
+        has_setting |= !key.contains(' ');
+
         let part = |name: &str| property(value, name).map(str::to_owned);
         match key {
             "ha" => datacenter.shutdown_policy = part("shutdown_policy").map(ShutdownPolicy::from),
@@ -186,17 +184,22 @@ pub fn parse_datacenter(text: &str) -> Result<Parsed<Datacenter>, Unreadable> {
             datacenter.unknown.truncate(MAX_UNKNOWN);
         }
     }
-    if !anything && lines(text).any(|line| !line.is_blank() && !line.text.starts_with('#')) {
+
+    if !has_setting && lines(text).any(has_content) {
         return Err(Unreadable::foreign(text));
     }
     Ok(Parsed::whole(datacenter))
+}
+
+fn has_content(line: Line<'_>) -> bool {
+    !line.is_blank() && !line.text.starts_with('#')
 }
 
 /// Reads a file of mappings. Unlike in other section files, a section begins with its id alone.
 pub fn parse_mappings(kind: &DeviceKind, text: &str) -> Parsed<Vec<DeviceMapping>> {
     let mut bad_lines = BadLines::default();
     let mut mappings: Vec<DeviceMapping> = Vec::new();
-    for line in lines(text).filter(|it| !it.is_blank() && !it.text.starts_with('#')) {
+    for line in lines(text).filter(|line| has_content(*line)) {
         let words = line.text.trim();
         if line.indent() == 0 {
             if mappings.len() == MAX_MAPPINGS {
@@ -212,10 +215,11 @@ pub fn parse_mappings(kind: &DeviceKind, text: &str) -> Parsed<Vec<DeviceMapping
             });
             continue;
         }
+
         let (key, value) = words.split_once(char::is_whitespace).unwrap_or((words, ""));
         match (key, mappings.last_mut()) {
             ("map", Some(mapping)) => {
-                match property(value, "node").and_then(|it| NodeName::new(it).ok()) {
+                match property(value, "node").and_then(|name| NodeName::new(name).ok()) {
                     Some(node) if mapping.nodes.contains(&node) => {}
                     Some(node) if mapping.nodes.len() < MAX_MAPPINGS => mapping.nodes.push(node),
                     _ => bad_lines.push(BadLine::new(line, "its node cannot be read")),

@@ -93,6 +93,7 @@ struct Counters {
 /// Parses all interfaces. An unreadable one is skipped and reported.
 pub fn parse(text: &str) -> Result<Parsed<Vec<Link>>, Unreadable> {
     let elements: Vec<Value> = Unreadable::unless_json(text)?;
+
     let (mut links, mut bad_lines) = (Vec::new(), BadLines::default());
     for element in elements.into_iter().take(MAX_LINKS) {
         let name = element.get("ifname").unwrap_or(&element).to_string();
@@ -112,11 +113,10 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<Link>>, Unreadable> {
 
 impl ListedLink {
     fn into_link(self) -> Link {
-        let word = |value: Option<Value>| Some(value?.as_str()?.to_owned());
         let (data, port) = (self.linkinfo.info_data, self.linkinfo.info_slave_data);
-        let is = |kind: &str| self.linkinfo.info_kind.as_deref() == Some(kind);
-        let is_port_of = |kind: &str| self.linkinfo.info_slave_kind.as_deref() == Some(kind);
-        let has = |flag: &str| self.flags.iter().any(|it| it == flag);
+        let kind = self.linkinfo.info_kind.as_deref();
+        let master_kind = self.linkinfo.info_slave_kind.as_deref();
+
         let mut link = Link {
             ifindex: self.ifindex,
             link: self.link,
@@ -127,22 +127,29 @@ impl ListedLink {
             mac: self.address.and_then(|mac| mac.parse().ok()),
             vlan: data
                 .id
-                .filter(|_| is("vlan"))
+                .filter(|_| kind == Some("vlan"))
                 .and_then(|id| VlanId::new(id).ok()),
-            bond: is("bond").then(|| BondDetails {
-                mode: word(data.mode).map(|mode| BondMode::from_word(&mode)),
+            bond: (kind == Some("bond")).then(|| BondDetails {
+                mode: data
+                    .mode
+                    .as_ref()
+                    .and_then(Value::as_str)
+                    .map(BondMode::from_word),
                 min_links: data.min_links,
                 lacp_rate: data.ad_lacp_rate,
             }),
-            bond_port: is_port_of("bond").then_some(BondPortDetails {
+            bond_port: (master_kind == Some("bond")).then_some(BondPortDetails {
                 actor_port_state: port.ad_actor_oper_port_state,
                 partner_port_state: port.ad_partner_oper_port_state,
             }),
             vlan_filtering: data.vlan_filtering.map(|on| on != 0),
             stp: data.stp_state.is_some_and(|state| state != 0),
-            bridge_port: word(port.state)
-                .filter(|_| is_port_of("bridge"))
-                .map(|state| BridgePortState::from_word(&state)),
+            bridge_port: port
+                .state
+                .as_ref()
+                .and_then(Value::as_str)
+                .filter(|_| master_kind == Some("bridge"))
+                .map(BridgePortState::from_word),
             addresses: self.addr_info.map(|all| {
                 let all = all.into_iter().take(MAX_PER_LINK);
                 all.filter_map(AddressInfo::into_address).collect()
@@ -155,7 +162,10 @@ impl ListedLink {
             }),
             ..Link::named(self.ifname)
         };
-        link.set_flags(has("UP"), has("LOWER_UP"));
+
+        let is_up = self.flags.iter().any(|flag| flag == "UP");
+        let has_carrier = self.flags.iter().any(|flag| flag == "LOWER_UP");
+        link.set_flags(is_up, has_carrier);
         link.kind = self.linkinfo.info_kind;
         link.altnames = self.altnames;
         link.altnames.truncate(MAX_PER_LINK);

@@ -73,23 +73,26 @@ impl LldpInterface {
     fn neighbour(self) -> Neighbour {
         let chassis = self.chassis.into_iter().next().unwrap_or_default();
         let port = self.port.into_iter().next().unwrap_or_default();
-        let does = &chassis.capability;
+        let is_bridge = chassis
+            .capability
+            .iter()
+            .any(|capability| capability.kind == "Bridge" && capability.enabled);
         let vlans = self.vlan.iter().filter_map(|vlan| vlan.id.parse().ok());
+
         Neighbour {
             interface: Some(self.name),
             chassis: Chassis {
-                is_switch: does.is_empty()
-                    || does.iter().any(|it| it.kind == "Bridge" && it.enabled),
-                id: first(chassis.id),
-                name: first(chassis.name),
+                is_switch: chassis.capability.is_empty() || is_bridge,
+                id: first_value(chassis.id),
+                name: first_value(chassis.name),
             },
-            port: first(port.id),
+            port: first_value(port.id),
             vlans: vlans.filter_map(|id: u64| VlanId::new(id).ok()).collect(),
         }
     }
 }
 
-fn first(words: Vec<LldpValue>) -> Option<String> {
+fn first_value(words: Vec<LldpValue>) -> Option<String> {
     let word = words.into_iter().next()?.value;
     (!word.is_empty()).then_some(word)
 }

@@ -12,16 +12,14 @@ const UNKNOWN_FROM: u32 = 0x8000_0000;
 
 /// Parses the `speed` file, in Mb/s.
 pub fn speed(text: &str) -> Result<Parsed<Option<u32>>, Unreadable> {
-    let word = only_word(text)?;
-    let mbps = match word.parse::<i64>() {
-        Ok(..=0) => Ok(None),
-        Ok(mbps) => u32::try_from(mbps)
-            .map(|mbps| (mbps < UNKNOWN_FROM).then_some(mbps))
-            .map_err(|_| ()),
-        Err(_) => Err(()),
+    let mbps = match only_word(text)?.parse::<i64>() {
+        Ok(..=0) => return Ok(Parsed::whole(None)),
+        Ok(mbps) => u32::try_from(mbps).ok(),
+        Err(_) => None,
     };
-    let value = mbps.map_err(|()| bad(text, "the speed is not a number of Mb/s"))?;
-    Ok(Parsed::whole(value))
+
+    let mbps = mbps.ok_or_else(|| bad(text, "the speed is not a number of Mb/s"))?;
+    Ok(Parsed::whole((mbps < UNKNOWN_FROM).then_some(mbps)))
 }
 
 /// Parses the `duplex` file: `full` or `half`. `unknown` becomes `None`.

@@ -18,7 +18,7 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<OvsBond>>, Unreadable> {
     let mut bonds: Vec<OvsBond> = Vec::new();
     let mut bad_lines = BadLines::default();
     for line in lines(text).filter(|line| !line.is_blank()) {
-        bad_lines.keep(take(&mut bonds, line));
+        bad_lines.keep(read_line(&mut bonds, line));
     }
     if bonds.is_empty() {
         return Err(Unreadable::complaint_in(text, |line| {
@@ -28,7 +28,7 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<OvsBond>>, Unreadable> {
     Ok(bad_lines.with(bonds))
 }
 
-fn take(bonds: &mut Vec<OvsBond>, line: Line<'_>) -> Result<(), BadLine> {
+fn read_line(bonds: &mut Vec<OvsBond>, line: Line<'_>) -> Result<(), BadLine> {
     let text = line.text.trim();
     if let Some(name) = text.strip_prefix("---- ") {
         let name = name.strip_suffix(" ----").filter(|name| !name.is_empty());
@@ -39,6 +39,7 @@ fn take(bonds: &mut Vec<OvsBond>, line: Line<'_>) -> Result<(), BadLine> {
         bonds.push(OvsBond::new(name));
         return Ok(());
     }
+
     // Ignore everything before the first bond.
     let Some(bond) = bonds.last_mut() else {
         return Ok(());
@@ -47,6 +48,7 @@ fn take(bonds: &mut Vec<OvsBond>, line: Line<'_>) -> Result<(), BadLine> {
         bond.active_member = bond.members.last().map(|member| member.name.clone());
         return Ok(());
     }
+
     let Some((key, value)) = line.key_value() else {
         return Ok(());
     };
@@ -55,19 +57,7 @@ fn take(bonds: &mut Vec<OvsBond>, line: Line<'_>) -> Result<(), BadLine> {
         .or(key.strip_prefix("slave "))
         .map(str::trim);
     match (member, key) {
-        (Some(name), _) => {
-            if bond.members.len() >= MAX_MEMBERS {
-                return Err(BadLine::new(line, "too many members"));
-            }
-            bond.members.push(OvsBondMember {
-                name: name.to_owned(),
-                enabled: None,
-            });
-            let enabled = either(line, value, "enabled", "disabled")?;
-            if let Some(member) = bond.members.last_mut() {
-                member.enabled = Some(enabled);
-            }
-        }
+        (Some(name), _) => add_member(bond, line, name, value)?,
         (None, "bond_mode") => bond.mode = Some(OvsBondMode::from_word(value)),
         (None, "lacp_status") => bond.lacp_status = Some(OvsLacpStatus::from_word(value)),
         _ => {}
@@ -75,12 +65,26 @@ fn take(bonds: &mut Vec<OvsBond>, line: Line<'_>) -> Result<(), BadLine> {
     Ok(())
 }
 
-fn either(line: Line<'_>, value: &str, yes: &str, no: &str) -> Result<bool, BadLine> {
-    match value {
-        _ if value == yes => Ok(true),
-        _ if value == no => Ok(false),
-        _ => Err(BadLine::new(line, format!("it is neither {yes} nor {no}"))),
+/// Adds a member, even if its state cannot be read.
+fn add_member(bond: &mut OvsBond, line: Line<'_>, name: &str, state: &str) -> Result<(), BadLine> {
+    if bond.members.len() >= MAX_MEMBERS {
+        return Err(BadLine::new(line, "too many members"));
     }
+
+    let enabled = match state {
+        "enabled" => Some(true),
+        "disabled" => Some(false),
+        _ => None,
+    };
+    bond.members.push(OvsBondMember {
+        name: name.to_owned(),
+        enabled,
+    });
+
+    if enabled.is_none() {
+        return Err(BadLine::new(line, "it is neither enabled nor disabled"));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -25,14 +25,12 @@ pub const TABLES: &[(&str, &[&str])] = &[
 
 /// The request whose answer [`parse`] reads.
 pub fn request() -> String {
-    let select = |(table, columns): &(&str, &[&str])| {
+    let mut params = vec![json!(DATABASE)];
+    for (table, columns) in TABLES {
         let mut all = vec!["_uuid"];
         all.extend_from_slice(columns);
-        json!({ "op": "select", "table": table, "where": [], "columns": all })
-    };
-    let params: Vec<Value> = std::iter::once(json!(DATABASE))
-        .chain(TABLES.iter().map(select))
-        .collect();
+        params.push(json!({ "op": "select", "table": table, "where": [], "columns": all }));
+    }
     json!({ "method": "transact", "params": params, "id": 0 }).to_string()
 }
 
@@ -64,7 +62,8 @@ pub fn parse(text: &str) -> Result<Ovs, Unreadable> {
     if let Some(error) = answer.error {
         return Err(Unreadable::tool_failed(&error.to_string()));
     }
-    let mut tables: Vec<BTreeMap<String, Columns>> = Vec::new();
+
+    let mut tables: Vec<Table> = Vec::new();
     for table in answer.result.into_iter().flatten().flatten() {
         if let Some(error) = table.error {
             return Err(Unreadable::tool_failed(&error));
@@ -72,34 +71,48 @@ pub fn parse(text: &str) -> Result<Ovs, Unreadable> {
         let rows = table.rows.into_iter();
         tables.push(rows.map(|row| (row.uuid.1, row.columns)).collect());
     }
+
     let [root, bridges, ports, interfaces] = tables.as_mut_slice() else {
         return Err(Unreadable::foreign(text));
     };
     let (_, root) = root.pop_first().ok_or_else(|| Unreadable::foreign(text))?;
-    let interface = |row: Columns| OvsInterface {
-        name: word(&row, "name"),
-        kind: word(&row, "type").map(|word| OvsInterfaceKind::from_word(&word)),
-    };
-    let mut port = |row: Columns| OvsPort {
-        name: word(&row, "name"),
-        tag: vlans(&row, "tag").first().copied(),
-        trunks: vlans(&row, "trunks"),
-        is_access: is_access(&row),
-        interfaces: referred(interfaces, &row, "interfaces")
-            .map(interface)
-            .collect(),
-    };
-    let bridges = referred(bridges, &root, "bridges").map(|row| OvsBridge {
+
+    let mut ovs = Ovs::default();
+    for row in referred(bridges, &root, "bridges") {
+        ovs.bridges.push(read_bridge(&row, ports, interfaces));
+    }
+    Ok(ovs)
+}
+
+fn read_bridge(row: &Columns, ports: &mut Table, interfaces: &mut Table) -> OvsBridge {
+    OvsBridge {
         stp: ["stp_enable", "rstp_enable"]
             .iter()
             .any(|column| row.get(*column) == Some(&Value::Bool(true))),
-        name: word(&row, "name"),
-        ports: referred(ports, &row, "ports").map(&mut port).collect(),
-    });
-    Ok(Ovs {
-        bridges: bridges.collect(),
-        ..Ovs::default()
-    })
+        name: word(row, "name"),
+        ports: referred(ports, row, "ports")
+            .map(|port| read_port(&port, interfaces))
+            .collect(),
+    }
+}
+
+fn read_port(row: &Columns, interfaces: &mut Table) -> OvsPort {
+    OvsPort {
+        name: word(row, "name"),
+        tag: vlans(row, "tag").first().copied(),
+        trunks: vlans(row, "trunks"),
+        is_access: is_access(row),
+        interfaces: referred(interfaces, row, "interfaces")
+            .map(|interface| read_interface(&interface))
+            .collect(),
+    }
+}
+
+fn read_interface(row: &Columns) -> OvsInterface {
+    OvsInterface {
+        name: word(row, "name"),
+        kind: word(row, "type").map(|word| OvsInterfaceKind::from_word(&word)),
+    }
 }
 
 /// Reads the OpenFlow number of each interface from the answer to [`request`].
@@ -120,14 +133,12 @@ pub fn port_numbers(text: &str) -> BTreeMap<String, u32> {
 }
 
 type Columns = Map<String, Value>;
+/// The rows of a table, by their UUID.
+type Table = BTreeMap<String, Columns>;
 
 /// Returns the rows that a column refers to, in order. Each row is removed from its table, so no
 /// input can make it appear twice.
-fn referred(
-    table: &mut BTreeMap<String, Columns>,
-    row: &Columns,
-    column: &str,
-) -> impl Iterator<Item = Columns> {
+fn referred(table: &mut Table, row: &Columns, column: &str) -> impl Iterator<Item = Columns> {
     let uuids = row.get(column).map(atoms).unwrap_or_default();
     uuids
         .into_iter()

@@ -13,19 +13,14 @@ pub fn proportional_memory_kib(smaps_rollup: &str) -> Option<u64> {
 pub fn cpu_ticks(stat: &str) -> Option<u64> {
     // The program's name is in parentheses and may hold anything, parentheses too.
     let (_, after_name) = stat.rsplit_once(')')?;
-    let mut fields = after_name.split_ascii_whitespace();
+
     // utime, stime, cutime and cstime are fields 14 to 17. Field 3 is the first after the name.
-    let times: Vec<u64> = fields
-        .by_ref()
-        .skip(11)
-        .take(4)
-        .filter_map(|field| field.parse().ok())
-        .collect();
-    (times.len() == 4).then(|| {
-        times
-            .iter()
-            .fold(0_u64, |sum, time| sum.saturating_add(*time))
-    })
+    let mut times = after_name.split_ascii_whitespace().skip(11);
+    let mut ticks: u64 = 0;
+    for _ in 0..4 {
+        ticks = ticks.saturating_add(times.next()?.parse().ok()?);
+    }
+    Some(ticks)
 }
 
 #[cfg(test)]

@@ -14,18 +14,17 @@ const MAX_ENTRIES: usize = 1_024;
 /// Returns the EVPN zones that have exit nodes.
 pub fn parse(text: &str) -> Result<Parsed<Vec<RoutedZone>>, Unreadable> {
     let config = Value::Object(object_of(text)?);
-    let is = |value: &Value, key: &str, wanted: &str| {
-        value.get(key).and_then(Value::as_str) == Some(wanted)
-    };
+
     let mut zones = Vec::new();
     for (id, zone) in entries(&config, "/zones/ids").take(MAX_ENTRIES) {
         let exits =
             entries(zone, "/exitnodes").filter_map(|(name, _)| NodeName::new(name.as_str()).ok());
         let exit_nodes = Vec::from_iter(exits.take(MAX_ENTRIES));
-        if !is(zone, "type", "evpn") || exit_nodes.is_empty() {
+        if !has_text(zone, "type", "evpn") || exit_nodes.is_empty() {
             continue;
         }
-        let vnets = entries(&config, "/vnets/ids").filter(|(_, vnet)| is(vnet, "zone", id));
+
+        let vnets = entries(&config, "/vnets/ids").filter(|(_, vnet)| has_text(vnet, "zone", id));
         let vnets = vnets.filter_map(|(name, _)| IfaceName::new(name.as_str()).ok());
         zones.push(RoutedZone {
             id: id.clone(),
@@ -34,6 +33,10 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<RoutedZone>>, Unreadable> {
         });
     }
     Ok(Parsed::whole(zones))
+}
+
+fn has_text(object: &Value, key: &str, wanted: &str) -> bool {
+    object.get(key).and_then(Value::as_str) == Some(wanted)
 }
 
 fn entries<'a>(

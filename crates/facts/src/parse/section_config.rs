@@ -26,19 +26,20 @@ pub(super) fn sections<'a>(
     bad_lines: &mut BadLines,
 ) -> Result<Vec<Section<'a>>, Unreadable> {
     let mut sections: Vec<Section<'_>> = Vec::new();
-    let mut inside = false;
-    let mut anything = false;
+    let mut is_in_section = false;
     for line in lines(text) {
         let words = line.text.trim();
+        if words.starts_with('#') {
+            continue;
+        }
+
         if words.is_empty() {
-            inside = false;
-        } else if words.starts_with('#') {
-        } else if line.indent() > 0 && inside {
-            option(&mut sections, line, words, bad_lines);
+            is_in_section = false;
+        } else if line.indent() > 0 && is_in_section {
+            add_option(&mut sections, line, words, bad_lines);
         } else if let Some((kind, id)) = header(line) {
-            inside = sections.len() < MAX_SECTIONS;
-            anything = true;
-            if inside {
+            is_in_section = sections.len() < MAX_SECTIONS;
+            if is_in_section {
                 let options = Vec::new();
                 sections.push(Section { kind, id, options });
             } else {
@@ -46,10 +47,10 @@ pub(super) fn sections<'a>(
                 bad_lines.push(BadLine::new(line, why));
             }
         } else {
-            inside = false;
+            is_in_section = false;
             let why = "it is neither the beginning of a section nor an option of one";
             bad_lines.push(BadLine::new(line, why));
-            if !anything {
+            if sections.is_empty() {
                 return Err(Unreadable::foreign(text));
             }
         }
@@ -64,7 +65,7 @@ fn header(line: Line<'_>) -> Option<(&str, &str)> {
     (is_word(kind) && is_word(id)).then_some((kind, id))
 }
 
-fn option<'a>(
+fn add_option<'a>(
     sections: &mut [Section<'a>],
     line: Line<'a>,
     words: &'a str,
@@ -78,6 +79,7 @@ fn option<'a>(
         bad_lines.push(BadLine::new(line, why));
         return;
     }
+
     let (key, value) = words.split_once(char::is_whitespace).unwrap_or((words, ""));
     section.options.push((key, value.trim(), line));
 }
@@ -126,6 +128,7 @@ impl<'a> Section<'a> {
         bad_lines: &mut BadLines,
     ) -> Option<Vec<(NodeName, Option<u32>)>> {
         let (value, line) = self.find(key)?;
+
         let mut nodes = Vec::new();
         for word in words(value) {
             let (name, priority) = match word.split_once(':') {

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use crate::name::NodeName;
 use crate::parse::json::{Fields, object_of};
-use crate::parse::section_config::{properties, sections};
+use crate::parse::section_config::{Section, properties, sections};
 use crate::storage::{ReplicationJob, ReplicationState, StorageConfig, StorageKind, StorageSeen};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, escape_unprintable, lines};
 
@@ -37,37 +37,42 @@ pub const READ_OPTIONS: &[&str] = &[
 /// Reads `storage.cfg`.
 pub fn parse(text: &str) -> Result<Parsed<Vec<StorageConfig>>, Unreadable> {
     let mut bad_lines = BadLines::default();
-    let sections = sections(text, &mut bad_lines)?;
     let mut storages = Vec::new();
-    for section in sections {
-        let nodes = section.nodes("nodes", &mut bad_lines);
-        let names = nodes.map(|nodes| nodes.into_iter().map(|(name, _)| name).collect());
-        let server = ["server", "monhost", "portal"]
-            .iter()
-            .find_map(|key| section.text(key));
-        let content = section.text("content").unwrap_or_default();
-        let content = content
-            .split([',', ';', ' '])
-            .filter(|word| !word.is_empty());
-        storages.push(StorageConfig {
-            id: section.id.to_owned(),
-            kind: StorageKind::from_word(section.kind),
-            nodes: names,
-            disabled: section.flag("disable", &mut bad_lines) == Some(true),
-            shared: section.flag("shared", &mut bad_lines),
-            server,
-            path: section.text("path"),
-            content_dirs: properties(&section.text("content-dirs").unwrap_or_default())
-                .map(|(content, dir)| (content.to_owned(), dir.to_owned()))
-                .collect(),
-            content: content.map(str::to_owned).collect(),
-            pool: section.text("vgname").or_else(|| section.text("pool")),
-            base: section
-                .text("base")
-                .and_then(|volume| Some(volume.split_once(':')?.0.to_owned())),
-        });
+    for section in sections(text, &mut bad_lines)? {
+        storages.push(read_storage(&section, &mut bad_lines));
     }
     Ok(bad_lines.with(storages))
+}
+
+fn read_storage(section: &Section<'_>, bad_lines: &mut BadLines) -> StorageConfig {
+    let nodes = section.nodes("nodes", bad_lines);
+    let server = ["server", "monhost", "portal"]
+        .iter()
+        .find_map(|key| section.text(key));
+    let content = section.text("content").unwrap_or_default();
+    let content_dirs = section.text("content-dirs").unwrap_or_default();
+
+    StorageConfig {
+        id: section.id.to_owned(),
+        kind: StorageKind::from_word(section.kind),
+        nodes: nodes.map(|nodes| nodes.into_iter().map(|(name, _)| name).collect()),
+        disabled: section.flag("disable", bad_lines) == Some(true),
+        shared: section.flag("shared", bad_lines),
+        server,
+        path: section.text("path"),
+        content_dirs: properties(&content_dirs)
+            .map(|(content, dir)| (content.to_owned(), dir.to_owned()))
+            .collect(),
+        content: content
+            .split([',', ';', ' '])
+            .filter(|word| !word.is_empty())
+            .map(str::to_owned)
+            .collect(),
+        pool: section.text("vgname").or_else(|| section.text("pool")),
+        base: section
+            .text("base")
+            .and_then(|volume| Some(volume.split_once(':')?.0.to_owned())),
+    }
 }
 
 /// Whether this `.rrd` line is about a storage: `pve-storage-9.0/` since Proxmox VE 9,
@@ -81,10 +86,10 @@ pub fn is_of_storage(line: &str) -> bool {
 pub fn parse_rrd(text: &str) -> Result<Parsed<Vec<StorageSeen>>, Unreadable> {
     let mut bad_lines = BadLines::default();
     let mut seen = Vec::new();
-    let mut anything = false;
+    let mut is_recognised = false;
     for line in lines(text).filter(|line| !line.is_blank()) {
         // pmxcfs ends the text with a NUL byte.
-        anything |= line.text.contains(['/', '\0']);
+        is_recognised |= line.text.contains(['/', '\0']);
         if !is_of_storage(line.text) {
             continue;
         }
@@ -93,30 +98,29 @@ pub fn parse_rrd(text: &str) -> Result<Parsed<Vec<StorageSeen>>, Unreadable> {
             bad_lines.push(BadLine::new(line, why));
             continue;
         }
-        let read = of_storage(line);
-        seen.extend(bad_lines.keep(read));
+        seen.extend(bad_lines.keep(read_rrd_line(line)));
     }
-    if !anything && !text.trim().is_empty() {
+
+    if !is_recognised && !text.trim().is_empty() {
         return Err(Unreadable::foreign(text));
     }
     seen.sort_by(|a, b| (&a.node, &a.storage).cmp(&(&b.node, &b.storage)));
     Ok(bad_lines.with(seen))
 }
 
-fn of_storage(line: Line<'_>) -> Result<StorageSeen, BadLine> {
-    let bad = |why: &str| BadLine::new(line, why);
+fn read_rrd_line(line: Line<'_>) -> Result<StorageSeen, BadLine> {
     let mut parts = line.text.split(':');
     let key = parts.next().unwrap_or_default();
     let [_, node, storage] = key.split('/').collect::<Vec<_>>()[..] else {
-        return Err(bad(
-            "a node and a storage are expected before the first colon",
-        ));
+        let why = "a node and a storage are expected before the first colon";
+        return Err(BadLine::new(line, why));
     };
     let node = NodeName::new(node).map_err(|name| BadLine::new(line, name.to_string()))?;
+
     let at = parts.next().and_then(|at| at.parse().ok());
     let at = at.and_then(|at| Timestamp::from_second(at).ok());
     if at.is_none() {
-        return Err(bad("expected a time after the storage"));
+        return Err(BadLine::new(line, "expected a time after the storage"));
     }
     Ok(StorageSeen {
         node,
@@ -181,6 +185,7 @@ pub fn parse_replication_state(text: &str) -> Result<Parsed<ReplicationResults>,
     let mut bad_lines = BadLines::default();
     // Proxmox VE accepts an empty file.
     let text = if text.trim().is_empty() { "{}" } else { text };
+
     for (guest, jobs) in object_of(text)?.into_iter().take(MAX_ENTRIES) {
         let serde_json::Value::Object(jobs) = jobs else {
             continue;
@@ -188,19 +193,20 @@ pub fn parse_replication_state(text: &str) -> Result<Parsed<ReplicationResults>,
         for (key, job) in jobs {
             let target = key
                 .strip_prefix("local/")
-                .and_then(|it| NodeName::new(it).ok());
+                .and_then(|name| NodeName::new(name).ok());
             let (Ok(guest), Some(target), serde_json::Value::Object(job)) =
                 (guest.parse(), target, job)
             else {
                 continue;
             };
+
             let mut fields = Fields::new(job, &mut bad_lines);
             let state = ReplicationState {
                 last_sync: fields
                     .timestamp("last_sync")
                     .filter(|at| *at > Timestamp::UNIX_EPOCH),
                 failures: fields.number("fail_count").unwrap_or(0),
-                error: fields.text("error").map(|error| end_of(&error)),
+                error: fields.text("error").map(|error| shortened(&error)),
             };
             results.insert((guest, target), state);
         }
@@ -209,7 +215,7 @@ pub fn parse_replication_state(text: &str) -> Result<Parsed<ReplicationResults>,
 }
 
 /// Shortens an error. It often quotes a long command first, and has the reason at its end.
-fn end_of(error: &str) -> String {
+fn shortened(error: &str) -> String {
     let error = escape_unprintable(error.trim());
     match error.chars().count().saturating_sub(MAX_ERROR_CHARS) {
         0 => error,

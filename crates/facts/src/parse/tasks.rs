@@ -25,19 +25,17 @@ const MAX_STATUS_CHARS: usize = 200;
 pub fn parse_active(text: &str) -> Result<Parsed<Tasks>, Unreadable> {
     let mut tasks = Tasks::default();
     let mut bad_lines = BadLines::default();
-    let mut anything = false;
     for line in lines(text).filter(|line| !line.is_blank()) {
-        match active(line) {
-            Ok(entry) => {
-                anything = true;
-                keep(&mut tasks, entry);
-            }
-            Err(bad_line) => bad_lines.push(bad_line),
+        if let Some(entry) = bad_lines.keep(read_active_line(line)) {
+            add_task(&mut tasks, entry);
         }
     }
-    if !anything && text.lines().any(|line| !line.trim().is_empty()) {
+
+    let has_task = !tasks.running.is_empty() || !tasks.ended.is_empty();
+    if !has_task && text.lines().any(|line| !line.trim().is_empty()) {
         return Err(Unreadable::foreign(text));
     }
+
     tasks
         .running
         .sort_by_key(|running| std::cmp::Reverse(running.task.started));
@@ -47,7 +45,7 @@ pub fn parse_active(text: &str) -> Result<Parsed<Tasks>, Unreadable> {
     Ok(bad_lines.with(tasks))
 }
 
-fn keep(tasks: &mut Tasks, entry: ListedTask) {
+fn add_task(tasks: &mut Tasks, entry: ListedTask) {
     match entry {
         ListedTask::Running(task) if tasks.running.len() < MAX_TASKS => {
             tasks.running.push(RunningTask {
@@ -67,17 +65,17 @@ enum ListedTask {
     Ended(EndedTask),
 }
 
-fn active(line: Line<'_>) -> Result<ListedTask, BadLine> {
-    let (upid, rest) = split(line.text);
-    let task = upid_of(line, upid)?;
-    let (saved, rest) = split(rest);
+fn read_active_line(line: Line<'_>) -> Result<ListedTask, BadLine> {
+    let (upid, rest) = split_word(line.text);
+    let task = parse_upid(line, upid)?;
+    let (saved, rest) = split_word(rest);
     if !["0", "1"].contains(&saved) {
         return Err(BadLine::new(line, "expected 0 or 1 after the UPID"));
     }
     if rest.is_empty() {
         return Ok(ListedTask::Running(task));
     }
-    ended(line, task, rest).map(ListedTask::Ended)
+    ended_task(line, task, rest).map(ListedTask::Ended)
 }
 
 /// Parses `index`, which lists the newest tasks last. Set `cut` if only the end of
@@ -89,8 +87,8 @@ pub fn parse_index(text: &str, cut: bool) -> Result<Parsed<Vec<EndedTask>>, Unre
         if line.is_blank() {
             continue;
         }
-        let (upid, rest) = split(line.text);
-        let task = upid_of(line, upid).and_then(|task| ended(line, task, rest));
+        let (upid, rest) = split_word(line.text);
+        let task = parse_upid(line, upid).and_then(|task| ended_task(line, task, rest));
         tasks.extend(bad_lines.keep(task));
     }
 
@@ -100,8 +98,8 @@ pub fn parse_index(text: &str, cut: bool) -> Result<Parsed<Vec<EndedTask>>, Unre
     Ok(bad_lines.with(tasks))
 }
 
-fn ended(line: Line<'_>, task: Task, rest: &str) -> Result<EndedTask, BadLine> {
-    let (end, status) = split(rest);
+fn ended_task(line: Line<'_>, task: Task, rest: &str) -> Result<EndedTask, BadLine> {
+    let (end, status) = split_word(rest);
     let ended = hex(line, end, "the end time").and_then(|end| time(line, end))?;
     Ok(EndedTask {
         task,
@@ -127,12 +125,13 @@ fn outcome(status: &str) -> Option<TaskOutcome> {
 }
 
 /// Parses a Proxmox VE task id: `UPID:pve-01:00001A2B:0003C4D5:655B1C80:vzdump:100:root@pam:`.
-fn upid_of(line: Line<'_>, upid: &str) -> Result<Task, BadLine> {
+fn parse_upid(line: Line<'_>, upid: &str) -> Result<Task, BadLine> {
     let parts: Vec<&str> = upid.splitn(9, ':').collect();
     let ["UPID", node, pid, pid_start, started, kind, id, user, ""] = parts.as_slice() else {
         let why = "it does not begin with a UPID (UPID:node:pid:pstart:starttime:type:id:user:)";
         return Err(BadLine::new(line, why));
     };
+
     let pid = u32::try_from(hex(line, pid, "the process id")?)
         .map_err(|_| BadLine::new(line, "the process id is too large"))?;
     Ok(Task {
@@ -160,7 +159,7 @@ fn time(line: Line<'_>, seconds: u64) -> Result<Timestamp, BadLine> {
 }
 
 /// Splits off the first word.
-fn split(text: &str) -> (&str, &str) {
+fn split_word(text: &str) -> (&str, &str) {
     let text = text.trim_start();
     let (word, rest) = text.split_once(' ').unwrap_or((text, ""));
     (word, rest.trim_start())

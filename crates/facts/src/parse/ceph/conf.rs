@@ -25,6 +25,7 @@ pub fn parse(text: &str) -> Parsed<CephNetworks> {
             "cluster_network" => &mut networks.cluster,
             _ => continue,
         };
+
         for word in value
             .split([',', ' ', '\t'])
             .filter(|word| !word.is_empty())
@@ -45,18 +46,27 @@ pub fn parse(text: &str) -> Parsed<CephNetworks> {
 pub fn monitor_hosts(text: &str) -> Vec<String> {
     let settings = lines(text).filter_map(|line| setting(line.text));
     let lists = settings.filter_map(|(key, value)| (key == "mon_host").then_some(value));
+
     let mut hosts: Vec<String> = Vec::new();
     for word in lists.flat_map(|list| list.split([',', ' ', '\t', '"'])) {
-        let inner = word.strip_prefix('[').unwrap_or(word);
-        let mut protocols = ["v1:", "v2:", "any:"].into_iter();
-        let address = protocols.find_map(|protocol| inner.strip_prefix(protocol));
-        let address = address.unwrap_or(word).split('/').next();
-        let host = without_port(address.unwrap_or_default()).trim_end_matches(']');
-        if !host.is_empty() && hosts.len() < MAX_MONITORS && !hosts.iter().any(|it| it == host) {
+        let host = host_of(word);
+        if !host.is_empty()
+            && hosts.len() < MAX_MONITORS
+            && !hosts.iter().any(|known| known == host)
+        {
             hosts.push(host.to_owned());
         }
     }
     hosts
+}
+
+/// Returns the host in one word of `mon_host`, such as `[v2:HOST:3300/0`.
+fn host_of(word: &str) -> &str {
+    let inner = word.strip_prefix('[').unwrap_or(word);
+    let mut protocols = ["v1:", "v2:", "any:"].into_iter();
+    let address = protocols.find_map(|protocol| inner.strip_prefix(protocol));
+    let without_nonce = address.unwrap_or(word).split('/').next();
+    without_port(without_nonce.unwrap_or_default()).trim_end_matches(']')
 }
 
 /// Splits a line into its normalised key and its value.

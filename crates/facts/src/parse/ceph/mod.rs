@@ -33,11 +33,13 @@ pub fn parse(text: &str) -> Result<Ceph, Unreadable> {
     if !text.trim_start().starts_with('{') {
         return Err(Unreadable::complaint(text));
     }
+
     let mut answer: Map<String, Value> = Unreadable::unless_json(text)?;
     let slow_heartbeats = answer.get("checks").map(slow_heartbeats);
     if answer.contains_key("checks") {
         answer = Map::from_iter([("health".to_owned(), answer.into())]);
     }
+
     let is_list = ["mon", "osd", "mds", "mgr"]
         .iter()
         .any(|kind| answer.contains_key(*kind));
@@ -49,6 +51,7 @@ pub fn parse(text: &str) -> Result<Ceph, Unreadable> {
     } else {
         Ceph::deserialize(Value::Object(answer))
     };
+
     match ceph {
         Ok(ceph) if ceph == Ceph::default() => Err(Unreadable::foreign(text)),
         Ok(ceph) => Ok(Ceph {
@@ -67,18 +70,27 @@ fn slow_heartbeats(checks: &Value) -> Vec<SlowHeartbeat> {
         ("OSD_SLOW_PING_TIME_FRONT", false),
         ("OSD_SLOW_PING_TIME_BACK", true),
     ] {
-        let check = checks.get(name);
-        let check = check.filter(|it| it.get("muted") != Some(&Value::Bool(true)));
-        let details = check.and_then(|it| it.get("detail")?.as_array());
-        slow.extend(details.into_iter().flatten().filter_map(|detail| {
-            let words = detail.get("message")?.as_str()?.split(' ');
-            let mut ids = words.filter_map(|word| word.strip_prefix("osd.")?.parse::<u32>().ok());
-            let (one, other) = (ids.next()?, ids.next()?);
-            let osds = [one.min(other), one.max(other)];
-            Some(SlowHeartbeat { osds, is_back })
-        }));
+        let Some(check) = checks.get(name) else {
+            continue;
+        };
+        if check.get("muted") == Some(&Value::Bool(true)) {
+            continue;
+        }
+
+        let details = check.get("detail").and_then(Value::as_array);
+        for osds in details.into_iter().flatten().filter_map(osd_pair) {
+            slow.insert(SlowHeartbeat { osds, is_back });
+        }
     }
     slow.into_iter().collect()
+}
+
+/// Returns the first two OSDs in a detail of a health check, the lower id first.
+fn osd_pair(detail: &Value) -> Option<[u32; 2]> {
+    let words = detail.get("message")?.as_str()?.split(' ');
+    let mut ids = words.filter_map(|word| word.strip_prefix("osd.")?.parse::<u32>().ok());
+    let (from, to) = (ids.next()?, ids.next()?);
+    Some([from.min(to), from.max(to)])
 }
 
 /// One entry of `ceph osd info`.
@@ -91,10 +103,16 @@ struct OsdInfo {
 }
 
 impl OsdInfo {
+    fn has_state(&self, wanted: &str) -> bool {
+        self.state.iter().any(|state| state == wanted)
+    }
+
+    /// Returns the OSD if it is down although it should run.
     fn down(&self) -> Option<DownOsd> {
-        let is = |state: &str| self.state.iter().any(|it| it == state);
         let is_out = self.r#in == 0;
-        let should_run = (!is_out || is("autoout")) && !is("new") && !is("destroyed");
+        let should_run = (!is_out || self.has_state("autoout"))
+            && !self.has_state("new")
+            && !self.has_state("destroyed");
         let id = self.osd;
         (self.up == 0 && should_run).then_some(DownOsd { id, is_out })
     }
@@ -134,20 +152,21 @@ impl fmt::Display for DaemonId {
 
 impl NodeList {
     fn daemons(self) -> Vec<Daemon> {
-        let of = |kind: DaemonKind, hosts: ByHost| {
-            let daemons = hosts
-                .into_iter()
-                .flat_map(|(host, ids)| ids.into_iter().map(move |id| (host.clone(), id)));
-            daemons.map(move |(host, id)| Daemon {
-                kind: kind.clone(),
-                id: id.to_string(),
-                host,
-            })
-        };
-        of(DaemonKind::Mon, self.mon)
-            .chain(of(DaemonKind::Osd, self.osd))
-            .chain(of(DaemonKind::Mds, self.mds))
-            .chain(of(DaemonKind::Mgr, self.mgr))
-            .collect()
+        let mut daemons = Vec::new();
+        for (kind, hosts) in [
+            (DaemonKind::Mon, self.mon),
+            (DaemonKind::Osd, self.osd),
+            (DaemonKind::Mds, self.mds),
+            (DaemonKind::Mgr, self.mgr),
+        ] {
+            for (host, ids) in hosts {
+                daemons.extend(ids.iter().map(|id| Daemon {
+                    kind: kind.clone(),
+                    id: id.to_string(),
+                    host: host.clone(),
+                }));
+            }
+        }
+        daemons
     }
 }

@@ -178,7 +178,7 @@ pub fn parse(kind: &GuestKind, text: &str) -> Parsed<GuestConfig> {
     for entry in sections.snapshots.iter().filter(|entry| is_disk(entry.key)) {
         let disk = disk(entry.key, entry.value, kind);
         if !config.snapshot_disks.contains(&disk) {
-            keep(&mut config.snapshot_disks, disk, entry.line, &mut bad_lines);
+            push_limited(&mut config.snapshot_disks, disk, entry.line, &mut bad_lines);
         }
     }
     bad_lines.with(config)
@@ -187,13 +187,13 @@ pub fn parse(kind: &GuestKind, text: &str) -> Parsed<GuestConfig> {
 fn configuration(kind: &GuestKind, entries: &[Entry<'_>], bad_lines: &mut BadLines) -> GuestConfig {
     let mut config = GuestConfig::default();
     for &entry in entries {
-        take(&mut config, kind, entry, bad_lines);
+        apply(&mut config, kind, entry, bad_lines);
         for file in start_files(entry) {
-            keep(&mut config.files, file, entry.line, bad_lines);
+            push_limited(&mut config.files, file, entry.line, bad_lines);
         }
     }
     if *kind == GuestKind::Machine {
-        take_machine_options(&mut config, entries);
+        apply_machine_options(&mut config, entries);
     }
 
     let mut disks = config.disks.iter();
@@ -209,7 +209,7 @@ fn configuration(kind: &GuestKind, entries: &[Entry<'_>], bad_lines: &mut BadLin
     config
 }
 
-fn take_machine_options(config: &mut GuestConfig, entries: &[Entry<'_>]) {
+fn apply_machine_options(config: &mut GuestConfig, entries: &[Entry<'_>]) {
     config.is_emulated = value_of(entries, "kvm").and_then(flag) == Some(false)
         || value_of(entries, "arch").is_some_and(|arch| arch != "x86_64");
     config.conflict = conflict(config, entries);
@@ -250,7 +250,7 @@ fn start_files(Entry { line, key, value }: Entry<'_>) -> Vec<StartFile> {
         (_, Some("dev" | "serial")) => {
             Vec::from_iter(property(value, "path").or(property(value, "")))
         }
-        _ if is_disk(key) && !is_cloud_init(place(value)) => vec![place(value)],
+        _ if is_disk(key) && !is_cloud_init(volume_or_path(value)) => vec![volume_or_path(value)],
         _ => return Vec::new(),
     };
 
@@ -292,21 +292,20 @@ fn is_on_every_node(path: &str) -> bool {
     ON_EVERY_NODE.iter().any(|common| path.starts_with(common))
 }
 
-/// Returns the volume or path of a disk.
-fn place(value: &str) -> &str {
+fn volume_or_path(value: &str) -> &str {
     let named = property(value, "file").or(property(value, "volume"));
     named.or(property(value, "")).unwrap_or_default()
 }
 
-fn take(
+fn apply(
     config: &mut GuestConfig,
     kind: &GuestKind,
     Entry { line, key, value }: Entry<'_>,
     bad_lines: &mut BadLines,
 ) {
-    let kept = || (!value.is_empty()).then(|| value.to_owned());
+    let text = Some(value).filter(|value| !value.is_empty());
     match key {
-        "name" | "hostname" => config.name = kept(),
+        "name" | "hostname" => config.name = text.map(str::to_owned),
         // The memory is either a plain number or `current=2048`.
         "memory" => {
             let plain = property(value, "current").unwrap_or(value);
@@ -326,18 +325,20 @@ fn take(
                 mapping: None,
                 device: None,
             };
-            keep(&mut config.passthrough, device, line, bad_lines);
+            push_limited(&mut config.passthrough, device, line, bad_lines);
         }
-        "lock" => config.lock = kept().map(GuestLock::from),
-        _ if is_disk(key) => keep(&mut config.disks, disk(key, value, kind), line, bad_lines),
+        "lock" => config.lock = text.map(GuestLock::from_word),
+        _ if is_disk(key) => {
+            push_limited(&mut config.disks, disk(key, value, kind), line, bad_lines);
+        }
         _ => match numbered(key) {
             Some("net") => {
                 let net = net(key, value, line, bad_lines);
-                keep(&mut config.nets, net, line, bad_lines);
+                push_limited(&mut config.nets, net, line, bad_lines);
             }
             Some(_) => {
                 if let Some(device) = device(key, value) {
-                    keep(&mut config.passthrough, device, line, bad_lines);
+                    push_limited(&mut config.passthrough, device, line, bad_lines);
                 }
             }
             None => {}
@@ -345,7 +346,7 @@ fn take(
     }
 }
 
-fn keep<T>(list: &mut Vec<T>, item: T, line: Line<'_>, bad_lines: &mut BadLines) {
+fn push_limited<T>(list: &mut Vec<T>, item: T, line: Line<'_>, bad_lines: &mut BadLines) {
     if list.len() < MAX_DEVICES {
         list.push(item);
     } else {
@@ -362,33 +363,34 @@ fn yes_or_no(line: Line<'_>, value: &str, bad_lines: &mut BadLines) -> Option<bo
     read
 }
 
-fn set(value: &str, key: &str) -> Option<bool> {
+fn flag_property(value: &str, key: &str) -> Option<bool> {
     property(value, key).and_then(flag)
 }
 
 /// Parses a disk, such as `local-zfs:vm-100-disk-0,size=32G`, `none,media=cdrom` or
 /// `/dev/disk/by-id/x,backup=0`.
 fn disk(slot: &str, value: &str, kind: &GuestKind) -> GuestDisk {
-    let place = place(value);
-    let of_node = place.starts_with('/') || place == "cdrom";
-    let origin = if of_node {
+    let place = volume_or_path(value);
+    let is_on_host = place.starts_with('/') || place == "cdrom";
+    let origin = if is_on_host {
         Some(DiskOrigin::Host)
     } else if is_cloud_init(place) {
         Some(DiskOrigin::CloudInit)
     } else {
         // `base-100-disk-0/vm-101-disk-0`, or `100/base-100-disk-0.qcow2/101/vm-101-disk-0.qcow2`.
         let mut parents = place.rsplit([':', '/']).skip(1);
-        let is_template = |it: &str| it.starts_with("base") && it.contains("-disk-");
+        let is_template = |name: &str| name.starts_with("base") && name.contains("-disk-");
         parents.any(is_template).then_some(DiskOrigin::LinkedClone)
     };
+
     let storage = place.split_once(':').map(|(storage, _)| storage);
     GuestDisk {
         slot: slot.to_owned(),
-        storage: storage.filter(|_| !of_node).map(str::to_owned),
+        storage: storage.filter(|_| !is_on_host).map(str::to_owned),
         cdrom: *kind == GuestKind::Machine && property(value, "media") == Some("cdrom"),
-        shared: set(value, "shared") == Some(true),
+        shared: flag_property(value, "shared") == Some(true),
         origin,
-        skips_replication: set(value, "replicate") == Some(false),
+        skips_replication: flag_property(value, "replicate") == Some(false),
     }
 }
 
@@ -408,13 +410,17 @@ fn net(slot: &str, value: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Gue
         }
         read
     });
+
     // A container uses `hwaddr`. A VM has the address in the first property, after the card model:
     // `virtio=02:…`.
-    let own = property(value, "hwaddr");
-    let mut of_card = properties(value).filter_map(|(_, word)| word.parse().ok());
+    let hardware_address = match property(value, "hwaddr") {
+        Some(address) => address.parse().ok(),
+        None => properties(value).find_map(|(_, word)| word.parse().ok()),
+    };
+
     GuestNet {
         slot: slot.to_owned(),
-        hardware_address: own.map_or_else(|| of_card.next(), |own| own.parse().ok()),
+        hardware_address,
         bridge: property(value, "bridge").map(str::to_owned),
         vlan,
         trunks: trunks(value, line, bad_lines),
@@ -422,7 +428,7 @@ fn net(slot: &str, value: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Gue
         mtu_bytes: property(value, "mtu")
             .and_then(|mtu| mtu.parse().ok())
             .filter(|mtu| *mtu > 1),
-        is_unplugged: set(value, "link_down") == Some(true),
+        is_unplugged: flag_property(value, "link_down") == Some(true),
         addresses: addresses(value),
     }
 }
@@ -459,18 +465,20 @@ fn device(slot: &str, value: &str) -> Option<Passthrough> {
             device: None,
         });
     }
+
     let mapping = property(value, "mapping");
     let plain = ["host", "path"]
         .into_iter()
         .find_map(|key| property(value, key));
     let device = plain.or(property(value, ""));
-    let virtual_one = ["spice", "socket"];
-    if mapping.is_none() && device.is_none_or(|device| virtual_one.contains(&device)) {
+
+    if mapping.is_none() && device.is_none_or(|device| matches!(device, "spice" | "socket")) {
         return None;
     }
     if slot.starts_with("dev") && device.is_some_and(is_on_every_node) {
         return None;
     }
+
     // `host=spice` takes precedence over the other properties.
     let spice = properties(value).any(|(key, word)| key == "host" && word == "spice");
     (!spice).then(|| Passthrough {

@@ -21,14 +21,16 @@ pub fn parse_list(text: &str) -> Result<Parsed<GuestList>, Unreadable> {
     if !object.contains_key("version") {
         return Err(Unreadable::foreign(text));
     }
+
     let mut bad_lines = BadLines::default();
     let mut fields = Fields::new(object, &mut bad_lines);
     let mut list = GuestList {
         version: fields.number("version"),
         ..GuestList::default()
     };
+
     for (id, value) in fields.members("ids").unwrap_or_default() {
-        let Some(number) = id.parse::<u32>().ok() else {
+        let Ok(number) = id.parse::<u32>() else {
             fields.refuse(&id, &value, "its key is not a guest's id");
             continue;
         };
@@ -37,33 +39,40 @@ pub fn parse_list(text: &str) -> Result<Parsed<GuestList>, Unreadable> {
             fields.refuse(&id, &value, &why);
             continue;
         }
-        if let Some(mut guest) = fields.inside(&id, value) {
-            let kind = guest.text("type").map(GuestKind::from);
-            if let (Some(node), Some(kind)) = (guest.node("node"), kind) {
-                let version = guest.number("version");
-                let listed = ListedGuest {
-                    node,
-                    kind,
-                    version,
-                };
-                list.guests.insert(number, listed);
-            }
+        if let Some(guest) = fields.inside(&id, value).and_then(listed_guest) {
+            list.guests.insert(number, guest);
         }
     }
     Ok(bad_lines.with(list))
 }
 
+fn listed_guest(mut fields: Fields<'_>) -> Option<ListedGuest> {
+    // Read both first, so that each bad value is reported.
+    let kind = fields.text("type").map(GuestKind::from);
+    let node = fields.node("node");
+
+    Some(ListedGuest {
+        node: node?,
+        kind: kind?,
+        version: fields.number("version"),
+    })
+}
+
 /// Finds the running containers by their LXC command sockets in `/proc/net/unix`, like Proxmox VE
 /// does (pve-container, PVE/LXC.pm: list_active_containers).
 pub fn running_containers(proc_net_unix: &str) -> BTreeSet<u32> {
-    let socket = |line: &str| {
-        let path = line.split_ascii_whitespace().nth(7)?;
-        let id = path
-            .strip_prefix("@/var/lib/lxc/")?
-            .strip_suffix("/command")?;
-        id.parse().ok()
-    };
-    proc_net_unix.lines().filter_map(socket).collect()
+    proc_net_unix
+        .lines()
+        .filter_map(container_of_socket)
+        .collect()
+}
+
+fn container_of_socket(line: &str) -> Option<u32> {
+    let path = line.split_ascii_whitespace().nth(7)?;
+    let id = path
+        .strip_prefix("@/var/lib/lxc/")?
+        .strip_suffix("/command")?;
+    id.parse().ok()
 }
 
 /// Whether this is the command line of the VM with this id, and not of a process that reused its

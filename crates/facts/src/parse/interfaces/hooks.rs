@@ -18,8 +18,11 @@ const HARMLESS: &str = "[ : arptables conntrack ebtables ethtool exit ip6tables 
     ipset iptables iptables-restore logger modprobe nft sleep sysctl systemctl tc test true";
 
 pub(super) fn is_known_program(word: &str) -> bool {
-    let is_followed = matches!(word, "ip" | "route" | "bridge" | "echo" | "ovs-vsctl");
-    is_followed || HARMLESS.split(' ').any(|program| program == word)
+    matches!(word, "ip" | "route" | "bridge" | "echo" | "ovs-vsctl") || is_harmless(word)
+}
+
+fn is_harmless(word: &str) -> bool {
+    HARMLESS.split(' ').any(|program| program == word)
 }
 
 /// Reads the commands of one hook of the interface `own`.
@@ -37,11 +40,12 @@ pub(super) fn read(details: &mut Details, own: &str, text: &str) {
         let Some((program, arguments)) = words.split_first() else {
             continue;
         };
+
         let hooks = &mut details.hooks;
         let is_known = match program.rsplit('/').next().unwrap_or_default() {
-            "ip" => ip(hooks, arguments),
-            "route" => route(hooks, arguments),
-            "bridge" => bridge(hooks, arguments),
+            "ip" => read_ip(hooks, arguments),
+            "route" => read_route(hooks, arguments),
+            "bridge" => read_bridge(hooks, arguments),
             "echo" => (!command.contains("/sys/class/") && !command.contains("/sys/devices/"))
                 .then_some(()),
             "ovs-vsctl" => {
@@ -52,75 +56,82 @@ pub(super) fn read(details: &mut Details, own: &str, text: &str) {
             }
             // The rest of `2>&1`.
             "1" | "2" => Some(()),
-            program => other(hooks, program, arguments),
+            program => read_other(hooks, program, arguments),
         };
         details.hooks.has_unknown |= is_known.is_none();
     }
 }
 
-fn after<'a>(words: &[&'a str], key: &str) -> Option<&'a str> {
+fn word_after<'a>(words: &[&'a str], key: &str) -> Option<&'a str> {
     let mut rest = words.iter().skip_while(|word| **word != key);
     rest.nth(1).copied()
 }
 
-fn name(word: &str) -> Option<String> {
+fn interface_name(word: &str) -> Option<String> {
     let is_plain = |sign: char| sign.is_ascii_alphanumeric() || "-_.:".contains(sign);
     let is_name = word.chars().all(is_plain) && !word.starts_with('-');
     (is_name && IfaceName::new(word).is_ok()).then(|| word.to_owned())
 }
 
 /// Returns `None` if the command has effects that are not recorded, as do the functions below.
-fn ip(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
+fn read_ip(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
     let is_v6 = words.contains(&"-6");
     let words = words.iter().copied();
     let words: Vec<&str> = words.skip_while(|word| word.starts_with('-')).collect();
     let [object, verb, rest @ ..] = words.as_slice() else {
         return None;
     };
+
     let adds = ["add", "replace", "append"]
         .iter()
         .any(|full| full.starts_with(verb));
     // iproute2 accepts any prefix of a keyword.
-    let is = |full: &str| full.starts_with(object);
-    if is("address") && adds {
+    let object_is = |full: &str| full.starts_with(object);
+
+    if object_is("address") && adds {
         let own = ConfAddress {
-            peer: after(rest, "peer").and_then(|peer| Some(address(peer)?.address)),
+            peer: word_after(rest, "peer").and_then(|peer| Some(address(peer)?.address)),
             ..rest.iter().find_map(|word| address(word))?
         };
-        hooks.addresses.push((name(after(rest, "dev")?)?, own));
-    } else if is("route") && adds {
-        if after(rest, "table").is_some_and(|table| table != "main") || rest.contains(&"vrf") {
+        hooks
+            .addresses
+            .push((interface_name(word_after(rest, "dev")?)?, own));
+    } else if object_is("route") && adds {
+        if word_after(rest, "table").is_some_and(|table| table != "main") || rest.contains(&"vrf") {
             hooks.has_policy = true;
         } else {
             hooks.routes.push(ip_route(rest, is_v6)?);
         }
-    } else if is("rule") {
+    } else if object_is("rule") {
         hooks.has_policy = true;
-    } else if is("link") || is("tunnel") || is("tuntap") {
-        link(hooks, rest)?;
-    } else if !is("neighbour") {
+    } else if object_is("link") || object_is("tunnel") || object_is("tuntap") {
+        read_ip_link(hooks, rest)?;
+    } else if !object_is("neighbour") {
         return None;
     }
     Some(())
 }
 
-fn link(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
+fn read_ip_link(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
     let unnamed = match words {
         ["link", _, own, ..] | ["up" | "down", own, ..] | [own, ..] => Some(*own),
         [] => None,
     };
     let named =
-        after(words, "dev").filter(|_| !words.contains(&"type") && !words.contains(&"remote"));
+        word_after(words, "dev").filter(|_| !words.contains(&"type") && !words.contains(&"remote"));
     let head = words.split(|word| *word == "type").next()?;
-    let own = after(head, "name")
+    let own = word_after(head, "name")
         .or(named)
         .or(unnamed.filter(|own| *own != "dev"));
-    let own = name(own.or(after(head, "dev"))?)?;
-    if let Some(mtu) = after(words, "mtu") {
+    let own = interface_name(own.or(word_after(head, "dev"))?)?;
+
+    if let Some(mtu) = word_after(words, "mtu") {
         hooks.mtus.push((own.clone(), mtu.parse().ok()?));
     }
     hooks.links.push(own);
-    hooks.links.extend(after(words, "master").and_then(name));
+    hooks
+        .links
+        .extend(word_after(words, "master").and_then(interface_name));
     // Settings such as `type bond mode 1` are not recorded.
     (!words.contains(&"type")).then_some(())
 }
@@ -129,7 +140,8 @@ fn ip_route(words: &[&str], is_v6: bool) -> Option<ConfRoute> {
     if words.contains(&"nexthop") {
         return None;
     }
-    let gateway = match after(words, "via") {
+
+    let gateway = match word_after(words, "via") {
         Some(gateway) => Some(gateway.parse().ok()?),
         None => None,
     };
@@ -138,11 +150,11 @@ fn ip_route(words: &[&str], is_v6: bool) -> Option<ConfRoute> {
 }
 
 /// Reads a command of net-tools: `route add -net 10.0.0.0 netmask 255.0.0.0 gw 10.1.0.1`.
-fn route(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
+fn read_route(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
     let is_v6 = words.contains(&"-6") || words.contains(&"inet6");
     let mut rest = words.iter().skip_while(|word| **word != "add").skip(1);
     let destination = rest.find(|word| !word.starts_with('-'))?;
-    let gateway = after(words, "gw").and_then(|gateway| gateway.parse().ok());
+    let gateway = word_after(words, "gw").and_then(|gateway| gateway.parse().ok());
     let route = complete_route(words, destination, gateway, is_v6)?;
     hooks.routes.push(route);
     Some(())
@@ -156,7 +168,7 @@ fn complete_route(
 ) -> Option<ConfRoute> {
     let destination = if destination != "default" {
         let network = address(destination)?;
-        let netmask = after(words, "netmask").and_then(prefix_len);
+        let netmask = word_after(words, "netmask").and_then(prefix_len);
         match network.prefix_len.or(netmask) {
             Some(length) => IpNet::new(network.address, length).ok()?.trunc(),
             None => network.address.into(),
@@ -166,42 +178,47 @@ fn complete_route(
     } else {
         IpNet::new(Ipv4Addr::UNSPECIFIED.into(), 0).ok()?
     };
-    let interface = match after(words, "dev") {
-        Some(word) => Some(name(word)?),
+
+    let interface = match word_after(words, "dev") {
+        Some(word) => Some(interface_name(word)?),
         None => None,
     };
     (gateway.is_some() || interface.is_some()).then(|| ConfRoute {
         destination,
         gateway,
         interface,
-        metric: after(words, "metric").and_then(|metric| metric.parse().ok()),
+        metric: word_after(words, "metric").and_then(|metric| metric.parse().ok()),
         is_onlink: words.contains(&"onlink"),
     })
 }
 
-fn bridge(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
+fn read_bridge(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
     if words.contains(&"vlan") {
-        hooks.vlan_tables.push(name(after(words, "dev")?)?);
+        hooks
+            .vlan_tables
+            .push(interface_name(word_after(words, "dev")?)?);
     }
     Some(())
 }
 
-fn other(hooks: &mut Hooks, program: &str, words: &[&str]) -> Option<()> {
+fn read_other(hooks: &mut Hooks, program: &str, words: &[&str]) -> Option<()> {
     let named = match (program, words) {
         ("ifup" | "ifenslave", names) | ("brctl", ["addbr" | "addif", names @ ..]) => names,
         ("ifconfig", [own, ..]) => {
-            let mtu = after(words, "mtu").and_then(|mtu| mtu.parse().ok());
-            hooks.mtus.extend(name(own).zip(mtu));
+            let mtu = word_after(words, "mtu").and_then(|mtu| mtu.parse().ok());
+            hooks.mtus.extend(interface_name(own).zip(mtu));
             std::slice::from_ref(own)
         }
         ("vconfig", ["add", parent, id]) => {
-            hooks.links.extend(name(&format!("{parent}.{id}")));
+            hooks
+                .links
+                .extend(interface_name(&format!("{parent}.{id}")));
             &[]
         }
-        _ => return HARMLESS.split(' ').any(|it| it == program).then_some(()),
+        _ => return is_harmless(program).then_some(()),
     };
     hooks
         .links
-        .extend(named.iter().filter_map(|word| name(word)));
+        .extend(named.iter().filter_map(|word| interface_name(word)));
     None
 }

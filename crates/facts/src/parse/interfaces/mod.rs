@@ -38,9 +38,10 @@ pub fn parse_onto(
     file: &str,
     text: &str,
 ) -> Result<Parsed<()>, Unreadable> {
-    if !belongs_here(text) {
+    if !is_interfaces_file(text) {
         return Err(Unreadable::foreign(text));
     }
+
     configuration.files.push(file.to_owned());
     let by_name = configuration
         .interfaces
@@ -54,6 +55,7 @@ pub fn parse_onto(
         stanza: None,
         addressing: Addressing::default(),
     };
+
     let mut bad_lines = BadLines::default();
     for (number, text) in logical_lines(text) {
         let line = Line {
@@ -68,7 +70,7 @@ pub fn parse_onto(
 
 /// Whether the text looks like an interfaces file. A file with only comments counts, because
 /// Proxmox VE writes `interfaces.d/sdn` even when it is empty.
-fn belongs_here(text: &str) -> bool {
+fn is_interfaces_file(text: &str) -> bool {
     let mut only_comments = true;
     for line in lines(text) {
         let text = line.text.trim_start();
@@ -150,10 +152,11 @@ impl InterfacesParser<'_> {
             ));
             return;
         }
+
         let (word, rest) = split_word(text);
         if let Some(keyword) = keyword(word) {
             self.end_stanza();
-            bad_lines.keep(self.head(line, &keyword, word, rest));
+            bad_lines.keep(self.keyword_line(line, &keyword, word, rest));
         } else if rest.is_empty() {
             bad_lines.push(BadLine::new(line, "the option has no value"));
         } else if let Some(at) = self.stanza
@@ -174,7 +177,7 @@ impl InterfacesParser<'_> {
     }
 
     /// Handles a keyword line, which ends the previous stanza.
-    fn head(
+    fn keyword_line(
         &mut self,
         line: Line<'_>,
         keyword: &Keyword,
@@ -220,6 +223,7 @@ impl InterfacesParser<'_> {
             // Only ifupdown supports patterns with '/'. The kernel rejects such names.
             return Err(BadLine::new(line, "an interface name cannot contain '/'"));
         }
+
         let (at, interface) = self.interface(name);
         interface.has_stanza = true;
         details::method(interface.details.get_or_insert_default(), method);
@@ -228,6 +232,7 @@ impl InterfacesParser<'_> {
             interface.vlan.clone_from(&vlan);
         }
         self.stanza = Some(at);
+
         if vlan.is_some_and(|vlan| vlan.id.is_none()) {
             let why = "the number after the dot is not a VLAN id: 1 to 4094";
             return Err(BadLine::new(line, why));

@@ -26,6 +26,7 @@ pub(super) fn read(
     if hooks::DOWN.contains(&key) {
         return;
     }
+
     let value = match value.split_once(" #") {
         Some((value, _)) => {
             let why = "a comment cannot follow a value: ifupdown reads it as part of the value";
@@ -36,18 +37,19 @@ pub(super) fn read(
     };
     details::read(interface.details.get_or_insert_default(), key, value);
     unjudged::option(interface.details.get_or_insert_default(), key, value);
+
     let done = match key {
-        "mtu" | "ovs-mtu" => first(&mut interface.mtu_bytes, line.number(value, "the MTU")),
+        "mtu" | "ovs-mtu" => set_once(&mut interface.mtu_bytes, line.number(value, "the MTU")),
         "address" | "netmask" | "pointopoint" | "gateway" | "metric" => {
             addressing.read(line, key, value)
         }
         "vxlan-remoteip" => ip(line, value).map(|peer| interface.tunnel_peers.push(peer)),
-        "vxlan-local-tunnelip" => first(&mut interface.tunnel_source, ip(line, value)),
+        "vxlan-local-tunnelip" => set_once(&mut interface.tunnel_source, ip(line, value)),
         "bond-master" => {
             // A port that names its bond may repeat the bond's options (ifenslave), but is not a
             // bond.
             interface.bond = None;
-            first(&mut interface.bond_master, Ok(value.to_owned()))
+            set_once(&mut interface.bond_master, Ok(value.to_owned()))
         }
         "bridge-vids" | "bridge-trunk" => {
             vlan_ranges(&mut interface.vids, line, value, bad_lines);
@@ -55,7 +57,7 @@ pub(super) fn read(
         }
         _ if key.starts_with("vlan-") => vlan(interface, line, key, value),
         _ => {
-            made_by(interface, key, value);
+            read_kind_option(interface, key, value);
             Ok(())
         }
     };
@@ -75,7 +77,7 @@ fn hook(interface: &mut Interface, key: &str, text: &str) {
 }
 
 /// Applies the options that make the interface a bond, a bridge or an Open vSwitch interface.
-fn made_by(interface: &mut Interface, key: &str, value: &str) {
+fn read_kind_option(interface: &mut Interface, key: &str, value: &str) {
     if key.starts_with("ovs-") {
         interface.is_ovs = true;
         // A dot in the name of an Open vSwitch interface does not indicate a VLAN.
@@ -83,19 +85,19 @@ fn made_by(interface: &mut Interface, key: &str, value: &str) {
     } else if matches!(key, "bridge-ports" | "bridge-vlan-aware") {
         // Other `bridge-` options also appear on ports, such as `bridge-learning` on a VXLAN.
         let bridge = interface.bridge.get_or_insert_default();
-        if key == "bridge-ports" && ports(value, &mut bridge.ports) {
+        if key == "bridge-ports" && add_ports(value, &mut bridge.ports) {
             interface.details.get_or_insert_default().has_port_patterns = true;
         }
     } else if (key == "slaves" || key.starts_with("bond-")) && interface.bond_master.is_none() {
         let bond = interface.bond.get_or_insert_default();
         if matches!(key, "slaves" | "bond-slaves" | "bond-ports") {
-            bond.has_patterns |= ports(value, &mut bond.slaves);
+            bond.has_patterns |= add_ports(value, &mut bond.slaves);
         }
     }
 }
 
 /// Keeps the first value of a repeated option, as ifupdown2 does.
-fn first<T>(slot: &mut Option<T>, value: Result<T, BadLine>) -> Result<(), BadLine> {
+fn set_once<T>(slot: &mut Option<T>, value: Result<T, BadLine>) -> Result<(), BadLine> {
     let value = value?;
     slot.get_or_insert(value);
     Ok(())
@@ -110,7 +112,7 @@ pub(super) fn ip(line: Line<'_>, value: &str) -> Result<IpAddr, BadLine> {
 /// Adds the listed ports and returns whether the list has a pattern. `regex` applies to all
 /// following words in bridge-utils, but only to the next in ifupdown2. So a later word counts as a
 /// pattern only if it looks like one.
-fn ports(list: &str, ports: &mut Vec<String>) -> bool {
+fn add_ports(list: &str, ports: &mut Vec<String>) -> bool {
     let (mut has_patterns, mut are_patterns, mut next_is_one) = (false, false, false);
     for word in list.split_whitespace() {
         match word {

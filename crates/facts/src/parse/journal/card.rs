@@ -112,7 +112,7 @@ struct Card<'a> {
 
 impl<'a> Card<'a> {
     fn meaning(&self) -> Option<(Meaning, IfaceName)> {
-        let meaning = self.trouble().or_else(|| self.link())?;
+        let meaning = self.hang_or_reset().or_else(|| self.link_change())?;
         Some((meaning, IfaceName::new(self.iface.trim()).ok()?))
     }
 
@@ -132,6 +132,7 @@ impl<'a> Card<'a> {
         {
             return None;
         }
+
         // Some drivers repeat their name and the interface after the kernel's prefix.
         let what = what
             .strip_prefix(driver)
@@ -171,7 +172,7 @@ impl<'a> Card<'a> {
         Some(Self { iface, what })
     }
 
-    fn trouble(&self) -> Option<Meaning> {
+    fn hang_or_reset(&self) -> Option<Meaning> {
         const HANGS: [&str; 8] = [
             "tx_timeout: ",
             "Tx timeout",
@@ -193,7 +194,7 @@ impl<'a> Card<'a> {
 
     /// Parses `NIC Link is Up 1000 Mbps …`, `Link is down`, `link up, 10Gbps, …`, and atlantic's
     /// `link change old 0 new 10000`.
-    fn link(&self) -> Option<Meaning> {
+    fn link_change(&self) -> Option<Meaning> {
         let lower = self.what.to_ascii_lowercase();
         if let Some(speeds) = lower.strip_prefix("link change old ") {
             let is_down = speeds.ends_with(" new 0");
@@ -203,22 +204,24 @@ impl<'a> Card<'a> {
                 Meaning::CardIsBack
             });
         }
+
         // bnx2 names the medium: `NIC Copper Link is Up`.
-        let before = ["nic ", "remote ", "copper ", "serdes "];
-        let what = before.iter().fold(lower.as_str(), |what, word| {
-            what.strip_prefix(word).unwrap_or(what)
-        });
+        let mut what = lower.as_str();
+        for word in ["nic ", "remote ", "copper ", "serdes "] {
+            what = what.strip_prefix(word).unwrap_or(what);
+        }
         let what = what.strip_prefix("link ")?;
         let what = what.strip_prefix("is ").unwrap_or(what);
+
         // A line like "Link down for VF 3" is about another device.
-        let ends = |rest: &str| {
+        let is_end = |rest: &str| {
             !rest.starts_with(" for ") && !rest.starts_with(|next: char| next.is_alphanumeric())
         };
-        if what.strip_prefix("down").is_some_and(ends) {
+        if what.strip_prefix("down").is_some_and(is_end) {
             return Some(Meaning::CarrierLost);
         }
         what.strip_prefix("up")
-            .is_some_and(ends)
+            .is_some_and(is_end)
             .then_some(Meaning::CardIsBack)
     }
 }

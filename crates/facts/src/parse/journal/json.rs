@@ -19,11 +19,11 @@ pub(super) fn read(text: &str) -> Result<JournalFields, serde_json::Error> {
 
     let mut take = |name: &str| text_of(fields.remove(name)?);
     let cursor = take("__CURSOR");
-    let stamp = take("__REALTIME_TIMESTAMP").and_then(|stamp| exact(&stamp));
+    let stamp = take("__REALTIME_TIMESTAMP").and_then(|stamp| parse_microseconds(&stamp));
     let uptime_us = take("__MONOTONIC_TIMESTAMP").and_then(|stamp| stamp.parse::<u64>().ok());
     Ok(JournalFields {
         uptime_ms: uptime_us.map(|microseconds| microseconds / 1_000),
-        time: stamp.or_else(|| in_cursor(cursor.as_deref()?)),
+        time: stamp.or_else(|| time_in_cursor(cursor.as_deref()?)),
         cursor,
         boot_id: take("_BOOT_ID"),
         transport: take("_TRANSPORT"),
@@ -59,14 +59,14 @@ fn text_of(value: Value) -> Option<String> {
 }
 
 /// Parses a time given in microseconds since 1970.
-fn exact(microseconds: &str) -> Option<Timestamp> {
+fn parse_microseconds(microseconds: &str) -> Option<Timestamp> {
     let microseconds = microseconds.trim().parse().ok()?;
     Timestamp::from_microsecond(microseconds).ok()
 }
 
 /// Extracts the time from the hexadecimal `t=` field of a journal cursor:
 /// `s=…;i=…;b=…;m=…;t=643f8b3e6c1a0;x=…`.
-fn in_cursor(cursor: &str) -> Option<Timestamp> {
+fn time_in_cursor(cursor: &str) -> Option<Timestamp> {
     let stamp = cursor.split(';').find_map(|part| part.strip_prefix("t="))?;
     let microseconds = i64::from_str_radix(stamp, 16).ok()?;
     Timestamp::from_microsecond(microseconds).ok()

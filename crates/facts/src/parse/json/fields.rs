@@ -59,14 +59,14 @@ impl<'a> Fields<'a> {
         &mut self,
         key: &str,
         why: &str,
-        turn: impl FnOnce(&Value) -> Option<T>,
+        convert: impl FnOnce(&Value) -> Option<T>,
     ) -> Option<T> {
         let value = self.take(key)?;
-        let turned = turn(&value);
-        if turned.is_none() {
+        let converted = convert(&value);
+        if converted.is_none() {
             self.refuse(key, &value, why);
         }
-        turned
+        converted
     }
 
     pub(in crate::parse) fn text(&mut self, key: &str) -> Option<String> {
@@ -129,13 +129,13 @@ impl<'a> Fields<'a> {
 fn number_of(value: &Value) -> Option<i64> {
     match value {
         Value::Bool(yes) => Some(i64::from(*yes)),
-        Value::Number(number) => whole(&number.to_string()),
-        Value::String(text) => whole(text.trim()),
+        Value::Number(number) => whole_part(&number.to_string()),
+        Value::String(text) => whole_part(text.trim()),
         _ => None,
     }
 }
 
-fn whole(text: &str) -> Option<i64> {
+fn whole_part(text: &str) -> Option<i64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let digits = fraction.bytes().all(|digit| digit.is_ascii_digit());
     digits.then(|| whole.parse().ok())?

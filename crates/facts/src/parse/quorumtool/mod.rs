@@ -29,6 +29,7 @@ pub fn parse(text: &str) -> Result<Parsed<Corosync>, Unreadable> {
         }
         bad_lines.keep(reader.line(line));
     }
+
     if reader.known_lines == 0 {
         return Err(Unreadable::complaint(text));
     }
@@ -72,6 +73,7 @@ impl QuorumtoolParser {
             self.known_lines += usize::from(!matches!(row, Ok(MemberRow::Begin)));
             return self.row(line, row?);
         }
+
         let Some((key, value)) = line.key_value() else {
             return Ok(());
         };
@@ -85,6 +87,7 @@ impl QuorumtoolParser {
             self.corosync = before;
             known = Err(BadLine::new(line, CUT));
         }
+
         if known.as_ref().copied().unwrap_or(true) {
             self.known_lines += 1;
             self.table.end();
@@ -92,6 +95,7 @@ impl QuorumtoolParser {
         known.map(|_| ())
     }
 
+    /// Applies a `key: value` line, and returns whether the key is known.
     fn setting(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
         let corosync = &mut self.corosync;
         match key {
@@ -144,6 +148,7 @@ impl QuorumtoolParser {
                     member.local = None;
                     self.unmarked = Some(member.node_id);
                 }
+
                 let rows = self.corosync.members.get_or_insert_default();
                 if rows.len() >= MAX_MEMBERS {
                     let why = format!("more than {MAX_MEMBERS} nodes; this one is not kept");
@@ -158,55 +163,74 @@ impl QuorumtoolParser {
         }
     }
 
-    fn finish(self, bad_lines: &mut BadLines) -> Corosync {
-        let mut corosync = self.corosync;
+    fn finish(mut self, bad_lines: &mut BadLines) -> Corosync {
+        self.mark_local_node();
+        self.check_node_count(bad_lines);
+        self.complete_qdevice();
+        self.corosync
+    }
+
+    /// `(local)` and `Node ID:` both identify the local node, so fill in one from the other.
+    fn mark_local_node(&mut self) {
+        let corosync = &mut self.corosync;
         let members = corosync.members.as_deref_mut().unwrap_or_default();
-        // `(local)` and `Node ID:` both identify the local node, so fill in one from the other.
-        match corosync.node_id {
-            None => {
-                let local = members.iter().find(|member| member.local == Some(true));
-                corosync.node_id = local.map(|member| member.node_id);
-            }
-            Some(id) => {
-                for member in members.iter_mut().filter(|member| member.node_id == id) {
-                    member.local = Some(true);
-                }
+        if corosync.node_id.is_none() {
+            let local = members.iter().find(|member| member.local == Some(true));
+            corosync.node_id = local.map(|member| member.node_id);
+        }
+        let Some(local_id) = corosync.node_id else {
+            return;
+        };
+
+        for member in members {
+            if member.node_id == local_id {
+                member.local = Some(true);
+            } else if Some(member.node_id) == self.unmarked {
+                member.local = Some(false);
             }
         }
-        if let (Some(id), Some(unmarked)) = (corosync.node_id, self.unmarked) {
-            let unmarked = members.iter_mut().find(|member| member.node_id == unmarked);
-            if let Some(member) = unmarked {
-                member.local = Some(member.node_id == id);
-            }
+    }
+
+    /// Reports the `Nodes:` line if the table has another number of rows.
+    fn check_node_count(&mut self, bad_lines: &mut BadLines) {
+        let Some((line, count)) = self.node_count.take() else {
+            return;
+        };
+        let members = self.corosync.members.as_deref_mut().unwrap_or_default();
+        if members.is_empty() || members.len() == count {
+            return;
         }
+
         // If rows are missing, the last row was truncated and its name may be incomplete.
-        if let Some((line, count)) = self.node_count
-            && !members.is_empty()
-            && members.len() != count
+        if count > members.len()
+            && let Some(unmarked) = self.unmarked
+            && let Some(member) = members.iter_mut().find(|member| member.node_id == unmarked)
         {
-            if count > members.len()
-                && let Some(unmarked) = self.unmarked
-                && let Some(member) = members.iter_mut().find(|member| member.node_id == unmarked)
-            {
-                (member.name, member.addresses) = (None, None);
-            }
-            bad_lines.push(line);
+            (member.name, member.addresses) = (None, None);
         }
-        let of_local_node = members
-            .iter()
-            .find(|member| member.local == Some(true))
-            .and_then(|member| member.qdevice_flags.clone());
-        let is_flagged = corosync
+        bad_lines.push(line);
+    }
+
+    /// Takes the qdevice from the `Flags:` line, and its flags from the local node's row, if its own
+    /// row lacks them.
+    fn complete_qdevice(&mut self) {
+        let corosync = &mut self.corosync;
+        if corosync
             .flags
-            .as_ref()
-            .is_some_and(|flags| flags.iter().any(|flag| flag == "Qdevice"));
-        if is_flagged {
+            .iter()
+            .flatten()
+            .any(|flag| flag == "Qdevice")
+        {
             corosync.qdevice.get_or_insert_default();
         }
-        if let Some(qdevice) = &mut corosync.qdevice {
-            qdevice.flags = qdevice.flags.take().or(of_local_node);
+
+        let mut members = corosync.members.iter().flatten();
+        if let Some(qdevice) = &mut corosync.qdevice
+            && qdevice.flags.is_none()
+            && let Some(local) = members.find(|member| member.local == Some(true))
+        {
+            qdevice.flags.clone_from(&local.qdevice_flags);
         }
-        corosync
     }
 }
 

@@ -36,7 +36,7 @@ enum TableState {
 
 #[derive(Default)]
 pub(super) struct MemberTable {
-    place: TableState,
+    state: TableState,
 }
 
 impl MemberTable {
@@ -48,30 +48,33 @@ impl MemberTable {
     ) -> Option<Result<MemberRow, BadLine>> {
         let text = line.text.trim();
         if text.eq_ignore_ascii_case("Membership information") {
-            self.place = TableState::Titled;
+            self.state = TableState::Titled;
             return Some(Ok(MemberRow::Begin));
         }
         let (first, rest) = split_word(text);
         if first.eq_ignore_ascii_case("Nodeid") {
-            self.place = TableState::Headed(columns(rest));
+            self.state = TableState::Headed(columns(rest));
             return Some(Ok(MemberRow::Begin));
         }
+
         let second_is_number = is_digits(split_word(rest).0);
-        let is_row = match self.place {
+        let is_row = match self.state {
             TableState::Outside => is_id(first) && second_is_number,
             TableState::Titled | TableState::Headed(_) => is_id(first) || second_is_number,
         };
-        is_row.then(|| {
-            if is_unended && !self.is_whole(rest) {
-                return Err(BadLine::new(line, CUT));
-            }
-            self.row(line, first, rest)
-        })
+        if !is_row {
+            return None;
+        }
+
+        if is_unended && !self.is_whole(rest) {
+            return Some(Err(BadLine::new(line, CUT)));
+        }
+        Some(self.row(line, first, rest))
     }
 
     /// Whether an unterminated row has all required cells. `rest` is the text after the node id.
     fn is_whole(&self, rest: &str) -> bool {
-        let columns = match &self.place {
+        let columns = match &self.state {
             TableState::Headed(columns) if !rest.contains("Qdevice") => columns.len(),
             TableState::Headed(_) | TableState::Titled | TableState::Outside => 1,
         };
@@ -80,6 +83,7 @@ impl MemberTable {
             .bytes()
             .all(|byte| byte.is_ascii_digit() || byte == b'.')
             && last.parse::<IpAddr>().is_err();
+
         rest.split_whitespace().count() > columns
             && rest.matches('(').count() == rest.matches(')').count()
             && !is_address_cut
@@ -87,12 +91,12 @@ impl MemberTable {
 
     /// Ends the table. Called when a line of another section follows.
     pub(super) fn end(&mut self) {
-        self.place = TableState::Outside;
+        self.state = TableState::Outside;
     }
 
     fn row(&self, line: Line<'_>, id: &str, rest: &str) -> Result<MemberRow, BadLine> {
         let id = node_id_or_zero(line, id)?;
-        match &self.place {
+        match &self.state {
             _ if id == 0 => Ok(qdevice_row(line, rest)),
             TableState::Headed(columns) => Ok(member_row(line, id, columns, rest)),
             TableState::Titled | TableState::Outside => {
@@ -138,6 +142,7 @@ fn member_row(line: Line<'_>, node_id: u32, columns: &[MemberColumn], rest: &str
         local: Some(local),
         ..Member::default()
     };
+
     let mut bad = None;
     for column in columns {
         let (cell, after) = split_word(rest);
@@ -207,6 +212,7 @@ fn qdevice_row(line: Line<'_>, rest: &str) -> MemberRow {
         Ok(votes) => qdevice.votes = Some(votes),
         Err(bad_line) => bad = Some(bad_line),
     }
+
     let mut name = rest;
     if let Some((before, if_cast)) = rest.rsplit_once("(votes ") {
         match line.number(if_cast.trim_end_matches(')'), "the vote count") {
@@ -215,6 +221,7 @@ fn qdevice_row(line: Line<'_>, rest: &str) -> MemberRow {
         }
         name = before.trim_end();
     }
+
     let (first, after) = split_word(name);
     // The tool leaves this column blank, so the header cannot distinguish flags from the name.
     if looks_like_flags(first) || (first.contains(',') && !after.is_empty()) {
