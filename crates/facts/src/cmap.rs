@@ -70,11 +70,11 @@ impl Cmap {
     }
 
     pub fn get(&self, key: &str) -> Option<&CmapValue> {
-        self.values.get(
-            self.keys
-                .binary_search_by(|known| (**known).cmp(key))
-                .ok()?,
-        )
+        let index = self
+            .keys
+            .binary_search_by(|known| (**known).cmp(key))
+            .ok()?;
+        self.values.get(index)
     }
 
     /// The text of a key of type `str`.
@@ -112,6 +112,7 @@ impl Cmap {
                 pool.keys.insert(Arc::clone(&self.keys));
             }
         }
+
         for value in &mut self.values {
             if let CmapValue::Str(text) = value
                 && text.len() <= MAX_SHARED_BYTES
@@ -122,6 +123,7 @@ impl Cmap {
                 }
             }
         }
+
         if pool.texts.len() > 2 * pool.texts_in_use {
             pool.texts.retain(|text| Arc::strong_count(text) > 1);
             pool.texts_in_use = pool.texts.len();

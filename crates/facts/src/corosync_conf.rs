@@ -123,13 +123,16 @@ pub fn encryption<'a>(setting: impl Fn(&str) -> Option<&'a str>) -> (&'a str, &'
 /// Returns the `knet_transport` and the `mcastport` that the file gives a link.
 pub fn link_endpoint(conf: &CorosyncConf, link: LinkNumber) -> (&str, u16) {
     let sections = conf.totem.interfaces.iter().rev();
-    let mut own = sections.filter(|it| it.link.unwrap_or(0) == link);
-    let transport = own.clone().find_map(|it| it.knet_transport.as_deref());
-    let port = own.find_map(|it| it.other.get("mcastport")?.parse::<u16>().ok());
+    let mut own = sections.filter(|section| section.link.unwrap_or(0) == link);
+    let transport = own
+        .clone()
+        .find_map(|section| section.knet_transport.as_deref());
+    let port = own.find_map(|section| section.other.get("mcastport")?.parse::<u16>().ok());
+
     let default = FIRST_PORT + u16::from(link);
     (
         transport.unwrap_or("udp"),
-        port.filter(|it| *it != 0).unwrap_or(default),
+        port.filter(|port| *port != 0).unwrap_or(default),
     )
 }
 

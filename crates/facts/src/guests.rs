@@ -255,7 +255,10 @@ pub struct Passthrough {
 
 impl Passthrough {
     pub fn kind(&self) -> DeviceKind {
-        DeviceKind::from_word(self.slot.trim_end_matches(|it: char| it.is_ascii_digit()))
+        DeviceKind::from_word(
+            self.slot
+                .trim_end_matches(|letter: char| letter.is_ascii_digit()),
+        )
     }
 }
 

@@ -42,20 +42,21 @@ impl FromStr for HardwareAddress {
     type Err = BadHardwareAddress;
 
     fn from_str(text: &str) -> Result<Self, BadHardwareAddress> {
-        let bad = || BadHardwareAddress {
-            text: text.chars().take(100).collect(),
-        };
-        let pair = |pair: &str| {
-            let hex = pair.len() == 2 && pair.bytes().all(|digit| digit.is_ascii_hexdigit());
-            if hex {
-                u8::from_str_radix(pair, 16).map_err(|_| bad())
-            } else {
-                Err(bad())
-            }
-        };
-        let bytes = text.split(':').map(pair).collect::<Result<Vec<u8>, _>>()?;
-        Self::from_bytes(&bytes).ok_or_else(bad)
+        let bytes: Option<Vec<u8>> = text.split(':').map(hex_byte).collect();
+        bytes
+            .and_then(|bytes| Self::from_bytes(&bytes))
+            .ok_or_else(|| BadHardwareAddress {
+                text: text.chars().take(100).collect(),
+            })
     }
+}
+
+/// Parses exactly two hexadecimal digits.
+fn hex_byte(pair: &str) -> Option<u8> {
+    if pair.len() != 2 || !pair.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+        return None;
+    }
+    u8::from_str_radix(pair, 16).ok()
 }
 
 impl fmt::Display for HardwareAddress {

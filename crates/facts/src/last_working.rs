@@ -18,6 +18,7 @@ pub fn remember(cards: &mut Vec<WorkingCard>, report: &NodeReport) {
     let Some(links) = report.links.known().filter(|_| has_quorum(report)) else {
         return;
     };
+
     for link in physical(links).filter(|link| link.carrier == Some(true)) {
         let Some(mac) = own_mac(link, links, report.boot.known()) else {
             continue;
@@ -59,11 +60,15 @@ pub fn own_mac<'a>(
     boot: Option<&'a Boot>,
 ) -> Option<&'a HardwareAddress> {
     let kernels = boot.and_then(|boot| boot.kernels.as_deref());
-    let card = kernels.and_then(|it| it.cards.iter().find(|card| card.name == link.name));
-    let is_its_bond =
-        |it: &Link| Some(&it.name) == link.master.as_ref() && it.kind.as_deref() == Some("bond");
-    card.and_then(|card| card.mac.as_ref())
-        .or_else(|| link.mac.as_ref().filter(|_| !links.iter().any(is_its_bond)))
+    let card = kernels.and_then(|kernels| kernels.cards.iter().find(|card| card.name == link.name));
+    if let Some(mac) = card.and_then(|card| card.mac.as_ref()) {
+        return Some(mac);
+    }
+
+    let is_in_bond = links.iter().any(|master| {
+        Some(&master.name) == link.master.as_ref() && master.kind.as_deref() == Some("bond")
+    });
+    if is_in_bond { None } else { link.mac.as_ref() }
 }
 
 #[cfg(test)]

@@ -36,22 +36,17 @@ pub struct Chassis {
 /// Returns the id and name of the only switch on the interface. Returns `None` if there are
 /// several, because then a device in between forwards LLDP.
 pub fn chassis_on(neighbours: &[Neighbour], iface: &IfaceName) -> Option<(String, Option<String>)> {
-    let here = neighbours
-        .iter()
-        .filter(|neighbour| neighbour.interface.as_ref() == Some(iface));
-    let ids: BTreeSet<(String, Option<String>)> = here
-        .filter(|neighbour| neighbour.chassis.is_switch)
-        .filter_map(|neighbour| {
-            Some((
-                neighbour.chassis.id.clone()?,
-                neighbour.chassis.name.clone(),
-            ))
-        })
-        .collect();
-    let distinct: BTreeSet<&String> = ids.iter().map(|(id, _)| id).collect();
-    if distinct.len() == 1 {
-        ids.into_iter().next_back()
-    } else {
-        None
+    let mut switches = BTreeSet::new();
+    for neighbour in neighbours {
+        if neighbour.interface.as_ref() == Some(iface)
+            && neighbour.chassis.is_switch
+            && let Some(id) = &neighbour.chassis.id
+        {
+            switches.insert((id, &neighbour.chassis.name));
+        }
     }
+
+    let &(first_id, _) = switches.first()?;
+    let &(id, name) = switches.last()?;
+    (id == first_id).then(|| (id.clone(), name.clone()))
 }

@@ -133,6 +133,7 @@ pub fn send_delay(before: &Fact, now: &Fact) -> Option<SendDelay> {
         Some(false) => return delay_of_change(before, now),
         None => {}
     }
+
     let is_new = match (before.without_value(), now.without_value()) {
         (Reading::Failed(was), Reading::Failed(is)) => !is.repeats(&was),
         (Reading::Absent, Reading::Absent) | (_, Reading::NeverHeard) => false,
@@ -151,9 +152,9 @@ fn delay_of_change(before: &Fact, now: &Fact) -> Option<SendDelay> {
     if traffic(before) != traffic(now) {
         return Some(SendDelay::AtOnce);
     }
+
     let (was, is) = (before.to_json(), now.to_json());
-    let both = was.known().zip(is.known());
-    both.and_then(|(was, is)| difference(family, was, is))
+    delay_of_value(family, was.known()?, is.known()?)
 }
 
 /// Returns what rules use of the learnt addresses: each port and VLAN that has any, whether it is busy,
@@ -180,37 +181,43 @@ fn traffic(fact: &Fact) -> Vec<(&IfaceName, Option<VlanId>, bool, Silence)> {
         .collect()
 }
 
-fn difference(family: Family, was: &Value, is: &Value) -> Option<SendDelay> {
+/// Returns the shortest delay of all differences, or `None` if there is none.
+fn delay_of_value(family: Family, was: &Value, is: &Value) -> Option<SendDelay> {
     match (was, is) {
-        (Value::Object(was), Value::Object(is)) if was.len() == is.len() => {
-            let of_field = |(key, is): (&String, &Value)| match (was.get(key), measure(family, key))
-            {
-                (None, _) => Some(SendDelay::AtOnce),
-                // A fluctuating value that becomes known or unknown does not match this arm, and is
-                // sent at once.
-                (Some(was), Some((due, step))) if was.is_null() == is.is_null() => (was != is)
-                    .then(|| {
-                        if is_near(was, is, step) {
-                            SendDelay::QuarterHour
-                        } else if key.ends_with(RECENT_LATENCY)
-                            && !is_near(was, is, LATENCY_JUMP_US)
-                        {
-                            SendDelay::AtOnce
-                        } else {
-                            due
-                        }
-                    }),
-                (Some(was), _) => difference(family, was, is),
-            };
-            is.iter().filter_map(of_field).min()
-        }
+        (Value::Object(was), Value::Object(is)) if was.len() == is.len() => is
+            .iter()
+            .filter_map(|(key, is)| delay_of_field(family, key, was.get(key), is))
+            .min(),
         (Value::Array(was), Value::Array(is)) if was.len() == is.len() => {
             let both = was.iter().zip(is);
-            both.filter_map(|(was, is)| difference(family, was, is))
+            both.filter_map(|(was, is)| delay_of_value(family, was, is))
                 .min()
         }
         _ => (was != is).then_some(SendDelay::AtOnce),
     }
+}
+
+fn delay_of_field(family: Family, key: &str, was: Option<&Value>, is: &Value) -> Option<SendDelay> {
+    let Some(was) = was else {
+        return Some(SendDelay::AtOnce);
+    };
+    let Some((delay, step)) = measure(family, key) else {
+        return delay_of_value(family, was, is);
+    };
+
+    if was == is {
+        return None;
+    }
+    // A measure that becomes known or unknown is sent at once.
+    if was.is_null() != is.is_null() {
+        return Some(SendDelay::AtOnce);
+    }
+    if is_near(was, is, step) {
+        return Some(SendDelay::QuarterHour);
+    }
+
+    let is_jump = key.ends_with(RECENT_LATENCY) && !is_near(was, is, LATENCY_JUMP_US);
+    Some(if is_jump { SendDelay::AtOnce } else { delay })
 }
 
 fn is_near(was: &Value, is: &Value, step: f64) -> bool {
@@ -233,7 +240,7 @@ mod tests {
                 "stats.srp.mcast_retx": retransmits,
             })
         };
-        let delay = |now| difference(Family::Cmap, &cmap(200, 1000, 0), &now);
+        let delay = |now| delay_of_value(Family::Cmap, &cmap(200, 1000, 0), &now);
         assert_eq!(delay(cmap(200, 1000, 0)), None);
         assert_eq!(delay(cmap(600, 1000, 0)), Some(SendDelay::QuarterHour));
         assert_eq!(delay(cmap(700, 2000, 0)), Some(SendDelay::Minute));
@@ -245,7 +252,7 @@ mod tests {
     #[test]
     fn only_heavy_traffic_is_sent_within_a_minute() {
         let host = |bytes: u64| json!({"traffic": [{"name": "eno1", "rx_bytes": bytes}]});
-        let delay = |bytes| difference(Family::Host, &host(0), &host(bytes));
+        let delay = |bytes| delay_of_value(Family::Host, &host(0), &host(bytes));
         assert_eq!(delay(1 << 20), Some(SendDelay::QuarterHour));
         assert_eq!(delay(1 << 30), Some(SendDelay::Minute));
     }
@@ -253,7 +260,7 @@ mod tests {
     #[test]
     fn dropped_frames_are_never_sent_at_once() {
         let host = |frames: u64| json!({"traffic": [{"rx_packets": frames, "rx_missed": frames}]});
-        let delay = |frames| difference(Family::Host, &host(0), &host(frames));
+        let delay = |frames| delay_of_value(Family::Host, &host(0), &host(frames));
         assert_eq!(delay(20), Some(SendDelay::QuarterHour));
         assert_eq!(delay(60_000), Some(SendDelay::Minute));
     }
@@ -261,7 +268,7 @@ mod tests {
     #[test]
     fn fluctuating_value_that_becomes_unknown_is_sent_at_once() {
         let (known, unknown) = (json!({"uptime_s": 5}), json!({"uptime_s": null}));
-        let delay = |was, is| difference(Family::Host, was, is);
+        let delay = |was, is| delay_of_value(Family::Host, was, is);
         assert_eq!(delay(&known, &unknown), Some(SendDelay::AtOnce));
         assert_eq!(delay(&unknown, &known), Some(SendDelay::AtOnce));
     }

@@ -1,10 +1,10 @@
 //! Abbreviates lists of names: `pve-01..08`.
 
 /// Joins names and collapses consecutive ones into ranges: `pve-01..05, pve-07`.
-pub fn listed<T: ToString>(things: impl IntoIterator<Item = T>) -> String {
-    let words: Vec<String> = things.into_iter().map(|thing| thing.to_string()).collect();
+pub fn listed<T: ToString>(names: impl IntoIterator<Item = T>) -> String {
+    let words: Vec<String> = names.into_iter().map(|name| name.to_string()).collect();
     let mut listed: Vec<String> = Vec::new();
-    for run in words.chunk_by(|one, next| follows(one, next)) {
+    for run in words.chunk_by(|name, next| are_consecutive(name, next)) {
         match run {
             [first, _, .., last] => {
                 let (_, number) = numbered(last);
@@ -22,24 +22,25 @@ pub fn group_by_words<'a, T>(
     lines: &'a [T],
     parts: impl Fn(&'a T) -> (&'a str, &'a str),
 ) -> Vec<LineGroup<'a, T>> {
-    let mut groups: Vec<(&str, Vec<&T>)> = Vec::new();
+    let mut groups: Vec<LineGroup<'a, T>> = Vec::new();
     for line in lines {
         let (_, words) = parts(line);
-        match groups.iter_mut().find(|(other, _)| *other == words) {
-            Some((_, lines)) => lines.push(line),
-            None => groups.push((words, vec![line])),
+        match groups.iter_mut().find(|group| group.words == words) {
+            Some(group) => group.lines.push(line),
+            None => groups.push(LineGroup {
+                nodes: String::new(),
+                words,
+                lines: vec![line],
+            }),
         }
     }
-    let group = |(words, lines): (&'a str, Vec<&'a T>)| {
-        let mut nodes: Vec<&str> = lines.iter().map(|line| parts(line).0).collect();
+
+    for group in &mut groups {
+        let mut nodes: Vec<&str> = group.lines.iter().map(|&line| parts(line).0).collect();
         nodes.dedup();
-        LineGroup {
-            nodes: listed(nodes),
-            words,
-            lines,
-        }
-    };
-    groups.into_iter().map(group).collect()
+        group.nodes = listed(nodes);
+    }
+    groups
 }
 
 /// The same text reported by several nodes.
@@ -56,12 +57,17 @@ fn numbered(name: &str) -> (&str, &str) {
     name.split_at(stem.len())
 }
 
-fn follows(one: &str, next: &str) -> bool {
-    let ((stem, number), (of_next, next)) = (numbered(one), numbered(next));
-    let counts_on = number.parse().ok().zip(next.parse::<u64>().ok());
-    stem == of_next
-        && number.len() == next.len()
-        && counts_on.is_some_and(|(one, next): (u64, u64)| one + 1 == next)
+fn are_consecutive(name: &str, next: &str) -> bool {
+    let (stem, digits) = numbered(name);
+    let (next_stem, next_digits) = numbered(next);
+    if stem != next_stem || digits.len() != next_digits.len() {
+        return false;
+    }
+
+    match (digits.parse::<u64>(), next_digits.parse::<u64>()) {
+        (Ok(number), Ok(next_number)) => number + 1 == next_number,
+        _ => false,
+    }
 }
 
 #[cfg(test)]

@@ -20,15 +20,18 @@ impl PveVersion {
     /// Returns the counters that changed, or all of them if pmxcfs restarted.
     pub fn changed_since<'a>(&'a self, before: &'a Self) -> BTreeSet<&'a str> {
         let restarted = self.start_time != before.start_time;
-        let gone = before
-            .counters
-            .keys()
-            .filter(|key| !self.counters.contains_key(*key));
-        let changed = self
-            .counters
-            .iter()
-            .filter(|(key, count)| restarted || before.counters.get(*key) != Some(count))
-            .map(|(key, _)| key);
-        changed.chain(gone).map(String::as_str).collect()
+
+        let mut changed = BTreeSet::new();
+        for (key, count) in &self.counters {
+            if restarted || before.counters.get(key) != Some(count) {
+                changed.insert(key.as_str());
+            }
+        }
+        for key in before.counters.keys() {
+            if !self.counters.contains_key(key) {
+                changed.insert(key.as_str());
+            }
+        }
+        changed
     }
 }

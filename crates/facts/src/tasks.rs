@@ -33,8 +33,8 @@ pub struct Tasks {
 impl Tasks {
     /// Returns the storages that running tasks write to.
     pub fn written_storages(&self) -> impl Iterator<Item = &str> {
-        let tasks = self.running.iter().filter(|it| it.alive != Some(false));
-        tasks.filter_map(|it| it.storage.as_deref())
+        let tasks = self.running.iter().filter(|task| task.alive != Some(false));
+        tasks.filter_map(|task| task.storage.as_deref())
     }
 }
 

@@ -43,13 +43,14 @@ fn changed(was: &Bridge, is: &Bridge) -> Option<Change> {
     if found.is_empty() {
         return None;
     }
+
     let mut clauses = Vec::new();
     match (was.vlan_filtering, is.vlan_filtering) {
         (Some(true), Some(false)) => clauses.push("is not VLAN-aware any more".to_owned()),
         (Some(false), Some(true)) => clauses.push("is VLAN-aware".to_owned()),
         _ => {}
     }
-    clauses.extend(vlans(
+    clauses.extend(vlan_clauses(
         "the bridge itself",
         was.vlans.as_deref(),
         is.vlans.as_deref(),
@@ -58,7 +59,7 @@ fn changed(was: &Bridge, is: &Bridge) -> Option<Change> {
         match pair {
             ItemChange::Came(port) => clauses.push(format!("port {} joined", port.name)),
             ItemChange::Went(port) => clauses.push(format!("port {} left", port.name)),
-            ItemChange::Stayed(was, is) => clauses.extend(port(was, is)),
+            ItemChange::Stayed(was, is) => clauses.extend(port_clauses(was, is)),
         }
     }
     clauses.extend(became(
@@ -67,29 +68,26 @@ fn changed(was: &Bridge, is: &Bridge) -> Option<Change> {
         was.operstate.as_ref(),
         is.operstate.as_ref(),
     ));
+
     let sentence = sentence(name(is), &clauses)?;
     Some(Change::new(Family::Bridges, name(is), sentence).with(found))
 }
 
-fn port(was: &BridgePort, is: &BridgePort) -> Vec<String> {
+fn port_clauses(was: &BridgePort, is: &BridgePort) -> Vec<String> {
     let name = format!("port {}", is.name);
-    let mut clauses = vlans(&name, was.vlans.as_deref(), is.vlans.as_deref());
+    let mut clauses = vlan_clauses(&name, was.vlans.as_deref(), is.vlans.as_deref());
     clauses.extend(became(&name, "", was.state.as_ref(), is.state.as_ref()));
     clauses
 }
 
-fn vlans(who: &str, was: Option<&[VlanRange]>, is: Option<&[VlanRange]>) -> Vec<String> {
-    let (Some(was), Some(is)) = (was, is) else {
-        return if was == is {
-            Vec::new()
-        } else {
-            vec![format!(
-                "{who}: its VLANs are {}",
-                if is.is_some() { "known" } else { "unknown" }
-            )]
-        };
+fn vlan_clauses(who: &str, was: Option<&[VlanRange]>, is: Option<&[VlanRange]>) -> Vec<String> {
+    let (was, is) = match (was, is) {
+        (Some(was), Some(is)) => (ids(was), ids(is)),
+        (None, Some(_)) => return vec![format!("{who}: its VLANs are known")],
+        (Some(_), None) => return vec![format!("{who}: its VLANs are unknown")],
+        (None, None) => return Vec::new(),
     };
-    let (was, is) = (ids(was), ids(is));
+
     let mut clauses = Vec::new();
     let lost: Vec<u16> = was.difference(&is).copied().collect();
     let got: Vec<u16> = is.difference(&was).copied().collect();
@@ -121,6 +119,7 @@ fn ranges(ids: &[u16]) -> String {
             _ => runs.push((id, id)),
         }
     }
+
     let named: Vec<String> = runs
         .iter()
         .take(MAX_RANGES)

@@ -97,45 +97,37 @@ fn quorum_clauses(before: &Corosync, after: &Corosync) -> Vec<String> {
         _ => {}
     }
 
-    let counts = |corosync: &Corosync| {
-        (
-            corosync.total_votes,
-            corosync.quorum,
-            corosync.expected_votes,
-        )
-    };
-    if !clauses.is_empty() || counts(before) != counts(after) {
-        let number = |value: Option<u32>| {
-            value.map_or_else(|| "unknown".to_owned(), |votes| votes.to_string())
-        };
-        let (votes, expected) = (number(after.total_votes), number(after.expected_votes));
+    let has_same_votes = before.total_votes == after.total_votes
+        && before.quorum == after.quorum
+        && before.expected_votes == after.expected_votes;
+    if !clauses.is_empty() || !has_same_votes {
         clauses.push(format!(
-            "{votes} of {expected} votes, {} needed",
-            number(after.quorum)
+            "{} of {} votes, {} needed",
+            or_unknown(after.total_votes),
+            or_unknown(after.expected_votes),
+            or_unknown(after.quorum)
         ));
     }
 
     if before.qdevice != after.qdevice {
-        let flags = |corosync: &Corosync| {
-            corosync
-                .qdevice
-                .as_ref()
-                .and_then(|qdevice| qdevice.flags.clone())
-        };
-        let what = became("qdevice", "", flags(before).as_ref(), flags(after).as_ref());
+        let what = became("qdevice", "", qdevice_flags(before), qdevice_flags(after));
         clauses.push(what.unwrap_or_else(|| "the qdevice's votes changed".to_owned()));
     }
 
     if clauses.is_empty() && before.flags != after.flags {
-        let flags_text = |corosync: &Corosync| corosync.flags.as_ref().map(|flags| flags.join(" "));
-        clauses.extend(became(
-            "flags",
-            "",
-            flags_text(before).as_ref(),
-            flags_text(after).as_ref(),
-        ));
+        let was = before.flags.as_ref().map(|flags| flags.join(" "));
+        let is = after.flags.as_ref().map(|flags| flags.join(" "));
+        clauses.extend(became("flags", "", was.as_ref(), is.as_ref()));
     }
     clauses
+}
+
+fn or_unknown(votes: Option<u32>) -> String {
+    votes.map_or_else(|| "unknown".to_owned(), |votes| votes.to_string())
+}
+
+fn qdevice_flags(corosync: &Corosync) -> Option<&String> {
+    corosync.qdevice.as_ref()?.flags.as_ref()
 }
 
 /// Describes, per link, which peers were lost or reconnected.

@@ -17,7 +17,7 @@ pub(super) fn pairs<'a, T, K: Eq + Hash>(
     after: &'a [T],
     key: impl Fn(&'a T) -> K,
 ) -> Vec<ItemChange<'a, T>> {
-    let mut there: HashMap<K, &T> = after.iter().map(|thing| (key(thing), thing)).collect();
+    let mut there: HashMap<K, &T> = after.iter().map(|item| (key(item), item)).collect();
     let mut pairs: Vec<ItemChange<'a, T>> = before
         .iter()
         .map(|was| match there.remove(&key(was)) {
@@ -26,7 +26,7 @@ pub(super) fn pairs<'a, T, K: Eq + Hash>(
         })
         .collect();
     // Append the items that exist only in `after`, in their original order.
-    let came = after.iter().filter(|thing| there.contains_key(&key(thing)));
+    let came = after.iter().filter(|item| there.contains_key(&key(item)));
     pairs.extend(came.map(ItemChange::Came));
     pairs
 }

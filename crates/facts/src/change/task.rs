@@ -7,29 +7,29 @@ use crate::tasks::{Task, TaskOutcome, Tasks};
 use crate::text::counted;
 
 pub(super) fn changes(before: &Tasks, after: &Tasks) -> Vec<Change> {
-    let key = |running: &crate::tasks::RunningTask| (running.task.pid, running.task.pid_start);
-    let paired = pairs(&before.running, &after.running, key).into_iter();
-    paired
-        .filter_map(|pair| match pair {
-            ItemChange::Came(running) => Some(change(&running.task, "began")),
+    let mut changes = Vec::new();
+    for pair in pairs(&before.running, &after.running, |running| {
+        (running.task.pid, running.task.pid_start)
+    }) {
+        match pair {
+            ItemChange::Came(running) => changes.push(change(&running.task, "began")),
             ItemChange::Went(running) => {
-                Some(change(&running.task, &how_it_ended(&running.task, after)))
+                changes.push(change(&running.task, &how_it_ended(&running.task, after)));
             }
             ItemChange::Stayed(was, is) if was.alive != is.alive && is.alive == Some(false) => {
-                Some(change(&is.task, "has no process any more"))
+                changes.push(change(&is.task, "has no process any more"));
             }
-            ItemChange::Stayed(..) => None,
-        })
-        .collect()
+            ItemChange::Stayed(..) => {}
+        }
+    }
+    changes
 }
 
 fn change(task: &Task, what: &str) -> Change {
-    let of = task
-        .id
-        .as_deref()
-        .map(|id| format!(" {id}"))
-        .unwrap_or_default();
-    let subject = format!("{}{of}", task.kind);
+    let subject = match &task.id {
+        Some(id) => format!("{} {id}", task.kind),
+        None => task.kind.to_string(),
+    };
     let sentence = format!("{subject} on {} by {} {what}", task.node, task.user);
     Change::new(Family::Tasks, subject, sentence)
 }

@@ -30,21 +30,21 @@ impl Difference {
 
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (before, after) = (short(&self.before), short(&self.after));
+        let (before, after) = (shortened(&self.before), shortened(&self.after));
         write!(f, "{} is {after}, was {before}", self.path)
     }
 }
 
-fn short(value: &Value) -> String {
-    let descriptions = match value {
+fn shortened(value: &Value) -> String {
+    let text = match value {
         Value::Null => return "unknown".to_owned(),
         Value::String(text) => text.clone(),
         other => other.to_string(),
     };
-    if descriptions.chars().count() <= MAX_VALUE_CHARS {
-        return descriptions;
+    if text.chars().count() <= MAX_VALUE_CHARS {
+        return text;
     }
-    let mut cut: String = descriptions.chars().take(MAX_VALUE_CHARS).collect();
+    let mut cut: String = text.chars().take(MAX_VALUE_CHARS).collect();
     cut.push('…');
     cut
 }

@@ -6,12 +6,26 @@ use super::{Daemon, Journal, JournalEvent, Meaning};
 const REASON_WITHIN_MS: u64 = 10_000;
 /// The words with which systemd begins a run of a daemon.
 const STARTS: &str = "Starting ";
+/// The words with which systemd reports a failed run.
+const FAILS: &str = "process exited";
 
 impl Daemon {
     /// Whether systemd says these words about the daemon's unit.
-    fn is_said(self, line: &JournalEvent, words: &str) -> bool {
+    fn systemd_says(self, line: &JournalEvent, words: &str) -> bool {
         let unit = format!("{}.service", self.unit());
         is_from(line, "systemd") && line.message.contains(&unit) && line.message.contains(words)
+    }
+
+    /// Whether the line is an error of this daemon, close to systemd's line about its `end`.
+    fn explains_exit(self, line: &JournalEvent, end: &JournalEvent) -> bool {
+        let (Some(logged), Some(ended)) = (line.time, end.time) else {
+            return false;
+        };
+
+        is_from(line, self.name())
+            && line.is_error()
+            && logged.as_millisecond().abs_diff(ended.as_millisecond()) <= REASON_WITHIN_MS
+            && !line.message.contains("Engine exiting")
     }
 }
 
@@ -30,36 +44,49 @@ impl Journal {
     /// Returns the lines that [`Self::exit_reason`] needs. They must follow those of
     /// [`Self::distress`], which keeps old crashes: a later start shows that those are over.
     pub(super) fn exit_lines(&self) -> impl Iterator<Item = &JournalEvent> {
-        let lines = |daemon: Daemon| {
-            let is_crash = |line: &JournalEvent| line.meaning == Some(Meaning::DaemonCrashed);
-            let start = self.events.iter().rfind(|it| daemon.is_said(it, STARTS));
-            let start = start.filter(|_| self.events.iter().any(is_crash));
-            let (end, error) = self.exit(daemon).unzip();
-            [start, error.flatten(), end]
-        };
-        let lines = [Daemon::Corosync, Daemon::Pmxcfs].map(lines);
-        lines.into_iter().flatten().flatten()
+        let has_crash = self
+            .events
+            .iter()
+            .any(|line| line.meaning == Some(Meaning::DaemonCrashed));
+
+        let mut lines: Vec<&JournalEvent> = Vec::new();
+        for daemon in [Daemon::Corosync, Daemon::Pmxcfs] {
+            if has_crash {
+                lines.extend(
+                    self.events
+                        .iter()
+                        .rfind(|line| daemon.systemd_says(line, STARTS)),
+                );
+            }
+            if let Some((end, error)) = self.exit(daemon) {
+                lines.extend(error);
+                lines.push(end);
+            }
+        }
+        lines.into_iter()
     }
 
     /// Returns systemd's line about the exit, and the daemon's error.
     fn exit(&self, daemon: Daemon) -> Option<(&JournalEvent, Option<&JournalEvent>)> {
-        let identifier = daemon.name();
-        let says = |line: &JournalEvent, words: &str| daemon.is_said(line, words);
-        let last_run = self.events.rsplit(|line| says(line, STARTS)).next()?;
-        let has_failed = |line: &JournalEvent| says(line, "process exited");
-        let mut lines = last_run.iter();
-        let end = lines.find(|line| has_failed(line) || says(line, "Deactivated successfully"))?;
-        let is_reason = |line: &&JournalEvent| {
-            let apart_ms = (line.time.zip(end.time))
-                .map(|(one, other)| one.as_millisecond().abs_diff(other.as_millisecond()));
-            is_from(line, identifier)
-                && line.is_error()
-                && apart_ms.is_some_and(|ms| ms <= REASON_WITHIN_MS)
-                && !line.message.contains("Engine exiting")
+        let last_run = self
+            .events
+            .rsplit(|line| daemon.systemd_says(line, STARTS))
+            .next()?;
+        let end = last_run.iter().find(|line| {
+            daemon.systemd_says(line, FAILS)
+                || daemon.systemd_says(line, "Deactivated successfully")
+        })?;
+
+        let is_killed =
+            daemon.systemd_says(end, "code=killed") || daemon.systemd_says(end, "code=dumped");
+        let error = if is_killed {
+            None
+        } else {
+            last_run
+                .iter()
+                .rfind(|line| daemon.explains_exit(line, end))
         };
-        let is_killed = says(end, "code=killed") || says(end, "code=dumped");
-        let error = last_run.iter().rfind(is_reason).filter(|_| !is_killed);
-        (error.is_some() || has_failed(end)).then_some((end, error))
+        (error.is_some() || daemon.systemd_says(end, FAILS)).then_some((end, error))
     }
 }
 

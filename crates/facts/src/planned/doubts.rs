@@ -96,7 +96,10 @@ fn changed_options(change: &Change<'_>) -> Vec<Doubt> {
             replaced.insert((name, &option.key));
         }
 
-        let is_running = change.running.link(name).and_then(|link| has(link, option));
+        let is_running = change
+            .running
+            .link(name)
+            .and_then(|link| has_option(link, option));
         if is_running.map_or(is_new, |is_running| !is_running) {
             doubts.push(Doubt::new(name, option.clone(), DoubtKind::Added));
         }
@@ -123,7 +126,7 @@ fn unjudged<'a>(files: &Files<'a>) -> BTreeSet<(&'a str, &'a ConfOption)> {
 }
 
 /// Whether a running link has this option. `None` if the link does not show it.
-fn has(link: &Link, option: &ConfOption) -> Option<bool> {
+fn has_option(link: &Link, option: &ConfOption) -> Option<bool> {
     // A bond replaces the addresses of its ports.
     if option.key != "hwaddress" || link.bond_port.is_some() {
         return None;
