@@ -67,7 +67,7 @@ pub(crate) fn start(keeper: &Keeper, declared: &Declarations) {
 pub(crate) async fn before_verdict(keeper: &Keeper, declared: &Declarations, request: &Request) {
     let runner = Runner::new(keeper, declared, false);
     let is_switch = |part: &Element| matches!(part, Element::Switch(_) | Element::LacpSystem(_));
-    let (has_switch, came_ms) = (request.things.iter().any(is_switch), keeper.now().mono_ms);
+    let (has_switch, came_ms) = (request.elements.iter().any(is_switch), keeper.now().mono_ms);
     let can_move_guests = !request.nodes.is_empty() && request.action != Action::Network;
 
     let run = tokio::spawn(async move {

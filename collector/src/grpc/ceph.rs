@@ -12,7 +12,7 @@ use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::witness::NEEDED;
 use judge::gate::{
-    CephAnswer, CephDaemons, CephQuestion, CephQuestions, OLDEST_ANSWER_MS, Request, ceph_asking,
+    CephAnswer, CephDaemons, CephQuestion, CephQuestions, OLDEST_ANSWER_MS, Request, ceph_questions,
 };
 use proto::v1;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -92,7 +92,7 @@ async fn questions_for(
         return None;
     }
     let (now, declared, request) = (keeper.now(), declared.clone(), request.clone());
-    let asking = spawn_blocking(move || ceph_asking(&declared.scene(&view.seen, now), &request));
+    let asking = spawn_blocking(move || ceph_questions(&declared.scene(&view.seen, now), &request));
     // On failure, Ceph is not queried, and the verdict says so.
     asking.await.ok().flatten()
 }

@@ -22,9 +22,9 @@ use crate::verdicts::{GivenVerdict, VerdictRequest};
 pub(crate) fn request(nodes: Vec<NodeName>, check: &v1::CheckRequest) -> Result<Request, Status> {
     let mut request = Request::of_nodes(nodes, action(check.action)?);
     let switches = check.switches.iter().cloned().map(Element::Switch);
-    request.things.extend(switches);
+    request.elements.extend(switches);
     for link in &check.networks {
-        request.things.insert(network(*link)?);
+        request.elements.insert(network(*link)?);
     }
     Ok(request)
 }

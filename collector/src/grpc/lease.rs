@@ -33,9 +33,9 @@ pub(crate) fn begin(
 ) -> Result<LeaseRequest, Status> {
     let check = request.check.unwrap_or_default();
     let asked = judged_verdict::request(nodes, &check)?;
-    let is_nodes_or_one_switch = match (asked.nodes.is_empty(), asked.things.len()) {
-        (false, things) => things == 0,
-        (true, things) => things == 1 && check.networks.is_empty(),
+    let is_nodes_or_one_switch = match (asked.nodes.is_empty(), asked.elements.len()) {
+        (false, count) => count == 0,
+        (true, count) => count == 1 && check.networks.is_empty(),
     };
     if !is_nodes_or_one_switch {
         let why = "maintenance is for nodes, or for one switch";

@@ -4,7 +4,7 @@ use alerts::incident::Incident;
 use health::element::Element;
 use judge::lookup;
 use judge::rollout::RolloutChange;
-use judge::thing::{Kind, Thing, Things};
+use judge::thing::{Kind, NamedItem, NameIndex};
 use proto::v1;
 use tonic::Status;
 
@@ -74,7 +74,7 @@ pub(crate) fn find_things(
         )));
     }
 
-    let mut things = Things::of(
+    let mut index = NameIndex::of(
         &declared
             .scene(&view.seen, now)
             .with_leases(view.leases.as_deref()),
@@ -85,15 +85,15 @@ pub(crate) fn find_things(
         former.retain(|number| incidents.iter().all(|other| other.number != *number));
         let state = if incident.is_open() { "" } else { "over: " };
         let headline = &incident.lead.text(&view.found).headline;
-        things.add_incident(incident.number, &former, &format!("{state}{headline}"));
+        index.add_incident(incident.number, &former, &format!("{state}{headline}"));
     }
 
     let is_wanted =
         |kind| request.kinds.is_empty() || request.kinds.contains(&wire_kind(kind).into());
     let mut response = v1::FindThingsResponse::default();
     if request.is_search {
-        let mut found = things.search(names.first().map_or("", String::as_str));
-        found.retain(|thing| is_wanted(thing.kind));
+        let mut found = index.search(names.first().map_or("", String::as_str));
+        found.retain(|item| is_wanted(item.kind));
         response.things = found.iter().take(MAX_MATCHES).map(message).collect();
         response.omitted =
             u32::try_from(found.len().saturating_sub(MAX_MATCHES)).unwrap_or(u32::MAX);
@@ -101,23 +101,23 @@ pub(crate) fn find_things(
     }
 
     for name in names {
-        let thing = things
+        let item = index
             .find(name, &is_wanted)
             .map_err(|error| Status::not_found(error.to_string()))?;
         let own = incidents
             .iter()
-            .filter(|incident| concerns(incident, &thing, view));
+            .filter(|incident| concerns(incident, &item, view));
         response.things.push(v1::Thing {
             incidents: own.map(|incident| incident.number).collect(),
-            ..message(&thing)
+            ..message(&item)
         });
     }
     Ok(response)
 }
 
-fn concerns(incident: &Incident<'_>, thing: &Thing, view: &ClusterView) -> bool {
-    if thing.kind == Kind::Incident {
-        return thing.id == incident.number.to_string();
+fn concerns(incident: &Incident<'_>, item: &NamedItem, view: &ClusterView) -> bool {
+    if item.kind == Kind::Incident {
+        return item.id == incident.number.to_string();
     }
 
     for fault in &incident.faults {
@@ -127,27 +127,27 @@ fn concerns(incident: &Incident<'_>, thing: &Thing, view: &ClusterView) -> bool 
             elements.push(Element::Guest(hurt.guest.id));
         }
         // A node is not concerned merely because it has lost its connection to a faulty one.
-        if thing.kind != Kind::Node
+        if item.kind != Kind::Node
             && let Some(found) = fault.finding(&view.found)
         {
-            elements.extend(found.symptoms.iter().chain(&found.takes).cloned());
+            elements.extend(found.symptoms.iter().chain(&found.impact).cloned());
         }
 
-        if elements.iter().any(|element| thing.includes(element)) {
+        if elements.iter().any(|element| item.includes(element)) {
             return true;
         }
     }
     false
 }
 
-fn message(thing: &Thing) -> v1::Thing {
+fn message(item: &NamedItem) -> v1::Thing {
     v1::Thing {
-        kind: wire_kind(thing.kind).into(),
-        id: thing.id.clone(),
-        name: thing.name.clone(),
-        label: thing.label.clone(),
-        spelling: thing.spelling(),
-        subject: thing.elements.first().map(v1::Subject::from),
+        kind: wire_kind(item.kind).into(),
+        id: item.id.clone(),
+        name: item.name.clone(),
+        label: item.label.clone(),
+        spelling: item.spelling(),
+        subject: item.elements.first().map(v1::Subject::from),
         incidents: Vec::new(),
     }
 }

@@ -55,7 +55,7 @@ impl Preview<'_> {
         for (id, switch) in health.topology().switches {
             take_downs.push(TakeDown {
                 answer: self.judge(Request {
-                    things: [Element::Switch(id.0.clone())].into(),
+                    elements: [Element::Switch(id.0.clone())].into(),
                     ..Request::of_nodes([], Action::Reboot)
                 }),
                 target: TakeDownTarget::Switch {

@@ -245,7 +245,7 @@ mod tests {
                 impact: Impact::default(),
             };
             for step in [opened, closed] {
-                incidents.fold(&IncidentTransition {
+                incidents.apply(&IncidentTransition {
                     fault: day.into(),
                     place: Place::first(day.into()),
                     at_unix_ms: unix_ms(day * DAY),

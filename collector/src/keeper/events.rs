@@ -368,7 +368,7 @@ impl Events {
                 for event in &decision.events {
                     self.kept.take(event);
                 }
-                self.kept.fold(&decision);
+                self.kept.apply(&decision);
                 self.revision = revision;
                 return self.finish_append(&decision);
             }
@@ -418,7 +418,7 @@ impl Events {
 
         let mut expected = self.kept.clone();
         if let Some(own) = &written {
-            expected.fold(own);
+            expected.apply(own);
         }
         let has_moved = snapshot.revision != self.revision;
         self.revision = snapshot.revision;

@@ -113,7 +113,7 @@ impl PendingSteps {
 
     pub(super) fn decide_leases(&mut self, steps: Vec<lease::LeaseTransition>) {
         for step in &steps {
-            self.leases_ahead.fold(step);
+            self.leases_ahead.apply(step);
         }
         self.waiting_leases.extend(steps);
     }
@@ -131,7 +131,7 @@ impl PendingSteps {
     pub(crate) fn decide_alerts(&mut self, steps: Vec<alert::AlertTransition>) {
         let ahead = Arc::make_mut(&mut self.alerts_ahead);
         for step in &steps {
-            ahead.fold(step);
+            ahead.apply(step);
         }
         self.waiting_alerts.extend(steps);
         self.compact();
@@ -153,7 +153,7 @@ impl PendingSteps {
 
     pub(crate) fn decide(&mut self, steps: Vec<IncidentTransition>) {
         for step in &steps {
-            Arc::make_mut(&mut self.ahead).fold(step);
+            Arc::make_mut(&mut self.ahead).apply(step);
         }
         self.waiting.extend(steps);
         self.compact();
@@ -332,8 +332,8 @@ mod tests {
         let (incidents, alerts) = (steps.take_incidents(), steps.take_alerts());
         assert!(incidents.len() + alerts.len() < MAX_WAITING_STEPS);
         let mut stored = (Incidents::default(), Alerts::default());
-        incidents.iter().for_each(|step| stored.0.fold(step));
-        alerts.iter().for_each(|step| stored.1.fold(step));
+        incidents.iter().for_each(|step| stored.0.apply(step));
+        alerts.iter().for_each(|step| stored.1.apply(step));
         assert_eq!(stored.0.open().count(), 1);
         assert_eq!(stored.1.owed().count(), 0);
         assert_eq!(

@@ -177,25 +177,25 @@ impl LedgerState {
     }
 
     /// Applies the batch's changes to incidents, leases and alerts.
-    pub fn fold(&mut self, decision: &Decision) {
+    pub fn apply(&mut self, decision: &Decision) {
         if !decision.transitions.is_empty() {
             let incidents = Arc::make_mut(&mut self.incidents);
             for step in &decision.transitions {
-                incidents.fold(step);
+                incidents.apply(step);
             }
         }
 
         if !decision.leases.is_empty() {
             let leases = Arc::make_mut(&mut self.leases);
             for step in &decision.leases {
-                leases.fold(step);
+                leases.apply(step);
             }
         }
 
         if !decision.alerts.is_empty() {
             let alerts = Arc::make_mut(&mut self.alerts);
             for step in &decision.alerts {
-                alerts.fold(step);
+                alerts.apply(step);
             }
         }
     }

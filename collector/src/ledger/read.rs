@@ -80,9 +80,9 @@ pub(super) fn snapshot(sql: &dyn Sql, cluster: &str) -> SqlResult<Snapshot> {
     let kept = LedgerState {
         spools: spools(sql, cluster)?,
         last_place: head.last_place,
-        incidents: fold(sql, cluster, "transition", incidents, Incidents::fold)?,
+        incidents: fold(sql, cluster, "transition", incidents, Incidents::apply)?,
         leases: leases(sql, cluster)?,
-        alerts: fold(sql, cluster, "alert_step", Alerts::default(), Alerts::fold)?,
+        alerts: fold(sql, cluster, "alert_step", Alerts::default(), Alerts::apply)?,
     };
     Ok(Snapshot {
         revision: head.revision,
@@ -92,7 +92,7 @@ pub(super) fn snapshot(sql: &dyn Sql, cluster: &str) -> SqlResult<Snapshot> {
 }
 
 pub(super) fn leases(sql: &dyn Sql, cluster: &str) -> SqlResult<Arc<Leases>> {
-    fold(sql, cluster, "lease_step", Leases::default(), Leases::fold)
+    fold(sql, cluster, "lease_step", Leases::default(), Leases::apply)
 }
 
 pub(super) fn spools(

@@ -315,7 +315,7 @@ impl Cluster {
                 });
             }
         }
-        head.kept.fold(decision);
+        head.kept.apply(decision);
         for step in &decision.transitions {
             let opening = self.steps.iter().find(|kept| kept.step.fault == step.fault);
             self.steps.push(KeptStep {

@@ -473,7 +473,7 @@ async fn snapshot_reflects_appended_lease_changes() {
             reason: "new kernel".to_owned(),
             planned_s: 600,
             overrode: None,
-            stood_against: BTreeSet::new(),
+            known_objections: BTreeSet::new(),
             waits_for_end: false,
             request_id: String::new(),
             before: BTreeMap::new(),
@@ -489,7 +489,7 @@ async fn snapshot_reflects_appended_lease_changes() {
                 at_unix_ms: 1_700_000_000_000,
                 step,
             };
-            leases.fold(&step);
+            leases.apply(&step);
             let made = decision(revision + 1, vec![]);
             let made = Arc::new(Decision {
                 leases: vec![step],

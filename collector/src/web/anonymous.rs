@@ -90,14 +90,14 @@ mod tests {
                 answer: Answer::NoGo,
                 sentence: "NO-GO".to_owned(),
             }),
-            stood_against: BTreeSet::new(),
+            known_objections: BTreeSet::new(),
             waits_for_end: false,
             request_id: String::new(),
             before: BTreeMap::new(),
         }));
         let mut leases = Leases::default();
         for step in [granted].iter().chain(steps) {
-            leases.fold(&LeaseTransition {
+            leases.apply(&LeaseTransition {
                 number: 1,
                 at_unix_ms: basis.now.unix_ms,
                 step: step.clone(),

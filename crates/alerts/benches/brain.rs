@@ -44,11 +44,11 @@ fn main() -> ExitCode {
             );
         }),
         with_guests("check of a switch", Duration::from_millis(100), |fixture| {
-            let things = [Element::Switch("sw-a".to_owned())].into();
+            let elements = [Element::Switch("sw-a".to_owned())].into();
             check(
                 fixture,
                 &Request {
-                    things,
+                    elements,
                     ..Request::of_nodes([], Action::Reboot)
                 },
             );

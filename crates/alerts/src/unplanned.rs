@@ -119,7 +119,7 @@ mod tests {
     ) -> Vec<UnplannedShutdown> {
         let found = rule::findings(&fixture.scene());
         for step in watch.update(incidents, &found, &fixture.scene()) {
-            incidents.fold(&step);
+            incidents.apply(&step);
         }
         let leases = fixture.leases.as_ref().unwrap();
         UnplannedShutdown::all(incidents, leases, &fixture.cluster, fixture.now)

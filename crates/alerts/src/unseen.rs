@@ -10,7 +10,7 @@ use serde_json::Value;
 use facts::name::{NodeName, is_guest_interface};
 use facts::name_list::listed;
 use facts::report::Family;
-use judge::text::lasting;
+use judge::text::format_duration;
 
 /// A change that is stored this long after it happened was not seen live.
 const LATE_MS: i64 = 10_000;
@@ -211,7 +211,7 @@ impl Outage<'_> {
             Some(ms) if ms < EXACT_MS => {
                 format!("{nodes} had no {what} for {} s", (ms / 1_000).max(1))
             }
-            Some(ms) => format!("{nodes} had no {what} for {}", lasting(ms)),
+            Some(ms) => format!("{nodes} had no {what} for {}", format_duration(ms)),
         };
         format!("{news} (reported afterwards)")
     }

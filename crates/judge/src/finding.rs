@@ -62,17 +62,18 @@ pub struct Finding {
     /// operator has accepted the finding, it warns again when they change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<u32>,
-    /// The description. The guests that it names as hurt follow from `subject` and `takes`.
+    /// The description. The guests that it names as hurt follow from `subject` and `impact`.
     pub text: Text,
     pub evidence: Vec<Evidence>,
     /// Further readings that the finding rests on. They have nothing to show to a reader.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_inputs: Vec<(NodeName, Family)>,
     /// The cluster components that this finding reports as lost or impaired. Another finding counts
-    /// as its cause if that finding's `takes` covers all of them.
+    /// as its cause if that finding's `impact` covers all of them.
     pub symptoms: BTreeSet<Element>,
     /// The cluster components that are lost as a result of this fault.
-    pub takes: BTreeSet<Element>,
+    #[serde(rename = "takes")]
+    pub impact: BTreeSet<Element>,
     /// The steps that fix the problem.
     pub remedy: Vec<String>,
     /// Instructions to undo the remedy. Empty if the remedy changes nothing.
@@ -122,7 +123,7 @@ impl Finding {
             text: text.into(),
             evidence: Vec::new(),
             other_inputs: Vec::new(),
-            takes: BTreeSet::new(),
+            impact: BTreeSet::new(),
             remedy: Vec::new(),
             undo: String::new(),
             recovery: String::new(),
@@ -163,7 +164,7 @@ impl Finding {
     }
 
     #[must_use]
-    pub fn is_over_by_any(mut self) -> Self {
+    pub fn closes_on_any_evidence(mut self) -> Self {
         self.is_over_by_any = true;
         self
     }
@@ -176,7 +177,7 @@ impl Finding {
     }
 
     #[must_use]
-    pub fn seen_in(mut self, node: &NodeName, family: Family, words: impl Into<String>) -> Self {
+    pub fn with_evidence(mut self, node: &NodeName, family: Family, words: impl Into<String>) -> Self {
         self.evidence.push(Evidence {
             node: node.clone(),
             family,
@@ -187,14 +188,14 @@ impl Finding {
 
     /// Sets the components that the finding reports as lost. The default is its subject.
     #[must_use]
-    pub fn is_loss_of(mut self, elements: impl IntoIterator<Item = Element>) -> Self {
+    pub fn with_symptoms(mut self, elements: impl IntoIterator<Item = Element>) -> Self {
         self.symptoms = elements.into_iter().collect();
         self
     }
 
     #[must_use]
-    pub fn takes(mut self, elements: impl IntoIterator<Item = Element>) -> Self {
-        self.takes.extend(elements);
+    pub fn impact(mut self, elements: impl IntoIterator<Item = Element>) -> Self {
+        self.impact.extend(elements);
         self
     }
 
@@ -242,7 +243,7 @@ impl Finding {
         let mut nodes = self.subject.nodes();
         if nodes.is_empty() {
             nodes.extend(self.evidence.iter().map(|evidence| &evidence.node));
-            let lost = self.symptoms.iter().chain(&self.takes);
+            let lost = self.symptoms.iter().chain(&self.impact);
             let own = lost.filter(|element| !matches!(element, Element::Knet { .. }));
             nodes.extend(own.flat_map(Element::nodes));
         }
@@ -260,13 +261,13 @@ impl Finding {
         if let Element::Service(_) = self.subject {
             losses.push(self.subject.clone());
         }
-        for lost in &self.takes {
+        for lost in &self.impact {
             if Harm::can_come_from(lost) {
                 losses.push(lost.clone());
             }
         }
 
-        for lost in self.takes.iter().chain([&self.subject]) {
+        for lost in self.impact.iter().chain([&self.subject]) {
             let Element::Storage(id) = lost else {
                 continue;
             };
@@ -305,14 +306,14 @@ impl Finding {
     }
 
     pub(crate) fn is_taken(&self, element: &Element) -> bool {
-        self.takes.iter().any(|taken| taken.holds(element))
+        self.impact.iter().any(|taken| taken.holds(element))
     }
 
-    /// Whether one entry of `self.takes` covers all symptoms of `other`. `false` if `other` has no
+    /// Whether one entry of `self.impact` covers all symptoms of `other`. `false` if `other` has no
     /// symptoms, as with a deliberate shutdown.
     fn takes_all_of(&self, other: &Self) -> bool {
         let holds_all = |taken: &Element| other.symptoms.iter().all(|element| taken.holds(element));
-        !other.symptoms.is_empty() && self.takes.iter().any(holds_all)
+        !other.symptoms.is_empty() && self.impact.iter().any(holds_all)
     }
 
     pub fn key(&self) -> (RuleId, &Element) {
@@ -349,7 +350,7 @@ impl Finding {
             merged.nodes.extend(other.nodes.iter().cloned());
             merged.evidence.extend(other.evidence.iter().cloned());
             merged.symptoms.extend(other.symptoms.iter().cloned());
-            merged.takes.extend(other.takes.iter().cloned());
+            merged.impact.extend(other.impact.iter().cloned());
         }
 
         let (mut texts, mut remedies) = (Vec::new(), Vec::new());
@@ -401,9 +402,9 @@ mod tests {
     #[test]
     fn cause_explains_its_effects_but_not_itself() {
         let ports = [iface("pve-01", "eno1"), iface("pve-02", "eno1")];
-        let switch = finding(Element::Switch("a".to_owned())).takes(ports.clone());
-        let bond = finding(iface("pve-01", "bond0")).is_loss_of([ports[0].clone()]);
-        let other = finding(iface("pve-01", "bond1")).is_loss_of([iface("pve-01", "eno9")]);
+        let switch = finding(Element::Switch("a".to_owned())).impact(ports.clone());
+        let bond = finding(iface("pve-01", "bond0")).with_symptoms([ports[0].clone()]);
+        let other = finding(iface("pve-01", "bond1")).with_symptoms([iface("pve-01", "eno9")]);
         assert!(switch.explains(&bond));
         assert!(!switch.explains(&other));
         assert!(!bond.explains(&switch));
@@ -432,7 +433,7 @@ mod tests {
 
     #[test]
     fn lost_node_explains_links_to_it() {
-        let down = finding(Element::Node(node("pve-04"))).takes([Element::Node(node("pve-04"))]);
+        let down = finding(Element::Node(node("pve-04"))).impact([Element::Node(node("pve-04"))]);
         let link = LinkNumber::try_from(0).unwrap();
         let knet = |from, to| Element::Knet {
             from: node(from),
@@ -445,8 +446,8 @@ mod tests {
 
     #[test]
     fn findings_that_cause_each_other_do_not_explain_each_other() {
-        let one = finding(iface("pve-01", "bond0")).takes([iface("pve-01", "eno1")]);
-        let other = finding(iface("pve-01", "eno1")).takes([iface("pve-01", "bond0")]);
+        let one = finding(iface("pve-01", "bond0")).impact([iface("pve-01", "eno1")]);
+        let other = finding(iface("pve-01", "eno1")).impact([iface("pve-01", "bond0")]);
         assert!(!one.explains(&other));
         assert!(!other.explains(&one));
     }

@@ -220,8 +220,8 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
     });
 
     let mut unneeded = path_test_failed::faults(scene, false);
-    unneeded.extend(vlan_missing::unneeded(scene));
-    unneeded.extend(mtu_mismatch::unneeded(scene));
+    unneeded.extend(vlan_missing::faults_in_unused_vlans(scene));
+    unneeded.extend(mtu_mismatch::faults_in_unused_vlans(scene));
 
     let mut summary = Summary {
         not_tested: not_tested(scene, !faults.is_empty()),

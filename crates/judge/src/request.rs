@@ -56,7 +56,8 @@ pub struct Request {
     pub action: Action,
     /// The targets that are not nodes, such as a switch or a corosync network.
     #[serde(default)]
-    pub things: BTreeSet<Element>,
+    #[serde(rename = "things")]
+    pub elements: BTreeSet<Element>,
 }
 
 impl Request {
@@ -64,18 +65,18 @@ impl Request {
         Self {
             nodes: nodes.into_iter().collect(),
             action,
-            things: BTreeSet::new(),
+            elements: BTreeSet::new(),
         }
     }
 
     pub(crate) fn names(&self) -> String {
         let nodes = self.nodes.iter().map(ToString::to_string);
-        enumerated(nodes.chain(self.things.iter().map(ToString::to_string)))
+        enumerated(nodes.chain(self.elements.iter().map(ToString::to_string)))
     }
 
     /// The request as an imperative phrase: `reboot pve-03`, `take down switch sw-a`.
     pub(crate) fn command(&self) -> String {
-        let verb = if self.things.is_empty() {
+        let verb = if self.elements.is_empty() {
             self.action.verb()
         } else {
             "take down"
@@ -84,8 +85,8 @@ impl Request {
     }
 
     /// The request as a noun phrase: `reboot of pve-03`, `loss of switch sw-a`.
-    pub(crate) fn deed(&self) -> String {
-        if self.things.is_empty() {
+    pub(crate) fn noun_phrase(&self) -> String {
+        if self.elements.is_empty() {
             format!("{} of {}", self.action, self.names())
         } else {
             format!("loss of {}", self.names())
@@ -95,6 +96,6 @@ impl Request {
     /// All parts that go down.
     pub fn parts(&self) -> impl Iterator<Item = Element> {
         let nodes = self.nodes.iter().cloned().map(Element::Node);
-        nodes.chain(self.things.iter().cloned())
+        nodes.chain(self.elements.iter().cloned())
     }
 }

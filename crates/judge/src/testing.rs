@@ -162,7 +162,7 @@ pub fn assert_short(text: &Text) {
 /// corosync fact of pve-01.
 pub fn finding_of(rule: RuleId, severity: Severity, subject: Element, headline: &str) -> Finding {
     let mut found = Finding::new(severity, subject, headline.to_owned());
-    found = found.seen_in(&node_name(1), Family::Corosync, "evidence");
+    found = found.with_evidence(&node_name(1), Family::Corosync, "evidence");
     found.rule = rule;
     found
 }

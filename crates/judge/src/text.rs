@@ -207,7 +207,7 @@ impl fmt::Display for Attribution {
 }
 
 /// `42 s`, `7 min`, `3 h 5 min`, `2 d 4 h`
-pub fn lasting(ms: i64) -> String {
+pub fn format_duration(ms: i64) -> String {
     let seconds = ms.max(0) / 1_000;
     let (minutes, hours, days) = (seconds / 60, seconds / 3_600, seconds / 86_400);
     match (days, hours, minutes) {

@@ -62,7 +62,7 @@ impl Kind {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Thing {
+pub struct NamedItem {
     pub kind: Kind,
     /// Unique within the kind.
     pub id: String,
@@ -83,7 +83,7 @@ enum Fit {
     Partial,
 }
 
-impl Thing {
+impl NamedItem {
     fn new(kind: Kind, id: &(impl ToString + ?Sized), element: Element) -> Self {
         Self {
             kind,
@@ -152,7 +152,7 @@ pub enum LookupError {
     },
     Ambiguous {
         typed: String,
-        choices: Vec<Thing>,
+        choices: Vec<NamedItem>,
     },
 }
 
@@ -166,9 +166,9 @@ impl fmt::Display for LookupError {
             ),
             Self::Ambiguous { typed, choices } => {
                 write!(f, "{typed} can mean {} things; write", choices.len())?;
-                for (index, thing) in choices.iter().take(MAX_CHOICES).enumerate() {
+                for (index, item) in choices.iter().take(MAX_CHOICES).enumerate() {
                     let joint = if index == 0 { "" } else { ", or" };
-                    write!(f, "{joint} `{}` for {}", thing.spelling(), thing.label)?;
+                    write!(f, "{joint} `{}` for {}", item.spelling(), item.label)?;
                 }
                 Ok(())
             }
@@ -178,56 +178,56 @@ impl fmt::Display for LookupError {
 
 /// All things of a cluster. Those of a silent node come from its last report.
 #[derive(Debug, Default)]
-pub struct Things(BTreeMap<(Kind, String), Thing>);
+pub struct NameIndex(BTreeMap<(Kind, String), NamedItem>);
 
-impl Things {
+impl NameIndex {
     pub fn of(scene: &Scene<'_>) -> Self {
-        let mut things = Self::default();
+        let mut index = Self::default();
         let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
-        things.add_switches(&topology);
+        index.add_switches(&topology);
 
         // A maintenance can be ended even if its node or switch is gone.
         let mut nodes = node_names(scene);
         if let Some(lease) = scene.leases.and_then(|leases| leases.current()) {
             nodes.extend(lease.grant.nodes.iter().cloned());
             if let Some(switch) = &lease.grant.switch {
-                things.add_switch(&switch.id, &switch.name);
+                index.add_switch(&switch.id, &switch.name);
             }
         }
         for name in nodes {
-            let thing = things.add(Kind::Node, &name, Element::Node(name.clone()));
-            thing.label = format!("node {name}");
+            let item = index.add(Kind::Node, &name, Element::Node(name.clone()));
+            item.label = format!("node {name}");
         }
 
         // The guests of a silent node can run elsewhere by now, so reporting nodes have the last word.
         let mut nodes = Vec::from_iter(scene.cluster.nodes.values());
         nodes.sort_by_cached_key(|node| scene.node(&node.name).is_some());
         for node in nodes {
-            things.add_ports(node);
-            things.add_storages(node);
-            things.add_guests(node);
+            index.add_ports(node);
+            index.add_storages(node);
+            index.add_guests(node);
         }
 
         if let Some((_, conf)) = nodelist(&Vec::from_iter(scene.nodes()))
             && conf.quorum.device.is_some()
         {
-            things.add(Kind::Qdevice, "qdevice", Element::Qdevice);
+            index.add(Kind::Qdevice, "qdevice", Element::Qdevice);
         }
         for (name, node) in &topology.graph.nodes {
             for need in node.needs.iter() {
-                things.add_need(need, &Element::Need(name.clone(), need.purpose.clone()));
+                index.add_need(need, &Element::Need(name.clone(), need.purpose.clone()));
             }
         }
-        things
+        index
     }
 
     /// Adds an incident. `former` are the numbers of those that became part of it.
     pub fn add_incident(&mut self, number: u64, former: &[u64], headline: &str) {
-        let thing = self.add(Kind::Incident, &number, Element::Cluster);
-        thing.elements.clear();
-        thing.label = format!("incident #{number} ({headline})");
+        let item = self.add(Kind::Incident, &number, Element::Cluster);
+        item.elements.clear();
+        item.label = format!("incident #{number} ({headline})");
         for number in former.iter().chain([&number]) {
-            thing
+            item
                 .aliases
                 .extend([number.to_string(), format!("#{number}")]);
         }
@@ -238,16 +238,16 @@ impl Things {
         &self,
         typed: &str,
         is_wanted: &dyn Fn(Kind) -> bool,
-    ) -> Result<Thing, LookupError> {
-        let mut choices = self.best_matches(|thing| thing.exact_fit(typed));
+    ) -> Result<NamedItem, LookupError> {
+        let mut choices = self.best_matches(|item| item.exact_fit(typed));
         if choices.is_empty() {
             choices.extend(self.switch_link(typed));
         }
-        let Some(label) = choices.first().map(|thing| thing.label.clone()) else {
+        let Some(label) = choices.first().map(|item| item.label.clone()) else {
             return Err(LookupError::Unknown(self.unknown(typed, is_wanted)));
         };
 
-        choices.retain(|thing| is_wanted(thing.kind));
+        choices.retain(|item| is_wanted(item.kind));
         if choices.len() > 1 {
             let typed = typed.to_owned();
             return Err(LookupError::Ambiguous { typed, choices });
@@ -256,40 +256,40 @@ impl Things {
     }
 
     /// Returns the things with this name. If there is none, case does not count, and then a part is enough.
-    pub fn search(&self, typed: &str) -> Vec<Thing> {
+    pub fn search(&self, typed: &str) -> Vec<NamedItem> {
         let typed = typed.trim();
         let lowercase = typed.to_lowercase();
-        self.best_matches(|thing| {
-            thing
+        self.best_matches(|item| {
+            item
                 .exact_fit(typed)
-                .or_else(|| thing.loose_fit(&lowercase))
+                .or_else(|| item.loose_fit(&lowercase))
         })
     }
 
-    fn best_matches(&self, fit_of: impl Fn(&Thing) -> Option<Fit>) -> Vec<Thing> {
-        let mut by_fit: BTreeMap<Fit, Vec<&Thing>> = BTreeMap::new();
-        for thing in self.0.values() {
-            if let Some(fit) = fit_of(thing) {
-                by_fit.entry(fit).or_default().push(thing);
+    fn best_matches(&self, fit_of: impl Fn(&NamedItem) -> Option<Fit>) -> Vec<NamedItem> {
+        let mut by_fit: BTreeMap<Fit, Vec<&NamedItem>> = BTreeMap::new();
+        for item in self.0.values() {
+            if let Some(fit) = fit_of(item) {
+                by_fit.entry(fit).or_default().push(item);
             }
         }
         by_fit.into_values().take(1).flatten().cloned().collect()
     }
 
     /// Reads `sw-a/sw-b`. No node sees how switches are linked, so any pair can be meant.
-    fn switch_link(&self, typed: &str) -> Option<Thing> {
+    fn switch_link(&self, typed: &str) -> Option<NamedItem> {
         let pair = Kind::SwitchLink.strip(typed);
         let (first, second) = pair.split_once('/')?;
         for name in [first, second] {
             let switches = self
-                .best_matches(|thing| thing.exact_fit(name).filter(|_| thing.kind == Kind::Switch));
+                .best_matches(|item| item.exact_fit(name).filter(|_| item.kind == Kind::Switch));
             if switches.len() != 1 {
                 return None;
             }
         }
 
         let element = Element::SwitchLink(first.to_owned(), second.to_owned());
-        Some(Thing::new(Kind::SwitchLink, pair, element))
+        Some(NamedItem::new(Kind::SwitchLink, pair, element))
     }
 
     fn unknown(&self, typed: &str, is_wanted: &dyn Fn(Kind) -> bool) -> UnknownName {
@@ -300,14 +300,14 @@ impl Things {
 
         // Suggest only from short lists.
         let mut known = Vec::new();
-        for thing in self.0.values().filter(|thing| is_wanted(thing.kind)) {
-            let is_suggested = match thing.kind {
-                Kind::Port => thing.id.split('/').next() == node,
-                Kind::Guest | Kind::Vlan | Kind::Incident => thing.name.eq_ignore_ascii_case(typed),
+        for item in self.0.values().filter(|item| is_wanted(item.kind)) {
+            let is_suggested = match item.kind {
+                Kind::Port => item.id.split('/').next() == node,
+                Kind::Guest | Kind::Vlan | Kind::Incident => item.name.eq_ignore_ascii_case(typed),
                 _ => true,
             };
             if is_suggested {
-                known.push(&thing.name);
+                known.push(&item.name);
             }
         }
         UnknownName::new(
@@ -317,32 +317,32 @@ impl Things {
         )
     }
 
-    fn add(&mut self, kind: Kind, id: &(impl ToString + ?Sized), element: Element) -> &mut Thing {
+    fn add(&mut self, kind: Kind, id: &(impl ToString + ?Sized), element: Element) -> &mut NamedItem {
         let entry = self.0.entry((kind, id.to_string()));
-        entry.or_insert_with(|| Thing::new(kind, id, element))
+        entry.or_insert_with(|| NamedItem::new(kind, id, element))
     }
 
-    fn add_switch(&mut self, id: &str, name: &str) -> &mut Thing {
-        let thing = self.add(Kind::Switch, id, Element::Switch(id.to_owned()));
-        thing
+    fn add_switch(&mut self, id: &str, name: &str) -> &mut NamedItem {
+        let item = self.add(Kind::Switch, id, Element::Switch(id.to_owned()));
+        item
             .aliases
-            .push(std::mem::replace(&mut thing.name, name.to_owned()));
-        thing.label = format!("switch {name}");
-        thing
+            .push(std::mem::replace(&mut item.name, name.to_owned()));
+        item.label = format!("switch {name}");
+        item
     }
 
     fn add_switches(&mut self, topology: &Topology) {
         for (id, switch) in &topology.switches {
-            let thing = self.add_switch(&id.0, &switch.label);
-            thing.elements.push(Element::Switch(switch.label.clone()));
+            let item = self.add_switch(&id.0, &switch.label);
+            item.elements.push(Element::Switch(switch.label.clone()));
             for (node, port) in &switch.ports {
-                thing
+                item
                     .elements
                     .push(Element::Iface(node.clone(), port.clone()));
             }
             if switch.basis == SwitchBasis::Lacp {
-                thing.aliases.push(format!("lacp:{}", id.0));
-                thing.elements.push(Element::LacpSystem(id.0.clone()));
+                item.aliases.push(format!("lacp:{}", id.0));
+                item.elements.push(Element::LacpSystem(id.0.clone()));
             }
         }
     }
@@ -368,8 +368,8 @@ impl Things {
         for storage in storages.into_iter().flatten() {
             let id = &storage.id;
             let need = Element::Need(node.name.clone(), Purpose::Storage(id.clone()));
-            let thing = self.add(Kind::Storage, id, Element::Storage(id.clone()));
-            thing.elements.push(need);
+            let item = self.add(Kind::Storage, id, Element::Storage(id.clone()));
+            item.elements.push(need);
         }
     }
 
@@ -380,28 +380,28 @@ impl Things {
 
         for reported in &guests.here {
             let guest = Guest::new(&node.name, reported);
-            let thing = self.add(Kind::Guest, &guest.id, Element::Guest(guest.id));
-            thing.label = format!("{guest} on {}", node.name);
-            thing.name = guest.name.unwrap_or_else(|| guest.id.to_string());
-            thing.elements.push(Element::Service(reported.service_id()));
+            let item = self.add(Kind::Guest, &guest.id, Element::Guest(guest.id));
+            item.label = format!("{guest} on {}", node.name);
+            item.name = guest.name.unwrap_or_else(|| guest.id.to_string());
+            item.elements.push(Element::Service(reported.service_id()));
 
             // The displayed name is shortened.
-            thing.aliases = vec![reported.service_id()];
+            item.aliases = vec![reported.service_id()];
             if let Some(config) = &reported.config {
-                thing.aliases.extend(config.name.clone());
+                item.aliases.extend(config.name.clone());
             }
         }
     }
 
-    fn add_vlan(&mut self, vlan: VlanId) -> &mut Thing {
+    fn add_vlan(&mut self, vlan: VlanId) -> &mut NamedItem {
         self.add(Kind::Vlan, &vlan, Element::SiteVlan(vlan))
     }
 
-    fn add_link(&mut self, link: u8) -> &mut Thing {
-        let thing = self.add(Kind::Link, &link, Element::Network(link));
-        thing.name = format!("link{link}");
-        thing.label = format!("corosync link {link}");
-        thing
+    fn add_link(&mut self, link: u8) -> &mut NamedItem {
+        let item = self.add(Kind::Link, &link, Element::Network(link));
+        item.name = format!("link{link}");
+        item.label = format!("corosync link {link}");
+        item
     }
 
     fn add_need(&mut self, need: &Need, element: &Element) {
@@ -409,7 +409,7 @@ impl Things {
             self.add_vlan(*vlan).elements.push(element.clone());
         }
 
-        let thing = match &need.purpose {
+        let item = match &need.purpose {
             Purpose::Corosync(link) => self.add_link(*link),
             Purpose::Qdevice => self.add(Kind::Qdevice, "qdevice", Element::Qdevice),
             Purpose::Guests {
@@ -420,7 +420,7 @@ impl Things {
             },
             _ => return,
         };
-        thing.elements.push(element.clone());
+        item.elements.push(element.clone());
     }
 }
 
@@ -433,22 +433,22 @@ mod tests {
     use crate::testing::{ClusterFixture, name};
 
     /// A healthy cluster with names that collide.
-    fn things() -> Things {
-        let mut things = Things::of(&ClusterFixture::healthy().scene());
-        things.add(Kind::Guest, &777, Element::Guest(777)).name = "pve-02".to_owned();
-        things.add_vlan(VlanId::new(777).unwrap());
-        things.add_incident(777, &[776], "Cable is cut");
-        things.add_switch("evil", "node:pve-01");
-        things
+    fn index() -> NameIndex {
+        let mut index = NameIndex::of(&ClusterFixture::healthy().scene());
+        index.add(Kind::Guest, &777, Element::Guest(777)).name = "pve-02".to_owned();
+        index.add_vlan(VlanId::new(777).unwrap());
+        index.add_incident(777, &[776], "Cable is cut");
+        index.add_switch("evil", "node:pve-01");
+        index
     }
 
     #[test]
     fn every_spelling_is_unambiguous() {
-        let things = things();
-        for thing in things.0.values() {
+        let index = index();
+        for item in index.0.values() {
             assert_eq!(
-                things.find(&thing.spelling(), &|_| true).as_ref(),
-                Ok(thing)
+                index.find(&item.spelling(), &|_| true).as_ref(),
+                Ok(item)
             );
         }
     }
@@ -456,9 +456,9 @@ mod tests {
     #[test]
     fn finds_all_that_can_be_simulated() {
         let fixture = ClusterFixture::healthy();
-        let things = Things::of(&fixture.scene());
+        let index = NameIndex::of(&fixture.scene());
         for part in fixture.scene().what_if().unwrap().parts() {
-            let is_known = things.0.values().any(|thing| thing.elements.contains(part));
+            let is_known = index.0.values().any(|item| item.elements.contains(part));
             assert!(
                 is_known || matches!(part, Element::SwitchLink(..) | Element::UnknownSwitches),
                 "{part}"
@@ -468,7 +468,7 @@ mod tests {
 
     #[test]
     fn names_are_never_guessed() {
-        let things = things();
+        let index = index();
         let mut lines = Vec::new();
         for typed in [
             "pve-03",
@@ -482,8 +482,8 @@ mod tests {
             "PVE-03",
             "pve-03/bnd0",
         ] {
-            lines.push(match things.find(typed, &|_| true) {
-                Ok(thing) => thing.label,
+            lines.push(match index.find(typed, &|_| true) {
+                Ok(item) => item.label,
                 Err(error) => error.to_string(),
             });
         }
@@ -510,7 +510,7 @@ mod tests {
             "switch:pve-03",
         ] {
             assert!(
-                things.find(typed, &|kind| kind != Kind::Vlan).is_err(),
+                index.find(typed, &|kind| kind != Kind::Vlan).is_err(),
                 "{typed}"
             );
         }
@@ -518,17 +518,17 @@ mod tests {
 
     #[test]
     fn wanted_kind_settles_a_name() {
-        let things = things();
-        let node = things.find("pve-02", &|kind| kind == Kind::Node);
+        let index = index();
+        let node = index.find("pve-02", &|kind| kind == Kind::Node);
         assert_eq!(node.unwrap().spelling(), "node:pve-02");
 
-        let guest = things.find("guest:pve-02", &|kind| kind == Kind::Node);
+        let guest = index.find("guest:pve-02", &|kind| kind == Kind::Node);
         assert!(matches!(guest, Err(LookupError::WrongKind { .. })));
     }
 
     #[test]
     fn search_prefers_whole_names() {
-        let things = things();
+        let index = index();
         for (typed, count) in [
             (" PVE-03 ", 1),
             ("VLAN 777", 1),
@@ -537,8 +537,8 @@ mod tests {
             ("/BOND0", 8),
             ("zzz", 0),
         ] {
-            let mut found = things.search(typed);
-            found.retain(|thing| !thing.id.contains('.'));
+            let mut found = index.search(typed);
+            found.retain(|item| !item.id.contains('.'));
             assert_eq!(found.len(), count, "{typed}");
         }
     }
@@ -550,15 +550,15 @@ mod tests {
         fixture.cluster.nodes.remove(&name("pve-02"));
         fixture.now.mono_ms += 86_400_000;
 
-        let things = Things::of(&fixture.scene());
+        let index = NameIndex::of(&fixture.scene());
         for typed in ["pve-01", "pve-02", "pve-01/bond0"] {
-            assert!(things.find(typed, &|_| true).is_ok(), "{typed}");
+            assert!(index.find(typed, &|_| true).is_ok(), "{typed}");
         }
     }
 
     #[test]
     fn link_includes_only_its_connections() {
-        let link = things().find("link:1", &|_| true).unwrap();
+        let link = index().find("link:1", &|_| true).unwrap();
         assert!(link.includes(&Element::knet(&name("pve-01"), &name("pve-02"), 1)));
         assert!(!link.includes(&Element::knet(&name("pve-01"), &name("pve-02"), 0)));
     }

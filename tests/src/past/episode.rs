@@ -95,7 +95,7 @@ impl Episode<'_> {
         findings.retain(|finding| finding.rule.urgency > Urgency::WeakPoint);
 
         for transition in self.watch.update(&self.past.incidents, &findings, &scene) {
-            self.past.incidents.fold(&transition);
+            self.past.incidents.apply(&transition);
             self.past.transitions.push(transition);
         }
         Ok(())

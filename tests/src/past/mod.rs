@@ -115,7 +115,7 @@ impl Past {
             reason: reason.to_owned(),
             planned_s: PLANNED_S,
             overrode: None,
-            stood_against: BTreeSet::new(),
+            known_objections: BTreeSet::new(),
             waits_for_end: false,
             request_id: String::new(),
             before: BTreeMap::new(),

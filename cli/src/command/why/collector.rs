@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use alerts::alert::lasting;
+use alerts::alert::format_duration;
 use alerts::unseen::{self, StoredChange};
 use facts::journal::JournalEvent;
 use facts::name::NodeName;
@@ -265,7 +265,7 @@ fn describe_outcome(incident: &v1::Incident) -> String {
         );
     }
 
-    let lasted = lasting(i64::try_from(incident.lasted_ms).unwrap_or(i64::MAX));
+    let lasted = format_duration(i64::try_from(incident.lasted_ms).unwrap_or(i64::MAX));
     let lasted = match incident.periods.len() {
         0 | 1 => format!("it lasted {lasted}"),
         outages => format!("it lasted {lasted} in {outages} outages"),

@@ -412,7 +412,7 @@ fn grant_step(scene: &Scene<'_>, begin: &BeginLease, verdict: &Verdict) -> Optio
         reason: begin.reason.clone(),
         planned_s: begin.planned_s,
         overrode,
-        stood_against: accepted_objections(verdict, request),
+        known_objections: accepted_objections(verdict, request),
         waits_for_end,
         request_id: begin.request_id.clone(),
         before: health_before,
@@ -454,7 +454,7 @@ fn lease_scope(
     scene: &Scene<'_>,
     request: &Request,
 ) -> Option<(BTreeSet<NodeName>, Option<LeasedSwitch>)> {
-    match request.things.first() {
+    match request.elements.first() {
         None => {
             let nodes = &request.nodes;
             let is_known = |node| scene.cluster.nodes.contains_key(node);

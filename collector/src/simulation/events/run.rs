@@ -320,7 +320,7 @@ impl Run {
         let ledger = &self.simulation.collector.ledger;
         let mut replayed = Incidents::default();
         for step in ledger.all_steps(&cluster_id()) {
-            replayed.fold(&step);
+            replayed.apply(&step);
         }
         let kept = ledger.snapshot_now(&cluster_id()).unwrap().kept;
         assert_eq!(replayed, *kept.incidents, "seed {}", self.seed);

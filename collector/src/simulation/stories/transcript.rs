@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use alerts::alert::lasting;
+use alerts::alert::format_duration;
 use alerts::incident::{Fault, IncidentStep, IncidentTransition, Incidents, Number, Place, Role};
 use alerts::unseen::{self, StoredChange};
 use judge::finding::Severity;
@@ -82,7 +82,7 @@ impl Transcript {
 
     pub(super) fn write_incident(&mut self, incident: &v1::Incident) {
         let state = match incident.closed_unix_ms {
-            Some(_) => format!("lasted {}", lasting(incident.lasted_ms.cast_signed())),
+            Some(_) => format!("lasted {}", format_duration(incident.lasted_ms.cast_signed())),
             None => "open".to_owned(),
         };
         let mut text = format!("        #{} {state}: {}", incident.number, incident.text());
@@ -103,7 +103,7 @@ impl Transcript {
             if let Some(line) = self.describe(transition) {
                 self.write_at(at_ms, &format!("#{} {line}", transition.place.incident));
             }
-            self.incidents.fold(transition);
+            self.incidents.apply(transition);
         }
         for step in &decision.leases {
             self.write_at(

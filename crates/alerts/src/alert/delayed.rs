@@ -2,7 +2,7 @@
 
 use super::message::{Message, MessageKind, evidence_lines, one_line, printable, quorum_line};
 use super::planner::AlertInput;
-use judge::text::lasting;
+use judge::text::format_duration;
 
 /// A younger message is sent as it was decided.
 const DELAYED_MS: i64 = 5_000;
@@ -45,7 +45,7 @@ impl Message {
     pub fn state_age(&mut self, unix_ms: i64) {
         let age_ms = unix_ms.saturating_sub(self.at_unix_ms);
         if age_ms >= OUTDATED_MS && !self.kind.is_end() {
-            self.mark_as_past(&format!("{} ago", lasting(age_ms)));
+            self.mark_as_past(&format!("{} ago", format_duration(age_ms)));
         }
     }
 

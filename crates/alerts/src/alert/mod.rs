@@ -37,7 +37,7 @@ pub use clock::CLOCK_TOLERANCE_MS;
 pub use decide::{decide, decide_without};
 pub use deliveries::AlertDelivery;
 pub use due::has_unsent_critical;
-pub use judge::text::lasting;
+pub use judge::text::format_duration;
 pub use message::{
     Alarm, MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, moment,
 };
@@ -286,7 +286,7 @@ impl Alerts {
     }
 
     /// Applies one transition. An invalid one, such as for an unknown message, changes nothing.
-    pub fn fold(&mut self, transition: &AlertTransition) {
+    pub fn apply(&mut self, transition: &AlertTransition) {
         let at = transition.at_unix_ms;
         self.follow_clock(at);
 

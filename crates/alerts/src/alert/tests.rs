@@ -107,7 +107,7 @@ impl AlertHarness {
     /// Applies a step. A new fault opens the incident whose number is its id.
     fn step_at(&mut self, at_unix_ms: i64, fault: FaultId, step: incident::IncidentStep) {
         let known = self.incidents.get(fault).filter(|known| known.is_open());
-        self.incidents.fold(&incident::IncidentTransition {
+        self.incidents.apply(&incident::IncidentTransition {
             fault,
             place: known.map_or(Place::first(fault), |known| known.place),
             at_unix_ms,
@@ -116,7 +116,7 @@ impl AlertHarness {
     }
 
     fn moves(&mut self, fault: FaultId, place: Place) {
-        self.incidents.fold(&incident::IncidentTransition {
+        self.incidents.apply(&incident::IncidentTransition {
             fault,
             place,
             at_unix_ms: self.now,
@@ -134,7 +134,7 @@ impl AlertHarness {
                 ..found
             };
             if found.is_plan() {
-                found.is_loss_of([]).takes([open.subject.clone()])
+                found.with_symptoms([]).impact([open.subject.clone()])
             } else {
                 found
             }
@@ -190,7 +190,7 @@ impl AlertHarness {
 
     fn request(&mut self, request: &MuteRequest) -> Result<(), MuteRefusal> {
         let step = request.step(&self.alerts, &self.incidents, &self.findings(), self.now)?;
-        self.fold(step);
+        self.apply(step);
         Ok(())
     }
 
@@ -209,12 +209,12 @@ impl AlertHarness {
             until_unix_ms: self.now + for_ms,
             ..NewMute::default()
         });
-        self.fold(request.step(&self.alerts, &self.incidents, findings, self.now)?);
+        self.apply(request.step(&self.alerts, &self.incidents, findings, self.now)?);
         Ok(())
     }
 
-    fn fold(&mut self, step: AlertStep) {
-        self.alerts.fold(&AlertTransition {
+    fn apply(&mut self, step: AlertStep) {
+        self.alerts.apply(&AlertTransition {
             at_unix_ms: self.now,
             step,
         });
@@ -248,7 +248,7 @@ impl AlertHarness {
                 return;
             }
             for step in &steps {
-                self.alerts.fold(step);
+                self.alerts.apply(step);
                 if let AlertStep::Owed(pending) = &step.step {
                     self.receive(pending);
                 }
@@ -263,7 +263,7 @@ impl AlertHarness {
             self.received
                 .push((receiver.clone(), message.kind, message.fault));
             if self.delivers {
-                self.fold(AlertStep::Delivered {
+                self.apply(AlertStep::Delivered {
                     id: pending.id,
                     receiver: receiver.clone(),
                     receipt: Some(pending.id.to_string()),
@@ -579,7 +579,7 @@ fn full_queue_holds_back_only_warnings() {
     let warning = Owed::clone(harness.alerts.owed().next().unwrap());
     for id in (2..).take(MAX_OWED - 1) {
         let warning = warning.clone();
-        harness.fold(AlertStep::Owed(Box::new(Owed { id, ..warning })));
+        harness.apply(AlertStep::Owed(Box::new(Owed { id, ..warning })));
     }
     harness.degrades(2, "pve-02");
     let rule = "corosync-quorum-lost";

@@ -63,7 +63,7 @@ mod tests {
             let mut found = rule::findings(&fixture.scene());
             found.retain(|finding| finding.rule.name == "node-clock-unsynchronised");
             for step in watch.update(&incidents, &found, &fixture.scene()) {
-                incidents.fold(&step);
+                incidents.apply(&step);
             }
 
             fixture.advance_s(10);

@@ -20,7 +20,7 @@ use health::state;
 use health::state::membership::{all_have, id_of};
 use judge::prediction::Prediction;
 use judge::scene::Scene;
-use judge::text::lasting;
+use judge::text::format_duration;
 
 /// A node with an armed watchdog that goes silent this long after a loss was reset by it.
 const RESET_AFTER_MS: std::ops::Range<u64> = 40_000..90_000;
@@ -131,7 +131,7 @@ impl Cost {
         let mut longest_ms: i64 = 0;
         for (guest, downtime) in &self.guests {
             let (ms, exact) = match *downtime {
-                Downtime::Ms(ms) => (ms, Some(lasting(ms))),
+                Downtime::Ms(ms) => (ms, Some(format_duration(ms))),
                 Downtime::AtMostMs(ms) => (ms, None),
                 Downtime::Ongoing => continue,
             };
@@ -147,9 +147,9 @@ impl Cost {
             return Some(format!("{subject} down for {time}"));
         }
 
-        // `lasting` rounds down, so round up to whole minutes first.
+        // `format_duration` rounds down, so round up to whole minutes first.
         let rounded_ms = longest_ms.saturating_add(59_999) / 60_000 * 60_000;
-        Some(format!("{subject} down for up to {}", lasting(rounded_ms)))
+        Some(format!("{subject} down for up to {}", format_duration(rounded_ms)))
     }
 
     /// Describes the guests that have not run since.

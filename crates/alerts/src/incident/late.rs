@@ -207,8 +207,8 @@ mod tests {
         }
     }
 
-    fn fold(incidents: &mut Incidents, steps: &[IncidentTransition]) {
-        steps.iter().for_each(|step| incidents.fold(step));
+    fn apply(incidents: &mut Incidents, steps: &[IncidentTransition]) {
+        steps.iter().for_each(|step| incidents.apply(step));
     }
 
     #[test]
@@ -219,10 +219,10 @@ mod tests {
             late_line("pve-01", 58, Meaning::QuorumLost),
         ];
         let steps = super::steps(&incidents, &first, AT + 3_600_000);
-        fold(&mut incidents, &steps);
+        apply(&mut incidents, &steps);
         let more = [late_line("pve-03", 0, Meaning::CarrierLost)];
         let steps = super::steps(&incidents, &more, AT + 3_601_000);
-        fold(&mut incidents, &steps);
+        apply(&mut incidents, &steps);
         let open: Vec<_> = incidents.open().collect();
         assert_eq!(open.len(), 1);
         assert_eq!(open[0].said.severity, Severity::Critical);
@@ -236,12 +236,12 @@ mod tests {
         let mut fixture = ClusterFixture::healthy();
         let (mut incidents, mut watch) = (Incidents::default(), IncidentWatch::default());
         let steps = super::steps(&incidents, &[late_line("pve-01", 0, Meaning::Started)], AT);
-        fold(&mut incidents, &steps);
+        apply(&mut incidents, &steps);
         assert!(watch.update(&incidents, &[], &fixture.scene()).is_empty());
         fixture.advance_s(20);
         let more = [late_line("pve-02", 0, Meaning::Started)];
         let steps = super::steps(&incidents, &more, AT);
-        fold(&mut incidents, &steps);
+        apply(&mut incidents, &steps);
         assert!(watch.update(&incidents, &[], &fixture.scene()).is_empty());
         fixture.advance_s(20);
         assert!(watch.update(&incidents, &[], &fixture.scene()).is_empty());
@@ -265,7 +265,7 @@ mod tests {
         let steps = super::steps(&Incidents::default(), &flood, AT);
         assert_eq!(steps.len() as u64, 1 + MAX_RECORDED + 1);
         let mut incidents = Incidents::default();
-        fold(&mut incidents, &steps);
+        apply(&mut incidents, &steps);
         let open = incidents.open().next().unwrap();
         expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:00:39 UTC, reported late: pve-01 and pve-08 had a network card that lost its carrier"].assert_eq(&open.said.text.to_string());
     }

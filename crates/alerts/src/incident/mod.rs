@@ -30,7 +30,7 @@ use health::element::Element;
 use judge::finding::{Finding, Severity};
 use judge::prediction::Prediction;
 use judge::rule::{InMaintenance, RuleId, RuleInput, Urgency};
-use judge::text::{Text, lasting};
+use judge::text::{Text, format_duration};
 
 pub use cost::{Cost, Downtime, NodeRestart};
 pub use group::FaultGroup;
@@ -227,7 +227,7 @@ impl Impact {
 
     /// `after 2 min: pve-02 was reset`, following the words for the end.
     pub fn describe(&self, end: &str) -> Text {
-        let headline = format!("{end} after {}", lasting(self.lasted_ms));
+        let headline = format!("{end} after {}", format_duration(self.lasted_ms));
         Text::new(headline, self.cost.to_string()).and(&self.remains)
     }
 }
@@ -520,7 +520,7 @@ impl Incidents {
     }
 
     /// Applies one transition. An invalid one, such as for an unknown fault, changes nothing.
-    pub fn fold(&mut self, transition: &IncidentTransition) {
+    pub fn apply(&mut self, transition: &IncidentTransition) {
         let (id, at) = (transition.fault, transition.at_unix_ms);
         advance_sequence(&mut self.last, transition.place.incident);
         advance_sequence(&mut self.last_fault, id);

@@ -141,7 +141,7 @@ impl Placer<'_> {
 
     /// Returns a recent incident that the finding explains completely.
     fn explained_by(&self, finding: &Finding) -> Option<Number> {
-        if !is_acute(finding.rule) || finding.takes.is_empty() {
+        if !is_acute(finding.rule) || finding.impact.is_empty() {
             return None;
         }
 
@@ -235,7 +235,7 @@ impl Fault {
 }
 
 fn loses_node(finding: &Finding) -> bool {
-    let mut taken = finding.takes.iter();
+    let mut taken = finding.impact.iter();
     finding.severity == Severity::Critical
         && taken.any(|element| matches!(element, Element::Node(_) | Element::Knet { .. }))
 }

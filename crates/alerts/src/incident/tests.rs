@@ -54,7 +54,7 @@ impl Watched {
         let scene = self.fixture.scene();
         let steps = self.watch.update(&self.incidents, found, &scene);
         for step in &steps {
-            self.incidents.fold(step);
+            self.incidents.apply(step);
         }
         self.written.extend(steps.clone());
         steps
@@ -125,7 +125,7 @@ fn restart_does_not_resolve_a_rate_before_it_is_counted_again() {
         subject,
         "eno1 flaps",
     );
-    let found = found.seen_in(&node, facts::report::Family::Links, "it flaps");
+    let found = found.with_evidence(&node, facts::report::Family::Links, "it flaps");
     watched.found_for_s(10, &[found]);
     watched.watch = IncidentWatch::default();
     watched.wait_s(590);
@@ -260,7 +260,7 @@ fn restart_neither_closes_nor_duplicates_incidents() {
     watched.look();
     let mut again = Watched::healthy();
     for step in &watched.written {
-        again.incidents.fold(step);
+        again.incidents.apply(step);
     }
     assert_eq!(again.incidents, watched.incidents);
     again.fixture.cluster = health::cluster::Cluster::default();
@@ -290,7 +290,7 @@ fn recently_closed_incidents_keep_their_numbers() {
                 impact: Impact::default(),
             },
         ] {
-            incidents.fold(&IncidentTransition {
+            incidents.apply(&IncidentTransition {
                 fault: number,
                 place: Place::first(number),
                 at_unix_ms,
@@ -331,18 +331,18 @@ fn switch_and_bonds() -> (Finding, [Finding; 2]) {
     let bond = |of: &str| {
         let bond = Element::Iface(name(of), iface("bond0"));
         let found = Finding::new(Severity::Warning, bond, format!("a port of {of} is down"));
-        let found = found.is_loss_of([port(of)]);
+        let found = found.with_symptoms([port(of)]);
         Finding {
             rule: rule::bond::bond_degraded::RULE,
-            ..found.seen_in(&name(of), Family::Bonds, "down")
+            ..found.with_evidence(&name(of), Family::Bonds, "down")
         }
     };
     let switch = Element::Switch("a".to_owned());
     let found = Finding::new(Severity::Critical, switch, "the switch is down".to_owned());
-    let found = found.takes([port("pve-01"), port("pve-02")]);
+    let found = found.impact([port("pve-01"), port("pve-02")]);
     let switch = Finding {
         rule: rule::network::switch_down::RULE,
-        ..found.seen_in(&name("pve-01"), Family::Bonds, "down")
+        ..found.with_evidence(&name("pve-01"), Family::Bonds, "down")
     };
     (switch, [bond("pve-01"), bond("pve-02")])
 }
@@ -354,7 +354,7 @@ fn effect_with_a_new_subject_keeps_its_cause_until_that_closes() {
     let both = one.symptoms.union(&other.symptoms).cloned();
     let both = Finding {
         subject: Element::Cluster,
-        ..one.clone().is_loss_of(both)
+        ..one.clone().with_symptoms(both)
     };
     watched.found_for_s(5, &[switch.clone(), both]);
     watched.found_for_s(10, std::slice::from_ref(&other));
@@ -414,7 +414,7 @@ fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
     const GUESTS: u32 = 5;
     let found = |guest| {
         let is_lost = Finding::new(Severity::Warning, Element::Guest(guest), "it is lost");
-        let is_lost = is_lost.seen_in(&name("pve-01"), Family::Bonds, "down");
+        let is_lost = is_lost.with_evidence(&name("pve-01"), Family::Bonds, "down");
         Finding {
             rule: rule::ha::ha_service_error::RULE,
             ..is_lost
@@ -422,8 +422,8 @@ fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
     };
     let mut findings: Vec<Finding> = (0..GUESTS).filter(|_| chance.bool()).map(found).collect();
     for finding in &mut findings {
-        let takes = (0..GUESTS).filter(|_| chance.u8(..3) == 0);
-        finding.takes = takes.map(Element::Guest).collect();
+        let impact = (0..GUESTS).filter(|_| chance.u8(..3) == 0);
+        finding.impact = impact.map(Element::Guest).collect();
     }
     findings
 }
@@ -639,7 +639,7 @@ fn fault_of_a_degraded_element_is_explained_and_ends_without_good_news() {
     let subject = Element::Iface(node.clone(), iface("bond0"));
     let rule = rule::bond::bond_speeds_differ::RULE;
     let found = finding_of(rule, Severity::Warning, subject, "the speeds differ");
-    watched.found_for_s(5, &[found.seen_in(&node, Family::Bonds, "speeds")]);
+    watched.found_for_s(5, &[found.with_evidence(&node, Family::Bonds, "speeds")]);
 
     watched.port(MiiStatus::Down);
     watched.found_for_s(800, &[]);

@@ -111,7 +111,7 @@ impl Draft<'_> {
             at_unix_ms: self.at_unix_ms,
             step,
         };
-        self.incidents.to_mut().fold(&transition);
+        self.incidents.to_mut().apply(&transition);
         self.transitions.push(transition);
     }
 

@@ -149,8 +149,8 @@ impl Health<'_> {
         let Some(link) = node.link(name) else {
             return Status::unread(node, Family::Links);
         };
-        let tuned = self.thresholds.for_node(node.name());
-        let status = port::status(node, link, &tuned);
+        let thresholds = self.thresholds.for_node(node.name());
+        let status = port::status(node, link, &thresholds);
         if is_port(link) {
             return status;
         }
@@ -158,7 +158,7 @@ impl Health<'_> {
         let mut inner = Vec::new();
         for member in node.links().into_iter().flatten() {
             if member.master.as_ref() == Some(name) {
-                inner.push(port::status(node, member, &tuned));
+                inner.push(port::status(node, member, &thresholds));
             }
         }
         Status::worst([status, Status::redundant(inner, 1)])

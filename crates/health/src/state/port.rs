@@ -34,11 +34,11 @@ pub struct Flaps {
 
 /// Returns the port's recent carrier changes, if it flaps. The kernel's counter is used too, because
 /// a port can flap faster than the agent reports.
-pub fn flaps(node: &FreshNode<'_>, port: &IfaceName, tuned: &NodeThresholds<'_>) -> Option<Flaps> {
-    let tuned = tuned.interface(port);
+pub fn flaps(node: &FreshNode<'_>, port: &IfaceName, thresholds: &NodeThresholds<'_>) -> Option<Flaps> {
+    let thresholds = thresholds.interface(port);
     let past = node.node.past.ports.get(port)?;
-    let window_ms = u64::from(tuned.flap_window_s()) * 1_000;
-    let limit = u64::from(tuned.flaps());
+    let window_ms = u64::from(thresholds.flap_window_s()) * 1_000;
+    let limit = u64::from(thresholds.flaps());
 
     let observed = past.carrier.within(window_ms, node.now) as u64;
     let changes = observed.max(past.carrier_changes.rose_within(window_ms, node.now));
@@ -75,12 +75,12 @@ pub enum FrameLoss {
 pub fn frame_loss(
     node: &FreshNode<'_>,
     link: &Link,
-    tuned: &NodeThresholds<'_>,
+    thresholds: &NodeThresholds<'_>,
 ) -> Option<FrameLoss> {
     if is_half_duplex(link) && is_needed(node, &link.name) {
         return Some(FrameLoss::HalfDuplex);
     }
-    if let Some(errors) = errors(node, &link.name, tuned) {
+    if let Some(errors) = errors(node, &link.name, thresholds) {
         return Some(FrameLoss::Errors(errors));
     }
 
@@ -176,9 +176,9 @@ pub fn is_full(node: &FreshNode<'_>, port: &IfaceName) -> bool {
 }
 
 /// Describes the port's errors of the last ten minutes, if there are too many.
-fn errors(node: &FreshNode<'_>, port: &IfaceName, tuned: &NodeThresholds<'_>) -> Option<String> {
+fn errors(node: &FreshNode<'_>, port: &IfaceName, thresholds: &NodeThresholds<'_>) -> Option<String> {
     let past = node.node.past.ports.get(port)?;
-    let limit = u64::from(tuned.interface(port).port_errors());
+    let limit = u64::from(thresholds.interface(port).port_errors());
 
     let mut clauses = Vec::new();
     for (counter, words) in [
@@ -217,7 +217,7 @@ pub struct Hang<'a> {
 
 pub fn hangs<'a>(
     node: &'a FreshNode<'_>,
-    tuned: &NodeThresholds<'_>,
+    thresholds: &NodeThresholds<'_>,
 ) -> BTreeMap<&'a IfaceName, Hang<'a>> {
     let mut hangs: BTreeMap<&IfaceName, Hang<'_>> = BTreeMap::new();
     let Some(journal) = node.journal() else {
@@ -245,7 +245,7 @@ pub fn hangs<'a>(
             continue;
         };
         let age_ms = now_ms.saturating_sub(at_ms);
-        if age_ms > i64::from(tuned.nic_hang_window_s()) * 1_000 {
+        if age_ms > i64::from(thresholds.nic_hang_window_s()) * 1_000 {
             continue;
         }
 
@@ -269,7 +269,7 @@ fn time_ms(event: &JournalEvent) -> Option<i64> {
     Some(event.time?.as_millisecond())
 }
 
-pub(super) fn status(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Status {
+pub(super) fn status(node: &FreshNode<'_>, link: &Link, thresholds: &NodeThresholds<'_>) -> Status {
     let name = &link.name;
     let bonds = node.bonds().map_or(&[][..], Vec::as_slice);
     let past = node.node.past.ports.get(name);
@@ -307,7 +307,7 @@ pub(super) fn status(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'
         );
     }
 
-    if let Some(hang) = hangs(node, tuned).get(name) {
+    if let Some(hang) = hangs(node, thresholds).get(name) {
         let (state, words) = match hang.recovered_ago_ms {
             Some(_) => (State::Degraded, format!("{name} hung and was reset")),
             None => (State::Broken, format!("{name} hangs")),
@@ -315,9 +315,9 @@ pub(super) fn status(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'
         status.include(Status::seen(state, node, Family::Journal, words));
     }
     if is_nic(link) {
-        if flaps(node, name, tuned).is_some() {
+        if flaps(node, name, thresholds).is_some() {
             status.add(State::Degraded, format!("{name} flaps"));
-        } else if let Some(loss) = frame_loss(node, link, tuned) {
+        } else if let Some(loss) = frame_loss(node, link, thresholds) {
             let words = match loss {
                 FrameLoss::HalfDuplex => format!("{name} runs at half duplex"),
                 FrameLoss::Errors(errors) => format!("{errors} on {name}"),

@@ -187,13 +187,13 @@ impl<'a> Health<'a> {
             (Some(_), _) => PortSignal::Dark(past.lost_carrier_ms),
         };
 
-        let tuned = self.thresholds.for_node(&node.name);
+        let thresholds = self.thresholds.for_node(&node.name);
         let port = SwitchPort {
             node: &node.name,
             fresh,
             iface: &link.name,
             standing,
-            flaps: fresh.is_some_and(|fresh| port::flaps(&fresh, &link.name, &tuned).is_some()),
+            flaps: fresh.is_some_and(|fresh| port::flaps(&fresh, &link.name, &thresholds).is_some()),
         };
         Some((past, port))
     }

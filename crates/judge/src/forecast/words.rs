@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::{Effect, GuestForecast, Hindrance};
 use crate::merge;
-use crate::text::lasting;
+use crate::text::format_duration;
 use facts::name::enumerated;
 use health::state::Guest;
 
@@ -119,7 +119,7 @@ impl GuestForecast {
 
     /// The age of the replica, rounded up to minutes.
     fn lost_data(&self) -> Option<String> {
-        Some(lasting(
+        Some(format_duration(
             self.replica_age_ms?.max(1).saturating_add(MINUTE_MS - 1),
         ))
     }

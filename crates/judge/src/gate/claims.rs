@@ -4,7 +4,7 @@
 //! it speaks of.
 
 use super::case::Case;
-use super::ceph::ceph_asking;
+use super::ceph::ceph_questions;
 use super::inputs;
 use super::promises::Promise;
 use super::verdict::Reason;
@@ -75,8 +75,8 @@ impl Claims {
 
 fn unknowable(case: &Case<'_>, reasons: &[Reason]) -> Option<String> {
     let request = case.request;
-    if !request.things.is_empty() {
-        return Some(format!("the return of {}", enumerated(&request.things)));
+    if !request.elements.is_empty() {
+        return Some(format!("the return of {}", enumerated(&request.elements)));
     }
     if !request.action.stops_guests() {
         return None;
@@ -130,7 +130,7 @@ fn network_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     }
 
     if has(ReasonKind::CephOk)
-        && let Some(asked) = ceph_asking(case.scene, case.request)
+        && let Some(asked) = ceph_questions(case.scene, case.request)
     {
         let daemons = enumerated(asked.questions.iter().map(count_daemons));
         return Claim::Checked(Some(format!("Ceph can spare {daemons}")));

@@ -75,7 +75,7 @@ fn collector_on_target(case: &Case<'_>) -> Option<Reason> {
         }
         (None, Some(_)) => None,
         (None, None) => {
-            let verb = if case.request.things.is_empty() {
+            let verb = if case.request.elements.is_empty() {
                 "runs on"
             } else {
                 "depends on"

@@ -122,7 +122,7 @@ fn applies(case: &Case<'_>, when: When, is_node_needed: bool) -> bool {
     let request = case.request;
     let is_done_to_nodes = !request.nodes.is_empty();
     let restarts = is_done_to_nodes && request.action.stops_guests();
-    let path_goes_down = !request.things.is_empty();
+    let path_goes_down = !request.elements.is_empty();
 
     match when {
         When::Always => true,

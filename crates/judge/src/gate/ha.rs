@@ -67,7 +67,7 @@ pub(super) fn evaluate(
 fn disarm_note(case: &Case<'_>) -> Option<Reason> {
     let request = case.request;
     let is_network_work = match request.nodes.is_empty() {
-        true => !request.things.is_empty(),
+        true => !request.elements.is_empty(),
         false => request.action == Action::Network,
     };
     if !is_network_work {

@@ -280,7 +280,7 @@ fn spared_switches<'a>(case: &Case<'_>, topology: &'a Topology) -> Option<Vec<&'
     switches.retain(|(_, switch)| switch.basis != SwitchBasis::Lacp);
 
     let mut requested = Vec::new();
-    for element in &case.request.things {
+    for element in &case.request.elements {
         let Element::Switch(asked) = element else {
             return None;
         };

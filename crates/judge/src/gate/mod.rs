@@ -53,7 +53,7 @@ pub use crate::request::{Action, Request};
 pub use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
 pub use accepting::{AcceptRequest, accept, acceptable, covered_by, revoke_acceptance};
 pub use basis::{Basis, BasisPiece};
-pub use ceph::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_asking};
+pub use ceph::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_questions};
 pub use lease_end::{LeaseEnding, add_note, break_lease, end};
 pub use local::check_local;
 pub use outcome::{OutcomeStatus, RequestOutcome};
@@ -76,17 +76,17 @@ pub fn check_as_holder(scene: &Scene<'_>, found: &[Finding], request: &Request) 
 /// Replaces each switch's id by its name, if that means the same switch to the topology and to the
 /// lease. An id from LLDP is a hardware address, which nobody recognises.
 fn with_switch_names(scene: &Scene<'_>, request: &Request) -> Request {
-    if request.things.is_empty() {
+    if request.elements.is_empty() {
         return request.clone();
     }
 
     let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
-    let mut things = BTreeSet::new();
-    for element in &request.things {
-        things.insert(switch_by_name(scene, &topology, element).unwrap_or_else(|| element.clone()));
+    let mut elements = BTreeSet::new();
+    for element in &request.elements {
+        elements.insert(switch_by_name(scene, &topology, element).unwrap_or_else(|| element.clone()));
     }
     Request {
-        things,
+        elements,
         ..request.clone()
     }
 }
@@ -155,7 +155,7 @@ fn unknown_nodes(request: &Request, scene: &Scene<'_>) -> Vec<Reason> {
         }
     }
 
-    if request.nodes.is_empty() && request.things.is_empty() {
+    if request.nodes.is_empty() && request.elements.is_empty() {
         let sentence = "no node is named".to_owned();
         reasons.push(Reason::missing(
             ReasonKind::NoSuchNode,

@@ -51,7 +51,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     // A request for a switch or a network passes this check, because Quorate cannot know whether it
     // will come back.
     let has_target =
-        !case.request.things.is_empty() || !out.is_empty() || case.targets().next().is_some();
+        !case.request.elements.is_empty() || !out.is_empty() || case.targets().next().is_some();
     (has_target && is_clear).then_some(ComesBack(()))
 }
 

@@ -49,7 +49,7 @@ pub(super) fn evaluate(
         reasons.push(Reason::note(ReasonKind::NotChecked, Element::Cluster, text));
     }
 
-    if case.request.things.is_empty() {
+    if case.request.elements.is_empty() {
         let graph = &what_if.topology().graph;
         let targets = case.request.nodes.iter();
         reasons.extend(targets.filter_map(|name| blocked_migration(case, graph, name)));
@@ -70,7 +70,7 @@ pub(super) fn evaluate(
 fn kept_note(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
     let is_harmless = |group: &LossGroup<'_>| answer_for_loss(case, group.first) == Answer::Go;
     let text = match losses {
-        [] if case.request.things.is_empty() => {
+        [] if case.request.elements.is_empty() => {
             format!("no other node depends on {}", case.request.names())
         }
         [] => "every node keeps a path to its storages and networks".to_owned(),
@@ -152,7 +152,7 @@ fn broken_migration_need(case: &Case<'_>, name: &NodeName) -> Option<Purpose> {
 }
 
 fn answer_for_loss(case: &Case<'_>, loss: &NeedLoss) -> Answer {
-    let is_of_nodes = case.request.things.is_empty();
+    let is_of_nodes = case.request.elements.is_empty();
     let guest = loss.host.as_ref().and_then(|host| host.guest.as_ref());
     let is_of_ceph = matches!(loss.purpose, Purpose::CephPublic | Purpose::CephCluster);
     match (loss.is_vital || loss.has_job, loss.is_certain) {
@@ -280,7 +280,7 @@ fn cause_and_remedy(
             format!("the only way to {} is through {names}", enumerated(&loss.servers)),
             Some("Connect that machine to a second switch first, and declare it there in collector.toml. Or stop what depends on it.".to_owned()),
         ),
-        None if case.request.things.is_empty() => (
+        None if case.request.elements.is_empty() => (
             format!("the traffic passes through {names}"),
             Some("Repair the direct connection first: `quorate status` shows the link that is down.".to_owned()),
         ),

@@ -586,10 +586,10 @@ fn backup_on_another_node_counts_for_the_same_guest() {
     }
 }
 
-fn without_these(fixture: &ClusterFixture, things: &[Element]) -> Verdict {
+fn without_these(fixture: &ClusterFixture, elements: &[Element]) -> Verdict {
     let scene = fixture.scene();
     let mut request = request(&[], Action::Reboot);
-    request.things.extend(things.iter().cloned());
+    request.elements.extend(elements.iter().cloned());
 
     let verdict = check(&scene, &rule::findings(&scene), &request);
     if verdict.answer == Answer::NoGo {

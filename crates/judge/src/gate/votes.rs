@@ -121,7 +121,7 @@ fn simulate(
 /// Builds the reason for a request that leaves no spare vote. It is only a note if a small,
 /// complete cluster loses one node, because that is by design.
 fn no_margin(case: &Case<'_>, enough: &EnoughVotes, expected: u32) -> Reason {
-    let is_one = case.request.nodes.len() == 1 && case.request.things.is_empty();
+    let is_one = case.request.nodes.len() == 1 && case.request.elements.is_empty();
     let is_usual = is_one && enough.before >= expected && enough.after == enough.needed;
     let text = "if another node fails meanwhile, quorum is lost".to_owned();
     if is_usual {
@@ -325,7 +325,7 @@ fn partition_loses_quorum(case: &Case<'_>, partition: &Partition) -> Reason {
 
     let first = partition.nodes.first().cloned();
     let subject = first.map_or(Element::Cluster, Element::Node);
-    let headline = format!("the {} takes the quorum from {names}", case.request.deed());
+    let headline = format!("the {} takes the quorum from {names}", case.request.noun_phrase());
     let text = Text::new(headline, &partition.reason);
     Reason::blocker(ReasonKind::QuorumLostForSome, subject, text).remedy(format!(
         "Give {names} another path first: `quorate what-if` shows what it depends on."
@@ -336,7 +336,7 @@ fn partition_loses_quorum(case: &Case<'_>, partition: &Partition) -> Reason {
 fn remedy_for_few_votes(case: &Case<'_>, are_all_there: bool) -> &'static str {
     if !are_all_there {
         "First bring back the missing votes: `pvecm status` shows who votes now."
-    } else if !case.request.things.is_empty() {
+    } else if !case.request.elements.is_empty() {
         "Quorum depends on this one path: give the nodes another path first. `quorate status` shows which links are down."
     } else if case.request.nodes.len() > 1 {
         "Take down fewer nodes at a time."

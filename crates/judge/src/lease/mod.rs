@@ -102,7 +102,7 @@ pub struct Grant {
     /// The objections about other nodes that were already known when the lease was granted. They do
     /// not cause it to be withdrawn later.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub stood_against: BTreeSet<(ReasonKind, Element)>,
+    pub known_objections: BTreeSet<(ReasonKind, Element)>,
     /// Whether the lease must be ended explicitly, even when all is healthy again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waits_for_end: bool,
@@ -296,14 +296,14 @@ impl Lease {
         let nodes = self.grant.nodes.iter().cloned();
         let mut request = Request::of_nodes(nodes, self.grant.action);
         if let Some(switch) = &self.grant.switch {
-            request.things.insert(Element::Switch(switch.id.clone()));
+            request.elements.insert(Element::Switch(switch.id.clone()));
         }
         request
     }
 
     /// Whether the nodes are expected to be down or degraded. This ends when the lease is overdue
     /// or has settled.
-    pub fn excuses(&self) -> bool {
+    pub fn expects_downtime(&self) -> bool {
         let is_at_work = matches!(
             self.state,
             LeaseState::Granted | LeaseState::Departed | LeaseState::Back
@@ -527,7 +527,7 @@ impl Leases {
 
     /// Applies one transition. An invalid one, such as a second lease while one is held, changes
     /// nothing.
-    pub fn fold(&mut self, transition: &LeaseTransition) {
+    pub fn apply(&mut self, transition: &LeaseTransition) {
         let (number, at) = (transition.number, transition.at_unix_ms);
         match &transition.step {
             LeaseStep::Granted(grant) => self.begin(number, grant, at),
@@ -541,7 +541,7 @@ impl Leases {
                 }
             }
             LeaseStep::Regressed(regression) => self.add_regression(regression),
-            LeaseStep::Rollout(step) => Rollout::fold(&mut self.rollout, step, at),
+            LeaseStep::Rollout(step) => Rollout::apply(&mut self.rollout, step, at),
             _ => self.apply_to_current(transition),
         }
     }

@@ -77,7 +77,7 @@ impl Rollout {
     }
 
     /// Applies a step. One that does not fit, such as a second start, changes nothing.
-    pub(super) fn fold(latest: &mut Option<Self>, step: &RolloutStep, at_unix_ms: i64) {
+    pub(super) fn apply(latest: &mut Option<Self>, step: &RolloutStep, at_unix_ms: i64) {
         let is_open = latest.as_ref().is_some_and(Self::is_open);
         match (step, latest) {
             (RolloutStep::Started(new), latest) if !is_open => *latest = Some(Self::clone(new)),

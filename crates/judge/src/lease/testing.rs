@@ -18,7 +18,7 @@ pub(crate) fn granted(fixture: &ClusterFixture, number: Number, node: &str) -> L
         reason: "new kernel".to_owned(),
         planned_s: 600,
         overrode: None,
-        stood_against: BTreeSet::new(),
+        known_objections: BTreeSet::new(),
         waits_for_end: false,
         request_id: String::new(),
         before: BTreeMap::from([(node.clone(), before(&fixture.scene(), &node))]),
@@ -32,14 +32,14 @@ pub(crate) fn granted(fixture: &ClusterFixture, number: Number, node: &str) -> L
 
 pub(crate) fn held(fixture: &ClusterFixture, node: &str) -> Lease {
     let mut leases = Leases::default();
-    leases.fold(&granted(fixture, 1, node));
+    leases.apply(&granted(fixture, 1, node));
     leases.current().unwrap().clone()
 }
 
 pub(crate) fn take(fixture: &mut ClusterFixture, node: &str) {
     let number = fixture.leases.as_ref().unwrap().next_number();
     let step = granted(fixture, number, node);
-    fixture.leases.as_mut().unwrap().fold(&step);
+    fixture.leases.as_mut().unwrap().apply(&step);
 }
 
 /// Grants a lease for `switch` now.
@@ -58,7 +58,7 @@ pub(crate) fn take_switch(fixture: &mut ClusterFixture, switch: &str) {
         grant.reason = "new firmware".to_owned();
         grant.switch = Some(switch);
     }
-    fixture.leases.as_mut().unwrap().fold(&step);
+    fixture.leases.as_mut().unwrap().apply(&step);
 }
 
 /// Applies a step to the current lease.
@@ -69,7 +69,7 @@ pub(crate) fn step(fixture: &mut ClusterFixture, step: LeaseStep) {
         at_unix_ms: fixture.base.now.unix_ms,
         step,
     };
-    leases.fold(&transition);
+    leases.apply(&transition);
 }
 
 pub(crate) fn no_go(sentence: &str) -> Option<super::OverriddenVerdict> {

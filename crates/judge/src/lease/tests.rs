@@ -52,10 +52,10 @@ fn people_and_rest(steps: &[&LeaseStep], is_forced: bool) -> (String, String) {
     grant.reason = format!("{PRIVATE}-reason");
     grant.overrode = super::testing::no_go("NO-GO").filter(|_| is_forced);
     let mut leases = Leases::default();
-    leases.fold(&first);
+    leases.apply(&first);
     for step in steps {
         let step = (*step).clone();
-        leases.fold(&LeaseTransition { step, ..first });
+        leases.apply(&LeaseTransition { step, ..first });
     }
     fixture.leases = Some(leases);
 

@@ -33,7 +33,7 @@ fn look(fixture: &mut ClusterFixture, watch: &mut LeaseWatch) -> Vec<&'static st
     let steps = watch.update(&leases, &found, &scene);
     let names = steps.iter().map(|one| one.step.name()).collect();
     let leases = fixture.leases.as_mut().unwrap();
-    steps.iter().for_each(|step| leases.fold(step));
+    steps.iter().for_each(|step| leases.apply(step));
     names
 }
 
@@ -97,7 +97,7 @@ fn upgrade_that_restarted_corosync_is_withdrawn_until_its_reboot() {
         if let LeaseStep::Granted(grant) = &mut begin.step {
             grant.action = Action::Upgrade;
         }
-        fixture.leases.as_mut().unwrap().fold(&begin);
+        fixture.leases.as_mut().unwrap().apply(&begin);
         step(&mut fixture, LeaseStep::Departed);
         if has_rebooted {
             fixture.reboot("pve-02");
@@ -121,8 +121,8 @@ fn only_blockers_that_appear_after_the_grant_withdraw_the_lease() {
         panic!("it is a grant");
     };
     grant.overrode = crate::lease::testing::no_go("NO-GO - do not reboot pve-02");
-    grant.stood_against = BTreeSet::from([(ReasonKind::NodeDown, Element::Node(name("pve-04")))]);
-    fixture.leases.as_mut().unwrap().fold(&step);
+    grant.known_objections = BTreeSet::from([(ReasonKind::NodeDown, Element::Node(name("pve-04")))]);
+    fixture.leases.as_mut().unwrap().apply(&step);
     for _ in 0..3 {
         assert_eq!(look(&mut fixture, &mut watch), [""; 0]);
         fixture.advance_s(6);
@@ -152,7 +152,7 @@ fn lease_ends_by_itself_only_after_all_nodes_rebooted() {
         step: LeaseStep::Granted(grant),
         ..granted(&fixture, 1, "pve-02")
     };
-    fixture.leases.as_mut().unwrap().fold(&step);
+    fixture.leases.as_mut().unwrap().apply(&step);
     fixture.reboot("pve-02");
     assert_eq!(look(&mut fixture, &mut watch), ["departed"]);
     assert_eq!(look(&mut fixture, &mut watch), ["back"]);
@@ -220,7 +220,7 @@ fn second_lease_is_ignored() {
     take(&mut fixture, "pve-02");
     let before = fixture.leases.clone();
     let second = granted(&fixture, 2, "pve-03");
-    fixture.leases.as_mut().unwrap().fold(&second);
+    fixture.leases.as_mut().unwrap().apply(&second);
     assert_eq!(fixture.leases, before);
     let broken = LeaseTransition {
         number: 1,
@@ -231,11 +231,11 @@ fn second_lease_is_ignored() {
         },
     };
     let leases = fixture.leases.as_mut().unwrap();
-    leases.fold(&broken);
+    leases.apply(&broken);
     // A lease number is never reused.
-    leases.fold(&granted(&ClusterFixture::with_nodes(5), 1, "pve-03"));
+    leases.apply(&granted(&ClusterFixture::with_nodes(5), 1, "pve-03"));
     assert!(leases.current().is_none());
-    leases.fold(&second);
+    leases.apply(&second);
     assert_eq!(leases.current().unwrap().number, 2);
 }
 

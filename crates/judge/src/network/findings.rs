@@ -30,13 +30,13 @@ pub(super) fn concerns(
     // A failed test says nothing about the port's other networks.
     if found.rule == path_test_failed::RULE {
         let need = Element::Need(name.clone(), purpose.clone());
-        return found.takes.contains(&need);
+        return found.impact.contains(&need);
     }
 
     match names_need(found, name, purpose, attachment) {
         Some(true) => return true,
         // A fault in one VLAN of a bond does not concern the bond's other networks.
-        Some(false) if !found.takes.contains(&found.subject) => return false,
+        Some(false) if !found.impact.contains(&found.subject) => return false,
         Some(false) | None => {}
     }
 
@@ -59,7 +59,7 @@ fn names_need(
 ) -> Option<bool> {
     let elements = std::iter::once(&found.subject)
         .chain(&found.symptoms)
-        .chain(&found.takes);
+        .chain(&found.impact);
 
     let mut is_named = None;
     for element in elements {

@@ -74,8 +74,8 @@ fn link_0(fixture: &ClusterFixture, from: &str, to: &str) -> Route {
     routes.find(is_link_0).unwrap()
 }
 
-fn labels(things: &[Element]) -> String {
-    Vec::from_iter(things.iter().map(Element::to_string)).join(", ")
+fn labels(elements: &[Element]) -> String {
+    Vec::from_iter(elements.iter().map(Element::to_string)).join(", ")
 }
 
 #[test]
@@ -268,8 +268,8 @@ fn finding_about_one_vlan_leaves_the_others_alone() {
     found = found.affects([&node]);
     found.rule = rule::network::vlan_missing::RULE;
     let lost = Element::Vlan(node, iface("bond0"), 31);
-    let suspected = found.clone().is_loss_of([lost.clone()]);
-    let certain = found.takes([lost]);
+    let suspected = found.clone().with_symptoms([lost.clone()]);
+    let certain = found.impact([lost]);
     for found in [suspected, certain] {
         let overview = Overview::new(&fixture.scene(), &[found]);
         for (tag, expected) in [(31, [0, 1, 0]), (30, [0; 3])] {

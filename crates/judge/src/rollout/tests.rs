@@ -60,7 +60,7 @@ impl Site {
     fn store(&mut self, transition: &LeaseTransition) {
         let stored = serde_json::to_string(transition).unwrap();
         let leases = self.fixture.leases.as_mut().unwrap();
-        leases.fold(&serde_json::from_str(&stored).unwrap());
+        leases.apply(&serde_json::from_str(&stored).unwrap());
     }
 
     fn store_step(&mut self, step: LeaseStep) {

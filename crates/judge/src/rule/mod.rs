@@ -89,7 +89,7 @@ fn evaluate(rule: RuleId, function: RuleFn, scene: &Scene<'_>) -> Vec<Finding> {
     let found = match function {
         RuleFn::Node(evaluate) => scene
             .nodes()
-            .flat_map(|node| evaluate(&node, &scene.tuned(node.name())))
+            .flat_map(|node| evaluate(&node, &scene.thresholds_for(node.name())))
             .collect(),
         RuleFn::Cluster(evaluate) => evaluate(scene),
     };

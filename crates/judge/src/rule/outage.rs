@@ -245,7 +245,7 @@ pub(super) fn guests_of(scene: &Scene<'_>, lost: BTreeSet<NodeName>) -> Vec<Gues
 pub(super) fn as_fencing(found: Finding, node: &FreshNode<'_>) -> Finding {
     match node.power().map(|power| power.state) {
         Some(PowerState::Booting | PowerState::ShuttingDown) => found,
-        _ => found.is_loss_of([Element::Node(node.name().clone()), Element::Margin]),
+        _ => found.with_symptoms([Element::Node(node.name().clone()), Element::Margin]),
     }
 }
 

@@ -95,7 +95,7 @@ impl<'a> Scene<'a> {
             .is_some_and(|leases| leases.accepted().covering(&key, now_ms).is_some())
     }
 
-    pub fn tuned(&self, node: &'a NodeName) -> NodeThresholds<'a> {
+    pub fn thresholds_for(&self, node: &'a NodeName) -> NodeThresholds<'a> {
         self.thresholds.for_node(node)
     }
 }

@@ -16,7 +16,7 @@ use super::outage::{Case, Fate, Outage, PAUSE, was_running};
 use super::report::{Account, Line, sections};
 use super::timeline::What;
 use super::{Analysis, DATE, unusual, words};
-use crate::text::lasting;
+use crate::text::format_duration;
 
 /// The most steps of a timeline. Those in the middle are left out.
 const MAX_STEPS: usize = 30;
@@ -223,7 +223,7 @@ impl Writer<'_> {
             (Fate::Troubled, Some(until)) => format!("Last logged at {}", self.time(until)),
             (fate, Some(until)) => {
                 let back = if fate.is_restart() { "Booted" } else { "Back" };
-                let later = lasting(until - first.at);
+                let later = format_duration(until - first.at);
                 format!("{back} at {}, {later} later", self.time(until))
             }
             (_, None) => "No journal shows a return".to_owned(),
@@ -312,7 +312,7 @@ impl Writer<'_> {
                 "The others lost their links to {} one after another, {} apart. So it was still \
                  running when the trouble began: a power cut ends all links at once.",
                 case.node,
-                lasting(apart)
+                format_duration(apart)
             )
         })
     }

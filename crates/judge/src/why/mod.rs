@@ -26,7 +26,7 @@ use facts::text::counted;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::text::lasting;
+use crate::text::format_duration;
 use account::Writer;
 use clock::{Clocks, DAY, MINUTE, Ms, timestamp};
 use outage::{Outage, PAUSE};
@@ -306,7 +306,7 @@ impl<'a> Analysis<'a> {
         let side = if ahead > 0 { "ahead of" } else { "behind" };
         Some(Line::new(format!(
             "The clock of {name} was {} {side} that of {reference}. Its times are corrected.",
-            lasting(ahead.abs() + 500)
+            format_duration(ahead.abs() + 500)
         )))
     }
 

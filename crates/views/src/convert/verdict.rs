@@ -60,7 +60,7 @@ impl FromModel<PromiseLine> for v1::PromiseLine {
 
 fn targets(request: &Request) -> Vec<v1::Subject> {
     let nodes = request.nodes.iter().cloned().map(Element::Node);
-    let others = request.things.iter().filter_map(|part| match part {
+    let others = request.elements.iter().filter_map(|part| match part {
         Element::Switch(id) => Some(Element::Switch(id.clone())),
         Element::Network(link) => Some(Element::Network(*link)),
         // A `CheckRequest` can name only nodes, switches and networks.

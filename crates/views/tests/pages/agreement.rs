@@ -370,7 +370,7 @@ fn lost_elements(reason: &v1::Reason, found: &[Finding]) -> Vec<Element> {
             // An interface is also named as a symptom if only a part of its traffic is lost.
             let mut lost = Vec::from_iter(finding.symptoms.iter().cloned());
             lost.retain(|element| !matches!(element, Element::Iface(..)));
-            lost.extend(finding.takes.get(&finding.subject).cloned());
+            lost.extend(finding.impact.get(&finding.subject).cloned());
             return lost;
         }
     }

@@ -40,7 +40,7 @@ impl AlertPipeline {
             self.cluster.advance_s(*pause_s);
             let scene = self.cluster.scene();
             for step in self.watch.update(&self.chat.incidents, findings, &scene) {
-                self.chat.incidents.fold(&step);
+                self.chat.incidents.apply(&step);
             }
             self.chat.now = self.cluster.now.unix_ms;
             self.chat.decide_with(findings);
@@ -72,8 +72,8 @@ fn cause_and_effect(cause: (RuleId, Severity), effect: (RuleId, Severity)) -> [F
         link: 0,
     };
     [
-        finding_of(cause.0, cause.1, going.clone(), CAUSE).takes([going, link.clone()]),
-        finding_of(effect.0, effect.1, staying, EFFECT).is_loss_of([link]),
+        finding_of(cause.0, cause.1, going.clone(), CAUSE).impact([going, link.clone()]),
+        finding_of(effect.0, effect.1, staying, EFFECT).with_symptoms([link]),
     ]
 }
 

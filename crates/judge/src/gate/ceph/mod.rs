@@ -1,5 +1,5 @@
 //! Checks whether the Ceph daemons on the target nodes can stop. Only Ceph knows, and it must be
-//! asked at that moment. [`ceph_asking`] lists the questions, the caller puts the answers into the
+//! asked at that moment. [`ceph_questions`] lists the questions, the caller puts the answers into the
 //! `Scene`, and this module judges them.
 //!
 //! A network change is judged like a reboot, because unreachable daemons are as lost as stopped
@@ -16,7 +16,7 @@ pub(super) use self::health::acceptable_checks;
 use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
 use crate::text::Text;
 use answers::{AnswerState, FAMILY, age_ms, askable, latest_answers, state};
-pub use answers::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_asking};
+pub use answers::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_questions};
 use daemons::DaemonList;
 
 use super::case::Case;
@@ -113,7 +113,7 @@ fn incomplete_list(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> 
         .any(|node| case.is_absent(node, FAMILY));
     let is_somewhere = is_reported || !is_denied;
     let is_here = case.targets().any(|node| node.ceph().is_some());
-    let is_unseen = case.silent_targets().next().is_some() || !case.request.things.is_empty();
+    let is_unseen = case.silent_targets().next().is_some() || !case.request.elements.is_empty();
     let is_needed = is_here || (is_unseen && is_somewhere);
     if !is_needed {
         return None;

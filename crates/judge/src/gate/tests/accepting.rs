@@ -25,7 +25,7 @@ fn step(fixture: &mut ClusterFixture, step: LeaseStep) {
         at_unix_ms: fixture.now.unix_ms,
         step,
     };
-    fixture.leases.as_mut().unwrap().fold(&transition);
+    fixture.leases.as_mut().unwrap().apply(&transition);
 }
 
 fn tried(fixture: &ClusterFixture, asked: &AcceptRequest) -> Result<LeaseStep, RequestOutcome> {
@@ -118,7 +118,7 @@ fn acceptance_ends_on_expiry_or_rejoin() {
     let mut later = ordinary(8);
     later.leases = fixture.leases.clone();
     for over in look(&later) {
-        later.leases.as_mut().unwrap().fold(&over);
+        later.leases.as_mut().unwrap().apply(&over);
     }
     assert_eq!(of(&later), 0);
     assert_eq!(of(&fixture), 1);

@@ -72,7 +72,7 @@ fn asked(
     nodes: &[&str],
     action: Action,
 ) -> Option<(Vec<String>, Vec<String>)> {
-    let asking = ceph_asking(&fixture.scene(), &request(nodes, action))?;
+    let asking = ceph_questions(&fixture.scene(), &request(nodes, action))?;
     let questions = asking.questions.iter().map(ToString::to_string);
     let of = asking.of.iter().map(ToString::to_string);
     Some((questions.collect(), of.collect()))

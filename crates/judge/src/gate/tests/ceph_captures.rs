@@ -32,7 +32,7 @@ fn verdict(status: &str, node_ls: &str) -> Verdict {
     let mut fixture = ordinary(3);
     fixture.edit_all(|_, report| report.ceph = known(ceph.clone()));
     let request = request(&["pve-03"], Action::Reboot);
-    let asking = ceph_asking(&fixture.scene(), &request).unwrap();
+    let asking = ceph_questions(&fixture.scene(), &request).unwrap();
     for question in asking.questions {
         let text = match question.what {
             CephDaemons::Mon => captured!("mon-ok-to-stop-yes.txt"),

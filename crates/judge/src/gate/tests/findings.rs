@@ -32,7 +32,7 @@ fn requests() -> Vec<Request> {
     ];
     let mut requests: Vec<Request> = actions.map(|action| request(&[TARGET], action)).into();
     requests.push(Request {
-        things: BTreeSet::from([Element::Network(0)]),
+        elements: BTreeSet::from([Element::Network(0)]),
         ..request(&[], Action::Reboot)
     });
     requests
@@ -59,7 +59,7 @@ fn random_finding(random: &mut Rng, rule: RuleId, others: &[Finding]) -> Finding
     let severity = random.choice([Severity::Info, Severity::Warning, Severity::Critical]);
     let found = finding_of(rule, severity.unwrap(), random_thing(random), "a fault");
     match random.choice(others).filter(|_| random.u8(0..4) > 0) {
-        Some(effect) => found.takes(effect.symptoms.clone()),
+        Some(effect) => found.impact(effect.symptoms.clone()),
         None => found,
     }
 }
@@ -86,7 +86,7 @@ fn try_to_accept(
         at_unix_ms: fixture.now.unix_ms,
         step: LeaseStep::Accepted(Box::new(acceptance)),
     };
-    fixture.leases.as_mut().unwrap().fold(&transition);
+    fixture.leases.as_mut().unwrap().apply(&transition);
     true
 }
 
@@ -150,8 +150,8 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
         link: 1,
     };
     let of = |rule| finding_of(rule, Severity::Warning, node("pve-01"), "a fault");
-    let down = of(rule::corosync::corosync_link_down::RULE).is_loss_of([link.clone()]);
-    let cause = of(rule::corosync::corosync_route_diverted::RULE).takes([link]);
+    let down = of(rule::corosync::corosync_link_down::RULE).with_symptoms([link.clone()]);
+    let cause = of(rule::corosync::corosync_route_diverted::RULE).impact([link]);
     let verdict = check(
         &fixture.scene(),
         &[cause, down],
@@ -211,7 +211,7 @@ fn accepting_a_cause_covers_only_its_present_effects() {
         switch.clone(),
         "down",
     );
-    let cause = cause.takes([bond("pve-01"), bond("pve-02")]);
+    let cause = cause.impact([bond("pve-01"), bond("pve-02")]);
     let degraded = |of| {
         finding_of(
             rule::bond::bond_degraded::RULE,

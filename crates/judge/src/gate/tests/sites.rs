@@ -295,7 +295,7 @@ fn requests(site: &Site) -> Vec<Request> {
     ];
     if let Some(switch) = site.switches().into_iter().next() {
         requests.push(Request {
-            things: [Element::Switch(switch.to_owned())].into(),
+            elements: [Element::Switch(switch.to_owned())].into(),
             ..request(&[], Action::Reboot)
         });
     }

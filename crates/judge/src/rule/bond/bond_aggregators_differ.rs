@@ -54,14 +54,14 @@ fn split_aggregators(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     );
 
     let mut found = Finding::new(Severity::Warning, Element::Iface(name.clone(), bond.name.clone()), text)
-        .is_loss_of(lacp::elements(name, &outside))
+        .with_symptoms(lacp::elements(name, &outside))
         .remedy(format!(
             "Check the switch: the ports of {} must be in the same LACP group there, with the same key.",
             bond.name
         ))
         .undo("Put the switch ports back into their old groups.");
     for port in lacp::up(bond) {
-        found = found.seen_in(name, Family::Bonds, lacp::describe_aggregator(port));
+        found = found.with_evidence(name, Family::Bonds, lacp::describe_aggregator(port));
     }
     Some(found)
 }

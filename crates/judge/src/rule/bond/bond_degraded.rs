@@ -60,10 +60,10 @@ fn degraded(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 
     let subject = Element::Iface(name.clone(), bond.name.clone());
     let mut found = Finding::new(Severity::Warning, subject, text)
-        .is_loss_of(lacp::elements(name, &ports))
+        .with_symptoms(lacp::elements(name, &ports))
         .remedy(remedy);
     for (port, status) in down {
-        found = found.seen_in(
+        found = found.with_evidence(
             name,
             Family::Bonds,
             format!("{}: MII status {status}", port.name),

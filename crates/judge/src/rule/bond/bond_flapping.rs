@@ -26,13 +26,13 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the bond is stable again",
 });
 
-pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
+pub(crate) fn evaluate(node: &FreshNode<'_>, thresholds: &NodeThresholds<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for link in node.links().into_iter().flatten() {
         if link.kind.as_deref() == Some("bond") {
-            let tuned = tuned.interface(&link.name);
-            let flapping = flapping_link(node, link, &tuned);
-            found.extend(flapping.or_else(|| changing_active_port(node, link, &tuned)));
+            let thresholds = thresholds.interface(&link.name);
+            let flapping = flapping_link(node, link, &thresholds);
+            found.extend(flapping.or_else(|| changing_active_port(node, link, &thresholds)));
         }
     }
     found
@@ -45,8 +45,8 @@ fn ports_of<'a>(node: &'a FreshNode<'_>, bond: &Link) -> Vec<&'a Link> {
         .collect()
 }
 
-fn flapping_link(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
-    let flaps = port::flaps(node, &bond.name, tuned)?;
+fn flapping_link(node: &FreshNode<'_>, bond: &Link, thresholds: &NodeThresholds<'_>) -> Option<Finding> {
+    let flaps = port::flaps(node, &bond.name, thresholds)?;
     let times = flaps.changes;
 
     let name = node.name();
@@ -70,10 +70,10 @@ fn flapping_link(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) 
     }
 
     let found = Finding::new(Severity::Critical, subject, text)
-        .is_loss_of(symptoms)
-        .takes(impact::of_interface(node, &bond.name))
-        .takes(ports)
-        .seen_in(
+        .with_symptoms(symptoms)
+        .impact(impact::of_interface(node, &bond.name))
+        .impact(ports)
+        .with_evidence(
             name,
             Family::Links,
             format!("{}: carrier changed {times} times", bond.name),
@@ -90,12 +90,12 @@ fn flapping_link(node: &FreshNode<'_>, bond: &Link, tuned: &NodeThresholds<'_>) 
 fn changing_active_port(
     node: &FreshNode<'_>,
     bond: &Link,
-    tuned: &NodeThresholds<'_>,
+    thresholds: &NodeThresholds<'_>,
 ) -> Option<Finding> {
     let past = node.node.past.bonds.get(&bond.name)?;
-    let window_ms = u64::from(tuned.flap_window_s()) * 1_000;
+    let window_ms = u64::from(thresholds.flap_window_s()) * 1_000;
     let times = past.active_changes.within(window_ms, node.now);
-    if times < usize::try_from(tuned.flaps()).unwrap_or(usize::MAX) {
+    if times < usize::try_from(thresholds.flaps()).unwrap_or(usize::MAX) {
         return None;
     }
 
@@ -104,7 +104,7 @@ fn changing_active_port(
         format!(
             "{} of {name} changed its active port {times} times within {} minutes",
             bond.name,
-            tuned.flap_window_s() / 60
+            thresholds.flap_window_s() / 60
         ),
         "packets are lost each time",
     );
@@ -113,7 +113,7 @@ fn changing_active_port(
     let subject = Element::Iface(name.clone(), bond.name.clone());
     let mut symptoms = Vec::new();
     for link in ports_of(node, bond) {
-        if port::flaps(node, &link.name, tuned).is_some() {
+        if port::flaps(node, &link.name, thresholds).is_some() {
             symptoms.push(Element::Iface(name.clone(), link.name.clone()));
         }
     }
@@ -122,8 +122,8 @@ fn changing_active_port(
     }
 
     let found = Finding::new(Severity::Warning, subject, text)
-        .is_loss_of(symptoms)
-        .seen_in(name, Family::Bonds, format!("{}: active slave changed {times} times", bond.name))
+        .with_symptoms(symptoms)
+        .with_evidence(name, Family::Bonds, format!("{}: active slave changed {times} times", bond.name))
         .remedy(format!(
             "Check the ports of {}, and that its `arp_ip_target` always answers. `bond-primary-reselect failure` stops \
              it from switching back each time.",

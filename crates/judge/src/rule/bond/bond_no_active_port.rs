@@ -58,7 +58,7 @@ fn without_active_port(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let name = node.name();
     let subject = Element::Iface(name.clone(), bond.name.clone());
     let mut found = Finding::new(Severity::Critical, subject, describe(node, bond))
-        .takes(impact::of_interface(node, &bond.name))
+        .impact(impact::of_interface(node, &bond.name))
         .remedy(format!(
             "Check the cables and switch ports of {}: `{}` on {name} says which ports have carrier.",
             bond.name,
@@ -66,11 +66,11 @@ fn without_active_port(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         ));
 
     if !ports.is_empty() {
-        found = found.is_loss_of(lacp::elements(name, &Vec::from_iter(ports)));
+        found = found.with_symptoms(lacp::elements(name, &Vec::from_iter(ports)));
     }
     for port in ports {
         let words = format!("{}: MII status down", port.name);
-        found = found.seen_in(name, Family::Bonds, words);
+        found = found.with_evidence(name, Family::Bonds, words);
     }
     Some(found)
 }

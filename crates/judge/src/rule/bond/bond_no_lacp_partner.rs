@@ -92,8 +92,8 @@ fn unanswered_bond(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Findi
         Element::Iface(name.clone(), bond.name.clone()),
         text,
     )
-    .is_loss_of(ports.clone())
-    .takes(ports)
+    .with_symptoms(ports.clone())
+    .impact(ports)
     .remedy(format!(
         "On the switch, put the ports of {} into one LACP group; a static group does not answer. `{}` \
          shows the partner as soon as the switch answers.",
@@ -101,7 +101,7 @@ fn unanswered_bond(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Findi
         shell!("cat /proc/net/bonding/{}", bond.name)
     ))
     .undo("Take the switch ports out of the group again.");
-    found.seen_in(
+    found.with_evidence(
         name,
         Family::Bonds,
         format!("{}: no LACP partner answers", bond.name),
@@ -120,8 +120,8 @@ fn unanswered_port(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Findin
 
     let subject = Element::Iface(name.clone(), port.clone());
     Finding::new(Severity::Warning, subject.clone(), text)
-        .takes([subject])
-        .seen_in(name, Family::Bonds, format!("{port}: no LACP partner answers"))
+        .impact([subject])
+        .with_evidence(name, Family::Bonds, format!("{port}: no LACP partner answers"))
         .remedy(format!(
             "Check the switch port of {port}: it must pass frames and be in the same LACP group as the other ports of {}, and the cable must be in the right port.",
             bond.name

@@ -49,7 +49,7 @@ fn unmonitored(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     );
 
     let found = Finding::new(Severity::Warning, Element::Iface(name.clone(), bond.name.clone()), text)
-        .seen_in(name, Family::Bonds, format!("{}: MII Polling Interval (ms): 0", bond.name))
+        .with_evidence(name, Family::Bonds, format!("{}: MII Polling Interval (ms): 0", bond.name))
         .remedy(format!(
             "Write `bond-miimon 100` below `iface {}` in /etc/network/interfaces, check with `ifreload -a -s` and \
              apply it in a separate maintenance.",

@@ -59,8 +59,8 @@ fn several_partners(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let subject = Element::Iface(name.clone(), bond.name.clone());
     let idle = lacp::elements(name, &lacp::outside(bond));
     let mut found = Finding::new(Severity::Warning, subject.clone(), text)
-        .is_loss_of(idle.iter().cloned().chain([subject]))
-        .takes(idle)
+        .with_symptoms(idle.iter().cloned().chain([subject]))
+        .impact(idle)
         .remedy(
             "Check if a cable is in the wrong switch. If the switches are an MLAG pair, check their peer link: without \
              it each uses its own LACP id.",
@@ -68,7 +68,7 @@ fn several_partners(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 
     for (partner, ports) in &partners {
         for port in ports {
-            found = found.seen_in(
+            found = found.with_evidence(
                 name,
                 Family::Bonds,
                 format!("{}: partner {partner}", port.name),

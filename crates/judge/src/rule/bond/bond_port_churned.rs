@@ -59,7 +59,7 @@ fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding
         Element::Iface(name.clone(), port.clone()),
         text,
     )
-    .seen_in(
+    .with_evidence(
         name,
         Family::Bonds,
         format!("{port}: churned, {whose} port state {state}"),

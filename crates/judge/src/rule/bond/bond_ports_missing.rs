@@ -87,8 +87,8 @@ fn fewer_than_configured(node: &FreshNode<'_>, bond: &Bond, wanted: &[&str]) -> 
     let listing = format!("{}: ports {}", bond.name, missing.join(" "));
     let presence = if first_exists { "there" } else { "not there" };
     let mut found = finding(node, bond, Text::new(headline, detail))
-        .seen_in(name, Family::Interfaces, listing)
-        .seen_in(name, Family::Links, format!("{first}: {presence}"));
+        .with_evidence(name, Family::Interfaces, listing)
+        .with_evidence(name, Family::Links, format!("{first}: {presence}"));
 
     let mut symptoms = Vec::new();
     for port in missing {
@@ -99,7 +99,7 @@ fn fewer_than_configured(node: &FreshNode<'_>, bond: &Bond, wanted: &[&str]) -> 
         symptoms.extend(iface.map(|iface| Element::Iface(name.clone(), iface)));
     }
     if !symptoms.is_empty() {
-        found = found.is_loss_of(symptoms);
+        found = found.with_symptoms(symptoms);
     }
     Some(found)
 }
@@ -141,7 +141,7 @@ fn finding(node: &FreshNode<'_>, bond: &Bond, text: Text) -> Finding {
     let name = node.name();
     let ports: Vec<_> = bond.slaves.iter().collect();
     let found = Finding::new(Severity::Warning, Element::Iface(name.clone(), bond.name.clone()), text)
-        .seen_in(name, Family::Bonds, format!("{}: ports {}", bond.name, lacp::names(&ports)))
+        .with_evidence(name, Family::Bonds, format!("{}: ports {}", bond.name, lacp::names(&ports)))
         .remedy(format!(
             "Run `ip -br link` on {name}: was the port renamed? `journalctl -b -k` shows cards that did not start. \
              `ifquery -a -c` compares the running network with the configuration.",
@@ -150,7 +150,7 @@ fn finding(node: &FreshNode<'_>, bond: &Bond, text: Text) -> Finding {
     // If the bond has no port at all, this finding also explains the loss of everything on top of
     // the bond.
     if ports.is_empty() {
-        found.takes(impact::of_interface(node, &bond.name))
+        found.impact(impact::of_interface(node, &bond.name))
     } else {
         found
     }

@@ -90,8 +90,8 @@ fn without_speed(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<F
     }
 
     let found = found
-        .seen_in(name, Family::Bonds, format!("{port}: Speed: Unknown"))
-        .seen_in(name, Family::Links, format!("{port}: no speed"))
+        .with_evidence(name, Family::Bonds, format!("{port}: Speed: Unknown"))
+        .with_evidence(name, Family::Links, format!("{port}: no speed"))
         .remedy(format!(
             "Run `{}` on {name}. Replace the cable or the transceiver; if it stays, take the port out \
              and put it in again while the other ports of {} are up: `{}`, then `up`.",

@@ -55,14 +55,14 @@ fn mixed_speeds(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let subject = Element::Iface(name.clone(), bond.name.clone());
     let mut found = Finding::new(Severity::Warning, subject, text)
         .identified_by(lesser.iter().filter_map(|port| port.speed_mbps))
-        .is_loss_of(lacp::elements(name, &lesser))
+        .with_symptoms(lacp::elements(name, &lesser))
         .remedy(format!(
             "Replace the cable of {}, then check its switch port's settings; `ethtool` shows what both sides offer.",
             lacp::names(&lesser)
         ))
         .undo("Put the old cable back, or restore the switch port's settings.");
     for words in ports {
-        found = found.seen_in(name, Family::Bonds, words);
+        found = found.with_evidence(name, Family::Bonds, words);
     }
     Some(found)
 }

@@ -62,7 +62,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         "`rm /etc/network/interfaces.new` discards pending network changes; keep a copy of /etc/network/interfaces.",
     );
     for (family, description) in &reasons {
-        found = found.seen_in(name, *family, description);
+        found = found.with_evidence(name, *family, description);
     }
 
     let is_upgrade = reasons
@@ -78,7 +78,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             .iter()
             .filter_map(|(owner, _)| IfaceName::new(owner.clone()).ok())
             .map(|owner| Element::Iface(name.clone(), owner));
-        found = found.is_loss_of(owners);
+        found = found.with_symptoms(owners);
     }
     vec![found]
 }

@@ -113,7 +113,7 @@ fn drift(node: &FreshNode<'_>, majority: Option<&CorosyncConf>) -> Option<Findin
     let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         // A changed file reaches the nodes one after another, and corosync reloads it only then.
         .delay(Delay::LASTING)
-        .seen_in(name, Family::CorosyncConf, version(local))
+        .with_evidence(name, Family::CorosyncConf, version(local))
         .remedy(format!(
             "On {name}, run `diff /etc/pve/corosync.conf /etc/corosync/corosync.conf`; `journalctl -u corosync` says why a \
              reload failed. Write the right content to a copy, with a config_version above both. Test it with \

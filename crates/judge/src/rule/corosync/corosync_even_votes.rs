@@ -46,7 +46,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         format!("if the network splits {half} to {half}, both halves lose quorum"),
     );
     let found = Finding::new(Severity::Info, Element::Cluster, text).affects(scene.cluster.nodes.keys())
-        .seen_in(node, Family::CorosyncConf, format!("{} nodes, no quorum.device", conf.nodes.len()))
+        .with_evidence(node, Family::CorosyncConf, format!("{} nodes, no quorum.device", conf.nodes.len()))
         .remedy("A qdevice outside the cluster decides between two halves: `pvecm qdevice setup ADDRESS`.")
         .undo("`pvecm qdevice remove`");
     vec![found]

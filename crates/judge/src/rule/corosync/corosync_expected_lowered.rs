@@ -60,7 +60,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     );
     let found = Finding::new(Severity::Critical, Element::Cluster, text)
         .affects(scene.cluster.nodes.keys())
-        .seen_in(
+        .with_evidence(
             node,
             Family::Corosync,
             format!("Expected votes: {expected}"),
@@ -75,8 +75,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             // A node that is being added is in corosync.conf before corosync expects it.
             None => Delay::LASTING,
         })
-        .is_loss_of([Element::Margin])
-        .takes(given_up(scene, lowered, conf));
+        .with_symptoms([Element::Margin])
+        .impact(given_up(scene, lowered, conf));
     vec![found]
 }
 
@@ -176,9 +176,9 @@ mod tests {
                 value(&mut report.corosync).expected_votes = Some(2);
             });
             let found = crate::rule::findings_of(RULE, &fixture.scene());
-            assert_eq!(found[0].takes.contains(&dead), is_explained);
+            assert_eq!(found[0].impact.contains(&dead), is_explained);
             let is_link = |thing: &Element| matches!(thing, Element::Knet { .. });
-            assert_eq!(found[0].takes.iter().any(is_link), is_explained);
+            assert_eq!(found[0].impact.iter().any(is_link), is_explained);
         }
     }
 }

@@ -144,14 +144,14 @@ fn finding(
 
     let mut found = Finding::new(severity, subject, text)
         .delay(delay)
-        .is_loss_of(pairs.iter().map(NodePair::element))
+        .with_symptoms(pairs.iter().map(NodePair::element))
         .remedy(
             "Look for load on that network (backup, storage, migration), for a slow or full uplink between switches, \
              and at `ping -I OWN PEER`. Corosync needs less than 2 ms.",
         );
     for node in nodes {
         if node.cmap().is_some() && pairs.iter().any(|pair| pair.has(node.name())) {
-            found = found.seen_in(node.name(), Family::Cmap, "the latency of its links");
+            found = found.with_evidence(node.name(), Family::Cmap, "the latency of its links");
         }
     }
     found

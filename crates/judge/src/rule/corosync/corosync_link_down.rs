@@ -104,7 +104,7 @@ fn of_node(
         _ => String::new(),
     };
 
-    finding(subject, Text::new(headline, detail)).is_loss_of(elements_of(node, links))
+    finding(subject, Text::new(headline, detail)).with_symptoms(elements_of(node, links))
 }
 
 fn of_several_pairs(link: LinkNumber, down: &[NodePair], known: &BTreeSet<NodePair>) -> Finding {
@@ -121,7 +121,7 @@ fn of_several_pairs(link: LinkNumber, down: &[NodePair], known: &BTreeSet<NodePa
     }
 
     finding(Element::Network(link), Text::new(headline, detail))
-        .is_loss_of(down.iter().map(NodePair::element))
+        .with_symptoms(down.iter().map(NodePair::element))
 }
 
 fn of_pair(pair: &NodePair) -> Finding {
@@ -151,7 +151,7 @@ fn with_evidence(mut found: Finding, nodes: &[FreshNode<'_>]) -> Finding {
 
         if count > 0 && reports_links(node) {
             let words = format!("{} down", counted(count, "corosync connection"));
-            found = found.seen_in(name, Family::Corosync, words);
+            found = found.with_evidence(name, Family::Corosync, words);
         }
     }
     found

@@ -82,7 +82,7 @@ fn subject_and_headline(scene: &Scene<'_>, group: FaultGroup, pairs: usize) -> (
 
 fn finding(subject: Element, text: Text, pairs: &[NodePair], nodes: &[FreshNode<'_>]) -> Finding {
     let mut found = Finding::new(Severity::Warning, subject, text)
-        .is_loss_of(pairs.iter().map(NodePair::element))
+        .with_symptoms(pairs.iter().map(NodePair::element))
         .remedy(
             "Check the ports under it (`ethtool -S`, carrier changes) and the switch's log. Look for two machines with \
              one address. Do not restart corosync for it.",
@@ -90,7 +90,7 @@ fn finding(subject: Element, text: Text, pairs: &[NodePair], nodes: &[FreshNode<
 
     for node in nodes {
         if node.cmap().is_some() && pairs.iter().any(|pair| pair.has(node.name())) {
-            found = found.seen_in(node.name(), Family::Cmap, "the state of its links");
+            found = found.with_evidence(node.name(), Family::Cmap, "the state of its links");
         }
     }
     found
@@ -108,8 +108,8 @@ fn flapping(
     };
 
     for node in nodes {
-        let tuned = scene.tuned(node.name());
-        let window_ms = u64::from(tuned.flap_window_s()) * 1_000;
+        let thresholds = scene.thresholds_for(node.name());
+        let window_ms = u64::from(thresholds.flap_window_s()) * 1_000;
         for (id, number, _) in statistics(node, "connected") {
             let Some(name) = name_of(conf, id).filter(|name| name != node.name()) else {
                 continue;
@@ -127,7 +127,7 @@ fn flapping(
             let changes = past.map_or(0, |past| past.within(window_ms, scene.now));
             let changes = changes.saturating_sub(2 * boots);
 
-            if changes >= usize::try_from(tuned.flaps()).unwrap_or(usize::MAX) {
+            if changes >= usize::try_from(thresholds.flaps()).unwrap_or(usize::MAX) {
                 let max_changes = flapping.entry(pair.clone()).or_insert(changes);
                 *max_changes = changes.max(*max_changes);
             }

@@ -117,7 +117,7 @@ fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
     );
     for node in nodes {
         let words = format!("every link goes over {what}");
-        found = found.seen_in(node, Family::Corosync, words);
+        found = found.with_evidence(node, Family::Corosync, words);
     }
     found.undo("Add the former link again, remove the new one, and raise config_version each time.")
 }

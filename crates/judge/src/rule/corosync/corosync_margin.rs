@@ -45,7 +45,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     for (own, node) in margins {
         let words = format!("Total votes: {}, Quorum: {}", own.total, own.needed);
-        found = found.seen_in(node.name(), Family::Corosync, words);
+        found = found.with_evidence(node.name(), Family::Corosync, words);
     }
     vec![found]
 }

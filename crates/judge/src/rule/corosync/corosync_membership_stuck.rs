@@ -68,7 +68,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         "Check its MTU, firewall and corosync links before you start corosync again.".to_owned(),
     ]);
     for (name, line) in stuck {
-        found = found.seen_in(name, Family::Journal, &line.message);
+        found = found.with_evidence(name, Family::Journal, &line.message);
     }
     vec![found]
 }

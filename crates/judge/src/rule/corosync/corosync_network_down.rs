@@ -71,8 +71,8 @@ fn finding(
     let mut found = Finding::new(severity, Element::Network(link), text)
         .affects(scene.cluster.nodes.keys())
         .delay(PINGS_NOTICE)
-        .is_loss_of(pairs.map(NodePair::element))
-        .takes([Element::Network(link)])
+        .with_symptoms(pairs.map(NodePair::element))
+        .impact([Element::Network(link)])
         .remedy(format!(
             "Check what all nodes share on network {link}: its switch, its VLAN on the switch ports, a firewall rule \
              for UDP 5405 and up. `corosync-cfgtool -s` on any node shows when it is back."
@@ -80,7 +80,7 @@ fn finding(
 
     for node in scene.nodes().filter(reports_links) {
         let words = format!("link {link}: all peers disconnected");
-        found = found.seen_in(node.name(), Family::Corosync, words);
+        found = found.with_evidence(node.name(), Family::Corosync, words);
     }
     found
 }

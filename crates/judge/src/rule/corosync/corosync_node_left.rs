@@ -70,7 +70,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         }
 
         let Some(itself) = nodes.iter().find(|node| *node.name() == name) else {
-            found.push(left.takes([Element::Node(name)]));
+            found.push(left.impact([Element::Node(name)]));
             continue;
         };
 
@@ -89,11 +89,11 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         };
 
         // If the node itself reports no quorum, the quorum finding explains its links instead.
-        let left = left.is_loss_of(symptoms);
+        let left = left.with_symptoms(symptoms);
         found.push(if lacks_quorum(itself) {
             left
         } else {
-            left.takes(links)
+            left.impact(links)
         });
     }
     found
@@ -130,7 +130,7 @@ fn finding(
         .remedy(Vec::from_iter(make_room.into_iter().chain([remedy])).join(" "));
     for peer in peers {
         let words = format!("{name} is not among the members");
-        found = found.seen_in(peer, Family::Corosync, words);
+        found = found.with_evidence(peer, Family::Corosync, words);
     }
     predicting(found, resets)
 }

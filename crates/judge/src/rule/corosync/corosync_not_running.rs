@@ -100,10 +100,10 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
     let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .delay(delay)
         .ends_with(Element::Membership(name.clone()))
-        .is_loss_of([])
-        .takes(links.unwrap_or_default())
-        .takes([Element::Node(name.clone())])
-        .seen_in(name, Family::Corosync, what)
+        .with_symptoms([])
+        .impact(links.unwrap_or_default())
+        .impact([Element::Node(name.clone())])
+        .with_evidence(name, Family::Corosync, what)
         .recovers_as(format!("corosync runs again on {name}"))
         .remedy_in_steps([
             first_step,

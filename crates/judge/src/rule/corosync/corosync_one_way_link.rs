@@ -168,7 +168,7 @@ fn finding(scene: &Scene<'_>, group: &FaultGroup, all: &BTreeSet<OneWay>) -> Fin
     let mut found = Finding::new(Severity::Warning, subject, text)
         // The two ends of a link notice a change at different times.
         .delay(Delay::SPREAD)
-        .is_loss_of(ways.iter().map(|way| way.element()))
+        .with_symptoms(ways.iter().map(|way| way.element()))
         .remedy(
             "Packets get through in one direction only. Check the firewall (UDP 5405 and up) on the node that does not \
              hear, then VLANs and cables. `corosync-cfgtool -s` shows the link.",
@@ -178,8 +178,8 @@ fn finding(scene: &Scene<'_>, group: &FaultGroup, all: &BTreeSet<OneWay>) -> Fin
         let there = format!("link {link} to {to}: disconnected");
         let back = format!("link {link} to {from}: connected");
         found = found
-            .seen_in(from, Family::Corosync, there)
-            .seen_in(to, Family::Corosync, back);
+            .with_evidence(from, Family::Corosync, there)
+            .with_evidence(to, Family::Corosync, back);
     }
     found
 }

@@ -175,7 +175,7 @@ fn finding(link: LinkNumber, weak: Weakness, bonds: &[Bonded<'_>], has_other: bo
         )
         .undo("Keep a copy of /etc/network/interfaces, put it back and apply it.");
     for (node, bond) in bonds {
-        found = found.seen_in(node.name(), Family::Bonds, format!("{bond}: {what}"));
+        found = found.with_evidence(node.name(), Family::Bonds, format!("{bond}: {what}"));
     }
     found
 }

@@ -163,12 +163,12 @@ fn has_bad_port(scene: &Scene<'_>, node: &FreshNode<'_>, link: LinkNumber) -> bo
         return false;
     };
 
-    let tuned = scene.tuned(node.name());
+    let thresholds = scene.thresholds_for(node.name());
     need.stacks()
         .flat_map(|stack| &stack.ports)
         .filter(|member| !member.is_standby)
         .filter_map(|member| node.link(&member.name))
-        .any(|card| port::frame_loss(node, card, &tuned).is_some())
+        .any(|card| port::frame_loss(node, card, &thresholds).is_some())
 }
 
 fn subject(link: LinkNumber, lossy: &[LossyPair<'_>]) -> Element {
@@ -276,8 +276,8 @@ fn finding(
 
     let elements = Vec::from_iter(lossy.iter().map(|loss| loss.pair.element()));
     let mut found = Finding::new(severity, subject, text)
-        .is_loss_of(elements.clone())
-        .takes(elements)
+        .with_symptoms(elements.clone())
+        .impact(elements)
         .remedy(
             "Check the error and drop counters of the ports under that link (`ethtool -S`) and of their switch \
              ports. Then check the cable, and look for traffic that fills the port.",
@@ -298,7 +298,7 @@ fn finding(
     }
 
     for node in reporters {
-        found = found.seen_in(node, Family::Cmap, "unanswered pings on its links");
+        found = found.with_evidence(node, Family::Cmap, "unanswered pings on its links");
     }
     found
 }

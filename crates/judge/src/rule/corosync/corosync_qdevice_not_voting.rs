@@ -63,9 +63,9 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .remedy(remedy)
         // If the qdevice fails with its host, its loss is noticed before the node's.
         .delay(Delay::SPREAD.after_timer(reforming_ms(&nodes)))
-        .takes([Element::Qdevice]);
+        .impact([Element::Qdevice]);
     for WithoutVote { node, flags, .. } in affected {
-        found = found.seen_in(
+        found = found.with_evidence(
             node.name(),
             Family::Corosync,
             format!("qdevice flags: {flags}"),
@@ -77,7 +77,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if let Some(ServicePlace::Node(host)) = runs_at
         && scene.node(&host).is_none()
     {
-        found = found.is_loss_of([Element::Node(host)]);
+        found = found.with_symptoms([Element::Node(host)]);
     }
     vec![found]
 }

@@ -167,7 +167,7 @@ fn partition_finding(
         .delay(delay)
         .affects(reporters.iter().copied())
         .affects(silent.iter().flat_map(Element::nodes));
-    Some(as_symptom_of(found, &links).takes(links).takes(silent))
+    Some(as_symptom_of(found, &links).impact(links).impact(silent))
 }
 
 /// Returns the card or bond that carries all corosync links of a node, if none of them reaches a peer.
@@ -218,9 +218,9 @@ fn without_corosync(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Findin
 
     let mut found = finding(subject, text, Resets::among(scene, nodes), &[], nodes)
         .delay(delay)
-        .is_loss_of(names.iter().copied().cloned().map(Element::Node));
+        .with_symptoms(names.iter().copied().cloned().map(Element::Node));
     for name in names {
-        found = found.seen_in(name, Family::Corosync, "corosync does not run");
+        found = found.with_evidence(name, Family::Corosync, "corosync does not run");
     }
     Some(found)
 }
@@ -265,7 +265,7 @@ fn cluster_finding(
     let resets = Resets::among(scene, nodes);
     let found = finding(Element::Cluster, text, resets, &reporters, nodes);
     let found = as_symptom_of(found, &links).delay(delay);
-    found.takes(links).takes(silent_nodes(nodes))
+    found.impact(links).impact(silent_nodes(nodes))
 }
 
 /// Returns whether the loss dates from an outage of all nodes that was alerted and is just ending.
@@ -357,7 +357,7 @@ fn as_symptom_of(found: Finding, links: &BTreeSet<Element>) -> Finding {
     if links.is_empty() {
         found
     } else {
-        found.is_loss_of(links.iter().cloned())
+        found.with_symptoms(links.iter().cloned())
     }
 }
 
@@ -457,7 +457,7 @@ fn finding(
         } else {
             "Quorate: No"
         };
-        found = found.seen_in(node.name(), Family::Corosync, words);
+        found = found.with_evidence(node.name(), Family::Corosync, words);
     }
     if !forced.is_empty() {
         let clause = format!("quorum was forced on {}", listed(forced));

@@ -54,7 +54,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     );
     for (node, rose) in per_node {
         let words = format!("stats.srp.mcast_retx rose by {rose}");
-        found = found.seen_in(node.name(), Family::Cmap, words);
+        found = found.with_evidence(node.name(), Family::Cmap, words);
     }
     vec![found]
 }
@@ -65,7 +65,7 @@ fn excessive_retransmits(scene: &Scene<'_>, node: &FreshNode<'_>) -> Option<u64>
     node.cmap()?.count("stats.srp.mcast_retx")?;
 
     let rose = node.node.past.retransmits.rose_within(WINDOW_MS, scene.now);
-    (rose >= u64::from(scene.tuned(node.name()).retransmits())).then_some(rose)
+    (rose >= u64::from(scene.thresholds_for(node.name()).retransmits())).then_some(rose)
 }
 
 /// A message can be lost at any node. Unless it fails or has a lower priority, the first link carries

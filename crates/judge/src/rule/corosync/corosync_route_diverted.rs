@@ -70,8 +70,8 @@ fn finding(node: &FreshNode<'_>, interface: &IfaceName, paths: &[(&Need, &Path)]
     };
 
     Finding::new(Severity::Warning, Element::Iface(name.clone(), interface.clone()), text)
-        .takes(paths.iter().flat_map(|(need, _)| impact::of_need(node, name, need)))
-        .seen_in(name, family, format!("{peers} by {interface}"))
+        .impact(paths.iter().flat_map(|(need, _)| impact::of_need(node, name, need)))
+        .with_evidence(name, family, format!("{peers} by {interface}"))
         .remedy(format!(
             "`ip route get PEER` on {name} shows the route. Remove it or the overlapping address, or give the VPN another network."
         ))

@@ -146,7 +146,7 @@ fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Find
          (`bwlimit` in datacenter.cfg, a migration network of its own).",
     );
     for node in nodes {
-        found = found.seen_in(node, Family::Links, "the same ports under both addresses");
+        found = found.with_evidence(node, Family::Links, "the same ports under both addresses");
     }
     found.undo("Put the former addresses or limits back.")
 }

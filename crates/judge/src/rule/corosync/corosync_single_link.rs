@@ -38,7 +38,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         ),
     );
     let found = Finding::new(Severity::Warning, Element::Cluster, text).affects(scene.cluster.nodes.keys())
-        .seen_in(node, Family::CorosyncConf, "only ring0_addr in the nodelist")
+        .with_evidence(node, Family::CorosyncConf, "only ring0_addr in the nodelist")
         .remedy(
             "Add `ring1_addr` on another network (another switch, no bond of the first) to every node in \
              a copy of /etc/pve/corosync.conf, and raise config_version. Test it with `corosync -t -c COPY`, and copy it \

@@ -34,7 +34,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     };
 
-    let limit = scene.tuned(node.name()).reforming_warning_ms();
+    let limit = scene.thresholds_for(node.name()).reforming_warning_ms();
     if sum <= u64::from(limit) {
         return Vec::new();
     }
@@ -51,7 +51,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         ),
     );
     let found = Finding::new(Severity::Warning, Element::Cluster, text).affects(scene.cluster.nodes.keys())
-        .seen_in(node.name(), Family::Cmap, format!("runtime.config.totem.token = {token}, consensus = {consensus}"))
+        .with_evidence(node.name(), Family::Cmap, format!("runtime.config.totem.token = {token}, consensus = {consensus}"))
         .remedy(
             "Set `token_coefficient: 125` in the totem section of /etc/pve/corosync.conf, as new clusters have it, and \
              raise config_version; corosync applies it without a restart.",

@@ -39,8 +39,8 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         // The libraries report a change at once, and the tool only at its next run.
         .delay(Delay::LASTING.after_timer(Family::Quorumtool.read_every_s() * 1_000))
-        .seen_in(name, Family::Quorumtool, tool)
-        .seen_in(name, Family::Corosync, libraries)
+        .with_evidence(name, Family::Quorumtool, tool)
+        .with_evidence(name, Family::Corosync, libraries)
         .remedy(format!(
             "Compare `pvecm status` on {name} with another node's. If it is {name} that differs, \
              restart its agent (`systemctl restart quorate-agent`). If that changes nothing, reboot it \

@@ -60,10 +60,10 @@ fn search(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Vec<Finding> {
     let words = "Quorate: Yes, and the other is not a member";
     let found = Finding::new(Severity::Critical, Element::Cluster, text).affects(scene.cluster.nodes.keys())
         .delay(delay)
-        .seen_in(one, Family::Corosync, words)
-        .seen_in(other, Family::Corosync, words)
+        .with_evidence(one, Family::Corosync, words)
+        .with_evidence(other, Family::Corosync, words)
         // Lowered votes are reported as a part of the split brain.
-        .takes([Element::Margin])
+        .impact([Element::Margin])
         .remedy(
             "Stop the HA services and the guests that run twice on the smaller part, then `systemctl stop pve-cluster \
              corosync` there, before the network is repaired. `pvecm expected` or two separate clusters of one name \

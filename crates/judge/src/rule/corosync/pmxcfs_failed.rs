@@ -39,7 +39,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     );
     let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .ends_with(Element::Pmxcfs(name.clone()))
-        .seen_in(name, Family::Journal, &line.message)
+        .with_evidence(name, Family::Journal, &line.message)
         .remedy_in_steps([
             format!("On {name}, check the disk: `df /var/lib/pve-cluster` and `journalctl -k -p err`. Free space if it is full."),
             "Run `systemctl restart pve-cluster`. Guests and corosync keep running.".to_owned(),

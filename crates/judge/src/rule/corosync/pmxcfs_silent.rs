@@ -63,7 +63,7 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
         "it may just have gone down",
     );
     let found = Finding::new(Severity::Critical, Element::Node(node.clone()), text)
-        .seen_in(node, Family::Members, why)
+        .with_evidence(node, Family::Members, why)
         .remedy(format!(
             "Check if {node} is up; `quorate status` shows it within seconds."
         ));
@@ -77,7 +77,7 @@ pub fn late_guests_on(node: &NodeName) -> Finding {
         "/etc/pve or a storage is slow, so a new change or a missing disk could go unnoticed",
     );
     let found = Finding::new(Severity::Warning, Element::Node(node.clone()), text)
-        .seen_in(node, Family::Guests, "read before the question")
+        .with_evidence(node, Family::Guests, "read before the question")
         .remedy("Ask again in a few seconds.");
     from_probe(found)
 }
@@ -149,7 +149,7 @@ fn base_finding(name: &NodeName, error: &ReadError, severity: Severity, text: Te
     Finding::new(severity, Element::Node(name.clone()), text)
         .delay(Delay::timer(RESTARTS_WITHIN_MS))
         .ends_with(Element::Pmxcfs(name.clone()))
-        .seen_in(name, Family::Members, why)
+        .with_evidence(name, Family::Members, why)
         .remedy_in_steps([
             format!("On {name}, run `systemctl restart pve-cluster` now. Guests and corosync keep running."),
             "If that takes more than 15 s, press Ctrl-C and run: `systemctl kill -s KILL pve-cluster; umount -l /etc/pve; systemctl start pve-cluster`".to_owned(),
@@ -185,7 +185,7 @@ mod tests {
             node.clone(),
             "a plan",
         );
-        let plan = plan.is_loss_of([]).takes([node]);
+        let plan = plan.with_symptoms([]).impact([node]);
         let is_planned =
             |fixture: &ClusterFixture| plan.explains(&findings_of(RULE, &fixture.scene())[0]);
         assert!(!is_planned(&fixture));

@@ -824,7 +824,7 @@ fn finding(subject: Element, group: &[&Outlook<'_>], headline: &str) -> Finding 
 
     // No outage explains a bad file, and a maintenance is when it matters most.
     let mut found = Finding::new(Severity::Warning, subject, text)
-        .is_loss_of([])
+        .with_symptoms([])
         .affects(nodes)
         // A changed file has to reach all nodes, and corosync has to reload it.
         .delay(Delay::SPREAD)
@@ -833,7 +833,7 @@ fn finding(subject: Element, group: &[&Outlook<'_>], headline: &str) -> Finding 
     for outlook in group {
         let (node, family) = outlook.source;
         let words = outlook.problems.first().map(ToString::to_string);
-        found = found.seen_in(node, family, words.unwrap_or_default());
+        found = found.with_evidence(node, family, words.unwrap_or_default());
     }
     found
 }

@@ -148,12 +148,12 @@ fn finding(guests: &[GuestForecast]) -> Option<Finding> {
     };
     let command = shell!("quorate what-if {}", first.guest.node);
     let mut found = Finding::new(Severity::Warning, Element::Ha, text)
-        .is_loss_of([])
+        .with_symptoms([])
         .remedy(format!("{fix} `{command}` lists the guests of that node."));
 
     for of_node in guests.chunk_by(|first, next| first.guest.node == next.guest.node) {
         let node = &of_node.first()?.guest.node;
-        found = found.seen_in(node, Family::Guests, words::clauses(of_node).join("; "));
+        found = found.with_evidence(node, Family::Guests, words::clauses(of_node).join("; "));
         found.other_inputs.push((node.clone(), Family::Storage));
     }
     Some(found)

@@ -32,7 +32,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let found = Finding::new(Severity::Warning, Element::Cluster, text)
         .affects(scene.cluster.nodes.keys())
         .ends_with(Element::Ha)
-        .seen_in(reader, Family::Ha, "manager_status: disarm")
+        .with_evidence(reader, Family::Ha, "manager_status: disarm")
         .remedy("`ha-manager crm-command arm-ha`")
         .undo("`ha-manager crm-command disarm-ha freeze`");
     vec![found]

@@ -36,7 +36,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let text = format!("the HA manager on {name} has lost its lock");
     let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .ends_with(Element::Lrm(name.clone()))
-        .seen_in(name, Family::Ha, "lrm_status: lost_agent_lock")
+        .with_evidence(name, Family::Ha, "lrm_status: lost_agent_lock")
         .remedy(format!(
             "`pvecm status` on {name}: without quorum nobody gets a lock. Bring the network back at once; \
              `journalctl -u pve-ha-lrm -u pve-cluster` says what the lock waits for."

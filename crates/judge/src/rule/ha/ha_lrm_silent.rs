@@ -56,7 +56,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
     let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .ends_with(Element::Lrm(name.clone()))
-        .seen_in(name, Family::Ha, "lrm_status is more than 30 s old")
+        .with_evidence(name, Family::Ha, "lrm_status is more than 30 s old")
         .remedy(format!(
             "On {name}: `systemctl status pve-ha-lrm pve-cluster` and `journalctl -u pve-ha-lrm -u watchdog-mux`. Do not \
              kill the LRM while it is armed: that lets its watchdog run out."

@@ -74,7 +74,7 @@ fn disarmed(scene: &Scene<'_>, witness: &NodeName, minutes: u64) -> Finding {
 
     Finding::new(Severity::Warning, Element::Cluster, text)
         .affects(scene.cluster.nodes.keys())
-        .seen_in(witness, Family::Ha, "manager_status: disarm")
+        .with_evidence(witness, Family::Ha, "manager_status: disarm")
         .remedy("When the work is done, run `ha-manager crm-command arm-ha`.")
         .undo("`ha-manager crm-command disarm-ha freeze`")
 }
@@ -87,7 +87,7 @@ fn in_maintenance(name: &NodeName, witness: &NodeName, minutes: u64) -> Finding 
     let words = format!("manager_status: {name} maintenance");
 
     Finding::new(Severity::Warning, Element::Node(name.clone()), text)
-        .seen_in(witness, Family::Ha, words)
+        .with_evidence(witness, Family::Ha, words)
         .remedy(format!(
             "When the work is done, run `{}`. A reboot does not end it.",
             shell!("ha-manager crm-command node-maintenance disable {}", name)

@@ -39,7 +39,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let found = Finding::new(Severity::Critical, Element::Cluster, text).affects(scene.cluster.nodes.keys())
         .delay(Delay::timer(TAKEN_OVER_WITHIN_MS))
         .ends_with(Element::Ha)
-        .seen_in(reader, Family::Ha, "manager_status is no longer updated")
+        .with_evidence(reader, Family::Ha, "manager_status is no longer updated")
         .remedy(
             "`systemctl restart pve-ha-crm` on one node after the other, until `ha-manager status` shows an active master.",
         );

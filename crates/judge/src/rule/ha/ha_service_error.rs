@@ -65,7 +65,7 @@ fn finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
     );
 
     Finding::new(Severity::Critical, Element::Service(id.to_owned()), text).affects(&service.node)
-        .seen_in(reader, Family::Ha, format!("manager_status: {id} error"))
+        .with_evidence(reader, Family::Ha, format!("manager_status: {id} error"))
         .remedy(format!(
             "Find out why it did not start (`journalctl -u pve-ha-lrm`, the task log), fix that, then \
              `{}` and `{}`.",

@@ -70,7 +70,7 @@ fn finding(node: &FreshNode<'_>, last: &JournalEvent) -> Finding {
     let text = format!("the HA manager on {name} was late for its watchdog");
     Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .ends_with(Element::Lrm(name.clone()))
-        .seen_in(name, Family::Journal, last.message.clone())
+        .with_evidence(name, Family::Journal, last.message.clone())
         .remedy(format!(
             "There is no time to fix it. When {name} is back: `journalctl -b -1 -u pve-ha-lrm -u watchdog-mux -u \
              corosync` says what held the HA manager up."

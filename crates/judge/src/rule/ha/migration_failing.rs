@@ -62,7 +62,7 @@ fn failing_tasks(node: &FreshNode<'_>) -> Option<Finding> {
     }
 
     let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
-        .seen_in(name, Family::Tasks, format!("the migration log of {first}"))
+        .with_evidence(name, Family::Tasks, format!("the migration log of {first}"))
         .recovers_as(format!("no migration from {name} fails any more"))
         .remedy_in_steps([
             format!("Remove the cause. The task history of {name} has the whole log."),
@@ -92,12 +92,12 @@ fn rejected_moves(node: &FreshNode<'_>) -> Option<Finding> {
     );
     let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         .delay(Delay::LASTING)
-        .seen_in(
+        .with_evidence(
             name,
             Family::Ha,
             format!("manager_status: {first} is moving"),
         )
-        .seen_in(name, Family::Tasks, "no migration task")
+        .with_evidence(name, Family::Tasks, "no migration task")
         .remedy(format!(
             "`journalctl -u pve-ha-lrm` on {name} shows the reason."
         ));

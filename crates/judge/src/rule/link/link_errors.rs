@@ -29,21 +29,21 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the errors have stopped",
 });
 
-pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
+pub(crate) fn evaluate(node: &FreshNode<'_>, thresholds: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().into_iter().flatten();
     let nics = links.filter(|link| is_nic(link));
-    nics.filter_map(|link| finding(node, link, &tuned.interface(&link.name)))
+    nics.filter_map(|link| finding(node, link, &thresholds.interface(&link.name)))
         .collect()
 }
 
-fn finding(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
+fn finding(node: &FreshNode<'_>, link: &Link, thresholds: &NodeThresholds<'_>) -> Option<Finding> {
     // A flapping link also loses frames, and has its own rule.
-    if port::flaps(node, &link.name, tuned).is_some() {
+    if port::flaps(node, &link.name, thresholds).is_some() {
         return None;
     }
 
     let (name, port) = (node.name(), &link.name);
-    let (text, remedy, undo) = match port::frame_loss(node, link, tuned)? {
+    let (text, remedy, undo) = match port::frame_loss(node, link, thresholds)? {
         FrameLoss::HalfDuplex if differs_in_its_bond(node, port) => return None,
         FrameLoss::HalfDuplex => (
             Text::new(
@@ -87,8 +87,8 @@ fn finding(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Opt
     let subject = Element::Iface(name.clone(), port.clone());
     let found = Finding::new(Severity::Warning, subject.clone(), text)
         // This explains the test packets that the port loses.
-        .takes([subject])
-        .seen_in(name, Family::Links, words)
+        .impact([subject])
+        .with_evidence(name, Family::Links, words)
         .remedy(remedy)
         .undo(undo);
     Some(found)

@@ -30,15 +30,15 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the link is stable again",
 });
 
-pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
+pub(crate) fn evaluate(node: &FreshNode<'_>, thresholds: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().into_iter().flatten();
     let nics = links.filter(|link| is_nic(link));
-    nics.filter_map(|link| finding(node, link, &tuned.interface(&link.name)))
+    nics.filter_map(|link| finding(node, link, &thresholds.interface(&link.name)))
         .collect()
 }
 
-fn finding(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Option<Finding> {
-    let flaps = port::flaps(node, &link.name, tuned)?;
+fn finding(node: &FreshNode<'_>, link: &Link, thresholds: &NodeThresholds<'_>) -> Option<Finding> {
+    let flaps = port::flaps(node, &link.name, thresholds)?;
     let times = flaps.changes;
 
     let (name, port) = (node.name(), &link.name);
@@ -52,8 +52,8 @@ fn finding(node: &FreshNode<'_>, link: &Link, tuned: &NodeThresholds<'_>) -> Opt
 
     let subject = Element::Iface(name.clone(), port.clone());
     let found = Finding::new(Severity::Warning, subject, text)
-        .takes(impact::of_interface(node, port))
-        .seen_in(
+        .impact(impact::of_interface(node, port))
+        .with_evidence(
             name,
             Family::Links,
             format!("{port}: carrier changed {times} times"),

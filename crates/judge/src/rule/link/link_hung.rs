@@ -32,10 +32,10 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 /// The time that everything on top of a card needs to recover after its reset.
 const RETURNS_MS: i64 = 60_000;
 
-pub(crate) fn evaluate(node: &FreshNode<'_>, tuned: &NodeThresholds<'_>) -> Vec<Finding> {
-    port::hangs(node, tuned)
+pub(crate) fn evaluate(node: &FreshNode<'_>, thresholds: &NodeThresholds<'_>) -> Vec<Finding> {
+    port::hangs(node, thresholds)
         .into_iter()
-        .map(|(iface, hang)| finding_for(node, iface, &hang, tuned))
+        .map(|(iface, hang)| finding_for(node, iface, &hang, thresholds))
         .collect()
 }
 
@@ -43,7 +43,7 @@ fn finding_for(
     node: &FreshNode<'_>,
     iface: &IfaceName,
     hang: &port::Hang<'_>,
-    tuned: &NodeThresholds<'_>,
+    thresholds: &NodeThresholds<'_>,
 ) -> Finding {
     let name = node.name();
     let times = if hang.times == 1 {
@@ -51,7 +51,7 @@ fn finding_for(
     } else {
         format!("{} times", hang.times)
     };
-    let minutes = tuned.nic_hang_window_s() / 60;
+    let minutes = thresholds.nic_hang_window_s() / 60;
     let sentence = format!("{iface} of {name} hung {times} within {minutes} minutes");
 
     let (severity, text) = if hang.recovered_ago_ms.is_some() {
@@ -64,7 +64,7 @@ fn finding_for(
     };
 
     let found = Finding::new(severity, Element::Iface(name.clone(), iface.clone()), text)
-        .seen_in(name, Family::Journal, hang.last.message.clone())
+        .with_evidence(name, Family::Journal, hang.last.message.clone())
         .remedy(format!(
             "Only if the node is reachable without {iface}: `{}`, then `up`. For e1000e, `{}` keeps it \
              from coming back.",
@@ -80,7 +80,7 @@ fn finding_for(
     if hang.recovered_ago_ms >= Some(RETURNS_MS) {
         found
     } else {
-        found.takes(impact::of_interface(node, iface))
+        found.impact(impact::of_interface(node, iface))
     }
 }
 
@@ -133,7 +133,7 @@ mod tests {
         let found = crate::rule::findings_of(RULE, &fixture.scene());
         assert!(
             found[0]
-                .takes
+                .impact
                 .iter()
                 .any(|thing| matches!(thing, Element::Knet { .. }))
         );

@@ -46,7 +46,7 @@ fn finding(node: &FreshNode<'_>, link: &Link) -> Finding {
         Element::Iface(name.clone(), port.clone()),
         text,
     )
-    .seen_in(
+    .with_evidence(
         name,
         Family::Links,
         format!("{port}: driver e1000e, TSO on"),

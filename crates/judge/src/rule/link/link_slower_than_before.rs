@@ -46,7 +46,7 @@ fn finding(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
     // For a bond port, this finding explains two others: ports with different speeds, and a
     // separate LACP aggregator.
     let found = Finding::new(Severity::Warning, subject.clone(), text)
-        .takes([subject])
+        .impact([subject])
         .identified_by([mbps])
         .recalls(
             name,
@@ -55,7 +55,7 @@ fn finding(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
                 best_mbps,
             },
         )
-        .seen_in(name, Family::Links, format!("{port}: {mbps} Mbps"))
+        .with_evidence(name, Family::Links, format!("{port}: {mbps} Mbps"))
         .remedy(format!(
             "Replace the cable of {port} and check its switch port; `{}` on {name} shows what both \
              sides offer.",

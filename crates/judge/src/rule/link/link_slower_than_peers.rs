@@ -151,9 +151,9 @@ fn finding(
 
     let subject = Element::Iface(node.clone(), name.clone());
     let mut found = Finding::new(Severity::Warning, subject.clone(), text)
-        .takes([subject])
+        .impact([subject])
         .identified_by([mbps])
-        .seen_in(node, Family::Links, format!("{name}: {mbps} Mbps"))
+        .with_evidence(node, Family::Links, format!("{name}: {mbps} Mbps"))
         .remedy(format!(
             "Replace the cable of {name} and check its switch port; `{}` on {node} shows what both \
              sides offer.",
@@ -165,7 +165,7 @@ fn finding(
         .iter()
         .filter(|port| port.is_live && port.node != node)
     {
-        found = found.seen_in(
+        found = found.with_evidence(
             port.node,
             Family::Links,
             format!("{name}: {} Mbps", port.best_mbps),

@@ -141,9 +141,9 @@ fn finding(node: &FreshNode<'_>, links: &[Link], changed: &[Changed<'_>]) -> Fin
     let name = node.name();
     let lost = Vec::from_iter(changed.iter().map(|change| &change.card.name));
     let emptied = emptied(node, links, changed);
-    let takes = impact::of_interfaces(node, lost.iter().chain(&emptied).copied());
+    let impact = impact::of_interfaces(node, lost.iter().chain(&emptied).copied());
 
-    let loses_need = takes
+    let loses_need = impact
         .iter()
         .any(|element| matches!(element, Element::Need(..)));
     let loses_address = configured::interfaces(node)
@@ -173,13 +173,13 @@ fn finding(node: &FreshNode<'_>, links: &[Link], changed: &[Changed<'_>]) -> Fin
         .iter()
         .map(|card| Element::Iface(name.clone(), (*card).clone()));
     let mut found = Finding::new(severity, Element::Node(name.clone()), text)
-        .is_loss_of(symptoms)
-        .takes(takes)
+        .with_symptoms(symptoms)
+        .impact(impact)
         .remedy_in_steps(steps)
         .undo("Restore the old names in /etc/network/interfaces.");
     for Changed { card, .. } in changed {
         let words = format!("{} last worked with the address {}", card.name, card.mac);
-        found = found.seen_in(name, Family::Links, words);
+        found = found.with_evidence(name, Family::Links, words);
     }
     found
 }

@@ -93,7 +93,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
         if let Some(silent) = silent_peer(&graph, port.peer) {
             let symptom = finding(&graph, &port, None)
-                .is_loss_of([Element::Node(silent.clone())])
+                .with_symptoms([Element::Node(silent.clone())])
                 .delay(Delay::timer(SLOW_MS).after_timer(reforming_ms(&nodes)));
             found.push(symptom);
             continue;
@@ -292,7 +292,7 @@ fn finding(graph: &Graph, port: &DownPort<'_>, other_end: Option<&DownPort<'_>>)
     }
 
     // Whatever takes the port down, such as flapping, must be able to explain this finding.
-    found.takes.remove(&found.subject);
+    found.impact.remove(&found.subject);
     found
 }
 
@@ -352,15 +352,15 @@ fn delay(port: &DownPort<'_>, damage: &Damage<'_>) -> Delay {
 fn with_end(found: Finding, graph: &Graph, end: &DownPort<'_>, has_both_ends: bool) -> Finding {
     let (name, iface) = (end.node.name(), &end.link.name);
     let mut found = found
-        .seen_in(name, Family::Links, format!("{iface}: no link"))
+        .with_evidence(name, Family::Links, format!("{iface}: no link"))
         .affects([name])
-        .takes(impact::of_interface(&end.node, iface));
+        .impact(impact::of_interface(&end.node, iface));
 
     // A mesh is unstable until it has found another path, and for good if there is none.
     if has_both_ends && let Some(traced) = graph.nodes.get(name) {
         for need in traced.needs_on(iface) {
             if need.purpose.is_between_nodes() {
-                found = found.takes(impact::of_need(&end.node, name, need));
+                found = found.impact(impact::of_need(&end.node, name, need));
             }
         }
     }

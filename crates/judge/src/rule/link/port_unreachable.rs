@@ -70,9 +70,9 @@ fn finding(name: &NodeName, node: &GraphNode, peers: &[FreshNode<'_>]) -> Option
         return None;
     }
 
-    let mut takes = Vec::new();
+    let mut impact = Vec::new();
     for need in &on_card {
-        takes.extend(impact::of_need(peers.first()?, name, need));
+        impact.extend(impact::of_need(peers.first()?, name, need));
     }
     on_card.retain(|need| need.purpose != Purpose::Collector);
     let damage = Damage(on_card);
@@ -85,9 +85,9 @@ fn finding(name: &NodeName, node: &GraphNode, peers: &[FreshNode<'_>]) -> Option
     );
     let subject = Element::Iface(name.clone(), card.clone());
     let mut found = Finding::new(damage.severity(), subject, text)
-        .takes(takes)
+        .impact(impact)
         // The incident must outlast a restart of the collector, which forgets the last known paths.
-        .seen_in(
+        .with_evidence(
             name,
             Family::Links,
             format!("its agent last reported over {card}"),
@@ -100,11 +100,11 @@ fn finding(name: &NodeName, node: &GraphNode, peers: &[FreshNode<'_>]) -> Option
         found = match contact.purpose {
             Purpose::Corosync(link) => {
                 let words = format!("link {link} to {name}: disconnected");
-                found.seen_in(contact.peer, Family::Corosync, words)
+                found.with_evidence(contact.peer, Family::Corosync, words)
             }
             _ => {
                 let words = format!("test packets to {name} are lost");
-                found.seen_in(contact.peer, Family::Tests, words)
+                found.with_evidence(contact.peer, Family::Tests, words)
             }
         };
     }

@@ -38,7 +38,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let found = Finding::new(Severity::Warning, Element::Cluster, text)
         .affects(&lease.grant.nodes)
         .identified_by(u32::try_from(lease.number))
-        .is_loss_of([])
+        .with_symptoms([])
         .delay(Delay::AT_ONCE)
         .remedy(format!(
             "Make sure that its owner has stopped working on {}: others can begin maintenance now.",

@@ -38,7 +38,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     );
     let found = Finding::new(Severity::Warning, Element::Cluster, text)
         .affects(&lease.grant.nodes)
-        .is_loss_of([])
+        .with_symptoms([])
         .delay(Delay::AT_ONCE)
         .remedy(lease.break_advice());
     vec![found]

@@ -36,9 +36,9 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     // reported separately.
     let nodes = lease.grant.nodes.iter().cloned().map(Element::Node);
     let found = Finding::new(Severity::Warning, Element::Cluster, text).affects(&lease.grant.nodes)
-        .is_loss_of([])
-        .takes(corosync_links(scene, &lease.grant.nodes))
-        .takes(nodes)
+        .with_symptoms([])
+        .impact(corosync_links(scene, &lease.grant.nodes))
+        .impact(nodes)
         .delay(Delay::AT_ONCE)
         .remedy(format!(
             "`quorate maintenance list` shows what is missing. If nobody works on it any more, end it \

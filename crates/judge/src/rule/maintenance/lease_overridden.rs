@@ -36,7 +36,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let found = Finding::new(Severity::Warning, Element::Cluster, text)
         .affects(&lease.grant.nodes)
         .identified_by(u32::try_from(lease.number))
-        .is_loss_of([])
+        .with_symptoms([])
         .delay(Delay::AT_ONCE)
         .remedy(format!(
             "Ask its owner if this is intended. If nothing was done yet, `{}` ends it.",
@@ -64,7 +64,7 @@ mod tests {
         };
         grant.overrode = crate::lease::testing::no_go("NO-GO - do not reboot pve-02: 1 of 3 votes");
         let mut leases = Leases::default();
-        leases.fold(&taken);
+        leases.apply(&taken);
         fixture.leases = Some(leases);
         expect!["warning the cluster: maintenance of pve-02 was forced against the verdict: NO-GO - do not reboot pve-02: 1 of 3 votes; reserved for a reboot despite NO-GO, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&fixture.sentences(RULE));
     }

@@ -25,7 +25,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let lease = scene.leases.and_then(|leases| leases.current());
-    let Some(lease) = lease.filter(|lease| lease.excuses()) else {
+    let Some(lease) = lease.filter(|lease| lease.expects_downtime()) else {
         return Vec::new();
     };
 
@@ -38,9 +38,9 @@ fn finding(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
     let links = corosync_links(scene, &BTreeSet::from([node.clone()]));
 
     Finding::new(Severity::Info, Element::Node(node.clone()), text)
-        .is_loss_of([])
-        .takes(links)
-        .takes([Element::Node(node.clone())])
+        .with_symptoms([])
+        .impact(links)
+        .impact([Element::Node(node.clone())])
         .delay(Delay::AT_ONCE)
         .remedy("Work on no other node meanwhile. `quorate maintenance list` shows the progress.")
 }

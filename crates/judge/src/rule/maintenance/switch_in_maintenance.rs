@@ -23,7 +23,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let lease = scene.leases.and_then(|leases| leases.current());
-    let Some(lease) = lease.filter(|lease| lease.excuses()) else {
+    let Some(lease) = lease.filter(|lease| lease.expects_downtime()) else {
         return Vec::new();
     };
     let Some(switch) = &lease.grant.switch else {
@@ -32,8 +32,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     let text = lease.describe(format!("{} is in maintenance", lease.names()), "");
     let found = Finding::new(Severity::Info, lease.subject(), text)
-        .is_loss_of([])
-        .takes(losses(scene, switch))
+        .with_symptoms([])
+        .impact(losses(scene, switch))
         .delay(Delay::AT_ONCE)
         .remedy(
             "Do not reboot a node or touch another switch meanwhile. `quorate maintenance list` says what is not back yet.",

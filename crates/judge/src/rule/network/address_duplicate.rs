@@ -70,7 +70,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
         let words = format!("{address} alternates between {}", listed(&claims.macs));
         for witness in &claims.witnesses {
-            found = found.seen_in(witness, Family::Routes, &words);
+            found = found.with_evidence(witness, Family::Routes, &words);
         }
         by_subject.insert(found.subject.clone(), found);
     }
@@ -136,20 +136,20 @@ fn shared_mac(
     let subject = Element::Iface(first_node.clone(), first_interface.clone());
     // The failures of the interfaces are the effect and not the cause.
     let mut found = Finding::new(Severity::Critical, subject, text)
-        .is_loss_of([])
+        .with_symptoms([])
         .affects(nodes)
         .remedy(remedy);
     for (node, interface) in &conflict.interfaces {
         found = found
-            .takes(disturbed_elements(&graph, node, interface))
-            .seen_in(
+            .impact(disturbed_elements(&graph, node, interface))
+            .with_evidence(
                 node,
                 Family::Links,
                 format!("{interface}: MAC address in use elsewhere"),
             );
     }
     for guest in &conflict.guests {
-        found = found.seen_in(
+        found = found.with_evidence(
             &guest.node,
             Family::Guests,
             format!("guest {}: {macs}", guest.id),
@@ -157,7 +157,7 @@ fn shared_mac(
     }
 
     // The nodes that remain would have to carry the guests and the quorum over those interfaces.
-    if found.takes.iter().any(is_node_or_storage) {
+    if found.impact.iter().any(is_node_or_storage) {
         found = found.counts_elsewhere(GatePolicy::Block(When::Always));
     }
     Some(found)
@@ -296,8 +296,8 @@ fn node_conflict(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Opt
         text,
     )
     // The node may look dead, but that is the effect and not the cause.
-    .is_loss_of([])
-    .takes([Element::Node(name.clone())])
+    .with_symptoms([])
+    .impact([Element::Node(name.clone())])
     .remedy(format!(
         "Look up {first} in the switch's address table, and give that machine another address."
     ));

@@ -104,7 +104,7 @@ fn of_guest(node: &FreshNode<'_>, port: &IfaceName, line: String) -> Option<Find
         Element::Iface(name.clone(), port.clone()),
         text,
     )
-    .seen_in(name, Family::Journal, line)
+    .with_evidence(name, Family::Journal, line)
     .remedy(format!(
         "Check whether guest {guest} bridges two of its interfaces. The MAC filter of its firewall \
              stops such frames."
@@ -186,20 +186,20 @@ fn of_uplinks(scene: &Scene<'_>) -> Option<Finding> {
     if hurts_corosync(scene, &seen, &found) {
         found.severity = Severity::Critical;
     } else {
-        found.takes.clear();
+        found.impact.clear();
     }
     Some(found)
 }
 
 fn with_sightings(found: Finding, seen: &[Sighting<'_>]) -> Finding {
     let mut found = found
-        .is_loss_of(seen.iter().flat_map(Sighting::elements))
+        .with_symptoms(seen.iter().flat_map(Sighting::elements))
         .remedy(
             "Undo the last change of cables, switch ports or bridges. Look for two cables between the same switches, \
              a bridge with two uplinks, a guest that bridges two interfaces, or a bond mode that the switch does not match.",
         );
     for sighting in seen {
-        found = found.takes(sighting.flooded.iter().cloned()).seen_in(
+        found = found.impact(sighting.flooded.iter().cloned()).with_evidence(
             sighting.node.name(),
             sighting.family,
             &sighting.evidence,
@@ -250,8 +250,8 @@ fn of_several_nodes(
 
     Finding::new(Severity::Warning, subject, Text::new(headline, detail))
         .affects(nodes)
-        .takes(switch.map(Element::Switch))
-        .takes(shared_links.into_iter().map(Element::Network))
+        .impact(switch.map(Element::Switch))
+        .impact(shared_links.into_iter().map(Element::Network))
 }
 
 /// Returns the switch that all these nodes reach through a looped port, if there is exactly one.

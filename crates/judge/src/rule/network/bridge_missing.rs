@@ -46,9 +46,9 @@ fn finding(node: &NodeName, bridge: &IfaceName) -> Finding {
     );
     let subject = Element::Iface(node.clone(), bridge.clone());
     Finding::new(Severity::Warning, subject.clone(), text)
-        .takes([subject])
-        .seen_in(node, Family::Interfaces, format!("iface {bridge}"))
-        .seen_in(node, Family::Links, format!("no interface is called {bridge}"))
+        .impact([subject])
+        .with_evidence(node, Family::Interfaces, format!("iface {bridge}"))
+        .with_evidence(node, Family::Links, format!("no interface is called {bridge}"))
         .remedy(format!(
             "`journalctl -b -u networking` on {node} says why {bridge} was not created; `ifquery -a -c` shows what \
              else differs from the configuration."
@@ -96,7 +96,7 @@ mod tests {
         let found = crate::rule::findings_of(RULE, &fixture.scene());
         assert!(
             found[0]
-                .takes
+                .impact
                 .contains(&Element::Iface(name("pve-03"), iface("vnet7")))
         );
         fixture.edit("pve-03", |report| make(report, "vnet7"));

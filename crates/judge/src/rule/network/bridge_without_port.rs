@@ -92,13 +92,13 @@ fn finding(node: &FreshNode<'_>, bridge: &Bridge) -> Option<Finding> {
     let subject = Element::Iface(owner.clone(), name.clone());
     let setting = format!("{name}: bridge-ports {}", conf.ports.join(" "));
     let mut found = Finding::new(severity, subject, text)
-        .seen_in(owner, Family::Bridges, format!("{name}: {state}"))
-        .seen_in(owner, Family::Links, "the interfaces that are there")
-        .seen_in(owner, Family::Interfaces, setting)
+        .with_evidence(owner, Family::Bridges, format!("{name}: {state}"))
+        .with_evidence(owner, Family::Links, "the interfaces that are there")
+        .with_evidence(owner, Family::Interfaces, setting)
         .remedy(remedy(node, links))
         .undo("Restore the old `bridge-ports` line.");
     if !has_uplink {
-        found = found.takes(impact::of_interface(node, name));
+        found = found.impact(impact::of_interface(node, name));
     }
     Some(found)
 }
@@ -177,7 +177,7 @@ mod tests {
         expect!["Run `ip -br link` and `dmesg | grep renamed` on pve-03. enp3s0 on pve-03 is unused: is it the port under a new name? Correct `bridge-ports` in /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a -s`."].assert_eq(&found[0].remedy.concat());
         assert!(
             found[0]
-                .takes
+                .impact
                 .iter()
                 .any(|thing| matches!(thing, Element::Knet { .. }))
         );

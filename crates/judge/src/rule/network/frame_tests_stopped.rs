@@ -33,7 +33,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         stop.to_string(),
     );
     let found = Finding::new(Severity::Info, Element::Node(name.clone()), text)
-        .seen_in(name, Family::Tests, stop.to_string())
+        .with_evidence(name, Family::Tests, stop.to_string())
         .remedy_in_steps([
             "Check the switch's log for port security. Allow the test address there, and bring the port up.".to_owned(),
             format!("Run `quorate-agent frame-tests enable` on {name}."),

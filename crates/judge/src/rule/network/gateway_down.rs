@@ -100,14 +100,14 @@ fn finding(scene: &Scene<'_>, gateway: IpAddr, witnesses: &[Witness<'_>]) -> Fin
     let symptoms = witnesses
         .iter()
         .map(|witness| symptom(scene, witness.name, witness.need));
-    let mut found = found.is_loss_of(symptoms).remedy(remedy);
+    let mut found = found.with_symptoms(symptoms).remedy(remedy);
 
     for witness in witnesses {
         let words = format!("{gateway} on {}: FAILED", witness.interface);
         found = found
             // This explains the servers behind it, and the finding of the node that noticed first.
-            .takes([Element::Need(witness.name.clone(), Purpose::Gateway)])
-            .seen_in(witness.name, Family::Routes, words);
+            .impact([Element::Need(witness.name.clone(), Purpose::Gateway)])
+            .with_evidence(witness.name, Family::Routes, words);
     }
     found
 }

@@ -11,7 +11,7 @@ use crate::finding::Finding;
 use crate::rule::Scene;
 use crate::rule_spec::*;
 
-pub(crate) use measured::unneeded;
+pub(crate) use measured::faults_in_unused_vlans;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "mtu-mismatch",
@@ -64,7 +64,7 @@ impl Faults {
 
         known.text = std::mem::take(&mut known.text).and(&new.text.detail);
         known.nodes.extend(new.nodes);
-        known.takes.extend(new.takes);
+        known.impact.extend(new.impact);
         for evidence in new.evidence {
             if !known.evidence.contains(&evidence) {
                 known.evidence.push(evidence);
@@ -373,7 +373,7 @@ mod tests {
 
         test_frames(&mut fixture, None, bad_port((2, 0), Some(31), SmallOnly));
         assert!(fixture.found(RULE).is_empty());
-        assert_eq!(unneeded(&fixture.scene()).len(), 1);
+        assert_eq!(faults_in_unused_vlans(&fixture.scene()).len(), 1);
     }
 
     #[test]

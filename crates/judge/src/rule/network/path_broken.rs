@@ -82,10 +82,10 @@ fn finding(
     let text = Text::new(format!("on {name}, {defect}"), damage.describe());
     let mut found = Finding::new(damage.severity(), subject, text)
         .delay(Delay::SPREAD)
-        .seen_in(name, Family::Links, defect.to_string())
+        .with_evidence(name, Family::Links, defect.to_string())
         .remedy(remedy);
     for need in &damage.0 {
-        found = found.takes(impact::of_need(node, name, need));
+        found = found.impact(impact::of_need(node, name, need));
     }
 
     for family in [Family::Bridges, Family::Guests, Family::Routes] {

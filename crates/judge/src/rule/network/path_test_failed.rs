@@ -119,9 +119,9 @@ fn of_detour(
         .about(Element::Iface(node.clone(), used.clone()));
     // The port can differ from those of the other nodes, but only because it is the wrong one.
     found
-        .takes
+        .impact
         .insert(Element::Iface(node.clone(), port.clone()));
-    place.complete(found.takes(place.impact(scene, graph)), &remedy)
+    place.complete(found.impact(place.impact(scene, graph)), &remedy)
 }
 
 fn of_overlay(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
@@ -145,7 +145,7 @@ fn of_overlay(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
 
     let remedy = "Check that no firewall drops VXLAN, usually UDP port 4789, and compare the zone's \
                   peers on all nodes.";
-    place.complete(found.takes(place.impact(scene, graph)), remedy)
+    place.complete(found.impact(place.impact(scene, graph)), remedy)
 }
 
 fn of_partial_loss(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
@@ -181,15 +181,15 @@ fn of_partial_loss(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
         place.severity(graph)
     };
     let mut found =
-        Finding::new(severity, place.subject.clone(), text).takes(place.impact(scene, graph));
+        Finding::new(severity, place.subject.clone(), text).impact(place.impact(scene, graph));
     if place.is_at_ports {
-        found = found.takes(all_traffic(scene, graph, place));
+        found = found.impact(all_traffic(scene, graph, place));
     }
 
     // A port's own errors or flaps are the cause, if it has any.
     let troubled = troubled_ports(scene, &needs);
     if place.is_at_ports && !troubled.is_empty() {
-        found = found.is_loss_of(troubled);
+        found = found.with_symptoms(troubled);
     }
     place.complete(found, remedy)
 }
@@ -209,7 +209,7 @@ fn troubled_ports(scene: &Scene<'_>, needs: &[(&PortId, &Need)]) -> BTreeSet<Ele
 
 fn of_switch(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     let (name, (traffic, count)) = (&place.name, place.traffic());
-    let mut takes = place.impact(scene, graph);
+    let mut impact = place.impact(scene, graph);
 
     if !place.is_silent(graph) {
         let mut text = Text::new(
@@ -225,14 +225,14 @@ fn of_switch(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
                 "Check the VLANs of these switch ports, and of the links between the switches."
             }
         };
-        return place.complete(place.total_loss(graph, text).takes(takes), remedy);
+        return place.complete(place.total_loss(graph, text).impact(impact), remedy);
     }
 
     // The failure of a single VLAN does not show that a switch hangs.
-    takes.extend(all_traffic(scene, graph, place));
+    impact.extend(all_traffic(scene, graph, place));
     let is_one_vlan = count == 1 && place.losses().iter().all(|(_, vlan, _)| vlan.is_some());
     if !is_one_vlan && place.ports.len() > 1 {
-        takes.extend(nodes_behind_switch(scene, place));
+        impact.extend(nodes_behind_switch(scene, place));
     }
 
     let mut text = Text::new(format!("{name} passes no test packets"), &place.detail);
@@ -241,7 +241,7 @@ fn of_switch(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     }
     let remedy = "Check that the cable is in the right switch port. Is that port blocked, in another \
                   VLAN, or limited to known MAC addresses?";
-    place.complete(place.total_loss(graph, text).takes(takes), remedy)
+    place.complete(place.total_loss(graph, text).impact(impact), remedy)
 }
 
 /// Returns what fails if the ports in use pass nothing at all, in untested VLANs either.
@@ -326,7 +326,7 @@ mod tests {
             fixture.hearing("pve-03", ConnectionState::Silent);
             let node = Element::Node(crate::testing::node_name(3));
             let found = faults(&fixture.scene(), true);
-            assert_eq!(found[0].takes.contains(&node), is_explained);
+            assert_eq!(found[0].impact.contains(&node), is_explained);
         }
     }
 

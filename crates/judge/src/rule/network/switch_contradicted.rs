@@ -57,7 +57,7 @@ fn finding(switch: &str, conflicts: &[Contradiction]) -> Finding {
         .remedy(remedy)
         .undo("Put the former [[switch]] back.");
     for ((node, iface), chassis) in conflicts.iter().flat_map(|conflict| &conflict.seen) {
-        found = found.seen_in(node, Family::Lldp, format!("{iface}: chassis {chassis}"));
+        found = found.with_evidence(node, Family::Lldp, format!("{iface}: chassis {chassis}"));
     }
     found
 }

@@ -186,7 +186,7 @@ impl<'a> Switch<'a> {
         }
 
         let found = finding(scene, &self.name, Severity::Critical, text, &lost);
-        Some(found.is_loss_of(symptoms).delay(Delay::AT_ONCE))
+        Some(found.with_symptoms(symptoms).delay(Delay::AT_ONCE))
     }
 
     fn nearly_all_links_lost(&self, scene: &Scene<'_>) -> Option<Finding> {
@@ -409,8 +409,8 @@ fn finding(
     text: Text,
     lost: &[SwitchPort<'_>],
 ) -> Finding {
-    let takes = lost_elements(lost);
-    let mut text = with_consequences(text, scene, &takes);
+    let impact = lost_elements(lost);
+    let mut text = with_consequences(text, scene, &impact);
 
     // A loss of quorum decides the remedy and its urgency.
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -436,8 +436,8 @@ fn finding(
 
     let subject = Element::Switch(switch.to_owned());
     let mut found = predicting(Finding::new(severity, subject.clone(), text), resets)
-        .takes([subject])
-        .takes(takes)
+        .impact([subject])
+        .impact(impact)
         .identified_by(u32::try_from(lost.len()))
         .remedy(remedy);
     found = if switch == UNKNOWN {
@@ -452,10 +452,10 @@ fn finding(
 }
 
 /// Adds the vital needs and the corosync links that are lost to the text's detail.
-fn with_consequences(mut text: Text, scene: &Scene<'_>, takes: &BTreeSet<Element>) -> Text {
+fn with_consequences(mut text: Text, scene: &Scene<'_>, impact: &BTreeSet<Element>) -> Text {
     let graph = scene.cluster.graph(scene.now);
     let mut needs = Vec::new();
-    for element in takes {
+    for element in impact {
         if let Element::Need(node, purpose) = element {
             needs.extend(graph.need(node, purpose).filter(|need| need.is_vital()));
         }
@@ -466,7 +466,7 @@ fn with_consequences(mut text: Text, scene: &Scene<'_>, takes: &BTreeSet<Element
         text.detail = format!("{}; {}", damage.describe(), text.detail);
     }
 
-    let links = lost_corosync_links(scene, takes);
+    let links = lost_corosync_links(scene, impact);
     match links.len() {
         0 => text,
         1 => text.and(&format!("corosync link {} is down", listed(links))),
@@ -482,7 +482,7 @@ fn with_evidence(mut found: Finding, lost: &[SwitchPort<'_>]) -> Finding {
             PortSignal::Up => (Family::Links, "carrier, at the same switch"),
             PortSignal::Silent => continue,
         };
-        found = found.seen_in(port.node, family, format!("{}: {state}", port.iface));
+        found = found.with_evidence(port.node, family, format!("{}: {state}", port.iface));
 
         if let Some(fresh) = &port.fresh
             && let Some(past) = fresh.node.past.ports.get(port.iface)
@@ -498,7 +498,7 @@ fn with_evidence(mut found: Finding, lost: &[SwitchPort<'_>]) -> Finding {
 
     if found.evidence.is_empty() {
         for port in lost {
-            found = found.seen_in(port.node, Family::Agent, "its agent stopped reporting");
+            found = found.with_evidence(port.node, Family::Agent, "its agent stopped reporting");
         }
     }
     found
@@ -545,7 +545,7 @@ pub(crate) fn lost_with_ports<'a>(
 }
 
 /// Returns the corosync networks that lose every path of the reporting nodes.
-fn lost_corosync_links(scene: &Scene<'_>, takes: &BTreeSet<Element>) -> BTreeSet<LinkNumber> {
+fn lost_corosync_links(scene: &Scene<'_>, impact: &BTreeSet<Element>) -> BTreeSet<LinkNumber> {
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
     let Some((_, conf)) = nodelist(&reporting) else {
         return BTreeSet::new();
@@ -559,7 +559,7 @@ fn lost_corosync_links(scene: &Scene<'_>, takes: &BTreeSet<Element>) -> BTreeSet
                 continue;
             };
             all.insert(*link);
-            if !takes.contains(&path) {
+            if !impact.contains(&path) {
                 left.insert(*link);
             }
         }

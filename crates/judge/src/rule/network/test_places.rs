@@ -213,13 +213,13 @@ impl Place {
     pub(super) fn complete(&self, mut found: Finding, remedy: &str) -> Finding {
         for (node, port) in self.ports.keys() {
             let words = format!("{port}: test packets are lost");
-            found = found.seen_in(node, Family::Tests, words);
+            found = found.with_evidence(node, Family::Tests, words);
         }
 
         // A fault that takes all these ports explains a loss at an unknown place between them.
         if found.subject == Element::Cluster {
             let ports = self.ports.keys().cloned();
-            found = found.is_loss_of(ports.map(|(node, port)| Element::Iface(node, port)));
+            found = found.with_symptoms(ports.map(|(node, port)| Element::Iface(node, port)));
         }
 
         let mut values = Vec::new();

@@ -64,7 +64,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 /// Returns the failed tests in VLANs that only other nodes use.
-pub(crate) fn unneeded(scene: &Scene<'_>) -> Vec<Finding> {
+pub(crate) fn faults_in_unused_vlans(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     let mut places = failed_tests(scene, false);
     places.retain(|place| place.loses_only_vlans(&graph));
@@ -96,7 +96,7 @@ fn from_tests(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
         false => "Check the VLANs of these switch ports, and of the links between the switches.",
     };
     let found = place.total_loss(graph, text);
-    place.complete(found.takes(place.impact(scene, graph)), remedy)
+    place.complete(found.impact(place.impact(scene, graph)), remedy)
 }
 
 /// Reports the VLAN interfaces that the node's configuration lists, but that do not exist.
@@ -113,8 +113,8 @@ fn missing_interfaces(node: &FreshNode<'_>) -> Vec<Finding> {
         let subject = Element::Iface(name.clone(), interface.clone());
         found.push(
             Finding::new(Severity::Warning, subject, text)
-                .seen_in(name, Family::Interfaces, format!("iface {interface}"))
-                .seen_in(name, Family::Links, format!("no interface is called {interface}"))
+                .with_evidence(name, Family::Interfaces, format!("iface {interface}"))
+                .with_evidence(name, Family::Links, format!("no interface is called {interface}"))
                 .remedy(format!(
                     "`journalctl -b -u networking` on {name} says why {interface} was not created: does its parent \
                      interface exist? `ifquery -a -c` shows what else differs from the configuration."
@@ -230,7 +230,7 @@ impl Group<'_> {
 
         let found = found.identified_by(self.vlans().bounds());
         match self.elements() {
-            Some(vlans) => found.is_loss_of(vlans),
+            Some(vlans) => found.with_symptoms(vlans),
             None => found,
         }
     }
@@ -294,10 +294,10 @@ impl Group<'_> {
         // Interfaces come and go for a moment while guests start and `ifreload` runs.
         let mut found = Finding::new(damage.severity(), self.subject.clone(), text)
             .delay(Delay::SPREAD)
-            .takes(self.elements().unwrap_or_default())
+            .impact(self.elements().unwrap_or_default())
             .undo("Restore the old lines of /etc/network/interfaces.");
         for need in &damage.0 {
-            found = found.takes(impact::of_need(&self.node, name, need));
+            found = found.impact(impact::of_need(&self.node, name, need));
         }
 
         let words = format!("{}: no {}", self.first.interface, self.vlans());
@@ -312,7 +312,7 @@ impl Group<'_> {
             } => Family::Bridges,
             _ => Family::Links,
         };
-        found.seen_in(name, source, words)
+        found.with_evidence(name, source, words)
     }
 
     fn bridge_remedy(&self, bridge: &IfaceName, kind: BridgeKind) -> String {
@@ -360,7 +360,7 @@ impl Group<'_> {
             format!("LLDP announces that to {announced} of {nodes} nodes, but not there"),
         );
         Finding::new(Severity::Warning, self.subject.clone(), text)
-            .seen_in(name, Family::Lldp, format!("{port}: {} not announced", self.vlans()))
+            .with_evidence(name, Family::Lldp, format!("{port}: {} not announced", self.vlans()))
             .remedy(format!(
                 "Compare the VLANs of {place} with those of another node's port. `{}` on {name} shows what is \
                  announced.",
@@ -389,8 +389,8 @@ impl Group<'_> {
         let mut found = Finding::new(Severity::Warning, self.subject.clone(), Text::new(headline, detail))
             .delay(Delay::timer(wait_ms).max(Delay::CONFIRM))
             .counts_elsewhere(GatePolicy::WarnIfItLasts(When::TrafficMoves))
-            .seen_in(name, Family::Bridges, format!("{bridge}: no address learnt on {port}"))
-            .seen_in(name, Family::Links, format!("{port}: has a link"))
+            .with_evidence(name, Family::Bridges, format!("{bridge}: no address learnt on {port}"))
+            .with_evidence(name, Family::Links, format!("{port}: has a link"))
             .remedy_in_steps([
                 format!(
                     "On the switch, compare the VLANs of this port with those of another node's. `{}` on {name} \
@@ -401,7 +401,7 @@ impl Group<'_> {
             ])
             .undo("Take the VLAN off the switch port again.");
         for peer in peers {
-            found = found.seen_in(peer, Family::Bridges, format!("{bridge}: addresses learnt"));
+            found = found.with_evidence(peer, Family::Bridges, format!("{bridge}: addresses learnt"));
         }
         found
     }
@@ -664,7 +664,7 @@ mod tests {
         let mut fixture = trunk(ACTIVE_BACKUP);
         test_frames(&mut fixture, None, bad_port((2, 0), Some(31), Lost));
         assert!(fixture.found(RULE).is_empty());
-        assert_eq!(unneeded(&fixture.scene()).len(), 1);
+        assert_eq!(faults_in_unused_vlans(&fixture.scene()).len(), 1);
     }
 
     #[test]

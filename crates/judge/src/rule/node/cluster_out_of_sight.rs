@@ -41,15 +41,15 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .recovers_as("the cluster is watched again")
         .delay(Delay::SPREAD)
         // The incident ends as soon as any agent reports again.
-        .is_over_by_any()
-        .takes(expected.iter().map(|node| Element::Node(node.name.clone())))
+        .closes_on_any_evidence()
+        .impact(expected.iter().map(|node| Element::Node(node.name.clone())))
         .remedy(
             "Check the collector's own network first: does it reach any node? Then `pvecm status` on a node, which \
              does not need the collector.",
         );
 
     for node in expected {
-        found = found.seen_in(&node.name, Family::Agent, "its agent stopped reporting");
+        found = found.with_evidence(&node.name, Family::Agent, "its agent stopped reporting");
     }
     vec![found]
 }

@@ -52,7 +52,7 @@ fn qdevice_inside(node: &NodeName) -> Finding {
     );
 
     Finding::new(Severity::Warning, Element::Qdevice, text)
-        .seen_in(node, Family::CorosyncConf, format!("the qdevice is on {node}"))
+        .with_evidence(node, Family::CorosyncConf, format!("the qdevice is on {node}"))
         .remedy("Move qnetd to a machine outside the cluster: `pvecm qdevice remove`, then `pvecm qdevice setup ADDRESS`.")
         .undo("`pvecm qdevice remove`, then `pvecm qdevice setup` with the former address.")
 }
@@ -64,7 +64,7 @@ fn collector_inside(node: &NodeName) -> Finding {
     );
 
     Finding::new(Severity::Info, Element::Service("collector".to_owned()), text)
-        .seen_in(node, Family::Links, format!("the collector is on {node}"))
+        .with_evidence(node, Family::Links, format!("the collector is on {node}"))
         .remedy("Move the collector to a machine outside the cluster, by backup and restore. Or set `heartbeat_url` in collector.toml, so that a service outside notices when it stops.")
 }
 

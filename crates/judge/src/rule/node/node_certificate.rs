@@ -30,7 +30,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut is_authority_reported = false;
     for node in scene.nodes() {
-        let limit_s = i64::from(scene.tuned(node.name()).certificate_days()) * DAY_S;
+        let limit_s = i64::from(scene.thresholds_for(node.name()).certificate_days()) * DAY_S;
 
         let mut own = Vec::new();
         for certificate in node.certificates().into_iter().flatten() {
@@ -81,7 +81,7 @@ fn finding(node: &FreshNode<'_>, subject: Element, expiries: &[String]) -> Findi
     );
 
     Finding::new(Severity::Warning, subject, text)
-        .seen_in(name, Family::Certificates, listed(expiries))
+        .with_evidence(name, Family::Certificates, listed(expiries))
         .remedy(format!(
             "`pvecm updatecerts` on {name} renews pve-ssl.pem; for ACME: `pvenode acme cert renew`."
         ))

@@ -39,7 +39,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for &(skew_ms, name) in &skews {
         let offset_ms = skew_ms - reference_ms;
-        if offset_ms.unsigned_abs() > u64::from(scene.tuned(name).clock_skew_ms()) {
+        if offset_ms.unsigned_abs() > u64::from(scene.thresholds_for(name).clock_skew_ms()) {
             found.push(skewed_node(name, offset_ms, reference));
         }
     }
@@ -64,7 +64,7 @@ fn skewed_collector(witness: &NodeName, skew_ms: i64, node_count: usize) -> Find
     );
 
     Finding::new(Severity::Warning, Element::Cluster, text)
-        .seen_in(witness, Family::Agent, format!("skew {skew_ms} ms"))
+        .with_evidence(witness, Family::Agent, format!("skew {skew_ms} ms"))
         .remedy("Check the collector's own clock: `timedatectl`, `chronyc tracking`.")
 }
 
@@ -77,7 +77,7 @@ fn skewed_node(name: &NodeName, skew_ms: i64, reference: &str) -> Finding {
     );
 
     Finding::new(Severity::Warning, Element::Node(name.clone()), text)
-        .seen_in(name, Family::Agent, format!("skew {skew_ms} ms"))
+        .with_evidence(name, Family::Agent, format!("skew {skew_ms} ms"))
         .remedy(format!(
             "Run `chronyc tracking` and `chronyc sources` on {name}. HA and Ceph depend on the clock: do not let it \
              jump back while guests are moved."

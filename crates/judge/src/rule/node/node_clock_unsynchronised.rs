@@ -43,7 +43,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .remedy(format!("`chronyc sources -v` on {first}: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active."));
     for name in &names {
         let words = "the kernel's clock state: not synchronised";
-        found = found.seen_in(name, Family::Time, words);
+        found = found.with_evidence(name, Family::Time, words);
     }
     vec![found]
 }

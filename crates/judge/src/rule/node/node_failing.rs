@@ -50,7 +50,7 @@ pub(super) fn symptom_finding(
         .remedy(format!("On {name}, {}", remedy(first)));
 
     for symptom in host::symptoms(node) {
-        finding = finding.seen_in(name, Family::Journal, &symptom.quote);
+        finding = finding.with_evidence(name, Family::Journal, &symptom.quote);
     }
     finding
 }

@@ -41,7 +41,7 @@ fn finding(node: &NodeName) -> Finding {
         .and("its reports can be forged");
 
     Finding::new(Severity::Critical, Element::Node(node.clone()), text)
-        .is_loss_of([])
+        .with_symptoms([])
         .delay(Delay::AT_ONCE)
         .remedy_in_steps([
             format!(

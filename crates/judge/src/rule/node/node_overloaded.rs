@@ -60,7 +60,7 @@ fn finding(node: &FreshNode<'_>, detail: &str) -> Finding {
     Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         // A verdict counts the finding at once, but only a longer overload is worth an alert.
         .delay(Delay::TREND)
-        .seen_in(name, Family::Host, detail)
+        .with_evidence(name, Family::Host, detail)
         .remedy(format!(
             "Wait, or stop or move guests: `top` on {name} shows the cause. An overloaded node can miss its HA \
              watchdog when another node leaves."
@@ -69,20 +69,20 @@ fn finding(node: &FreshNode<'_>, detail: &str) -> Finding {
 
 /// Describes what the node is short of.
 fn shortage(scene: &Scene<'_>, node: &FreshNode<'_>, is_backup_running: bool) -> Option<String> {
-    let (host, tuned) = (node.host()?, scene.tuned(node.name()));
+    let (host, thresholds) = (node.host()?, scene.thresholds_for(node.name()));
     let (pressure, load) = (host.pressure.as_ref()?, host.load.over_5_min);
 
     let memory = host.memory.as_ref();
-    let lacks_memory = pressure.memory_percent >= f64::from(tuned.memory_pressure_percent())
+    let lacks_memory = pressure.memory_percent >= f64::from(thresholds.memory_pressure_percent())
         && memory.is_some_and(|memory| memory.available_bytes < memory.total_bytes / MEMORY_PARTS);
     if lacks_memory {
         return Some(describe_wait("memory", pressure.memory_percent));
     }
 
     let threads = f64::from(host.cpu_threads?);
-    let lacks_cpu = pressure.cpu_percent >= f64::from(tuned.cpu_pressure_percent())
+    let lacks_cpu = pressure.cpu_percent >= f64::from(thresholds.cpu_pressure_percent())
         && load >= threads * LOAD_PER_THREAD;
-    let lacks_io = pressure.io_percent >= f64::from(tuned.io_pressure_percent())
+    let lacks_io = pressure.io_percent >= f64::from(thresholds.io_pressure_percent())
         && load >= IO_QUEUE.max(threads / 2.0);
 
     let wait = if lacks_cpu {

@@ -60,7 +60,7 @@ fn finding(node: &FreshNode<'_>) -> Option<Finding> {
     let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         // The end of a long task can be reported before the progress that it made.
         .delay(Delay::LASTING)
-        .seen_in(name, Family::Power, power.state.to_string())
+        .with_evidence(name, Family::Power, power.state.to_string())
         .recalls(name, RememberedValue::Stalled { since_unix_ms })
         .recovers_as(format!("the shutdown of {name} no longer hangs"))
         .remedy_in_steps([

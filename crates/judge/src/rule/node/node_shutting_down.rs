@@ -62,7 +62,7 @@ fn finding(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
 
     let name = &node.name;
     let mut found = found
-        .seen_in(name, Family::Power, state.to_string())
+        .with_evidence(name, Family::Power, state.to_string())
         .remedy(format!("Touch no other node until {name} is back. `systemctl list-jobs` there shows what it waits for."))
         .undo("`shutdown -c` cancels a scheduled shutdown.");
     if let Some(down) = node.going_down() {
@@ -100,12 +100,12 @@ fn shutdown_in_progress(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
         // Report without delay: the shutdown is certain, and the node will soon stop reporting.
         .delay(Delay::AT_ONCE)
         // The shutdown explains that the node leaves its peers and goes silent.
-        .takes(corosync_links(scene, &BTreeSet::from([name.clone()])))
-        .takes([Element::Node(name.clone())]);
+        .impact(corosync_links(scene, &BTreeSet::from([name.clone()])))
+        .impact([Element::Node(name.clone())]);
 
     // With a lease, the shutdown is a symptom of the maintenance. Otherwise it is a root cause.
-    if !lease_of(scene, node).is_some_and(Lease::excuses) {
-        found = found.is_loss_of([]);
+    if !lease_of(scene, node).is_some_and(Lease::expects_downtime) {
+        found = found.with_symptoms([]);
     }
     Some(found)
 }

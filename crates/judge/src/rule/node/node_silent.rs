@@ -84,9 +84,9 @@ fn finding(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
     };
 
     let found = Finding::new(severity, Element::Node(name.clone()), text)
-        .is_loss_of([Element::Need(name.clone(), Purpose::Collector)])
+        .with_symptoms([Element::Need(name.clone(), Purpose::Collector)])
         .recovers_as(format!("{name} reports again"))
-        .seen_in(name, Family::Agent, "its agent stopped reporting")
+        .with_evidence(name, Family::Agent, "its agent stopped reporting")
         .remedy(format!(
             "`systemctl status quorate-agent` and `journalctl -u quorate-agent` on {name}; from there, does the \
              collector's port 7460 answer?"

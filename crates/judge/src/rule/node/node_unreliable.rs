@@ -70,7 +70,7 @@ fn finding_for(name: &NodeName, entries: &[&RecordEntry]) -> Option<Finding> {
             "" => format!("{}: {}", time(entry), noun(&entry.mishap)),
             quote => format!("{}: {quote}", time(entry)),
         };
-        finding = finding.seen_in(name, Family::Journal, words);
+        finding = finding.with_evidence(name, Family::Journal, words);
     }
     Some(finding)
 }

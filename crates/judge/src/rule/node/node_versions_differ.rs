@@ -51,7 +51,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             && let Some(version) = &packages.manager_version
         {
             let words = format!("pve-manager {version}");
-            found = found.seen_in(node.name(), Family::Packages, words);
+            found = found.with_evidence(node.name(), Family::Packages, words);
         }
     }
     vec![found]

@@ -58,15 +58,15 @@ fn finding(disputes: &[(Topic, Dispute<'_>)]) -> Option<Finding> {
         Text::new(headline, detail),
     )
     .affects(first.dissenter())
-    .is_loss_of([])
-    .is_over_by_any()
+    .with_symptoms([])
+    .closes_on_any_evidence()
     // A reboot changes Ceph's state several times in a row, and each node polls it once a minute.
     .delay(Delay::timer(RETURNS_MS))
     .remedy(first.remedy());
 
     for (topic, dispute) in disputes {
         for node in dispute.sides.iter().filter_map(|side| side.first()) {
-            found = found.seen_in(node, topic.family(), topic_name(*topic));
+            found = found.with_evidence(node, topic.family(), topic_name(*topic));
         }
     }
     Some(found)

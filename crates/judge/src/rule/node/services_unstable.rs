@@ -96,7 +96,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         found = found.delay(Delay::TREND);
     }
     for complaint in &all {
-        found = found.seen_in(complaint.node, Family::Journal, &complaint.newest.message);
+        found = found.with_evidence(complaint.node, Family::Journal, &complaint.newest.message);
     }
     vec![found]
 }

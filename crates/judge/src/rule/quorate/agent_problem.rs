@@ -36,7 +36,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
         if !steps.is_empty() {
             let finding = Finding::new(Severity::Info, Element::Agent(node.clone()), text);
-            found.push(finding.is_loss_of([]).remedy_in_steps(steps));
+            found.push(finding.with_symptoms([]).remedy_in_steps(steps));
         }
     }
     found

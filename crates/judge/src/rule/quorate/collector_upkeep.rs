@@ -44,7 +44,7 @@ fn upgrade(monitoring: &Monitoring) -> Option<Finding> {
         Element::Collector(CollectorPart::Version),
         text,
     )
-    .is_loss_of([])
+    .with_symptoms([])
     .remedy("Upgrade the collector. Until then, it ignores data that it does not know.");
     Some(found)
 }
@@ -66,7 +66,7 @@ fn renewals(monitoring: &Monitoring) -> Option<Finding> {
         Element::Collector(CollectorPart::Renewals),
         text,
     )
-    .is_loss_of([])
+    .with_symptoms([])
     .remedy_in_steps(monitoring.reminders.clone());
     Some(found)
 }

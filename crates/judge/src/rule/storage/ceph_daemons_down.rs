@@ -119,14 +119,14 @@ fn finding(scene: &Scene<'_>, host: &Element, down: &Down<'_>, ceph: Option<&Cep
         false => Purpose::CephPublic,
     };
     let mut found = found
-        .is_loss_of([symptom(host, network)])
-        .is_over_by_any()
+        .with_symptoms([symptom(host, network)])
+        .closes_on_any_evidence()
         .remedy(format!(
             "On {host}, `systemctl status 'ceph-mon@*' 'ceph-osd@*'` says why a daemon stopped. If they run, check Ceph's network. \
              Reboot no other Ceph node meanwhile."
         ));
     for node in &down.witnesses {
-        found = found.seen_in(node, Family::Ceph, format!("{names} down"));
+        found = found.with_evidence(node, Family::Ceph, format!("{names} down"));
     }
     found
 }

@@ -103,15 +103,15 @@ fn finding(scene: &Scene<'_>, slow: &SlowHeartbeats<'_>) -> Finding {
     }
 
     let mut found = Finding::new(Severity::Warning, Element::Cluster, Text::new(headline, detail))
-        .is_loss_of(symptoms)
+        .with_symptoms(symptoms)
         .affects(suspects.iter().flat_map(|host| host.nodes()))
         .delay(Delay::LASTING.after_timer(SLOW_MINUTE_SHOWS_MS))
-        .is_over_by_any()
+        .closes_on_any_evidence()
         .remedy(
             "Check the cables, MTU and switch ports of that network, and the load of these nodes. `ceph health detail` lists the slowest OSDs.",
         );
     for node in &slow.witnesses {
-        found = found.seen_in(node, Family::Ceph, "slow OSD heartbeats");
+        found = found.with_evidence(node, Family::Ceph, "slow OSD heartbeats");
     }
     found
 }

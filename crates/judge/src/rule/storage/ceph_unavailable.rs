@@ -56,9 +56,9 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         found.text = found
             .text
             .and("the nodes or their network have just come back");
-        found.takes.clear();
+        found.impact.clear();
     } else {
-        found.takes.extend(found.symptoms.iter().cloned());
+        found.impact.extend(found.symptoms.iter().cloned());
         found = found.delay(Delay::timer(timer_ms));
     }
 
@@ -66,7 +66,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         found
             .affects(&affected)
             .ends_with(Element::CephCluster)
-            .is_over_by_any(),
+            .closes_on_any_evidence(),
     ]
 }
 
@@ -92,10 +92,10 @@ fn blocked_io(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
     }
 
     let mut found = Finding::new(Severity::Critical, Element::Cluster, text)
-        .is_loss_of(hosts.iter().map(|host| symptom(host, Purpose::CephCluster)))
+        .with_symptoms(hosts.iter().map(|host| symptom(host, Purpose::CephCluster)))
         .remedy("Bring back the OSDs that `ceph osd tree down` lists, or their nodes or network. Do not lower `min_size`: that risks the data.");
     for node in witnesses {
-        found = found.seen_in(node, Family::Ceph, "placement groups are inactive");
+        found = found.with_evidence(node, Family::Ceph, "placement groups are inactive");
     }
     Some(found)
 }
@@ -131,11 +131,11 @@ fn silent_monitors(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding
     };
 
     let mut found = Finding::new(severity, Element::Cluster, text)
-        .is_loss_of(causes.iter().copied().map(public_network))
-        .takes(names.iter().copied().map(public_network))
+        .with_symptoms(causes.iter().copied().map(public_network))
+        .impact(names.iter().copied().map(public_network))
         .remedy("Check Ceph's public network, and `systemctl status 'ceph-mon@*'` on each node. More than half of the monitors must run.");
     for name in names {
-        found = found.seen_in(name, Family::Ceph, "the query timed out");
+        found = found.with_evidence(name, Family::Ceph, "the query timed out");
     }
     Some(found)
 }

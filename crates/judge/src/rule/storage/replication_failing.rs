@@ -95,8 +95,8 @@ fn finding(node: &FreshNode<'_>, failing: &[(Guest, &ReplicationJob)]) -> Option
     let jobs = listed(failing.iter().map(|(_, job)| &job.id));
     let mut found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         .delay(delay)
-        .is_loss_of(targets.into_iter().cloned().map(Element::Node))
-        .seen_in(name, Family::Storage, format!("replication jobs {jobs}"))
+        .with_symptoms(targets.into_iter().cloned().map(Element::Node))
+        .with_evidence(name, Family::Storage, format!("replication jobs {jobs}"))
         .remedy(format!(
             "`pvesr status` on {name} shows each job's error. After the repair, run `{}`.",
             shell!("pvesr schedule-now {}", oldest.id)

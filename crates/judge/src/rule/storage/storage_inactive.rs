@@ -88,7 +88,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         {
             let clause = format!("storage {id} on the same server is down too");
             first.text = std::mem::take(&mut first.text).and(&clause);
-            first.takes.insert(next.subject.clone());
+            first.impact.insert(next.subject.clone());
             next.symptoms = [next.subject.clone()].into();
         }
         found.push((server, next));
@@ -157,7 +157,7 @@ fn finding(scene: &Scene<'_>, id: &str, losses: &[Loss<'_>]) -> Finding {
     }
 
     let mut found = Finding::new(severity, Element::Storage(id.to_owned()), text)
-        .is_loss_of(losses.iter().map(|loss| loss.symptom(scene, id)))
+        .with_symptoms(losses.iter().map(|loss| loss.symptom(scene, id)))
         .affects(losses.iter().map(|loss| loss.node))
         .delay(delay)
         .remedy(format!(
@@ -172,7 +172,7 @@ fn finding(scene: &Scene<'_>, id: &str, losses: &[Loss<'_>]) -> Finding {
             ),
             false => (Family::Storage, format!("{id} is inactive")),
         };
-        found = found.seen_in(loss.node, family, words);
+        found = found.with_evidence(loss.node, family, words);
     }
     found
 }

@@ -1,7 +1,7 @@
 //! Outages of Ceph and its network.
 
 use crate::gate::tests::{expect, reboot, request};
-use crate::gate::{Action, Answer, CephAnswer, ReasonKind, Verdict, ceph_asking};
+use crate::gate::{Action, Answer, CephAnswer, ReasonKind, Verdict, ceph_questions};
 use crate::network_testing::{ClusterFixture, alarms, pull, value};
 use crate::rule::boot::boot_at_risk;
 use crate::rule::storage::ceph_daemons_down;
@@ -12,7 +12,7 @@ use facts::units::{UnitStart, Units};
 
 /// Judges the reboot of pve-01 after Ceph has said yes to everything.
 fn after_yes(fixture: &mut ClusterFixture) -> Verdict {
-    let asking = ceph_asking(&fixture.scene(), &request(&["pve-01"], Action::Reboot));
+    let asking = ceph_questions(&fixture.scene(), &request(&["pve-01"], Action::Reboot));
     for question in asking.unwrap().questions {
         let yes = OkToStop {
             what: question.what.kind(),

@@ -5,7 +5,7 @@ use fastrand::Rng;
 use super::situation::{Question, Situation};
 use super::{draw, is_allowed};
 use crate::gate::{
-    Answer, CephAnswer, CephQuestion, OLDEST_ANSWER_MS, ReasonKind, Request, ceph_asking,
+    Answer, CephAnswer, CephQuestion, OLDEST_ANSWER_MS, ReasonKind, Request, ceph_questions,
 };
 use crate::rule::storage::ceph_testing::of_nodes;
 use crate::scene::Scene;
@@ -70,7 +70,7 @@ impl CephSays {
     ];
 
     pub(super) fn answers(self, scene: &Scene<'_>, request: &Request) -> Vec<CephAnswer> {
-        let Some(asking) = ceph_asking(scene, request) else {
+        let Some(asking) = ceph_questions(scene, request) else {
             return Vec::new();
         };
         let mut answers = Vec::new();

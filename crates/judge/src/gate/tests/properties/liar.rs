@@ -9,7 +9,7 @@ use super::ceph::{Ceph, CephSays};
 use super::fault::{Fault, known_mut};
 use super::situation::{Collector, Device, Question, Situation, guest_of};
 use super::{Table, against, case_count, draw, is_allowed, named};
-use crate::gate::{Action, Answer, ReasonKind, Request, Verdict, ceph_asking, check};
+use crate::gate::{Action, Answer, ReasonKind, Request, Verdict, ceph_questions, check};
 use crate::testing::{ClusterFixture, known, node_name};
 use facts::guests::GuestDisk;
 use facts::ha::{Disarm, FencingState, Ha, LrmState, ServiceState};
@@ -248,7 +248,7 @@ impl Trial {
         let request = Request::of_nodes(nodes, self.question.action);
         let (scene, liar) = (fixture.scene(), node_name(self.liar));
         let mut answers = Vec::new();
-        if let Some(asking) = ceph_asking(&scene, &request) {
+        if let Some(asking) = ceph_questions(&scene, &request) {
             let honest = asking.of.iter().find(|node| **node != liar);
             let says = self.question.ceph;
             let liar_says = if is_lying { CephSays::Yes } else { says };

@@ -78,7 +78,7 @@ impl Names {
         }
         let leases = other.leases.as_mut().unwrap();
         for transition in situation.transitions(fixture) {
-            leases.fold(&self.of_any(&transition));
+            leases.apply(&self.of_any(&transition));
         }
         other
     }

@@ -152,7 +152,7 @@ impl Situation {
         }
         fixture.site = self.site();
         for transition in self.transitions(&fixture) {
-            fixture.leases.as_mut().unwrap().fold(&transition);
+            fixture.leases.as_mut().unwrap().apply(&transition);
         }
         fixture
     }
@@ -376,7 +376,7 @@ impl Question {
     pub(super) fn asks_ceph(&self, fixture: &ClusterFixture) -> bool {
         let nodes = self.nodes.iter().copied().map(node_name);
         let request = crate::gate::Request::of_nodes(nodes, self.action);
-        crate::gate::ceph_asking(&fixture.scene(), &request).is_some()
+        crate::gate::ceph_questions(&fixture.scene(), &request).is_some()
     }
 
     pub(super) fn ask(&self, fixture: &ClusterFixture) -> crate::gate::Verdict {

@@ -87,7 +87,7 @@ pub(crate) fn finding(node: &FreshNode<'_>, outlook: Outlook, news: &str) -> Opt
         .identified_by([checksum])
         .delay(delay);
     for problem in problems {
-        found = found.seen_in(name, Family::Boot, problem.text);
+        found = found.with_evidence(name, Family::Boot, problem.text);
     }
     Some(found)
 }

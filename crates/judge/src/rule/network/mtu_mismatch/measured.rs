@@ -70,7 +70,7 @@ pub(super) fn check(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults) {
 }
 
 /// Returns the failed tests in VLANs that only other nodes use.
-pub(crate) fn unneeded(scene: &Scene<'_>) -> Vec<Finding> {
+pub(crate) fn faults_in_unused_vlans(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     let places = places(scene, false);
     Vec::from_iter(places.iter().map(|place| from_tests(scene, &graph, place)))
@@ -113,7 +113,7 @@ fn from_tests(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
         "Check the frame size of these switch ports, and of the links between the switches."
     };
     let found = Finding::new(place.severity(graph), place.subject.clone(), text);
-    place.complete(found.takes(place.impact(scene, graph)), remedy)
+    place.complete(found.impact(place.impact(scene, graph)), remedy)
 }
 
 fn narrow_paths<'a>(scene: &Scene<'a>, graph: &Graph) -> BTreeMap<LinkNumber, Vec<NarrowPath<'a>>> {
@@ -211,8 +211,8 @@ fn from_path_mtu(subject: Element, link: LinkNumber, paths: &[NarrowPath<'_>]) -
         let to = path.to.map_or("another node", NodeName::as_str);
         let measured = format!("link {link} to {to}: {} bytes pass", path.passes);
         found = found
-            .seen_in(path.from, Family::Corosync, measured)
-            .seen_in(
+            .with_evidence(path.from, Family::Corosync, measured)
+            .with_evidence(
                 path.from,
                 Family::Links,
                 format!("link {link}: mtu {}", path.allowed),

@@ -72,7 +72,7 @@ fn narrower_than_above(node: &NodeName, upper: &Link, lower: &Link) -> Option<Fi
     let (upper, lower) = (&upper.name, &lower.name);
     let detail = format!("MTU {mtu}, but {upper} above it has {wanted}");
     let found = too_narrow(node, lower, [mtu, wanted], detail)
-        .seen_in(node, Family::Links, format!("{upper}: mtu {wanted}"))
+        .with_evidence(node, Family::Links, format!("{upper}: mtu {wanted}"))
         .remedy(format!(
             "In /etc/network/interfaces give {lower} and {upper} the same `mtu`; the switch must pass it too. \
              Without jumbo frames on the switch: {mtu} on both. Check with `ifreload -a -s`."
@@ -88,7 +88,7 @@ fn too_narrow(node: &NodeName, name: &IfaceName, values: [u32; 2], detail: Strin
 
     Finding::new(Severity::Warning, subject, text)
         .identified_by(values)
-        .seen_in(node, Family::Links, format!("{name}: mtu {mtu}"))
+        .with_evidence(node, Family::Links, format!("{name}: mtu {mtu}"))
 }
 
 /// Whether the finding is about an interface that the stack's frames pass.
@@ -305,7 +305,7 @@ impl<'a> Segment<'a> {
                 .iter()
                 .any(|known| known.node == **node && known.words == words);
             if peer.is_live && is_new {
-                found = found.seen_in(node, Family::Links, words);
+                found = found.with_evidence(node, Family::Links, words);
             }
         }
         found.counts_elsewhere(GatePolicy::Warn(When::Always))
@@ -339,7 +339,7 @@ fn differs_from_peers(
         let subject = Element::Iface(node.clone(), top.clone());
         Finding::new(Severity::Warning, subject, text)
             .identified_by([mtu, usual])
-            .seen_in(node, Family::Links, format!("{top}: mtu {mtu}"))
+            .with_evidence(node, Family::Links, format!("{top}: mtu {mtu}"))
     };
 
     found
