@@ -71,7 +71,7 @@ impl TryFrom<&v1::Failure> for Failure {
         let part = Element::try_from(part)?;
         Ok(match failure.is_mute {
             true => Self::mute(part),
-            false => Self::dark(part),
+            false => Self::down(part),
         })
     }
 }
@@ -166,7 +166,7 @@ mod tests {
             Element::Network(1),
             Element::Qdevice,
         ] {
-            for failure in [Failure::dark(part.clone()), Failure::mute(part)] {
+            for failure in [Failure::down(part.clone()), Failure::mute(part)] {
                 let message = v1::Failure::from(&failure);
                 assert_eq!(Failure::try_from(&message).unwrap(), failure);
             }

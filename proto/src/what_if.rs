@@ -16,7 +16,7 @@ impl From<Outcome> for v1::WhatIfResponse {
             premise: outcome.premise,
             rank: v1::Rank::from(outcome.rank).into(),
             worst: v1::Rank::from(outcome.worst).into(),
-            partitions: outcome.camps.into_iter().map(partition).collect(),
+            partitions: outcome.partitions.into_iter().map(partition).collect(),
             down_nodes: names(&outcome.gone),
             link_losses: outcome.networks.iter().map(link_loss).collect(),
             fencing: outcome.fencing.iter().map(fencing).collect(),

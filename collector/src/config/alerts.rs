@@ -146,7 +146,7 @@ impl RouteRow {
     }
 
     pub(super) fn leads_to(&self, receiver: &str) -> bool {
-        self.to.iter().any(|to| to.fits(receiver))
+        self.to.iter().any(|to| to.matches(receiver))
     }
 }
 
@@ -156,7 +156,7 @@ pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
     let mut found = Vec::new();
     for (row, route) in config.routes.iter().enumerate() {
         for to in &route.to {
-            if !names.iter().any(|name| to.fits(name)) {
+            if !names.iter().any(|name| to.matches(name)) {
                 let known = match names.as_slice() {
                     [] => "there is none".to_owned(),
                     names => format!("there are {}", names.join(", ")),
@@ -235,7 +235,7 @@ fn patterns(value: &Value<'_>) -> Taken<Vec<Pattern>> {
 fn rules(value: &Value<'_>) -> Taken<Vec<Pattern>> {
     let patterns = patterns(value)?;
     for pattern in &patterns {
-        if !rule::ALL.iter().any(|rule| pattern.fits(rule.name)) {
+        if !rule::ALL.iter().any(|rule| pattern.matches(rule.name)) {
             return Err(format!(
                 "has the unknown rule {:?}: `quorate explain` lists all rules",
                 pattern.to_string()

@@ -114,7 +114,7 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
 fn connected(view: &ClusterView) -> Vec<NodeName> {
     view.nodes
         .iter()
-        .filter(|(_, node)| node.hearing == ConnectionState::Connected)
+        .filter(|(_, node)| node.connection == ConnectionState::Connected)
         .map(|(name, _)| name.clone())
         .collect()
 }

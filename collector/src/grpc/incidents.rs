@@ -40,7 +40,7 @@ pub(crate) fn pending_reset(view: &ClusterView) -> Option<v1::PendingReset> {
         if let Some(mut prediction) = fault.said.prediction.as_deref().cloned() {
             prediction.boot_ids.retain(|name, _| {
                 let node = view.nodes.get(name);
-                node.is_some_and(|node| node.hearing != ConnectionState::Connected)
+                node.is_some_and(|node| node.connection != ConnectionState::Connected)
             });
             if !prediction.boot_ids.is_empty() {
                 predictions.push(prediction);

@@ -470,7 +470,7 @@ pub(crate) fn cluster_status(
 }
 
 fn node_status(health: &Health<'_>, name: &NodeName, node: &NodeView, now: Now) -> v1::NodeStatus {
-    let agent_state = match node.hearing {
+    let agent_state = match node.connection {
         ConnectionState::Connected => v1::AgentState::Connected,
         ConnectionState::Silent => v1::AgentState::Silent,
         ConnectionState::NeverHeard => v1::AgentState::NeverHeard,

@@ -31,7 +31,7 @@ pub(crate) fn what_if(
     let nodes = Vec::from_iter(scene.nodes());
 
     let outcome = present(&scene)?
-        .play(&hypothesis)
+        .simulate(&hypothesis)
         .map_err(|error| Status::not_found(error.to_string()))?;
     Ok(Forecaster::new(&scene, &nodes)
         .forecast(outcome)
@@ -57,8 +57,8 @@ pub(crate) fn risks(
     };
     let found = risks::risks(&mut present, depth);
     Ok(v1::ListRisksResponse {
-        margin: Some((&risks::edge(&mut present)).into()),
-        simulated: u32::try_from(found.singles_played + found.pairs_played).unwrap_or(u32::MAX),
+        margin: Some((&risks::failure_margin(&mut present)).into()),
+        simulated: u32::try_from(found.singles_simulated + found.pairs_simulated).unwrap_or(u32::MAX),
         risks: convert::risks(&forecaster.ranked(found.risks)),
         not_checked: found.not_checked,
     })

@@ -322,7 +322,7 @@ impl NodeState {
             .as_ref()
             .map_or(i64::MIN, |(_, clock)| clock.read_at_ms(0));
         NodeView {
-            hearing: self.connection_state(),
+            connection: self.connection_state(),
             heard_at_ms: self.heard_ms,
             agent_version: self.version.clone(),
             skew_ms: self.skew_ms,
@@ -340,8 +340,8 @@ impl NodeState {
     /// Returns what the rules need to know about the agent. `cluster_name` and `version` are the
     /// collector's.
     pub(super) fn agent_record(&self, cluster_name: &str, version: &str) -> AgentRecord {
-        let hearing = self.connection_state();
-        let is_connected = hearing == ConnectionState::Connected;
+        let connection = self.connection_state();
+        let is_connected = connection == ConnectionState::Connected;
         let has_other_name = !cluster_name.is_empty()
             && !self.cluster_name.is_empty()
             && cluster_name != self.cluster_name;
@@ -362,7 +362,7 @@ impl NodeState {
             unknown_families: self.unknown_families,
             earlier_report: self
                 .before
-                .filter(|_| hearing == ConnectionState::NeverHeard),
+                .filter(|_| connection == ConnectionState::NeverHeard),
         }
     }
 }

@@ -167,7 +167,7 @@ impl RuleEngine {
         self.schedule.is_waiting = false;
         self.schedule.is_urgent = leases.is_some_and(|leases| leases.current().is_some());
         for node in self.cluster.nodes.values() {
-            if !node.is_speaking(now) {
+            if !node.is_reporting(now) {
                 self.schedule.is_waiting = true;
                 self.schedule.is_urgent |= node.seen.heard_at_ms.is_some();
             }
@@ -249,7 +249,7 @@ fn is_news(before: &NodeFacts, seen: &NodeFacts, now: Now) -> bool {
     // Skip the agent's first `Hello` since the collector started: its report follows and triggers
     // the rules.
     if before.heard_at_ms.is_none()
-        && seen.hearing == ConnectionState::Connected
+        && seen.connection == ConnectionState::Connected
         && seen.facts.is_empty()
     {
         return false;
@@ -279,7 +279,7 @@ fn freshness(node: &NodeFacts, at: Now) -> impl Iterator<Item = bool> {
 
 fn node_facts(view: &NodeView) -> NodeFacts {
     NodeFacts {
-        hearing: view.hearing,
+        connection: view.connection,
         heard_at_ms: view.heard_at_ms,
         boot_id: view.boot_id.clone(),
         skew_ms: view.skew_ms,

@@ -80,7 +80,7 @@ pub struct TooLarge {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct NodeView {
-    pub hearing: ConnectionState,
+    pub connection: ConnectionState,
     /// When the node last reported, on the collector's monotonic clock.
     pub heard_at_ms: Option<u64>,
     pub agent_version: String,

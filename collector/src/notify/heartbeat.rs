@@ -108,8 +108,8 @@ fn has_no_connected_node(view: &ClusterView) -> bool {
     let enrolled: Vec<ConnectionState> = view
         .nodes
         .values()
-        .map(|node| node.hearing)
-        .filter(|hearing| *hearing != ConnectionState::Revoked)
+        .map(|node| node.connection)
+        .filter(|connection| *connection != ConnectionState::Revoked)
         .collect();
     !enrolled.is_empty() && !enrolled.contains(&ConnectionState::Connected)
 }

@@ -140,7 +140,7 @@ impl SystemdWatchdog {
             connected += view
                 .nodes
                 .values()
-                .filter(|node| node.hearing == ConnectionState::Connected)
+                .filter(|node| node.connection == ConnectionState::Connected)
                 .count();
         }
         status_line(clusters, (connected, nodes), *self.can_write.borrow())

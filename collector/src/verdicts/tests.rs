@@ -33,7 +33,7 @@ fn cluster(words: &str) -> Cluster {
             read_at_ms: 5,
         };
         let seen = NodeFacts {
-            hearing: ConnectionState::Connected,
+            connection: ConnectionState::Connected,
             facts: Arc::new(BTreeMap::from([(Family::Ceph, held)])),
             ..NodeFacts::never_heard()
         };

@@ -21,7 +21,7 @@ use crate::ledger::decision::Revision;
 pub(super) struct PageVersion {
     found: Arc<Vec<Finding>>,
     revision: Revision,
-    hearing: Vec<ConnectionState>,
+    connection: Vec<ConnectionState>,
     is_authority: bool,
 }
 
@@ -30,7 +30,7 @@ impl PageVersion {
         Self {
             found: Arc::clone(&view.found),
             revision: view.revision,
-            hearing: view.nodes.values().map(|node| node.hearing).collect(),
+            connection: view.nodes.values().map(|node| node.connection).collect(),
             is_authority: view.is_authority(),
         }
     }

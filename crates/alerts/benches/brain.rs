@@ -60,7 +60,7 @@ fn main() -> ExitCode {
             let risks = risks::risks(&mut what_if, Depth::Singles).risks;
             drop((
                 Forecaster::new(&scene, &nodes).ranked(risks),
-                risks::edge(&mut what_if),
+                risks::failure_margin(&mut what_if),
             ));
         }),
     ];
@@ -157,7 +157,7 @@ fn failures(depth: Depth, runs: usize, limit: Duration) -> Figure {
         let what_if = WhatIf::new(&fixture.cluster, fixture.now, &site, REFORMING_WARNING_MS);
         let risks = risks::risks(&mut what_if.unwrap(), depth);
         let took = begun.elapsed();
-        simulated = risks.singles_played + risks.pairs_played;
+        simulated = risks.singles_simulated + risks.pairs_simulated;
         took
     });
     let what = match depth {

@@ -66,7 +66,7 @@ fn is_back(name: &NodeName, going: &GoingDown, cluster: &Cluster, now: Now) -> b
     };
 
     let current = node.going_down();
-    node.is_speaking(now) && current.is_none_or(|current| current.boot_id != going.boot_id)
+    node.is_reporting(now) && current.is_none_or(|current| current.boot_id != going.boot_id)
 }
 
 fn describe_kind(kind: ShutdownKind) -> &'static str {
@@ -138,13 +138,13 @@ mod tests {
         expect!["pve-02 is down or going down outside maintenance (a shutdown), since 2027-01-15 08:00 UTC"]
             .assert_eq(&listed[0].sentence);
 
-        fixture.leave(2).hearing("pve-02", ConnectionState::Silent);
+        fixture.leave(2).connection("pve-02", ConnectionState::Silent);
         fixture.advance_s(7_200);
         assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), listed);
 
         // Simulate a collector restart: only the ledger's contents remain.
         fixture.cluster = Cluster::default();
-        fixture.hearing("pve-02", ConnectionState::NeverHeard);
+        fixture.connection("pve-02", ConnectionState::NeverHeard);
         fixture.cluster.nodes.remove(&name("pve-02"));
         fixture.cluster.recall(incidents.recalls());
         fixture.advance_s(1);
@@ -152,7 +152,7 @@ mod tests {
         assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), listed);
 
         fixture
-            .hearing("pve-02", ConnectionState::Connected)
+            .connection("pve-02", ConnectionState::Connected)
             .reboot("pve-02");
         power(&mut fixture, PowerState::Running);
         fixture.all_are_members();

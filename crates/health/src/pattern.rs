@@ -35,7 +35,7 @@ impl Pattern {
         glob::Pattern::new(text).map(Self).map_err(wrong)
     }
 
-    pub fn fits(&self, name: &str) -> bool {
+    pub fn matches(&self, name: &str) -> bool {
         self.0.matches(name)
     }
 }

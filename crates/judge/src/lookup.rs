@@ -74,7 +74,7 @@ fn check_switch(scene: &Scene<'_>, name: &str) -> Result<(), UnknownName> {
 /// and the verdict says what is missing.
 fn check_simulated(scene: &Scene<'_>, part: &Element) -> Result<(), UnknownName> {
     match scene.what_if() {
-        Ok(mut what_if) => what_if.failed(&Hypothesis::dark([part.clone()])).map(drop),
+        Ok(mut what_if) => what_if.failed(&Hypothesis::down([part.clone()])).map(drop),
         Err(_) => Ok(()),
     }
 }

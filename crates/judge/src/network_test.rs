@@ -184,9 +184,9 @@ impl Simulator {
         let Some(what_if) = &mut self.0 else {
             return false;
         };
-        let before = what_if.play(&Hypothesis::default());
+        let before = what_if.simulate(&Hypothesis::default());
         let port = Element::Iface(node.clone(), port.clone());
-        let (Ok(before), Ok(after)) = (before, what_if.play(&Hypothesis::dark([port]))) else {
+        let (Ok(before), Ok(after)) = (before, what_if.simulate(&Hypothesis::down([port]))) else {
             return false;
         };
 
@@ -202,10 +202,10 @@ impl Simulator {
 
 fn quorate_nodes(outcome: &Outcome) -> usize {
     let quorate = outcome
-        .camps
+        .partitions
         .iter()
-        .filter(|camp| camp.quorate == Certainty::Yes);
-    quorate.map(|camp| camp.nodes.len()).sum()
+        .filter(|partition| partition.quorate == Certainty::Yes);
+    quorate.map(|partition| partition.nodes.len()).sum()
 }
 
 pub fn summary(scene: &Scene<'_>) -> Summary {

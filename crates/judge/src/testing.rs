@@ -80,8 +80,8 @@ impl ClusterFixture {
         self
     }
 
-    pub fn hearing(&mut self, node: &str, hearing: ConnectionState) -> &mut Self {
-        self.base.hearing(node, hearing);
+    pub fn connection(&mut self, node: &str, connection: ConnectionState) -> &mut Self {
+        self.base.connection(node, connection);
         self
     }
 

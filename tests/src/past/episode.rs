@@ -106,7 +106,7 @@ impl Episode<'_> {
         if !self.simulator.runs_agent(node) {
             if let Some(known) = self.cluster.nodes.get(&name) {
                 let mut seen = known.seen.clone();
-                seen.hearing = ConnectionState::Silent;
+                seen.connection = ConnectionState::Silent;
                 self.cluster.apply(&name, seen, now);
             }
             return Ok(());
@@ -118,7 +118,7 @@ impl Episode<'_> {
             facts.insert(*family, HeldFact { fact, read_at_ms });
         }
         let seen = NodeFacts {
-            hearing: ConnectionState::Connected,
+            connection: ConnectionState::Connected,
             heard_at_ms: Some(now.mono_ms),
             boot_id: self.simulator.boot_id(node),
             skew_ms: None,

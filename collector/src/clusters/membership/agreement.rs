@@ -114,7 +114,7 @@ pub fn count(view: &ClusterView, known: &Nodelist, now: Now) -> NodelistVotes {
 }
 
 fn is_reporting(node: &NodeView, now: Now) -> bool {
-    node.hearing == ConnectionState::Connected && is_quorate(node, now)
+    node.connection == ConnectionState::Connected && is_quorate(node, now)
 }
 
 fn is_quorate(node: &NodeView, now: Now) -> bool {

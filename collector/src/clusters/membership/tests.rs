@@ -50,7 +50,7 @@ fn read<T>(value: T) -> Reading<T> {
 /// The report of one node.
 #[derive(Clone)]
 struct NodeReport {
-    hearing: ConnectionState,
+    connection: ConnectionState,
     quorate: Option<bool>,
     quorate_age_ms: i64,
     conf_age_ms: i64,
@@ -61,7 +61,7 @@ struct NodeReport {
 
 fn node_report(version: u64, list: &[&'static str]) -> NodeReport {
     NodeReport {
-        hearing: ConnectionState::Connected,
+        connection: ConnectionState::Connected,
         quorate: Some(true),
         quorate_age_ms: 1_000,
         conf_age_ms: 1_000,
@@ -108,7 +108,7 @@ fn node(reported: &NodeReport) -> Arc<NodeView> {
         ),
     ]);
     Arc::new(NodeView {
-        hearing: reported.hearing,
+        connection: reported.connection,
         heard_at_ms: None,
         agent_version: String::new(),
         skew_ms: None,
@@ -204,8 +204,8 @@ fn stale_or_silent_node_has_no_vote() {
     let change: [fn(&mut NodeReport); 4] = [
         |reported| reported.quorate_age_ms = 60_001,
         |reported| reported.conf_age_ms = 600_001,
-        |reported| reported.hearing = ConnectionState::Silent,
-        |reported| reported.hearing = ConnectionState::NeverHeard,
+        |reported| reported.connection = ConnectionState::Silent,
+        |reported| reported.connection = ConnectionState::NeverHeard,
     ];
     for change in change {
         let mut old = node_report(4, &LEFT);
@@ -264,7 +264,7 @@ fn one_liar_cannot_remove_or_retain_nodes() {
             assert_eq!(stayed.agreed, Some(set(&FOUR)), "{version} {list:?}");
             let mut with_a_fifth = nodes(&node_report(4, &FOUR));
             let mut fifth = node_report(3, &["pve-05"]);
-            fifth.hearing = ConnectionState::Silent;
+            fifth.connection = ConnectionState::Silent;
             with_a_fifth.push(("pve-05", fifth));
             let left = count(&view(&with_a_fifth), &known(&FIVE), now());
             assert_eq!(left.agreed, Some(set(&FOUR)), "{version} {list:?}");
@@ -275,7 +275,7 @@ fn one_liar_cannot_remove_or_retain_nodes() {
 #[test]
 fn one_lying_node_among_silent_nodes_cannot_change_the_nodelist() {
     let mut silent = node_report(3, &ALL);
-    silent.hearing = ConnectionState::Silent;
+    silent.connection = ConnectionState::Silent;
     for others in [&["pve-02"][..], &["pve-02", "pve-03"]] {
         let mut nodes = vec![("pve-01", node_report(9, &["pve-01"]))];
         nodes.extend(others.iter().map(|name| (*name, silent.clone())));

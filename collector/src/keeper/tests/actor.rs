@@ -228,12 +228,12 @@ async fn cluster_that_waits_for_its_turn_still_answers_heartbeats() {
     let answer = agent.receive().await;
     assert!(matches!(answer, Ok(Message::HeartbeatAnswer(_))));
 
-    let hearing = || keeper.view().nodes.values().next().unwrap().hearing;
+    let connection = || keeper.view().nodes.values().next().unwrap().connection;
     tokio::time::sleep(Duration::from_secs(10)).await;
-    assert_eq!(hearing(), ConnectionState::Connected);
+    assert_eq!(connection(), ConnectionState::Connected);
     permits.add_permits(1);
     tokio::time::sleep(Duration::from_millis(1)).await;
-    assert_eq!(hearing(), ConnectionState::Silent);
+    assert_eq!(connection(), ConnectionState::Silent);
     assert_eq!(permits.available_permits(), 1);
 }
 
@@ -297,9 +297,9 @@ async fn closed_or_idle_stream_makes_node_silent() {
     let _other = Agent::connect(&keeper, "pve-02").await;
     let mut views = keeper.views();
     drop(agent);
-    let is = |name: &str, hearing: ConnectionState| {
+    let is = |name: &str, connection: ConnectionState| {
         let name = NodeName::new(name).unwrap();
-        move |view: &Arc<crate::keeper::view::ClusterView>| view.nodes[&name].hearing == hearing
+        move |view: &Arc<crate::keeper::view::ClusterView>| view.nodes[&name].connection == connection
     };
     views
         .wait_for(is("pve-01", ConnectionState::Silent))

@@ -55,7 +55,7 @@ pub(super) fn nodes(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
         let view = &cluster.view;
         for (standing, word) in STANDINGS {
             let nodes = view.nodes.values();
-            let those = nodes.filter(|node| node.hearing == standing).count();
+            let those = nodes.filter(|node| node.connection == standing).count();
             lines.add(&[&view.name, view.cluster.as_str(), word], those);
         }
     }
@@ -67,7 +67,7 @@ pub(super) fn node_heard(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>
         for (name, node) in &view.nodes {
             let heard_at_ms = node
                 .heard_at_ms
-                .filter(|_| node.hearing != ConnectionState::Revoked);
+                .filter(|_| node.connection != ConnectionState::Revoked);
             if let Some(heard_at_ms) = heard_at_ms {
                 let ago_ms = cluster.now.mono_ms.saturating_sub(heard_at_ms);
                 let labels = [&view.name, view.cluster.as_str(), name.as_str()];
@@ -96,7 +96,7 @@ pub(super) fn votes_needed(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'
 }
 
 pub(super) fn votes_margin(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    votes(snapshot, lines, PartitionVotes::may_be_lost);
+    votes(snapshot, lines, PartitionVotes::spare_votes);
 }
 
 /// Adds the number of incidents. Omitted while the ledger is unwritable, because incidents cannot

@@ -57,7 +57,7 @@ impl ClusterMetrics {
         let partitions = self.partitions();
         let quorate = partitions.iter().filter(|partition| partition.quorate);
         quorate
-            .min_by_key(|partition| partition.may_be_lost())
+            .min_by_key(|partition| partition.spare_votes())
             .or(partitions.first())
     }
 

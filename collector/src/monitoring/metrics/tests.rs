@@ -27,7 +27,7 @@ pub(super) const NOW: Now = Now {
 /// A node's state, its partition's quorum and votes, and the age of its last report.
 type NodeSample = (ConnectionState, Option<(bool, u32)>, u64);
 
-fn node((hearing, votes, ago_ms): NodeSample) -> Arc<NodeView> {
+fn node((connection, votes, ago_ms): NodeSample) -> Arc<NodeView> {
     let corosync = votes.map(|(is_quorate, votes)| Corosync {
         quorate: Some(is_quorate),
         total_votes: Some(votes),
@@ -46,8 +46,8 @@ fn node((hearing, votes, ago_ms): NodeSample) -> Arc<NodeView> {
     };
     let facts = corosync.map(|corosync| (Family::Corosync, aged(corosync)));
     Arc::new(NodeView {
-        hearing,
-        heard_at_ms: (hearing != ConnectionState::NeverHeard).then_some(NOW.mono_ms - ago_ms),
+        connection,
+        heard_at_ms: (connection != ConnectionState::NeverHeard).then_some(NOW.mono_ms - ago_ms),
         agent_version: String::new(),
         skew_ms: None,
         boot_id: String::new(),

@@ -136,7 +136,7 @@ impl Candidates {
         let mut checks = JoinSet::new();
         for keeper in clusters {
             for (name, node) in &keeper.view().nodes {
-                if node.hearing == ConnectionState::Connected && checks.len() < MAX_CANDIDATES {
+                if node.connection == ConnectionState::Connected && checks.len() < MAX_CANDIDATES {
                     checks.spawn(Candidate::check(keeper.clone(), name.clone()));
                 }
             }

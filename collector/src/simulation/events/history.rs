@@ -192,7 +192,7 @@ pub(super) fn open_bonds(view: &ClusterView) -> BTreeSet<Element> {
 /// The bonds of connected nodes that the collector shows with a port down.
 fn shown_down(view: &ClusterView) -> BTreeSet<Element> {
     let connected = view.nodes.iter();
-    let connected = connected.filter(|(_, node)| node.hearing == ConnectionState::Connected);
+    let connected = connected.filter(|(_, node)| node.connection == ConnectionState::Connected);
     let mut down = BTreeSet::new();
     for (name, node) in connected {
         let Some(aged) = node.facts.get(&Family::Bonds) else {

@@ -121,16 +121,16 @@ impl Story {
             }
             ["what-if", "node", node] => {
                 let node = node_name(site.parse_node(node)?);
-                self.what_if(Failure::dark(Element::Node(node)));
+                self.what_if(Failure::down(Element::Node(node)));
             }
             ["what-if", "switch", name] => {
-                self.what_if(Failure::dark(Element::Switch(name.into())))
+                self.what_if(Failure::down(Element::Switch(name.into())))
             }
             ["what-if", "mute", "switch", name] => {
                 self.what_if(Failure::mute(Element::Switch(name.into())));
             }
             ["what-if", "network", link] => {
-                self.what_if(Failure::dark(Element::Network(link.parse()?)))
+                self.what_if(Failure::down(Element::Network(link.parse()?)))
             }
             _ => site.play(line)?,
         }
@@ -292,7 +292,7 @@ impl Story {
         let scene = declared.scene(&view.seen, now);
         let nodes = Vec::from_iter(scene.nodes());
         let answer = match scene.what_if() {
-            Ok(mut what_if) => match what_if.play(&hypothesis) {
+            Ok(mut what_if) => match what_if.simulate(&hypothesis) {
                 Ok(outcome) => {
                     let outcome = Forecaster::new(&scene, &nodes).forecast(outcome).outcome;
                     format!("{:?}\n          {}", outcome.rank, outcome.sentence())

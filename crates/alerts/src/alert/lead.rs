@@ -106,6 +106,6 @@ impl<'a> LeadSelector<'a> {
 
     fn route_for(&self, fault: &Fault) -> Option<&'a Route> {
         let mut routes = self.routes.iter().copied();
-        routes.find(|route| route.fits(fault, self.cluster, self.unix_ms))
+        routes.find(|route| route.matches(fault, self.cluster, self.unix_ms))
     }
 }

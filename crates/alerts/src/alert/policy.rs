@@ -90,7 +90,7 @@ impl Times {
 
 impl Route {
     /// Whether the route matches this fault of this cluster at `unix_ms`.
-    pub fn fits(&self, fault: &Fault, cluster: [&str; 2], unix_ms: i64) -> bool {
+    pub fn matches(&self, fault: &Fault, cluster: [&str; 2], unix_ms: i64) -> bool {
         let nodes: Vec<&str> = fault.said.nodes.iter().map(NodeName::as_str).collect();
         self.fits_rule(fault.rule.name, fault.said.severity, unix_ms)
             && filter_matches(&self.nodes, &nodes)
@@ -127,7 +127,7 @@ fn filter_matches(patterns: &[Pattern], names: &[&str]) -> bool {
 }
 
 fn matches_any(pattern: &Pattern, names: &[&str]) -> bool {
-    names.iter().any(|name| pattern.fits(name))
+    names.iter().any(|name| pattern.matches(name))
 }
 
 impl Policy {

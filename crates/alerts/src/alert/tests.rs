@@ -460,7 +460,7 @@ fn routes_filter_by_severity_rule_node_and_cluster() {
     let mut incidents = AlertHarness::one();
     incidents.degrades(1, "pve-03");
     let incident = incidents.incidents.get(1).unwrap();
-    let fits = |route: &Route| route.fits(incident, ["pve", "0b9d"], BEGIN);
+    let fits = |route: &Route| route.matches(incident, ["pve", "0b9d"], BEGIN);
     assert!(fits(&of(&["bond-*"], &["pve-0[1-4]"], &["pve"])));
     assert!(fits(&of(&[], &[], &["0b9d"])));
     assert!(!fits(&of(&["link-*"], &[], &[])));

@@ -17,7 +17,7 @@ use facts::report::{Fact, Facts as _, Family};
 use health::cluster::witness::nodelist;
 use health::cluster::{Cluster, FreshNode, Node, Now};
 use health::state;
-use health::state::membership::{all_have, id_of};
+use health::state::membership::{agreed_membership, id_of};
 use judge::prediction::Prediction;
 use judge::scene::Scene;
 use judge::text::format_duration;
@@ -228,12 +228,12 @@ impl CostWatch {
         let mut resets = Vec::new();
         for (name, node) in nodes {
             let boot_id = &node.seen.boot_id;
-            let is_speaking = node.is_speaking(now);
+            let is_reporting = node.is_reporting(now);
 
             // An absence begins with silence, or shows only afterwards in a new boot id.
             let last_seen = match before.get(name) {
                 Some(old) if old.seen.boot_id != *boot_id => Some(old),
-                _ if !is_speaking => Some(node),
+                _ if !is_reporting => Some(node),
                 _ => None,
             };
             if let Some(last) = last_seen
@@ -243,7 +243,7 @@ impl CostWatch {
                 self.absent.insert(name.clone(), absence);
             }
 
-            if is_speaking
+            if is_reporting
                 && let Some(mut absence) = self.absent.remove(name)
                 && absence.boot_id != *boot_id
             {
@@ -327,7 +327,7 @@ impl Absence {
         let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
         let id = nodelist(&nodes).and_then(|(_, conf)| id_of(conf, name));
         let has_migrated =
-            self.booted_unix_ms.is_none() && id.and_then(|id| all_have(&nodes, id)) == Some(true);
+            self.booted_unix_ms.is_none() && id.and_then(|id| agreed_membership(&nodes, id)) == Some(true);
 
         let absent_ms = scene.now.mono_ms.saturating_sub(self.heard_ms);
         let downtime = match self.restart {
@@ -448,14 +448,14 @@ mod tests {
         }
 
         fn goes_silent(&mut self) {
-            self.fixture.hearing("pve-02", ConnectionState::Silent);
+            self.fixture.connection("pve-02", ConnectionState::Silent);
             self.after_s(0);
         }
 
         fn boots(&mut self, running: &[u32]) {
             self.fixture
                 .reboot("pve-02")
-                .hearing("pve-02", ConnectionState::Connected);
+                .connection("pve-02", ConnectionState::Connected);
             self.runs("pve-02", running);
         }
 
@@ -472,7 +472,7 @@ mod tests {
         watched.after_s(300);
         watched
             .fixture
-            .hearing("pve-02", ConnectionState::Connected);
+            .connection("pve-02", ConnectionState::Connected);
         watched.after_s(1);
         assert_eq!(watched.cost(), "");
     }

@@ -112,7 +112,7 @@ pub(super) fn missing_input(
 fn has_left(name: &NodeName, scene: &Scene<'_>) -> bool {
     let node = scene.cluster.nodes.get(name);
     scene.cluster.gone.contains(name)
-        || node.is_some_and(|node| node.seen.hearing == ConnectionState::Revoked)
+        || node.is_some_and(|node| node.seen.connection == ConnectionState::Revoked)
 }
 
 /// Returns why one fact of a node is of no use to a rule with this input.

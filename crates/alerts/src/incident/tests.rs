@@ -185,7 +185,7 @@ fn incident_is_recovering_only_if_fresh_data_shows_no_fault() {
             .recovering(&watched.incidents, &[newer])
             .is_empty()
     );
-    watched.fixture.hearing("pve-03", ConnectionState::Silent);
+    watched.fixture.connection("pve-03", ConnectionState::Silent);
     watched.wait_s(10);
     assert_eq!(watched.open().len(), 1);
     assert!(watched.watch.recovering(&watched.incidents, &[]).is_empty());
@@ -196,7 +196,7 @@ fn incident_stays_open_while_its_node_is_silent() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
-    watched.fixture.hearing("pve-03", ConnectionState::Silent);
+    watched.fixture.connection("pve-03", ConnectionState::Silent);
     watched.wait_s(3_600);
     assert_eq!(watched.open(), [(1, "bond-degraded".to_owned())]);
 }
@@ -484,7 +484,7 @@ fn flood_from_one_node_takes_only_its_own_share() {
     watched
         .fixture
         .leave(3)
-        .hearing("pve-03", ConnectionState::Silent);
+        .connection("pve-03", ConnectionState::Silent);
     look(&mut watched);
     let count = |rule, node| {
         let open = watched.incidents.open();
@@ -514,7 +514,7 @@ fn incident_closes_without_a_revoked_witness() {
     assert_eq!(watch_for_a_minute(&mut watched), 1);
     watched
         .fixture
-        .hearing("pve-01", ConnectionState::Revoked)
+        .connection("pve-01", ConnectionState::Revoked)
         .all_are_members();
     assert_eq!(watch_for_a_minute(&mut watched), 0);
 }
@@ -667,7 +667,7 @@ fn warning_about_the_cluster_ends_while_a_node_is_down() {
     watched
         .fixture
         .leave(3)
-        .hearing("pve-03", ConnectionState::Silent);
+        .connection("pve-03", ConnectionState::Silent);
     watched.found_for_s(35, &[]);
     assert_eq!(watched.open(), []);
 }
@@ -697,7 +697,7 @@ fn countdown_is_replaced_by_what_happened() {
         ending(|watched| watched.found_for_s(5, &[])),
         ending(|watched| watched.found_for_s(35, &[])),
         ending(|watched| {
-            watched.fixture.hearing("pve-02", ConnectionState::Silent);
+            watched.fixture.connection("pve-02", ConnectionState::Silent);
             watched.found_for_s(35, &[]);
         }),
         ending(|watched| {

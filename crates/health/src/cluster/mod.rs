@@ -96,7 +96,7 @@ impl Cluster {
             (age_ms >= 0).then_some((*family, HeldFact { fact, read_at_ms }))
         };
         let seen = NodeFacts {
-            hearing: ConnectionState::Connected,
+            connection: ConnectionState::Connected,
             heard_at_ms: Some(now.mono_ms),
             facts: Arc::new(Family::ALL.iter().filter_map(held).collect()),
             ..NodeFacts::never_heard()
@@ -172,7 +172,7 @@ impl Cluster {
     pub fn fresh(&self, now: Now) -> impl Iterator<Item = FreshNode<'_>> {
         self.nodes
             .values()
-            .filter(move |node| node.is_speaking(now))
+            .filter(move |node| node.is_reporting(now))
             .map(move |node| FreshNode {
                 cluster: self,
                 node,

@@ -27,7 +27,7 @@ impl HeldFact {
 /// The facts of one node that the collector has at one moment.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NodeFacts {
-    pub hearing: ConnectionState,
+    pub connection: ConnectionState,
     /// When the agent last sent a message, on the collector's monotonic clock.
     pub heard_at_ms: Option<u64>,
     /// The boot id of the running kernel. Empty until the agent reports.
@@ -51,7 +51,7 @@ impl NodeFacts {
     pub fn is_same_but_ages(&self, other: &Self) -> bool {
         let [own, others] =
             [self, other].map(|node| node.facts.values().map(|held| Arc::as_ptr(&held.fact)));
-        self.hearing == other.hearing
+        self.connection == other.connection
             && self.boot_id == other.boot_id
             && (Arc::ptr_eq(&self.facts, &other.facts) || own.eq(others))
     }
@@ -64,7 +64,7 @@ impl NodeFacts {
             (*family, HeldFact { fact, read_at_ms })
         };
         Self {
-            hearing: ConnectionState::Connected,
+            connection: ConnectionState::Connected,
             heard_at_ms: Some(now.mono_ms),
             boot_id: String::new(),
             skew_ms,
@@ -74,7 +74,7 @@ impl NodeFacts {
 
     pub fn never_heard() -> Self {
         Self {
-            hearing: ConnectionState::NeverHeard,
+            connection: ConnectionState::NeverHeard,
             heard_at_ms: None,
             boot_id: String::new(),
             skew_ms: None,
@@ -126,12 +126,12 @@ impl Node {
     /// Returns the remembered shutdown, unless the node has booted or was revoked since.
     pub fn going_down(&self) -> Option<&GoingDown> {
         let going = self.past.going_down.as_ref();
-        let going = going.filter(|_| self.seen.hearing != ConnectionState::Revoked);
+        let going = going.filter(|_| self.seen.connection != ConnectionState::Revoked);
         going.filter(|going| going.is_of(&self.seen.boot_id))
     }
 
-    pub fn is_speaking(&self, now: Now) -> bool {
-        self.seen.hearing == ConnectionState::Connected
+    pub fn is_reporting(&self, now: Now) -> bool {
+        self.seen.connection == ConnectionState::Connected
             && self
                 .silent_for_ms(now)
                 .is_none_or(|ms| ms < REPORTS_WITHIN_MS)

@@ -513,14 +513,14 @@ impl NodePast {
     }
 
     fn learn_silence(&mut self, seen: &NodeFacts, now: Now) {
-        if let (Some(since_ms), ConnectionState::Connected) = (self.silent_since_ms, seen.hearing) {
+        if let (Some(since_ms), ConnectionState::Connected) = (self.silent_since_ms, seen.connection) {
             self.last_return = Some(Return {
                 at_ms: now.mono_ms,
                 silent_for_ms: now.mono_ms.saturating_sub(since_ms),
                 has_had_quorum: false,
             });
         }
-        self.silent_since_ms = match seen.hearing {
+        self.silent_since_ms = match seen.connection {
             ConnectionState::Silent => self.silent_since_ms.or(Some(now.mono_ms)),
             ConnectionState::Connected | ConnectionState::NeverHeard | ConnectionState::Revoked => {
                 None

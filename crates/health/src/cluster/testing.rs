@@ -49,7 +49,7 @@ pub struct ClusterFixture {
     reports: BTreeMap<NodeName, NodeReport>,
     /// Each node's report, split into the individual facts that its agent would send.
     facts: BTreeMap<NodeName, Vec<(Family, Arc<Fact>)>>,
-    hearing: BTreeMap<NodeName, ConnectionState>,
+    connection: BTreeMap<NodeName, ConnectionState>,
     boot_ids: BTreeMap<NodeName, String>,
 }
 
@@ -166,13 +166,13 @@ impl ClusterFixture {
             },
             reports: BTreeMap::new(),
             facts: BTreeMap::new(),
-            hearing: BTreeMap::new(),
+            connection: BTreeMap::new(),
             boot_ids: BTreeMap::new(),
         };
         for (id, report) in (1..).zip(reports) {
             let name = node_name(id);
             fixture
-                .hearing
+                .connection
                 .insert(name.clone(), ConnectionState::Connected);
             fixture.reports.insert(name.clone(), report);
             fixture.send_report(&name);
@@ -221,9 +221,9 @@ impl ClusterFixture {
         })
     }
 
-    pub fn hearing(&mut self, node: &str, hearing: ConnectionState) -> &mut Self {
+    pub fn connection(&mut self, node: &str, connection: ConnectionState) -> &mut Self {
         let node = name(node);
-        self.hearing.insert(node.clone(), hearing);
+        self.connection.insert(node.clone(), connection);
         self.mark_seen(&node);
         self
     }
@@ -281,8 +281,8 @@ impl ClusterFixture {
     fn mark_seen(&mut self, name: &NodeName) {
         let before = self.cluster.nodes.get(name);
         let mut seen = before.map_or_else(NodeFacts::never_heard, |node| node.seen.clone());
-        seen.hearing = self.hearing[name];
-        if seen.hearing == ConnectionState::Connected {
+        seen.connection = self.connection[name];
+        if seen.connection == ConnectionState::Connected {
             seen.heard_at_ms = Some(self.now.mono_ms);
             let boot_id = self.boot_ids.get(name);
             seen.boot_id = boot_id.map_or_else(|| "first".to_owned(), String::clone);

@@ -223,7 +223,7 @@ pub fn local_conf<'a>(node: &'a FreshNode<'_>) -> Option<&'a CorosyncConf> {
 
 fn last_conf(node: &Node) -> Option<&CorosyncConf> {
     match &*node.held(Family::CorosyncConf)?.fact {
-        Fact::CorosyncConf(files) if node.seen.hearing != ConnectionState::Revoked => {
+        Fact::CorosyncConf(files) if node.seen.connection != ConnectionState::Revoked => {
             files.known()?.local.as_ref()
         }
         _ => None,
@@ -237,7 +237,7 @@ fn mismatches<'a>(conf: &CorosyncConf, enrolled: impl Iterator<Item = &'a Node>)
         let mut names = conf.nodes.iter().map(|entry| entry.name.as_deref());
         if names.any(|name| name == Some(node.name.as_str())) {
             listed += 1;
-        } else if node.seen.hearing != ConnectionState::Revoked {
+        } else if node.seen.connection != ConnectionState::Revoked {
             lacking += 1;
         }
     }

@@ -70,7 +70,7 @@ impl fmt::Display for FailureMargin {
 
 /// Computes the fewest failures that certainly cost quorum on all nodes. If a smaller set might do
 /// so, returns that one and sets `at_most`.
-pub fn edge(what_if: &mut WhatIf) -> FailureMargin {
+pub fn failure_margin(what_if: &mut WhatIf) -> FailureMargin {
     let unknown_ports = what_if.unknown_ports();
     let nodes = what_if.nodes_by_votes();
     let certain = search(what_if, &nodes, false);
@@ -190,7 +190,7 @@ fn costs_quorum<'a>(
     possibly: bool,
 ) -> bool {
     let ids = parts.filter_map(|part| what_if.id_of(part));
-    let failed = Vec::from_iter(ids.map(|id| (id, FailureMode::Dark)));
+    let failed = Vec::from_iter(ids.map(|id| (id, FailureMode::Down)));
 
     let (worst, certain) = what_if.rank_of(&failed);
     certain == Rank::QuorumLostEverywhere || (possibly && worst == Rank::QuorumLostEverywhere)

@@ -11,7 +11,7 @@ use crate::element::Element;
 use crate::purpose;
 use crate::whatif::{FailureMode, Outcome, WhatIf};
 
-pub use edge::{FailureMargin, edge};
+pub use edge::{FailureMargin, failure_margin};
 
 /// The limit of a simulation in which the switch behind some port is unknown.
 pub const UNKNOWN_SWITCHES: &str =
@@ -21,8 +21,8 @@ pub const UNKNOWN_SWITCHES: &str =
 pub struct Risks {
     /// The simulated failures with their consequences, the worst for the cluster first.
     pub risks: Vec<Outcome>,
-    pub singles_played: usize,
-    pub pairs_played: usize,
+    pub singles_simulated: usize,
+    pub pairs_simulated: usize,
     /// The things that no simulation can tell, each as a noun phrase.
     pub not_checked: Vec<String>,
 }
@@ -39,8 +39,8 @@ pub enum Depth {
 pub fn risks(what_if: &mut WhatIf, depth: Depth) -> Risks {
     let mut all = Risks {
         risks: Vec::new(),
-        singles_played: 0,
-        pairs_played: 0,
+        singles_simulated: 0,
+        pairs_simulated: 0,
         not_checked: what_if.not_checked(None),
     };
     if what_if.has_unknown_switches() {
@@ -52,21 +52,21 @@ pub fn risks(what_if: &mut WhatIf, depth: Depth) -> Risks {
 
     let (mut singles, mut unplaced) = (Vec::new(), BTreeSet::new());
     for (id, part) in parts {
-        let mut outcome = what_if.outcome_of(&[(id, FailureMode::Dark)]);
+        let mut outcome = what_if.outcome_of(&[(id, FailureMode::Down)]);
         let rank = (outcome.worst, outcome.rank);
         singles.push((id, rank));
-        all.singles_played += 1;
+        all.singles_simulated += 1;
 
         // Each part is listed once, with its worse way to fail.
         if matches!(part, Element::Iface(..) | Element::Switch(_)) {
-            all.singles_played += 1;
+            all.singles_simulated += 1;
             if what_if.rank_of(&[(id, FailureMode::Mute)]) > rank {
                 outcome = what_if.outcome_of(&[(id, FailureMode::Mute)]);
             }
         }
         all.risks.push(outcome);
 
-        if let Some(servers) = what_if.unplaced_servers(&[(id, FailureMode::Dark)]) {
+        if let Some(servers) = what_if.unplaced_servers(&[(id, FailureMode::Down)]) {
             unplaced.extend(servers.losses.into_iter().map(|loss| loss.purpose));
         }
     }
@@ -78,8 +78,8 @@ pub fn risks(what_if: &mut WhatIf, depth: Depth) -> Risks {
     if depth == Depth::Pairs {
         for (index, &(id, alone)) in singles.iter().enumerate() {
             for &(other, other_alone) in singles.iter().skip(index + 1) {
-                let pair = [(id, FailureMode::Dark), (other, FailureMode::Dark)];
-                all.pairs_played += 1;
+                let pair = [(id, FailureMode::Down), (other, FailureMode::Down)];
+                all.pairs_simulated += 1;
                 if what_if.rank_of(&pair) > alone.max(other_alone) {
                     all.risks.push(what_if.outcome_of(&pair));
                 }

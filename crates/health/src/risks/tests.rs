@@ -15,7 +15,7 @@ fn worst_risk_comes_first() {
     let actual = risks(&mut what_if(&fixture, &site), Depth::Singles);
     assert_eq!(
         actual.risks[0].failures,
-        [crate::whatif::Failure::dark(switch("core"))]
+        [crate::whatif::Failure::down(switch("core"))]
     );
     assert_eq!(actual.risks[0].rank, Rank::QuorumLostEverywhere);
     assert!(
@@ -36,7 +36,7 @@ fn eight_ordinary_nodes_survive_every_single_failure() {
     let actual = risks(&mut what_if, Depth::Pairs);
     assert_eq!(actual.risks[0].rank, Rank::QuorumLostEverywhere);
     expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync links 0 and 1, the management network and the collector; quorum is lost everywhere: every node is isolated; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&actual.risks[0].sentence());
-    expect!["Quorum survives the loss of any one node or switch. Losing switch sw-a and switch sw-b ends it."].assert_eq(&edge(&mut what_if).to_string());
+    expect!["Quorum survives the loss of any one node or switch. Losing switch sw-a and switch sw-b ends it."].assert_eq(&failure_margin(&mut what_if).to_string());
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn two_failures_are_needed_to_lose_quorum_with_two_networks() {
         ("c", &["pve-0[1-4]/eno3"]),
         ("d", &["pve-0[5-8]/eno3"]),
     ]);
-    let margin = edge(&mut what_if(&fixture, &site));
+    let margin = failure_margin(&mut what_if(&fixture, &site));
     assert_eq!((margin.failures, margin.at_most), (Some(2), false));
     expect!["Quorum survives the loss of any one node or switch. Losing switch c and corosync network 0 ends it."].assert_eq(&margin.to_string());
 }
@@ -70,7 +70,7 @@ fn unknown_switches_make_the_margin_an_upper_bound() {
             .ports
             .clear()
     });
-    let actual = edge(&mut what_if(&fixture, &Site::default()));
+    let actual = failure_margin(&mut what_if(&fixture, &Site::default()));
     expect!["Quorum might not survive one failure. The switch is unknown for 24 ports."]
         .assert_eq(&actual.to_string());
 }
@@ -80,7 +80,7 @@ fn one_failure_can_cost_quorum_with_one_network() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     corosync_only_over_link_0(&mut fixture);
-    let margin = edge(&mut what_if(&fixture, &Site::default()));
+    let margin = failure_margin(&mut what_if(&fixture, &Site::default()));
     assert_eq!((margin.failures, margin.at_most), (Some(1), false));
     expect!["Quorum does not survive every single failure. Losing corosync network 0 ends it."]
         .assert_eq(&margin.to_string());

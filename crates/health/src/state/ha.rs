@@ -25,7 +25,7 @@ pub fn witnesses<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<(&'a FreshNode<'a>, &'a 
 
 /// Returns the state that most witnesses report, and one of them. It is for descriptions; use
 /// [`fault`] to decide whether something is wrong.
-pub fn best<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a Ha)> {
+pub fn majority_view<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a Ha)> {
     if witness::are_unanimous(nodes, Family::Ha) {
         let (node, ha) = witnesses(nodes).into_iter().next()?;
         return Some((node.name(), ha));
@@ -156,7 +156,7 @@ pub(super) fn lrm_status(node: &FreshNode<'_>) -> Status {
 
 impl Health<'_> {
     pub(super) fn ha_status(&self) -> Status {
-        let Some((witness, ha)) = best(&self.nodes) else {
+        let Some((witness, ha)) = majority_view(&self.nodes) else {
             return self.unreported_ha_status();
         };
         if !ha.has_services() {
@@ -221,7 +221,7 @@ impl Health<'_> {
     }
 
     pub(super) fn service_status(&self, id: &str) -> Status {
-        let Some((witness, ha)) = best(&self.nodes) else {
+        let Some((witness, ha)) = majority_view(&self.nodes) else {
             return self.unreported_ha_status();
         };
         let Some(service) = ha.service(id) else {

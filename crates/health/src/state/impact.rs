@@ -31,7 +31,7 @@ pub fn of_interfaces<'a>(
     }
 
     let mut elements = BTreeSet::new();
-    for effect in graph.evaluate(&Failures::dark(name, &lost)) {
+    for effect in graph.evaluate(&Failures::down(name, &lost)) {
         let is_only_a_peer = effect.node != name && effect.need.purpose.is_between_nodes();
         if effect.after == PathState::Down && !is_only_a_peer {
             elements.extend(of_need(node, effect.node, effect.need));

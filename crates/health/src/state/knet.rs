@@ -153,7 +153,7 @@ pub fn is_cut_off(nodes: &[FreshNode<'_>], id: u32, name: &NodeName) -> bool {
 }
 
 /// Returns both directions of every link between a node in `inside` and a node outside it.
-pub fn between(conf: &CorosyncConf, inside: &BTreeSet<NodeName>) -> BTreeSet<Element> {
+pub fn links_across(conf: &CorosyncConf, inside: &BTreeSet<NodeName>) -> BTreeSet<Element> {
     let (here, there): (Vec<NodeName>, Vec<NodeName>) = names(conf)
         .map(|(_, name)| name)
         .partition(|name| inside.contains(name));

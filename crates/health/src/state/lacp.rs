@@ -89,7 +89,7 @@ pub fn partners(bond: &Bond) -> BTreeMap<&HardwareAddress, Vec<&BondPort>> {
 
 /// Returns the ports that are up but outside the active aggregator. Ports without a partner are
 /// left out: each is expected to have its own aggregator.
-pub fn outside(bond: &Bond) -> Vec<&BondPort> {
+pub fn outside_aggregator(bond: &Bond) -> Vec<&BondPort> {
     let mut aggregators: BTreeMap<u32, Vec<&BondPort>> = BTreeMap::new();
     for port in up(bond).filter(|port| !lacks_partner(port)) {
         if let Some(id) = port.aggregator_id {
@@ -113,19 +113,19 @@ pub fn outside(bond: &Bond) -> Vec<&BondPort> {
 
 /// Returns the ports that are up and slower than another port, or half duplex next to a full-duplex
 /// one. In active-backup mode a standby port can be slower, so only the duplex counts.
-pub fn lesser(bond: &Bond) -> Vec<&BondPort> {
+pub fn slower_ports(bond: &Bond) -> Vec<&BondPort> {
     let compares_speeds = bond.mode != Some(BondMode::ActiveBackup);
     let best_mbps = up(bond).filter_map(|port| port.speed_mbps).max();
     let has_full_duplex = up(bond).any(|port| port.duplex == Some(Duplex::Full));
 
-    let mut lesser = Vec::new();
+    let mut slower_ports = Vec::new();
     for port in up(bond) {
         let is_slower = compares_speeds && port.speed_mbps.is_some() && port.speed_mbps < best_mbps;
         if is_slower || (has_full_duplex && port.duplex == Some(Duplex::Half)) {
-            lesser.push(port);
+            slower_ports.push(port);
         }
     }
-    lesser
+    slower_ports
 }
 
 /// The side of a churned port that passes no frames, with its LACP port state.
@@ -141,7 +141,7 @@ pub fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Chu
     if !is_lacp(bond) || !has_churn(port, &Churn::Churned) {
         return None;
     }
-    if lacks_partner(port) || is_unanswered(port) || outside(bond).contains(&port) {
+    if lacks_partner(port) || is_unanswered(port) || outside_aggregator(bond).contains(&port) {
         return None;
     }
 
@@ -175,11 +175,11 @@ pub(super) fn status(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Opti
             State::Broken
         };
         (state, "has no LACP partner")
-    } else if is_lacp(bond) && outside(bond).contains(&port) {
+    } else if is_lacp(bond) && outside_aggregator(bond).contains(&port) {
         (State::Degraded, "is not in the active LACP aggregator")
     } else if churned(node, bond, port).is_some() {
         (State::Broken, "cannot agree with its LACP partner")
-    } else if lesser(bond).contains(&port) {
+    } else if slower_ports(bond).contains(&port) {
         (
             State::Degraded,
             "is slower than the other ports of its bond",

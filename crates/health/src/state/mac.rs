@@ -39,7 +39,7 @@ impl Health<'_> {
     pub fn mac_conflicts(&self) -> BTreeMap<HardwareAddress, MacConflict> {
         let mut endpoints = Vec::new();
         for node in self.enrolled() {
-            if node.is_speaking(self.now)
+            if node.is_reporting(self.now)
                 || node
                     .silent_for_ms(self.now)
                     .is_some_and(|ms| ms < SILENT_MS)

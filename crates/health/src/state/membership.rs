@@ -48,7 +48,7 @@ pub fn has_member(node: &FreshNode<'_>, id: u32) -> Option<bool> {
 
 /// Returns whether the quorate nodes have this id as a member, or `None` if they disagree or none
 /// reports it.
-pub fn all_have(nodes: &[FreshNode<'_>], id: u32) -> Option<bool> {
+pub fn agreed_membership(nodes: &[FreshNode<'_>], id: u32) -> Option<bool> {
     let quorate = witness::quorate(nodes);
     let mut views = quorate.iter().filter_map(|node| has_member(node, id));
 
@@ -253,7 +253,7 @@ impl Health<'_> {
             return Status::new(State::Broken, format!("no node reaches {name}"));
         }
 
-        match (own.state, all_have(&self.nodes, id)) {
+        match (own.state, agreed_membership(&self.nodes, id)) {
             (State::Broken, _) | (State::Working, Some(true)) => own,
             (_, Some(true)) => Status::new(
                 State::Working,

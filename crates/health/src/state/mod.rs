@@ -212,7 +212,7 @@ impl<'a> Health<'a> {
     /// Returns the nodes that should report, whether they do or not.
     pub fn enrolled(&self) -> impl Iterator<Item = &'a Node> + use<'a> {
         let nodes = self.cluster.nodes.values().map(Arc::as_ref);
-        nodes.filter(|node| node.seen.hearing != ConnectionState::Revoked)
+        nodes.filter(|node| node.seen.connection != ConnectionState::Revoked)
     }
 
     /// Judges an element that only its own node can see.

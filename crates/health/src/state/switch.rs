@@ -18,9 +18,9 @@ const NEGOTIATES_MS: u64 = 60_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PortSignal {
     /// No carrier. Holds the time of the loss, if it was observed.
-    Dark(Option<u64>),
+    NoCarrier(Option<u64>),
     /// The link is up, but LACP is no longer answered.
-    Mute,
+    NoLacp,
     Up,
     /// The port's node is silent.
     Silent,
@@ -31,7 +31,7 @@ pub struct SwitchPort<'a> {
     pub node: &'a NodeName,
     pub fresh: Option<FreshNode<'a>>,
     pub iface: &'a IfaceName,
-    pub standing: PortSignal,
+    pub signal: PortSignal,
     /// The port repeatedly loses its link.
     pub flaps: bool,
 }
@@ -58,7 +58,7 @@ impl<'a> Health<'a> {
     /// switches.
     pub fn are_all_ports_up(&self) -> bool {
         self.plugged_ports()
-            .all(|(_, port)| port.standing == PortSignal::Up && !port.flaps)
+            .all(|(_, port)| port.signal == PortSignal::Up && !port.flaps)
     }
 
     pub fn switches(&self) -> Switches<'a> {
@@ -111,7 +111,7 @@ impl<'a> Health<'a> {
             let unassigned = self.switches().remove(&None).unwrap_or_default();
             if unassigned
                 .iter()
-                .all(|port| port.standing == PortSignal::Up)
+                .all(|port| port.signal == PortSignal::Up)
             {
                 return Status::absent();
             }
@@ -122,11 +122,11 @@ impl<'a> Health<'a> {
             let Some(node) = port.fresh else {
                 continue;
             };
-            let (state, words, since_ms) = match port.standing {
+            let (state, words, since_ms) = match port.signal {
                 _ if node.links().is_none() => (State::Unknown, "is not reported", None),
                 PortSignal::Silent => continue,
-                PortSignal::Dark(since_ms) => (State::Broken, "has no link", since_ms),
-                PortSignal::Mute => (State::Broken, "has lost its LACP partner", None),
+                PortSignal::NoCarrier(since_ms) => (State::Broken, "has no link", since_ms),
+                PortSignal::NoLacp => (State::Broken, "has lost its LACP partner", None),
                 PortSignal::Up if port.flaps => (State::Degraded, "flaps", None),
                 PortSignal::Up => (State::Working, "is up", None),
             };
@@ -177,14 +177,14 @@ impl<'a> Health<'a> {
             return None;
         }
 
-        let standing = match (&fresh, signal) {
+        let signal = match (&fresh, signal) {
             (None, _) => PortSignal::Silent,
             (Some(_), Signal::Unknown) => return None,
             (Some(fresh), Signal::Up) if has_lost_partner(fresh, &link.name, past) => {
-                PortSignal::Mute
+                PortSignal::NoLacp
             }
             (Some(_), Signal::Up) => PortSignal::Up,
-            (Some(_), _) => PortSignal::Dark(past.lost_carrier_ms),
+            (Some(_), _) => PortSignal::NoCarrier(past.lost_carrier_ms),
         };
 
         let thresholds = self.thresholds.for_node(&node.name);
@@ -192,7 +192,7 @@ impl<'a> Health<'a> {
             node: &node.name,
             fresh,
             iface: &link.name,
-            standing,
+            signal,
             flaps: fresh.is_some_and(|fresh| port::flaps(&fresh, &link.name, &thresholds).is_some()),
         };
         Some((past, port))

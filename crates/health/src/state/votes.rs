@@ -165,14 +165,14 @@ impl PartitionVotes {
     }
 
     /// Returns the number of spare votes, or `None` without quorum or if it is unknown.
-    pub fn may_be_lost(&self) -> Option<u32> {
+    pub fn spare_votes(&self) -> Option<u32> {
         let left = self.votes?.checked_sub(self.needed?)?;
         self.quorate.then_some(left)
     }
 
     /// Describes which nodes report these votes: `all 8 nodes agree`, `reported by pve-07, pve-08`.
     /// `of` is the total number of nodes.
-    pub fn whose(&self, of: usize) -> String {
+    pub fn describe_reporters(&self, of: usize) -> String {
         match self.nodes.as_slice() {
             nodes if of > 1 && nodes.len() >= of => format!("all {of} nodes agree"),
             nodes if nodes.len() <= MAX_NAMED => format!("reported by {}", listed(nodes)),
@@ -270,7 +270,7 @@ mod tests {
         let partitions = partitions(&fixture.cluster, fixture.now);
         let reported = partitions
             .iter()
-            .map(|votes| format!("{votes} ({})\n", votes.whose(of)));
+            .map(|votes| format!("{votes} ({})\n", votes.describe_reporters(of)));
         expect.assert_eq(&reported.collect::<String>());
     }
 
@@ -296,7 +296,7 @@ mod tests {
                 OK, 8 of 8 votes, 5 needed, can lose 3 nodes (all 8 nodes agree)
             "#]],
         );
-        fixture.hearing("pve-03", ConnectionState::Silent);
+        fixture.connection("pve-03", ConnectionState::Silent);
         check(
             &fixture,
             &expect![[r#"
@@ -326,7 +326,7 @@ mod tests {
         part(&mut fixture, 5..=8, false);
         let reported = partitions(&fixture.cluster, fixture.now);
         assert_eq!(reported.len(), 2);
-        assert!(reported.iter().all(|votes| votes.may_be_lost().is_none()));
+        assert!(reported.iter().all(|votes| votes.spare_votes().is_none()));
     }
 
     #[test]

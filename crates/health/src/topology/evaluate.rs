@@ -39,8 +39,8 @@ pub enum PortFailure {
     /// It may be plugged into a switch that fails.
     Possible,
     /// It keeps its carrier and passes nothing.
-    Mute,
-    Dark,
+    NoTraffic,
+    NoCarrier,
 }
 
 /// A port that would take over a need's traffic, although echo tests may never pass it.
@@ -84,10 +84,10 @@ pub struct LostPeer<'a> {
 
 impl Failures {
     /// Lets these interfaces of one node lose their carrier.
-    pub fn dark<'a>(node: &NodeName, interfaces: impl IntoIterator<Item = &'a IfaceName>) -> Self {
+    pub fn down<'a>(node: &NodeName, interfaces: impl IntoIterator<Item = &'a IfaceName>) -> Self {
         let mut failures = Self::default();
         for name in interfaces {
-            failures.fail(node, name, PortFailure::Dark);
+            failures.fail(node, name, PortFailure::NoCarrier);
         }
         failures
     }
@@ -700,8 +700,8 @@ impl<'a> Local<'a> {
             .is_some_and(|peer| self.failures.is_down(peer));
         match (port.state, self.failure_of(&port.name)) {
             _ if is_peer_down => PortCondition::Down,
-            (PathState::Down, _) | (_, Some(PortFailure::Dark)) => PortCondition::Down,
-            (_, Some(PortFailure::Mute)) => PortCondition::Mute,
+            (PathState::Down, _) | (_, Some(PortFailure::NoCarrier)) => PortCondition::Down,
+            (_, Some(PortFailure::NoTraffic)) => PortCondition::Mute,
             (PathState::Unknown, _) | (_, Some(PortFailure::Possible)) => PortCondition::Unknown,
             (PathState::Up, None) => PortCondition::Up,
         }

@@ -157,8 +157,8 @@ pub struct Reporter<'a> {
 
 impl<'a> Reporter<'a> {
     pub fn new(cluster: &'a Cluster, node: &'a Node, now: Now) -> Self {
-        let is_speaking = node.is_speaking(now);
-        let fresh = is_speaking.then_some(FreshNode { cluster, node, now });
+        let is_reporting = node.is_reporting(now);
+        let fresh = is_reporting.then_some(FreshNode { cluster, node, now });
         Self { node, fresh }
     }
 
@@ -618,7 +618,7 @@ impl NodeInputs {
     fn of(node: &Node, now: Now) -> Self {
         Self {
             name: node.name.clone(),
-            state: (node.seen.hearing, node.is_speaking(now)),
+            state: (node.seen.connection, node.is_reporting(now)),
             all_facts: Arc::clone(&node.seen.facts),
             facts: INPUTS.map(|family| input(node, family, now).cloned()),
         }
@@ -632,7 +632,7 @@ impl NodeInputs {
         families: &[Family],
         is_alike: impl Fn(&Fact, &Fact) -> bool,
     ) -> bool {
-        if self.name != node.name || self.state != (node.seen.hearing, node.is_speaking(now)) {
+        if self.name != node.name || self.state != (node.seen.connection, node.is_reporting(now)) {
             return false;
         }
 
@@ -655,7 +655,7 @@ impl NodeInputs {
 /// Returns a node's fact if it counts: it is fresh, or the last one of a silent node.
 fn input(node: &Node, family: Family, now: Now) -> Option<&Arc<Fact>> {
     let held = node.held(family)?;
-    let counts = !node.is_speaking(now) || held.age_ms(now) <= limit_ms(family);
+    let counts = !node.is_reporting(now) || held.age_ms(now) <= limit_ms(family);
     counts.then_some(&held.fact)
 }
 
@@ -709,7 +709,7 @@ impl CachedGraph {
     /// Builds the graph. It reuses the parts of an `earlier` one whose inputs are unchanged.
     fn build(cluster: &Cluster, now: Now, earlier: Option<&Self>) -> Self {
         let nodes = cluster.nodes.values();
-        let nodes = nodes.filter(|node| node.seen.hearing != ConnectionState::Revoked);
+        let nodes = nodes.filter(|node| node.seen.connection != ConnectionState::Revoked);
         let reporters = Vec::from_iter(nodes.map(|node| Reporter::new(cluster, node, now)));
         let views = Vec::from_iter(reporters.iter().map(|node| (*node, node.view())));
 
@@ -749,7 +749,7 @@ impl CachedGraph {
         let mut nodes = cluster.nodes.values().zip(&self.inputs);
         self.inputs.len() == cluster.nodes.len()
             && nodes.all(|(node, then)| {
-                let is_same = then.state == (node.seen.hearing, node.is_speaking(now))
+                let is_same = then.state == (node.seen.connection, node.is_reporting(now))
                     && Arc::ptr_eq(&then.all_facts, &node.seen.facts);
                 is_same || then.matches(node, now, &INPUTS, |_, _| false)
             })

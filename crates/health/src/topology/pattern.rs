@@ -44,8 +44,8 @@ impl PortPattern {
         })
     }
 
-    pub fn fits(&self, node: &NodeName, iface: &IfaceName) -> bool {
-        self.node.fits(node.as_str()) && self.iface.fits(iface.as_str())
+    pub fn matches(&self, node: &NodeName, iface: &IfaceName) -> bool {
+        self.node.matches(node.as_str()) && self.iface.matches(iface.as_str())
     }
 }
 
@@ -78,10 +78,10 @@ mod tests {
     fn check(pattern: &str, fitting: &[(&str, &str)], others: &[(&str, &str)]) {
         let pattern = PortPattern::new(pattern).unwrap();
         for (node, port) in fitting {
-            assert!(pattern.fits(&name(node), &iface(port)), "{node}/{port}");
+            assert!(pattern.matches(&name(node), &iface(port)), "{node}/{port}");
         }
         for (node, port) in others {
-            assert!(!pattern.fits(&name(node), &iface(port)), "{node}/{port}");
+            assert!(!pattern.matches(&name(node), &iface(port)), "{node}/{port}");
         }
     }
 

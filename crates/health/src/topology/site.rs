@@ -113,7 +113,7 @@ impl Site {
     ) -> impl Iterator<Item = &DeclaredSwitch> {
         self.switches
             .iter()
-            .filter(|switch| switch.ports.iter().any(|pattern| pattern.fits(node, iface)))
+            .filter(|switch| switch.ports.iter().any(|pattern| pattern.matches(node, iface)))
     }
 
     /// Returns the declared place of a service, if any.

@@ -175,7 +175,7 @@ fn missing_address_is_a_defect_and_silent_node_is_unknown() {
     fixture.edit("pve-01", |report| {
         value(&mut report.links).retain(|link| link.name != iface("eno3"));
     });
-    fixture.hearing("pve-02", crate::cluster::ConnectionState::Silent);
+    fixture.connection("pve-02", crate::cluster::ConnectionState::Silent);
     let graph = topology(&fixture).graph;
     let need = |node: &str| graph.need(&name(node), &Purpose::Corosync(1)).unwrap();
     assert_eq!(
@@ -233,7 +233,7 @@ fn graph_from_reused_parts_equals_a_new_one() {
             });
         },
         |fixture| {
-            fixture.hearing("pve-03", crate::cluster::ConnectionState::Silent);
+            fixture.connection("pve-03", crate::cluster::ConnectionState::Silent);
         },
     ];
     let mut fixture = trunk(ACTIVE_BACKUP);

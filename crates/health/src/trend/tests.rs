@@ -160,9 +160,9 @@ fn flap_counts_once_and_a_boot_not_at_all() {
 fn silence_is_a_gap_and_its_flaps_count_afterwards() {
     let mut recording = Recording::new();
     recording.after(0, counters(0, 2, true));
-    recording.fixture.hearing(NODE, ConnectionState::Silent);
+    recording.fixture.connection(NODE, ConnectionState::Silent);
     recording.after(300, counters(0, 4, true));
-    recording.fixture.hearing(NODE, ConnectionState::Connected);
+    recording.fixture.connection(NODE, ConnectionState::Connected);
     recording.after(300, |_| {});
     assert_eq!(recording.port_points(Metric::PortFlaps), [(0, 0), (10, 1)]);
 }

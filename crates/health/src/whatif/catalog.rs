@@ -190,8 +190,8 @@ impl Catalog {
         let mut switches = Vec::new();
         for (id, mode) in failed {
             let mode = match mode {
-                FailureMode::Dark => PortFailure::Dark,
-                FailureMode::Mute => PortFailure::Mute,
+                FailureMode::Down => PortFailure::NoCarrier,
+                FailureMode::Mute => PortFailure::NoTraffic,
             };
             let Some(part) = self.items.get(*id).map(|item| &item.part) else {
                 continue;

@@ -11,7 +11,7 @@ use crate::element::Element;
 #[serde(rename_all = "snake_case")]
 pub enum FailureMode {
     /// The carrier is lost.
-    Dark,
+    Down,
     /// The carrier stays up, but no traffic passes.
     Mute,
 }
@@ -23,8 +23,8 @@ pub struct Failure {
 }
 
 impl Failure {
-    pub fn dark(part: Element) -> Self {
-        let mode = FailureMode::Dark;
+    pub fn down(part: Element) -> Self {
+        let mode = FailureMode::Down;
         Self { part, mode }
     }
 
@@ -56,8 +56,8 @@ pub struct Hypothesis {
 }
 
 impl Hypothesis {
-    pub fn dark(parts: impl IntoIterator<Item = Element>) -> Self {
-        let failures = parts.into_iter().map(Failure::dark).collect();
+    pub fn down(parts: impl IntoIterator<Item = Element>) -> Self {
+        let failures = parts.into_iter().map(Failure::down).collect();
         Self { failures }
     }
 }

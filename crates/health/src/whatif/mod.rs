@@ -141,7 +141,7 @@ impl WhatIf {
     }
 
     /// Simulates the failures in `hypothesis`. Fails if it names a part that does not exist.
-    pub fn play(&mut self, hypothesis: &Hypothesis) -> Result<Outcome, UnknownName> {
+    pub fn simulate(&mut self, hypothesis: &Hypothesis) -> Result<Outcome, UnknownName> {
         let failed = self.failed(hypothesis)?;
         Ok(Outcome {
             unplaced: self.unplaced_servers(&failed),

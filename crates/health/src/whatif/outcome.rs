@@ -81,7 +81,7 @@ pub struct Outcome {
     pub rank: Rank,
     /// The severity if everything unknown turns out badly.
     pub worst: Rank,
-    pub camps: Vec<Partition>,
+    pub partitions: Vec<Partition>,
     /// The nodes that no longer run.
     pub gone: Vec<NodeName>,
     pub networks: Vec<NetworkLoss>,
@@ -121,16 +121,16 @@ impl Outcome {
 
     /// Whether both do the same to networks, storage, quorum and fencing.
     pub fn has_same_effect(&self, other: &Self) -> bool {
-        let partitions = self.camps.iter().map(Partition::effect);
+        let partitions = self.partitions.iter().map(Partition::effect);
         self.networks == other.networks
             && self.needs == other.needs
             && self.fencing == other.fencing
-            && partitions.eq(other.camps.iter().map(Partition::effect))
+            && partitions.eq(other.partitions.iter().map(Partition::effect))
     }
 
     /// Whether some part of the cluster is quorate.
     pub fn is_quorum_kept(&self) -> Certainty {
-        let answers = self.camps.iter().map(|camp| camp.quorate);
+        let answers = self.partitions.iter().map(|partition| partition.quorate);
         answers.max().unwrap_or(Certainty::No)
     }
 }
@@ -149,7 +149,7 @@ impl WhatIf {
             consequences: self.consequences(result),
             rank: result.rank,
             worst: result.worst,
-            camps: self.camps(result),
+            partitions: self.partitions(result),
             gone: self.names(&result.removed),
             networks: self.networks(result),
             needs: result.affected.needs.clone(),
@@ -164,9 +164,9 @@ impl WhatIf {
         outcome
     }
 
-    fn camps(&self, result: &PlayResult) -> Vec<Partition> {
+    fn partitions(&self, result: &PlayResult) -> Vec<Partition> {
         result
-            .camps
+            .partitions
             .iter()
             .map(|raw| Partition {
                 nodes: self.names(&raw.nodes),
@@ -219,13 +219,13 @@ impl WhatIf {
             .reforming(result)
             .is_some_and(|reforming| reforming.is_dangerous);
         let mut fencing = Vec::new();
-        for camp in &result.camps {
-            let loses = camp.had_quorum != Some(false) && camp.vote.quorate != Certainty::Yes;
-            if !camp.is_changed || !(loses || slow) {
+        for partition in &result.partitions {
+            let loses = partition.had_quorum != Some(false) && partition.vote.quorate != Certainty::Yes;
+            if !partition.is_changed || !(loses || slow) {
                 continue;
             }
 
-            for place in camp.nodes.iter() {
+            for place in partition.nodes.iter() {
                 let armed = self
                     .present
                     .armed
@@ -237,7 +237,7 @@ impl WhatIf {
                         node: node.clone(),
                         armed,
                         after_s: self.fences_after_s(),
-                        is_certain: camp.vote.quorate == Certainty::No && armed == Armed::Yes,
+                        is_certain: partition.vote.quorate == Certainty::No && armed == Armed::Yes,
                     });
                 }
             }
@@ -257,9 +257,9 @@ impl WhatIf {
     /// Returns the time that corosync needs to regroup. `None` unless a surviving membership loses
     /// a member.
     pub(super) fn reforming(&self, result: &PlayResult) -> Option<Reforming> {
-        let loses_members = result.camps.iter().any(|camp| {
-            let before = self.present.memberships.get(camp.membership);
-            before.is_some_and(|before| before.members != camp.nodes)
+        let loses_members = result.partitions.iter().any(|partition| {
+            let before = self.present.memberships.get(partition.membership);
+            before.is_some_and(|before| before.members != partition.nodes)
         });
         let ms = self.present.reforming_ms.filter(|_| loses_members)?;
 

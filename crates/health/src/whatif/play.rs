@@ -42,7 +42,7 @@ pub(crate) struct PlayResult {
     pub(crate) failed: Vec<(ItemId, FailureMode)>,
     pub(crate) removed: NodeMask,
     pub(crate) affected: Impact,
-    pub(crate) camps: Vec<RawPartition>,
+    pub(crate) partitions: Vec<RawPartition>,
     /// The severity that the result has for certain.
     pub(crate) rank: Rank,
     /// The severity if everything unknown turns out badly.
@@ -77,19 +77,19 @@ impl WhatIf {
             }
         }
 
-        let mut camps = Vec::new();
+        let mut partitions = Vec::new();
         for (membership, group) in &groups {
             let mask = group.nodes();
             let device =
                 self.qdevice_vote(*membership, &mask, &groups, failed, &removed, &affected);
-            self.add_partitions(*membership, group, device, &mut camps);
+            self.add_partitions(*membership, group, device, &mut partitions);
         }
 
         let mut result = PlayResult {
             failed: failed.to_vec(),
             removed,
             affected,
-            camps,
+            partitions,
             rank: Rank::Nothing,
             worst: Rank::Nothing,
         };
@@ -293,22 +293,22 @@ impl WhatIf {
         let is_slow = self
             .reforming(result)
             .is_some_and(|reforming| reforming.is_dangerous);
-        for camp in &result.camps {
-            if !camp.is_changed || camp.had_quorum == Some(false) {
+        for partition in &result.partitions {
+            if !partition.is_changed || partition.had_quorum == Some(false) {
                 continue;
             }
 
-            let may_fence = self.may_fence(&camp.nodes);
+            let may_fence = self.may_fence(&partition.nodes);
             let lost = if may_fence {
                 Rank::Fencing
             } else {
                 Rank::QuorumLostForSome
             };
-            match camp.vote.quorate {
-                Certainty::No if camp.had_quorum == Some(true) => rank = rank.max(lost),
+            match partition.vote.quorate {
+                Certainty::No if partition.had_quorum == Some(true) => rank = rank.max(lost),
                 Certainty::No | Certainty::Unknown => worst = worst.max(lost),
                 Certainty::Yes => {
-                    if camp.vote.votes <= camp.vote.needed {
+                    if partition.vote.votes <= partition.vote.needed {
                         rank = rank.max(Rank::NoMargin);
                     }
                     if is_slow && may_fence {
@@ -320,7 +320,7 @@ impl WhatIf {
 
         let mut memberships = self.present.memberships.iter();
         if memberships.any(|membership| membership.quorate == Some(true)) {
-            match result.camps.iter().map(|camp| camp.vote.quorate).max() {
+            match result.partitions.iter().map(|partition| partition.vote.quorate).max() {
                 Some(Certainty::Yes) => {}
                 Some(Certainty::Unknown) => worst = Rank::QuorumLostEverywhere,
                 Some(Certainty::No) | None => rank = Rank::QuorumLostEverywhere,
@@ -345,9 +345,9 @@ impl WhatIf {
         }
 
         // A partition that changes can lose the qdevice's vote.
-        result.camps.iter().any(|camp| {
-            let before = self.present.memberships.get(camp.membership);
-            camp.is_changed && before.is_some_and(|before| !before.with_qdevice.is_empty())
+        result.partitions.iter().any(|partition| {
+            let before = self.present.memberships.get(partition.membership);
+            partition.is_changed && before.is_some_and(|before| !before.with_qdevice.is_empty())
         })
     }
 

@@ -210,18 +210,18 @@ impl WhatIf {
     fn minorities(&self, result: &PlayResult) -> Vec<String> {
         let mut cut_off: Vec<(String, NodeMask, usize)> = Vec::new();
         let mut doubtful = NodeMask::default();
-        for camp in &result.camps {
-            match camp.vote.quorate {
+        for partition in &result.partitions {
+            match partition.vote.quorate {
                 Certainty::Yes => {}
-                Certainty::Unknown => doubtful = doubtful.or(&camp.nodes),
+                Certainty::Unknown => doubtful = doubtful.or(&partition.nodes),
                 Certainty::No => {
-                    let votes = numbers(camp);
+                    let votes = numbers(partition);
                     match cut_off.iter_mut().find(|(other, ..)| *other == votes) {
                         Some((_, nodes, parts)) => {
-                            *nodes = nodes.or(&camp.nodes);
+                            *nodes = nodes.or(&partition.nodes);
                             *parts += 1;
                         }
-                        None => cut_off.push((votes, camp.nodes, 1)),
+                        None => cut_off.push((votes, partition.nodes, 1)),
                     }
                 }
             }
@@ -245,16 +245,16 @@ impl WhatIf {
     /// Sorts the nodes of the partitions that change by what their watchdogs do.
     fn watchdog_effects(&self, result: &PlayResult) -> WatchdogEffects {
         let mut effects = WatchdogEffects::default();
-        for camp in &result.camps {
-            if !camp.is_changed || camp.had_quorum == Some(false) {
+        for partition in &result.partitions {
+            if !partition.is_changed || partition.had_quorum == Some(false) {
                 continue;
             }
 
-            for place in camp.nodes.iter() {
+            for place in partition.nodes.iter() {
                 let Some(armed) = self.present.armed.get(place).copied() else {
                     continue;
                 };
-                match (camp.vote.quorate, armed) {
+                match (partition.vote.quorate, armed) {
                     (Certainty::No, Armed::Yes) => effects.sure.set(place),
                     (Certainty::No, Armed::No) => effects.unarmed.set(place),
                     (_, Armed::No) => {}
@@ -339,17 +339,17 @@ impl WhatIf {
     }
 
     /// Explains why a partition has or lacks quorum, or why that is unknown.
-    pub(super) fn reason(&self, camp: &RawPartition) -> String {
-        match camp.doubt {
-            None => camp.vote.reason.to_string(),
+    pub(super) fn reason(&self, partition: &RawPartition) -> String {
+        match partition.doubt {
+            None => partition.vote.reason.to_string(),
             Some(UnknownReason::NoClique) => format!(
                 "some connections between {} are missing, so it is unknown which of them stay together",
-                self.who(&camp.nodes)
+                self.who(&partition.nodes)
             ),
             Some(UnknownReason::WhoReachesWhom) => {
                 format!(
                     "the links that {} would keep are unknown",
-                    self.who(&camp.nodes)
+                    self.who(&partition.nodes)
                 )
             }
             Some(UnknownReason::Qdevice) => {
@@ -370,17 +370,17 @@ impl WhatIf {
         trace.extend(paths.map(|clause| clause + "."));
         trace.extend(self.lost_links(outcome));
 
-        for camp in &result.camps {
-            let decided = match camp.vote.quorate {
+        for partition in &result.partitions {
+            let decided = match partition.vote.quorate {
                 Certainty::Yes => "quorate",
                 Certainty::No => "not quorate",
                 Certainty::Unknown => "not certain",
             };
-            let be = if camp.nodes.len() == 1 { "is" } else { "are" };
+            let be = if partition.nodes.len() == 1 { "is" } else { "are" };
             trace.push(format!(
                 "{} {be} {decided}: {}.",
-                self.who(&camp.nodes),
-                self.reason(camp)
+                self.who(&partition.nodes),
+                self.reason(partition)
             ));
         }
         trace.extend(self.resets(result).into_iter().map(|clause| clause + "."));
@@ -499,9 +499,9 @@ impl WhatIf {
 
         if is_open
             && result
-                .camps
+                .partitions
                 .iter()
-                .any(|camp| camp.doubt == Some(UnknownReason::NoClique))
+                .any(|partition| partition.doubt == Some(UnknownReason::NoClique))
         {
             unknown.push(
                 "Corosync is unpredictable when some nodes do not reach each other. Repair the link that is down between \
@@ -510,9 +510,9 @@ impl WhatIf {
             );
         }
         if result
-            .camps
+            .partitions
             .iter()
-            .any(|camp| camp.doubt == Some(UnknownReason::Qdevice))
+            .any(|partition| partition.doubt == Some(UnknownReason::Qdevice))
             && self.qdevice.is_none()
         {
             unknown.push(
@@ -699,33 +699,33 @@ impl WhatIf {
 /// Returns the first partition for which this is the answer to whether it has quorum.
 fn partition_with_quorum(result: &PlayResult, quorate: Certainty) -> Option<&RawPartition> {
     result
-        .camps
+        .partitions
         .iter()
-        .find(|camp| camp.vote.quorate == quorate)
+        .find(|partition| partition.vote.quorate == quorate)
 }
 
 /// Describes a result in which no partition has quorum.
 fn no_quorum(result: &PlayResult) -> String {
-    let camps = &result.camps;
-    let Some(largest) = camps.iter().max_by_key(|camp| camp.vote.votes) else {
+    let partitions = &result.partitions;
+    let Some(largest) = partitions.iter().max_by_key(|partition| partition.vote.votes) else {
         return "no node is left".to_owned();
     };
 
-    let had_quorum = camps.iter().any(|camp| camp.had_quorum == Some(true));
+    let had_quorum = partitions.iter().any(|partition| partition.had_quorum == Some(true));
     let lost = if had_quorum && !result.failed.is_empty() {
         "quorum is lost everywhere"
     } else {
         "there is no quorum"
     };
 
-    if camps.len() == 1 {
+    if partitions.len() == 1 {
         format!("{lost}: {}", numbers(largest))
-    } else if camps.iter().all(|camp| camp.nodes.len() == 1) {
+    } else if partitions.iter().all(|partition| partition.nodes.len() == 1) {
         format!("{lost}: every node is isolated")
     } else {
         format!(
             "{lost}: the largest of {} parts has {}",
-            camps.len(),
+            partitions.len(),
             numbers(largest)
         )
     }
@@ -754,14 +754,14 @@ fn what_fails(part: &Element, label: &str, mode: FailureMode) -> String {
 }
 
 /// Formats a partition's votes, and the quorum rule that applies, as one clause.
-fn numbers(camp: &RawPartition) -> String {
-    match &camp.vote.cause {
+fn numbers(partition: &RawPartition) -> String {
+    match &partition.vote.cause {
         // wait_for_all makes no difference while there are too few votes.
         Some(QuorumReason::WaitsForAll { votes, of, needed }) if votes < needed => {
             format!("{votes} of {of} votes, {needed} needed")
         }
         Some(cause) => format!("{cause:#}"),
-        None => camp.vote.reason.to_string(),
+        None => partition.vote.reason.to_string(),
     }
 }
 

@@ -19,7 +19,7 @@ pub(crate) fn what_if(fixture: &ClusterFixture, site: &Site) -> WhatIf {
     WhatIf::new(&fixture.cluster, fixture.now, site, warning).unwrap()
 }
 
-fn play(fixture: &ClusterFixture, failures: impl IntoIterator<Item = Failure>) -> Outcome {
+fn simulate(fixture: &ClusterFixture, failures: impl IntoIterator<Item = Failure>) -> Outcome {
     play_at(fixture, &Site::default(), failures)
 }
 
@@ -30,7 +30,7 @@ fn play_at(
 ) -> Outcome {
     let failures = failures.into_iter().collect();
     what_if(fixture, site)
-        .play(&Hypothesis { failures })
+        .simulate(&Hypothesis { failures })
         .unwrap()
 }
 
@@ -116,24 +116,24 @@ fn cut(fixture: &mut ClusterFixture, one: u32, other: u32, link: usize) {
 fn simulating_no_failure_gives_the_current_state() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
-    let outcome = play(&fixture, []);
+    let outcome = simulate(&fixture, []);
     expect!["Now quorum is OK: 8 of 8 votes, 5 needed."].assert_eq(&outcome.sentence());
     assert_eq!(
         (outcome.rank, outcome.worst),
         (Rank::Nothing, Rank::Nothing)
     );
-    assert_eq!(outcome.camps.len(), 1);
+    assert_eq!(outcome.partitions.len(), 1);
 }
 
 #[test]
 fn losing_one_mlag_switch_cuts_only_unbonded_links() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
-    let outcome = play(&fixture, [Failure::dark(switch("sw-a"))]);
+    let outcome = simulate(&fixture, [Failure::down(switch("sw-a"))]);
     expect!["If switch sw-a dies, quorum is kept: 8 of 8 votes, 5 needed."]
         .assert_eq(&outcome.sentence());
     assert_eq!(outcome.rank, Rank::RedundancyLost);
-    let outcome = play(&fixture, [Failure::dark(switch("sw-b"))]);
+    let outcome = simulate(&fixture, [Failure::down(switch("sw-b"))]);
     expect!["If switch sw-b dies, all eight nodes lose corosync link 1; quorum is kept: 8 of 8 votes, 5 needed."].assert_eq(&outcome.sentence());
     expect!["Switch sw-b carries pve-01/eno2 and 15 ports more."].assert_eq(&outcome.trace[0]);
 }
@@ -142,8 +142,8 @@ fn losing_one_mlag_switch_cuts_only_unbonded_links() {
 fn losing_both_switches_fences_nodes_with_an_active_watchdog() {
     let mut fixture = ClusterFixture::healthy();
     armed(&mut fixture, 6);
-    let both = [Failure::dark(switch("sw-a")), Failure::dark(switch("sw-b"))];
-    let outcome = play(&fixture, both);
+    let both = [Failure::down(switch("sw-a")), Failure::down(switch("sw-b"))];
+    let outcome = simulate(&fixture, both);
     expect!["If switch sw-a dies and switch sw-b dies, all eight nodes lose corosync links 0 and 1, the management network and the collector; quorum is lost everywhere: every node is isolated; pve-01..06 reset themselves (HA fencing) 44 s or more after corosync reports the loss; pve-07 and pve-08 will keep running with a read-only /etc/pve (only nodes with active HA are fenced)."].assert_eq(&outcome.sentence());
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
     assert_eq!(outcome.fencing.len(), 6);
@@ -159,13 +159,13 @@ fn losing_both_switches_fences_nodes_with_an_active_watchdog() {
 fn node_failures_reduce_votes_until_quorum_is_lost() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
-    let of = |many: u32| (1..=many).map(|id| Failure::dark(Element::Node(node_name(id))));
+    let of = |many: u32| (1..=many).map(|id| Failure::down(Element::Node(node_name(id))));
     expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed."]
-        .assert_eq(&play(&fixture, of(1)).sentence());
-    assert_eq!(play(&fixture, of(2)).rank, Rank::RedundancyLost);
-    assert_eq!(play(&fixture, of(3)).rank, Rank::NoMargin);
-    assert_eq!(play(&fixture, of(4)).rank, Rank::QuorumLostEverywhere);
-    assert_eq!(play(&fixture, of(8)).is_quorum_kept(), Certainty::No);
+        .assert_eq(&simulate(&fixture, of(1)).sentence());
+    assert_eq!(simulate(&fixture, of(2)).rank, Rank::RedundancyLost);
+    assert_eq!(simulate(&fixture, of(3)).rank, Rank::NoMargin);
+    assert_eq!(simulate(&fixture, of(4)).rank, Rank::QuorumLostEverywhere);
+    assert_eq!(simulate(&fixture, of(8)).is_quorum_kept(), Certainty::No);
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn losing_half_the_nodes_to_a_switch_costs_quorum() {
         ("left", &["pve-0[1-4]/eno[12]"]),
         ("right", &["pve-0[5-8]/eno[12]"]),
     ]);
-    let outcome = play_at(&fixture, &site, [Failure::dark(switch("left"))]);
+    let outcome = play_at(&fixture, &site, [Failure::down(switch("left"))]);
     expect!["If switch left dies, pve-01..04 lose corosync link 0, the management network and the collector; quorum is lost everywhere: the largest of 5 parts has 4 of 8 votes, 5 needed; all eight nodes will keep running with a read-only /etc/pve."].assert_eq(&outcome.sentence());
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
 }
@@ -187,7 +187,7 @@ fn losing_a_switch_that_carries_both_links_costs_quorum() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     let site = declared(&[("core", &["*/*"])]);
-    let outcome = play_at(&fixture, &site, [Failure::dark(switch("core"))]);
+    let outcome = play_at(&fixture, &site, [Failure::down(switch("core"))]);
     assert_eq!(outcome.rank, Rank::QuorumLostEverywhere);
     assert_eq!(outcome.networks.len(), 2);
 }
@@ -197,13 +197,13 @@ fn partial_connectivity_is_unknown_unless_votes_are_too_few() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
     cut(&mut fixture, 1, 3, 0);
-    let outcome = play(&fixture, [Failure::dark(Element::Network(1))]);
+    let outcome = simulate(&fixture, [Failure::down(Element::Network(1))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Unknown);
     expect!["If corosync network 1 is gone, all eight nodes lose corosync link 1; quorum is uncertain: some connections between all eight nodes are missing, so it is unknown which of them stay together."].assert_eq(&outcome.sentence());
-    let few = (5..=8).map(|id| Failure::dark(Element::Node(node_name(id))));
-    let outcome = play(&fixture, few.chain([Failure::dark(Element::Network(1))]));
+    let few = (5..=8).map(|id| Failure::down(Element::Node(node_name(id))));
+    let outcome = simulate(&fixture, few.chain([Failure::down(Element::Network(1))]));
     assert_eq!(outcome.is_quorum_kept(), Certainty::No);
-    let outcome = play(&fixture, [Failure::dark(Element::Network(0))]);
+    let outcome = simulate(&fixture, [Failure::down(Element::Network(0))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
 }
 
@@ -216,17 +216,17 @@ fn two_node_option_keeps_quorum_with_one_node() {
         let conf = value(&mut report.corosync_conf).local.as_mut().unwrap();
         conf.quorum.two_node = Some(true);
     });
-    let outcome = play(&fixture, [Failure::dark(node("pve-01"))]);
+    let outcome = simulate(&fixture, [Failure::down(node("pve-01"))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
     expect!["If node pve-01 fails, quorum is kept: 1 of 2 votes, two_node lets one be enough while at most two are there."].assert_eq(&outcome.sentence());
-    let both = [Element::Network(0), Element::Network(1)].map(Failure::dark);
-    let outcome = play(&fixture, both);
-    assert_eq!(outcome.camps.len(), 2);
+    let both = [Element::Network(0), Element::Network(1)].map(Failure::down);
+    let outcome = simulate(&fixture, both);
+    assert_eq!(outcome.partitions.len(), 2);
     assert!(
         outcome
-            .camps
+            .partitions
             .iter()
-            .all(|camp| camp.quorate == Certainty::Yes)
+            .all(|partition| partition.quorate == Certainty::Yes)
     );
 }
 
@@ -235,7 +235,7 @@ fn qdevice_fails_with_its_host() {
     let mut fixture = ClusterFixture::with_nodes(4);
     without_ha(&mut fixture);
     with_qdevice(&mut fixture);
-    let two = |one: &str, other: &str| [one, other].map(|name| Failure::dark(node(name)));
+    let two = |one: &str, other: &str| [one, other].map(|name| Failure::down(node(name)));
     let inside = qdevice_on(ServicePlace::Node(name("pve-01")));
     let outcome = play_at(&fixture, &inside, two("pve-01", "pve-02"));
     assert_eq!(outcome.is_quorum_kept(), Certainty::No);
@@ -253,11 +253,11 @@ fn unlocated_qdevice_is_not_relied_on() {
     let mut fixture = ClusterFixture::with_nodes(4);
     without_ha(&mut fixture);
     with_qdevice(&mut fixture);
-    assert_eq!(play(&fixture, []).is_quorum_kept(), Certainty::Yes);
-    let outcome = play(&fixture, [Failure::dark(node("pve-01"))]);
+    assert_eq!(simulate(&fixture, []).is_quorum_kept(), Certainty::Yes);
+    let outcome = simulate(&fixture, [Failure::down(node("pve-01"))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
-    let two = ["pve-01", "pve-02"].map(|name| Failure::dark(node(name)));
-    let outcome = play(&fixture, two);
+    let two = ["pve-01", "pve-02"].map(|name| Failure::down(node(name)));
+    let outcome = simulate(&fixture, two);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Unknown);
     expect![[r#"The qdevice runs at an unknown place, so its votes do not count: declare it as [[dependency]] in collector.toml, with the node or the guest that it runs on, or "external"."#]].assert_eq(&outcome.unknown[0]);
 }
@@ -269,12 +269,12 @@ fn outcome_is_unknown_for_a_switch_known_only_by_lacp() {
     corosync_only_over_link_0(&mut fixture);
     fixture.edit_all(|_, report| value(&mut report.lldp).clear());
     let system = site::MLAG_SYSTEM;
-    let outcome = play(&fixture, [Failure::dark(switch(system))]);
+    let outcome = simulate(&fixture, [Failure::down(switch(system))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Unknown);
     expect!["The switch of 16 ports (pve-01/eno1, …) is unknown. LACP alone does not tell the two switches of a pair apart. Install lldpd on the nodes, or declare the ports as [[switch]] in collector.toml."].assert_eq(&outcome.unknown[0]);
-    let outcome = play(
+    let outcome = simulate(
         &fixture,
-        [Failure::dark(Element::LacpSystem(system.to_owned()))],
+        [Failure::down(Element::LacpSystem(system.to_owned()))],
     );
     assert_eq!(outcome.is_quorum_kept(), Certainty::No);
 }
@@ -286,21 +286,21 @@ fn only_the_node_without_lldp_is_uncertain() {
     fixture.edit("pve-08", |report| value(&mut report.lldp).clear());
     let both = || {
         [
-            Failure::dark(port("pve-01", "eno1")),
-            Failure::dark(switch("sw-b")),
+            Failure::down(port("pve-01", "eno1")),
+            Failure::down(switch("sw-b")),
         ]
     };
-    let outcome = play(&fixture, both());
-    let mut camps = outcome.camps.iter();
-    assert!(camps.any(|camp| camp.nodes == [name("pve-01")] && camp.quorate == Certainty::No));
+    let outcome = simulate(&fixture, both());
+    let mut partitions = outcome.partitions.iter();
+    assert!(partitions.any(|partition| partition.nodes == [name("pve-01")] && partition.quorate == Certainty::No));
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
     let doubtful = outcome
-        .camps
+        .partitions
         .iter()
-        .find(|camp| camp.quorate == Certainty::Unknown);
+        .find(|partition| partition.quorate == Certainty::Unknown);
     assert_eq!(doubtful.unwrap().nodes, [name("pve-08")]);
     corosync_only_over_link_0(&mut fixture);
-    let outcome = play(&fixture, both());
+    let outcome = simulate(&fixture, both());
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
 }
 
@@ -311,24 +311,24 @@ fn only_lacp_detects_a_port_with_carrier_but_no_traffic() {
     corosync_only_over_link_0(&mut fixture);
     token(&mut fixture, 7_000, 8_400);
     let mute = || [Failure::mute(port("pve-01", "eno1"))];
-    let camps = |fixture: &ClusterFixture| play(fixture, mute()).camps.len();
-    assert_eq!(camps(&fixture), 1);
+    let partitions = |fixture: &ClusterFixture| simulate(fixture, mute()).partitions.len();
+    assert_eq!(partitions(&fixture), 1);
     fixture.edit_all(|_, report| {
         value(&mut report.bonds)[0].lacp.as_mut().unwrap().rate = Some(LacpRate::Slow);
     });
-    let outcome = play(&fixture, mute());
-    assert_eq!(outcome.camps[1].nodes, [name("pve-01")]);
-    assert_eq!(outcome.camps[1].quorate, Certainty::Unknown);
+    let outcome = simulate(&fixture, mute());
+    assert_eq!(outcome.partitions[1].nodes, [name("pve-01")]);
+    assert_eq!(outcome.partitions[1].quorate, Certainty::Unknown);
     fixture.edit_all(|_, report| {
         let bond = &mut value(&mut report.bonds)[0];
         bond.mode = Some(BondMode::ActiveBackup);
         bond.active_slave = Some(iface("eno1"));
     });
-    let outcome = play(&fixture, mute());
-    assert_eq!(outcome.camps[0].nodes, [name("pve-01")]);
-    assert_eq!(outcome.camps[0].quorate, Certainty::No);
-    let other = play(&fixture, [Failure::mute(port("pve-01", "eno2"))]);
-    assert_eq!(other.camps.len(), 1);
+    let outcome = simulate(&fixture, mute());
+    assert_eq!(outcome.partitions[0].nodes, [name("pve-01")]);
+    assert_eq!(outcome.partitions[0].quorate, Certainty::No);
+    let other = simulate(&fixture, [Failure::mute(port("pve-01", "eno2"))]);
+    assert_eq!(other.partitions.len(), 1);
 }
 
 /// Corosync reports a lost link seconds after the kernel does.
@@ -336,18 +336,18 @@ fn only_lacp_detects_a_port_with_carrier_but_no_traffic() {
 fn link_without_carrier_is_not_relied_on() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
-    let other_network = || [Failure::dark(Element::Network(0))];
+    let other_network = || [Failure::down(Element::Network(0))];
     assert_eq!(
-        play(&fixture, other_network()).is_quorum_kept(),
+        simulate(&fixture, other_network()).is_quorum_kept(),
         Certainty::Yes
     );
     fixture.edit_all(|_, report| value(&mut report.links)[2].carrier = Some(false));
     assert_eq!(
-        play(&fixture, other_network()).is_quorum_kept(),
+        simulate(&fixture, other_network()).is_quorum_kept(),
         Certainty::Unknown
     );
     assert_eq!(
-        play(&fixture, [Failure::dark(node("pve-03"))]).is_quorum_kept(),
+        simulate(&fixture, [Failure::down(node("pve-03"))]).is_quorum_kept(),
         Certainty::Yes
     );
     for (one, other) in (1..=8).flat_map(|one| (1..=8).map(move |other| (one, other))) {
@@ -356,7 +356,7 @@ fn link_without_carrier_is_not_relied_on() {
         }
     }
     assert_eq!(
-        play(&fixture, other_network()).is_quorum_kept(),
+        simulate(&fixture, other_network()).is_quorum_kept(),
         Certainty::No
     );
 }
@@ -366,7 +366,7 @@ fn slow_regrouping_may_fence_despite_quorum() {
     let mut fixture = ClusterFixture::healthy();
     armed(&mut fixture, 8);
     token(&mut fixture, 22_500, 27_000);
-    let outcome = play(&fixture, [Failure::dark(node("pve-01"))]);
+    let outcome = simulate(&fixture, [Failure::down(node("pve-01"))]);
     expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed; regrouping takes 49.5 s, so HA might reset pve-02..08 although quorum is kept."].assert_eq(&outcome.sentence());
     assert_eq!(
         (outcome.rank, outcome.worst),
@@ -379,22 +379,22 @@ fn slow_regrouping_may_fence_despite_quorum() {
 fn silent_node_is_not_fenced_in_a_cluster_without_ha() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
-    fixture.hearing("pve-03", ConnectionState::Silent);
-    let both = [0, 1].map(|link| Failure::dark(Element::Network(link)));
-    assert_eq!(play(&fixture, both.clone()).fencing, []);
+    fixture.connection("pve-03", ConnectionState::Silent);
+    let both = [0, 1].map(|link| Failure::down(Element::Network(link)));
+    assert_eq!(simulate(&fixture, both.clone()).fencing, []);
 
     fixture.edit("pve-01", |report| report.ha = Reading::NeverHeard);
-    let fencing = play(&fixture, both).fencing;
+    let fencing = simulate(&fixture, both).fencing;
     assert!(fencing.iter().any(|it| it.node == name("pve-03")));
 }
 
 #[test]
 fn node_that_is_down_is_not_ranked() {
     let mut fixture = ClusterFixture::healthy();
-    fixture.leave(5).hearing("pve-05", ConnectionState::Silent);
+    fixture.leave(5).connection("pve-05", ConnectionState::Silent);
     let parts = Vec::from_iter(what_if(&fixture, &Site::default()).parts().cloned());
     assert!(parts.contains(&node("pve-04")) && !parts.contains(&node("pve-05")));
-    assert_eq!(play(&fixture, [Failure::dark(node("pve-05"))]).gone, []);
+    assert_eq!(simulate(&fixture, [Failure::down(node("pve-05"))]).gone, []);
 }
 
 #[test]
@@ -402,7 +402,7 @@ fn watchdog_in_unknown_state_counts_as_active() {
     let mut fixture = ClusterFixture::healthy();
     fixture.edit_all(|_, report| report.ha = Reading::NeverHeard);
     corosync_only_over_link_0(&mut fixture);
-    let outcome = play(&fixture, [Failure::dark(port("pve-01", "bond0"))]);
+    let outcome = simulate(&fixture, [Failure::down(port("pve-01", "bond0"))]);
     let fencing = &outcome.fencing[0];
     assert_eq!((fencing.armed, fencing.is_certain), (Armed::Unknown, false));
     expect!["If bond0 of pve-01 fails, pve-01 loses corosync link 0, the management network and the collector; quorum is kept: 7 of 8 votes, 5 needed; pve-01 is cut off without quorum: 1 of 8 votes, 5 needed; pve-01 might reset itself (HA fencing) 44 s or more after corosync reports the loss."].assert_eq(&outcome.sentence());
@@ -412,11 +412,11 @@ fn watchdog_in_unknown_state_counts_as_active() {
 fn silent_member_keeps_its_vote() {
     let mut fixture = ClusterFixture::healthy();
     without_ha(&mut fixture);
-    fixture.hearing("pve-08", ConnectionState::Silent);
-    let outcome = play(&fixture, [Failure::dark(node("pve-01"))]);
+    fixture.connection("pve-08", ConnectionState::Silent);
+    let outcome = simulate(&fixture, [Failure::down(node("pve-01"))]);
     expect!["If node pve-01 fails, quorum is kept: 7 of 8 votes, 5 needed."]
         .assert_eq(&outcome.sentence());
-    let outcome = play(&fixture, [Failure::dark(switch("sw-b"))]);
+    let outcome = simulate(&fixture, [Failure::down(switch("sw-b"))]);
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
     assert!(outcome.unknown.iter().any(|it| it.starts_with("pve-08 ")));
 }
@@ -425,19 +425,19 @@ fn silent_member_keeps_its_vote() {
 fn failing_a_node_that_is_already_down_changes_nothing() {
     let mut fixture = ClusterFixture::with_nodes(4);
     without_ha(&mut fixture);
-    fixture.hearing("pve-04", ConnectionState::Silent);
+    fixture.connection("pve-04", ConnectionState::Silent);
     fixture.edit_all(|_, report| {
         let corosync = value(&mut report.corosync);
         corosync.members.as_mut().unwrap().truncate(3);
         corosync.total_votes = Some(3);
     });
-    let now = play(&fixture, []);
+    let now = simulate(&fixture, []);
     expect!["Now quorum is OK: 3 of 4 votes, 3 needed."].assert_eq(&now.sentence());
-    let again = play(&fixture, [Failure::dark(node("pve-04"))]);
-    assert_eq!((&again.camps, again.rank), (&now.camps, Rank::Nothing));
-    let next = play(
+    let again = simulate(&fixture, [Failure::down(node("pve-04"))]);
+    assert_eq!((&again.partitions, again.rank), (&now.partitions, Rank::Nothing));
+    let next = simulate(
         &fixture,
-        [Failure::dark(node("pve-03")), Failure::dark(node("pve-03"))],
+        [Failure::down(node("pve-03")), Failure::down(node("pve-03"))],
     );
     expect!["If node pve-03 fails, quorum is lost everywhere: 2 of 4 votes, 3 needed; pve-01 and pve-02 will keep running with a read-only /etc/pve."]
         .assert_eq(&next.sentence());
@@ -449,7 +449,7 @@ fn unknown_part_is_rejected_with_suggestions() {
     let mut what_if = what_if(&fixture, &Site::default());
     let mut refused = |part: Element| {
         what_if
-            .play(&Hypothesis::dark([part]))
+            .simulate(&Hypothesis::down([part]))
             .unwrap_err()
             .to_string()
     };

@@ -19,7 +19,7 @@ use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::ha::{best, lacks_master};
+use health::state::ha::{majority_view, lacks_master};
 use health::state::{Guest, Health, State};
 use health::whatif::{Certainty, Outcome, Rank};
 
@@ -128,7 +128,7 @@ pub struct Forecaster<'a> {
 impl<'a> Forecaster<'a> {
     /// `nodes` are those whose facts count.
     pub fn new(scene: &Scene<'a>, nodes: &'a [FreshNode<'a>]) -> Self {
-        let name = best(nodes).map(|(name, _)| name);
+        let name = majority_view(nodes).map(|(name, _)| name);
         let witness = nodes.iter().find(|node| Some(node.name()) == name);
         Self::with_witness(scene, nodes, witness.or(nodes.first()))
     }
@@ -373,7 +373,7 @@ impl<'a> Crash<'a> {
             return None;
         }
 
-        for partition in &outcome.camps {
+        for partition in &outcome.partitions {
             if partition.quorate != Certainty::No {
                 crash.survivors.extend(&partition.nodes);
             }

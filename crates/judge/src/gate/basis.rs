@@ -64,7 +64,8 @@ impl BasisPiece<'_> {
 /// The stored form of a node.
 #[derive(Serialize, Deserialize)]
 struct NodeJson {
-    hearing: ConnectionState,
+    #[serde(rename = "hearing")]
+    connection: ConnectionState,
     heard_at_ms: Option<u64>,
     boot_id: String,
     skew_ms: Option<i64>,
@@ -197,7 +198,7 @@ fn node_to_json(
     piece: &mut impl FnMut(BasisPiece<'_>) -> Result<Value, Error>,
 ) -> Result<Value, Error> {
     let NodeFacts {
-        hearing,
+        connection,
         heard_at_ms,
         boot_id,
         skew_ms,
@@ -212,7 +213,7 @@ fn node_to_json(
     }
 
     serde_json::to_value(NodeJson {
-        hearing: *hearing,
+        connection: *connection,
         heard_at_ms: *heard_at_ms,
         boot_id: boot_id.clone(),
         skew_ms: *skew_ms,
@@ -232,7 +233,7 @@ fn node_from_json(name: NodeName, json: Value) -> Result<Node, Error> {
     }
 
     let seen = NodeFacts {
-        hearing: json.hearing,
+        connection: json.connection,
         heard_at_ms: json.heard_at_ms,
         boot_id: json.boot_id,
         skew_ms: json.skew_ms,

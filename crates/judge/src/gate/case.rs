@@ -19,7 +19,7 @@ use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
 use health::element::Element;
 use health::state::Health;
-use health::state::membership::{all_have, names};
+use health::state::membership::{agreed_membership, names};
 
 pub(super) struct Case<'a> {
     pub(super) scene: &'a Scene<'a>,
@@ -95,7 +95,7 @@ impl<'a> Case<'a> {
     /// Whether the node is in the corosync membership. `None` if the quorate nodes disagree or none
     /// reports.
     pub(super) fn is_member(&self, id: u32) -> Option<bool> {
-        all_have(&self.fresh_nodes, id)
+        agreed_membership(&self.fresh_nodes, id)
     }
 
     /// Whether all reporting quorate nodes agree that the node is not a member.

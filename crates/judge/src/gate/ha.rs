@@ -75,7 +75,7 @@ fn disarm_note(case: &Case<'_>) -> Option<Reason> {
     }
 
     let nodes = &case.fresh_nodes;
-    let (_, ha) = health::state::ha::best(nodes)?;
+    let (_, ha) = health::state::ha::majority_view(nodes)?;
     let is_armed = nodes.iter().any(|node| ha.armed(node.name()) == Armed::Yes);
     let can_disarm = nodes
         .iter()

@@ -28,24 +28,24 @@ use health::whatif::{
 pub(super) fn evaluate(
     case: &Case<'_>,
     what_if: &mut WhatIf,
-    dark: &Outcome,
+    when_down: &Outcome,
     reasons: &mut Vec<Reason>,
 ) {
-    let groups = LossGroup::of(&dark.needs, |loss| {
+    let groups = LossGroup::of(&when_down.needs, |loss| {
         (answer_for_loss(case, loss), loss.servers.clone())
     });
     reasons.extend(
         groups
             .iter()
-            .map(|group| loss_reason(case, what_if, group, dark)),
+            .map(|group| loss_reason(case, what_if, group, when_down)),
     );
 
     let unread = unread_needs(case, what_if);
-    if unread.is_none() && dark.unplaced.is_none() {
+    if unread.is_none() && when_down.unplaced.is_none() {
         reasons.extend(kept_note(case, &groups));
     }
-    if !dark.not_checked.is_empty() {
-        let text = Text::new("not checked", dark.not_checked.join("; "));
+    if !when_down.not_checked.is_empty() {
+        let text = Text::new("not checked", when_down.not_checked.join("; "));
         reasons.push(Reason::note(ReasonKind::NotChecked, Element::Cluster, text));
     }
 
@@ -58,10 +58,10 @@ pub(super) fn evaluate(
     }
 
     reasons.extend(unread);
-    reasons.extend(unplaced_servers(case, what_if, dark));
-    reasons.extend(dark.networks.iter().map(corosync_link));
-    reasons.extend(untested_standbys(case, what_if, dark));
-    if dark.is_quorum_kept() == Certainty::Yes {
+    reasons.extend(unplaced_servers(case, what_if, when_down));
+    reasons.extend(when_down.networks.iter().map(corosync_link));
+    reasons.extend(untested_standbys(case, what_if, when_down));
+    if when_down.is_quorum_kept() == Certainty::Yes {
         reasons.extend(silent_switch(case, what_if));
     }
 }
@@ -292,8 +292,8 @@ fn cause_and_remedy(
 }
 
 /// Warns of each storage in use, and of the gateway, that might be plugged only into a requested switch.
-fn unplaced_servers(case: &Case<'_>, what_if: &WhatIf, dark: &Outcome) -> Vec<Reason> {
-    let Some(unplaced) = &dark.unplaced else {
+fn unplaced_servers(case: &Case<'_>, what_if: &WhatIf, when_down: &Outcome) -> Vec<Reason> {
+    let Some(unplaced) = &when_down.unplaced else {
         return Vec::new();
     };
 
@@ -344,8 +344,8 @@ fn corosync_link(loss: &NetworkLoss) -> Reason {
 }
 
 /// Warns of each port that would take over traffic that it was never seen carrying.
-fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, dark: &Outcome) -> Vec<Reason> {
-    let Ok(failed) = what_if.failed(&Hypothesis::dark(case.request.parts())) else {
+fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, when_down: &Outcome) -> Vec<Reason> {
+    let Ok(failed) = what_if.failed(&Hypothesis::down(case.request.parts())) else {
         return Vec::new();
     };
     let graph = &what_if.topology().graph;
@@ -360,7 +360,7 @@ fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, dark: &Outcome) -> V
 
         let (node, need) = (takeover.node, takeover.need);
         let is_corosync = matches!(need.purpose, Purpose::Corosync(_));
-        if need.is_vital() || (is_corosync && !keeps_a_link(case, graph, dark, &takeovers, node)) {
+        if need.is_vital() || (is_corosync && !keeps_a_link(case, graph, when_down, &takeovers, node)) {
             by_port
                 .entry((node, takeover.port))
                 .or_default()
@@ -484,18 +484,18 @@ fn silent_switch(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
             switches.insert(part.to_string());
             failures.push(Failure::mute(part));
         } else {
-            failures.push(Failure::dark(part));
+            failures.push(Failure::down(part));
         }
     }
     if switches.is_empty() {
         return None;
     }
 
-    let outcome = what_if.play(&Hypothesis { failures }).ok()?;
+    let outcome = what_if.simulate(&Hypothesis { failures }).ok()?;
     let is_kept = outcome
-        .camps
+        .partitions
         .iter()
-        .all(|camp| camp.quorate == Certainty::Yes);
+        .all(|partition| partition.quorate == Certainty::Yes);
     if is_kept && outcome.fencing.is_empty() {
         return None;
     }

@@ -27,7 +27,7 @@ pub(super) fn decide(
         .any(|node| qdevice::votes(node) == Some(0) && !case.is_out(node.name()))
     {
         let parts = case.request.parts().chain([Element::Qdevice]);
-        return match what_if.play(&Hypothesis::dark(parts)) {
+        return match what_if.simulate(&Hypothesis::down(parts)) {
             Ok(without) if without.is_quorum_kept() == Certainty::No => without,
             _ => outcome,
         };
@@ -36,7 +36,7 @@ pub(super) fn decide(
     if is_nowhere_to_be_found(case, what_if)
         && let Ok(hoped) = what_if
             .with_qdevice_outside()
-            .play(&Hypothesis::dark(case.request.parts()))
+            .simulate(&Hypothesis::down(case.request.parts()))
         && hoped.is_quorum_kept() == Certainty::Yes
     {
         reasons.push(place_unknown(case));

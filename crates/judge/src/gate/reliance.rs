@@ -72,7 +72,7 @@ fn keeps_quorum_without(case: &Case<'_>, doubted: &[&NodeName]) -> bool {
     };
 
     let nodes = doubted.iter().map(|name| Element::Node((*name).clone()));
-    let outcome = what_if.play(&Hypothesis::dark(case.request.parts().chain(nodes)));
+    let outcome = what_if.simulate(&Hypothesis::down(case.request.parts().chain(nodes)));
     outcome.is_ok_and(|outcome| outcome.is_quorum_kept() == Certainty::Yes)
 }
 

@@ -180,10 +180,10 @@ fn votes_of_several_target_nodes_are_subtracted_together() {
 fn freshly_started_collector_answers_unknown() {
     let mut fixture = ordinary(8);
     for id in 1..=8 {
-        fixture.hearing(&format!("pve-{id:02}"), ConnectionState::NeverHeard);
+        fixture.connection(&format!("pve-{id:02}"), ConnectionState::NeverHeard);
     }
     assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Unknown);
-    fixture.hearing("pve-03", ConnectionState::Connected);
+    fixture.connection("pve-03", ConnectionState::Connected);
     assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Unknown);
 }
 
@@ -191,9 +191,9 @@ fn freshly_started_collector_answers_unknown() {
 fn unconfirmed_vote_count_makes_the_verdict_unknown() {
     let mut fixture = ordinary(8);
     for id in 3..=8 {
-        fixture.hearing(&format!("pve-{id:02}"), ConnectionState::Silent);
+        fixture.connection(&format!("pve-{id:02}"), ConnectionState::Silent);
     }
-    fixture.hearing("pve-01", ConnectionState::Silent);
+    fixture.connection("pve-01", ConnectionState::Silent);
     let verdict = reboot(&fixture, "pve-01");
     assert_eq!(verdict.answer, Answer::Unknown, "{}", verdict.sentence());
     let mut fixture = ordinary(8);
@@ -220,13 +220,13 @@ fn without(fixture: &mut ClusterFixture, id: u32) {
 #[test]
 fn second_node_cannot_go_down_while_one_is_out() {
     let mut fixture = ordinary(8);
-    fixture.hearing("pve-05", ConnectionState::Silent);
+    fixture.connection("pve-05", ConnectionState::Silent);
     expect(
         &reboot(&fixture, "pve-03"),
         Answer::Warn,
         ReasonKind::AgentSilent,
     );
-    fixture.hearing("pve-06", ConnectionState::Silent);
+    fixture.connection("pve-06", ConnectionState::Silent);
     expect(
         &reboot(&fixture, "pve-03"),
         Answer::Unknown,
@@ -235,7 +235,7 @@ fn second_node_cannot_go_down_while_one_is_out() {
 
     let mut fixture = ordinary(8);
     without(&mut fixture, 5);
-    fixture.hearing("pve-05", ConnectionState::Silent);
+    fixture.connection("pve-05", ConnectionState::Silent);
     expect(
         &reboot(&fixture, "pve-03"),
         Answer::NoGo,
@@ -270,7 +270,7 @@ fn announced_shutdown_blocks_rebooting_other_nodes() {
         ReasonKind::NodeGoing,
     );
     // The agent is gone, and corosync waits for the guests to stop.
-    fixture.hearing("pve-05", ConnectionState::Silent);
+    fixture.connection("pve-05", ConnectionState::Silent);
     expect(
         &reboot(&fixture, "pve-03"),
         Answer::NoGo,
@@ -313,13 +313,13 @@ fn unreachable_member_counts_as_down() {
     });
     // By its own report, pve-05 still reaches the others. No second node confirms that.
     assert_eq!(reboot(&fixture, "pve-03").answer, Answer::NoGo);
-    fixture.hearing("pve-05", ConnectionState::Silent);
+    fixture.connection("pve-05", ConnectionState::Silent);
     expect(
         &reboot(&fixture, "pve-03"),
         Answer::NoGo,
         ReasonKind::NodeGoing,
     );
-    fixture.hearing("pve-05", ConnectionState::Connected);
+    fixture.connection("pve-05", ConnectionState::Connected);
     fixture.edit("pve-05", |report| {
         let links = value(&mut report.corosync).links.as_mut().unwrap();
         let peers = links

@@ -87,7 +87,7 @@ fn simulate(
             return None;
         }
     };
-    let outcome = match what_if.play(&Hypothesis::dark(case.request.parts())) {
+    let outcome = match what_if.simulate(&Hypothesis::down(case.request.parts())) {
         Ok(outcome) => outcome,
         Err(no_such) => {
             reasons.push(unknown(unpredictable(&no_such)));
@@ -267,7 +267,7 @@ fn remaining_partition<'a>(
     reasons: &mut Vec<Reason>,
 ) -> Option<&'a Partition> {
     let staying: Vec<_> = outcome
-        .camps
+        .partitions
         .iter()
         .filter(|partition| !partition.nodes.iter().all(|node| case.is_target(node)))
         .collect();
@@ -353,9 +353,9 @@ fn one_more_failure(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
     let mut lost = Vec::new();
     for other in &others {
         let parts = case.request.parts().chain([Element::Node(other.clone())]);
-        let hypothesis = Hypothesis::dark(parts);
+        let hypothesis = Hypothesis::down(parts);
         let is_kept = what_if
-            .play(&hypothesis)
+            .simulate(&hypothesis)
             .is_ok_and(|outcome| outcome.is_quorum_kept() == Certainty::Yes);
         if !is_kept {
             lost.push(other.as_str());

@@ -218,7 +218,7 @@ fn silent_node_keeps_its_ports_but_not_its_state() {
     let mut fixture = trunk(LACP);
     let read_unix_ms = fixture.now.unix_ms;
     fixture
-        .hearing("pve-02", ConnectionState::Silent)
+        .connection("pve-02", ConnectionState::Silent)
         .advance_s(600);
     let it = attachment(&fixture, &nas(), "pve-02");
     assert_eq!((it.state, it.ports.len()), (Some(Unknown), 2));
@@ -439,7 +439,7 @@ fn guest_is_traced_to_its_storage() {
 #[test]
 fn path_from_a_silent_node_is_unknown() {
     let mut fixture = separate();
-    fixture.hearing("pve-02", ConnectionState::Silent);
+    fixture.connection("pve-02", ConnectionState::Silent);
     let to_storage = trace(&fixture, "102", None).routes.remove(0);
     for route in [to_storage, link_0(&fixture, "pve-01", "pve-02")] {
         assert_eq!((route.state, route.redundant.len()), (Unknown, 0));
@@ -597,7 +597,7 @@ fn one_node_has_the_echoes_from_and_to_it() {
 #[test]
 fn silent_node_has_no_figures() {
     let mut fixture = with_storage_echoes();
-    fixture.hearing("pve-02", ConnectionState::Silent);
+    fixture.connection("pve-02", ConnectionState::Silent);
 
     let echoes = overview(&fixture).measured.remove(0).echoes;
     assert_eq!(echoes.len(), 4);

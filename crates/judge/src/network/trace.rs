@@ -409,7 +409,7 @@ impl Way<'_> {
         for (node, attachment) in ends {
             for port in usable_ports(attachment) {
                 let element = Element::Iface(node.clone(), port.name.clone());
-                cases.push((element.clone(), Failures::dark(node, [&port.name])));
+                cases.push((element.clone(), Failures::down(node, [&port.name])));
                 match topology.switch_of(node, &port.name) {
                     SwitchOf::Known(id) => switches.extend([id]),
                     _ if port.peer.is_some() => {}
@@ -429,7 +429,7 @@ impl Way<'_> {
             let mut failures = unplaced.clone();
             topology.fail_servers(&BTreeSet::from([id]), &mut failures);
             for (node, port) in &switch.ports {
-                failures.fail(node, port, PortFailure::Dark);
+                failures.fail(node, port, PortFailure::NoCarrier);
             }
             cases.push((Element::Switch(switch.label.clone()), failures));
         }
@@ -447,7 +447,7 @@ impl Way<'_> {
             // The graph counts on a port that has a link, also if it hangs.
             for (node, attachment) in ends {
                 for port in attachment.ports.iter().filter(|port| port.is_broken()) {
-                    failures.fail(node, &port.name, PortFailure::Dark);
+                    failures.fail(node, &port.name, PortFailure::NoCarrier);
                 }
             }
 

@@ -19,7 +19,7 @@ use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
 use health::element::Element;
 use health::state::CephCounts;
-use health::state::membership::{all_have, id_of, is_quorate};
+use health::state::membership::{agreed_membership, id_of, is_quorate};
 
 pub use compare::differences;
 pub(crate) use compare::{is_accepted, regression};
@@ -58,7 +58,7 @@ pub fn before(scene: &Scene<'_>, name: &NodeName) -> HealthBefore {
 pub(crate) fn is_member(scene: &Scene<'_>, name: &NodeName) -> Option<bool> {
     let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let (_, conf) = nodelist(&fresh_nodes)?;
-    all_have(&fresh_nodes, id_of(conf, name)?)
+    agreed_membership(&fresh_nodes, id_of(conf, name)?)
 }
 
 /// Whether the node is gone from the quorate nodes' nodelist. A revoked certificate does not count.

@@ -16,8 +16,8 @@ use facts::read_error::ReadErrorKind;
 use facts::report::Facts as _;
 use health::cluster::witness::nodelist;
 use health::element::Element;
-use health::state::ha::best;
-use health::state::knet::between;
+use health::state::ha::majority_view;
+use health::state::knet::links_across;
 use health::state::membership::{VoteMargin, corosync_failure, lacks_quorum};
 use health::whatif::Certainty;
 
@@ -105,7 +105,7 @@ pub(super) fn after_lrm_resumed(found: Finding, node: &FreshNode<'_>) -> Finding
 pub(super) fn corosync_links(scene: &Scene<'_>, nodes: &BTreeSet<NodeName>) -> BTreeSet<Element> {
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
     match nodelist(&reporting) {
-        Some((_, conf)) => between(conf, nodes),
+        Some((_, conf)) => links_across(conf, nodes),
         None => BTreeSet::new(),
     }
 }
@@ -209,7 +209,7 @@ pub(super) fn reset_unix_ms(node: &FreshNode<'_>, ha: &Ha) -> Option<i64> {
 /// compete for the same nodes, so they are simulated together. Empty while no node has quorum.
 pub(super) fn guests_of(scene: &Scene<'_>, lost: BTreeSet<NodeName>) -> Vec<GuestForecast> {
     let reporting = Vec::from_iter(scene.nodes());
-    let Some((name, ha)) = best(&reporting).filter(|(_, ha)| ha.has_services()) else {
+    let Some((name, ha)) = majority_view(&reporting).filter(|(_, ha)| ha.has_services()) else {
         return Vec::new();
     };
     let Some(witness) = scene.node(name) else {

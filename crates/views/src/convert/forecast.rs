@@ -53,7 +53,7 @@ fn fencing(outcome: &Outcome) -> Option<String> {
     }
 
     let first = *nodes.first()?;
-    let mut partitions = outcome.camps.iter();
+    let mut partitions = outcome.partitions.iter();
     let partition = partitions.find(|partition| partition.nodes.contains(first))?;
     let mut losses = outcome.networks.iter();
     let lost_link = losses.find(|loss| loss.nodes.contains(first));

@@ -44,9 +44,9 @@ fn votes(partition: &PartitionVotes, nodes: usize) -> v1::PartitionVotes {
         votes: partition.votes,
         needed: partition.needed,
         expected: partition.expected,
-        spare_votes: partition.may_be_lost(),
+        spare_votes: partition.spare_votes(),
         nodes: partition.nodes.iter().map(ToString::to_string).collect(),
-        reported_by: partition.whose(nodes),
+        reported_by: partition.describe_reporters(nodes),
     }
 }
 

@@ -59,7 +59,7 @@ fn draw(sites: &[Site], random: &mut fastrand::Rng) -> (ClusterFixture, String) 
                 *report = simulator.report(node).unwrap()
             });
         } else {
-            fixture.hearing(&node.to_string(), ConnectionState::Silent);
+            fixture.connection(&node.to_string(), ConnectionState::Silent);
         }
     }
     fixture.advance_s(seconds);

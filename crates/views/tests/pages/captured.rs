@@ -58,7 +58,7 @@ fn captured(state: &'static str) -> Sample {
     let mut forecaster = Forecaster::new(&scene, &nodes);
     sample.risks.risks = views::convert::risks(&forecaster.ranked(risks));
     let first = cluster.nodes.keys().next().unwrap().clone();
-    let outcome = what_if.play(&Hypothesis::dark([Element::Node(first)]));
+    let outcome = what_if.simulate(&Hypothesis::down([Element::Node(first)]));
     sample.played = forecaster.forecast(outcome.unwrap()).into_message();
     sample
 }

@@ -376,7 +376,7 @@ fn start_page_shows_the_risk_of_losing_an_lacp_partner() {
     let consequence = "quorum is lost everywhere";
     let system = Element::LacpSystem("02:00:00:00:00:01".to_owned());
     let risk = v1::Risk {
-        failures: vec![(&Failure::dark(system)).into()],
+        failures: vec![(&Failure::down(system)).into()],
         rank: v1::Rank::QuorumLostEverywhere.into(),
         worst: v1::Rank::QuorumLostEverywhere.into(),
         consequences: vec![consequence.to_owned()],

@@ -27,7 +27,7 @@ fn marks(site: &str, down: &[&str]) -> String {
         .iter()
         .map(|part| Failure::try_from(part).unwrap())
         .collect();
-    let outcome = scene.what_if().unwrap().play(&Hypothesis { failures });
+    let outcome = scene.what_if().unwrap().simulate(&Hypothesis { failures });
     let outcome = Forecaster::new(&scene, &nodes)
         .forecast(outcome.unwrap())
         .into_message();

@@ -25,7 +25,7 @@ fn receive(cluster: &mut Cluster, number: usize, sent: Option<&NodeFacts>) {
     let name = NodeName::new(Node(number).to_string()).unwrap();
     let Some(sent) = sent else {
         let mut seen = cluster.nodes[&name].seen.clone();
-        seen.hearing = ConnectionState::Silent;
+        seen.connection = ConnectionState::Silent;
         return cluster.apply(&name, seen, now());
     };
 
@@ -36,7 +36,7 @@ fn receive(cluster: &mut Cluster, number: usize, sent: Option<&NodeFacts>) {
         facts.insert(fact.family(), HeldFact { fact, read_at_ms });
     }
     let seen = cluster::NodeFacts {
-        hearing: ConnectionState::Connected,
+        connection: ConnectionState::Connected,
         heard_at_ms: Some(now().mono_ms),
         boot_id: sent.boot_id.clone(),
         skew_ms: None,

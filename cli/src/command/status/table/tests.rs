@@ -88,7 +88,7 @@ fn troubled(nodes: usize) -> v1::ClusterStatus {
     let mut fixture = demo(nodes);
     disconnect(&mut fixture, 1, |from, to| (from, to) == (2, 4));
     pull(&mut fixture, "pve-03", "eno2");
-    fixture.hearing("pve-05", ConnectionState::Silent);
+    fixture.connection("pve-05", ConnectionState::Silent);
     fixture.cluster.forget(&name("pve-08"));
     status(&fixture)
 }
@@ -242,8 +242,8 @@ fn pending_reset_is_the_first_line() {
 #[test]
 fn missing_data_is_no_all_clear() {
     let mut fixture = demo(2);
-    fixture.hearing("pve-01", ConnectionState::Silent);
-    fixture.hearing("pve-02", ConnectionState::Silent);
+    fixture.connection("pve-01", ConnectionState::Silent);
+    fixture.connection("pve-02", ConnectionState::Silent);
 
     let mut status = status(&fixture);
     status.is_authority = false;

@@ -47,7 +47,7 @@ impl Fixture {
             let mut facts = NodeFacts::of_snapshot(report, Some(0), NOW);
             cluster.apply(&name, facts.clone(), NOW);
             if number == 1 {
-                facts.hearing = self.connection;
+                facts.connection = self.connection;
                 cluster.apply(&name, facts, NOW);
             }
         }

@@ -138,7 +138,7 @@ impl Run {
         for (on, boot_id) in &mut self.boot_ids {
             let name = on.to_string();
             if !self.site.runs_agent(*on) || !self.site.reaches_collector(*on) {
-                cluster.hearing(&name, ConnectionState::Silent);
+                cluster.connection(&name, ConnectionState::Silent);
                 continue;
             }
 
@@ -150,7 +150,7 @@ impl Run {
             if std::mem::replace(boot_id, self.site.boot_id(*on)) != *boot_id {
                 cluster.reboot(&name);
             }
-            cluster.hearing(&name, ConnectionState::Connected);
+            cluster.connection(&name, ConnectionState::Connected);
         }
     }
 

@@ -71,7 +71,7 @@ fn forget(fixture: &mut ClusterFixture, rng: &mut Rng, nodes: u32) {
             });
         }
         _ => {
-            fixture.hearing(&node, ConnectionState::Silent);
+            fixture.connection(&node, ConnectionState::Silent);
         }
     }
 }
@@ -95,7 +95,7 @@ fn simulating_no_failure_matches_what_corosync_reports() {
         let Some(mut what_if) = ask(&fixture, &Site::default()) else {
             continue;
         };
-        let outcome = what_if.play(&Hypothesis::default()).unwrap();
+        let outcome = what_if.simulate(&Hypothesis::default()).unwrap();
         assert_eq!(
             (outcome.rank, outcome.worst),
             (Rank::Nothing, Rank::Nothing)
@@ -104,13 +104,13 @@ fn simulating_no_failure_matches_what_corosync_reports() {
         let reports = fixture.cluster.fresh(fixture.now);
         let reports = reports.filter_map(|node| facts::report::Facts::corosync(&node).cloned());
         for corosync in reports {
-            let mut camps = outcome.camps.iter();
+            let mut partitions = outcome.partitions.iter();
             assert!(
-                camps.any(|camp| Some(camp.votes) == corosync.total_votes
-                    && Some(camp.needed) == corosync.quorum
-                    && (camp.quorate == Certainty::Yes) == corosync.quorate.unwrap()),
+                partitions.any(|partition| Some(partition.votes) == corosync.total_votes
+                    && Some(partition.needed) == corosync.quorum
+                    && (partition.quorate == Certainty::Yes) == corosync.quorate.unwrap()),
                 "{:?}",
-                outcome.camps
+                outcome.partitions
             );
         }
     }
@@ -126,16 +126,16 @@ fn missing_reading_never_improves_the_outcome() {
             continue;
         };
         let asked: Vec<Hypothesis> = (0..20)
-            .map(|_| Hypothesis::dark(some_parts(&what_if, &mut rng)))
+            .map(|_| Hypothesis::down(some_parts(&what_if, &mut rng)))
             .collect();
-        let before: Vec<Outcome> = asked.iter().map(|it| what_if.play(it).unwrap()).collect();
+        let before: Vec<Outcome> = asked.iter().map(|it| what_if.simulate(it).unwrap()).collect();
         forget(&mut fixture, &mut rng, nodes);
         let Some(mut less) = ask(&fixture, &Site::default()) else {
             continue;
         };
         for (hypothesis, before) in asked.iter().zip(before) {
             // Skip failures of parts that are no longer known without the removed reading.
-            if let Ok(after) = less.play(hypothesis) {
+            if let Ok(after) = less.simulate(hypothesis) {
                 assert!(
                     after.is_quorum_kept() != Certainty::Yes
                         || before.is_quorum_kept() == Certainty::Yes,
@@ -156,11 +156,11 @@ fn more_failures_never_improve_the_outcome() {
         };
         for _ in 0..20 {
             let mut parts = some_parts(&what_if, &mut rng);
-            let failed = what_if.failed(&Hypothesis::dark(parts.clone())).unwrap();
+            let failed = what_if.failed(&Hypothesis::down(parts.clone())).unwrap();
             let result = what_if.simulate_failures(&failed);
             let before = what_if.outcome(&result);
             parts.extend(some_parts(&what_if, &mut rng));
-            let after = what_if.play(&Hypothesis::dark(parts.clone())).unwrap();
+            let after = what_if.simulate(&Hypothesis::down(parts.clone())).unwrap();
             if before.is_quorum_kept() == Certainty::No {
                 assert_eq!(
                     after.is_quorum_kept(),
@@ -170,9 +170,9 @@ fn more_failures_never_improve_the_outcome() {
             }
             // If connectivity is partial or unknown, removing one node can leave the rest fully
             // connected, so the outcome can improve.
-            let hangs_on_reach = result.camps.iter().any(|camp| {
+            let hangs_on_reach = result.partitions.iter().any(|partition| {
                 matches!(
-                    camp.doubt,
+                    partition.doubt,
                     Some(UnknownReason::NoClique | UnknownReason::WhoReachesWhom)
                 )
             });
@@ -204,12 +204,12 @@ fn renaming_nodes_keeps_the_outcome() {
                 Element::Iface(node, iface) => Element::Iface(rename(&node), iface),
                 other => other,
             });
-            let theirs = renamed.play(&Hypothesis::dark(theirs)).unwrap();
-            let ours = what_if.play(&Hypothesis::dark(parts)).unwrap();
+            let theirs = renamed.simulate(&Hypothesis::down(theirs)).unwrap();
+            let ours = what_if.simulate(&Hypothesis::down(parts)).unwrap();
             assert_eq!((ours.rank, ours.worst), (theirs.rank, theirs.worst));
-            let camp = |camp: &Partition| (camp.nodes.len(), camp.votes, camp.needed, camp.quorate);
-            let one: Vec<_> = ours.camps.iter().map(camp).collect();
-            let two: Vec<_> = theirs.camps.iter().map(camp).collect();
+            let partition = |partition: &Partition| (partition.nodes.len(), partition.votes, partition.needed, partition.quorate);
+            let one: Vec<_> = ours.partitions.iter().map(partition).collect();
+            let two: Vec<_> = theirs.partitions.iter().map(partition).collect();
             assert_eq!(one, two);
         }
     }

@@ -62,7 +62,7 @@ pub(super) fn latest_answers<'a>(
         }
 
         let node = scene.cluster.nodes.get(&answer.node);
-        let is_revoked = node.is_some_and(|node| node.seen.hearing == ConnectionState::Revoked);
+        let is_revoked = node.is_some_and(|node| node.seen.connection == ConnectionState::Revoked);
         let known = by_node.get(&answer.node);
         if !is_revoked && known.is_none_or(|known| known.asked_at_ms <= answer.asked_at_ms) {
             by_node.insert(&answer.node, answer);

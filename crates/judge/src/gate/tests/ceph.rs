@@ -295,7 +295,7 @@ fn verdict_is_unknown_if_a_node_with_daemons_reports_no_ceph() {
     );
     let mut fixture = with_ceph();
     fixture.leave(5);
-    fixture.hearing("pve-05", ConnectionState::Silent);
+    fixture.connection("pve-05", ConnectionState::Silent);
     expect(
         &reboot(&fixture, "pve-05"),
         Answer::Unknown,
@@ -340,7 +340,7 @@ fn single_no_names_its_node_until_it_is_revoked() {
     expect!["Ceph says that OSDs 8 and 9 on pve-05 cannot stop now: busy; the other nodes contradict pve-01"].assert_eq(&verdict.summary);
     let last_step = verdict.reasons[0].remedy.last().unwrap();
     assert!(last_step.contains("`quorate-collector node revoke pve-01`"));
-    fixture.hearing("pve-01", ConnectionState::Revoked);
+    fixture.connection("pve-01", ConnectionState::Revoked);
     expect(
         &reboot(&fixture, "pve-05"),
         Answer::Warn,

@@ -91,7 +91,7 @@ fn revoking_a_single_dissenter_ends_its_refusal() {
         let mut steps = verdict.reasons[0].remedy.iter();
         let says_revoke = steps.any(|step| step.contains("node revoke pve-01"));
         assert_eq!(says_revoke, is_contradicted, "{sentence}");
-        fixture.hearing("pve-01", ConnectionState::Revoked);
+        fixture.connection("pve-01", ConnectionState::Revoked);
         expect(
             &reboot(&fixture, "pve-03"),
             Answer::Warn,

@@ -18,7 +18,7 @@ fn take_down(fixture: &ClusterFixture, switch: &str) -> Verdict {
 
 fn what_if(fixture: &ClusterFixture, parts: impl IntoIterator<Item = Element>) -> Outcome {
     let mut what_if = WhatIf::new(&fixture.cluster, fixture.now, &fixture.site, 25_000).unwrap();
-    what_if.play(&Hypothesis::dark(parts)).unwrap()
+    what_if.simulate(&Hypothesis::down(parts)).unwrap()
 }
 
 fn port(node: &str, port: &str) -> Element {
@@ -208,13 +208,13 @@ fn standby_port_warns_until_it_has_carried_the_traffic() {
 fn link_between_switches_can_fail() {
     let mut fixture = trunk(ACTIVE_BACKUP);
     let link = || [Element::SwitchLink("sw-a".to_owned(), "sw-b".to_owned())];
-    assert_eq!(what_if(&fixture, link()).camps.len(), 1);
+    assert_eq!(what_if(&fixture, link()).partitions.len(), 1);
     fixture.edit("pve-03", |report| {
         value(&mut report.bonds)[0].active_slave = Some(iface("nic1"))
     });
     let outcome = what_if(&fixture, link());
     assert_eq!(
-        (&outcome.camps[1].nodes, outcome.camps[1].quorate),
+        (&outcome.partitions[1].nodes, outcome.partitions[1].quorate),
         (&vec![name("pve-03")], Certainty::No)
     );
 
@@ -242,9 +242,9 @@ fn qdevice_votes_for_the_node_that_still_reaches_it() {
     fixture.edit_all(|_, report| value(&mut report.routes).neighbours = vec![entry.clone()]);
     assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Go);
     for (lost, kept) in [("pve-01", "pve-02"), ("pve-02", "pve-01")] {
-        let camps = what_if(&fixture, [port(lost, "nic0")]).camps;
+        let partitions = what_if(&fixture, [port(lost, "nic0")]).partitions;
         let quorate = |node| {
-            camps
+            partitions
                 .iter()
                 .find(|it| it.nodes == [name(node)])
                 .unwrap()
@@ -306,7 +306,7 @@ fn node_is_not_back_until_its_paths_are() {
 fn agent_behind_a_dead_card_is_not_to_be_restarted() {
     let mut fixture = separate();
     fixture
-        .hearing("pve-03", ConnectionState::Silent)
+        .connection("pve-03", ConnectionState::Silent)
         .advance_s(60);
     disconnect(&mut fixture, 1, |one, other| one == 3 || other == 3);
     let reasons = reboot(&fixture, "pve-01").reasons;
@@ -351,7 +351,7 @@ fn router_guest_is_found_on_the_node_that_took_it_over() {
     fixture.edit("pve-05", |report| {
         card(report).hardware_address = Some(mac(OUTSIDE))
     });
-    fixture.hearing("pve-05", ConnectionState::Silent).leave(5);
+    fixture.connection("pve-05", ConnectionState::Silent).leave(5);
     fixture.edit("pve-01", |report| {
         card(report).hardware_address = Some(mac(OUTSIDE))
     });
@@ -480,7 +480,7 @@ fn ha_needs_the_migration_network() {
 fn silent_member_might_still_take_the_guests() {
     let mut fixture = with_migration_network();
     pull(&mut fixture, "pve-02", "nic1");
-    fixture.hearing("pve-03", ConnectionState::Silent);
+    fixture.connection("pve-03", ConnectionState::Silent);
     let verdict = reboot(&fixture, "pve-01");
     let subject = Element::Need(name("pve-01"), health::purpose::Purpose::Migration);
     let reason = verdict.reasons.iter().find(|it| it.subject == subject);
@@ -585,7 +585,7 @@ fn node_that_is_out_blocks_a_switch_only_if_its_guests_may_need_it() {
         Answer::NoGo,
         ReasonKind::NetworkLost,
     );
-    fixture.hearing("pve-05", ConnectionState::Silent);
+    fixture.connection("pve-05", ConnectionState::Silent);
     expect(
         &take_down(&fixture, "sw-g"),
         Answer::NoGo,

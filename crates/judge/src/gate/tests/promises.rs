@@ -136,7 +136,7 @@ fn guest_of_unknown_state_is_not_reported_as_stopped() {
 fn silent_or_unknown_target_gets_no_promise_about_itself() {
     let mut fixture = ordinary(8);
     assert_eq!(good(&reboot(&fixture, "pve-99")), []);
-    fixture.hearing("pve-05", ConnectionState::Silent);
+    fixture.connection("pve-05", ConnectionState::Silent);
     assert_eq!(good(&reboot(&fixture, "pve-05")), [Promise::Quorum]);
     without(&mut fixture, 5);
     assert_eq!(good(&reboot(&fixture, "pve-05")), [Promise::Quorum]);
@@ -196,7 +196,7 @@ fn untested_standby_port_leads_the_warning_about_its_switch() {
 fn dead_port_leads_when_it_explains_a_silent_agent() {
     let mut fixture = separate();
     fixture
-        .hearing("pve-03", ConnectionState::Silent)
+        .connection("pve-03", ConnectionState::Silent)
         .advance_s(60);
     disconnect(&mut fixture, 1, |one, other| one == 3 || other == 3);
     let [other, own] = ["pve-01", "pve-03"].map(|node| reboot(&fixture, node));
@@ -223,7 +223,7 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
         not checked: firmware; whether quorate-collector runs on pve-03; services that guests provide to other guests; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&own));
 
     fixture
-        .hearing("pve-02", ConnectionState::Silent)
+        .connection("pve-02", ConnectionState::Silent)
         .advance_s(60);
     let reasons = reboot(&fixture, "pve-01").reasons;
     let silent = reasons

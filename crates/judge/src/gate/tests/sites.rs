@@ -44,7 +44,7 @@ fn advance(simulator: &mut Simulator, fixture: &mut ClusterFixture, seconds: u64
         if simulator.runs_agent(node) && simulator.reaches_collector(node) {
             fixture.edit(&name, |report| *report = simulator.report(node).unwrap());
         } else {
-            fixture.hearing(&name, ConnectionState::Silent);
+            fixture.connection(&name, ConnectionState::Silent);
         }
     }
     fixture.advance_s(seconds);

@@ -35,10 +35,10 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 }
 
 fn split_aggregators(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
-    let outside = lacp::outside(bond);
+    let outside = lacp::outside_aggregator(bond);
     // Ports with different partners or speeds cannot share an aggregator. Both cases have their own
     // rule.
-    if outside.is_empty() || lacp::partners(bond).len() > 1 || !lacp::lesser(bond).is_empty() {
+    if outside.is_empty() || lacp::partners(bond).len() > 1 || !lacp::slower_ports(bond).is_empty() {
         return None;
     }
 

@@ -107,7 +107,7 @@ mod tests {
         fixture.edit("pve-03", |report| {
             value(&mut report.bonds)[0].slaves[1].mii_status = Some(MiiStatus::Down);
         });
-        fixture.hearing("pve-03", health::cluster::ConnectionState::Silent);
+        fixture.connection("pve-03", health::cluster::ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -57,7 +57,7 @@ fn several_partners(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     );
 
     let subject = Element::Iface(name.clone(), bond.name.clone());
-    let idle = lacp::elements(name, &lacp::outside(bond));
+    let idle = lacp::elements(name, &lacp::outside_aggregator(bond));
     let mut found = Finding::new(Severity::Warning, subject.clone(), text)
         .with_symptoms(idle.iter().cloned().chain([subject]))
         .impact(idle)

@@ -32,8 +32,8 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 }
 
 fn mixed_speeds(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
-    let lesser = lacp::lesser(bond);
-    if lesser.is_empty() {
+    let slower_ports = lacp::slower_ports(bond);
+    if slower_ports.is_empty() {
         return None;
     }
 
@@ -54,11 +54,11 @@ fn mixed_speeds(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 
     let subject = Element::Iface(name.clone(), bond.name.clone());
     let mut found = Finding::new(Severity::Warning, subject, text)
-        .identified_by(lesser.iter().filter_map(|port| port.speed_mbps))
-        .with_symptoms(lacp::elements(name, &lesser))
+        .identified_by(slower_ports.iter().filter_map(|port| port.speed_mbps))
+        .with_symptoms(lacp::elements(name, &slower_ports))
         .remedy(format!(
             "Replace the cable of {}, then check its switch port's settings; `ethtool` shows what both sides offer.",
-            lacp::names(&lesser)
+            lacp::names(&slower_ports)
         ))
         .undo("Put the old cable back, or restore the switch port's settings.");
     for words in ports {

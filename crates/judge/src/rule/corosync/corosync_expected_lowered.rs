@@ -14,7 +14,7 @@ use facts::shell;
 use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
 use health::element::Element;
-use health::state::knet::between;
+use health::state::knet::links_across;
 use health::state::membership::{has_member, is_quorate, names};
 use health::state::votes::{VoteCount, forced_quorum, listed_votes};
 
@@ -106,7 +106,7 @@ fn given_up(scene: &Scene<'_>, lowered: &FreshNode<'_>, conf: &CorosyncConf) -> 
 
     let mut lost = BTreeSet::new();
     for (_, name) in names(conf).filter(|(id, _)| has_member(lowered, *id) == Some(false)) {
-        lost.extend(between(conf, &BTreeSet::from([name.clone()])));
+        lost.extend(links_across(conf, &BTreeSet::from([name.clone()])));
         if scene.node(&name).is_none() {
             lost.insert(Element::Node(name));
         }
@@ -133,7 +133,7 @@ fn links_across_split(
     }
 
     if cut_off.contains(lowered.name()) {
-        between(conf, &cut_off)
+        links_across(conf, &cut_off)
     } else {
         BTreeSet::new()
     }
@@ -169,7 +169,7 @@ mod tests {
     #[test]
     fn one_report_of_lowered_votes_does_not_hide_a_dead_node() {
         let mut fixture = ClusterFixture::with_nodes(3);
-        fixture.leave(3).hearing("pve-03", ConnectionState::Silent);
+        fixture.leave(3).connection("pve-03", ConnectionState::Silent);
         let dead = Element::Node(name("pve-03"));
         for (node, is_explained) in [("pve-01", false), ("pve-02", true)] {
             fixture.edit(node, |report| {

@@ -19,7 +19,7 @@ use facts::report::{Facts as _, Family};
 use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
-use health::state::knet::between;
+use health::state::knet::links_across;
 use health::state::membership::{
     corosync_failure, has_member, lacks_quorum, names, peers_that_miss,
 };
@@ -77,7 +77,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         // The node still runs, so its other findings may be the cause and must stay visible. This
         // finding explains only its links to the peers that miss it, because it may share a
         // partition with other nodes.
-        let mut links = between(conf, &BTreeSet::from([name.clone()]));
+        let mut links = links_across(conf, &BTreeSet::from([name.clone()]));
         links.retain(|link| match link {
             Element::Knet { from, to, .. } => peers.contains(&from) || peers.contains(&to),
             _ => false,
@@ -198,7 +198,7 @@ mod tests {
     fn reports_node_missing_from_all_peers() {
         let mut fixture = ClusterFixture::with_nodes(3);
         leaves(&mut fixture, 3);
-        fixture.hearing("pve-03", ConnectionState::Silent);
+        fixture.connection("pve-03", ConnectionState::Silent);
         expect!["critical pve-03: pve-03 is down or cut off: 3 of 3 votes left, can lose 1 more"]
             .assert_eq(&fixture.sentences(RULE));
     }
@@ -223,7 +223,7 @@ mod tests {
     #[test]
     fn ignores_node_that_is_still_a_member() {
         let mut fixture = ClusterFixture::healthy();
-        fixture.hearing("pve-03", ConnectionState::Silent);
+        fixture.connection("pve-03", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
         fixture.edit("pve-01", |report| {
             value(&mut report.corosync)

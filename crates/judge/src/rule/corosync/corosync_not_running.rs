@@ -19,9 +19,9 @@ use health::cluster::ConnectionState;
 use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
 use health::element::Element;
-use health::state::ha::best;
-use health::state::knet::between;
-use health::state::membership::{all_have, corosync_failure, id_of};
+use health::state::ha::majority_view;
+use health::state::knet::links_across;
+use health::state::membership::{agreed_membership, corosync_failure, id_of};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-not-running",
@@ -48,7 +48,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     // The reset silences the node, so its last report counts too.
     let mut found = Vec::new();
     for node in scene.cluster.nodes.values() {
-        if node.seen.hearing != ConnectionState::Revoked {
+        if node.seen.connection != ConnectionState::Revoked {
             let node = FreshNode {
                 cluster: scene.cluster,
                 node,
@@ -63,12 +63,12 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding> {
     let (name, failure) = (node.name(), corosync_failure(node)?);
     let conf = nodelist(reporting).map(|(_, conf)| conf);
-    let is_member = conf.and_then(|conf| all_have(reporting, id_of(conf, name)?));
+    let is_member = conf.and_then(|conf| agreed_membership(reporting, id_of(conf, name)?));
     let (what, command) = state_and_command(node, failure, is_member)?;
 
     let ha = ha_status(node, reporting)?;
-    let is_speaking = node.node.is_speaking(node.now);
-    if armed(ha, node) != Armed::Yes || (!is_speaking && is_member == Some(true)) {
+    let is_reporting = node.node.is_reporting(node.now);
+    if armed(ha, node) != Armed::Yes || (!is_reporting && is_member == Some(true)) {
         return None;
     }
 
@@ -77,7 +77,7 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
     let run = format!("{what}; run `{command}` there now");
     let mut first_step = format!("On {name}, run `{command}` now.");
     let mut prediction = None;
-    let text = if !is_speaking {
+    let text = if !is_reporting {
         first_step = format!("Check the console of {name} if it is not back within minutes.");
         let detail = format!("{what}, and the reset was due at about {due}");
         Text::new(format!("{name} stopped reporting"), detail)
@@ -90,7 +90,7 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
     };
 
     let text = text.and(&exit_quote(node, Daemon::Corosync));
-    let links = conf.map(|conf| between(conf, &BTreeSet::from([name.clone()])));
+    let links = conf.map(|conf| links_across(conf, &BTreeSet::from([name.clone()])));
     let delay = if failure == ReadErrorKind::Stopped && may_be_restarting(node) {
         Delay::timer(RESTARTS_WITHIN_MS)
     } else {
@@ -141,7 +141,7 @@ fn ha_status<'a>(node: &'a FreshNode<'_>, reporting: &'a [FreshNode<'_>]) -> Opt
     match node.ha() {
         Some(ha) => Some(ha),
         // Other nodes still have the status from before a boot, so use it only after a loss in this one.
-        None if node.node.past.lost_quorum_ms.is_some() => best(reporting).map(|(_, ha)| ha),
+        None if node.node.past.lost_quorum_ms.is_some() => majority_view(reporting).map(|(_, ha)| ha),
         None => None,
     }
 }
@@ -181,7 +181,7 @@ mod tests {
         fixture.advance_s(91);
         expect!["critical pve-02: pve-02 runs without a vote: corosync crashed; run `systemctl start corosync` there now"].assert_eq(&fixture.sentences(RULE));
         // The others still list it, so its last report is out of date.
-        fixture.hearing("pve-02", ConnectionState::Silent);
+        fixture.connection("pve-02", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
     }
 
@@ -244,9 +244,9 @@ mod tests {
         let mut fixture = armed();
         fixture.leave(2);
         fail(&mut fixture, ReadErrorKind::Crashed);
-        fixture.hearing("pve-02", ConnectionState::Silent);
+        fixture.connection("pve-02", ConnectionState::Silent);
         assert_eq!(fixture.found(RULE), ["critical pve-02"]);
-        fixture.hearing("pve-02", ConnectionState::Revoked);
+        fixture.connection("pve-02", ConnectionState::Revoked);
         assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -24,7 +24,7 @@ use health::cluster::ConnectionState;
 use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
-use health::state::knet::{between, is_connected};
+use health::state::knet::{links_across, is_connected};
 use health::state::membership::{corosync_failure, has_quorum, name_of, names};
 use health::state::votes::{VoteCount, forced_quorum};
 
@@ -277,7 +277,7 @@ fn is_network_returning(scene: &Scene<'_>, reporters: &[&NodeName]) -> bool {
                 && scene.now.mono_ms < back.at_ms.saturating_add(NETWORK_RETURNS_MS)
                 && !(back.has_had_quorum && reporters.contains(&&node.name))
         });
-        is_just_back || node.seen.hearing != ConnectionState::Connected
+        is_just_back || node.seen.connection != ConnectionState::Connected
     })
 }
 
@@ -382,7 +382,7 @@ fn cut_links<'a>(
     let mut links = BTreeSet::new();
     for partition in partitions {
         let inside = partition.members.iter().filter_map(|id| name_of(conf, *id));
-        links.extend(between(conf, &BTreeSet::from_iter(inside)));
+        links.extend(links_across(conf, &BTreeSet::from_iter(inside)));
     }
     links
 }
@@ -564,11 +564,11 @@ mod tests {
     fn after_silence(silent: &[&str], seconds: u64) -> ClusterFixture {
         let mut fixture = ClusterFixture::with_nodes(3);
         for node in silent {
-            fixture.hearing(node, ConnectionState::Silent);
+            fixture.connection(node, ConnectionState::Silent);
         }
         fixture
             .advance_s(seconds)
-            .hearing("pve-01", ConnectionState::Connected);
+            .connection("pve-01", ConnectionState::Connected);
         fixture
     }
 

@@ -242,7 +242,7 @@ fn find_outlooks<'a>(scene: &'a Scene<'_>, nodes: &[FreshNode<'a>]) -> Vec<Outlo
     let mut all = Vec::from_iter(nodes.iter().filter_map(|node| outlook(node, &running)));
 
     for node in scene.cluster.nodes.values() {
-        if !node.is_speaking(scene.now) {
+        if !node.is_reporting(scene.now) {
             all.extend(outlook_while_down(node, &running));
         }
     }
@@ -549,7 +549,7 @@ fn outlook_while_down<'a>(node: &'a Node, running: &Running<'a>) -> Option<Outlo
     let id = entry(conf, node.name.as_str())?.node_id?;
     let is_down = running.listed.contains(&id) && !running.members.contains(&id);
     let (file, running, peer) = running.newer(&node.name, conf)?;
-    (is_down && node.seen.hearing != ConnectionState::Revoked).then(|| Outlook {
+    (is_down && node.seen.connection != ConnectionState::Revoked).then(|| Outlook {
         node: &node.name,
         is_certain: true,
         problems: vec![Problem::MissedVersion { file, running }],

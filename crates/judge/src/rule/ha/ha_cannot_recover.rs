@@ -14,7 +14,7 @@ use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::State;
-use health::state::ha::best;
+use health::state::ha::majority_view;
 use health::whatif::Hypothesis;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -50,7 +50,7 @@ pub(crate) fn may_persist(scene: &Scene<'_>) -> bool {
 /// Returns `None` while a node or vote is missing. A crash would then show that, and not the setup.
 fn survey(scene: &Scene<'_>) -> Option<Survey> {
     let nodes = Vec::from_iter(scene.nodes());
-    let (_, ha) = best(&nodes)?;
+    let (_, ha) = majority_view(&nodes)?;
     if !ha.has_services() {
         return Some(Survey {
             finding: None,
@@ -82,8 +82,8 @@ fn simulate(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Survey> {
 
     let (mut found, mut is_conclusive) = (Vec::new(), true);
     for node in nodes {
-        let crash = Hypothesis::dark([Element::Node(node.name().clone())]);
-        let Ok(outcome) = what_if.play(&crash) else {
+        let crash = Hypothesis::down([Element::Node(node.name().clone())]);
+        let Ok(outcome) = what_if.simulate(&crash) else {
             continue;
         };
 

@@ -10,7 +10,7 @@ use facts::report::Family;
 use facts::shell;
 use health::cluster::{FreshNode, Node};
 use health::element::Element;
-use health::state::ha::best;
+use health::state::ha::majority_view;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-maintenance-lasting",
@@ -55,7 +55,7 @@ pub(crate) fn may_persist(scene: &Scene<'_>, subject: &Element) -> bool {
 /// Returns the node whose report of HA counts.
 fn witness<'a>(scene: &Scene<'a>) -> Option<&'a Node> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let (name, _) = best(&nodes)?;
+    let (name, _) = majority_view(&nodes)?;
     Some(scene.node(name)?.node)
 }
 

@@ -54,7 +54,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     // A node whose ports are unknown could be as slow.
     let nodes = scene.cluster.nodes.values();
     let unknown = nodes
-        .filter(|node| node.seen.hearing != ConnectionState::Revoked && node.seen.links().is_none())
+        .filter(|node| node.seen.connection != ConnectionState::Revoked && node.seen.links().is_none())
         .count();
 
     let mut found = Vec::new();
@@ -93,7 +93,7 @@ fn is_fallback(slow_mbps: u32, fast_mbps: u32) -> bool {
 fn comparable_ports<'a>(scene: &Scene<'a>) -> BTreeMap<PortKey<'a>, Vec<Port<'a>>> {
     let mut groups: BTreeMap<PortKey<'a>, Vec<Port<'a>>> = BTreeMap::new();
     for (name, node) in &scene.cluster.nodes {
-        if node.seen.hearing == ConnectionState::Revoked {
+        if node.seen.connection == ConnectionState::Revoked {
             continue;
         }
         let Some(links) = node.seen.links() else {

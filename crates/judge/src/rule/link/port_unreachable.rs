@@ -165,7 +165,7 @@ mod tests {
     fn needs_a_lost_link_on_the_card_and_a_working_one_elsewhere() {
         let mut fixture = separate();
         fixture
-            .hearing("pve-03", ConnectionState::Silent)
+            .connection("pve-03", ConnectionState::Silent)
             .advance_s(60);
         assert!(fixture.found(RULE).is_empty());
         disconnect(&mut fixture, 1, |one, other| one == 3 || other == 3);
@@ -178,7 +178,7 @@ mod tests {
     fn echo_tests_show_a_dead_card_without_corosync() {
         let mut fixture = layout(3, &format!("{STOCK}{SEPARATE}"), &["10.20.0"], &[]);
         fixture
-            .hearing("pve-03", ConnectionState::Silent)
+            .connection("pve-03", ConnectionState::Silent)
             .advance_s(60);
         assert!(fixture.found(RULE).is_empty());
 

@@ -102,7 +102,7 @@ mod tests {
         let mut fixture = ClusterFixture::healthy();
         take_switch(&mut fixture, "sw-b");
         goes_dark(&mut fixture);
-        fixture.hearing("pve-04", ConnectionState::Silent);
+        fixture.connection("pve-04", ConnectionState::Silent);
         assert!(!is_planned(
             &fixture,
             crate::rule::network::switch_down::RULE

@@ -443,7 +443,7 @@ mod tests {
         flood(&mut fixture, &[]);
         flood(&mut fixture, &["pve-01", "pve-02"]);
         cut(&mut fixture, 1);
-        fixture.hearing("pve-03", ConnectionState::Silent);
+        fixture.connection("pve-03", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
     }
 

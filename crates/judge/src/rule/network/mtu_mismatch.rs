@@ -233,7 +233,7 @@ mod tests {
             assert_eq!(fixture.sentences(RULE), before);
 
             fixture
-                .hearing("pve-01", ConnectionState::Silent)
+                .connection("pve-01", ConnectionState::Silent)
                 .advance_s(3_600);
             assert_eq!(fixture.sentences(RULE), before);
         }
@@ -335,7 +335,7 @@ mod tests {
         assert_eq!(fixture.sentences(RULE), before);
         assert_eq!(fixture.found(RULE), ["warning pve-03/eno3"]);
 
-        fixture.hearing("pve-03", ConnectionState::Silent);
+        fixture.connection("pve-03", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
     }
 

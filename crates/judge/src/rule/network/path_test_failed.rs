@@ -323,7 +323,7 @@ mod tests {
                     false => Passed,
                 }
             });
-            fixture.hearing("pve-03", ConnectionState::Silent);
+            fixture.connection("pve-03", ConnectionState::Silent);
             let node = Element::Node(crate::testing::node_name(3));
             let found = faults(&fixture.scene(), true);
             assert_eq!(found[0].impact.contains(&node), is_explained);

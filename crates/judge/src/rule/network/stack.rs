@@ -32,7 +32,7 @@ pub(crate) struct Damage<'a>(pub(crate) Vec<&'a Need>);
 impl<'a> Damage<'a> {
     /// Returns the needs that these ports are the last path for, to their server or to some peer.
     pub(crate) fn of_ports(graph: &'a Graph, name: &NodeName, ports: &[&IfaceName]) -> Self {
-        let effects = graph.evaluate(&Failures::dark(name, ports.iter().copied()));
+        let effects = graph.evaluate(&Failures::down(name, ports.iter().copied()));
 
         let mut broken = Vec::new();
         for effect in effects {

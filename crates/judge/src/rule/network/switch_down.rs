@@ -21,7 +21,7 @@ use health::cluster::ConnectionState;
 use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, RememberedValue, witness};
 use health::element::Element;
-use health::state::knet::between;
+use health::state::knet::links_across;
 use health::state::membership::lacks_quorum;
 use health::state::switch::{PortSignal, SwitchPort};
 use health::state::{impact, lacp};
@@ -125,10 +125,10 @@ impl<'a> Switch<'a> {
             ..Self::default()
         };
         for port in ports {
-            match port.standing {
+            match port.signal {
                 PortSignal::Up => switch.up.push(port.clone()),
-                PortSignal::Dark(_) => switch.without_carrier.push(port.clone()),
-                PortSignal::Mute => switch.without_lacp.push(port.clone()),
+                PortSignal::NoCarrier(_) => switch.without_carrier.push(port.clone()),
+                PortSignal::NoLacp => switch.without_lacp.push(port.clone()),
                 PortSignal::Silent => switch.silent.push(port.clone()),
             }
             switch.ports.push(port);
@@ -293,7 +293,7 @@ impl<'a> Switch<'a> {
 fn lacks_first_reports(scene: &Scene<'_>, ports: &[SwitchPort<'_>]) -> bool {
     let has_undated_loss = ports
         .iter()
-        .any(|port| port.standing == PortSignal::Dark(None));
+        .any(|port| port.signal == PortSignal::NoCarrier(None));
     let has_dated_loss = ports.iter().any(|port| lost_carrier_ms(port).is_some());
 
     let mut nodes = scene.cluster.nodes.values();
@@ -305,7 +305,7 @@ fn lacks_first_reports(scene: &Scene<'_>, ports: &[SwitchPort<'_>]) -> bool {
 fn is_one_event(lost: &[SwitchPort<'_>]) -> bool {
     let is_undated = lost
         .iter()
-        .all(|port| port.standing == PortSignal::Dark(None));
+        .all(|port| port.signal == PortSignal::NoCarrier(None));
     node_count(&largest_joint_loss(lost)) >= 2 || (is_undated && node_count(lost) >= 2)
 }
 
@@ -320,9 +320,9 @@ fn speaks_lacp(port: &SwitchPort<'_>) -> bool {
 }
 
 fn lost_carrier_ms(port: &SwitchPort<'_>) -> Option<u64> {
-    match port.standing {
-        PortSignal::Dark(since) => since,
-        PortSignal::Mute | PortSignal::Up | PortSignal::Silent => None,
+    match port.signal {
+        PortSignal::NoCarrier(since) => since,
+        PortSignal::NoLacp | PortSignal::Up | PortSignal::Silent => None,
     }
 }
 
@@ -382,11 +382,11 @@ fn went_silent_together(scene: &Scene<'_>, names: &BTreeSet<&NodeName>) -> bool 
     let mut enrolled = 0;
     let mut heard_ms = BTreeSet::new();
     for node in scene.cluster.nodes.values() {
-        if node.seen.hearing == ConnectionState::Revoked {
+        if node.seen.connection == ConnectionState::Revoked {
             continue;
         }
         enrolled += 1;
-        if node.is_speaking(scene.now) {
+        if node.is_reporting(scene.now) {
             continue;
         }
 
@@ -476,9 +476,9 @@ fn with_consequences(mut text: Text, scene: &Scene<'_>, impact: &BTreeSet<Elemen
 
 fn with_evidence(mut found: Finding, lost: &[SwitchPort<'_>]) -> Finding {
     for port in lost {
-        let (family, state) = match port.standing {
-            PortSignal::Dark(_) => (Family::Links, "no carrier"),
-            PortSignal::Mute => (Family::Bonds, "LACP is not answered"),
+        let (family, state) = match port.signal {
+            PortSignal::NoCarrier(_) => (Family::Links, "no carrier"),
+            PortSignal::NoLacp => (Family::Bonds, "LACP is not answered"),
             PortSignal::Up => (Family::Links, "carrier, at the same switch"),
             PortSignal::Silent => continue,
         };
@@ -554,7 +554,7 @@ fn lost_corosync_links(scene: &Scene<'_>, impact: &BTreeSet<Element>) -> BTreeSe
     let mut left = BTreeSet::new();
     let mut all = BTreeSet::new();
     for node in &reporting {
-        for path in between(conf, &BTreeSet::from([node.name().clone()])) {
+        for path in links_across(conf, &BTreeSet::from([node.name().clone()])) {
             let Element::Knet { link, .. } = &path else {
                 continue;
             };
@@ -622,8 +622,8 @@ mod tests {
         fixture.edit("pve-04", |report| dark(report, &[1]));
         assert!(fixture.found(RULE).is_empty());
         fixture
-            .hearing("pve-05", ConnectionState::Silent)
-            .hearing("pve-06", ConnectionState::Silent);
+            .connection("pve-05", ConnectionState::Silent)
+            .connection("pve-06", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
     }
 

@@ -593,7 +593,7 @@ mod tests {
         assert_eq!(findings(&fixture)[0].symptoms, [lost].into());
 
         fixture
-            .hearing("pve-01", ConnectionState::Silent)
+            .connection("pve-01", ConnectionState::Silent)
             .advance_s(3_600);
         assert_eq!(fixture.found(RULE), ["warning pve-03/vmbr0"]);
     }
@@ -613,7 +613,7 @@ mod tests {
         let mut limited = with_short_lists(3, &["pve-02", "pve-03"]);
         assert!(limited.found(RULE).is_empty());
         limited
-            .hearing("pve-03", ConnectionState::NeverHeard)
+            .connection("pve-03", ConnectionState::NeverHeard)
             .restart_collector();
         assert!(
             limited.found(RULE).is_empty(),
@@ -655,7 +655,7 @@ mod tests {
         let mut fixture = trunk(ACTIVE_BACKUP);
         test_frames(&mut fixture, None, bad_port((2, 0), Some(30), Lost));
         expect![[r#"critical pve-02/nic0: VM 102 "web-2" has no network: VLAN 30 is missing on sw-a port Ethernet2 (pve-02 nic0): no path to guest VLAN 30 on vmbr0"#]].assert_eq(&alarms(&fixture));
-        fixture.hearing("pve-02", ConnectionState::Silent);
+        fixture.connection("pve-02", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
     }
 

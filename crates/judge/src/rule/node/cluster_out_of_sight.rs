@@ -25,7 +25,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes = scene.cluster.nodes.values();
     let expected: Vec<&Node> = nodes
-        .filter(|node| node.seen.hearing != ConnectionState::Revoked)
+        .filter(|node| node.seen.connection != ConnectionState::Revoked)
         .map(AsRef::as_ref)
         .collect();
     let is_alone = expected.len() < 2;
@@ -66,7 +66,7 @@ mod tests {
         let mut fixture = ClusterFixture::with_nodes(3);
         for node in ["pve-01", "pve-02", "pve-03"] {
             assert!(fixture.found(RULE).is_empty());
-            fixture.hearing(node, ConnectionState::Silent);
+            fixture.connection(node, ConnectionState::Silent);
         }
         fixture.advance_s(40);
         expect![
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn ignores_a_single_node() {
         let mut fixture = ClusterFixture::with_nodes(1);
-        fixture.hearing("pve-01", ConnectionState::Silent);
+        fixture.connection("pve-01", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
     }
 }

@@ -17,7 +17,7 @@ use health::cluster::ConnectionState;
 use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, Node, RememberedValue};
 use health::element::Element;
-use health::state::membership::{all_have, names};
+use health::state::membership::{agreed_membership, names};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "node-shutting-down",
@@ -39,7 +39,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .cluster
         .nodes
         .values()
-        .filter(|node| node.seen.hearing != ConnectionState::Revoked)
+        .filter(|node| node.seen.connection != ConnectionState::Revoked)
         .filter_map(|node| finding(scene, node))
         .collect()
 }
@@ -53,7 +53,7 @@ fn finding(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
     };
     let found = match state {
         PowerState::ShuttingDown => shutdown_in_progress(scene, node)?,
-        PowerState::ShutdownScheduled if node.is_speaking(scene.now) => scheduled_shutdown(node),
+        PowerState::ShutdownScheduled if node.is_reporting(scene.now) => scheduled_shutdown(node),
         PowerState::Running
         | PowerState::Booting
         | PowerState::Unknown
@@ -120,7 +120,7 @@ fn already_down(scene: &Scene<'_>, reporting: &[FreshNode<'_>], node: &Node) -> 
     for (id, name) in names(conf) {
         let other = scene.cluster.nodes.get(&name);
         let went_first = other.and_then(|other| shutdown_unix_ms(other)) < shutdown_unix_ms(node);
-        if name != node.name && went_first && all_have(reporting, id) == Some(false) {
+        if name != node.name && went_first && agreed_membership(reporting, id) == Some(false) {
             down.push(name);
         }
     }
@@ -148,7 +148,7 @@ fn describe(scene: &Scene<'_>, node: &Node) -> Option<Text> {
     };
     let announced = format!("({kind}announced at {})", clock(since_ms));
 
-    if node.is_speaking(scene.now) {
+    if node.is_reporting(scene.now) {
         let going = if is_unplanned {
             format!("{name} is going down outside maintenance {announced}")
         } else {
@@ -236,7 +236,7 @@ mod tests {
         let mut fixture = ClusterFixture::with_nodes(3);
         announce(&mut fixture, ShutdownMode::Reboot);
         expect!["info pve-02: pve-02 is going down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&fixture.sentences(RULE));
-        fixture.hearing("pve-02", ConnectionState::Silent);
+        fixture.connection("pve-02", ConnectionState::Silent);
         expect!["info pve-02: pve-02 went down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC): it is not back yet"].assert_eq(&fixture.sentences(RULE));
     }
 

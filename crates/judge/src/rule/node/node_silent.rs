@@ -12,7 +12,7 @@ use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, Node};
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::membership::{all_have, id_of, reforming_ms};
+use health::state::membership::{agreed_membership, id_of, reforming_ms};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "node-silent",
@@ -46,7 +46,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 pub(crate) fn is_silent(scene: &Scene<'_>, node: &Node) -> bool {
-    match node.seen.hearing {
+    match node.seen.connection {
         ConnectionState::Silent => true,
         ConnectionState::NeverHeard => scene.now.mono_ms >= START_MS,
         ConnectionState::Connected | ConnectionState::Revoked => false,
@@ -106,7 +106,7 @@ fn is_still_member(node: &Node, fresh: &[FreshNode<'_>]) -> Option<bool> {
 
     let mut peers = fresh.to_vec();
     peers.retain(|peer| has_reported_since(peer, missed_at_ms));
-    all_have(&peers, id_of(conf, &node.name)?)
+    agreed_membership(&peers, id_of(conf, &node.name)?)
 }
 
 /// Returns the card over which the agent last reported, if it carries no corosync link. Only the
@@ -143,7 +143,7 @@ mod tests {
     fn reports_silent_agent_once_peers_confirm_the_node() {
         let mut fixture = ClusterFixture::healthy();
         assert!(fixture.found(RULE).is_empty());
-        fixture.hearing("pve-04", ConnectionState::Silent);
+        fixture.connection("pve-04", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
         // Corosync needs 15 s to drop a dead node of eight, and the peers 5 s to report that.
         assert!(fixture.advance_s(20).found(RULE).is_empty());
@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn finds_nothing_if_all_agents_are_silent() {
         let mut fixture = ClusterFixture::healthy();
-        fixture.hearing("pve-04", ConnectionState::Silent);
+        fixture.connection("pve-04", ConnectionState::Silent);
         fixture.now.mono_ms += 21_000;
         assert!(fixture.found(RULE).is_empty());
     }
@@ -165,7 +165,7 @@ mod tests {
     #[test]
     fn names_the_last_report_from_before_the_start() {
         let mut fixture = ClusterFixture::with_nodes(1);
-        fixture.hearing("pve-01", ConnectionState::NeverHeard);
+        fixture.connection("pve-01", ConnectionState::NeverHeard);
         let record = fixture
             .cluster
             .monitoring
@@ -182,14 +182,14 @@ mod tests {
     #[test]
     fn ignores_a_revoked_node() {
         let mut fixture = ClusterFixture::healthy();
-        fixture.hearing("pve-04", ConnectionState::Revoked);
+        fixture.connection("pve-04", ConnectionState::Revoked);
         assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]
     fn silent_standalone_node_is_critical() {
         let mut fixture = ClusterFixture::with_nodes(1);
-        fixture.hearing("pve-01", ConnectionState::Silent);
+        fixture.connection("pve-01", ConnectionState::Silent);
         expect![
             "critical pve-01: pve-01 does not answer: the node, its network or its agent is down"
         ]
@@ -202,7 +202,7 @@ mod tests {
         let sentences = |ring: &str| {
             let mut fixture = layout(3, &format!("{STOCK}{SEPARATE}"), &[ring], &[]);
             fixture
-                .hearing("pve-03", ConnectionState::Silent)
+                .connection("pve-03", ConnectionState::Silent)
                 .advance_s(60);
             fixture.sentences(RULE)
         };

@@ -104,7 +104,7 @@ mod tests {
         fixture.edit("pve-02", without_master);
         expect!["warning the cluster: pve-02 contradicts the other nodes: about HA (pve-01, pve-03 against pve-02)"].assert_eq(&fixture.sentences(RULE));
         assert!(fixture.found(ha_no_master::RULE).is_empty());
-        fixture.hearing("pve-02", ConnectionState::Revoked);
+        fixture.connection("pve-02", ConnectionState::Revoked);
         assert!(fixture.found(RULE).is_empty());
     }
 

@@ -247,8 +247,8 @@ mod tests {
         time_out(&mut fixture, &["pve-01"]);
         fixture
             .leave(1)
-            .hearing("pve-02", ConnectionState::Silent)
-            .hearing("pve-03", ConnectionState::Silent);
+            .connection("pve-02", ConnectionState::Silent)
+            .connection("pve-03", ConnectionState::Silent);
         assert_eq!(causes(&fixture, RULE), ["corosync-quorum-lost"]);
     }
 

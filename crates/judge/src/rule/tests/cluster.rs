@@ -121,7 +121,7 @@ fn healthy_clusters_of_other_kinds_yield_nothing() {
 #[test]
 fn removed_node_is_not_reported_as_missing() {
     let mut fixture = ClusterFixture::with_nodes(4);
-    fixture.hearing("pve-04", ConnectionState::Silent);
+    fixture.connection("pve-04", ConnectionState::Silent);
     fixture.edit_all(|_, report| {
         let files = value(&mut report.corosync_conf);
         for conf in [&mut files.cluster, &mut files.local] {
@@ -152,7 +152,7 @@ fn removed_node_is_not_reported_as_missing() {
 #[test]
 fn dead_node_yields_one_root_cause() {
     let mut fixture = ClusterFixture::healthy();
-    fixture.hearing("pve-04", ConnectionState::Silent);
+    fixture.connection("pve-04", ConnectionState::Silent);
     cut_off(&mut fixture, &[4], 8);
     check_roots(
         &fixture,
@@ -188,7 +188,7 @@ fn even_split_of_eight_nodes_yields_one_root_cause() {
     cut_off(&mut fixture, &[5, 6, 7, 8], 8);
     check_roots(&fixture, &[("corosync-quorum-lost", Element::Cluster)]);
     for node in ["pve-05", "pve-06", "pve-07", "pve-08"] {
-        fixture.hearing(node, ConnectionState::Silent);
+        fixture.connection(node, ConnectionState::Silent);
     }
     check_roots(&fixture, &[("corosync-quorum-lost", Element::Cluster)]);
 }
@@ -197,7 +197,7 @@ fn even_split_of_eight_nodes_yields_one_root_cause() {
 fn all_agents_going_silent_yields_one_root_cause() {
     let mut fixture = ClusterFixture::healthy();
     for id in 1..=8 {
-        fixture.hearing(&format!("pve-{id:02}"), ConnectionState::Silent);
+        fixture.connection(&format!("pve-{id:02}"), ConnectionState::Silent);
     }
     check_roots(&fixture, &[("cluster-out-of-sight", Element::Cluster)]);
 }
@@ -223,7 +223,7 @@ fn isolated_partition_yields_one_root_cause() {
     cut_off(&mut fixture, &[6, 7, 8], 8);
     let root = [("corosync-quorum-lost", Element::Node(name("pve-06")))];
     check_roots(&fixture, &root);
-    fixture.hearing("pve-07", ConnectionState::Silent);
+    fixture.connection("pve-07", ConnectionState::Silent);
     check_roots(&fixture, &root);
 }
 

@@ -250,7 +250,7 @@ fn dead_portal_is_reported_and_is_no_path() {
         let graph = fixture.cluster.graph(fixture.now);
         let (node, port) = (node_name(1), iface("nic2"));
         let need = graph.need(&node, &Purpose::Storage("nas".to_owned()));
-        graph.state_after(&node, need.unwrap(), &Failures::dark(&node, [&port])) == PathState::Up
+        graph.state_after(&node, need.unwrap(), &Failures::down(&node, [&port])) == PathState::Up
     };
     assert!(survives_sw_s(&fixture));
 

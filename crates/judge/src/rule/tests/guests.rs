@@ -90,7 +90,7 @@ fn guests_of_a_lost_node_are_named_until_they_run_elsewhere() {
         guests.clone_from(&value(&mut report.guests).here);
     });
 
-    fixture.hearing("pve-03", ConnectionState::Silent);
+    fixture.connection("pve-03", ConnectionState::Silent);
     assert_eq!(hurt(&fixture), [], "only the agent is silent");
 
     fixture.leave(3);

@@ -83,7 +83,7 @@ fn lines_say_what_is_wrong_and_excuse_noout() {
 fn subsystems_turn_unknown_when_the_reports_stop() {
     let mut fixture = with_subsystems();
     for node in fixture.scene().health().node_names() {
-        fixture.hearing(node.as_str(), ConnectionState::Silent);
+        fixture.connection(node.as_str(), ConnectionState::Silent);
     }
     expect![[r#"
         HA unknown, no node with quorum reports it
@@ -123,7 +123,7 @@ fn unreported_and_silent_links_are_unknown() {
         let mut peers = links[1].peers.iter_mut().flatten();
         peers.find(|peer| peer.node_id == 2).unwrap().connected = None;
     });
-    fixture.hearing("pve-03", ConnectionState::Silent);
+    fixture.connection("pve-03", ConnectionState::Silent);
     assert_eq!(matrix(&fixture, 1), [".?+", "+.+", "??."]);
 }
 
@@ -172,7 +172,7 @@ fn membership(fixture: &ClusterFixture, node: &str) -> v1::State {
 #[test]
 fn peers_tell_the_membership_of_a_silent_node() {
     let mut fixture = ClusterFixture::with_nodes(3);
-    fixture.hearing("pve-03", ConnectionState::Silent);
+    fixture.connection("pve-03", ConnectionState::Silent);
     assert_eq!(membership(&fixture, "pve-03"), v1::State::Working);
 
     // Corosync has not dropped it yet.
@@ -231,7 +231,7 @@ fn unread_bonds_are_unknown() {
     fixture.edit("pve-01", |report| {
         report.bonds = Reading::Failed(ReadError::other("denied"));
     });
-    fixture.hearing("pve-02", ConnectionState::Silent);
+    fixture.connection("pve-02", ConnectionState::Silent);
     fixture.edit("pve-03", |report| report.bonds = Reading::Absent);
 
     assert_eq!(

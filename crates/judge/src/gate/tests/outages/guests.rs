@@ -180,7 +180,7 @@ fn updater_begins_the_next_node_while_one_reboots() {
         ReasonKind::NodeComing,
     );
     without(&mut fixture, 2);
-    fixture.hearing("pve-02", ConnectionState::Silent);
+    fixture.connection("pve-02", ConnectionState::Silent);
     expect(
         &reboot(&fixture, "pve-01"),
         Answer::NoGo,

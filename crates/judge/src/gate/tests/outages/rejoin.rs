@@ -404,7 +404,7 @@ fn old_backup_of_the_file_was_restored() {
 #[test]
 fn node_was_off_while_another_was_added() {
     let mut fixture = cluster();
-    fixture.hearing("pve-03", ConnectionState::Silent);
+    fixture.connection("pve-03", ConnectionState::Silent);
     for node in ["pve-01", "pve-02"] {
         fixture.edit(node, |report| {
             edit_copies(report, |conf| conf.totem.config_version = Some(9));
@@ -486,8 +486,8 @@ fn fault_in_the_cluster_file_keeps_its_subject() {
         assert_eq!(subjects(&fixture), ["warning the cluster"]);
     }
     fixture
-        .hearing("pve-01", ConnectionState::Silent)
-        .hearing("pve-02", ConnectionState::Silent);
+        .connection("pve-01", ConnectionState::Silent)
+        .connection("pve-02", ConnectionState::Silent);
     // Without pmxcfs, only the local copy can be read.
     fixture.edit("pve-03", |it| start(it).copy = ConfCopy::Local);
     assert_eq!(subjects(&fixture), ["warning the cluster"]);

@@ -378,7 +378,7 @@ fn e1000e_hung_while_two_of_five_nodes_were_off() {
     e1000e(&mut fixture, "pve-02", "nic0", Some(true));
     for id in [4, 5] {
         without(&mut fixture, id);
-        fixture.hearing(&format!("pve-0{id}"), ConnectionState::Silent);
+        fixture.connection(&format!("pve-0{id}"), ConnectionState::Silent);
     }
     check(
         fixture.advance_s(60),

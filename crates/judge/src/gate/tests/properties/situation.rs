@@ -147,7 +147,7 @@ impl Situation {
         });
         for id in 1..=self.nodes {
             if !self.is_reporting(id) {
-                fixture.hearing(node_name(id).as_str(), ConnectionState::Silent);
+                fixture.connection(node_name(id).as_str(), ConnectionState::Silent);
             }
         }
         fixture.site = self.site();

@@ -108,8 +108,8 @@ impl Spoiling {
                     .unwrap()
                     .read_at_ms = read_at_ms;
             }
-            Self::Silence(hearing) => {
-                fixture.hearing(name.as_str(), hearing);
+            Self::Silence(connection) => {
+                fixture.connection(name.as_str(), connection);
             }
             Self::SayNothing => {
                 let node = fixture.base.cluster.nodes.get_mut(&name).unwrap();
