@@ -176,9 +176,9 @@ impl FamilySummary {
             anything_there: false,
             anything_known: false,
         };
-        for (_, standing) in report.standings() {
-            summary.anything_there |= !standing.is_absent();
-            summary.anything_known |= standing.known;
+        for (_, read_state) in report.read_states() {
+            summary.anything_there |= !read_state.is_absent();
+            summary.anything_known |= read_state.known;
         }
         summary
     }

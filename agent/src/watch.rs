@@ -104,18 +104,18 @@ const MAX_PROBLEMS: usize = 3;
 /// Builds the startup lines, which list the data sources that are watched, absent or failed.
 fn startup_lines(report: &NodeReport, opened: Instant) -> Vec<TimedChange> {
     let (mut watched, mut absent, mut problems) = (Vec::new(), Vec::new(), Vec::new());
-    for (family, standing) in report.standings() {
-        for problem in standing.problems.iter().take(MAX_PROBLEMS) {
+    for (family, read_state) in report.read_states() {
+        for problem in read_state.problems.iter().take(MAX_PROBLEMS) {
             problems.push(Change::problem(family, problem));
         }
-        match standing.failed {
+        match read_state.failed {
             Some(error) => problems.push(Change::failed(family, error)),
-            None if standing.known => watched.push(family.key()),
+            None if read_state.known => watched.push(family.key()),
             None => absent.push(family.key()),
         }
     }
     if let Some(agent) = report.agent.known() {
-        problems.extend(agent.blind_spots.iter().map(Change::of_the_agent));
+        problems.extend(agent.blind_spots.iter().map(Change::from_agent));
     }
 
     let ms = opened.elapsed().as_secs_f64() * 1000.0;
@@ -125,7 +125,7 @@ fn startup_lines(report: &NodeReport, opened: Instant) -> Vec<TimedChange> {
         sentence.push_str(&list(&absent));
     }
 
-    std::iter::once(Change::of_the_agent(sentence))
+    std::iter::once(Change::from_agent(sentence))
         .chain(problems)
         .map(|change| TimedChange {
             change,

@@ -273,8 +273,8 @@ fn read_node(node: &Node, agent: &[u8]) -> Result<Visit, DirectError> {
 }
 
 fn read_times(report: &NodeReport) -> Vec<Timestamp> {
-    let standings = report.standings().into_iter();
-    standings.filter_map(|(_, standing)| standing.at).collect()
+    let read_states = report.read_states().into_iter();
+    read_states.filter_map(|(_, read_state)| read_state.at).collect()
 }
 
 /// Returns the smallest clock offset that explains a node's `times` between `began` and `ended` on

@@ -292,8 +292,8 @@ mod tests {
             }
 
             let reading = shown.reading(Instant::now());
-            let standing = reading.known().unwrap().standing();
-            let meanings = standing.iter().filter_map(|line| line.meaning.clone());
+            let active_events = reading.known().unwrap().active_events();
+            let meanings = active_events.iter().filter_map(|line| line.meaning.clone());
             assert_eq!(Vec::from_iter(meanings), expected);
         }
     }

@@ -35,7 +35,7 @@ use std::thread::{Builder, JoinHandle};
 use std::time::{Duration, Instant, SystemTime};
 
 use facts::journal::{Journal, JournalEvent};
-use facts::parse::journal::{OneOrMany, attribute_volume, one};
+use facts::parse::journal::{OneOrMany, attribute_volume, parse_line};
 use facts::reading::Reading;
 use facts::text::Unreadable;
 
@@ -224,7 +224,7 @@ fn newest_events(spool: &mut Spool) -> Vec<JournalEvent> {
 
 /// Parses one line of journalctl's output, and looks up the volume that it is about.
 fn parse_entry(line: &str) -> Result<OneOrMany, Unreadable> {
-    let mut entry = one(line)?;
+    let mut entry = parse_line(line)?;
     if let Some(event) = &mut entry.event {
         attribute_volume(event, |device| {
             std::fs::read_to_string(Path::new("/").join(volume_name_file(device))).ok()

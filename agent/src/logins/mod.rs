@@ -199,7 +199,7 @@ impl LoginTester {
 /// Returns the nodes to which a guest of this node could migrate.
 fn targets(facts: &Snapshot) -> Option<BTreeMap<NodeName, Target>> {
     let members = facts.members()?;
-    if facts.guests()?.here.is_empty() || facts.fact(Family::Ha)?.standing().failed.is_some() {
+    if facts.guests()?.here.is_empty() || facts.fact(Family::Ha)?.read_state().failed.is_some() {
         return None;
     }
 

@@ -296,7 +296,7 @@ impl Tester {
         for source in SOURCES {
             let newest = self.options.latest_facts.newest(source.family);
             if families.contains(&source.family)
-                && newest.is_some_and(|read| read.fact.standing().known)
+                && newest.is_some_and(|read| read.fact.read_state().known)
             {
                 publish(source.ask(&self.host()));
             }

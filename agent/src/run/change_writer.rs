@@ -159,7 +159,7 @@ mod tests {
         let mut transitions = ChangeWriter::begin(Arc::clone(&spool), limits.clone());
         for _ in 0..1000 {
             transitions.store(&TimedChange {
-                change: Change::of_the_agent("eno1 lost its carrier"),
+                change: Change::from_agent("eno1 lost its carrier"),
                 noticed: None,
                 at: Timestamp::UNIX_EPOCH,
             });

@@ -89,7 +89,7 @@ impl Hub {
                 self.replace(*fact).into_iter().map(timed).collect()
             }
             HubEvent::Event { event, noticed, at } => vec![TimedChange {
-                change: change::of_journal(&event),
+                change: change::from_journal(&event),
                 noticed: Some(noticed),
                 at,
             }],
@@ -121,7 +121,7 @@ impl Hub {
     /// value.
     fn changes_while_unreadable(&mut self, before: Fact, now: &Fact) -> Vec<Change> {
         let family = now.family();
-        match (before.standing().known, now.standing().known) {
+        match (before.read_state().known, now.read_state().known) {
             (true, false) => {
                 self.known_before.insert(family, before);
             }

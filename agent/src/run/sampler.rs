@@ -148,7 +148,7 @@ impl SourceLoop {
 
     /// Returns the time until the next read. `cost` is the CPU time of this one.
     fn pause_after(&mut self, fact: &Fact, cost: Duration) -> Duration {
-        let usual = match fact.standing().known {
+        let usual = match fact.read_state().known {
             true => self.source.every,
             false => self.source.every.max(ABSENT_POLL_INTERVAL),
         };
@@ -277,7 +277,7 @@ mod tests {
         let release = Release(&MAY_COME_BACK);
         sampler.begin(&HANGING);
         let first = next(&mut news, Family::Ceph).await;
-        let error = first.standing().failed.unwrap();
+        let error = first.read_state().failed.unwrap();
         assert_eq!(error.kind, facts::read_error::ReadErrorKind::Timeout);
         expect!["it did not answer within 0.02 s; still waiting"].assert_eq(&error.detail);
         assert_eq!(ASKED.load(Ordering::SeqCst), 1);
@@ -303,7 +303,7 @@ mod tests {
             sampler.begin(source);
         }
         let panicked = next(&mut news, Family::Lldp).await;
-        let why = panicked.standing().failed.unwrap().to_string();
+        let why = panicked.read_state().failed.unwrap().to_string();
         expect!["the source panicked: a panic in a source; this is a bug in quorate-agent"]
             .assert_eq(&why);
         let well = Fact::Ovs(Reading::Absent);

@@ -277,7 +277,7 @@ mod tests {
         let broken = source(Family::Ovs, |_| panic!("no {}", "bridge"));
         let fact = broken.ask(&Host::here());
         let _ = std::panic::take_hook();
-        let why = fact.standing().failed.unwrap().to_string();
+        let why = fact.read_state().failed.unwrap().to_string();
         expect!["the source panicked: no bridge; this is a bug in quorate-agent"].assert_eq(&why);
     }
 }

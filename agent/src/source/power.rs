@@ -62,7 +62,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Power> {
     let systemd = systemd(host, &mut builder);
     let state = match &scheduled {
         Ok(scheduled) => PowerState::combine(scheduled.as_ref(), systemd.as_ref()),
-        Err(_) => PowerState::combine(None, systemd.as_ref()).without_the_plan(),
+        Err(_) => PowerState::combine(None, systemd.as_ref()).with_unknown_schedule(),
     };
     builder.finish(Some(Power {
         state,

@@ -254,7 +254,7 @@ fn of_event(kept: &KeptEvent) -> Result<Option<v1::HistoryEntry>, HistoryStop> {
         )))
     })?;
     let (happened, json) = match event.event {
-        Some(Kind::JournalJson(json)) => (HistoryLine::of_journal(&json), Some(json)),
+        Some(Kind::JournalJson(json)) => (HistoryLine::from_journal(&json), Some(json)),
         Some(Kind::ChangeJson(json)) => (HistoryLine::of_change(&json), Some(json)),
         Some(Kind::JournalGapJson(json)) => (HistoryLine::of_journal_gap(&json), Some(json)),
         Some(Kind::Missing(missing)) => (HistoryLine::of_missing(missing.count), None),

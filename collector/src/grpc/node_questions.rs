@@ -144,7 +144,7 @@ fn with_pmxcfs(keeper: &Keeper) -> Vec<NodeName> {
     let mut nodes = Vec::new();
     for (name, node) in &view.nodes {
         let members = node.facts.get(&Family::Members);
-        if members.is_some_and(|held| held.fact.standing().known) {
+        if members.is_some_and(|held| held.fact.read_state().known) {
             nodes.push(name.clone());
         }
     }

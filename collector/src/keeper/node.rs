@@ -371,7 +371,7 @@ impl NodeState {
 /// uptime.
 fn skew_from_report(facts: &FactsMessage, now: Now, sent_boottime_ms: u64) -> Option<i64> {
     let last = facts.facts.iter().filter_map(|decoded| {
-        let at = decoded.fact.fact.standing().at?;
+        let at = decoded.fact.fact.read_state().at?;
         Some((decoded.fact.read_at_boottime_ms, at.as_millisecond()))
     });
     let (read_ms, unix_ms) = last.max()?;

@@ -455,8 +455,8 @@ fn malformed_fact_is_marked_failed_without_ending_the_stream() {
     assert!(harness.ended.is_empty());
     let node = harness.node("pve-01");
     let failed = node.facts[&Family::Links].fact.clone();
-    assert!(failed.standing().failed.is_some());
-    assert!(node.facts[&Family::Lldp].fact.standing().known);
+    assert!(failed.read_state().failed.is_some());
+    assert!(node.facts[&Family::Lldp].fact.read_state().known);
 
     let agent = harness.agent("pve-01");
     assert_eq!(agent.unreadable, [Family::Links].into());
@@ -494,7 +494,7 @@ fn newer_agents_stay_connected_and_get_one_finding() {
         assert!(
             harness.node(node).facts[&Family::Lldp]
                 .fact
-                .standing()
+                .read_state()
                 .known
         );
     }
@@ -520,7 +520,7 @@ fn reading_dated_in_the_future_is_rejected() {
         report(1, vec![known(v1::Family::Lldp, "[]", UP_MS + 500)]),
     );
     let fact = harness.node("pve-01").facts[&Family::Lldp].fact.clone();
-    let why = &fact.standing().failed.unwrap().detail;
+    let why = &fact.read_state().failed.unwrap().detail;
     assert!(
         why.contains("1000500 ms") && why.contains("1000000 ms"),
         "{why}"

@@ -47,7 +47,7 @@ const INCIDENT: &str = "incident";
 
 impl HistoryLine {
     /// Parses a journal entry from the agent's JSON.
-    pub fn of_journal(json: &str) -> Self {
+    pub fn from_journal(json: &str) -> Self {
         let entry: JournalJson = match serde_json::from_str(json) {
             Ok(entry) => entry,
             Err(error) => return Self::unreadable(JOURNAL, &error),
@@ -196,7 +196,7 @@ mod tests {
     #[test]
     fn events_keep_their_original_text() {
         check(
-            &HistoryLine::of_journal(
+            &HistoryLine::from_journal(
                 r#"{"time":"2026-11-21T03:46:01.25Z","identifier":"kernel",
                 "message":"bond0: (slave eno1): link status definitely down, disabling slave","meaning":"port_lost"}"#,
             ),

@@ -136,7 +136,7 @@ impl PowerState {
 
 impl PowerState {
     /// Returns the state to report when it is unknown whether a shutdown is scheduled.
-    pub fn without_the_plan(self) -> Self {
+    pub fn with_unknown_schedule(self) -> Self {
         match self {
             Self::ShuttingDown | Self::ShutdownScheduled => self,
             Self::Running | Self::Booting | Self::Unknown => Self::Unknown,

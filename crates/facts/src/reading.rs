@@ -126,7 +126,7 @@ pub struct ReadingState<'a> {
 
 impl<'a> ReadingState<'a> {
     pub fn from_reading<T>(reading: &'a Reading<T>) -> Self {
-        let mut standing = Self {
+        let mut read_state = Self {
             known: false,
             failed: None,
             at: None,
@@ -134,14 +134,14 @@ impl<'a> ReadingState<'a> {
         };
         match reading {
             Reading::Known { at, problems, .. } => {
-                standing.known = true;
-                standing.at = Some(*at);
-                standing.problems = problems;
+                read_state.known = true;
+                read_state.at = Some(*at);
+                read_state.problems = problems;
             }
-            Reading::Failed(error) => standing.failed = Some(error),
+            Reading::Failed(error) => read_state.failed = Some(error),
             Reading::Absent | Reading::NeverHeard => {}
         }
-        standing
+        read_state
     }
 
     /// Whether the fact is absent or was never reported.

@@ -31,11 +31,11 @@ impl Recheck {
     /// Returns the time until this reading must be repeated. `None` if it shows no trouble.
     pub fn pause(&mut self, fact: &Fact, now_ms: u64) -> Option<Duration> {
         // A failure is worse than the faults that the reading showed before.
-        let has_failed = fact.standing().failed.is_some();
+        let has_failed = fact.read_state().failed.is_some();
         let troubles = if has_failed {
             self.troubles + usize::from(!self.has_failed)
         } else {
-            fact.faults() + fact.standing().problems.len()
+            fact.faults() + fact.read_state().problems.len()
         };
         if troubles > self.troubles {
             self.since_ms = now_ms;
@@ -59,7 +59,7 @@ impl Recheck {
 impl Fact {
     /// Counts the faults whose end nothing announces. A reading that has failed is one.
     pub fn faults(&self) -> usize {
-        if self.standing().failed.is_some() {
+        if self.read_state().failed.is_some() {
             return 1;
         }
 

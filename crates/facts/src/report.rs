@@ -173,7 +173,7 @@ macro_rules! families {
                 }
             }
 
-            pub fn standing(&self) -> ReadingState<'_> {
+            pub fn read_state(&self) -> ReadingState<'_> {
                 match self {
                     $(Self::$family(reading) => ReadingState::from_reading(reading),)+
                 }
@@ -216,7 +216,7 @@ macro_rules! families {
             }
 
             /// Returns the read state of every kind of fact, in declaration order.
-            pub fn standings(&self) -> Vec<(Family, ReadingState<'_>)> {
+            pub fn read_states(&self) -> Vec<(Family, ReadingState<'_>)> {
                 vec![$((Family::$family, ReadingState::from_reading(&self.$key)),)+]
             }
         }
@@ -304,6 +304,6 @@ mod tests {
         assert_eq!(before, Fact::Members(Reading::NeverHeard));
         assert_eq!(report.members, Reading::Absent);
         assert_eq!(before.family().key(), "members");
-        assert_eq!(report.standings().len(), Family::ALL.len());
+        assert_eq!(report.read_states().len(), Family::ALL.len());
     }
 }

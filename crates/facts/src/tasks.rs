@@ -224,7 +224,7 @@ impl TaskKind {
 
     /// Whether a reboot would break this task's work. True for all kinds, including unknown ones,
     /// except consoles and package list updates.
-    pub fn minds_a_reboot(&self) -> bool {
+    pub fn is_harmed_by_reboot(&self) -> bool {
         !matches!(
             self,
             Self::Console | Self::GuestConsole | Self::TerminalProxy | Self::UpdatePackageLists

@@ -360,7 +360,7 @@ fn partly_read(nodes: &[FreshNode<'_>]) -> Vec<String> {
         for node in nodes {
             if node
                 .fact(family)
-                .is_some_and(|fact| !fact.standing().problems.is_empty())
+                .is_some_and(|fact| !fact.read_state().problems.is_empty())
             {
                 names.push(node.name());
             }

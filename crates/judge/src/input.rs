@@ -128,8 +128,8 @@ impl<'a> Gap<'a> {
         let Some(fact) = node.fact(family) else {
             return node.node.held(family).map(|_| Self::Stale).or(never_sent);
         };
-        let standing = fact.standing();
-        if let Some(error) = standing.failed {
+        let read_state = fact.read_state();
+        if let Some(error) = read_state.failed {
             return Some(Self::Failed(error));
         }
         if *fact == family.never_heard() {
@@ -139,7 +139,7 @@ impl<'a> Gap<'a> {
             return None;
         }
 
-        let problems = standing.problems.iter();
+        let problems = read_state.problems.iter();
         let worst = problems.min_by_key(|problem| problem.line_number.is_some())?;
         Some(Self::Partial(worst))
     }
@@ -164,5 +164,5 @@ pub(crate) fn describe(node: &NodeName, family: Family, gap: Option<Gap<'_>>) ->
 }
 
 fn is_known(node: &FreshNode<'_>, family: Family) -> bool {
-    node.fact(family).is_some_and(|fact| fact.standing().known)
+    node.fact(family).is_some_and(|fact| fact.read_state().known)
 }

@@ -20,8 +20,8 @@ fn heavy(family: v1::Family, bytes: usize) -> v1::Fact {
 }
 
 fn failed(node: &NodeView, family: Family) -> String {
-    let standing = node.facts[&family].fact.standing();
-    standing.failed.map(ToString::to_string).unwrap_or_default()
+    let read_state = node.facts[&family].fact.read_state();
+    read_state.failed.map(ToString::to_string).unwrap_or_default()
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn huge_facts_do_not_crowd_out_other_nodes() {
     let view = harness.view();
     let facts = view.nodes.values().flat_map(|node| node.facts.values());
     let kept = facts.map(|aged| match &*aged.fact {
-        fact if fact.standing().failed.is_some() => fact.standing().failed.unwrap().detail.len(),
+        fact if fact.read_state().failed.is_some() => fact.read_state().failed.unwrap().detail.len(),
         _ => 0,
     });
     assert!(kept.sum::<usize>() <= MAX_CLUSTER_BYTES + MAX_NODE_BYTES);
@@ -65,7 +65,7 @@ fn short_json_that_needs_much_memory_is_dropped() {
     let node = harness.node("pve-01");
     expect!["dropped: this family would take 20 MiB of memory, and the limit is 16 MiB"]
         .assert_eq(&failed(&node, Family::Links));
-    assert!(node.facts[&Family::Lldp].fact.standing().known);
+    assert!(node.facts[&Family::Lldp].fact.read_state().known);
 
     let many = vec![v1::Fact::default(); MANY];
     harness.say(stream, report(2, many));

@@ -377,7 +377,7 @@ impl Run {
 
 /// Returns a fact without the time of its reading.
 fn content(fact: &Fact) -> (Option<serde_json::Value>, Option<String>) {
-    let error = fact.standing().failed.map(ToString::to_string);
+    let error = fact.read_state().failed.map(ToString::to_string);
     (fact.to_json().known().cloned(), error)
 }
 

@@ -388,7 +388,7 @@ fn guests_read_after(node: &Node, mono_ms: u64) -> &[Guest] {
 fn is_reset_due(node: &FreshNode<'_>) -> bool {
     let has_alarm = node
         .journal()
-        .is_some_and(|journal| journal.standing().iter().any(|line| line.is_alarm()));
+        .is_some_and(|journal| journal.active_events().iter().any(|line| line.is_alarm()));
     if has_alarm {
         return true;
     }

@@ -159,11 +159,11 @@ fn why_unreadable(
 /// Whether the fact has the parts in which rules look for faults. An absent fact counts, because
 /// what is not installed has no fault.
 fn is_complete(node: &FreshNode<'_>, family: Family) -> bool {
-    let Some(standing) = node.fact(family).map(|fact| fact.standing()) else {
+    let Some(read_state) = node.fact(family).map(|fact| fact.read_state()) else {
         return false;
     };
 
-    let is_whole = standing.problems.is_empty();
+    let is_whole = read_state.problems.is_empty();
     let has_parts = match family {
         Family::Ha => node.ha().is_none_or(|ha| ha.manager.is_some() || is_whole),
         Family::Storage => node.storage().is_none_or(|storage| {
@@ -178,5 +178,5 @@ fn is_complete(node: &FreshNode<'_>, family: Family) -> bool {
         }),
         _ => true,
     };
-    standing.failed.is_none() && has_parts
+    read_state.failed.is_none() && has_parts
 }

@@ -52,7 +52,7 @@ impl Change {
     }
 
     /// Creates a message from the agent about itself.
-    pub fn of_the_agent(sentence: impl Into<String>) -> Self {
+    pub fn from_agent(sentence: impl Into<String>) -> Self {
         Self::new(Family::Agent, Family::Agent.key(), sentence)
     }
 
@@ -114,7 +114,7 @@ pub fn changes(before: &Fact, after: &Fact) -> Vec<Change> {
 }
 
 /// Reports a new journal entry.
-pub fn of_journal(event: &JournalEvent) -> Change {
+pub fn from_journal(event: &JournalEvent) -> Change {
     let program = event.identifier.as_deref().unwrap_or("journal");
     let sentence = format!("{program}: {}", event.message);
     Change::new(Family::Journal, program, sentence)

@@ -45,7 +45,7 @@ pub fn track_standing(kept: &mut Vec<JournalEvent>, event: JournalEvent) {
 
 impl Journal {
     pub fn only_standing(mut self) -> Self {
-        self.events = self.standing().into_iter().cloned().collect();
+        self.events = self.active_events().into_iter().cloned().collect();
         self
     }
 
@@ -74,7 +74,7 @@ impl Journal {
     /// Returns the unresolved watchdog alarm, and all hangs and recoveries of cards that hung,
     /// oldest first. The lines of [`Self::loops`] and [`Self::distress`] follow, so that they never
     /// displace an alarm.
-    pub fn standing(&self) -> Vec<&JournalEvent> {
+    pub fn active_events(&self) -> Vec<&JournalEvent> {
         let mut of_watchdog = self
             .events
             .iter()
@@ -91,12 +91,12 @@ impl Journal {
                     .of_hanging_card()
                     .is_some_and(|card| hung.contains(card))
         };
-        let mut standing: Vec<&JournalEvent> = self.events.iter().filter(stands).collect();
-        standing.drain(..standing.len().saturating_sub(MAX_EVENTS));
-        standing.extend(self.loops().into_iter().flat_map(|(_, lines)| lines));
-        standing.extend(self.distress());
-        standing.extend(self.exit_lines());
-        standing
+        let mut active_events: Vec<&JournalEvent> = self.events.iter().filter(stands).collect();
+        active_events.drain(..active_events.len().saturating_sub(MAX_EVENTS));
+        active_events.extend(self.loops().into_iter().flat_map(|(_, lines)| lines));
+        active_events.extend(self.distress());
+        active_events.extend(self.exit_lines());
+        active_events
     }
 }
 
@@ -136,7 +136,7 @@ mod tests {
     fn check(events: &[&str], stand: &[usize]) {
         let journal = journal(events);
         let expected: Vec<&JournalEvent> = stand.iter().map(|at| &journal.events[*at]).collect();
-        assert_eq!(journal.standing(), expected);
+        assert_eq!(journal.active_events(), expected);
     }
 
     #[test]

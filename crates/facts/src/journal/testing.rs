@@ -18,7 +18,7 @@ fn parsed(second: i64, sender: &str, priority: u8, message: &str) -> JournalEven
         "PRIORITY": priority.to_string(),
         "MESSAGE": message,
     });
-    let entry = crate::parse::journal::one(&entry.to_string()).unwrap();
+    let entry = crate::parse::journal::parse_line(&entry.to_string()).unwrap();
     entry.event.unwrap_or_else(|| panic!("not kept: {message}"))
 }
 

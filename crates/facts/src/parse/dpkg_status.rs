@@ -16,7 +16,7 @@ const MAX_UNSETTLED: usize = 100;
 const MAX_VERSIONS: usize = 1000;
 
 /// The packages that are relevant to quorum, the network, storage and reboots. `*` matches any suffix.
-pub const MATTERS: &[&str] = &[
+pub const RELEVANT_PACKAGES: &[&str] = &[
     "proxmox-ve",
     "pve-manager",
     "pve-cluster",
@@ -279,7 +279,7 @@ fn can_skip(line: &str) -> bool {
 }
 
 fn is_relevant(package: &str) -> bool {
-    MATTERS.iter().any(|known| match known.strip_suffix('*') {
+    RELEVANT_PACKAGES.iter().any(|known| match known.strip_suffix('*') {
         Some(begin) => package.starts_with(begin),
         None => package == *known,
     })

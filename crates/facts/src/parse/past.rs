@@ -130,7 +130,7 @@ fn past_tasks(text: &str) -> Vec<PastTask> {
 pub fn entries(text: &str) -> impl Iterator<Item = JournalEvent> {
     let lines = text.lines().filter(|line| line.starts_with('{'));
     lines.filter_map(|line| {
-        let entry = journal::one(line).ok()?;
+        let entry = journal::parse_line(line).ok()?;
         if entry.event.is_some() {
             return entry.event;
         }

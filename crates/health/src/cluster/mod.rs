@@ -87,7 +87,7 @@ impl Cluster {
     pub fn of_one(name: &NodeName, report: &NodeReport, now: Now) -> Self {
         let held = |family: &Family| {
             let fact = Some(report.fact(*family)).filter(|fact| *fact != family.never_heard())?;
-            let age_ms = match fact.standing().at {
+            let age_ms = match fact.read_state().at {
                 Some(at) => now.unix_ms.checked_sub(at.as_millisecond())?,
                 None => 0,
             };
@@ -229,7 +229,7 @@ impl<'a> FreshNode<'a> {
     /// Whether the node reports that it could not read this kind of fact.
     pub fn has_failed(&self, family: Family) -> bool {
         self.fact(family)
-            .is_some_and(|fact| fact.standing().failed.is_some())
+            .is_some_and(|fact| fact.read_state().failed.is_some())
     }
 }
 

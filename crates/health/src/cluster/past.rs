@@ -801,5 +801,5 @@ fn is_new(family: Family, before: &NodeFacts, seen: &NodeFacts) -> bool {
 }
 
 fn failure_of(family: Family, facts: &NodeFacts) -> Option<ReadErrorKind> {
-    Some(facts.fact(family)?.standing().failed?.kind)
+    Some(facts.fact(family)?.read_state().failed?.kind)
 }

@@ -210,7 +210,7 @@ impl ClusterFixture {
             "SYSLOG_FACILITY": "0",
             "PRIORITY": (program == "kernel").then_some("3"),
         });
-        let entry = facts::parse::journal::one(&entry.to_string()).unwrap();
+        let entry = facts::parse::journal::parse_line(&entry.to_string()).unwrap();
         let mut event = entry.event.unwrap();
         event.time = Timestamp::from_millisecond(self.now.unix_ms).ok();
         self.edit(node, |report| {

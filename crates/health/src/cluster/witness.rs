@@ -320,7 +320,7 @@ impl Topic {
         witnesses.retain(|node| {
             let fact = node.fact(self.family());
             matches!(self, Self::Membership | Self::Nodelist)
-                || fact.is_some_and(|fact| fact.standing().problems.is_empty())
+                || fact.is_some_and(|fact| fact.read_state().problems.is_empty())
         });
         match self {
             Self::Membership => Dispute::among(overlapping(accounts(witnesses, member_ids))),

@@ -102,7 +102,7 @@ pub fn is_marked_out(ceph: &Ceph, id: &str) -> bool {
 pub fn waits_for_ceph(node: &FreshNode<'_>) -> bool {
     let error = node
         .fact(Family::Ceph)
-        .and_then(|fact| fact.standing().failed);
+        .and_then(|fact| fact.read_state().failed);
     if error.is_none_or(|error| error.kind != ReadErrorKind::Timeout) {
         return false;
     }
@@ -218,7 +218,7 @@ impl Health<'_> {
         }
 
         let was_reported = self.enrolled().any(|node| {
-            let reading = node.seen.fact(Family::Ceph).map(|fact| fact.standing());
+            let reading = node.seen.fact(Family::Ceph).map(|fact| fact.read_state());
             reading.is_some_and(|reading| reading.known || reading.failed.is_some())
         });
         if !was_reported {

@@ -76,7 +76,7 @@ pub fn pmxcfs_failure<'a>(node: &'a FreshNode<'_>) -> Option<&'a ReadError> {
     {
         return None;
     }
-    node.fact(Family::Members)?.standing().failed
+    node.fact(Family::Members)?.read_state().failed
 }
 
 /// Returns whether pmxcfs hangs. A dead pmxcfs has left its peers, but they still wait for one that

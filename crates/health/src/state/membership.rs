@@ -71,7 +71,7 @@ pub fn lacks_quorum(node: &FreshNode<'_>) -> bool {
 
 /// Returns why the node's corosync cannot be read, if it cannot.
 pub fn corosync_failure(node: &FreshNode<'_>) -> Option<ReadErrorKind> {
-    Some(node.fact(Family::Corosync)?.standing().failed?.kind)
+    Some(node.fact(Family::Corosync)?.read_state().failed?.kind)
 }
 
 /// Returns the peers that miss the node, unless two witnesses have it as a member. If any peer is

@@ -236,7 +236,7 @@ impl<'a> Health<'a> {
     /// Judges an element that no report mentions. That means nothing until a node has read its source.
     fn absent_if_read(&self, family: Family) -> Status {
         let mut readings = self.enrolled().filter_map(|node| node.seen.fact(family));
-        if readings.any(|fact| fact.standing().known || *fact == family.absent()) {
+        if readings.any(|fact| fact.read_state().known || *fact == family.absent()) {
             return Status::absent();
         }
         Status::new(State::Unknown, format!("no node has read {}", family.key()))

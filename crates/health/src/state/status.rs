@@ -107,7 +107,7 @@ impl Status {
         }
 
         let key = family.key();
-        let words = match reading.and_then(|fact| fact.standing().failed) {
+        let words = match reading.and_then(|fact| fact.read_state().failed) {
             Some(error) => format!("cannot read {key}: {}", error.detail),
             None => format!("no recent reading of {key}"),
         };

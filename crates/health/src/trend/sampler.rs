@@ -111,7 +111,7 @@ impl Baseline {
 
 /// Returns a fact if it is fresh and was read successfully.
 fn known<'a>(node: &FreshNode<'a>, family: Family) -> Option<&'a Arc<Fact>> {
-    let is_known = node.fact(family)?.standing().known;
+    let is_known = node.fact(family)?.read_state().known;
     let held = node.node.held(family)?;
     is_known.then_some(&held.fact)
 }

@@ -106,7 +106,7 @@ fn value_of<'a>(
     }
 
     // An interface that is gone has no addresses, unless it may just be unreadable.
-    let is_none = setting == Setting::Addresses && fact.standing().problems.is_empty();
+    let is_none = setting == Setting::Addresses && fact.read_state().problems.is_empty();
     is_none.then_some(NONE)
 }
 

@@ -161,8 +161,8 @@ impl<'a> Case<'a> {
     /// could hide a reason to refuse.
     pub(super) fn is_whole(&self, node: &FreshNode<'_>, family: Family) -> bool {
         node.fact(family).is_some_and(|fact| {
-            let standing = fact.standing();
-            standing.known && standing.problems.is_empty()
+            let read_state = fact.read_state();
+            read_state.known && read_state.problems.is_empty()
         })
     }
 

@@ -30,7 +30,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
 /// Whether a reboot would interrupt this task. A killed task stays listed as running, and only its
 /// process shows that it is dead. If the process cannot be checked, the task counts as running.
 fn is_interrupted_by_reboot(task: &&RunningTask) -> bool {
-    task.alive != Some(false) && task.task.kind.minds_a_reboot()
+    task.alive != Some(false) && task.task.kind.is_harmed_by_reboot()
 }
 
 fn running_tasks(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {

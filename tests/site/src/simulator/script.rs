@@ -447,7 +447,7 @@ impl Simulator {
             "MESSAGE": message,
             "__REALTIME_TIMESTAMP": self.clock.now().as_microsecond().to_string(),
         });
-        let parsed = facts::parse::journal::one(&entry.to_string())?;
+        let parsed = facts::parse::journal::parse_line(&entry.to_string())?;
         self.machine_mut(node)?.journal.extend(parsed.event);
         Ok(())
     }
@@ -467,7 +467,7 @@ impl Simulator {
             "MESSAGE": message,
             "__REALTIME_TIMESTAMP": self.clock.now().as_microsecond().to_string(),
         });
-        let parsed = facts::parse::journal::one(&entry.to_string())?;
+        let parsed = facts::parse::journal::parse_line(&entry.to_string())?;
         self.machine_mut(node)?.journal.extend(parsed.event);
         Ok(())
     }

@@ -47,7 +47,7 @@ fn reports_are_complete() {
     let optional = [Family::Bonds, Family::Lldp, Family::Ovs, Family::Ceph];
     for site in Site::load_all().unwrap() {
         let simulator = Simulator::new(site, "lab", 0).unwrap();
-        for (family, state) in simulator.report(Node(2)).unwrap().standings() {
+        for (family, state) in simulator.report(Node(2)).unwrap().read_states() {
             let is_missing = state.is_absent() && optional.contains(&family);
             assert!(state.known || is_missing, "{family:?}");
         }

@@ -126,13 +126,13 @@ fn forged_lines_raise_and_end_nothing() {
         node.log(ROOT, unit, name, alarm);
         node.forge(unit, name, end);
         node.forge(unit, "kernel", "Linux version 6.14.8-2-pve");
-        assert_eq!(read(&node.journald).standing().len(), 1);
+        assert_eq!(read(&node.journald).active_events().len(), 1);
 
         node.log(ROOT, unit, name, end);
-        assert_eq!(read(&node.journald).standing().len(), 0);
+        assert_eq!(read(&node.journald).active_events().len(), 0);
 
         node.log_and_exit(ROOT, unit, name, alarm);
-        assert_eq!(read(&node.journald).standing().len(), 1);
+        assert_eq!(read(&node.journald).active_events().len(), 1);
     }
 }
 

@@ -38,7 +38,7 @@ pub struct OneOrMany {
 }
 
 /// Reads one line, which is one entry.
-pub fn one(line: &str) -> Result<OneOrMany, Unreadable> {
+pub fn parse_line(line: &str) -> Result<OneOrMany, Unreadable> {
     if line.len() > MAX_LINE_BYTES {
         return Err(Unreadable::foreign(line));
     }
@@ -60,10 +60,10 @@ pub fn parse(text: &str) -> Result<Parsed<Journal>, Unreadable> {
     let mut journal = Journal::default();
     let mut bad_lines = BadLines::default();
     for line in lines(text).filter(|line| !line.is_blank() && line.text != NO_ENTRIES) {
-        match one(line.text) {
-            Ok(one) => {
-                journal.count(one.time, one.event.is_some());
-                journal.events.extend(one.event);
+        match parse_line(line.text) {
+            Ok(entry) => {
+                journal.count(entry.time, entry.event.is_some());
+                journal.events.extend(entry.event);
             }
             Err(error) => {
                 journal.entries_unreadable += 1;

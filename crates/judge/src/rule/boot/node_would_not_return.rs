@@ -122,8 +122,8 @@ fn network_problem(
     let is_read = has_pending_file(node);
     // The boot fact is read more slowly, and can still list a file that was just applied.
     let is_whole = node.fact(Family::Interfaces).is_some_and(|fact| {
-        let standing = fact.standing();
-        standing.known && standing.problems.is_empty()
+        let read_state = fact.read_state();
+        read_state.known && read_state.problems.is_empty()
     });
     if !is_read && !is_whole && node.boot().and_then(|boot| boot.network_pending) == Some(true) {
         let description = "a pending network change cannot be read (interfaces.new)";

@@ -432,7 +432,7 @@ fn differing_value<'a, T: PartialEq>(file: &T, reports: &'a [T]) -> Option<&'a T
 }
 
 fn is_whole(fact: &Fact) -> bool {
-    fact.standing().problems.is_empty()
+    fact.read_state().problems.is_empty()
 }
 
 /// Returns the addresses of all the node's interfaces, or `None` if any of them is unknown.

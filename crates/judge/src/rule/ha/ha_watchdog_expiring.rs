@@ -43,8 +43,8 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     }
 
-    let standing = journal.standing();
-    let Some(last) = standing.into_iter().rfind(|event| event.is_alarm()) else {
+    let active_events = journal.active_events();
+    let Some(last) = active_events.into_iter().rfind(|event| event.is_alarm()) else {
         return Vec::new();
     };
     if let Some(at) = last.time

@@ -143,7 +143,7 @@ fn has_task_to_wait_for(node: &FreshNode<'_>, tasks: &Tasks, moving: &[state::Gu
 
     current.iter().any(|task| {
         let is_own = moving.iter().any(|guest| Some(guest.id) == task.guest());
-        task.migrated_guest().is_some() || (is_own && task.kind.minds_a_reboot())
+        task.migrated_guest().is_some() || (is_own && task.kind.is_harmed_by_reboot())
     })
 }
 

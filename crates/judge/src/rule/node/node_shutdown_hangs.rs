@@ -75,7 +75,7 @@ fn finding(node: &FreshNode<'_>) -> Option<Finding> {
 fn longest_pause_ms(node: &FreshNode<'_>) -> i64 {
     let mut longest_ms = PAUSE_MS;
     for task in running_tasks(node) {
-        if !task.kind.minds_a_reboot() || node.age_ms(task.started) < WORKS_AFTER_MS {
+        if !task.kind.is_harmed_by_reboot() || node.age_ms(task.started) < WORKS_AFTER_MS {
             continue;
         }
         if task.kind.is_migration() {

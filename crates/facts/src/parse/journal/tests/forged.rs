@@ -2,11 +2,11 @@
 
 use super::catalogue::entry;
 use crate::journal::Meaning;
-use crate::parse::journal::one;
+use crate::parse::journal::parse_line;
 
 #[track_caller]
 fn assert_no_meaning(sender: &str, message: &str) {
-    let event = one(&entry(sender, message)).unwrap().event;
+    let event = parse_line(&entry(sender, message)).unwrap().event;
     let meaning = event.and_then(|event| event.meaning);
     let is_harmless = meaning.is_none() || meaning == Some(Meaning::NotOfHost);
     assert!(is_harmless || (meaning == Some(Meaning::HungTask) && message.starts_with("INFO: task ")), "{message}");
@@ -94,7 +94,7 @@ fn trusted_fields_must_confirm_the_sender() {
             "Rebooting."
         };
         let line = format!(r#"{{"SYSLOG_IDENTIFIER":"{name}","MESSAGE":"{message}",{fields}}}"#);
-        assert_eq!(one(&line).unwrap().event.is_some(), counts, "{line}");
+        assert_eq!(parse_line(&line).unwrap().event.is_some(), counts, "{line}");
     }
 }
 
@@ -167,7 +167,7 @@ fn mounts_are_not_taken_for_services() {
         "tmp-Rebooting.mount: Deactivated successfully.",
     ] {
         assert_eq!(
-            one(&entry("systemd[1]", message)).unwrap().event,
+            parse_line(&entry("systemd[1]", message)).unwrap().event,
             None,
             "{message}"
         );

@@ -121,7 +121,7 @@ fn non_journal_text_gives_specific_errors() {
     assert_eq!(parse(none), Err(Unreadable::tool_failed(none)));
     assert!(parse("{\"MESSAGE\":").is_err());
     assert_eq!(read("-- No entries --\n").value.entries_read, 0);
-    assert!(one("").is_err());
+    assert!(parse_line("").is_err());
 }
 
 #[test]
