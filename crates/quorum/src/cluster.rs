@@ -229,8 +229,8 @@ impl Voters {
     }
 
     /// Whether corosync's `last_man_standing_window` timer is running on any node.
-    pub fn window_runs(&self) -> bool {
-        self.voters.values().any(Voter::window_runs)
+    pub fn is_lms_timer_running(&self) -> bool {
+        self.voters.values().any(Voter::is_lms_timer_running)
     }
 
     /// The partitions, ordered by their lowest node.

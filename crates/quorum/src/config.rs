@@ -131,7 +131,7 @@ pub enum Note {
 }
 
 /// A configuration that corosync rejects, or whose nodes cannot be determined from the file. See
-/// [`BadQuorumConfig::is_corosyncs`].
+/// [`BadQuorumConfig::is_rejected_by_corosync`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadQuorumConfig {
     #[error("it has no nodelist; list every node with its nodeid")]
@@ -180,7 +180,7 @@ pub enum BadQuorumConfig {
 impl BadQuorumConfig {
     /// Whether corosync itself rejects the file. If not, corosync may start, but the file alone
     /// does not determine the nodes.
-    pub fn is_corosyncs(&self) -> bool {
+    pub fn is_rejected_by_corosync(&self) -> bool {
         !matches!(self, Self::NoNodes | Self::NodeIdMadeAtStart { .. })
     }
 }

@@ -34,7 +34,7 @@ pub enum QuorumReason {
     Tie {
         votes: u32,
         of: u32,
-        goes_on: bool,
+        wins: bool,
     },
 }
 
@@ -77,8 +77,8 @@ impl fmt::Display for QuorumReason {
                     "wait_for_all holds it back until all {of} are there at once"
                 )
             }
-            Self::Tie { votes, of, goes_on } => {
-                let lets = if *goes_on { "lets" } else { "does not let" };
+            Self::Tie { votes, of, wins } => {
+                let lets = if *wins { "lets" } else { "does not let" };
                 write!(
                     f,
                     "{votes} of {of} votes{separator} auto_tie_breaker {lets} this half keep quorum"

@@ -60,7 +60,7 @@ pub struct Voter {
     /// than one vote.
     last_man_standing: bool,
     /// Whether the `last_man_standing_window` timer is running.
-    window_runs: bool,
+    is_lms_timer_running: bool,
     /// The lowest and highest member when quorum was last reached by votes.
     lowest: Option<NodeId>,
     highest: Option<NodeId>,
@@ -94,7 +94,7 @@ impl Voter {
             quorate: false,
             waits_for_all: config.wait_for_all,
             last_man_standing: config.last_man_standing,
-            window_runs: false,
+            is_lms_timer_running: false,
             lowest: None,
             highest: None,
             members: BTreeSet::new(),
@@ -135,8 +135,8 @@ impl Voter {
         &self.reason
     }
 
-    pub(crate) fn window_runs(&self) -> bool {
-        self.window_runs
+    pub(crate) fn is_lms_timer_running(&self) -> bool {
+        self.is_lms_timer_running
     }
 
     /// Handles the start of a new membership (corosync's `votequorum_sync_init`).
@@ -159,7 +159,7 @@ impl Voter {
             && self.config.auto_tie_breaker.is_some()
             && self.is_member(self.lowest);
         if self.last_man_standing && (has_shrunk_with_quorum || may_win_tie) {
-            self.window_runs = true;
+            self.is_lms_timer_running = true;
         }
 
         self.previous_members = std::mem::replace(&mut self.members, members.clone());
@@ -221,7 +221,7 @@ impl Voter {
 
         if self.last_man_standing && info.votes > 1 {
             self.last_man_standing = false;
-            self.window_runs = false;
+            self.is_lms_timer_running = false;
         }
         if old != Some(new) || info.sender == self.id || info.flags.first {
             self.recount(needed, expect);
@@ -241,7 +241,7 @@ impl Voter {
     /// Handles the expiry of the last-man-standing timer, which starts when a node is lost
     /// (corosync's `votequorum_last_man_standing_timer_fn`).
     pub(crate) fn window_passes(&mut self) {
-        if std::mem::take(&mut self.window_runs) && self.quorate {
+        if std::mem::take(&mut self.is_lms_timer_running) && self.quorate {
             self.recount(VotesNeeded::MayFall, ExpectedVotes::Members);
         }
     }
@@ -456,7 +456,7 @@ impl Voter {
             QuorumReason::Tie {
                 votes: total,
                 of: expected,
-                goes_on: wins_tie,
+                wins: wins_tie,
             }
         } else {
             QuorumReason::TooFew {

@@ -279,7 +279,7 @@ impl Present {
 
     fn resume(&self, seen: &ObservedMembership) -> Result<Voters, String> {
         let voters = Voters::resume(self.config.clone(), seen);
-        if voters.is_understood() {
+        if voters.is_reproducible() {
             return Ok(voters);
         }
         Err(format!(

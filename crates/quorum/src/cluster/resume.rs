@@ -29,7 +29,7 @@ impl Voters {
 
     /// Whether the simulation reproduces the observed quorum result when the same members form a
     /// membership again. If not, the result depends on hidden state and no prediction is possible.
-    pub fn is_understood(&self) -> bool {
+    pub fn is_reproducible(&self) -> bool {
         let Some(node) = self.voters.keys().next() else {
             return false;
         };
@@ -118,7 +118,7 @@ mod tests {
                 let followed = Voters::healthy(config.clone());
                 let resumed = Voters::resume(config, &observed(&followed, 1));
                 assert_eq!(resumed.partitions(), followed.partitions());
-                assert!(resumed.is_understood());
+                assert!(resumed.is_reproducible());
                 for lost in 1..nodes {
                     let event = Event::Down(ids(lost + 1..=nodes));
                     let device = followed.config().qdevice.is_some();
@@ -141,8 +141,8 @@ mod tests {
         seen.expected = 3;
         seen.needed = 2;
         let lowered = Voters::resume(config.clone(), &seen);
-        assert!(!lowered.is_understood());
+        assert!(!lowered.is_reproducible());
         seen.votes = seen.votes.into_iter().take(3).collect();
-        assert!(Voters::resume(config, &seen).is_understood());
+        assert!(Voters::resume(config, &seen).is_reproducible());
     }
 }

@@ -49,7 +49,7 @@ impl Voter {
             waits_for_all,
             last_man_standing: config.last_man_standing
                 && seen.votes.values().all(|votes| *votes <= 1),
-            window_runs: false,
+            is_lms_timer_running: false,
             lowest: members.first().copied().filter(|_| seen.quorate),
             highest: members.last().copied().filter(|_| seen.quorate),
             previous_members: members.clone(),
@@ -75,7 +75,7 @@ impl Voter {
             QuorumReason::Tie {
                 votes,
                 of,
-                goes_on: true,
+                wins: true,
             }
         } else if self.waits_for_all && enough {
             QuorumReason::WaitsForAll { votes, of, needed }

@@ -72,7 +72,7 @@ struct Chapter {
 #[derive(Debug, Clone)]
 struct Life {
     chapters: Vec<Chapter>,
-    window_runs: bool,
+    is_lms_timer_running: bool,
 }
 
 impl Life {
@@ -237,10 +237,10 @@ impl Dumb {
         };
         let mut life = Life {
             chapters: Vec::new(),
-            window_runs: false,
+            is_lms_timer_running: false,
         };
         life.chapters.push(self.judge(&life, question, true));
-        life.window_runs = self.window_starts(&life, &alone, &alone);
+        life.is_lms_timer_running = self.window_starts(&life, &alone, &alone);
         self.lives.insert(node, life);
         self.device_votes_for.remove(&node);
     }
@@ -316,7 +316,7 @@ impl Dumb {
             };
             after.insert(*node, self.judge(life, received, true));
             if starts {
-                self.lives.get_mut(node).unwrap().window_runs = true;
+                self.lives.get_mut(node).unwrap().is_lms_timer_running = true;
             }
         }
         self.believe_the_quorate(members, newcomer, &kept_quorum, &mut after);
@@ -447,7 +447,7 @@ impl Dumb {
     fn window_passes(&mut self) {
         for node in self.lives.keys().copied().collect::<Vec<_>>() {
             let life = self.lives.get_mut(&node).unwrap();
-            let ran = std::mem::take(&mut life.window_runs);
+            let ran = std::mem::take(&mut life.is_lms_timer_running);
             let now = life.now().clone();
             let met_uneven = now.members.iter().any(|node| self.config.votes[node] > 1);
             if ran && now.quorate && !met_uneven {

@@ -69,7 +69,7 @@ fn follow<E: std::fmt::Display>(
             clusters = each(&clusters, |cluster| play(cluster, event))
                 .map_err(|error| (record.after, format!("{event}: {error}")))?;
         }
-        if clusters.iter().any(Voters::window_runs) {
+        if clusters.iter().any(Voters::is_lms_timer_running) {
             clusters = each(&clusters, |cluster| play(cluster, &Event::WindowPasses))
                 .map_err(|error| (record.after, error.to_string()))?;
         }

@@ -603,7 +603,7 @@ fn check_start(node: &FreshNode<'_>, start: &NextStart, found: &mut Problems) {
 fn check_settings(node: &NodeName, conf: &CorosyncConf, running: &Running<'_>) -> Vec<Problem> {
     let mut problems = Vec::new();
     if let Err(why) = QuorumConfig::new(conf)
-        && why.is_corosyncs()
+        && why.is_rejected_by_corosync()
     {
         problems.push(Problem::Quorum(why));
     }
