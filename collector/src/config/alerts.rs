@@ -131,7 +131,7 @@ impl RouteRow {
             times: (!is_always).then_some(times),
             grouping: self.group,
             repeat_ms: (self.repeat_h > 0).then(|| i64::from(self.repeat_h) * 3_600_000),
-            tells_end: self.resolved,
+            sends_resolved: self.resolved,
         }
     }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use alerts::alert::{AlertStep, Mute, MuteRequest, NewMute, moment};
+use alerts::alert::{AlertStep, Mute, MuteRequest, NewMute, format_time};
 use health::element::Element;
 use judge::gate::{self, ReasonKind, RequestOutcome};
 use proto::v1;
@@ -55,7 +55,7 @@ impl AlertsService {
             MuteRequest::Begin(new) => {
                 let mut state = format!(
                     "muted until {}, unless it gets worse",
-                    moment(new.until_unix_ms)
+                    format_time(new.until_unix_ms)
                 );
                 if !new.reason.is_empty() {
                     state = format!("{state} ({})", new.reason);

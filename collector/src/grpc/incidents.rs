@@ -186,7 +186,7 @@ fn deliveries(alerts: &Alerts, incident: &Incident<'_>) -> Vec<v1::AlertDelivery
     }
     deliveries.sort_by_key(|delivery| delivery.at_unix_ms);
 
-    for pending in alerts.owed() {
+    for pending in alerts.pending() {
         let is_about_incident = incident
             .faults
             .iter()

@@ -43,7 +43,7 @@ pub(crate) fn messages(receivers: &[ReceiverHealth], view: &ClusterView) -> Vec<
     let mut messages = Vec::new();
     for health in receivers {
         messages.push(v1::Receiver {
-            pending: alerts(view).map(|alerts| alerts.owed_to(&health.name).count() as u64),
+            pending: alerts(view).map(|alerts| alerts.pending_for(&health.name).count() as u64),
             ..health.message()
         });
     }

@@ -509,7 +509,7 @@ impl Actor {
 
         // A previous actor for this cluster may have removed it from the list of clusters with
         // pending alerts.
-        let is_unlisted = view.alerts.owed().next().is_some()
+        let is_unlisted = view.alerts.pending().next().is_some()
             && !self.alert_news.borrow().0.contains(&view.cluster);
         if is_unlisted
             || !Arc::ptr_eq(&before.alerts, &view.alerts)

@@ -108,7 +108,7 @@ pub struct ClustersWithPendingAlerts(pub(crate) std::collections::BTreeSet<Clust
 
 impl ClustersWithPendingAlerts {
     pub(crate) fn update(&mut self, view: &ClusterView) {
-        if view.alerts.owed().next().is_some() {
+        if view.alerts.pending().next().is_some() {
             self.0.insert(view.cluster.clone());
         } else {
             self.0.remove(&view.cluster);

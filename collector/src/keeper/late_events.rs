@@ -3,7 +3,7 @@
 //! An event's time comes from its node's wall clock, corrected by the skew seen in reports and
 //! heartbeats. Until the skew is known, no event counts as late.
 
-use alerts::incident::late::{LATE_MS, LateLine, worth_telling};
+use alerts::incident::late::{LATE_MS, LateLine, reportable_event};
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::NodeName;
 use proto::v1;
@@ -27,7 +27,7 @@ impl LateEventKind {
         };
         // An event that cannot be parsed comes from a newer agent. It is still stored unchanged.
         let line: JournalEvent = serde_json::from_str(json).ok()?;
-        let (what, written_unix_ms) = worth_telling(&line)?;
+        let (what, written_unix_ms) = reportable_event(&line)?;
         let program = line.identifier.as_deref().unwrap_or("journal");
         Some(Self {
             what,

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::mem::{discriminant, take};
 use std::sync::Arc;
 
-use alerts::alert::{self, Alarm, AlertStep, Alerts, MessageKind, Owed};
+use alerts::alert::{self, Alarm, AlertStep, Alerts, MessageKind, PendingMessage};
 use alerts::incident::late::{self, LateLine};
 use alerts::incident::{FIRST_PROVISIONAL, FaultId, IncidentStep, IncidentTransition, Incidents};
 use judge::lease::{self, Leases};
@@ -95,7 +95,7 @@ impl PendingSteps {
         let mut alerts = provisional.waiting_alerts;
         alerts.retain(|transition| transition.step != AlertStep::WeekBegins);
         for transition in &mut alerts {
-            if let AlertStep::Owed(pending) = &mut transition.step {
+            if let AlertStep::Pending(pending) = &mut transition.step {
                 renumber(pending, &stored, &self.ahead);
             }
         }
@@ -220,11 +220,11 @@ impl PendingSteps {
     /// Drops the messages that are not pending, except for the first and the last of a thread.
     fn compact_alerts(&mut self) {
         let alerts = &self.alerts_ahead;
-        let pending = BTreeSet::from_iter(alerts.owed().map(|pending| pending.id));
+        let pending = BTreeSet::from_iter(alerts.pending().map(|pending| pending.id));
 
         let mut dropped = BTreeSet::new();
         for transition in &self.waiting_alerts {
-            if let AlertStep::Owed(alert) = &transition.step
+            if let AlertStep::Pending(alert) = &transition.step
                 && !pending.contains(&alert.id)
                 && alert.message.kind != MessageKind::Weekly
                 && !is_first_or_last_of_thread(alerts, alert)
@@ -238,7 +238,7 @@ impl PendingSteps {
     }
 }
 
-fn is_first_or_last_of_thread(alerts: &Alerts, alert: &Owed) -> bool {
+fn is_first_or_last_of_thread(alerts: &Alerts, alert: &PendingMessage) -> bool {
     let is_first = alert.message.kind == MessageKind::Opened;
     alert
         .to
@@ -248,7 +248,7 @@ fn is_first_or_last_of_thread(alerts: &Alerts, alert: &Owed) -> bool {
 }
 
 /// Replaces the provisional ids in a message. `head` stays: receivers know the thread by it.
-fn renumber(pending: &mut Owed, stored: &BTreeMap<FaultId, FaultId>, incidents: &Incidents) {
+fn renumber(pending: &mut PendingMessage, stored: &BTreeMap<FaultId, FaultId>, incidents: &Incidents) {
     let new = |id: &FaultId| *stored.get(id).unwrap_or(id);
     pending.members = pending.members.iter().map(new).collect();
 
@@ -308,7 +308,7 @@ mod tests {
             };
             steps.decide(flap.into_iter().map(transition).collect());
             let (kind, receiver) = (MessageKind::Again, "ops".to_owned());
-            let pending = AlertStep::Owed(Box::new(Owed {
+            let pending = AlertStep::Pending(Box::new(PendingMessage {
                 id,
                 to: [receiver.clone()].into(),
                 head: 1,
@@ -335,7 +335,7 @@ mod tests {
         incidents.iter().for_each(|step| stored.0.apply(step));
         alerts.iter().for_each(|step| stored.1.apply(step));
         assert_eq!(stored.0.open().count(), 1);
-        assert_eq!(stored.1.owed().count(), 0);
+        assert_eq!(stored.1.pending().count(), 0);
         assert_eq!(
             stored.1.thread("ops", 1),
             steps.alerts_ahead().thread("ops", 1)

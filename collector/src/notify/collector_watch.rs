@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alerts::alert::{
-    self, AlertInput, AlertStep, AlertTransition, Alerts, Grouping, Message, MessageKind, Owed,
+    self, AlertInput, AlertStep, AlertTransition, Alerts, Grouping, Message, MessageKind, PendingMessage,
     Policy, Route,
 };
 use alerts::incident::{Fault, FaultId, IncidentTransition, IncidentWatch};
@@ -157,7 +157,7 @@ impl CollectorWatch {
             times: None,
             grouping: Grouping::Incident,
             repeat_ms: Some(PROBE_EVERY_MS),
-            tells_end: true,
+            sends_resolved: true,
         };
         self.send(receiver, vec![route], input, |fault| {
             is_about(fault, receiver)
@@ -194,11 +194,11 @@ impl CollectorWatch {
             unix_ms: input.now.unix_ms,
         };
         let alerts = self.alerts();
-        let mut steps = alert::decide_without(muted, &alerts, policy, &alert_input);
+        let mut steps = alert::decide_with_muted(muted, &alerts, policy, &alert_input);
 
         // The planner does not know the incidents of a stand-in, and would call them resolved.
         steps.retain(|transition| match &transition.step {
-            AlertStep::Owed(pending) => is_own(&pending.message),
+            AlertStep::Pending(pending) => is_own(&pending.message),
             _ => true,
         });
         self.steps.decide_alerts(steps);
@@ -216,7 +216,7 @@ impl CollectorWatch {
 
                 let detail = "the store is back; a new alert follows if the fault persists";
                 let headline = format!("handed over: {}", thread.last.text.headline);
-                let pending = Owed {
+                let pending = PendingMessage {
                     id: self.alerts().next_message(),
                     to: BTreeSet::from([receiver.clone()]),
                     head,
@@ -231,13 +231,13 @@ impl CollectorWatch {
                         ..Message::clone(&thread.last)
                     },
                 };
-                self.record(AlertStep::Owed(Box::new(pending)), input.now.unix_ms);
+                self.record(AlertStep::Pending(Box::new(pending)), input.now.unix_ms);
             }
         }
     }
 
     fn drop_removed_receivers(&mut self, input: &WatchInput<'_>) {
-        for pending in self.alerts().owed() {
+        for pending in self.alerts().pending() {
             for receiver in pending.to.difference(&input.policy.receivers) {
                 let (id, receiver) = (pending.id, receiver.clone());
                 self.record(AlertStep::Overtaken { id, receiver }, input.now.unix_ms);

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use alerts::alert::{Alerts, Message, MessageId, MessageKind, Owed};
+use alerts::alert::{Alerts, Message, MessageId, MessageKind, PendingMessage};
 use alerts::incident::Number;
 use facts::identity::ClusterId;
 use judge::finding::Severity;
@@ -29,9 +29,9 @@ type Key = (Origin, MessageId, i64);
 pub(crate) struct NextMessage {
     pub(crate) cluster: Origin,
     /// The pending message whose key is used.
-    pub(crate) alert: Arc<Owed>,
+    pub(crate) alert: Arc<PendingMessage>,
     /// Older pending messages of the thread that this one stands for.
-    pub(super) replaced: Vec<Arc<Owed>>,
+    pub(super) replaced: Vec<Arc<PendingMessage>>,
     /// The newest content that was decided for the thread.
     pub(super) message: Message,
     /// Whether the end of the incident is pending too.
@@ -108,7 +108,7 @@ struct Queue<'a> {
 }
 
 impl Queue<'_> {
-    fn key(&self, alert: &Owed) -> Key {
+    fn key(&self, alert: &PendingMessage) -> Key {
         (self.cluster.cloned(), alert.id, alert.message.at_unix_ms)
     }
 }
@@ -162,7 +162,7 @@ impl Outbox {
     ///
     /// The result has the key of the newest one that notifies. An earlier attempt may have arrived
     /// unconfirmed, and a receiver that drops repeated keys must not drop the worse news.
-    fn merged(&self, queue: Queue<'_>, oldest: &Arc<Owed>) -> NextMessage {
+    fn merged(&self, queue: Queue<'_>, oldest: &Arc<PendingMessage>) -> NextMessage {
         let (mut alert, mut replaced) = (Arc::clone(oldest), Vec::new());
         let (mut content, mut kind) = (&oldest.message, oldest.message.kind);
         let mut is_over = false;
@@ -222,8 +222,8 @@ impl Outbox {
             .collect()
     }
 
-    fn pending<'a>(&'a self, queue: Queue<'a>) -> impl Iterator<Item = &'a Arc<Owed>> {
-        let pending = queue.alerts.owed_to(&self.receiver);
+    fn pending<'a>(&'a self, queue: Queue<'a>) -> impl Iterator<Item = &'a Arc<PendingMessage>> {
+        let pending = queue.alerts.pending_for(&self.receiver);
         pending.filter(move |alert| queue.is_sending && !self.settled.contains(&queue.key(alert)))
     }
 
@@ -231,12 +231,12 @@ impl Outbox {
     fn heads<'a>(
         &'a self,
         views: &'a [Arc<ClusterView>],
-    ) -> impl Iterator<Item = (Place, Queue<'a>, &'a Arc<Owed>)> {
+    ) -> impl Iterator<Item = (Place, Queue<'a>, &'a Arc<PendingMessage>)> {
         queues(&self.own, views).filter_map(move |queue| self.head(queue))
     }
 
     /// Returns the first pending message of the queue's most urgent thread.
-    fn head<'a>(&'a self, queue: Queue<'a>) -> Option<(Place, Queue<'a>, &'a Arc<Owed>)> {
+    fn head<'a>(&'a self, queue: Queue<'a>) -> Option<(Place, Queue<'a>, &'a Arc<PendingMessage>)> {
         let mut threads = BTreeMap::new();
         for alert in self.pending(queue) {
             let thread = threads.entry(alert.head);
@@ -250,7 +250,7 @@ impl Outbox {
             .min_by_key(|(place, _, alert)| (*place, alert.id))
     }
 
-    fn place(&self, queue: Queue<'_>, alert: &Owed, priority: Priority) -> Place {
+    fn place(&self, queue: Queue<'_>, alert: &PendingMessage, priority: Priority) -> Place {
         let demotion = self.demoted.get(&(queue.cluster.cloned(), alert.head));
         let turn = demotion.map_or(0, |demotion| demotion.turn);
         (if self.goes_by_turn { turn } else { 0 }, priority, turn)
@@ -264,10 +264,10 @@ impl Outbox {
     }
 
     /// Returns the pending messages that are obsolete and need not be sent.
-    pub(super) fn overtaken(&self, views: &[Arc<ClusterView>]) -> Vec<(Origin, Arc<Owed>)> {
+    pub(super) fn superseded(&self, views: &[Arc<ClusterView>]) -> Vec<(Origin, Arc<PendingMessage>)> {
         let mut all = Vec::new();
         for queue in queues(&self.own, views).filter(|queue| queue.is_sending) {
-            for alert in queue.alerts.overtaken(&self.receiver) {
+            for alert in queue.alerts.superseded(&self.receiver) {
                 if !self.settled.contains(&queue.key(alert)) {
                     all.push((queue.cluster.cloned(), Arc::clone(alert)));
                 }
@@ -279,7 +279,7 @@ impl Outbox {
     pub(crate) fn settle<'a>(
         &mut self,
         cluster: impl Into<Option<&'a ClusterId>>,
-        alert: &Owed,
+        alert: &PendingMessage,
         receipt: Option<&str>,
     ) {
         let cluster = cluster.into().cloned();
@@ -332,13 +332,13 @@ impl Outbox {
         self.settled.retain(|(cluster, id, at)| {
             queues.get(&cluster.as_ref()).is_some_and(|queue| {
                 let is_to_come = *id >= queue.on_disk.next_message();
-                is_to_come || queue.on_disk.owes(*id, *at, receiver)
+                is_to_come || queue.on_disk.is_pending(*id, *at, receiver)
             })
         });
 
         self.demoted.retain(|(cluster, _), _| {
             let queue = queues.get(&cluster.as_ref());
-            queue.is_some_and(|queue| queue.alerts.owed_to(receiver).next().is_some())
+            queue.is_some_and(|queue| queue.alerts.pending_for(receiver).next().is_some())
         });
 
         self.receipts.retain(|(cluster, head), _| {

@@ -156,7 +156,7 @@ impl SelfCheck {
 fn waits_with_critical_alert(views: &[Arc<ClusterView>], receiver: &str) -> bool {
     views
         .iter()
-        .flat_map(|view| view.alerts.owed())
+        .flat_map(|view| view.alerts.pending())
         .any(|alert| alert.message.severity == Severity::Critical && alert.to.contains(receiver))
 }
 
@@ -292,7 +292,7 @@ mod tests {
         tokio::spawn(check.clone().run(None, "collector", "b"));
         sleep(Duration::from_secs(180)).await;
         let keeper = keepers.keeper(&cluster).await.unwrap();
-        let alert = Arc::clone(keeper.view().alerts.owed().next().unwrap());
+        let alert = Arc::clone(keeper.view().alerts.pending().next().unwrap());
         let delivered = AlertStep::Delivered {
             id: alert.id,
             receiver: "up".to_owned(),
@@ -302,7 +302,7 @@ mod tests {
         let pending = || {
             let alerts = own.borrow().alerts();
             ["down", "up"].map(|receiver| {
-                let all = alerts.owed_to(receiver);
+                let all = alerts.pending_for(receiver);
                 let of_thread = all.filter(|one| one.thread() == alert.thread());
                 Vec::from_iter(of_thread.map(|one| one.message.kind))
             })

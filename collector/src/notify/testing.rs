@@ -80,7 +80,7 @@ pub(super) fn policy(receivers: &[&str]) -> Policy {
         times: None,
         grouping: Grouping::Incident,
         repeat_ms: None,
-        tells_end: true,
+        sends_resolved: true,
     };
     Policy {
         receivers: names(),

@@ -455,7 +455,7 @@ fn samples_are_marked_as_tests() {
         assert_eq!(message.rule, name.name);
     }
     assert_eq!(
-        alerts::alert::moment(BEGAN_UNIX_MS),
+        alerts::alert::format_time(BEGAN_UNIX_MS),
         "2026-11-22 14:03:22 UTC"
     );
 }

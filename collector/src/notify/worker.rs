@@ -9,7 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use alerts::alert::{AlertInput, AlertStep, Message, MessageId, MessageKind, Owed};
+use alerts::alert::{AlertInput, AlertStep, Message, MessageId, MessageKind, PendingMessage};
 use facts::identity::ClusterId;
 use health::state::votes;
 use judge::finding::Severity;
@@ -163,7 +163,7 @@ impl<S: RequestSender> Worker<S> {
         let own = self.health.collector.borrow().alerts();
         state.outbox.set_own_alerts(own);
 
-        for (cluster, alert) in state.outbox.overtaken(&views) {
+        for (cluster, alert) in state.outbox.superseded(&views) {
             self.skip(state, &cluster, &alert).await;
         }
 
@@ -389,7 +389,7 @@ impl<S: RequestSender> Worker<S> {
             .remove(&(next.cluster.clone(), next.alert.id));
     }
 
-    async fn skip(&self, state: &mut WorkerState, cluster: &Origin, alert: &Owed) {
+    async fn skip(&self, state: &mut WorkerState, cluster: &Origin, alert: &PendingMessage) {
         state.outbox.settle(cluster, alert, None);
         state.refusals.remove(&(cluster.clone(), alert.id));
         let (id, receiver) = (alert.id, self.receiver.name.clone());
@@ -535,7 +535,7 @@ impl<S: RequestSender> Worker<S> {
 }
 
 /// Returns the key of an incident's first thread, or of a later one that a worsening has started.
-fn thread_key(alert: &Owed, number: u32) -> String {
+fn thread_key(alert: &PendingMessage, number: u32) -> String {
     match number {
         0 => alert.thread(),
         number => format!("{}-worse-{number}", alert.thread()),

@@ -90,7 +90,7 @@ pub(super) struct Agent {
     phase: u64,
     authority: Option<v1::Authority>,
     /// The number of events due to be generated. Fractions carry over.
-    owed: f64,
+    pending: f64,
     counted: Counted,
     flaps_until: Option<Instant>,
     /// The number of link flaps dropped since the start. Reported in heartbeats, as a real agent
@@ -136,7 +136,7 @@ impl Agent {
                 .collect(),
             phase: fastrand::u16(..).into(),
             authority: None,
-            owed: 0.0,
+            pending: 0.0,
             counted: Counted::default(),
             flaps_until: None,
             left_out: 0,
@@ -375,7 +375,7 @@ impl Agent {
         if self.part.is_changing.load(Ordering::Relaxed)
             && fastrand::u64(..100) < HEARTBEAT.as_secs()
         {
-            self.owed += 1.0;
+            self.pending += 1.0;
             self.send_event(course)?;
             self.move_cable(course)?;
         }
@@ -418,9 +418,9 @@ impl Agent {
     }
 
     fn send_event(&mut self, course: &mut Course) -> Result<()> {
-        self.owed += self.part.events_per_second * EVENT_TICK.as_secs_f64();
-        while self.owed >= 1.0 {
-            self.owed -= 1.0;
+        self.pending += self.part.events_per_second * EVENT_TICK.as_secs_f64();
+        while self.pending >= 1.0 {
+            self.pending -= 1.0;
             if self.spool.add_event() {
                 self.counted.events_made += 1;
             } else {

@@ -100,7 +100,7 @@ impl KeeperState {
             AlertStep::Delivered { id, receiver, .. }
             | AlertStep::GivenUp { id, receiver, .. }
             | AlertStep::Overtaken { id, receiver } => alerts
-                .owed()
+                .pending()
                 .any(|pending| pending.id == *id && pending.to.contains(receiver)),
             _ => false,
         }

@@ -27,7 +27,7 @@ fn policy() -> Arc<Policy> {
         times: None,
         grouping: Grouping::Incident,
         repeat_ms: None,
-        tells_end: true,
+        sends_resolved: true,
     };
     Arc::new(Policy {
         receivers,
@@ -81,7 +81,7 @@ fn goes_on(harness: &mut KeeperHarness, stream: StreamId, revision: u64, ms: u64
 }
 
 fn pending(alerts: &Alerts, receiver: &str) -> Vec<(u64, MessageKind)> {
-    let pending = alerts.owed_to(receiver);
+    let pending = alerts.pending_for(receiver);
     pending
         .map(|pending| (pending.id, pending.message.kind))
         .collect()
@@ -104,7 +104,7 @@ fn alert_stays_pending_until_delivered() {
     for receiver in ["mail", "slack"] {
         assert_eq!(pending(&alerts, receiver), [(1, MessageKind::Opened)]);
     }
-    let message = &alerts.owed().next().unwrap().message;
+    let message = &alerts.pending().next().unwrap().message;
     expect!["bond0 of pve-01 runs on 1 of 2 ports: eno2 is down"]
         .assert_eq(&message.text.to_string());
     expect!["pve-01: eno2: MII status down"].assert_eq(&message.evidence.join("\n"));
@@ -231,7 +231,7 @@ fn slow_ledger_does_not_resend_delivered_alerts() {
         next.map(|next| (next.alert.id, next.is_recorded))
     };
     assert_eq!(next(&mut harness, &mut outbox), Some((1, false)));
-    let pending = Arc::clone(harness.view().alerts.owed().next().unwrap());
+    let pending = Arc::clone(harness.view().alerts.pending().next().unwrap());
     outbox.settle(&cluster(), &pending, Some("1"));
     arrives(&mut harness, 1, "mail");
     assert_eq!(next(&mut harness, &mut outbox), None);
@@ -283,12 +283,12 @@ fn alerts_without_a_ledger_are_added_to_the_stored_ones() {
     let (mut before, _) = alerted(Arc::new(Memory::new()));
     let stored = before.view();
     let (mut harness, stream) = alerted_without_ledger(Arc::clone(&before.ledger));
-    let kinds = |view: &ClusterView| Vec::from_iter(view.alerts.owed().map(|one| one.message.kind));
+    let kinds = |view: &ClusterView| Vec::from_iter(view.alerts.pending().map(|one| one.message.kind));
     let view = harness.view();
     assert_eq!(view.leases, None);
     assert_eq!(open_bonds(&view).len(), 1);
     assert_eq!(kinds(&view), [Opened]);
-    let threads = [&stored, &view].map(|view| view.alerts.owed().next().unwrap().thread());
+    let threads = [&stored, &view].map(|view| view.alerts.pending().next().unwrap().thread());
     assert_ne!(threads[0], threads[1]);
 
     harness.unstick();
@@ -303,7 +303,7 @@ fn alerts_without_a_ledger_are_added_to_the_stored_ones() {
     harness.say(stream, report(2, facts));
     goes_on(&mut harness, stream, 2, 40_000);
     let view = harness.view();
-    let ended = view.alerts.owed().filter(|one| one.message.kind == Over);
+    let ended = view.alerts.pending().filter(|one| one.message.kind == Over);
     assert_eq!(Vec::from_iter(ended.map(|one| one.thread())), threads);
 }
 

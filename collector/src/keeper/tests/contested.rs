@@ -22,7 +22,7 @@ fn policy() -> Arc<Policy> {
         times: None,
         grouping: Grouping::Incident,
         repeat_ms: None,
-        tells_end: true,
+        sends_resolved: true,
     };
     Arc::new(Policy {
         receivers,

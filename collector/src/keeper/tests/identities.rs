@@ -15,7 +15,7 @@ fn harness() -> KeeperHarness {
         times: None,
         grouping: Grouping::Incident,
         repeat_ms: None,
-        tells_end: true,
+        sends_resolved: true,
     };
     let mut harness = KeeperHarness::new();
     harness.state.set_policy(Arc::new(Policy {
@@ -31,7 +31,7 @@ fn harness() -> KeeperHarness {
 fn messages_after(harness: &mut KeeperHarness, seconds: u64) -> Vec<MessageKind> {
     harness.advance(seconds * 1_000);
     let alerts = harness.view().alerts;
-    alerts.owed().map(|pending| pending.message.kind).collect()
+    alerts.pending().map(|pending| pending.message.kind).collect()
 }
 
 /// Opens one stream for each instance id.

@@ -151,7 +151,7 @@ pub(super) fn alerts_owed(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_
     each(snapshot, lines, |cluster| {
         cluster
             .is_read()
-            .then(|| cluster.view.alerts.owed().count())
+            .then(|| cluster.view.alerts.pending().count())
     });
 }
 

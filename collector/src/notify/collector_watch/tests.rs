@@ -52,7 +52,7 @@ impl Harness {
     }
 
     fn deliver(&mut self) {
-        for pending in self.watch.alerts().owed() {
+        for pending in self.watch.alerts().pending() {
             let receiver = pending.to.first().unwrap().clone();
             let message = for_delivery(&pending.message);
             assert_eq!(message.incident, 0);

@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use alerts::alert::{AlertTransition, Message, Owed};
+use alerts::alert::{AlertTransition, Message, PendingMessage};
 use alerts::incident::Number;
 use tokio::time::sleep;
 
@@ -147,7 +147,7 @@ impl Chat for LoggingChat {
 type Pending = (u32, Number, MessageKind, Severity);
 
 fn step(id: MessageId, (_, incident, kind, severity): Pending) -> AlertStep {
-    AlertStep::Owed(Box::new(Owed {
+    AlertStep::Pending(Box::new(PendingMessage {
         id,
         to: [RECEIVER.to_owned()].into(),
         head: incident,

@@ -8,18 +8,18 @@ use super::planner::{AlertInput, Update, updates};
 use super::policy::Policy;
 use super::progress::progress;
 use super::weekly::weekly;
-use super::{AlertStep, AlertTransition, Alerts, Owed};
+use super::{AlertStep, AlertTransition, Alerts, PendingMessage};
 use crate::incident::FaultId;
 
 /// Returns the next changes to the alert state. Applying them can make more changes due, so call
 /// this until it returns none.
 pub fn decide(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Vec<AlertTransition> {
     let muted = alerts.muted_faults(input.incidents, input.findings, input.unix_ms);
-    decide_without(&muted, alerts, policy, input)
+    decide_with_muted(&muted, alerts, policy, input)
 }
 
 /// Like [`decide`], but the caller says which faults are muted.
-pub fn decide_without(
+pub fn decide_with_muted(
     muted: &BTreeSet<FaultId>,
     alerts: &Alerts,
     policy: &Policy,
@@ -41,7 +41,7 @@ pub fn decide_without(
 
     steps.extend(give_up_overdue(alerts, input.incidents, input.unix_ms));
     for (message, id) in messages.into_iter().zip(alerts.next_message()..) {
-        steps.push(AlertStep::Owed(Box::new(Owed { id, ..message })));
+        steps.push(AlertStep::Pending(Box::new(PendingMessage { id, ..message })));
     }
 
     let at_unix_ms = input.unix_ms;
@@ -57,7 +57,7 @@ fn incident_messages(
     alerts: &Alerts,
     policy: &Policy,
     input: &AlertInput<'_>,
-) -> Vec<Owed> {
+) -> Vec<PendingMessage> {
     let groups = input.incidents.groups(input.findings);
     let page = &policy.page;
 
@@ -71,13 +71,13 @@ fn incident_messages(
 }
 
 /// Adds `update` to the messages. Identical updates for several receivers become one message.
-fn add_update(messages: &mut Vec<Owed>, receiver: &str, update: Update) {
-    if let Some(same) = messages.iter_mut().find(|owed| update.is_same_as(owed)) {
+fn add_update(messages: &mut Vec<PendingMessage>, receiver: &str, update: Update) {
+    if let Some(same) = messages.iter_mut().find(|queued| update.is_same_as(queued)) {
         same.to.insert(receiver.to_owned());
         return;
     }
 
-    messages.push(Owed {
+    messages.push(PendingMessage {
         id: 0,
         to: BTreeSet::from([receiver.to_owned()]),
         head: update.head,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{MessageKind, Owed};
+use super::{MessageKind, PendingMessage};
 use crate::incident::FaultId;
 
 /// The number of faults whose deliveries are remembered. The newest are kept.
@@ -26,7 +26,7 @@ pub struct AlertDelivery {
 pub(super) struct Deliveries(BTreeMap<FaultId, Vec<AlertDelivery>>);
 
 impl Deliveries {
-    pub(super) fn add(&mut self, pending: &Owed, delivery: &AlertDelivery) {
+    pub(super) fn add(&mut self, pending: &PendingMessage, delivery: &AlertDelivery) {
         for fault in &pending.members {
             let all = self.0.entry(*fault).or_default();
             if all.len() >= MAX_MESSAGES {

@@ -1,6 +1,6 @@
 //! Decides when an alert about an incident is sent: at once, after a delay, or never.
 
-use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, Owed};
+use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, PendingMessage};
 use crate::incident::{Fault, Incidents, is_recent};
 use health::state::Harm;
 use judge::finding::{Finding, Severity};
@@ -81,7 +81,7 @@ pub(super) fn give_up_overdue(
     incidents: &Incidents,
     now: i64,
 ) -> impl Iterator<Item = AlertStep> {
-    let overdue = alerts.owed().filter(move |pending| {
+    let overdue = alerts.pending().filter(move |pending| {
         now > pending.message.at_unix_ms.saturating_add(GIVEN_UP_AFTER_MS)
             && !is_about_open_critical(pending, incidents)
     });
@@ -95,7 +95,7 @@ pub(super) fn give_up_overdue(
     })
 }
 
-fn is_about_open_critical(pending: &Owed, incidents: &Incidents) -> bool {
+fn is_about_open_critical(pending: &PendingMessage, incidents: &Incidents) -> bool {
     pending
         .members
         .iter()
@@ -106,7 +106,7 @@ fn is_about_open_critical(pending: &Owed, incidents: &Incidents) -> bool {
 
 /// Returns whether a critical alert is pending, or still waits out its delay.
 pub fn has_unsent_critical(alerts: &Alerts, incidents: &Incidents, now: i64) -> bool {
-    let is_pending = alerts.owed().any(|pending| {
+    let is_pending = alerts.pending().any(|pending| {
         pending.message.severity == Severity::Critical && !pending.message.kind.is_end()
     });
 

@@ -189,7 +189,7 @@ impl Message {
     pub fn lines(&self) -> Vec<MessageLine> {
         let time_label = if self.kind.is_end() { "began" } else { "since" };
         let mut lines = vec![
-            MessageLine::new(time_label, moment(self.began_unix_ms)),
+            MessageLine::new(time_label, format_time(self.began_unix_ms)),
             MessageLine::new("quorum", self.quorum.clone()),
         ];
 
@@ -268,7 +268,7 @@ fn more_findings(count: usize) -> String {
 }
 
 /// Formats a Unix time in milliseconds as `2026-11-22 14:03:22 UTC`.
-pub fn moment(unix_ms: i64) -> String {
+pub fn format_time(unix_ms: i64) -> String {
     match Timestamp::from_millisecond(unix_ms) {
         Ok(at) => at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string(),
         Err(_) => "an invalid time".to_owned(),

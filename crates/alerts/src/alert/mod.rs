@@ -34,12 +34,12 @@ use judge::finding::Severity;
 use weekly::Week;
 
 pub use clock::CLOCK_TOLERANCE_MS;
-pub use decide::{decide, decide_without};
+pub use decide::{decide, decide_with_muted};
 pub use deliveries::AlertDelivery;
 pub use due::has_unsent_critical;
 pub use judge::text::format_duration;
 pub use message::{
-    Alarm, MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, moment,
+    Alarm, MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, format_time,
 };
 pub use mute::{Mute, MuteRefusal, MuteRequest, NewMute};
 pub use planner::AlertInput;
@@ -47,7 +47,7 @@ pub use policy::{Grouping, Policy, Route, Times};
 
 /// The limit of pending messages per receiver. More are created once some have been delivered.
 /// Critical messages have the same limit of their own, so that warnings cannot keep them out.
-pub const MAX_OWED: usize = 1_000;
+pub const MAX_PENDING: usize = 1_000;
 /// The limit of alarms that a thread remembers.
 const MAX_ALARMS: usize = 500;
 /// How long an ended message thread is kept. It exceeds both the time in which an incident can
@@ -70,7 +70,7 @@ impl AlertTransition {
     /// The id of the affected message, or 0 if the step is not about a message.
     pub fn message(&self) -> MessageId {
         match &self.step {
-            AlertStep::Owed(pending) => pending.id,
+            AlertStep::Pending(pending) => pending.id,
             AlertStep::Delivered { id, .. }
             | AlertStep::GivenUp { id, .. }
             | AlertStep::Overtaken { id, .. } => *id,
@@ -84,7 +84,7 @@ impl AlertTransition {
     /// The fault that started the affected message thread, if the step contains it.
     pub fn head(&self) -> Option<FaultId> {
         match &self.step {
-            AlertStep::Owed(pending) => Some(pending.head),
+            AlertStep::Pending(pending) => Some(pending.head),
             _ => None,
         }
     }
@@ -94,7 +94,7 @@ impl AlertTransition {
 #[serde(rename_all = "snake_case")]
 pub enum AlertStep {
     /// A new message is pending.
-    Owed(Box<Owed>),
+    Pending(Box<PendingMessage>),
     /// The message was delivered. `receipt` is the receiver's own id for it.
     Delivered {
         id: MessageId,
@@ -122,7 +122,7 @@ pub enum AlertStep {
 
 /// A pending message and its receivers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Owed {
+pub struct PendingMessage {
     pub id: MessageId,
     pub to: BTreeSet<String>,
     /// The fault that started the message thread. It identifies the thread.
@@ -166,7 +166,7 @@ pub struct Thread {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Alerts {
     last_message: MessageId,
-    owed: BTreeMap<MessageId, Arc<Owed>>,
+    pending: BTreeMap<MessageId, Arc<PendingMessage>>,
     threads: BTreeMap<(String, FaultId), Thread>,
     deliveries: Deliveries,
     mutes: Vec<Mute>,
@@ -178,7 +178,7 @@ pub struct Alerts {
     pub given_up: u64,
 }
 
-impl Owed {
+impl PendingMessage {
     /// Creates a message that is about no incident. It gets its id later.
     fn without_faults(to: BTreeSet<String>, head: FaultId, message: Message) -> Self {
         Self {
@@ -226,39 +226,39 @@ impl Alerts {
     }
 
     /// The messages that are pending for at least one receiver, oldest first.
-    pub fn owed(&self) -> impl Iterator<Item = &Arc<Owed>> {
-        self.owed.values()
+    pub fn pending(&self) -> impl Iterator<Item = &Arc<PendingMessage>> {
+        self.pending.values()
     }
 
     /// Whether the message with this id and timestamp is still pending for `receiver`.
-    pub fn owes(&self, id: MessageId, at_unix_ms: i64, receiver: &str) -> bool {
-        self.owed.get(&id).is_some_and(|pending| {
+    pub fn is_pending(&self, id: MessageId, at_unix_ms: i64, receiver: &str) -> bool {
+        self.pending.get(&id).is_some_and(|pending| {
             pending.message.at_unix_ms == at_unix_ms && pending.to.contains(receiver)
         })
     }
 
     /// The messages to send to `receiver`, in order. Omits changes and reminders that a newer
-    /// message in their thread supersedes; see [`Self::overtaken`].
-    pub fn owed_to(&self, receiver: &str) -> impl Iterator<Item = &Arc<Owed>> {
-        self.owed()
+    /// message in their thread supersedes; see [`Self::superseded`].
+    pub fn pending_for(&self, receiver: &str) -> impl Iterator<Item = &Arc<PendingMessage>> {
+        self.pending()
             .filter(move |pending| pending.to.contains(receiver))
-            .filter(move |pending| !self.is_overtaken(pending, receiver))
+            .filter(move |pending| !self.is_superseded(pending, receiver))
     }
 
     /// The pending messages for `receiver` that a newer one supersedes.
-    pub fn overtaken(&self, receiver: &str) -> impl Iterator<Item = &Arc<Owed>> {
-        self.owed()
+    pub fn superseded(&self, receiver: &str) -> impl Iterator<Item = &Arc<PendingMessage>> {
+        self.pending()
             .filter(move |pending| pending.to.contains(receiver))
-            .filter(move |pending| self.is_overtaken(pending, receiver))
+            .filter(move |pending| self.is_superseded(pending, receiver))
     }
 
-    fn is_overtaken(&self, pending: &Owed, receiver: &str) -> bool {
+    fn is_superseded(&self, pending: &PendingMessage, receiver: &str) -> bool {
         let kind = pending.message.kind;
         if !matches!(kind, MessageKind::Changed | MessageKind::Reminder) {
             return false;
         }
 
-        self.owed
+        self.pending
             .range(pending.id.saturating_add(1)..)
             .any(|(_, later)| later.head == pending.head && later.to.contains(receiver))
     }
@@ -291,7 +291,7 @@ impl Alerts {
         self.follow_clock(at);
 
         match &transition.step {
-            AlertStep::Owed(pending) => self.add_pending(pending, at),
+            AlertStep::Pending(pending) => self.add_pending(pending, at),
             AlertStep::Delivered {
                 id,
                 receiver,
@@ -313,9 +313,9 @@ impl Alerts {
         }
     }
 
-    fn add_pending(&mut self, pending: &Owed, at: i64) {
+    fn add_pending(&mut self, pending: &PendingMessage, at: i64) {
         self.last_message = self.last_message.max(pending.id);
-        self.owed.insert(pending.id, Arc::new(pending.clone()));
+        self.pending.insert(pending.id, Arc::new(pending.clone()));
         if pending.message.kind == MessageKind::Weekly {
             self.begin_week(at);
             return;
@@ -343,7 +343,7 @@ impl Alerts {
 
     /// Drops the threads that ended so long ago that their incidents cannot come back.
     fn forget_ended_threads(&mut self, at: i64) {
-        let heads = self.owed.values().map(|pending| pending.head);
+        let heads = self.pending.values().map(|pending| pending.head);
         let undelivered = LazyCell::new(|| heads.collect::<BTreeSet<_>>());
 
         self.threads.retain(|(_, head), thread| {
@@ -364,7 +364,7 @@ impl Alerts {
         });
     }
 
-    fn update_thread(&mut self, receiver: &str, pending: &Owed, message: &Arc<Message>, at: i64) {
+    fn update_thread(&mut self, receiver: &str, pending: &PendingMessage, message: &Arc<Message>, at: i64) {
         let key = (receiver.to_owned(), pending.head);
         let mut thread = Thread {
             members: pending.members.clone(),
@@ -420,7 +420,7 @@ impl Alerts {
         }
     }
 
-    fn record_delivery(&mut self, pending: &Owed, receiver: &str, at: i64, failure: Option<&str>) {
+    fn record_delivery(&mut self, pending: &PendingMessage, receiver: &str, at: i64, failure: Option<&str>) {
         let delivery = AlertDelivery {
             receiver: receiver.to_owned(),
             kind: pending.message.kind,
@@ -431,15 +431,15 @@ impl Alerts {
     }
 
     /// Removes `receiver` from a pending message. Returns the message if it was pending there.
-    fn remove_pending(&mut self, id: MessageId, receiver: &str) -> Option<Arc<Owed>> {
-        let pending = self.owed.get_mut(&id)?;
+    fn remove_pending(&mut self, id: MessageId, receiver: &str) -> Option<Arc<PendingMessage>> {
+        let pending = self.pending.get_mut(&id)?;
         if !Arc::make_mut(pending).to.remove(receiver) {
             return None;
         }
 
         let pending = Arc::clone(pending);
         if pending.to.is_empty() {
-            self.owed.remove(&id);
+            self.pending.remove(&id);
         }
         Some(pending)
     }

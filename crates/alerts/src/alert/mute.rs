@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AlertStep, Alerts, moment};
+use super::{AlertStep, Alerts, format_time};
 use crate::incident::{Fault, FaultId, Incident, Incidents, Number};
 use facts::name::NodeName;
 use health::element::Element;
@@ -239,7 +239,7 @@ pub struct NewMute {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MuteRefusal {
-    #[error("cannot mute until {}: the end must be in the future, at most 366 days away", moment(*.0))]
+    #[error("cannot mute until {}: the end must be in the future, at most 366 days away", format_time(*.0))]
     BadEnd(i64),
     #[error("{MAX_MUTES} incidents are muted already: end some with `quorate mute INCIDENT --end`")]
     TooMany,

@@ -7,7 +7,7 @@ use super::compose::Composer;
 use super::lead::{Lead, LeadSelector};
 use super::message::{Alarm, Message, MessageKind};
 use super::policy::Route;
-use super::{Alerts, MAX_OWED, Owed, Thread};
+use super::{Alerts, MAX_PENDING, PendingMessage, Thread};
 use crate::incident::{
     Fault, FaultGroup, FaultId, Incidents, Number, OUTLIVES_MS, RETURN_MS, is_recent,
 };
@@ -50,13 +50,13 @@ pub(super) struct Update {
 }
 
 impl Update {
-    /// Whether `owed` has the same content, whoever its receivers are.
-    pub(super) fn is_same_as(&self, owed: &Owed) -> bool {
-        self.head == owed.head
-            && self.members == owed.members
-            && self.group == owed.group
-            && self.ends_quietly == owed.ends_quietly
-            && self.message == owed.message
+    /// Whether `queued` has the same content, whoever its receivers are.
+    pub(super) fn is_same_as(&self, queued: &PendingMessage) -> bool {
+        self.head == queued.head
+            && self.members == queued.members
+            && self.group == queued.group
+            && self.ends_quietly == queued.ends_quietly
+            && self.message == queued.message
     }
 }
 
@@ -70,10 +70,10 @@ pub(super) fn updates(
     groups: &[FaultGroup<'_>],
     muted: &BTreeSet<FaultId>,
 ) -> Vec<Update> {
-    let mut pending = Vec::from_iter(alerts.owed());
-    pending.retain(|owed| owed.to.contains(receiver));
-    let critical = pending.iter().filter(|owed| is_critical(&owed.message));
-    if critical.count() >= MAX_OWED {
+    let mut pending = Vec::from_iter(alerts.pending());
+    pending.retain(|queued| queued.to.contains(receiver));
+    let critical = pending.iter().filter(|queued| is_critical(&queued.message));
+    if critical.count() >= MAX_PENDING {
         return Vec::new();
     }
 
@@ -108,7 +108,7 @@ pub(super) fn updates(
     };
 
     let mut updates = planner.plan(&selector.select(groups));
-    if pending.len() >= MAX_OWED {
+    if pending.len() >= MAX_PENDING {
         updates.retain(|update| is_critical(&update.message));
     }
     updates
@@ -281,7 +281,7 @@ impl Planner<'_> {
             head,
             members: target.leads.iter().map(|lead| lead.fault.id).collect(),
             group: target.group.clone(),
-            ends_quietly: !top.route.tells_end || top.fault.rule.input == RuleInput::LateEvents,
+            ends_quietly: !top.route.sends_resolved || top.fault.rule.input == RuleInput::LateEvents,
             message: self
                 .composer
                 .message(MessageKind::Opened, top, &target.leads),

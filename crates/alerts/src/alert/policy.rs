@@ -38,7 +38,7 @@ pub struct Route {
     /// The interval of reminders about an open incident. `None` disables them.
     pub repeat_ms: Option<i64>,
     /// Whether to send a message when an incident is resolved.
-    pub tells_end: bool,
+    pub sends_resolved: bool,
 }
 
 /// Selects which incidents share a message.

@@ -1,7 +1,7 @@
 //! The messages about a rollout. They form one thread, and go to the receivers of the weekly message.
 
 use super::message::{Message, MessageKind, printable};
-use super::{AlertInput, Alerts, Owed, Policy};
+use super::{AlertInput, Alerts, PendingMessage, Policy};
 use crate::incident::{FaultId, is_recent};
 
 /// A rollout's thread has its id above this one, which no fault reaches.
@@ -10,7 +10,7 @@ const FIRST_THREAD: FaultId = 1 << 60;
 const NEWS_MS: i64 = 3_600_000;
 
 /// Returns the latest news of the rollout, for the receivers that lack it.
-pub(super) fn progress(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Option<Owed> {
+pub(super) fn progress(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Option<PendingMessage> {
     let rollout = input.rollout?;
     let news = rollout.news.as_ref()?;
     if !is_recent(news.at_unix_ms, NEWS_MS, input.unix_ms) {
@@ -33,5 +33,5 @@ pub(super) fn progress(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>)
     if !policy.page.is_empty() {
         message.link = format!("{}/maintenance?cluster={}", policy.page, input.cluster_id);
     }
-    Some(Owed::without_faults(to, head, message))
+    Some(PendingMessage::without_faults(to, head, message))
 }

@@ -47,7 +47,7 @@ fn route(to: &[&str]) -> Route {
         times: None,
         grouping: Grouping::Incident,
         repeat_ms: None,
-        tells_end: true,
+        sends_resolved: true,
     }
 }
 
@@ -67,7 +67,7 @@ struct AlertHarness {
     /// The sent messages as (receiver, kind, fault).
     received: Vec<(String, MessageKind, Number)>,
     delivers: bool,
-    newly_pending: Vec<Owed>,
+    newly_pending: Vec<PendingMessage>,
     rollout: Option<Rollout>,
 }
 
@@ -249,14 +249,14 @@ impl AlertHarness {
             }
             for step in &steps {
                 self.alerts.apply(step);
-                if let AlertStep::Owed(pending) = &step.step {
+                if let AlertStep::Pending(pending) = &step.step {
                     self.receive(pending);
                 }
             }
         }
     }
 
-    fn receive(&mut self, pending: &Owed) {
+    fn receive(&mut self, pending: &PendingMessage) {
         self.newly_pending.push(pending.clone());
         for receiver in &pending.to {
             let message = &pending.message;
@@ -563,11 +563,11 @@ fn superseded_updates_are_skipped_in_pending_messages() {
     harness.after(MIN);
     let pending: Vec<MessageKind> = harness
         .alerts
-        .owed_to("chat")
+        .pending_for("chat")
         .map(|pending| pending.message.kind)
         .collect();
     assert_eq!(pending, [MessageKind::Opened, MessageKind::Over]);
-    assert_eq!(harness.alerts.overtaken("chat").count(), 2);
+    assert_eq!(harness.alerts.superseded("chat").count(), 2);
 }
 
 #[test]
@@ -576,16 +576,16 @@ fn full_queue_holds_back_only_warnings() {
     harness.delivers = false;
     harness.degrades(1, "pve-01");
     harness.after(0);
-    let warning = Owed::clone(harness.alerts.owed().next().unwrap());
-    for id in (2..).take(MAX_OWED - 1) {
+    let warning = PendingMessage::clone(harness.alerts.pending().next().unwrap());
+    for id in (2..).take(MAX_PENDING - 1) {
         let warning = warning.clone();
-        harness.apply(AlertStep::Owed(Box::new(Owed { id, ..warning })));
+        harness.apply(AlertStep::Pending(Box::new(PendingMessage { id, ..warning })));
     }
     harness.degrades(2, "pve-02");
     let rule = "corosync-quorum-lost";
     harness.opens(3, rule, Element::Cluster, Severity::Critical);
     harness.after(0);
-    let added = harness.alerts.owed().skip(MAX_OWED);
+    let added = harness.alerts.pending().skip(MAX_PENDING);
     assert_eq!(Vec::from_iter(added.map(|pending| pending.head)), [3]);
 }
 
@@ -598,7 +598,7 @@ fn delayed_message_drops_an_old_countdown() {
     let mut findings = harness.findings();
     findings[0].text = judge::text::Text::new("no quorum", "pve-02 will reset itself at 08:01");
     harness.decide_with(&findings);
-    let decided = &harness.alerts.owed().next().unwrap().message;
+    let decided = &harness.alerts.pending().next().unwrap().message;
     findings[0].text.detail = "1 vote, 2 needed".to_owned();
     let after = |ms, findings: &[Finding]| {
         let mut message = decided.clone();
@@ -798,7 +798,7 @@ fn pending_alert_of_an_open_critical_incident_survives_a_clock_jump() {
     assert!(is_unsent(&harness));
     let later = harness.now + 2 * GIVEN_UP_AFTER_MS;
     let given_up = due::give_up_overdue(&harness.alerts, &harness.incidents, later);
-    assert_eq!((harness.alerts.owed().count(), given_up.count()), (2, 1));
+    assert_eq!((harness.alerts.pending().count(), given_up.count()), (2, 1));
 }
 
 #[test]

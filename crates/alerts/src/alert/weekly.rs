@@ -7,7 +7,7 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan as _};
 
 use super::message::{Message, MessageKind, one_line, with_limit};
-use super::{AlertInput, Alerts, Owed, Policy};
+use super::{AlertInput, Alerts, PendingMessage, Policy};
 use crate::incident::{FaultId, Incident};
 use judge::rule::quorate::collector_upkeep;
 use judge::text::Text;
@@ -31,7 +31,7 @@ pub(super) struct Week {
 }
 
 /// The weekly message, if it is due.
-pub(super) fn weekly(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Option<Owed> {
+pub(super) fn weekly(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Option<PendingMessage> {
     let week = alerts.week.as_ref()?;
     let monday = last_monday(policy.weekly.as_ref()?, input.unix_ms)?;
     let to = policy.weekly_receivers([input.cluster_name, input.cluster_id]);
@@ -42,7 +42,7 @@ pub(super) fn weekly(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -
         return None;
     }
 
-    Some(Owed::without_faults(
+    Some(PendingMessage::without_faults(
         to,
         0,
         message(week, &policy.page, input),

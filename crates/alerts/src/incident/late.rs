@@ -56,7 +56,7 @@ pub struct LateLine {
 
 /// The meaning of a line and its time by the node's clock. `None` if it is not worth reporting
 /// late.
-pub fn worth_telling(line: &JournalEvent) -> Option<(Meaning, i64)> {
+pub fn reportable_event(line: &JournalEvent) -> Option<(Meaning, i64)> {
     let meaning = line.meaning.as_ref()?;
     phrase_for(meaning)?;
     Some((meaning.clone(), line.time?.as_millisecond()))

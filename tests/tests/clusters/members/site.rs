@@ -304,14 +304,14 @@ impl MemberSite {
         let rows = self.sql("SELECT cluster || ' ' || body FROM alert_step");
         for (cluster, body) in rows.lines().filter_map(|row| row.split_once(' ')) {
             match serde_json::from_str::<AlertTransition>(body).unwrap().step {
-                AlertStep::Owed(owed)
-                    if owed.to.contains("hook")
+                AlertStep::Pending(pending)
+                    if pending.to.contains("hook")
                         && !matches!(
-                            owed.message.kind,
+                            pending.message.kind,
                             MessageKind::Changed | MessageKind::Closed
                         ) =>
                 {
-                    keys.push(((cluster, owed.id), owed.key("hook")));
+                    keys.push(((cluster, pending.id), pending.key("hook")));
                 }
                 AlertStep::Overtaken { id, .. } => drop(merged.insert((cluster, id))),
                 _ => {}
