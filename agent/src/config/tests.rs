@@ -27,7 +27,7 @@ fn check_names(text: &str, expect: &str) {
 fn example_lists_every_key_with_its_default() {
     let mut known = Config::KEYS.to_vec();
     known.sort_unstable();
-    assert_eq!(config_file::in_text(EXAMPLE), known);
+    assert_eq!(config_file::keys_in(EXAMPLE), known);
     assert_eq!(parse(EXAMPLE).unwrap(), Config::default());
     assert!(EXAMPLE.starts_with(&format!("# {DEFAULT_FILE}: ")));
 }

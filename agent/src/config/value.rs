@@ -6,8 +6,8 @@
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-use config_file::value::{absolute, refused, text, texts, whole_number};
-use config_file::{Taken, Value};
+use config_file::value::{absolute, invalid_value, text, texts, whole_number};
+use config_file::{Parsed, Value};
 use facts::report::Family;
 
 /// Maximum length of a socket path: `sun_path` in unix(7), without the terminating NUL.
@@ -18,7 +18,7 @@ const MAX_NAMESPACE_BYTES: usize = 128;
 /// events from a quiet node.
 const SPOOL_MIB: RangeInclusive<u32> = 1..=1024;
 
-pub(super) fn socket(value: &Value<'_>) -> Taken<PathBuf> {
+pub(super) fn socket(value: &Value<'_>) -> Parsed<PathBuf> {
     let path = absolute(value)?;
     let length = path.as_os_str().len();
     if length > MAX_SOCKET_BYTES {
@@ -29,22 +29,22 @@ pub(super) fn socket(value: &Value<'_>) -> Taken<PathBuf> {
     Ok(path)
 }
 
-pub(super) fn word_or_none(value: &Value<'_>) -> Taken<Option<String>> {
+pub(super) fn word_or_none(value: &Value<'_>) -> Parsed<Option<String>> {
     const ALLOWED: &str =
         "the name of a journal namespace (letters, digits and -_. of at most 128 bytes) or \"\"";
     let word = text(value, ALLOWED)?;
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     if word.len() > MAX_NAMESPACE_BYTES || !word.bytes().all(fits) || word.starts_with('.') {
-        return Err(refused(ALLOWED, format_args!("{word:?}")));
+        return Err(invalid_value(ALLOWED, format_args!("{word:?}")));
     }
     Ok((!word.is_empty()).then(|| word.to_owned()))
 }
 
-pub(super) fn spool_mib(value: &Value<'_>) -> Taken<u32> {
+pub(super) fn spool_mib(value: &Value<'_>) -> Parsed<u32> {
     whole_number(value, "MiB", &SPOOL_MIB)
 }
 
-pub(super) fn families(value: &Value<'_>) -> Taken<Vec<Family>> {
+pub(super) fn families(value: &Value<'_>) -> Parsed<Vec<Family>> {
     const ALLOWED: &str = "a list of sources in quotes, such as [\"ceph\", \"lldp\"]";
     let mut families = Vec::new();
     for name in texts(value, ALLOWED)? {

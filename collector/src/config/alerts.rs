@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use alerts::alert::{Grouping, Policy, Route, Times};
-use config_file::value::{refused, text, texts, whole_number, yes_or_no};
-use config_file::{KeyConflict, Taken, Value};
+use config_file::value::{invalid_value, text, texts, whole_number, yes_or_no};
+use config_file::{KeyConflict, Parsed, Value};
 use health::pattern::Pattern;
 use jiff::civil::Weekday;
 use jiff::tz::TimeZone;
@@ -151,7 +151,7 @@ impl RouteRow {
 }
 
 /// Finds routes with unknown receivers, and receivers that are in no route.
-pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
+pub(super) fn conflicts(config: &Config) -> Vec<KeyConflict> {
     let names = config.receivers.names();
     let mut found = Vec::new();
     for (row, route) in config.routes.iter().enumerate() {
@@ -188,12 +188,12 @@ fn check_route(row: &RouteRow) -> Vec<KeyConflict> {
     Vec::new()
 }
 
-pub(super) fn settle(value: &Value<'_>) -> Taken<u32> {
+pub(super) fn settle(value: &Value<'_>) -> Parsed<u32> {
     whole_number(value, "milliseconds", &(0..=MAX_SETTLE_MS))
 }
 
 /// Parses the web UI's URL for links in alerts. An empty string means no link.
-pub(super) fn page(value: &Value<'_>) -> Taken<String> {
+pub(super) fn page(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "an address that begins with https:// or http://, in quotes";
     let page = text(value, ALLOWED)?;
     let is_valid = page.is_empty()
@@ -203,25 +203,25 @@ pub(super) fn page(value: &Value<'_>) -> Taken<String> {
     if is_valid {
         Ok(page.trim_end_matches('/').to_owned())
     } else {
-        Err(refused(ALLOWED, format_args!("{page:?}")))
+        Err(invalid_value(ALLOWED, format_args!("{page:?}")))
     }
 }
 
-pub(super) fn heartbeat_every(value: &Value<'_>) -> Taken<u32> {
+pub(super) fn heartbeat_every(value: &Value<'_>) -> Parsed<u32> {
     whole_number(value, "seconds", &(10..=86_400))
 }
 
-fn severity(value: &Value<'_>) -> Taken<Severity> {
+fn severity(value: &Value<'_>) -> Parsed<Severity> {
     const ALLOWED: &str = "\"info\", \"warning\" or \"critical\"";
     match text(value, ALLOWED)? {
         "info" => Ok(Severity::Info),
         "warning" => Ok(Severity::Warning),
         "critical" => Ok(Severity::Critical),
-        other => Err(refused(ALLOWED, format_args!("{other:?}"))),
+        other => Err(invalid_value(ALLOWED, format_args!("{other:?}"))),
     }
 }
 
-fn patterns(value: &Value<'_>) -> Taken<Vec<Pattern>> {
+fn patterns(value: &Value<'_>) -> Parsed<Vec<Pattern>> {
     const ALLOWED: &str = "a list of patterns in quotes, such as [\"pve-0[1-4]\", \"lab-*\"]";
     let mut patterns = Vec::new();
     for pattern in texts(value, ALLOWED)? {
@@ -232,7 +232,7 @@ fn patterns(value: &Value<'_>) -> Taken<Vec<Pattern>> {
 
 /// Parses a route's rule patterns. Rejects a pattern that matches no rule, because a typo would
 /// silently suppress that rule's alerts.
-fn rules(value: &Value<'_>) -> Taken<Vec<Pattern>> {
+fn rules(value: &Value<'_>) -> Parsed<Vec<Pattern>> {
     let patterns = patterns(value)?;
     for pattern in &patterns {
         if !rule::ALL.iter().any(|rule| pattern.matches(rule.name)) {
@@ -245,27 +245,27 @@ fn rules(value: &Value<'_>) -> Taken<Vec<Pattern>> {
     Ok(patterns)
 }
 
-fn days(value: &Value<'_>) -> Taken<Vec<Weekday>> {
+fn days(value: &Value<'_>) -> Parsed<Vec<Weekday>> {
     const ALLOWED: &str =
         "a list of days: \"mon\", \"tue\", \"wed\", \"thu\", \"fri\", \"sat\", \"sun\"";
     let mut days = Vec::new();
     for name in texts(value, ALLOWED)? {
         let Some((_, day)) = DAYS.iter().find(|(known, _)| *known == name) else {
-            return Err(refused(ALLOWED, format_args!("{name:?}")));
+            return Err(invalid_value(ALLOWED, format_args!("{name:?}")));
         };
         days.push(*day);
     }
     Ok(days)
 }
 
-fn hours(value: &Value<'_>) -> Taken<Hours> {
+fn hours(value: &Value<'_>) -> Parsed<Hours> {
     const ALLOWED: &str = "hours such as \"08:00-18:00\", or \"22:00-06:00\" for a night";
     let hours = text(value, ALLOWED)?;
     if hours == WHOLE_DAY {
         return Ok(Hours::default());
     }
 
-    parse_hours(hours).ok_or_else(|| refused(ALLOWED, format_args!("{hours:?}")))
+    parse_hours(hours).ok_or_else(|| invalid_value(ALLOWED, format_args!("{hours:?}")))
 }
 
 /// Parses `HH:MM-HH:MM`. The two times must differ.
@@ -289,7 +289,7 @@ fn two_digits(digits: &str) -> Option<i32> {
     digits.parse().ok()
 }
 
-fn zone(value: &Value<'_>) -> Taken<Zone> {
+fn zone(value: &Value<'_>) -> Parsed<Zone> {
     const ALLOWED: &str =
         "the name of a time zone that this system knows, such as \"Europe/Vienna\" or \"UTC\"";
     let name = text(value, ALLOWED)?;
@@ -299,20 +299,20 @@ fn zone(value: &Value<'_>) -> Taken<Zone> {
     }
     TimeZone::get(name)
         .map(Zone)
-        .map_err(|_| refused(ALLOWED, format_args!("{name:?}")))
+        .map_err(|_| invalid_value(ALLOWED, format_args!("{name:?}")))
 }
 
-fn grouping(value: &Value<'_>) -> Taken<Grouping> {
+fn grouping(value: &Value<'_>) -> Parsed<Grouping> {
     const ALLOWED: &str = "\"incident\", \"rule\", \"node\" or \"cluster\"";
     match text(value, ALLOWED)? {
         "incident" => Ok(Grouping::Incident),
         "rule" => Ok(Grouping::Rule),
         "node" => Ok(Grouping::Node),
         "cluster" => Ok(Grouping::Cluster),
-        other => Err(refused(ALLOWED, format_args!("{other:?}"))),
+        other => Err(invalid_value(ALLOWED, format_args!("{other:?}"))),
     }
 }
 
-fn repeat(value: &Value<'_>) -> Taken<u32> {
+fn repeat(value: &Value<'_>) -> Parsed<u32> {
     whole_number(value, "hours", &(0..=MAX_REPEAT_H))
 }

@@ -36,7 +36,7 @@ const WEB_PORT: u16 = 7462;
 const HTTP_PORT: u16 = 7463;
 
 config_file::keys! {
-    check contradictions;
+    check conflicts;
     "state_dir" => state_dir: PathBuf = PathBuf::from("/var/lib/quorate/collector"), absolute;
     "listen" => listen: SocketAddr = everywhere(FLEET_PORT), socket_address;
     /// If empty, the addresses given to `init`.
@@ -78,11 +78,11 @@ config_file::keys! {
     "route" => routes: RouteRow;
 }
 
-fn contradictions(config: &Config) -> Vec<KeyConflict> {
-    let mut found = site::contradictions(config);
-    found.extend(config.receivers.contradictions());
-    found.extend(alerts::contradictions(config));
-    found.extend(web::contradictions(config));
+fn conflicts(config: &Config) -> Vec<KeyConflict> {
+    let mut found = site::conflicts(config);
+    found.extend(config.receivers.conflicts());
+    found.extend(alerts::conflicts(config));
+    found.extend(web::conflicts(config));
     found
 }
 

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use config_file::value::{refused, text, texts, whole_number};
-use config_file::{KeyConflict, Settings, Taken, Value};
+use config_file::value::{invalid_value, text, texts, whole_number};
+use config_file::{KeyConflict, Settings, Parsed, Value};
 use facts::name::IfaceName;
 use health::topology::{
     DeclaredSwitch, Dependency, PortPattern, ServicePlace, SharedService, Site,
@@ -46,7 +46,7 @@ pub(crate) struct ThresholdTable(Thresholds);
 impl Settings for ThresholdTable {
     const KEYS: &'static [&'static str] = Thresholds::KEYS;
 
-    fn take(&mut self, key: &str, value: &Value<'_>) -> Option<Taken<()>> {
+    fn set(&mut self, key: &str, value: &Value<'_>) -> Option<Parsed<()>> {
         if !Self::KEYS.contains(&key) {
             return None;
         }
@@ -55,7 +55,7 @@ impl Settings for ThresholdTable {
         }))
     }
 
-    fn contradictions(&self) -> Vec<KeyConflict> {
+    fn conflicts(&self) -> Vec<KeyConflict> {
         if self.0.latency_critical_us >= self.0.latency_warning_us {
             return Vec::new();
         }
@@ -75,7 +75,7 @@ pub(crate) struct OverrideRow(Override);
 impl Settings for OverrideRow {
     const KEYS: &'static [&'static str] = Override::KEYS;
 
-    fn take(&mut self, key: &str, value: &Value<'_>) -> Option<Taken<()>> {
+    fn set(&mut self, key: &str, value: &Value<'_>) -> Option<Parsed<()>> {
         let taken = match key {
             "node" => node(value).map(|node| self.0.node = Some(node)),
             "interface" => interface(value).map(|iface| self.0.interface = Some(iface)),
@@ -87,7 +87,7 @@ impl Settings for OverrideRow {
         Some(taken)
     }
 
-    fn contradictions(&self) -> Vec<KeyConflict> {
+    fn conflicts(&self) -> Vec<KeyConflict> {
         let mut found = Vec::new();
         if self.0.node.is_none() && self.0.interface.is_none() {
             let why = "is missing: name a node, an interface or both; for all nodes there is [thresholds]";
@@ -145,7 +145,7 @@ impl Config {
 }
 
 /// Finds conflicts between configuration entries that are each valid on their own.
-pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
+pub(super) fn conflicts(config: &Config) -> Vec<KeyConflict> {
     let mut found = Vec::new();
     let mut named = BTreeMap::new();
     let mut switch_of_port: BTreeMap<String, &str> = BTreeMap::new();
@@ -204,7 +204,7 @@ fn check_dependency(row: &DependencyRow) -> Vec<KeyConflict> {
     found
 }
 
-fn switch_name(value: &Value<'_>) -> Taken<String> {
+fn switch_name(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "a name in quotes, of at most 100 characters";
     let name = text(value, ALLOWED)?;
     let is_name = name.trim() == name
@@ -213,29 +213,29 @@ fn switch_name(value: &Value<'_>) -> Taken<String> {
     if is_name {
         Ok(name.to_owned())
     } else {
-        Err(refused(ALLOWED, format_args!("{name:?}")))
+        Err(invalid_value(ALLOWED, format_args!("{name:?}")))
     }
 }
 
-fn ports(value: &Value<'_>) -> Taken<Vec<PortPattern>> {
+fn ports(value: &Value<'_>) -> Parsed<Vec<PortPattern>> {
     const ALLOWED: &str = "a list of ports in quotes, such as [\"pve-0[1-8]/eno1\"]";
     let mut ports = Vec::new();
     for port in texts(value, ALLOWED)? {
         ports.push(PortPattern::new(port).map_err(|bad| format!("must be {ALLOWED}: {bad}"))?);
     }
     if ports.is_empty() {
-        return Err(refused(ALLOWED, "an empty list"));
+        return Err(invalid_value(ALLOWED, "an empty list"));
     }
     Ok(ports)
 }
 
-fn servers(value: &Value<'_>) -> Taken<Vec<String>> {
+fn servers(value: &Value<'_>) -> Parsed<Vec<String>> {
     const ALLOWED: &str =
         "a list of storage ids or addresses in quotes, such as [\"nas\", \"10.0.0.1\"]";
     let mut servers = Vec::new();
     for name in texts(value, ALLOWED)? {
         if !is_storage_id(name) && name.parse::<IpAddr>().is_err() {
-            return Err(refused(ALLOWED, format_args!("{name:?}")));
+            return Err(invalid_value(ALLOWED, format_args!("{name:?}")));
         }
         servers.push(name.to_owned());
     }
@@ -249,16 +249,16 @@ fn is_storage_id(name: &str) -> bool {
             .all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter))
 }
 
-fn service(value: &Value<'_>) -> Taken<Option<SharedService>> {
+fn service(value: &Value<'_>) -> Parsed<Option<SharedService>> {
     const ALLOWED: &str = "\"qdevice\" or \"collector\"";
     match text(value, ALLOWED)? {
         "qdevice" => Ok(Some(SharedService::Qdevice)),
         "collector" => Ok(Some(SharedService::Collector)),
-        other => Err(refused(ALLOWED, format_args!("{other:?}"))),
+        other => Err(invalid_value(ALLOWED, format_args!("{other:?}"))),
     }
 }
 
-fn place(value: &Value<'_>) -> Taken<Option<ServicePlace>> {
+fn place(value: &Value<'_>) -> Parsed<Option<ServicePlace>> {
     const ALLOWED: &str = "\"external\", the name of a node, or \"guest 105\"";
     let place = ServicePlace::try_from(text(value, ALLOWED)?.to_owned());
     place
@@ -266,13 +266,13 @@ fn place(value: &Value<'_>) -> Taken<Option<ServicePlace>> {
         .map_err(|bad| format!("must be {ALLOWED}: {bad}"))
 }
 
-fn interface(value: &Value<'_>) -> Taken<IfaceName> {
+fn interface(value: &Value<'_>) -> Parsed<IfaceName> {
     const ALLOWED: &str = "the name of an interface in quotes";
     IfaceName::new(text(value, ALLOWED)?).map_err(|bad| format!("must be {ALLOWED}: {bad}"))
 }
 
 /// Parses a threshold. The key's suffix gives the unit.
-fn threshold(key: &str, value: &Value<'_>) -> Taken<u32> {
+fn threshold(key: &str, value: &Value<'_>) -> Parsed<u32> {
     let unit = match key.rsplit('_').next() {
         Some("us") => "microseconds".to_owned(),
         Some("ms") => "milliseconds".to_owned(),

@@ -54,10 +54,10 @@ fn example_config_lists_every_key_with_its_default() {
     };
     let defaults = EXAMPLE.replace("[[receiver.proxmox]]\nname = \"proxmox\"\n", "");
     assert_eq!(
-        config_file::in_text(&defaults),
+        config_file::keys_in(&defaults),
         keys(|table| !table.is_list)
     );
-    assert_eq!(config_file::in_text(&uncommented()), keys(|_| true));
+    assert_eq!(config_file::keys_in(&uncommented()), keys(|_| true));
     assert_eq!(parse(&defaults).unwrap(), Config::default());
     assert!(EXAMPLE.starts_with(&format!("# {DEFAULT_FILE}: ")));
 }

@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use config_file::value::{refused, text, texts};
-use config_file::{KeyConflict, Taken, Value};
+use config_file::value::{invalid_value, text, texts};
+use config_file::{KeyConflict, Parsed, Value};
 use facts::identity::Role;
 
 use super::Config;
@@ -63,20 +63,20 @@ impl Config {
 }
 
 /// Parses the web UI's listen address. An empty string disables the web UI.
-pub(super) fn listen(value: &Value<'_>) -> Taken<Option<SocketAddr>> {
+pub(super) fn listen(value: &Value<'_>) -> Parsed<Option<SocketAddr>> {
     match value.as_str() {
         Some("") => Ok(None),
         _ => socket_address(value).map(Some),
     }
 }
 
-pub(super) fn base(value: &Value<'_>) -> Taken<String> {
+pub(super) fn base(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "a path such as \"/quorate\", or \"\"";
     let base = text(value, ALLOWED)?;
     if base.is_empty() || is_base_path(base) {
         Ok(base.to_owned())
     } else {
-        Err(refused(ALLOWED, format_args!("{base:?}")))
+        Err(invalid_value(ALLOWED, format_args!("{base:?}")))
     }
 }
 
@@ -102,24 +102,24 @@ fn is_word(word: &str, punctuation: &[u8]) -> bool {
             .all(|byte| byte.is_ascii_alphanumeric() || punctuation.contains(&byte))
 }
 
-pub(super) fn frames(value: &Value<'_>) -> Taken<Vec<String>> {
+pub(super) fn frames(value: &Value<'_>) -> Parsed<Vec<String>> {
     const ALLOWED: &str = "a list of origins in quotes, such as [\"https://home.example\"]";
     let mut frames = Vec::new();
     for origin in texts(value, ALLOWED)? {
         if !is_origin(origin) {
-            return Err(refused(ALLOWED, format_args!("{origin:?}")));
+            return Err(invalid_value(ALLOWED, format_args!("{origin:?}")));
         }
         frames.push(origin.to_owned());
     }
     Ok(frames)
 }
 
-pub(super) fn proxies(value: &Value<'_>) -> Taken<Vec<IpAddr>> {
+pub(super) fn proxies(value: &Value<'_>) -> Parsed<Vec<IpAddr>> {
     const ALLOWED: &str = "a list of IP addresses in quotes, such as [\"192.0.2.7\"]";
     let mut proxies = Vec::new();
     for address in texts(value, ALLOWED)? {
         let Ok(ip) = address.parse() else {
-            return Err(refused(ALLOWED, format_args!("{address:?}")));
+            return Err(invalid_value(ALLOWED, format_args!("{address:?}")));
         };
         proxies.push(ip);
     }
@@ -127,20 +127,20 @@ pub(super) fn proxies(value: &Value<'_>) -> Taken<Vec<IpAddr>> {
 }
 
 /// Parses a header name. An empty string means none.
-pub(super) fn header(value: &Value<'_>) -> Taken<String> {
+pub(super) fn header(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "the name of a header in quotes, such as \"Remote-User\"";
     let name = text(value, ALLOWED)?;
     if name.is_empty() || (name.len() <= MAX_CHARS && is_word(name, b"-")) {
         Ok(name.to_ascii_lowercase())
     } else {
-        Err(refused(ALLOWED, format_args!("{name:?}")))
+        Err(invalid_value(ALLOWED, format_args!("{name:?}")))
     }
 }
 
 /// Parses the URL of the OpenID Connect issuer. An empty string disables this login.
 ///
 /// A remote issuer needs TLS, or an attacker on the path could log in as anyone.
-pub(super) fn issuer(value: &Value<'_>) -> Taken<String> {
+pub(super) fn issuer(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str =
         "the address of an OpenID provider, such as \"https://login.example/realms/home\"";
     let issuer = text(value, ALLOWED)?;
@@ -151,28 +151,28 @@ pub(super) fn issuer(value: &Value<'_>) -> Taken<String> {
     if issuer.is_empty() || is_safe && is_address {
         Ok(issuer.to_owned())
     } else {
-        Err(refused(ALLOWED, format_args!("{issuer:?}")))
+        Err(invalid_value(ALLOWED, format_args!("{issuer:?}")))
     }
 }
 
-pub(super) fn word(value: &Value<'_>) -> Taken<String> {
+pub(super) fn word(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "a word in quotes, as the OpenID provider has it";
     text(value, ALLOWED).map(str::to_owned)
 }
 
 /// Parses the role for OpenID Connect users that the collector does not know. An empty string means
 /// that they are rejected.
-pub(super) fn newcomers(value: &Value<'_>) -> Taken<Option<Role>> {
+pub(super) fn newcomers(value: &Value<'_>) -> Parsed<Option<Role>> {
     const ALLOWED: &str = "\"viewer\", \"operator\" or \"\"";
     match text(value, ALLOWED)? {
         "" => Ok(None),
         "viewer" => Ok(Some(Role::Viewer)),
         "operator" => Ok(Some(Role::Operator)),
-        other => Err(refused(ALLOWED, format_args!("{other:?}"))),
+        other => Err(invalid_value(ALLOWED, format_args!("{other:?}"))),
     }
 }
 
-pub(super) fn contradictions(config: &Config) -> Vec<KeyConflict> {
+pub(super) fn conflicts(config: &Config) -> Vec<KeyConflict> {
     let mut found = Vec::new();
     let is_open = |listen: SocketAddr| !listen.ip().to_canonical().is_loopback();
     if !config.web_tls && config.web_listen.is_some_and(is_open) {

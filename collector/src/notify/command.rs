@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use alerts::alert::MessageKind;
-use config_file::value::{absolute_or_none, refused, texts};
-use config_file::{Taken, Value};
+use config_file::value::{absolute_or_none, invalid_value, texts};
+use config_file::{Parsed, Value};
 
 use super::message_json::message_json;
 use super::parts::{PLAIN_BYTES, fitted};
@@ -39,12 +39,12 @@ fn check_row(row: &CommandRow) -> Vec<config_file::KeyConflict> {
     ])
 }
 
-fn arguments(value: &Value<'_>) -> Taken<Vec<String>> {
+fn arguments(value: &Value<'_>) -> Parsed<Vec<String>> {
     const ALLOWED: &str =
         "a list of at most 64 arguments in quotes; no secrets: others on this machine see them";
     let arguments = texts(value, ALLOWED)?;
     if arguments.len() > MAX_ARGUMENTS || arguments.iter().any(|text| text.contains('\0')) {
-        return Err(refused(ALLOWED, "something else"));
+        return Err(invalid_value(ALLOWED, "something else"));
     }
     Ok(arguments.into_iter().map(str::to_owned).collect())
 }

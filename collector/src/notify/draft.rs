@@ -4,7 +4,7 @@
 use std::any::TypeId;
 use std::collections::BTreeMap;
 
-use config_file::{DeclaredKey, KeyConflict, Settings, Taken, Value};
+use config_file::{DeclaredKey, KeyConflict, Settings, Parsed, Value};
 
 use super::Secret;
 
@@ -15,7 +15,7 @@ pub(crate) struct Draft {
     pub(crate) kind: &'static str,
     pub(crate) keys: &'static [DeclaredKey],
     literals: Literals,
-    check: fn(&Literals) -> Taken<Vec<KeyConflict>>,
+    check: fn(&Literals) -> Parsed<Vec<KeyConflict>>,
 }
 
 impl Draft {
@@ -34,7 +34,7 @@ impl Draft {
     }
 
     /// Sets a key to what a person typed, which needs no quotes. An error changes nothing.
-    pub(crate) fn set(&mut self, key: &DeclaredKey, typed: &str) -> Taken<()> {
+    pub(crate) fn set(&mut self, key: &DeclaredKey, typed: &str) -> Parsed<()> {
         let typed = typed.trim();
         if typed.chars().any(char::is_control) {
             return Err("must be one line without control characters".to_owned());
@@ -94,7 +94,7 @@ impl Draft {
         }
     }
 
-    fn accepts(&self, key: &DeclaredKey, literal: &str) -> Taken<()> {
+    fn accepts(&self, key: &DeclaredKey, literal: &str) -> Parsed<()> {
         (self.check)(&Literals::from([(key.name, literal.to_owned())])).map(drop)
     }
 }
@@ -123,13 +123,13 @@ fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-fn check<Row: Settings>(literals: &Literals) -> Taken<Vec<KeyConflict>> {
+fn check<Row: Settings>(literals: &Literals) -> Parsed<Vec<KeyConflict>> {
     let mut row = Row::default();
     for (key, literal) in literals {
         let value = Value::parse(literal).map_err(|error| error.message().to_owned())?;
-        row.take(key, value.get_ref()).transpose()?;
+        row.set(key, value.get_ref()).transpose()?;
     }
-    Ok(row.contradictions())
+    Ok(row.conflicts())
 }
 
 #[cfg(test)]

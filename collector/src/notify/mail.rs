@@ -7,8 +7,8 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use config_file::value::{refused, text, texts};
-use config_file::{KeyConflict, Taken, Value};
+use config_file::value::{invalid_value, text, texts};
+use config_file::{KeyConflict, Parsed, Value};
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, Message as Email, MultiPart, SinglePart};
 
@@ -62,25 +62,25 @@ fn check_row(row: &MailRow) -> Vec<KeyConflict> {
     found
 }
 
-fn port(value: &Value<'_>) -> Taken<u16> {
+fn port(value: &Value<'_>) -> Parsed<u16> {
     let port = config_file::value::whole_number(value, "a port", &(0..=u32::from(u16::MAX)))?;
-    u16::try_from(port).map_err(|_| refused("a port", port))
+    u16::try_from(port).map_err(|_| invalid_value("a port", port))
 }
 
-fn security(value: &Value<'_>) -> Taken<MailSecurity> {
+fn security(value: &Value<'_>) -> Parsed<MailSecurity> {
     const ALLOWED: &str = "\"starttls\", \"tls\" or \"none\"";
     match text(value, ALLOWED)? {
         "starttls" => Ok(MailSecurity::StartTls),
         "tls" => Ok(MailSecurity::Tls),
         "none" => Ok(MailSecurity::None),
-        other => Err(refused(ALLOWED, format_args!("{other:?}"))),
+        other => Err(invalid_value(ALLOWED, format_args!("{other:?}"))),
     }
 }
 
 const MAILBOX: &str =
     "an address in quotes, such as \"ops@example.com\" or \"Quorate <quorate@example.com>\"";
 
-fn mailbox(value: &Value<'_>) -> Taken<Option<Mailbox>> {
+fn mailbox(value: &Value<'_>) -> Parsed<Option<Mailbox>> {
     let text = text(value, MAILBOX)?;
     if text.is_empty() {
         return Ok(None);
@@ -88,22 +88,22 @@ fn mailbox(value: &Value<'_>) -> Taken<Option<Mailbox>> {
     parse_mailbox(text, MAILBOX).map(Some)
 }
 
-fn mailboxes(value: &Value<'_>) -> Taken<Vec<Mailbox>> {
+fn mailboxes(value: &Value<'_>) -> Parsed<Vec<Mailbox>> {
     const ALLOWED: &str = "a list of at most 50 addresses in quotes, such as [\"ops@example.com\"]";
     let mut boxes = Vec::new();
     for address in texts(value, ALLOWED)? {
         boxes.push(parse_mailbox(address, ALLOWED)?);
     }
     if boxes.len() > MAX_TO {
-        return Err(refused(ALLOWED, format_args!("one of {}", boxes.len())));
+        return Err(invalid_value(ALLOWED, format_args!("one of {}", boxes.len())));
     }
     Ok(boxes)
 }
 
-fn parse_mailbox(text: &str, allowed: &str) -> Taken<Mailbox> {
+fn parse_mailbox(text: &str, allowed: &str) -> Parsed<Mailbox> {
     match text.parse::<Mailbox>() {
         Ok(mailbox) if !text.chars().any(char::is_control) => Ok(mailbox),
-        _ => Err(refused(allowed, format_args!("{text:?}"))),
+        _ => Err(invalid_value(allowed, format_args!("{text:?}"))),
     }
 }
 

@@ -87,7 +87,7 @@ impl ReceiverTables {
     }
 
     /// Finds conflicts between rows: receiver names that are used twice.
-    pub(crate) fn contradictions(&self) -> Vec<KeyConflict> {
+    pub(crate) fn conflicts(&self) -> Vec<KeyConflict> {
         let mut found = Vec::new();
         let mut kinds = BTreeMap::new();
         for named in self.named() {

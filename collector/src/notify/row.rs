@@ -1,7 +1,7 @@
 //! Parsers and checks that the configuration rows of several receivers share.
 
-use config_file::value::{refused, text};
-use config_file::{KeyConflict, Taken, Value};
+use config_file::value::{invalid_value, text};
+use config_file::{KeyConflict, Parsed, Value};
 
 use super::{Secret, SecretError, SecretText};
 
@@ -76,7 +76,7 @@ fn check_web_address(text: &str) -> Result<(), &'static str> {
 
 /// Parses a non-secret URL and removes trailing slashes. An empty string means unset. Credentials
 /// are rejected, because they would be printed.
-pub(super) fn web_address(value: &Value<'_>) -> Taken<String> {
+pub(super) fn web_address(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str =
         "an address in quotes that begins with https:// or http://, with no password in it";
     let address = text(value, ALLOWED)?;
@@ -91,12 +91,12 @@ pub(super) fn web_address(value: &Value<'_>) -> Taken<String> {
     if is_good {
         Ok(address.trim_end_matches('/').to_owned())
     } else {
-        Err(refused(ALLOWED, "something else"))
+        Err(invalid_value(ALLOWED, "something else"))
     }
 }
 
 /// Parses a receiver's name, which is used in routes and in the log.
-pub(super) fn name(value: &Value<'_>) -> Taken<String> {
+pub(super) fn name(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "a name in quotes: at most 64 letters, digits and -";
     let name = text(value, ALLOWED)?;
     let is_name = (1..=MAX_NAME_CHARS).contains(&name.len())
@@ -104,13 +104,13 @@ pub(super) fn name(value: &Value<'_>) -> Taken<String> {
     if is_name {
         Ok(name.to_owned())
     } else {
-        Err(refused(ALLOWED, format_args!("{name:?}")))
+        Err(invalid_value(ALLOWED, format_args!("{name:?}")))
     }
 }
 
 /// Parses a service's name, id or channel: one line without surrounding whitespace. An empty string
 /// means unset.
-pub(super) fn word(value: &Value<'_>) -> Taken<String> {
+pub(super) fn word(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "one line of at most 256 characters in quotes";
     // Ids such as that of a Telegram chat look like numbers.
     if let Some(number) = value.as_integer() {
@@ -122,15 +122,15 @@ pub(super) fn word(value: &Value<'_>) -> Taken<String> {
     if is_word {
         Ok(word.to_owned())
     } else {
-        Err(refused(ALLOWED, format_args!("{word:?}")))
+        Err(invalid_value(ALLOWED, format_args!("{word:?}")))
     }
 }
 
-pub(super) fn yes_or_no(value: &Value<'_>) -> Taken<bool> {
+pub(super) fn yes_or_no(value: &Value<'_>) -> Parsed<bool> {
     const ALLOWED: &str = "true or false";
     value
         .as_bool()
-        .ok_or_else(|| refused(ALLOWED, "something else"))
+        .ok_or_else(|| invalid_value(ALLOWED, "something else"))
 }
 
 /// Returns a conflict for each key that is not set.

@@ -3,8 +3,8 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use config_file::value::{refused, text};
-use config_file::{Taken, Value};
+use config_file::value::{invalid_value, text};
+use config_file::{Parsed, Value};
 
 /// The size limit of a secret. Real keys and URLs are shorter.
 const MAX_BYTES: usize = 4_096;
@@ -159,7 +159,7 @@ impl Secret {
 
 /// Parses a secret's configuration value. An empty string means unset, so that the example
 /// configuration can list the key.
-pub(crate) fn secret(value: &Value<'_>) -> Taken<Secret> {
+pub(crate) fn secret(value: &Value<'_>) -> Parsed<Secret> {
     const ALLOWED: &str = "a secret in quotes, or better \"file:/absolute/path\", \"env:NAME\" or \"credential:NAME\"";
     let text = text(value, ALLOWED)?;
     if text.is_empty() {
@@ -172,7 +172,7 @@ pub(crate) fn secret(value: &Value<'_>) -> Taken<Secret> {
         Some(("credential", name)) if is_name(name) => Ok(Secret::Credential(name.to_owned())),
         // Do not quote the value: it may be the secret, with a typo in its prefix.
         Some(("file" | "env" | "credential", _)) => {
-            Err(refused(ALLOWED, "a prefix with an invalid path or name"))
+            Err(invalid_value(ALLOWED, "a prefix with an invalid path or name"))
         }
         _ => Ok(Secret::Written(text.to_owned())),
     }

@@ -36,7 +36,7 @@ config_file::keys! {
 }
 
 /// Parses a topic id. 0 means unset, so that the example configuration can list the key.
-fn topic_id(value: &config_file::Value<'_>) -> config_file::Taken<Option<u32>> {
+fn topic_id(value: &config_file::Value<'_>) -> config_file::Parsed<Option<u32>> {
     let number = config_file::value::whole_number(value, "the topic", &(0..=u32::MAX))?;
     Ok((number > 0).then_some(number))
 }

@@ -7,8 +7,8 @@
 use std::path::PathBuf;
 
 use alerts::alert::MessageKind;
-use config_file::value::{absolute_or_none, refused, text};
-use config_file::{KeyConflict, Taken, Value};
+use config_file::value::{absolute_or_none, invalid_value, text};
+use config_file::{KeyConflict, Parsed, Value};
 use proto::hex::to_hex;
 use ring::hmac;
 
@@ -47,7 +47,7 @@ fn check_row(row: &WebhookRow) -> Vec<KeyConflict> {
     found
 }
 
-fn content_type(value: &Value<'_>) -> Taken<String> {
+fn content_type(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "a media type in quotes, such as \"text/plain; charset=utf-8\"";
     let content_type = text(value, ALLOWED)?;
     let is_media_type = content_type.contains('/')
@@ -57,7 +57,7 @@ fn content_type(value: &Value<'_>) -> Taken<String> {
     if is_media_type {
         Ok(content_type.to_owned())
     } else {
-        Err(refused(ALLOWED, format_args!("{content_type:?}")))
+        Err(invalid_value(ALLOWED, format_args!("{content_type:?}")))
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use toml::de::{DeTable, DeValue};
 
-use crate::value::{Taken, Value};
+use crate::value::{Parsed, Value};
 
 /// A key that differs by more letters is another word, and is not suggested.
 const MAX_TYPOS: usize = 3;
@@ -23,13 +23,13 @@ pub trait Settings: Default {
     const TABLES: &'static [TableKeys] = &[];
 
     /// Sets a key. Returns `None` if the key is unknown, and an error if the value is invalid.
-    fn take(&mut self, key: &str, value: &Value<'_>) -> Option<Taken<()>>;
+    fn set(&mut self, key: &str, value: &Value<'_>) -> Option<Parsed<()>>;
 
     /// Reads one of the nested tables in [`Self::TABLES`], or one `[[name]]` entry of it.
     fn take_table(&mut self, _name: &str, _inner: NestedTable<'_, '_>) {}
 
     /// Returns the conflicts between keys that are each valid on their own.
-    fn contradictions(&self) -> Vec<KeyConflict> {
+    fn conflicts(&self) -> Vec<KeyConflict> {
         Vec::new()
     }
 }
@@ -172,7 +172,7 @@ impl<S: Settings> SettingsReader<S> {
 
     fn read_key(&mut self, key: &str, offset: usize, value: &DeValue<'_>) {
         let full_name = self.full_name(key);
-        match self.settings.take(key, value) {
+        match self.settings.set(key, value) {
             Some(Ok(())) => {
                 self.key_offsets.insert((full_name, self.row), offset);
             }
@@ -236,7 +236,7 @@ impl<S: Settings> SettingsReader<S> {
 
     /// Checks for conflicts, and returns the settings, the key positions and all errors.
     pub(crate) fn finish(mut self) -> (S, KeyOffsets, Vec<LocatedError>) {
-        for conflict in self.settings.contradictions() {
+        for conflict in self.settings.conflicts() {
             let key = self.full_name(conflict.key);
             if self.invalid_keys.contains(&key) {
                 continue;
@@ -317,7 +317,7 @@ macro_rules! keys {
                 },)+)?
             ];
 
-            fn take(&mut self, key: &str, value: &$crate::Value<'_>) -> Option<$crate::Taken<()>> {
+            fn set(&mut self, key: &str, value: &$crate::Value<'_>) -> Option<$crate::Parsed<()>> {
                 match key {
                     $($key => Some($read(value).map(|value| self.$field = value)),)*
                     _ => None,
@@ -335,7 +335,7 @@ macro_rules! keys {
                 }
             }
 
-            $(fn contradictions(&self) -> Vec<$crate::KeyConflict> {
+            $(fn conflicts(&self) -> Vec<$crate::KeyConflict> {
                 $check(self)
             })?
         }
@@ -417,7 +417,7 @@ pub fn nearest<'a>(words: &[&'a str], word: &str) -> &'a str {
 
 /// Returns the sorted keys that a text sets, or none if it is not TOML. Tests use this to compare
 /// an example file with the declared keys.
-pub fn in_text(text: &str) -> Vec<String> {
+pub fn keys_in(text: &str) -> Vec<String> {
     let mut keys = Vec::new();
     if let Ok(table) = DeTable::parse(text) {
         collect_keys("", table.get_ref(), &mut keys);

@@ -9,6 +9,6 @@ pub mod value;
 
 pub use file::{SettingsError, parse, read};
 pub use key::{
-    DeclaredKey, KeyConflict, NestedTable, Question, Settings, TableKeys, in_text, nearest,
+    DeclaredKey, KeyConflict, NestedTable, Question, Settings, TableKeys, keys_in, nearest,
 };
-pub use value::{Taken, Value};
+pub use value::{Parsed, Value};

@@ -8,16 +8,16 @@ use std::path::PathBuf;
 pub use toml::de::DeValue as Value;
 
 /// A parsed value, or an error message that is printed after the key's name.
-pub type Taken<T> = Result<T, String>;
+pub type Parsed<T> = Result<T, String>;
 
-pub fn text<'a>(value: &'a Value<'_>, allowed: &str) -> Taken<&'a str> {
+pub fn text<'a>(value: &'a Value<'_>, allowed: &str) -> Parsed<&'a str> {
     value
         .as_str()
         .ok_or_else(|| wrong_type_error(value, allowed))
 }
 
 /// Parses a list of strings. `allowed` describes a valid list for the error message.
-pub fn texts<'a>(value: &'a Value<'_>, allowed: &str) -> Taken<Vec<&'a str>> {
+pub fn texts<'a>(value: &'a Value<'_>, allowed: &str) -> Parsed<Vec<&'a str>> {
     let list = value
         .as_array()
         .ok_or_else(|| wrong_type_error(value, allowed))?;
@@ -25,17 +25,17 @@ pub fn texts<'a>(value: &'a Value<'_>, allowed: &str) -> Taken<Vec<&'a str>> {
     texts.collect()
 }
 
-pub fn absolute(value: &Value<'_>) -> Taken<PathBuf> {
+pub fn absolute(value: &Value<'_>) -> Parsed<PathBuf> {
     const ALLOWED: &str = "an absolute path in quotes";
     let path = text(value, ALLOWED)?;
     if !path.starts_with('/') || path.contains('\0') {
-        return Err(refused(ALLOWED, format_args!("{path:?}")));
+        return Err(invalid_value(ALLOWED, format_args!("{path:?}")));
     }
     Ok(PathBuf::from(path))
 }
 
 /// Parses an absolute path. "" means `None`, so that an example file can list every key.
-pub fn absolute_or_none(value: &Value<'_>) -> Taken<Option<PathBuf>> {
+pub fn absolute_or_none(value: &Value<'_>) -> Parsed<Option<PathBuf>> {
     match value.as_str() {
         Some("") => Ok(None),
         _ => absolute(value).map(Some),
@@ -43,7 +43,7 @@ pub fn absolute_or_none(value: &Value<'_>) -> Taken<Option<PathBuf>> {
 }
 
 /// Parses an integer in the `allowed` range. `unit` is used in the error message.
-pub fn whole_number(value: &Value<'_>, unit: &str, allowed: &RangeInclusive<u32>) -> Taken<u32> {
+pub fn whole_number(value: &Value<'_>, unit: &str, allowed: &RangeInclusive<u32>) -> Parsed<u32> {
     let description = format!(
         "a whole number of {unit} from {} to {}",
         allowed.start(),
@@ -56,17 +56,17 @@ pub fn whole_number(value: &Value<'_>, unit: &str, allowed: &RangeInclusive<u32>
     u32::from_str_radix(number.as_str(), number.radix())
         .ok()
         .filter(|number| allowed.contains(number))
-        .ok_or_else(|| refused(&description, number))
+        .ok_or_else(|| invalid_value(&description, number))
 }
 
-pub fn yes_or_no(value: &Value<'_>) -> Taken<bool> {
+pub fn yes_or_no(value: &Value<'_>) -> Parsed<bool> {
     value
         .as_bool()
         .ok_or_else(|| "must be true or false".to_owned())
 }
 
 /// Formats the error for an invalid value.
-pub fn refused(allowed: &str, found: impl Display) -> String {
+pub fn invalid_value(allowed: &str, found: impl Display) -> String {
     format!("must be {allowed}, and is {found}")
 }
 
@@ -80,5 +80,5 @@ fn wrong_type_error(value: &Value<'_>, allowed: &str) -> String {
         Value::Array(_) => "a list",
         Value::Table(_) => "a table",
     };
-    refused(allowed, kind)
+    invalid_value(allowed, kind)
 }
