@@ -29,9 +29,9 @@ impl SystemdNotifier {
     /// Reports that the agent is ready: its socket and sources are running. Does not wait for every
     /// first reading, because a source can hang. Must be called within the runtime.
     pub(super) fn begin() -> Self {
-        let systemd = Systemd::of_the_environment();
-        let pace = systemd.is_there().then(|| {
-            let mut pace = interval(systemd.pace().unwrap_or(PACE));
+        let systemd = Systemd::from_env();
+        let pace = systemd.is_available().then(|| {
+            let mut pace = interval(systemd.watchdog_interval().unwrap_or(PACE));
             pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
             pace
         });
@@ -54,7 +54,7 @@ impl SystemdNotifier {
 
     /// Pings the watchdog, and updates the status text if it has changed.
     pub(super) fn ping(&mut self, hub: &Hub, uplink: &Uplink) {
-        self.systemd.alive();
+        self.systemd.ping_watchdog();
 
         let now = sentence(&hub.missing().collect::<Vec<_>>(), uplink.state());
         if now != self.status_text {

@@ -88,7 +88,7 @@ async fn run_collector(
     identities: Identities,
     config_file: &ConfigArg,
 ) -> anyhow::Result<()> {
-    let systemd = Arc::new(Systemd::of_the_environment());
+    let systemd = Arc::new(Systemd::from_env());
     systemd.status("Reading the ledger");
     let stop = stop_signal(Arc::clone(&systemd)).context("cannot install the signal handlers")?;
     // Install the handler before announcing readiness: an unhandled SIGHUP terminates the process.

@@ -85,21 +85,21 @@ impl SystemdWatchdog {
 
     /// Reports readiness, then keeps sending the status and watchdog pings. Never returns.
     pub(crate) async fn run(mut self) {
-        if !self.systemd.is_there() {
+        if !self.systemd.is_available() {
             return std::future::pending().await;
         }
 
         self.last_status = self.status_line();
         self.systemd.ready(&self.last_status);
 
-        let mut pace = interval(self.systemd.pace().unwrap_or(STATUS_EVERY));
+        let mut pace = interval(self.systemd.watchdog_interval().unwrap_or(STATUS_EVERY));
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut before = None;
         loop {
             pace.tick().await;
             let hang = self.find_hang().await.err();
             match &hang {
-                None => self.systemd.alive(),
+                None => self.systemd.ping_watchdog(),
                 Some(hang) if before.as_ref() != Some(hang) => tracing::error!(
                     "{hang}: this is a bug, please report it; systemd's watchdog will restart the collector"
                 ),

@@ -37,7 +37,7 @@ pub struct Systemd {
 impl Systemd {
     /// Creates a notifier from the environment variables that systemd sets.
     #[must_use]
-    pub fn of_the_environment() -> Self {
+    pub fn from_env() -> Self {
         Self {
             socket: notify_socket(),
             watchdog: watchdog_timeout(),
@@ -46,13 +46,13 @@ impl Systemd {
 
     /// Returns whether systemd provided a notification socket.
     #[must_use]
-    pub fn is_there(&self) -> bool {
+    pub fn is_available(&self) -> bool {
         self.socket.is_some()
     }
 
-    /// Returns the interval for calling [`Self::alive`], or `None` if the watchdog is off.
+    /// Returns the interval for calling [`Self::ping_watchdog`], or `None` if the watchdog is off.
     #[must_use]
-    pub fn pace(&self) -> Option<Duration> {
+    pub fn watchdog_interval(&self) -> Option<Duration> {
         self.watchdog.map(|timeout| timeout / PINGS_PER_TIMEOUT)
     }
 
@@ -68,7 +68,7 @@ impl Systemd {
 
     /// Pings the watchdog. Call this only from the main work loop, so that the pings stop if it
     /// stalls.
-    pub fn alive(&self) {
+    pub fn ping_watchdog(&self) {
         self.send("WATCHDOG=1\n");
     }
 
@@ -210,7 +210,7 @@ mod tests {
         systemd.status("the first\nof many");
         // Send more messages than any socket queue holds.
         for _ in 0..10_000 {
-            systemd.alive();
+            systemd.ping_watchdog();
         }
         let mut first = [0; 100];
         let length = silent.recv(&mut first).unwrap();
