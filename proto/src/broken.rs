@@ -9,12 +9,12 @@ use tonic::Status;
 /// The connection was lost. The peer did not reject anything.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("the connection was lost{}{}", if why.is_some() { ": " } else { "" }, why.as_deref().unwrap_or_default())]
-pub struct BrokenOff {
+pub struct ConnectionLost {
     /// The operating system's error: `Connection reset by peer (os error 104)`.
     why: Option<String>,
 }
 
-impl BrokenOff {
+impl ConnectionLost {
     /// Returns `None` for a status sent by the peer. Only a transport failure has a `source`.
     pub fn from_status(status: &Status) -> Option<Self> {
         let first = status.source()?;
@@ -41,7 +41,7 @@ mod tests {
     struct Http(#[source] Option<io::Error>);
 
     fn status_message(status: &Status) -> Option<String> {
-        BrokenOff::from_status(status).map(|broken| broken.to_string())
+        ConnectionLost::from_status(status).map(|broken| broken.to_string())
     }
 
     #[test]

@@ -141,7 +141,7 @@ pub fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Err
 }
 
 /// Creates a channel over an existing stream to a collector. `address` is used only in errors.
-pub async fn over<S>(address: &str, stream: S) -> Result<Channel, DialError>
+pub async fn channel_over<S>(address: &str, stream: S) -> Result<Channel, DialError>
 where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {

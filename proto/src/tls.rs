@@ -59,7 +59,7 @@ pub fn client(
 
 /// Returns the configuration for a node without a certificate. It trusts only the CA with this
 /// fingerprint.
-pub fn stranger(ca: Fingerprint) -> Result<ClientConfig, TlsError> {
+pub fn unauthenticated_client(ca: Fingerprint) -> Result<ClientConfig, TlsError> {
     let config = builder()?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(FingerprintVerifier { ca }))

@@ -111,7 +111,7 @@ pub(super) async fn enrol(
     request: CertificateRequest,
     known: Option<&Authority>,
 ) -> Result<EnrolmentFiles, ExchangeError> {
-    let tls = tls::stranger(invitation.token.ca())?;
+    let tls = tls::unauthenticated_client(invitation.token.ca())?;
     let CertificateRequest { key_pem, der } = request;
     let request = EnrolRequest {
         token: invitation.token.to_text(),

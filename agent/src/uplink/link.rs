@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use proto::broken::BrokenOff;
+use proto::broken::ConnectionLost;
 use proto::dial::{DialError, dial_with_peer, tls_error};
 use proto::redirect::AddressQueue;
 use proto::v1;
@@ -55,7 +55,7 @@ pub(super) enum StreamEnd {
     #[error("the collector aborted the stream: {}", .0.message())]
     BrokenOff(Status),
     #[error(transparent)]
-    Connection(BrokenOff),
+    Connection(ConnectionLost),
     #[error("the collector ended the stream")]
     ByCollector,
     #[error("the collector sent nothing for {} s", .0.as_secs())]
@@ -84,7 +84,7 @@ impl StreamEnd {
     /// Converts a gRPC status to the reason why the stream ended. Uses `wrap` if the collector sent
     /// the status, and `Connection` if the connection broke.
     fn from_status(status: Status, wrap: fn(Status) -> Self) -> Self {
-        BrokenOff::from_status(&status).map_or_else(|| wrap(status), Self::Connection)
+        ConnectionLost::from_status(&status).map_or_else(|| wrap(status), Self::Connection)
     }
 
     /// Converts the failure of the task that loads the TLS configuration.

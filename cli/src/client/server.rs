@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use proto::dial::{dial, over};
+use proto::dial::{dial, channel_over};
 use proto::role::{ON_BEHALF_OF, ROOT};
 use rustls::ClientConfig;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -76,7 +76,7 @@ impl Server {
                     socket: socket.clone(),
                     why,
                 })?;
-                let channel = over(&address, stream).await?;
+                let channel = channel_over(&address, stream).await?;
                 (address, channel, true)
             }
         };

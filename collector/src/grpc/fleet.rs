@@ -9,7 +9,7 @@ use std::time::Duration;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use prost::Message as _;
-use proto::broken::BrokenOff;
+use proto::broken::ConnectionLost;
 use proto::codec::MAX_MESSAGE_BYTES;
 use proto::v1;
 use proto::v1::fleet_server::{Fleet, FleetServer};
@@ -263,7 +263,7 @@ impl AgentStream {
                 return status;
             }
             StreamStop::Status(status) => {
-                match BrokenOff::from_status(&status) {
+                match ConnectionLost::from_status(&status) {
                     Some(broken) => {
                         tracing::info!(%cluster, node, "stream ended: {broken}");
                     }

@@ -314,7 +314,7 @@ impl Fixture {
         token: &JoinToken,
         request: v1::EnrolRequest,
     ) -> Result<v1::EnrolResponse, Status> {
-        let tls = Arc::new(proto::tls::stranger(token.ca()).unwrap());
+        let tls = Arc::new(proto::tls::unauthenticated_client(token.ca()).unwrap());
         let channel = dial(&self.enrolment.to_string(), tls)
             .await
             .map_err(|error| Status::unavailable(error.to_string()))?;

@@ -83,7 +83,7 @@ async fn handshake_rate_limit_spares_open_connections() {
 async fn idle_enrolment_connection_is_closed() {
     let fixture = Fixture::open().await;
     let token = fixture.token(1).await;
-    let tls = proto::tls::stranger(token.ca()).unwrap();
+    let tls = proto::tls::unauthenticated_client(token.ca()).unwrap();
     let tcp = TcpStream::connect(fixture.enrolment).await.unwrap();
     let name = proto::tls::SERVER_NAME.try_into().unwrap();
     let mut silent = tokio_rustls::TlsConnector::from(Arc::new(tls))

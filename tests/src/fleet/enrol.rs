@@ -116,17 +116,17 @@ async fn enrol(options: &Options, names: Vec<Name>, tally: &Tally) -> Result<Vec
             names.len()
         );
     };
-    let stranger = Arc::new(tls::stranger(token.parse::<JoinToken>()?.ca())?);
+    let tls_config = Arc::new(tls::unauthenticated_client(token.parse::<JoinToken>()?.ca())?);
     let share = names.len().div_ceil(AT_ONCE);
     let mut workers = Vec::new();
     for names in names.chunks(share) {
         let names = names.to_vec();
-        let (address, stranger) = (address.clone(), Arc::clone(&stranger));
+        let (address, tls_config) = (address.clone(), Arc::clone(&tls_config));
         let dir = options.identities.clone();
         workers.push(tokio::spawn(async move {
             let mut enrolled = Vec::new();
             for name in names {
-                let channel = dial(&address, Arc::clone(&stranger)).await?;
+                let channel = dial(&address, Arc::clone(&tls_config)).await?;
                 let one = one(channel, &name).await;
                 let one = one.with_context(|| format!("{} of {}", name.node, name.cluster))?;
                 if let Some(dir) = &dir {

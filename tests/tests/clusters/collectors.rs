@@ -3,7 +3,7 @@
 //!
 //! Needs root, corosync, iproute2, util-linux and systemd's journald.
 
-use proto::broken::BrokenOff;
+use proto::broken::ConnectionLost;
 use proto::v1::event::Event as Kind;
 use quorate_tests::{
     Agent, CLUSTER_ID, Collector, Journal, Rack, Speaker, TIMEOUT, give_cluster_id, spoken,
@@ -83,7 +83,7 @@ fn agent_refuses_a_second_collector() {
     collector.kill().unwrap();
     let stderr = &agent.program().unwrap().stderr;
     let status = tonic::Status::from_error(Box::new(std::fmt::Error));
-    let lost = BrokenOff::from_status(&status).unwrap().to_string();
+    let lost = ConnectionLost::from_status(&status).unwrap().to_string();
     let broke = stderr.expect("what happened", TIMEOUT, |line| line.text.contains(&lost));
     let broke = broke.unwrap().text;
     assert!(!broke.contains("h2"), "{broke}");
