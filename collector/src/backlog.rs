@@ -29,7 +29,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 use tower::ServiceExt as _;
 
-use crate::authorization::peer::Stranger;
+use crate::authorization::peer::UnauthenticatedClient;
 use crate::authorization::refusal::RefusalReason;
 use crate::tls_listener::handshakes::source;
 
@@ -154,7 +154,7 @@ impl BacklogConnection {
     }
 
     /// Wraps the router, so that requests and responses count against the memory budget. Also adds
-    /// the client's address to each request, as a [`Stranger`].
+    /// the client's address to each request, as a [`UnauthenticatedClient`].
     pub(crate) fn service(
         &self,
         router: Router,
@@ -167,7 +167,7 @@ impl BacklogConnection {
     + use<> {
         let (account, address) = (self.account.clone(), self.address);
         service_fn(move |mut request: Request<Incoming>| {
-            request.extensions_mut().insert(Stranger { address });
+            request.extensions_mut().insert(UnauthenticatedClient { address });
             let reservation = account.reserve(REQUEST_BYTES);
             let (router, account) = (router.clone(), account.clone());
             async move {

@@ -18,7 +18,7 @@ use tower::util::MapResponseLayer;
 
 use crate::addresses::{AgentAddresses, BadAddress, HostAddress};
 use crate::authorization::auth_layer::AuthLayer;
-use crate::authorization::peer::Stranger;
+use crate::authorization::peer::UnauthenticatedClient;
 use crate::authorization::refusal::Refusals;
 use crate::clusters::keepers::Keepers;
 use crate::grpc::enrol::Enrol;
@@ -91,7 +91,7 @@ pub struct Collector {
     advertised: AgentAddresses,
     changes: watch::Sender<u64>,
     auth_layer: AuthLayer,
-    to_page: OnceLock<mpsc::Sender<Connection<Stranger>>>,
+    to_page: OnceLock<mpsc::Sender<Connection<UnauthenticatedClient>>>,
 }
 
 impl Collector {
@@ -146,7 +146,7 @@ impl Collector {
 
     /// Returns the connections on which other members forward requests for the page. Only the
     /// first caller gets any.
-    pub(crate) fn member_connections(&self) -> mpsc::Receiver<Connection<Stranger>> {
+    pub(crate) fn member_connections(&self) -> mpsc::Receiver<Connection<UnauthenticatedClient>> {
         let (sender, connections) = mpsc::channel(MAX_WAITING_MEMBERS);
         self.to_page.get_or_init(|| sender);
         connections

@@ -43,9 +43,9 @@ fn whoever(mut request: http::Request<Body>) -> http::Request<Body> {
             serial: "01".to_owned(),
             address: ([127, 0, 0, 1], 1).into(),
         };
-        let judged = role::judge(&peer, request.uri().path(), request.headers());
-        if let Ok(asker) = judged {
-            request.extensions_mut().insert(asker);
+        let judged = role::authorize(&peer, request.uri().path(), request.headers());
+        if let Ok(caller) = judged {
+            request.extensions_mut().insert(caller);
         }
         request.extensions_mut().insert(peer);
     }

@@ -11,7 +11,7 @@ use tonic::codegen::http::{Request, Response};
 use tonic::{Code, Status};
 use tower::{Layer, Service};
 
-use crate::authorization::peer::{Peer, Stranger};
+use crate::authorization::peer::{Peer, UnauthenticatedClient};
 use crate::authorization::quota::{PER_CERTIFICATE, Quota, QuotaPermit};
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::authorization::role;
@@ -52,8 +52,8 @@ impl AuthLayer {
         let peer = request.extensions().get::<Peer>();
         let peer = peer.ok_or_else(|| Status::unauthenticated("cannot identify the caller"))?;
 
-        let asker =
-            role::judge(peer, request.uri().path(), request.headers()).inspect_err(|status| {
+        let caller =
+            role::authorize(peer, request.uri().path(), request.headers()).inspect_err(|status| {
                 self.refusals
                     .refuse_request(RefusalReason::NotAllowed, peer, status)
             })?;
@@ -62,7 +62,7 @@ impl AuthLayer {
                 .refuse_request(RefusalReason::TooManyQuestions, peer, status);
         })?;
 
-        request.extensions_mut().insert(asker);
+        request.extensions_mut().insert(caller);
         request.extensions_mut().insert(permit);
         Ok(())
     }
@@ -108,7 +108,7 @@ where
         let extensions = request.extensions();
         let address = match extensions.get::<Peer>() {
             Some(peer) => Some(peer.address),
-            None => extensions.get::<Stranger>().map(|client| client.address),
+            None => extensions.get::<UnauthenticatedClient>().map(|client| client.address),
         };
         let path = request.uri().path().to_owned();
         let permit = extensions.get::<QuotaPermit>().cloned();

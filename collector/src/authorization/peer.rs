@@ -19,7 +19,7 @@ pub struct Peer {
 
 /// An unauthenticated client, as on the enrolment listener. Only its address is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Stranger {
+pub struct UnauthenticatedClient {
     pub address: SocketAddr,
 }
 

@@ -167,21 +167,21 @@ pub const MATRIX: &[Row] = &[
 
 /// An authorized caller with its role and scope. Every request that reaches a service carries one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Asker {
+pub struct AuthorizedCaller {
     pub peer: Peer,
     pub caller: Caller,
     scope: Scope,
 }
 
 /// Returns the authorized caller of a request.
-pub fn asker<T>(request: &tonic::Request<T>) -> Result<Asker, Status> {
-    let asker = request.extensions().get::<Asker>();
-    asker
+pub fn authorized_caller<T>(request: &tonic::Request<T>) -> Result<AuthorizedCaller, Status> {
+    let caller = request.extensions().get::<AuthorizedCaller>();
+    caller
         .cloned()
         .ok_or_else(|| Status::permission_denied("this request did not pass the permission check"))
 }
 
-impl Asker {
+impl AuthorizedCaller {
     /// Returns whether the caller has access to this cluster.
     pub fn may_see(&self, cluster: &ClusterId) -> bool {
         self.scope != No && self.peer.identity.belongs_to(cluster)
@@ -227,7 +227,7 @@ impl Asker {
 }
 
 /// Authorises a call of the HTTP/2 path `/SERVICE/METHOD` and determines its scope.
-pub fn judge(peer: &Peer, path: &str, headers: &HeaderMap) -> Result<Asker, Status> {
+pub fn authorize(peer: &Peer, path: &str, headers: &HeaderMap) -> Result<AuthorizedCaller, Status> {
     let caller = caller(peer, headers)?;
     let called = path.trim_start_matches('/');
     match scope_of(caller, called) {
@@ -238,7 +238,7 @@ pub fn judge(peer: &Peer, path: &str, headers: &HeaderMap) -> Result<Asker, Stat
             "{called} is not allowed for the role {}",
             caller.as_str()
         ))),
-        Some(scope) => Ok(Asker {
+        Some(scope) => Ok(AuthorizedCaller {
             peer: peer.clone(),
             caller,
             scope,

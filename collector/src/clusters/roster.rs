@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::clusters::keepers::Keepers;
 use crate::identity::expiry::Expiry;
-use crate::identity::node::{KnownCluster, KnownNode, NodeStanding};
+use crate::identity::node::{KnownCluster, KnownNode, EnrolmentState};
 use crate::identity::{Identities, IdentityError};
 use crate::keeper::handle::Keeper;
 
@@ -52,9 +52,9 @@ pub struct Roster {
 #[derive(Debug, Default)]
 struct ClusterRoster {
     keeper: Option<Keeper>,
-    nodes: BTreeMap<NodeName, NodeStanding>,
+    nodes: BTreeMap<NodeName, EnrolmentState>,
     name: Option<String>,
-    endings: Vec<String>,
+    reminders: Vec<String>,
     records: IdentityRecords,
 }
 
@@ -88,7 +88,7 @@ impl Roster {
     /// Sends the clusters' tasks what has changed. Call this once before serving, so that
     /// revocations are known.
     pub async fn update_keepers(&mut self) -> Result<(), RosterError> {
-        let (nodes, endings, backup, records) = self.known().await?;
+        let (nodes, reminders, backup, records) = self.known().await?;
         self.keepers.was_backed_up(backup);
 
         // Start the clusters side by side, because each one can wait for a ledger that hangs.
@@ -110,7 +110,7 @@ impl Roster {
             };
 
             let roster = self.rosters.entry(node.cluster.id.clone()).or_default();
-            roster.update(&keeper, &node.cluster, &endings).await;
+            roster.update(&keeper, &node.cluster, &reminders).await;
             let records = records.get(&node.cluster.id).cloned().unwrap_or_default();
             if roster.records != records {
                 roster.records = records.clone();
@@ -129,7 +129,7 @@ impl Roster {
             let now = Timestamp::now();
             Ok((
                 identities.nodes()?,
-                identities.endings(now)?,
+                identities.reminders(now)?,
                 identities.newest_backup()?,
                 identities.identity_records()?,
             ))
@@ -140,7 +140,7 @@ impl Roster {
 }
 
 impl ClusterRoster {
-    async fn update(&mut self, keeper: &Keeper, cluster: &KnownCluster, endings: &[Expiry]) {
+    async fn update(&mut self, keeper: &Keeper, cluster: &KnownCluster, reminders: &[Expiry]) {
         if !self
             .keeper
             .as_ref()
@@ -157,23 +157,23 @@ impl ClusterRoster {
         }
 
         let mut sentences = Vec::new();
-        for ending in endings {
-            if ending.cluster.as_ref().is_none_or(|id| *id == cluster.id) {
-                sentences.push(&ending.sentence);
+        for reminder in reminders {
+            if reminder.cluster.as_ref().is_none_or(|id| *id == cluster.id) {
+                sentences.push(&reminder.sentence);
             }
         }
-        if !sentences.iter().copied().eq(&self.endings) {
-            self.endings = sentences.into_iter().cloned().collect();
-            keeper.ends_soon(self.endings.clone()).await;
+        if !sentences.iter().copied().eq(&self.reminders) {
+            self.reminders = sentences.into_iter().cloned().collect();
+            keeper.ends_soon(self.reminders.clone()).await;
         }
     }
 }
 
 async fn send_standing(keeper: &Keeper, node: &KnownNode) {
     match node.standing {
-        NodeStanding::Enrolled => keeper.enrolled(node.name.clone()).await,
-        NodeStanding::Left => keeper.left(node.name.clone()).await,
-        NodeStanding::Revoked => keeper.revoked(node.name.clone()).await,
-        NodeStanding::Removed => keeper.forgotten(node.name.clone()).await,
+        EnrolmentState::Enrolled => keeper.enrolled(node.name.clone()).await,
+        EnrolmentState::Left => keeper.left(node.name.clone()).await,
+        EnrolmentState::Revoked => keeper.revoked(node.name.clone()).await,
+        EnrolmentState::Removed => keeper.forgotten(node.name.clone()).await,
     }
 }

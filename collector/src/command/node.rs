@@ -8,7 +8,7 @@ use judge::lease::Lease;
 use super::table::table;
 use super::{ConfigArg, ListArgs};
 use crate::exit::{print, print_json};
-use crate::identity::node::{KnownNode, NodeStanding};
+use crate::identity::node::{KnownNode, EnrolmentState};
 use crate::ledger::LedgerError;
 use crate::ledger::current_lease::current_lease;
 
@@ -100,11 +100,11 @@ fn list(args: &ListArgs) -> anyhow::Result<()> {
 
 fn row(node: KnownNode) -> [String; 4] {
     let standing = match (node.standing, node.certificate) {
-        (NodeStanding::Enrolled, Some(_)) => "enrolled",
-        (NodeStanding::Enrolled, None) => "must join again",
-        (NodeStanding::Left, _) => "not in the nodelist any more",
-        (NodeStanding::Revoked, _) => "revoked",
-        (NodeStanding::Removed, _) => "revoked: it left the nodelist",
+        (EnrolmentState::Enrolled, Some(_)) => "enrolled",
+        (EnrolmentState::Enrolled, None) => "must join again",
+        (EnrolmentState::Left, _) => "not in the nodelist any more",
+        (EnrolmentState::Revoked, _) => "revoked",
+        (EnrolmentState::Removed, _) => "revoked: it left the nodelist",
     };
     [
         node.cluster.name,

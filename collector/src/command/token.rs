@@ -12,7 +12,7 @@ use super::table::table;
 use super::{ConfigArg, ListArgs, OutputArg};
 use crate::exit::{print, print_json};
 use crate::identity::Identities;
-use crate::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken, Token, TokenStanding};
+use crate::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken, Token, TokenState};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum TokenCommand {
@@ -132,7 +132,7 @@ fn make(args: &CreateToken, identities: &Identities) -> anyhow::Result<(NewToken
 struct TokenRow {
     #[serde(flatten)]
     token: Token,
-    standing: TokenStanding,
+    standing: TokenState,
 }
 
 fn list(args: &ListArgs) -> anyhow::Result<()> {
@@ -164,10 +164,10 @@ fn list(args: &ListArgs) -> anyhow::Result<()> {
 
 fn row(TokenRow { token, standing }: TokenRow) -> [String; 6] {
     let standing = match standing {
-        TokenStanding::Good => "good",
-        TokenStanding::Expired => "expired",
-        TokenStanding::UsedUp => "used up",
-        TokenStanding::Revoked => "revoked",
+        TokenState::Good => "good",
+        TokenState::Expired => "expired",
+        TokenState::UsedUp => "used up",
+        TokenState::Revoked => "revoked",
     };
     [
         token.id,

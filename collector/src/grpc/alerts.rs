@@ -16,7 +16,7 @@ use proto::v1::alerts_server::{Alerts, AlertsServer};
 use tonic::{Request, Response, Status};
 use views::convert::IntoMessage as _;
 
-use crate::authorization::role::{Asker, asker};
+use crate::authorization::role::{AuthorizedCaller, authorized_caller};
 use crate::grpc::accepted;
 use crate::grpc::gate::GateService;
 use crate::grpc::lease::{LeaseView, line};
@@ -46,7 +46,7 @@ impl AlertsService {
     /// Passes a request to the task that owns the cluster, and logs it with its result.
     async fn change(
         &self,
-        asker: &Asker,
+        caller: &AuthorizedCaller,
         cluster: &KnownCluster,
         keeper: &Keeper,
         request: MuteRequest,
@@ -75,7 +75,7 @@ impl AlertsService {
 
         let named = [format!("incident #{number}")];
         self.gate
-            .log(asker, verb, cluster, &named, (&outcome).into())
+            .log(caller, verb, cluster, &named, (&outcome).into())
             .await;
         outcome
     }
@@ -83,7 +83,7 @@ impl AlertsService {
     /// Revokes acceptances. Stops at the first failure, and returns its outcome.
     async fn revoke(
         &self,
-        asker: &Asker,
+        caller: &AuthorizedCaller,
         cluster: &KnownCluster,
         acceptances: &BTreeSet<(ReasonKind, Element)>,
     ) -> Result<Option<v1::Outcome>, Status> {
@@ -92,11 +92,11 @@ impl AlertsService {
             let revoke = LeaseRequest::RevokeAcceptance {
                 kind: kind.name().to_owned(),
                 subject: subject.to_string(),
-                by: asker.name(),
+                by: caller.name(),
             };
             let response = self
                 .gate
-                .change(asker, cluster, ("revoke", &named), revoke)
+                .change(caller, cluster, ("revoke", &named), revoke)
                 .await?;
 
             // A refusal means that the acceptance has already ended.
@@ -108,8 +108,8 @@ impl AlertsService {
         Ok(None)
     }
 
-    async fn begin(&self, asker: &Asker, request: v1::MuteRequest) -> Result<v1::Outcome, Status> {
-        let cluster = self.gate.authorize(asker, &request.cluster, &[])?;
+    async fn begin(&self, caller: &AuthorizedCaller, request: v1::MuteRequest) -> Result<v1::Outcome, Status> {
+        let cluster = self.gate.authorize(caller, &request.cluster, &[])?;
         let reason = line("reason", &request.reason)?;
         let keeper = match self.gate.serving_keeper(&cluster).await {
             Ok(keeper) => keeper,
@@ -131,16 +131,16 @@ impl AlertsService {
         let new = NewMute {
             incident,
             until_unix_ms,
-            by: asker.name(),
+            by: caller.name(),
             reason,
             accepted: warnings.clone(),
         };
         let begin = MuteRequest::Begin(new);
         let dropped = dropped_acceptances(&keeper, &begin);
-        if let Some(failure) = self.revoke(asker, &cluster, &dropped).await? {
+        if let Some(failure) = self.revoke(caller, &cluster, &dropped).await? {
             return Ok(failure);
         }
-        let mut outcome = self.change(asker, &cluster, &keeper, begin).await;
+        let mut outcome = self.change(caller, &cluster, &keeper, begin).await;
 
         for (kind, subject) in warnings {
             if !outcome.is_done() {
@@ -154,10 +154,10 @@ impl AlertsService {
                 until_unix_ms,
                 reason: request.reason.clone(),
             };
-            let accept = accepted::accept(&accept, asker.name())?;
+            let accept = accepted::accept(&accept, caller.name())?;
             let response = self
                 .gate
-                .change(asker, &cluster, ("accept", &named), accept)
+                .change(caller, &cluster, ("accept", &named), accept)
                 .await?;
 
             let mut next = response.outcome.unwrap_or_default();
@@ -176,8 +176,8 @@ impl AlertsService {
         Ok(outcome)
     }
 
-    async fn end(&self, asker: &Asker, request: v1::UnmuteRequest) -> Result<v1::Outcome, Status> {
-        let cluster = self.gate.authorize(asker, &request.cluster, &[])?;
+    async fn end(&self, caller: &AuthorizedCaller, request: v1::UnmuteRequest) -> Result<v1::Outcome, Status> {
+        let cluster = self.gate.authorize(caller, &request.cluster, &[])?;
         let keeper = match self.gate.serving_keeper(&cluster).await {
             Ok(keeper) => keeper,
             Err(why) => return Ok(RequestOutcome::from(why).into_message()),
@@ -188,13 +188,13 @@ impl AlertsService {
             .alerts
             .mutes_about(incident, &view.incidents, keeper.now().unix_ms)
         {
-            if let Some(failure) = self.revoke(asker, &cluster, &mute.accepted).await? {
+            if let Some(failure) = self.revoke(caller, &cluster, &mute.accepted).await? {
                 return Ok(failure);
             }
         }
 
         Ok(self
-            .change(asker, &cluster, &keeper, MuteRequest::End { incident })
+            .change(caller, &cluster, &keeper, MuteRequest::End { incident })
             .await)
     }
 }
@@ -205,7 +205,7 @@ impl Alerts for AlertsService {
         &self,
         request: Request<v1::MuteRequest>,
     ) -> Result<Response<v1::MuteResponse>, Status> {
-        let outcome = Some(self.begin(&asker(&request)?, request.into_inner()).await?);
+        let outcome = Some(self.begin(&authorized_caller(&request)?, request.into_inner()).await?);
         Ok(Response::new(v1::MuteResponse { outcome }))
     }
 
@@ -213,7 +213,7 @@ impl Alerts for AlertsService {
         &self,
         request: Request<v1::UnmuteRequest>,
     ) -> Result<Response<v1::MuteResponse>, Status> {
-        let outcome = Some(self.end(&asker(&request)?, request.into_inner()).await?);
+        let outcome = Some(self.end(&authorized_caller(&request)?, request.into_inner()).await?);
         Ok(Response::new(v1::MuteResponse { outcome }))
     }
 
@@ -222,10 +222,10 @@ impl Alerts for AlertsService {
         &self,
         request: Request<v1::ListMutesRequest>,
     ) -> Result<Response<v1::ListMutesResponse>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let cluster = self
             .gate
-            .authorize(&asker, &request.into_inner().cluster, &[])?;
+            .authorize(&caller, &request.into_inner().cluster, &[])?;
         let keeper = self.gate.serving_keeper(&cluster).await;
         let keeper = keeper
             .map_err(|why| Status::failed_precondition(format!("mutes are unknown here: {why}")))?;

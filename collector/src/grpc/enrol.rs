@@ -17,7 +17,7 @@ use proto::v1::enrolment_server::{Enrolment, EnrolmentServer};
 use tonic::{Code, Request, Response, Status};
 
 use crate::addresses::AgentAddresses;
-use crate::authorization::peer::Stranger;
+use crate::authorization::peer::UnauthenticatedClient;
 use crate::authorization::rate_limit::RateLimit;
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::identity::Identities;
@@ -65,7 +65,7 @@ impl Enrol {
     async fn apply(
         &self,
         applicant: Applicant,
-        client: Stranger,
+        client: UnauthenticatedClient,
     ) -> Result<Result<IssuedCertificate, NotEnrolled>, Status> {
         let identities = Arc::clone(&self.identities);
         let apply = move || identities.enrol(&applicant, client.address, Timestamp::now());
@@ -77,7 +77,7 @@ impl Enrol {
         self.failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn refuse(&self, client: Stranger, node: &str, refused: &NotEnrolled) -> Status {
+    fn refuse(&self, client: UnauthenticatedClient, node: &str, refused: &NotEnrolled) -> Status {
         let (reason, status) = refusal_answer(refused);
         let why = error_chain(refused);
         if status.code() == Code::Internal {
@@ -97,7 +97,7 @@ impl Enrolment for Enrol {
         &self,
         request: Request<v1::EnrolRequest>,
     ) -> Result<Response<v1::EnrolResponse>, Status> {
-        let client = request.extensions().get::<Stranger>().copied();
+        let client = request.extensions().get::<UnauthenticatedClient>().copied();
         let client = client.ok_or_else(|| Status::internal("cannot identify the caller"))?;
         let from = source(client.address);
         if self.failures().is_too_many(from, Instant::now()) {

@@ -5,18 +5,18 @@ use facts::identity::ClusterId;
 use proto::v1;
 use tonic::Status;
 
-use crate::authorization::role::Asker;
+use crate::authorization::role::AuthorizedCaller;
 use crate::clusters::keepers::Keepers;
 use crate::keeper::handle::Keeper;
 
 /// Returns the handle to the only cluster with this id or name that the caller can see.
 pub(super) async fn cluster(
     keepers: &Keepers,
-    asker: &Asker,
+    caller: &AuthorizedCaller,
     wanted: &str,
 ) -> Result<Keeper, Status> {
-    let mut found = clusters(keepers, asker, wanted).await;
-    if elsewhere(keepers, asker, wanted, found.len())?
+    let mut found = clusters(keepers, caller, wanted).await;
+    if elsewhere(keepers, caller, wanted, found.len())?
         .is_some_and(|store| !store.remote_clusters.is_empty())
     {
         return Err(Status::failed_precondition(
@@ -39,7 +39,7 @@ pub(super) async fn cluster(
 /// exactly one cluster matches there and none `here`, redirects the caller.
 pub(super) fn elsewhere(
     keepers: &Keepers,
-    asker: &Asker,
+    caller: &AuthorizedCaller,
     wanted: &str,
     here: usize,
 ) -> Result<Option<v1::StoreStatus>, Status> {
@@ -57,7 +57,7 @@ pub(super) fn elsewhere(
         )));
     }
 
-    let store = placement.status(|id, name| is_wanted(asker, wanted, id, name));
+    let store = placement.status(|id, name| is_wanted(caller, wanted, id, name));
     if let (0, [only]) = (here, store.remote_clusters.as_slice())
         && let Ok(id) = ClusterId::new(only.id.as_str())
     {
@@ -66,11 +66,11 @@ pub(super) fn elsewhere(
     Ok(Some(store))
 }
 
-pub(super) async fn clusters(keepers: &Keepers, asker: &Asker, wanted: &str) -> Vec<Keeper> {
+pub(super) async fn clusters(keepers: &Keepers, caller: &AuthorizedCaller, wanted: &str) -> Vec<Keeper> {
     // Include clusters that this collector just took over, whose tasks may not be running yet.
     if let Some(placement) = keepers.placement() {
         for (id, placed) in &placement.clusters {
-            if placed.is_own && is_wanted(asker, wanted, id, &placed.name) {
+            if placed.is_own && is_wanted(caller, wanted, id, &placed.name) {
                 drop(keepers.keeper(id).await);
             }
         }
@@ -78,15 +78,15 @@ pub(super) async fn clusters(keepers: &Keepers, asker: &Asker, wanted: &str) -> 
 
     let mut found = Vec::new();
     for (id, keeper) in keepers.all().await {
-        if is_wanted(asker, wanted, &id, &keeper.view().name) {
+        if is_wanted(caller, wanted, &id, &keeper.view().name) {
             found.push(keeper);
         }
     }
     found
 }
 
-fn is_wanted(asker: &Asker, wanted: &str, id: &ClusterId, name: &str) -> bool {
-    asker.may_see(id) && ["", id.as_str(), name].contains(&wanted)
+fn is_wanted(caller: &AuthorizedCaller, wanted: &str, id: &ClusterId, name: &str) -> bool {
+    caller.may_see(id) && ["", id.as_str(), name].contains(&wanted)
 }
 
 /// Formats the error for an ambiguous cluster. It lists the name and id of each match.

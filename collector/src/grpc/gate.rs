@@ -17,7 +17,7 @@ use views::convert::FromModel;
 
 use crate::authorization::quota::permit_of;
 use crate::authorization::refusal::{RefusalReason, Refusals};
-use crate::authorization::role::{Asker, asker};
+use crate::authorization::role::{AuthorizedCaller, authorized_caller};
 use crate::clusters::keepers::Keepers;
 use crate::grpc::accepted;
 use crate::grpc::ceph::Reuse;
@@ -69,18 +69,18 @@ impl GateService {
     /// Checks that the caller may make this request for these nodes, and returns the cluster.
     pub(crate) fn authorize(
         &self,
-        asker: &Asker,
+        caller: &AuthorizedCaller,
         cluster: &str,
         nodes: &[String],
     ) -> Result<KnownCluster, Status> {
-        let judged = self.check_scope(asker, cluster, nodes);
+        let judged = self.check_scope(caller, cluster, nodes);
         let cluster = judged.inspect_err(|status| {
             let reason = match status.code() {
                 Code::PermissionDenied => RefusalReason::NotAllowed,
                 _ => RefusalReason::BadRequest,
             };
-            let more = format!("{}: {}", asker.name(), status.message());
-            self.refusals.refuse(reason, asker.peer.address, more);
+            let more = format!("{}: {}", caller.name(), status.message());
+            self.refusals.refuse(reason, caller.peer.address, more);
         })?;
         self.keepers.member_epoch(&cluster.id)?;
         Ok(cluster)
@@ -88,7 +88,7 @@ impl GateService {
 
     fn check_scope(
         &self,
-        asker: &Asker,
+        caller: &AuthorizedCaller,
         cluster: &str,
         nodes: &[String],
     ) -> Result<KnownCluster, Status> {
@@ -101,24 +101,24 @@ impl GateService {
         bounded("cluster", cluster)?;
         let nodes = node_names(nodes)?;
 
-        let own = asker.peer.identity.cluster();
+        let own = caller.peer.identity.cluster();
         let cluster = match own {
             Some(own) if cluster.is_empty() => self.identities.find_cluster(own.as_str()),
             _ => self.identities.find_cluster(cluster),
         };
         let cluster = cluster.map_err(|error| match error {
             NodeError::Identity(_) => {
-                tracing::error!("cannot answer {}: {}", asker.name(), error_chain(&error));
+                tracing::error!("cannot answer {}: {}", caller.name(), error_chain(&error));
                 Status::internal("the collector cannot look it up now; its log says why")
             }
             // A caller that is limited to one cluster must not learn which others exist.
-            _ if asker.peer.identity.role() == Role::Node || own.is_some() => {
+            _ if caller.peer.identity.role() == Role::Node || own.is_some() => {
                 Status::permission_denied("cluster: it does not match the certificate")
             }
             _ => Status::not_found(format!("cluster: {error}")),
         })?;
 
-        asker.check(&cluster.id, &nodes)?;
+        caller.check(&cluster.id, &nodes)?;
         Ok(cluster)
     }
 
@@ -258,20 +258,20 @@ impl GateService {
 
     pub(crate) async fn log(
         &self,
-        asker: &Asker,
+        caller: &AuthorizedCaller,
         what: &str,
         cluster: &KnownCluster,
         things: &[String],
         outcome: LoggedResult,
     ) {
-        log_request(&self.identities, asker, what, cluster, things, outcome).await;
+        log_request(&self.identities, caller, what, cluster, things, outcome).await;
     }
 
     /// Passes a lease request to the cluster's task and logs the result. `verb` and `named` are the
     /// action and its objects in the log line.
     pub(super) async fn change(
         &self,
-        asker: &Asker,
+        caller: &AuthorizedCaller,
         cluster: &KnownCluster,
         (verb, named): (&str, &[String]),
         ask: LeaseRequest,
@@ -284,7 +284,7 @@ impl GateService {
             self.given.count(verdict.answer());
         }
         let result = (&response).into();
-        self.log(asker, verb, cluster, named, result).await;
+        self.log(caller, verb, cluster, named, result).await;
         Ok(response)
     }
 
@@ -379,19 +379,19 @@ impl Gate for GateService {
         &self,
         request: Request<v1::CheckRequest>,
     ) -> Result<Response<v1::Verdict>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let check = request.into_inner();
-        let cluster = self.authorize(&asker, &check.cluster, &check.nodes)?;
+        let cluster = self.authorize(&caller, &check.cluster, &check.nodes)?;
         let named = named_parts(&check)?;
 
         let is_watch = check.is_watch;
-        let verdict = self.verdict(&cluster, check, asker.name()).await?;
+        let verdict = self.verdict(&cluster, check, caller.name()).await?;
         let verdict = v1::Verdict::from_model(verdict);
         if !is_watch {
             self.given.count(verdict.answer());
         }
         let outcome = (&verdict).into();
-        self.log(&asker, "check", &cluster, &named, outcome).await;
+        self.log(&caller, "check", &cluster, &named, outcome).await;
         Ok(Response::new(verdict))
     }
 
@@ -399,8 +399,8 @@ impl Gate for GateService {
         &self,
         request: Request<v1::PreviewRequest>,
     ) -> Result<Response<v1::PreviewResponse>, Status> {
-        let (asker, permit) = (asker(&request)?, permit_of(&request));
-        let cluster = self.authorize(&asker, &request.get_ref().cluster, &[])?;
+        let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
+        let cluster = self.authorize(&caller, &request.get_ref().cluster, &[])?;
         let Ok(keeper) = self.judging_keeper(&cluster).await else {
             return Ok(Response::new(v1::PreviewResponse::default()));
         };
@@ -428,14 +428,14 @@ impl Gate for GateService {
         &self,
         request: Request<v1::BeginRequest>,
     ) -> Result<Response<v1::LeaseResponse>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let begin = request.into_inner();
         let check = begin.check.clone().unwrap_or_default();
-        let cluster = self.authorize(&asker, &check.cluster, &check.nodes)?;
+        let cluster = self.authorize(&caller, &check.cluster, &check.nodes)?;
         let named = named_parts(&check)?;
 
-        let ask = lease::begin(begin, node_names(&check.nodes)?, asker.name())?;
-        let response = self.change(&asker, &cluster, ("begin", &named), ask);
+        let ask = lease::begin(begin, node_names(&check.nodes)?, caller.name())?;
+        let response = self.change(&caller, &cluster, ("begin", &named), ask);
         response.await.map(Response::new)
     }
 
@@ -443,13 +443,13 @@ impl Gate for GateService {
         &self,
         request: Request<v1::EndRequest>,
     ) -> Result<Response<v1::LeaseResponse>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let end = request.into_inner();
         let of = lease::leased_part(end.node, end.switch)?;
         let named = [of.to_string()];
-        let cluster = self.authorize(&asker, &end.cluster, &nodes_of(&of))?;
-        let ask = lease::end(of, asker.name(), end.not_rebooted);
-        let response = self.change(&asker, &cluster, ("end", &named), ask);
+        let cluster = self.authorize(&caller, &end.cluster, &nodes_of(&of))?;
+        let ask = lease::end(of, caller.name(), end.not_rebooted);
+        let response = self.change(&caller, &cluster, ("end", &named), ask);
         response.await.map(Response::new)
     }
 
@@ -457,17 +457,17 @@ impl Gate for GateService {
         &self,
         request: Request<v1::BreakRequest>,
     ) -> Result<Response<v1::LeaseResponse>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let request = request.into_inner();
         let of = lease::leased_part(request.node, request.switch)?;
         let named = [of.to_string()];
-        let cluster = self.authorize(&asker, &request.cluster, &nodes_of(&of))?;
+        let cluster = self.authorize(&caller, &request.cluster, &nodes_of(&of))?;
         let ask = LeaseRequest::Break {
             of,
-            by: asker.name(),
+            by: caller.name(),
             reason: lease::reason(&request.reason)?,
         };
-        let response = self.change(&asker, &cluster, ("break", &named), ask);
+        let response = self.change(&caller, &cluster, ("break", &named), ask);
         response.await.map(Response::new)
     }
 
@@ -475,16 +475,16 @@ impl Gate for GateService {
         &self,
         request: Request<v1::AddNoteRequest>,
     ) -> Result<Response<v1::LeaseResponse>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let request = request.into_inner();
         let nodes = [request.node];
-        let cluster = self.authorize(&asker, &request.cluster, &nodes)?;
+        let cluster = self.authorize(&caller, &request.cluster, &nodes)?;
         let ask = LeaseRequest::AddNote {
             node: node_name("node", nodes[0].clone())?,
-            by: asker.name(),
+            by: caller.name(),
             text: lease::line("text", &request.text)?,
         };
-        let response = self.change(&asker, &cluster, ("add a note to", &nodes), ask);
+        let response = self.change(&caller, &cluster, ("add a note to", &nodes), ask);
         response.await.map(Response::new)
     }
 
@@ -492,12 +492,12 @@ impl Gate for GateService {
         &self,
         request: Request<v1::AcceptRequest>,
     ) -> Result<Response<v1::AcceptanceResponse>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let request = request.into_inner();
-        let cluster = self.authorize(&asker, &request.cluster, &[])?;
+        let cluster = self.authorize(&caller, &request.cluster, &[])?;
         let named = [format!("{} of {}", request.kind, request.subject)];
-        let ask = accepted::accept(&request, asker.name())?;
-        let response = self.change(&asker, &cluster, ("accept", &named), ask);
+        let ask = accepted::accept(&request, caller.name())?;
+        let response = self.change(&caller, &cluster, ("accept", &named), ask);
         let outcome = response.await?.outcome;
         Ok(Response::new(v1::AcceptanceResponse { outcome }))
     }
@@ -506,12 +506,12 @@ impl Gate for GateService {
         &self,
         request: Request<v1::RevokeAcceptanceRequest>,
     ) -> Result<Response<v1::AcceptanceResponse>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let request = request.into_inner();
-        let cluster = self.authorize(&asker, &request.cluster, &[])?;
+        let cluster = self.authorize(&caller, &request.cluster, &[])?;
         let named = [format!("{} of {}", request.kind, request.subject)];
-        let ask = accepted::revoke(&request, asker.name())?;
-        let response = self.change(&asker, &cluster, ("revoke", &named), ask);
+        let ask = accepted::revoke(&request, caller.name())?;
+        let response = self.change(&caller, &cluster, ("revoke", &named), ask);
         let outcome = response.await?.outcome;
         Ok(Response::new(v1::AcceptanceResponse { outcome }))
     }
@@ -522,8 +522,8 @@ impl Gate for GateService {
         &self,
         request: Request<v1::ListLeasesRequest>,
     ) -> Result<Response<v1::ListLeasesResponse>, Status> {
-        let asker = asker(&request)?;
-        let cluster = self.authorize(&asker, &request.into_inner().cluster, &[])?;
+        let caller = authorized_caller(&request)?;
+        let cluster = self.authorize(&caller, &request.into_inner().cluster, &[])?;
         let keeper = self.listing_keeper(&cluster).await?;
         let list = self.at_leases(keeper, |leases| leases.list()).await?;
         Ok(Response::new(list))
@@ -533,9 +533,9 @@ impl Gate for GateService {
         &self,
         request: Request<v1::GetRolloutRequest>,
     ) -> Result<Response<v1::Rollout>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let request = request.into_inner();
-        let cluster = self.authorize(&asker, &request.cluster, &[])?;
+        let cluster = self.authorize(&caller, &request.cluster, &[])?;
         let keeper = self.listing_keeper(&cluster).await?;
         let mut answers = rollout::PlanAnswers::default();
         if !request.is_watch {
@@ -552,12 +552,12 @@ impl Gate for GateService {
         &self,
         request: Request<v1::ChangeRolloutRequest>,
     ) -> Result<Response<v1::ChangeRolloutResponse>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let request = request.into_inner();
-        let cluster = self.authorize(&asker, &request.cluster, &request.nodes)?;
-        let ask = rollout::change(&request, asker.name())?;
+        let cluster = self.authorize(&caller, &request.cluster, &request.nodes)?;
+        let ask = rollout::change(&request, caller.name())?;
         let named = [format!("the rollout ({})", request.reason.trim())];
-        let response = self.change(&asker, &cluster, ("change", &named), ask);
+        let response = self.change(&caller, &cluster, ("change", &named), ask);
         let outcome = response.await?.outcome;
         Ok(Response::new(v1::ChangeRolloutResponse { outcome }))
     }
@@ -566,15 +566,15 @@ impl Gate for GateService {
         &self,
         request: Request<v1::TestNetworkRequest>,
     ) -> Result<Response<v1::TestNetworkResponse>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let request = request.into_inner();
-        let cluster = self.authorize(&asker, &request.cluster, &[])?;
+        let cluster = self.authorize(&caller, &request.cluster, &[])?;
         let keeper = self.judging_keeper(&cluster).await.map_err(|unknown| {
             Status::failed_precondition(format!("cannot test the network here: {unknown}"))
         })?;
         let declared = self.keepers.declared().clone();
         if request.start {
-            let (who, name) = (asker.name(), &cluster.name);
+            let (who, name) = (caller.name(), &cluster.name);
             tracing::info!("{who} started the network tests of the cluster {name:?}");
             crate::network_test::start(&keeper, &declared);
         }

@@ -23,7 +23,7 @@ use views::convert::{cluster_health, node_health, overview};
 
 use super::find_cluster;
 use crate::authorization::quota::permit_of;
-use crate::authorization::role::asker;
+use crate::authorization::role::authorized_caller;
 use crate::clusters::keepers::Keepers;
 use crate::declarations::Declarations;
 use crate::grpc::history;
@@ -71,11 +71,11 @@ impl Query for QueryService {
         &self,
         request: Request<v1::GetStatusRequest>,
     ) -> Result<Response<v1::GetStatusResponse>, Status> {
-        let (asker, permit) = (asker(&request)?, permit_of(&request));
+        let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let request = request.into_inner();
         let wanted = request.cluster.clone();
-        let found = find_cluster::clusters(&self.keepers, &asker, &wanted).await;
-        let store = find_cluster::elsewhere(&self.keepers, &asker, &wanted, found.len())?;
+        let found = find_cluster::clusters(&self.keepers, &caller, &wanted).await;
+        let store = find_cluster::elsewhere(&self.keepers, &caller, &wanted, found.len())?;
         if found.is_empty()
             && !wanted.is_empty()
             && store.iter().all(|store| store.remote_clusters.is_empty())
@@ -114,9 +114,9 @@ impl Query for QueryService {
         &self,
         request: Request<v1::FindThingsRequest>,
     ) -> Result<Response<v1::FindThingsResponse>, Status> {
-        let (asker, permit) = (asker(&request)?, permit_of(&request));
+        let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
         keeper.refresh().await;
 
         let declared = self.keepers.declared().clone();
@@ -131,9 +131,9 @@ impl Query for QueryService {
         &self,
         request: Request<v1::GetReportRequest>,
     ) -> Result<Response<v1::GetReportResponse>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
         let name = known_node(&keeper, &wanted.node)?;
         let view = keeper.view();
         let node = view
@@ -158,9 +158,9 @@ impl Query for QueryService {
         &self,
         request: Request<v1::GetNetworkRequest>,
     ) -> Result<Response<v1::GetNetworkResponse>, Status> {
-        let (asker, permit) = (asker(&request)?, permit_of(&request));
+        let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
         let trace = move || {
             let _permit = permit;
@@ -173,9 +173,9 @@ impl Query for QueryService {
         &self,
         request: Request<v1::GetPathRequest>,
     ) -> Result<Response<v1::GetPathResponse>, Status> {
-        let (asker, permit) = (asker(&request)?, permit_of(&request));
+        let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
         let trace = move || {
             let _permit = permit;
@@ -188,9 +188,9 @@ impl Query for QueryService {
         &self,
         request: Request<v1::WhatIfRequest>,
     ) -> Result<Response<v1::WhatIfResponse>, Status> {
-        let (asker, permit) = (asker(&request)?, permit_of(&request));
+        let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
         let simulate = move || {
             let _permit = permit;
@@ -203,9 +203,9 @@ impl Query for QueryService {
         &self,
         request: Request<v1::GetVerdictRequest>,
     ) -> Result<Response<v1::GetVerdictResponse>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let v1::GetVerdictRequest { cluster, id } = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &asker, &cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &caller, &cluster).await?;
         let cluster = keeper.view().cluster.clone();
         let read = self.keepers.verdicts().read(cluster, id.clone()).await;
         let json = read.map_err(|error| verdicts_unavailable(&error))?;
@@ -220,9 +220,9 @@ impl Query for QueryService {
         &self,
         request: Request<v1::ListVerdictsRequest>,
     ) -> Result<Response<v1::ListVerdictsResponse>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let v1::ListVerdictsRequest { cluster, limit } = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &asker, &cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &caller, &cluster).await?;
         let cluster = keeper.view().cluster.clone();
 
         let limit = if limit == 0 { VERDICTS_LISTED } else { limit };
@@ -242,9 +242,9 @@ impl Query for QueryService {
         &self,
         request: Request<v1::ListRisksRequest>,
     ) -> Result<Response<v1::ListRisksResponse>, Status> {
-        let (asker, permit) = (asker(&request)?, permit_of(&request));
+        let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
         let simulate = move || {
             let _permit = permit;
@@ -257,9 +257,9 @@ impl Query for QueryService {
         &self,
         request: Request<v1::GetTrendsRequest>,
     ) -> Result<Response<v1::GetTrendsResponse>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
         let node = match wanted.node.as_str() {
             "" => None,
             name => Some(known_node(&keeper, name)?),
@@ -274,9 +274,9 @@ impl Query for QueryService {
         &self,
         request: Request<v1::ListEventsRequest>,
     ) -> Result<Response<Self::ListEventsStream>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
         let node = match wanted.node.as_str() {
             "" => None,
             name => Some(node_name(name)?),
@@ -303,9 +303,9 @@ impl Query for QueryService {
         &self,
         request: Request<v1::ListHistoryRequest>,
     ) -> Result<Response<Self::ListHistoryStream>, Status> {
-        let asker = asker(&request)?;
+        let caller = authorized_caller(&request)?;
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &asker, &wanted.cluster).await?;
+        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
         let node = match wanted.node.as_str() {
             "" => None,
             name => Some(known_node(&keeper, name)?),

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use proto::v1;
 use views::convert::HasText;
 
-use crate::authorization::role::Asker;
+use crate::authorization::role::AuthorizedCaller;
 use crate::identity::Identities;
 use crate::identity::audit::AuditActor;
 use crate::identity::node::KnownCluster;
@@ -65,13 +65,13 @@ impl From<&v1::LeaseResponse> for LoggedResult {
 /// objects.
 pub(crate) async fn log_request(
     identities: &Arc<Identities>,
-    asker: &Asker,
+    caller: &AuthorizedCaller,
     what: &str,
     cluster: &KnownCluster,
     things: &[String],
     outcome: LoggedResult,
 ) {
-    let actor = AuditActor::remote(asker.name(), asker.peer.address);
+    let actor = AuditActor::remote(caller.name(), caller.peer.address);
     let did = format!(
         "asked to {what} {} of the cluster {:?}: {}",
         things.join(", "),

@@ -18,10 +18,10 @@ use super::audit::AuditActor;
 use super::ca::{NEVER, ProvenKey};
 use super::certificate::{self, IssuedCertificate};
 use super::node::{
-    KnownCluster, NodeStanding, add_cluster, clusters, nodes_of, set_standing, standing_of,
+    KnownCluster, EnrolmentState, add_cluster, clusters, nodes_of, set_standing, standing_of,
 };
 use super::nodelist::{self, MAX_NODES};
-use super::token::{self, Token, TokenStanding};
+use super::token::{self, Token, TokenState};
 use super::{DatabaseContext, Identities, IdentityError};
 
 /// A node that wants to enrol, and its request.
@@ -120,7 +120,7 @@ impl Identities {
 
             spend_token(changes, &token, applicant)?;
             token::revoke_unused(changes, &cluster.id, node, now)?;
-            set_standing(changes, &identity, NodeStanding::Enrolled, now)?;
+            set_standing(changes, &identity, EnrolmentState::Enrolled, now)?;
             let issued = self.signer()?.sign(&identity, key, NEVER)?;
             certificate::store(
                 changes,
@@ -162,7 +162,7 @@ fn already_issued(
 ) -> Result<Option<IssuedCertificate>, IdentityError> {
     if matches!(
         token.standing(now),
-        TokenStanding::Expired | TokenStanding::Revoked
+        TokenState::Expired | TokenState::Revoked
     ) {
         return Ok(None);
     }
@@ -185,10 +185,10 @@ fn already_issued(
 fn check_token(token: &Token, applicant: &Applicant, now: Timestamp) -> Result<(), NotEnrolled> {
     let id = token.id.clone();
     match token.standing(now) {
-        TokenStanding::Good => {}
-        TokenStanding::Expired => return Err(NotEnrolled::ExpiredToken { id }),
-        TokenStanding::UsedUp => return Err(NotEnrolled::UsedUpToken { id }),
-        TokenStanding::Revoked => return Err(NotEnrolled::RevokedToken { id }),
+        TokenState::Good => {}
+        TokenState::Expired => return Err(NotEnrolled::ExpiredToken { id }),
+        TokenState::UsedUp => return Err(NotEnrolled::UsedUpToken { id }),
+        TokenState::Revoked => return Err(NotEnrolled::RevokedToken { id }),
     }
 
     if let Some(cluster) = &token.cluster
@@ -253,7 +253,7 @@ fn check_name_is_free(
 ) -> Result<(), NotEnrolled> {
     let is_free = matches!(
         standing_of(changes, identity)?,
-        None | Some(NodeStanding::Removed)
+        None | Some(EnrolmentState::Removed)
     );
     if is_free || token.replaces.as_ref() == Some(&applicant.node) {
         return Ok(());

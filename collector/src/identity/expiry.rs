@@ -21,12 +21,12 @@ pub struct Expiry {
 }
 
 impl Identities {
-    pub fn endings(&self, now: Timestamp) -> Result<Vec<Expiry>, IdentityError> {
+    pub fn reminders(&self, now: Timestamp) -> Result<Vec<Expiry>, IdentityError> {
         let soon = now.saturating_add(SOON).unwrap_or(Timestamp::MAX);
-        let mut endings = self.expiring_people(now, soon)?;
-        endings.extend(self.expiring_tokens(now, soon)?);
-        endings.extend(self.old_backup(now)?);
-        Ok(endings)
+        let mut reminders = self.expiring_people(now, soon)?;
+        reminders.extend(self.expiring_tokens(now, soon)?);
+        reminders.extend(self.old_backup(now)?);
+        Ok(reminders)
     }
 
     /// Reports an outdated backup. There is no reminder if no backup was ever made.
@@ -56,14 +56,14 @@ impl Identities {
     ) -> Result<Vec<Expiry>, IdentityError> {
         let sql = "SELECT identity, MAX(not_after_unix_s) AS until FROM certificate
                    WHERE revoked_unix_s IS NULL GROUP BY identity HAVING until > ?1 AND until <= ?2";
-        let mut endings = Vec::new();
+        let mut reminders = Vec::new();
         for (text, until) in self.expiring_rows(sql, now, soon)? {
             let identity = parse_identity(text)?;
             // Root gets a new certificate when it needs one.
             if identity == Identity::collector_root() {
                 continue;
             }
-            endings.push(Expiry {
+            reminders.push(Expiry {
                 cluster: identity.cluster().cloned(),
                 sentence: format!(
                     "{}'s file for `quorate` expires on {}: make a new one with `{}`",
@@ -73,7 +73,7 @@ impl Identities {
                 ),
             });
         }
-        Ok(endings)
+        Ok(reminders)
     }
 
     /// Reports long-lived tokens that expire soon. A short-lived token is expected to expire.
@@ -86,9 +86,9 @@ impl Identities {
                    WHERE revoked_unix_s IS NULL AND uses_left > 0
                      AND not_after_unix_s > ?1 AND not_after_unix_s <= ?2
                      AND not_after_unix_s - made_unix_s > ?2 - ?1";
-        let mut endings = Vec::new();
+        let mut reminders = Vec::new();
         for (id, until) in self.expiring_rows(sql, now, soon)? {
-            endings.push(Expiry {
+            reminders.push(Expiry {
                 cluster: None,
                 sentence: format!(
                     "the token {id} expires on {}: make a new one with `quorate-collector token create`",
@@ -96,7 +96,7 @@ impl Identities {
                 ),
             });
         }
-        Ok(endings)
+        Ok(reminders)
     }
 
     fn expiring_rows(
@@ -138,8 +138,8 @@ mod tests {
         identities.add_person(&anna, now).unwrap();
         let after = |days: i64| {
             let then = now + SignedDuration::from_hours(24 * days);
-            let endings = identities.endings(then).unwrap().into_iter();
-            endings.map(|ending| ending.sentence).collect::<Vec<_>>()
+            let reminders = identities.reminders(then).unwrap().into_iter();
+            reminders.map(|reminder| reminder.sentence).collect::<Vec<_>>()
         };
         assert_eq!(after(300), [""; 0]);
         let [only] = after(340).try_into().unwrap();

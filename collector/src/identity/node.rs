@@ -16,7 +16,7 @@ use super::{DatabaseContext, Identities, IdentityError, query_all};
 /// The enrolment state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum NodeStanding {
+pub enum EnrolmentState {
     /// The node has or had a certificate.
     Enrolled,
     /// The node is no longer in the cluster's nodelist, and will be revoked.
@@ -27,7 +27,7 @@ pub enum NodeStanding {
     Removed,
 }
 
-impl NodeStanding {
+impl EnrolmentState {
     const ALL: [Self; 4] = [Self::Enrolled, Self::Left, Self::Revoked, Self::Removed];
 
     pub fn as_str(self) -> &'static str {
@@ -57,7 +57,7 @@ impl fmt::Display for KnownCluster {
 pub struct KnownNode {
     pub cluster: KnownCluster,
     pub name: NodeName,
-    pub standing: NodeStanding,
+    pub standing: EnrolmentState,
     pub since: Timestamp,
     /// The SHA-256 of the node's valid certificate in hex, if it has one.
     pub certificate: Option<String>,
@@ -174,7 +174,7 @@ impl Identities {
 pub(super) fn standing_of(
     connection: &Connection,
     identity: &Identity,
-) -> Result<Option<NodeStanding>, IdentityError> {
+) -> Result<Option<EnrolmentState>, IdentityError> {
     let word: Option<String> = connection
         .query_row(
             "SELECT standing FROM node WHERE cluster = ?1 AND name = ?2",
@@ -192,7 +192,7 @@ pub(super) fn standing_of(
 pub(super) fn set_standing(
     changes: &Transaction<'_>,
     identity: &Identity,
-    standing: NodeStanding,
+    standing: EnrolmentState,
     now: Timestamp,
 ) -> Result<(), IdentityError> {
     changes
@@ -241,7 +241,7 @@ pub(super) fn add_cluster(
 pub(super) fn nodes_of(
     connection: &Connection,
     cluster: &ClusterId,
-) -> Result<Vec<(NodeName, NodeStanding, Timestamp)>, IdentityError> {
+) -> Result<Vec<(NodeName, EnrolmentState, Timestamp)>, IdentityError> {
     let sql = "SELECT name, standing, since_unix_s FROM node WHERE cluster = ?1 ORDER BY name";
     let rows = query_all(connection, sql, [cluster.as_str()], |row| {
         <(String, String, i64)>::try_from(row)
@@ -254,8 +254,8 @@ pub(super) fn nodes_of(
     Ok(nodes)
 }
 
-fn parse_standing(word: String) -> Result<NodeStanding, IdentityError> {
-    let known = NodeStanding::ALL
+fn parse_standing(word: String) -> Result<EnrolmentState, IdentityError> {
+    let known = EnrolmentState::ALL
         .into_iter()
         .find(|known| known.as_str() == word);
     known.ok_or(IdentityError::Damaged {

@@ -14,7 +14,7 @@ use rusqlite::{Connection, Transaction, params};
 
 use super::audit::AuditActor;
 use super::certificate::revoke;
-use super::node::{self, NodeStanding, set_standing, standing_of};
+use super::node::{self, EnrolmentState, set_standing, standing_of};
 use super::{DatabaseContext, Identities, IdentityError, query_all};
 
 /// The maximum size of a cluster. corosync's own limit is at most 384.
@@ -45,7 +45,7 @@ impl Identities {
 
         let (mut voters, mut others) = (BTreeSet::new(), BTreeSet::new());
         for (name, standing, _) in node::nodes_of(&reader, cluster)? {
-            if standing != NodeStanding::Enrolled {
+            if standing != EnrolmentState::Enrolled {
                 continue;
             }
             if names.contains(&name) {
@@ -76,8 +76,8 @@ impl Identities {
             add(changes, cluster, names)?;
             for name in names {
                 let identity = Identity::node(cluster.clone(), name.clone());
-                if standing_of(changes, &identity)? == Some(NodeStanding::Left) {
-                    set_standing(changes, &identity, NodeStanding::Enrolled, now)?;
+                if standing_of(changes, &identity)? == Some(EnrolmentState::Left) {
+                    set_standing(changes, &identity, EnrolmentState::Enrolled, now)?;
                 }
             }
             Ok(())
@@ -109,9 +109,9 @@ impl Identities {
                     .saturating_add(NEW_NODE_GRACE)
                     .unwrap_or(Timestamp::MAX);
                 let is_new = !before.contains(&name) && now < grace_ends;
-                if standing == NodeStanding::Enrolled && !names.contains(&name) && !is_new {
+                if standing == EnrolmentState::Enrolled && !names.contains(&name) && !is_new {
                     let identity = Identity::node(cluster.clone(), name.clone());
-                    set_standing(changes, &identity, NodeStanding::Left, now)?;
+                    set_standing(changes, &identity, EnrolmentState::Left, now)?;
                     left.push(name);
                 }
             }
@@ -130,7 +130,7 @@ impl Identities {
             let gone = left_before(changes, before)?;
             for identity in &gone {
                 revoke(changes, identity, "not in the nodelist any more", now)?;
-                set_standing(changes, identity, NodeStanding::Removed, now)?;
+                set_standing(changes, identity, EnrolmentState::Removed, now)?;
             }
 
             let names: Vec<String> = gone.iter().map(ToString::to_string).collect();

@@ -10,7 +10,7 @@ use rusqlite::params;
 use super::audit::AuditActor;
 use super::ca::Ca;
 use super::certificate::revoke;
-use super::node::{KnownCluster, NodeError, NodeStanding, set_standing};
+use super::node::{KnownCluster, NodeError, EnrolmentState, set_standing};
 use super::{DatabaseContext, Identities, IdentityError, access_token, token};
 
 /// The revocation reason for the certificate of a revoked node.
@@ -31,7 +31,7 @@ impl Identities {
         self.write_audited(&AuditActor::terminal(), now, |changes| {
             revoke(changes, &identity, NODE_REVOKE, now)?;
             token::revoke_unused(changes, &node.cluster.id, &node.name, now)?;
-            set_standing(changes, &identity, NodeStanding::Revoked, now)?;
+            set_standing(changes, &identity, EnrolmentState::Revoked, now)?;
 
             let did = format!("revoked the node {name} of the cluster {}", node.cluster);
             Ok((node.cluster, Some(did)))

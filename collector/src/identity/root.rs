@@ -69,7 +69,7 @@ mod tests {
         let file = dir.path().join(FILE);
         assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
 
-        assert_eq!(identities.endings(day(340)).unwrap(), []);
+        assert_eq!(identities.reminders(day(340)).unwrap(), []);
         let second = identities.root_pem(day(340)).unwrap();
         assert_ne!(second, first);
 

@@ -27,7 +27,7 @@ const REMEMBERED_S: i64 = 30 * 86_400;
 /// The state of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum TokenStanding {
+pub enum TokenState {
     Good,
     Expired,
     UsedUp,
@@ -50,15 +50,15 @@ pub struct Token {
 }
 
 impl Token {
-    pub fn standing(&self, now: Timestamp) -> TokenStanding {
+    pub fn standing(&self, now: Timestamp) -> TokenState {
         if self.revoked.is_some() {
-            TokenStanding::Revoked
+            TokenState::Revoked
         } else if self.not_after <= now {
-            TokenStanding::Expired
+            TokenState::Expired
         } else if self.uses_left == 0 {
-            TokenStanding::UsedUp
+            TokenState::UsedUp
         } else {
-            TokenStanding::Good
+            TokenState::Good
         }
     }
 }

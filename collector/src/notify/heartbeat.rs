@@ -63,7 +63,7 @@ impl Heartbeat {
             headers: Vec::new(),
             body: String::new(),
         });
-        match transport.carry(&request).await?.status {
+        match transport.send(&request).await?.status {
             200..300 => Ok(()),
             status => Err(format!("answered {status}")),
         }

@@ -13,7 +13,7 @@ use tonic::{Request, Response, Status};
 use super::receivers::find_name;
 use super::{DeliveryHealth, DeliveryService, Transport};
 use crate::authorization::rate_limit::RateLimit;
-use crate::authorization::role::asker;
+use crate::authorization::role::authorized_caller;
 use crate::grpc::receivers::ReceiverHealth;
 
 const MESSAGE_BYTES: usize = 1 << 10;
@@ -71,8 +71,8 @@ impl Delivery for ReceiverService {
         &self,
         request: Request<v1::TestReceiverRequest>,
     ) -> Result<Response<v1::ReceiverTest>, Status> {
-        let asker = asker(&request)?;
-        if asker.peer.identity.cluster().is_some() {
+        let caller = authorized_caller(&request)?;
+        if caller.peer.identity.cluster().is_some() {
             return Err(Status::permission_denied(
                 "all clusters share the receivers, so only an operator of all clusters can test them",
             ));
@@ -82,7 +82,7 @@ impl Delivery for ReceiverService {
         let names = Vec::from_iter(all.iter().map(|receiver| receiver.name.as_str()));
         let name = find_name(&names, &request.get_ref().name).map_err(Status::not_found)?;
         self.count_test(name)?;
-        tracing::info!(receiver = name, "{} sends a test alert", asker.name());
+        tracing::info!(receiver = name, "{} sends a test alert", caller.name());
 
         // A slow test goes on after the answer, and its result still counts.
         let (health, transport) = (Arc::clone(&self.health), self.transport.clone());

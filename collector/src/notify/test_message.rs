@@ -32,7 +32,7 @@ pub(crate) async fn send(receiver: &OpenReceiver, transport: &Transport) -> Resu
         .request(&sending)
         .ok_or("cannot build the message")?;
     let answer = transport
-        .carry(&request)
+        .send(&request)
         .await
         .map_err(|why| mask.hide(&why))?;
 

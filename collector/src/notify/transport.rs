@@ -77,13 +77,13 @@ impl Transport {
     }
 
     /// Sends a request. The error is a message for people and contains no secret and no URL.
-    pub(crate) async fn carry(&self, request: &ChatRequest) -> Result<ChatAnswer, String> {
+    pub(crate) async fn send(&self, request: &ChatRequest) -> Result<ChatAnswer, String> {
         match request {
             ChatRequest::Http(request) => self.http(request).await,
-            ChatRequest::Mail(mail) => mail::carry(mail).await,
-            ChatRequest::Command(command) => program::carry(command, program::TIMEOUT).await,
+            ChatRequest::Mail(mail) => mail::deliver(mail).await,
+            ChatRequest::Command(command) => program::deliver(command, program::TIMEOUT).await,
             ChatRequest::Node(call) => match &self.keepers {
-                Some(keepers) => node::carry(keepers, call).await,
+                Some(keepers) => node::deliver(keepers, call).await,
                 None => Err(
                     "only the running collector reaches the nodes; use `quorate alerts test`"
                         .to_owned(),

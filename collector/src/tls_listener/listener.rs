@@ -24,7 +24,7 @@ use tonic::transport::server::Connected;
 
 use super::connections::{ConnectionEntry, Connections};
 use super::handshakes::{Handshakes, MAX_HANDSHAKES, MAX_PER_ADDRESS, source};
-use crate::authorization::peer::{Peer, Stranger};
+use crate::authorization::peer::{Peer, UnauthenticatedClient};
 use crate::authorization::rate_limit::RateLimit;
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::identity::Identities;
@@ -142,15 +142,15 @@ pub struct EnrolmentAdmission {
 }
 
 impl Admission for EnrolmentAdmission {
-    type Guest = Stranger;
+    type Guest = UnauthenticatedClient;
 
     fn admit(
         &self,
         _: Option<&[CertificateDer<'_>]>,
         address: SocketAddr,
-    ) -> Result<AdmittedClient<Stranger>, Refusal> {
+    ) -> Result<AdmittedClient<UnauthenticatedClient>, Refusal> {
         Ok(AdmittedClient {
-            guest: Stranger { address },
+            guest: UnauthenticatedClient { address },
             owner: source(address).to_string(),
             not_after: None,
         })

@@ -11,7 +11,7 @@ use tonic::codegen::tokio_stream::{Stream, StreamExt as _};
 use tonic::transport::server::Connected as _;
 
 use super::listener::{Admission, AdmittedClient, Connection, Incoming, PeerAdmission, Refusal};
-use crate::authorization::peer::{Peer, Stranger};
+use crate::authorization::peer::{Peer, UnauthenticatedClient};
 
 /// Starts a member's key in the connection table. All other keys there are serial numbers.
 pub(crate) const OWNER_PREFIX: &str = "member ";
@@ -19,7 +19,7 @@ pub(crate) const OWNER_PREFIX: &str = "member ";
 #[derive(Debug, Clone)]
 pub(crate) enum FleetClient {
     Peer(Peer),
-    Member(Stranger),
+    Member(UnauthenticatedClient),
 }
 
 /// Admits members, besides agents and people.
@@ -37,7 +37,7 @@ impl Admission for FleetAdmission {
         let shown = certificates.and_then(<[_]>::first);
         if shown.is_some_and(|shown| self.0.identities.is_member_certificate(shown)) {
             return Ok(AdmittedClient {
-                guest: FleetClient::Member(Stranger { address }),
+                guest: FleetClient::Member(UnauthenticatedClient { address }),
                 // Each open page has its own connection, so the limit per owner must not apply.
                 owner: format!("{OWNER_PREFIX}{address}"),
                 not_after: None,
@@ -59,7 +59,7 @@ impl Admission for FleetAdmission {
 /// Returns the connections of agents and people, and sends those of members to `page`.
 pub(crate) fn divert(
     incoming: Incoming<FleetClient>,
-    page: Option<mpsc::Sender<Connection<Stranger>>>,
+    page: Option<mpsc::Sender<Connection<UnauthenticatedClient>>>,
 ) -> impl Stream<Item = io::Result<Connection<Peer>>> {
     incoming.filter_map(move |next| {
         let connection = match next {

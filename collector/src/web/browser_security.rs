@@ -12,7 +12,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 
 use super::server::WebServer;
-use crate::authorization::peer::Stranger;
+use crate::authorization::peer::UnauthenticatedClient;
 use crate::authorization::refusal::RefusalReason;
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
@@ -29,7 +29,7 @@ pub(super) async fn protect_browser(
     let mut response = match refused {
         None => next.run(request).await,
         Some(why) => {
-            if let Some(client) = request.extensions().get::<Stranger>() {
+            if let Some(client) = request.extensions().get::<UnauthenticatedClient>() {
                 server
                     .refusals
                     .refuse(RefusalReason::BadRequest, client.address, why);

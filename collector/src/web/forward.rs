@@ -24,7 +24,7 @@ use super::forms::MAX_BODY_BYTES;
 use super::reader::LOCAL_ADDRESS;
 use super::server::WebServer;
 use super::target::{Target, last_value, values};
-use crate::authorization::peer::{Peer, Stranger};
+use crate::authorization::peer::{Peer, UnauthenticatedClient};
 use crate::identity::access_token::AccessTokenKind;
 
 /// The address that the forwarding member got the request from. Only members can set it.
@@ -45,7 +45,7 @@ pub(super) fn accept(router: Router) -> Router {
     router.layer(map_request(|mut request: Request| async move {
         let client = request.headers().get(CLIENT);
         if let Some(address) = client.and_then(|client| client.to_str().ok()?.parse().ok()) {
-            request.extensions_mut().insert(Stranger { address });
+            request.extensions_mut().insert(UnauthenticatedClient { address });
         }
         request.extensions_mut().insert(Forwarded);
         // The other member has checked the host name and the origin.
@@ -157,7 +157,7 @@ async fn send(
     *request.method_mut() = parts.method.clone();
     *request.uri_mut() = without_host(&parts.uri);
 
-    let client = parts.extensions.get::<Stranger>()?;
+    let client = parts.extensions.get::<UnauthenticatedClient>()?;
     let headers = request.headers_mut();
     headers.clone_from(&parts.headers);
     headers.remove(HOST);

@@ -20,7 +20,7 @@ use tonic::codegen::tokio_stream::StreamExt as _;
 use tonic::transport::server::Connected as _;
 
 use super::plain_http::BrowserAdmission;
-use crate::authorization::peer::Stranger;
+use crate::authorization::peer::UnauthenticatedClient;
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::backlog::Backlog;
 use crate::serve::ServeError;
@@ -99,7 +99,7 @@ impl WebListener {
 
 /// Serves the requests that other members forward, until the collector stops listening.
 pub(super) async fn serve_members(
-    mut connections: mpsc::Receiver<Connection<Stranger>>,
+    mut connections: mpsc::Receiver<Connection<UnauthenticatedClient>>,
     router: Router,
     refusals: Arc<Refusals>,
 ) {

@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status};
 
 use super::certificate::PageCertificateError;
 use super::settings::PageSettings;
-use crate::authorization::role::asker;
+use crate::authorization::role::authorized_caller;
 use crate::grpc::query::run_blocking;
 use crate::identity::access_token::{AccessTokenKind, LINK_LIFETIME};
 use crate::identity::{Identities, IdentityError};
@@ -70,8 +70,8 @@ impl Page for LoginService {
         &self,
         request: Request<v1::CreateLoginRequest>,
     ) -> Result<Response<v1::LoginLink>, Status> {
-        let asker = asker(&request)?;
-        let (name, serial) = (asker.name(), asker.peer.serial);
+        let caller = authorized_caller(&request)?;
+        let (name, serial) = (caller.name(), caller.peer.serial);
         let (page, state_dir) = (self.page.clone(), self.state_dir.clone());
         let identities = Arc::clone(&self.identities);
 

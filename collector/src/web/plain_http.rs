@@ -15,7 +15,7 @@ use rustls::pki_types::CertificateDer;
 use tokio::net::TcpStream;
 
 use super::settings::PageSettings;
-use crate::authorization::peer::Stranger;
+use crate::authorization::peer::UnauthenticatedClient;
 use crate::tls_listener::listener::{Admission, AdmittedClient, EnrolmentAdmission, Refusal};
 
 const MAX_HEAD_BYTES: usize = 16 << 10;
@@ -25,13 +25,13 @@ const MAX_HEAD_BYTES: usize = 16 << 10;
 pub(crate) struct BrowserAdmission(pub(super) PageSettings);
 
 impl Admission for BrowserAdmission {
-    type Guest = Stranger;
+    type Guest = UnauthenticatedClient;
 
     fn admit(
         &self,
         certificates: Option<&[CertificateDer<'_>]>,
         address: SocketAddr,
-    ) -> Result<AdmittedClient<Stranger>, Refusal> {
+    ) -> Result<AdmittedClient<UnauthenticatedClient>, Refusal> {
         EnrolmentAdmission { longest: None }.admit(certificates, address)
     }
 

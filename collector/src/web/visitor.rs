@@ -18,7 +18,7 @@ use jiff::Timestamp;
 use proto::token::fingerprint;
 
 use super::server::WebServer;
-use crate::authorization::peer::{Peer, Stranger};
+use crate::authorization::peer::{Peer, UnauthenticatedClient};
 use crate::identity::access_token::AccessTokenKind;
 use crate::identity::certificate::StoredCertificate;
 
@@ -132,7 +132,7 @@ impl WebServer {
     /// secret.
     fn proxy_visitor(&self, parts: &Parts, address: SocketAddr) -> Option<Visitor> {
         let login = self.settings.proxy_login.as_ref()?;
-        let client = parts.extensions.get::<Stranger>()?;
+        let client = parts.extensions.get::<UnauthenticatedClient>()?;
         let secret = parts.headers.get(PROXY_SECRET)?;
         // Compare hashes, so that the timing reveals nothing about the secret.
         let is_trusted_proxy = self.is_proxy(client.address.ip())
@@ -188,7 +188,7 @@ impl WebServer {
 
     /// Determines the request's source. Forwarding headers count only from a trusted proxy.
     fn origin(&self, parts: &Parts) -> Option<Origin> {
-        let client = parts.extensions.get::<Stranger>()?;
+        let client = parts.extensions.get::<UnauthenticatedClient>()?;
         let direct = Origin {
             address: client.address,
             is_secure: self.settings.has_tls,

@@ -121,7 +121,7 @@ async fn send(
     }
 
     let started = Instant::now();
-    let result = Transport::new()?.carry(&request).await;
+    let result = Transport::new()?.send(&request).await;
     let elapsed_ms = started.elapsed().as_millis();
     let answer = match result {
         Ok(answer) => mask.answer(answer),

@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// message.
 const TIMEOUT_OVER_ALL: Duration = Duration::from_secs(60);
 
-pub(super) async fn carry(mail: &Mail) -> Result<ChatAnswer, String> {
+pub(super) async fn deliver(mail: &Mail) -> Result<ChatAnswer, String> {
     let envelope = Envelope::new(Some(mail.from.clone()), mail.to.clone());
     let envelope = envelope.map_err(|error| with_causes("the mail has no recipient", &error))?;
     let transport = transport(&mail.server)?;

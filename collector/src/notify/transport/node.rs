@@ -26,7 +26,7 @@ const CHECK_WITHIN: Duration = Duration::from_secs(4);
 /// The limit for an error text from a node.
 const MAX_ERROR_CHARS: usize = 200;
 
-pub(super) async fn carry(keepers: &Keepers, call: &NodeCall) -> Result<ChatAnswer, String> {
+pub(super) async fn deliver(keepers: &Keepers, call: &NodeCall) -> Result<ChatAnswer, String> {
     let wanted = call.cluster_id.as_deref();
     let mut clusters = Vec::new();
     for (id, keeper) in keepers.all().await {

@@ -49,7 +49,7 @@ async fn response_has_status_headers_and_bounded_body() {
     let (url, asked) = server(format!(
         "HTTP/1.1 429 Too Many\r\nRetry-After: 7\r\nContent-Length: {length}\r\n\r\n{body}"
     ));
-    let answer = Transport::new().unwrap().carry(&post(url)).await.unwrap();
+    let answer = Transport::new().unwrap().send(&post(url)).await.unwrap();
     assert_eq!(answer.status, 429);
     assert_eq!(answer.headers["retry-after"], "7");
     assert_eq!(answer.body.len(), MAX_ANSWER_BYTES);
@@ -67,7 +67,7 @@ async fn a_redirect_is_not_followed() {
         "HTTP/1.1 302 Found\r\nLocation: http://127.0.0.1:1/\r\nContent-Length: 0\r\n\r\n"
             .to_owned(),
     );
-    let answer = Transport::new().unwrap().carry(&post(url)).await.unwrap();
+    let answer = Transport::new().unwrap().send(&post(url)).await.unwrap();
     assert_eq!(answer.status, 302);
 }
 
@@ -78,7 +78,7 @@ async fn error_omits_the_url() {
     drop(listener);
     let error = Transport::new()
         .unwrap()
-        .carry(&post(url))
+        .send(&post(url))
         .await
         .unwrap_err();
     expect!["no connection: client error (Connect): tcp connect error: Connection refused (os error 111)"].assert_eq(&error);
@@ -88,7 +88,7 @@ async fn error_omits_the_url() {
 #[tokio::test]
 async fn program_gets_input_and_clean_environment() {
     let command = program(&["-c", "cat; env | sort; exit 3"]);
-    let answer = program::carry(&command, program::TIMEOUT).await.unwrap();
+    let answer = program::deliver(&command, program::TIMEOUT).await.unwrap();
     assert_eq!(answer.status, 3);
     let mut lines: Vec<&str> = answer.body.lines().collect();
     // Ignore the variables that the shell sets itself.
@@ -110,7 +110,7 @@ async fn large_input_and_output_do_not_block() {
         "head -c 1000000 /dev/zero | tr '\\0' x; kill -TERM $$",
     ]);
     command.input = "x".repeat(1_000_000);
-    let answer = program::carry(&command, program::TIMEOUT).await.unwrap();
+    let answer = program::deliver(&command, program::TIMEOUT).await.unwrap();
     assert_eq!((answer.status, answer.body.len()), (128 + 15, 4 * 1_024));
 }
 
@@ -121,7 +121,7 @@ async fn timeout_kills_program_and_its_children() {
     let script = format!("(sleep 5; touch {}) & sleep 60", mark.display());
     let begun = Instant::now();
     let time_limit = Duration::from_secs(1);
-    let error = program::carry(&program(&["-c", &script]), time_limit)
+    let error = program::deliver(&program(&["-c", &script]), time_limit)
         .await
         .unwrap_err();
     expect!["the program ran longer than 1 s"].assert_eq(&error);
@@ -134,7 +134,7 @@ async fn timeout_kills_program_and_its_children() {
 async fn background_child_does_not_delay_result() {
     let begun = Instant::now();
     let command = program(&["-c", "sleep 60 & echo done"]);
-    let answer = program::carry(&command, program::TIMEOUT).await.unwrap();
+    let answer = program::deliver(&command, program::TIMEOUT).await.unwrap();
     assert_eq!((answer.status, answer.body.as_str()), (0, "done\n"));
     assert!(begun.elapsed() < Duration::from_secs(30));
 }
@@ -143,7 +143,7 @@ async fn background_child_does_not_delay_result() {
 async fn missing_program_is_an_error() {
     let mut command = program(&[]);
     command.program = PathBuf::from("/no/such");
-    let error = program::carry(&command, program::TIMEOUT)
+    let error = program::deliver(&command, program::TIMEOUT)
         .await
         .unwrap_err();
     expect!["cannot start the program: No such file or directory (os error 2)"].assert_eq(&error);

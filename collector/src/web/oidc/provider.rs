@@ -263,7 +263,7 @@ impl Provider {
 
     async fn send<T: DeserializeOwned>(&self, request: HttpRequest) -> Result<T, OidcError> {
         let address = request.url.clone();
-        let answer = self.transport.carry(&ChatRequest::Http(request)).await;
+        let answer = self.transport.send(&ChatRequest::Http(request)).await;
         let answer = match answer {
             Ok(answer) => answer,
             Err(why) => return Err(OidcError::Unreachable { address, why }),

@@ -11,7 +11,7 @@ use crate::clusters::roster::Roster;
 use crate::identity::ca::ProvenKey;
 use crate::identity::certificate::IssuedCertificate;
 use crate::identity::enrolment::{Applicant, NotEnrolled};
-use crate::identity::node::{KnownCluster, NodeStanding};
+use crate::identity::node::{KnownCluster, EnrolmentState};
 use crate::keeper::handle::{Keeper, ToAgent, agent_channel};
 use crate::keeper::hello;
 use crate::keeper::intake::Intake;
@@ -195,7 +195,7 @@ impl Counting {
         agents
     }
 
-    fn standings(&self) -> Vec<(String, NodeStanding)> {
+    fn standings(&self) -> Vec<(String, EnrolmentState)> {
         let nodes = self.identities.nodes().unwrap();
         let standings = nodes.into_iter();
         standings
@@ -217,7 +217,7 @@ async fn removed_node_is_revoked_even_if_one_node_lies() {
     let mut agents = fixture.agents(&FIVE.map(|node| (node, &honest))).await;
     agents[0].1 = liar;
     pass(180, &fixture.keeper, &mut agents).await;
-    let all = FIVE.map(|node| (node.to_owned(), NodeStanding::Enrolled));
+    let all = FIVE.map(|node| (node.to_owned(), EnrolmentState::Enrolled));
     assert_eq!(fixture.standings(), all);
 
     for (_, reported) in &mut agents[1..4] {
@@ -228,7 +228,7 @@ async fn removed_node_is_revoked_even_if_one_node_lies() {
     assert_eq!(fixture.standings(), all);
     pass(60, &fixture.keeper, &mut agents).await;
     let mut expect = all.clone();
-    expect[4].1 = NodeStanding::Left;
+    expect[4].1 = EnrolmentState::Left;
     assert_eq!(fixture.standings(), expect);
 
     fixture.roster.update_keepers().await.unwrap();
@@ -258,7 +258,7 @@ async fn removed_node_is_revoked_even_if_one_node_lies() {
     let in_hours = |hours: u64| Timestamp::now() + Duration::from_secs(hours * 3_600);
     assert_eq!(fixture.identities.revoke_left(in_hours(23)).unwrap(), []);
     fixture.identities.revoke_left(in_hours(25)).unwrap();
-    expect[4].1 = NodeStanding::Removed;
+    expect[4].1 = EnrolmentState::Removed;
     assert_eq!(fixture.standings(), expect);
 }
 
@@ -275,12 +275,12 @@ async fn invented_nodes_have_no_vote() {
     let mut agents = fixture.agents(&reported).await;
     pass(180, &fixture.keeper, &mut agents).await;
     let mut expect = FIVE
-        .map(|node| (node.to_owned(), NodeStanding::Enrolled))
+        .map(|node| (node.to_owned(), EnrolmentState::Enrolled))
         .to_vec();
     expect.extend(
         INVENTED[1..]
             .iter()
-            .map(|node| ((*node).to_owned(), NodeStanding::Left)),
+            .map(|node| ((*node).to_owned(), EnrolmentState::Left)),
     );
     assert_eq!(fixture.standings(), expect);
 }
