@@ -89,7 +89,7 @@ pub(super) fn first_cluster(page: &RenderedPage, target: &Target) -> Option<Redi
     }
     let links = page.links.of_cluster(&page.clusters.first()?.id);
     match &target.place {
-        PagePlace::Cluster => Some(Redirect::to(&links.now())),
+        PagePlace::Cluster => Some(Redirect::to(&links.cluster_page())),
         PagePlace::Wall(key) => Some(Redirect::to(&links.wall(key))),
         _ => None,
     }

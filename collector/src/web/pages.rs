@@ -21,7 +21,7 @@ use views::notice::ErrorPage;
 use views::region::{Page, PageContext};
 use views::rules::RulesPage;
 use views::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
-use views::thing::ThingPage;
+use views::thing::ElementPage;
 
 use super::anonymous::hide_people;
 use super::live::RenderedPage;
@@ -321,7 +321,7 @@ impl PageMaker {
         // The health is shown even if the store fails, or the node has no agent.
         let history = self.history(request).await.unwrap_or_default();
 
-        Ok(rendered(&ThingPage {
+        Ok(rendered(&ElementPage {
             context: self.context(),
             overview: status.overview(),
             details,
@@ -345,7 +345,7 @@ impl PageMaker {
             .await
             .unwrap_or_default();
 
-        Ok(rendered(&ThingPage {
+        Ok(rendered(&ElementPage {
             context: self.context(),
             overview,
             details,
@@ -369,7 +369,7 @@ impl PageMaker {
         };
         let take_down = self.take_down(target, memory).await;
 
-        Ok(rendered(&ThingPage {
+        Ok(rendered(&ElementPage {
             context: self.context(),
             overview,
             details,

@@ -80,7 +80,7 @@ impl FramedPage<'_> {
     fn tabs(&self) -> Vec<(&'static str, String, bool)> {
         let links = self.links;
         let tabs = [
-            (Tab::Cluster, "Cluster", links.now()),
+            (Tab::Cluster, "Cluster", links.cluster_page()),
             (Tab::Network, "Network", links.network()),
             (Tab::History, "History", links.history()),
             (Tab::Maintenance, "Updates", links.maintenance()),

@@ -33,7 +33,7 @@ impl Links {
         }
     }
 
-    pub fn now(&self) -> String {
+    pub fn cluster_page(&self) -> String {
         self.address("/", &[])
     }
 
@@ -198,7 +198,7 @@ mod tests {
             base: "/quorate".to_owned(),
             cluster: String::new(),
         };
-        assert_eq!(links.now(), "/quorate/");
+        assert_eq!(links.cluster_page(), "/quorate/");
         assert_eq!(links.node("pve-01"), "/quorate/node/pve-01");
         assert_eq!(links.switch("a/b?c d"), "/quorate/switch/a%2Fb%3Fc%20d");
         let down = failure::from_words(&["pve-01", "switch:sw a&b"]);

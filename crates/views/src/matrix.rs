@@ -114,7 +114,7 @@ impl<'a> LinkPicture<'a> {
 
     /// One line per problem: first the nodes that reach nobody, then pairs. Nodes that do not
     /// report are left out, because the top of the page names them.
-    pub fn troubles(&self) -> Vec<(Symbol, String)> {
+    pub fn problems(&self) -> Vec<(Symbol, String)> {
         let count = self.matrix.nodes.len();
         let cut_off = Vec::from_iter((0..count).filter(|node| self.reaches_nobody(*node)));
         let silent = Vec::from_iter((0..count).filter(|node| self.is_silent(*node)));

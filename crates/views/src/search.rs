@@ -40,7 +40,7 @@ pub fn address(found: &Thing, links: &Links) -> String {
         ThingKind::Storage | ThingKind::Vlan | ThingKind::Link | ThingKind::SwitchLink => {
             links.network()
         }
-        ThingKind::Qdevice | ThingKind::Unspecified => links.now(),
+        ThingKind::Qdevice | ThingKind::Unspecified => links.cluster_page(),
     }
 }
 

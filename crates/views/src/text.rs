@@ -9,9 +9,9 @@ use facts::text::is_unprintable;
 /// The escaper of every template (`askama.toml`). It escapes markup and spells out unprintable
 /// characters.
 #[derive(Debug, Clone, Copy)]
-pub struct Foreign;
+pub struct HtmlEscaper;
 
-impl Escaper for Foreign {
+impl Escaper for HtmlEscaper {
     fn write_escaped_str<W: Write>(&self, mut to: W, text: &str) -> fmt::Result {
         text.chars()
             .try_for_each(|letter| self.write_escaped_char(&mut to, letter))
@@ -34,7 +34,7 @@ impl Escaper for Foreign {
 pub(crate) fn escape(text: &str) -> String {
     let mut escaped = String::new();
     // Writing to a String cannot fail.
-    let _ = Foreign.write_escaped_str(&mut escaped, text);
+    let _ = HtmlEscaper.write_escaped_str(&mut escaped, text);
     escaped
 }
 

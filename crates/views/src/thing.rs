@@ -18,7 +18,7 @@ use crate::verdict_layout::VerdictLayout;
 
 #[derive(Debug, Template)]
 #[template(path = "thing.html", blocks = ["health", "lists", "answer", "history"])]
-pub struct ThingPage<'a> {
+pub struct ElementPage<'a> {
     pub context: PageContext<'a>,
     pub overview: &'a Overview,
     pub details: Details<'a>,
@@ -31,7 +31,7 @@ pub struct ThingPage<'a> {
     pub history: &'a [HistoryEntry],
 }
 
-impl Page for ThingPage<'_> {
+impl Page for ElementPage<'_> {
     fn title(&self) -> String {
         self.details.name.clone()
     }
@@ -50,7 +50,7 @@ impl Page for ThingPage<'_> {
     }
 }
 
-impl ThingPage<'_> {
+impl ElementPage<'_> {
     fn item(&self, item: &Item) -> Html {
         Clicks::Open(self.context.links).item(item)
     }

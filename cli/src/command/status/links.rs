@@ -27,7 +27,7 @@ pub(super) fn render(matrix: Option<&LinkMatrix>, width: usize) -> String {
     }
 
     for link in &links {
-        for (_, trouble) in link.troubles() {
+        for (_, trouble) in link.problems() {
             let line = format!("  corosync link {}: {trouble}", link.link);
             text += &terminal::styled(PLAIN, &line, INDENT * 2, Some(width));
         }

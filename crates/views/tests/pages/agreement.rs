@@ -21,7 +21,7 @@ use views::cluster::Mode;
 use views::convert::{IntoMessage, ReasonExt, cluster_health, diagnosis, node_health, overview};
 use views::details::Details;
 use views::links::Links;
-use views::thing::ThingPage;
+use views::thing::ElementPage;
 use views::{Page, PageContext};
 
 use crate::{first_screen, sample};
@@ -291,7 +291,7 @@ fn show(fixture: &ClusterFixture, found: &[Finding]) -> Shown {
 
     let status = &sample.status;
     for node in &status.nodes {
-        let page = ThingPage {
+        let page = ElementPage {
             context,
             overview: status.overview(),
             details: Details::of_node(status, &node.node).unwrap(),

@@ -36,7 +36,7 @@ use views::maintenance::{BeginForm, MaintenancePage};
 use views::notice::{ErrorPage, LoginPage};
 use views::rules::RulesPage;
 use views::take_down::{TakeDown, TakeDownTarget};
-use views::thing::ThingPage;
+use views::thing::ElementPage;
 use views::{Page, PageContext, assets, badge, failure};
 
 use sample::Sample;
@@ -175,7 +175,7 @@ impl Gallery<'_> {
         let sample = self.sample;
         let take_down = target.map(|target| TakeDown::find(&sample.take_downs, target));
 
-        let page = ThingPage {
+        let page = ElementPage {
             context: self.context,
             overview: sample.status.overview(),
             details: details.unwrap(),
