@@ -274,7 +274,9 @@ fn read_node(node: &Node, agent: &[u8]) -> Result<Visit, DirectError> {
 
 fn read_times(report: &NodeReport) -> Vec<Timestamp> {
     let read_states = report.read_states().into_iter();
-    read_states.filter_map(|(_, read_state)| read_state.at).collect()
+    read_states
+        .filter_map(|(_, read_state)| read_state.at)
+        .collect()
 }
 
 /// Returns the smallest clock offset that explains a node's `times` between `began` and `ended` on

@@ -167,7 +167,9 @@ impl BacklogConnection {
     + use<> {
         let (account, address) = (self.account.clone(), self.address);
         service_fn(move |mut request: Request<Incoming>| {
-            request.extensions_mut().insert(UnauthenticatedClient { address });
+            request
+                .extensions_mut()
+                .insert(UnauthenticatedClient { address });
             let reservation = account.reserve(REQUEST_BYTES);
             let (router, account) = (router.clone(), account.clone());
             async move {

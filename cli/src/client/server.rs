@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use proto::dial::{dial, channel_over};
+use proto::dial::{channel_over, dial};
 use proto::role::{ON_BEHALF_OF, ROOT};
 use rustls::ClientConfig;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

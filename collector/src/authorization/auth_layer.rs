@@ -52,11 +52,12 @@ impl AuthLayer {
         let peer = request.extensions().get::<Peer>();
         let peer = peer.ok_or_else(|| Status::unauthenticated("cannot identify the caller"))?;
 
-        let caller =
-            role::authorize(peer, request.uri().path(), request.headers()).inspect_err(|status| {
+        let caller = role::authorize(peer, request.uri().path(), request.headers()).inspect_err(
+            |status| {
                 self.refusals
                     .refuse_request(RefusalReason::NotAllowed, peer, status)
-            })?;
+            },
+        )?;
         let permit = self.quota.acquire(&peer.identity).inspect_err(|status| {
             self.refusals
                 .refuse_request(RefusalReason::TooManyQuestions, peer, status);
@@ -108,7 +109,9 @@ where
         let extensions = request.extensions();
         let address = match extensions.get::<Peer>() {
             Some(peer) => Some(peer.address),
-            None => extensions.get::<UnauthenticatedClient>().map(|client| client.address),
+            None => extensions
+                .get::<UnauthenticatedClient>()
+                .map(|client| client.address),
         };
         let path = request.uri().path().to_owned();
         let permit = extensions.get::<QuotaPermit>().cloned();

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::clusters::keepers::Keepers;
 use crate::identity::expiry::Expiry;
-use crate::identity::node::{KnownCluster, KnownNode, EnrolmentState};
+use crate::identity::node::{EnrolmentState, KnownCluster, KnownNode};
 use crate::identity::{Identities, IdentityError};
 use crate::keeper::handle::Keeper;
 

@@ -8,7 +8,7 @@ use judge::lease::Lease;
 use super::table::table;
 use super::{ConfigArg, ListArgs};
 use crate::exit::{print, print_json};
-use crate::identity::node::{KnownNode, EnrolmentState};
+use crate::identity::node::{EnrolmentState, KnownNode};
 use crate::ledger::LedgerError;
 use crate::ledger::current_lease::current_lease;
 

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use config_file::value::{invalid_value, text, texts, whole_number};
-use config_file::{KeyConflict, Settings, Parsed, Value};
+use config_file::{KeyConflict, Parsed, Settings, Value};
 use facts::name::IfaceName;
 use health::topology::{
     DeclaredSwitch, Dependency, PortPattern, ServicePlace, SharedService, Site,

@@ -108,7 +108,11 @@ impl AlertsService {
         Ok(None)
     }
 
-    async fn begin(&self, caller: &AuthorizedCaller, request: v1::MuteRequest) -> Result<v1::Outcome, Status> {
+    async fn begin(
+        &self,
+        caller: &AuthorizedCaller,
+        request: v1::MuteRequest,
+    ) -> Result<v1::Outcome, Status> {
         let cluster = self.gate.authorize(caller, &request.cluster, &[])?;
         let reason = line("reason", &request.reason)?;
         let keeper = match self.gate.serving_keeper(&cluster).await {
@@ -176,7 +180,11 @@ impl AlertsService {
         Ok(outcome)
     }
 
-    async fn end(&self, caller: &AuthorizedCaller, request: v1::UnmuteRequest) -> Result<v1::Outcome, Status> {
+    async fn end(
+        &self,
+        caller: &AuthorizedCaller,
+        request: v1::UnmuteRequest,
+    ) -> Result<v1::Outcome, Status> {
         let cluster = self.gate.authorize(caller, &request.cluster, &[])?;
         let keeper = match self.gate.serving_keeper(&cluster).await {
             Ok(keeper) => keeper,
@@ -205,7 +213,10 @@ impl Alerts for AlertsService {
         &self,
         request: Request<v1::MuteRequest>,
     ) -> Result<Response<v1::MuteResponse>, Status> {
-        let outcome = Some(self.begin(&authorized_caller(&request)?, request.into_inner()).await?);
+        let outcome = Some(
+            self.begin(&authorized_caller(&request)?, request.into_inner())
+                .await?,
+        );
         Ok(Response::new(v1::MuteResponse { outcome }))
     }
 
@@ -213,7 +224,10 @@ impl Alerts for AlertsService {
         &self,
         request: Request<v1::UnmuteRequest>,
     ) -> Result<Response<v1::MuteResponse>, Status> {
-        let outcome = Some(self.end(&authorized_caller(&request)?, request.into_inner()).await?);
+        let outcome = Some(
+            self.end(&authorized_caller(&request)?, request.into_inner())
+                .await?,
+        );
         Ok(Response::new(v1::MuteResponse { outcome }))
     }
 

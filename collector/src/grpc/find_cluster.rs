@@ -66,7 +66,11 @@ pub(super) fn elsewhere(
     Ok(Some(store))
 }
 
-pub(super) async fn clusters(keepers: &Keepers, caller: &AuthorizedCaller, wanted: &str) -> Vec<Keeper> {
+pub(super) async fn clusters(
+    keepers: &Keepers,
+    caller: &AuthorizedCaller,
+    wanted: &str,
+) -> Vec<Keeper> {
     // Include clusters that this collector just took over, whose tasks may not be running yet.
     if let Some(placement) = keepers.placement() {
         for (id, placed) in &placement.clusters {

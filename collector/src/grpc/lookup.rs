@@ -4,7 +4,7 @@ use alerts::incident::Incident;
 use health::element::Element;
 use judge::lookup;
 use judge::rollout::RolloutChange;
-use judge::thing::{Kind, NamedItem, NameIndex};
+use judge::thing::{Kind, NameIndex, NamedItem};
 use proto::v1;
 use tonic::Status;
 

@@ -18,7 +18,7 @@ use super::audit::AuditActor;
 use super::ca::{NEVER, ProvenKey};
 use super::certificate::{self, IssuedCertificate};
 use super::node::{
-    KnownCluster, EnrolmentState, add_cluster, clusters, nodes_of, set_standing, standing_of,
+    EnrolmentState, KnownCluster, add_cluster, clusters, nodes_of, set_standing, standing_of,
 };
 use super::nodelist::{self, MAX_NODES};
 use super::token::{self, Token, TokenState};

@@ -139,7 +139,9 @@ mod tests {
         let after = |days: i64| {
             let then = now + SignedDuration::from_hours(24 * days);
             let reminders = identities.reminders(then).unwrap().into_iter();
-            reminders.map(|reminder| reminder.sentence).collect::<Vec<_>>()
+            reminders
+                .map(|reminder| reminder.sentence)
+                .collect::<Vec<_>>()
         };
         assert_eq!(after(300), [""; 0]);
         let [only] = after(340).try_into().unwrap();

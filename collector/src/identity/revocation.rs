@@ -10,7 +10,7 @@ use rusqlite::params;
 use super::audit::AuditActor;
 use super::ca::Ca;
 use super::certificate::revoke;
-use super::node::{KnownCluster, NodeError, EnrolmentState, set_standing};
+use super::node::{EnrolmentState, KnownCluster, NodeError, set_standing};
 use super::{DatabaseContext, Identities, IdentityError, access_token, token};
 
 /// The revocation reason for the certificate of a revoked node.

@@ -248,7 +248,11 @@ fn is_first_or_last_of_thread(alerts: &Alerts, alert: &PendingMessage) -> bool {
 }
 
 /// Replaces the provisional ids in a message. `head` stays: receivers know the thread by it.
-fn renumber(pending: &mut PendingMessage, stored: &BTreeMap<FaultId, FaultId>, incidents: &Incidents) {
+fn renumber(
+    pending: &mut PendingMessage,
+    stored: &BTreeMap<FaultId, FaultId>,
+    incidents: &Incidents,
+) {
     let new = |id: &FaultId| *stored.get(id).unwrap_or(id);
     pending.members = pending.members.iter().map(new).collect();
 

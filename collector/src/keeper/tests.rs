@@ -665,16 +665,25 @@ fn three_missed_heartbeats_make_a_node_silent() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     harness.advance(5_999);
-    assert_eq!(harness.node("pve-01").connection, ConnectionState::Connected);
+    assert_eq!(
+        harness.node("pve-01").connection,
+        ConnectionState::Connected
+    );
     harness.advance(1);
     assert_eq!(harness.node("pve-01").connection, ConnectionState::Silent);
     harness.say(stream, FromAgent::Heartbeat(heartbeat(1, 0)));
-    assert_eq!(harness.node("pve-01").connection, ConnectionState::Connected);
+    assert_eq!(
+        harness.node("pve-01").connection,
+        ConnectionState::Connected
+    );
     harness.advance(6_000);
     assert_eq!(harness.node("pve-01").connection, ConnectionState::Silent);
     harness.advance(24_000);
     assert_eq!(harness.ended[0].1, StreamRefusal::Silent { seconds: 30 });
-    assert_eq!(harness.node("pve-08").connection, ConnectionState::NeverHeard);
+    assert_eq!(
+        harness.node("pve-08").connection,
+        ConnectionState::NeverHeard
+    );
 }
 
 #[test]
@@ -687,7 +696,10 @@ fn agent_that_receives_no_answers_is_reported() {
     };
     harness.say(stream, FromAgent::Heartbeat(deaf));
     assert!(harness.agent("pve-01").is_unanswered);
-    assert_eq!(harness.node("pve-01").connection, ConnectionState::Connected);
+    assert_eq!(
+        harness.node("pve-01").connection,
+        ConnectionState::Connected
+    );
     harness.say(stream, FromAgent::Heartbeat(heartbeat(10, 0)));
     assert!(!harness.agent("pve-01").is_unanswered);
 }
@@ -773,7 +785,10 @@ fn restarted_agent_replaces_stream_without_clone_warning() {
     assert_eq!(harness.ended[0].1.code(), tonic::Code::Aborted);
     harness.advance(1_000);
     assert!(harness.view().seen.identities.cloned.is_empty());
-    assert_eq!(harness.node("pve-01").connection, ConnectionState::Connected);
+    assert_eq!(
+        harness.node("pve-01").connection,
+        ConnectionState::Connected
+    );
 }
 
 #[test]
@@ -1029,7 +1044,10 @@ fn revoked_node_stays_out_until_enrolled_again() {
     assert_eq!(harness.ended[1].1.code(), tonic::Code::PermissionDenied);
     harness.state.enrolled(&name("pve-01"));
     harness.open(hello("pve-01"));
-    assert_eq!(harness.node("pve-01").connection, ConnectionState::Connected);
+    assert_eq!(
+        harness.node("pve-01").connection,
+        ConnectionState::Connected
+    );
 }
 
 #[test]

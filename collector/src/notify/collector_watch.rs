@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alerts::alert::{
-    self, AlertInput, AlertStep, AlertTransition, Alerts, Grouping, Message, MessageKind, PendingMessage,
-    Policy, Route,
+    self, AlertInput, AlertStep, AlertTransition, Alerts, Grouping, Message, MessageKind,
+    PendingMessage, Policy, Route,
 };
 use alerts::incident::{Fault, FaultId, IncidentTransition, IncidentWatch};
 use health::cluster::{Cluster, CollectorRecord, Now};

@@ -4,7 +4,7 @@
 use std::any::TypeId;
 use std::collections::BTreeMap;
 
-use config_file::{DeclaredKey, KeyConflict, Settings, Parsed, Value};
+use config_file::{DeclaredKey, KeyConflict, Parsed, Settings, Value};
 
 use super::Secret;
 

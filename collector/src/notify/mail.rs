@@ -95,7 +95,10 @@ fn mailboxes(value: &Value<'_>) -> Parsed<Vec<Mailbox>> {
         boxes.push(parse_mailbox(address, ALLOWED)?);
     }
     if boxes.len() > MAX_TO {
-        return Err(invalid_value(ALLOWED, format_args!("one of {}", boxes.len())));
+        return Err(invalid_value(
+            ALLOWED,
+            format_args!("one of {}", boxes.len()),
+        ));
     }
     Ok(boxes)
 }

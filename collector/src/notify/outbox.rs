@@ -264,7 +264,10 @@ impl Outbox {
     }
 
     /// Returns the pending messages that are obsolete and need not be sent.
-    pub(super) fn superseded(&self, views: &[Arc<ClusterView>]) -> Vec<(Origin, Arc<PendingMessage>)> {
+    pub(super) fn superseded(
+        &self,
+        views: &[Arc<ClusterView>],
+    ) -> Vec<(Origin, Arc<PendingMessage>)> {
         let mut all = Vec::new();
         for queue in queues(&self.own, views).filter(|queue| queue.is_sending) {
             for alert in queue.alerts.superseded(&self.receiver) {

@@ -171,9 +171,10 @@ pub(crate) fn secret(value: &Value<'_>) -> Parsed<Secret> {
         Some(("env", name)) if is_name(name) => Ok(Secret::Environment(name.to_owned())),
         Some(("credential", name)) if is_name(name) => Ok(Secret::Credential(name.to_owned())),
         // Do not quote the value: it may be the secret, with a typo in its prefix.
-        Some(("file" | "env" | "credential", _)) => {
-            Err(invalid_value(ALLOWED, "a prefix with an invalid path or name"))
-        }
+        Some(("file" | "env" | "credential", _)) => Err(invalid_value(
+            ALLOWED,
+            "a prefix with an invalid path or name",
+        )),
         _ => Ok(Secret::Written(text.to_owned())),
     }
 }

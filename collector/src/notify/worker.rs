@@ -54,7 +54,7 @@ pub(super) trait RequestSender: Sync {
 
 impl RequestSender for Transport {
     async fn send(&self, request: &ChatRequest) -> Result<ChatAnswer, String> {
-        self.send(request).await
+        Self::send(self, request).await
     }
 }
 

@@ -45,7 +45,9 @@ pub(super) fn accept(router: Router) -> Router {
     router.layer(map_request(|mut request: Request| async move {
         let client = request.headers().get(CLIENT);
         if let Some(address) = client.and_then(|client| client.to_str().ok()?.parse().ok()) {
-            request.extensions_mut().insert(UnauthenticatedClient { address });
+            request
+                .extensions_mut()
+                .insert(UnauthenticatedClient { address });
         }
         request.extensions_mut().insert(Forwarded);
         // The other member has checked the host name and the origin.

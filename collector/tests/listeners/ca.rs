@@ -78,7 +78,10 @@ async fn node_joins_and_connects_whatever_the_clocks_say() {
 
             for (listener, mut tls) in [
                 (fixture.fleet, Arc::unwrap_or_clone(cert.config())),
-                (fixture.enrolment, proto::tls::unauthenticated_client(pinned).unwrap()),
+                (
+                    fixture.enrolment,
+                    proto::tls::unauthenticated_client(pinned).unwrap(),
+                ),
             ] {
                 tls.time_provider = Arc::new(Year(year));
                 dial(&listener.to_string(), Arc::new(tls)).await.unwrap();

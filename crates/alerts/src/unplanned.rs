@@ -138,7 +138,9 @@ mod tests {
         expect!["pve-02 is down or going down outside maintenance (a shutdown), since 2027-01-15 08:00 UTC"]
             .assert_eq(&listed[0].sentence);
 
-        fixture.leave(2).connection("pve-02", ConnectionState::Silent);
+        fixture
+            .leave(2)
+            .connection("pve-02", ConnectionState::Silent);
         fixture.advance_s(7_200);
         assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), listed);
 

@@ -177,7 +177,12 @@ impl Finding {
     }
 
     #[must_use]
-    pub fn with_evidence(mut self, node: &NodeName, family: Family, words: impl Into<String>) -> Self {
+    pub fn with_evidence(
+        mut self,
+        node: &NodeName,
+        family: Family,
+        words: impl Into<String>,
+    ) -> Self {
         self.evidence.push(Evidence {
             node: node.clone(),
             family,

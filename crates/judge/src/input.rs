@@ -164,5 +164,6 @@ pub(crate) fn describe(node: &NodeName, family: Family, gap: Option<Gap<'_>>) ->
 }
 
 fn is_known(node: &FreshNode<'_>, family: Family) -> bool {
-    node.fact(family).is_some_and(|fact| fact.read_state().known)
+    node.fact(family)
+        .is_some_and(|fact| fact.read_state().known)
 }

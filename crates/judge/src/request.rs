@@ -55,8 +55,7 @@ pub struct Request {
     /// The action on the nodes.
     pub action: Action,
     /// The targets that are not nodes, such as a switch or a corosync network.
-    #[serde(default)]
-    #[serde(rename = "things")]
+    #[serde(default, rename = "things")]
     pub elements: BTreeSet<Element>,
 }
 

@@ -227,8 +227,7 @@ impl NameIndex {
         item.elements.clear();
         item.label = format!("incident #{number} ({headline})");
         for number in former.iter().chain([&number]) {
-            item
-                .aliases
+            item.aliases
                 .extend([number.to_string(), format!("#{number}")]);
         }
     }
@@ -259,11 +258,7 @@ impl NameIndex {
     pub fn search(&self, typed: &str) -> Vec<NamedItem> {
         let typed = typed.trim();
         let lowercase = typed.to_lowercase();
-        self.best_matches(|item| {
-            item
-                .exact_fit(typed)
-                .or_else(|| item.loose_fit(&lowercase))
-        })
+        self.best_matches(|item| item.exact_fit(typed).or_else(|| item.loose_fit(&lowercase)))
     }
 
     fn best_matches(&self, fit_of: impl Fn(&NamedItem) -> Option<Fit>) -> Vec<NamedItem> {
@@ -317,15 +312,19 @@ impl NameIndex {
         )
     }
 
-    fn add(&mut self, kind: Kind, id: &(impl ToString + ?Sized), element: Element) -> &mut NamedItem {
+    fn add(
+        &mut self,
+        kind: Kind,
+        id: &(impl ToString + ?Sized),
+        element: Element,
+    ) -> &mut NamedItem {
         let entry = self.0.entry((kind, id.to_string()));
         entry.or_insert_with(|| NamedItem::new(kind, id, element))
     }
 
     fn add_switch(&mut self, id: &str, name: &str) -> &mut NamedItem {
         let item = self.add(Kind::Switch, id, Element::Switch(id.to_owned()));
-        item
-            .aliases
+        item.aliases
             .push(std::mem::replace(&mut item.name, name.to_owned()));
         item.label = format!("switch {name}");
         item
@@ -336,8 +335,7 @@ impl NameIndex {
             let item = self.add_switch(&id.0, &switch.label);
             item.elements.push(Element::Switch(switch.label.clone()));
             for (node, port) in &switch.ports {
-                item
-                    .elements
+                item.elements
                     .push(Element::Iface(node.clone(), port.clone()));
             }
             if switch.basis == SwitchBasis::Lacp {
@@ -446,10 +444,7 @@ mod tests {
     fn every_spelling_is_unambiguous() {
         let index = index();
         for item in index.0.values() {
-            assert_eq!(
-                index.find(&item.spelling(), &|_| true).as_ref(),
-                Ok(item)
-            );
+            assert_eq!(index.find(&item.spelling(), &|_| true).as_ref(), Ok(item));
         }
     }
 

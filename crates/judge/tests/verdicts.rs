@@ -44,7 +44,11 @@ fn healthy_cluster_has_every_fact() {
     let basis = load(&folder.join("healthy.json"));
     for (name, node) in &basis.cluster.nodes {
         for family in Family::ALL {
-            let state = node.seen.facts.get(family).map(|held| held.fact.read_state());
+            let state = node
+                .seen
+                .facts
+                .get(family)
+                .map(|held| held.fact.read_state());
             let is_read = state.is_some_and(|state| state.known || state.is_absent());
             assert!(
                 is_read,

@@ -116,7 +116,9 @@ async fn enrol(options: &Options, names: Vec<Name>, tally: &Tally) -> Result<Vec
             names.len()
         );
     };
-    let tls_config = Arc::new(tls::unauthenticated_client(token.parse::<JoinToken>()?.ca())?);
+    let tls_config = Arc::new(tls::unauthenticated_client(
+        token.parse::<JoinToken>()?.ca(),
+    )?);
     let share = names.len().div_ceil(AT_ONCE);
     let mut workers = Vec::new();
     for names in names.chunks(share) {

@@ -299,7 +299,9 @@ async fn closed_or_idle_stream_makes_node_silent() {
     drop(agent);
     let is = |name: &str, connection: ConnectionState| {
         let name = NodeName::new(name).unwrap();
-        move |view: &Arc<crate::keeper::view::ClusterView>| view.nodes[&name].connection == connection
+        move |view: &Arc<crate::keeper::view::ClusterView>| {
+            view.nodes[&name].connection == connection
+        }
     };
     views
         .wait_for(is("pve-01", ConnectionState::Silent))

@@ -283,7 +283,8 @@ fn alerts_without_a_ledger_are_added_to_the_stored_ones() {
     let (mut before, _) = alerted(Arc::new(Memory::new()));
     let stored = before.view();
     let (mut harness, stream) = alerted_without_ledger(Arc::clone(&before.ledger));
-    let kinds = |view: &ClusterView| Vec::from_iter(view.alerts.pending().map(|one| one.message.kind));
+    let kinds =
+        |view: &ClusterView| Vec::from_iter(view.alerts.pending().map(|one| one.message.kind));
     let view = harness.view();
     assert_eq!(view.leases, None);
     assert_eq!(open_bonds(&view).len(), 1);

@@ -31,7 +31,10 @@ fn harness() -> KeeperHarness {
 fn messages_after(harness: &mut KeeperHarness, seconds: u64) -> Vec<MessageKind> {
     harness.advance(seconds * 1_000);
     let alerts = harness.view().alerts;
-    alerts.pending().map(|pending| pending.message.kind).collect()
+    alerts
+        .pending()
+        .map(|pending| pending.message.kind)
+        .collect()
 }
 
 /// Opens one stream for each instance id.

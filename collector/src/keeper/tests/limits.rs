@@ -21,7 +21,10 @@ fn heavy(family: v1::Family, bytes: usize) -> v1::Fact {
 
 fn failed(node: &NodeView, family: Family) -> String {
     let read_state = node.facts[&family].fact.read_state();
-    read_state.failed.map(ToString::to_string).unwrap_or_default()
+    read_state
+        .failed
+        .map(ToString::to_string)
+        .unwrap_or_default()
 }
 
 #[test]
@@ -42,7 +45,9 @@ fn huge_facts_do_not_crowd_out_other_nodes() {
     let view = harness.view();
     let facts = view.nodes.values().flat_map(|node| node.facts.values());
     let kept = facts.map(|aged| match &*aged.fact {
-        fact if fact.read_state().failed.is_some() => fact.read_state().failed.unwrap().detail.len(),
+        fact if fact.read_state().failed.is_some() => {
+            fact.read_state().failed.unwrap().detail.len()
+        }
         _ => 0,
     });
     assert!(kept.sum::<usize>() <= MAX_CLUSTER_BYTES + MAX_NODE_BYTES);

@@ -82,7 +82,10 @@ impl Transcript {
 
     pub(super) fn write_incident(&mut self, incident: &v1::Incident) {
         let state = match incident.closed_unix_ms {
-            Some(_) => format!("lasted {}", format_duration(incident.lasted_ms.cast_signed())),
+            Some(_) => format!(
+                "lasted {}",
+                format_duration(incident.lasted_ms.cast_signed())
+            ),
             None => "open".to_owned(),
         };
         let mut text = format!("        #{} {state}: {}", incident.number, incident.text());

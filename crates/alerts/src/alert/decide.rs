@@ -41,7 +41,10 @@ pub fn decide_with_muted(
 
     steps.extend(give_up_overdue(alerts, input.incidents, input.unix_ms));
     for (message, id) in messages.into_iter().zip(alerts.next_message()..) {
-        steps.push(AlertStep::Pending(Box::new(PendingMessage { id, ..message })));
+        steps.push(AlertStep::Pending(Box::new(PendingMessage {
+            id,
+            ..message
+        })));
     }
 
     let at_unix_ms = input.unix_ms;

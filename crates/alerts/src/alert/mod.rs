@@ -364,7 +364,13 @@ impl Alerts {
         });
     }
 
-    fn update_thread(&mut self, receiver: &str, pending: &PendingMessage, message: &Arc<Message>, at: i64) {
+    fn update_thread(
+        &mut self,
+        receiver: &str,
+        pending: &PendingMessage,
+        message: &Arc<Message>,
+        at: i64,
+    ) {
         let key = (receiver.to_owned(), pending.head);
         let mut thread = Thread {
             members: pending.members.clone(),
@@ -420,7 +426,13 @@ impl Alerts {
         }
     }
 
-    fn record_delivery(&mut self, pending: &PendingMessage, receiver: &str, at: i64, failure: Option<&str>) {
+    fn record_delivery(
+        &mut self,
+        pending: &PendingMessage,
+        receiver: &str,
+        at: i64,
+        failure: Option<&str>,
+    ) {
         let delivery = AlertDelivery {
             receiver: receiver.to_owned(),
             kind: pending.message.kind,

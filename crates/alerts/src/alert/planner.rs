@@ -281,7 +281,8 @@ impl Planner<'_> {
             head,
             members: target.leads.iter().map(|lead| lead.fault.id).collect(),
             group: target.group.clone(),
-            ends_quietly: !top.route.sends_resolved || top.fault.rule.input == RuleInput::LateEvents,
+            ends_quietly: !top.route.sends_resolved
+                || top.fault.rule.input == RuleInput::LateEvents,
             message: self
                 .composer
                 .message(MessageKind::Opened, top, &target.leads),

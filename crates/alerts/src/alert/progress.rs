@@ -10,7 +10,11 @@ const FIRST_THREAD: FaultId = 1 << 60;
 const NEWS_MS: i64 = 3_600_000;
 
 /// Returns the latest news of the rollout, for the receivers that lack it.
-pub(super) fn progress(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Option<PendingMessage> {
+pub(super) fn progress(
+    alerts: &Alerts,
+    policy: &Policy,
+    input: &AlertInput<'_>,
+) -> Option<PendingMessage> {
     let rollout = input.rollout?;
     let news = rollout.news.as_ref()?;
     if !is_recent(news.at_unix_ms, NEWS_MS, input.unix_ms) {

@@ -579,7 +579,10 @@ fn full_queue_holds_back_only_warnings() {
     let warning = PendingMessage::clone(harness.alerts.pending().next().unwrap());
     for id in (2..).take(MAX_PENDING - 1) {
         let warning = warning.clone();
-        harness.apply(AlertStep::Pending(Box::new(PendingMessage { id, ..warning })));
+        harness.apply(AlertStep::Pending(Box::new(PendingMessage {
+            id,
+            ..warning
+        })));
     }
     harness.degrades(2, "pve-02");
     let rule = "corosync-quorum-lost";

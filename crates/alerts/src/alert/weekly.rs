@@ -31,7 +31,11 @@ pub(super) struct Week {
 }
 
 /// The weekly message, if it is due.
-pub(super) fn weekly(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Option<PendingMessage> {
+pub(super) fn weekly(
+    alerts: &Alerts,
+    policy: &Policy,
+    input: &AlertInput<'_>,
+) -> Option<PendingMessage> {
     let week = alerts.week.as_ref()?;
     let monday = last_monday(policy.weekly.as_ref()?, input.unix_ms)?;
     let to = policy.weekly_receivers([input.cluster_name, input.cluster_id]);

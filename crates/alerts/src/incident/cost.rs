@@ -149,7 +149,10 @@ impl Cost {
 
         // `format_duration` rounds down, so round up to whole minutes first.
         let rounded_ms = longest_ms.saturating_add(59_999) / 60_000 * 60_000;
-        Some(format!("{subject} down for up to {}", format_duration(rounded_ms)))
+        Some(format!(
+            "{subject} down for up to {}",
+            format_duration(rounded_ms)
+        ))
     }
 
     /// Describes the guests that have not run since.
@@ -326,8 +329,8 @@ impl Absence {
         // A guest that leaves a running member has migrated: only the agent is away.
         let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
         let id = nodelist(&nodes).and_then(|(_, conf)| id_of(conf, name));
-        let has_migrated =
-            self.booted_unix_ms.is_none() && id.and_then(|id| agreed_membership(&nodes, id)) == Some(true);
+        let has_migrated = self.booted_unix_ms.is_none()
+            && id.and_then(|id| agreed_membership(&nodes, id)) == Some(true);
 
         let absent_ms = scene.now.mono_ms.saturating_sub(self.heard_ms);
         let downtime = match self.restart {

@@ -185,7 +185,9 @@ fn incident_is_recovering_only_if_fresh_data_shows_no_fault() {
             .recovering(&watched.incidents, &[newer])
             .is_empty()
     );
-    watched.fixture.connection("pve-03", ConnectionState::Silent);
+    watched
+        .fixture
+        .connection("pve-03", ConnectionState::Silent);
     watched.wait_s(10);
     assert_eq!(watched.open().len(), 1);
     assert!(watched.watch.recovering(&watched.incidents, &[]).is_empty());
@@ -196,7 +198,9 @@ fn incident_stays_open_while_its_node_is_silent() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
-    watched.fixture.connection("pve-03", ConnectionState::Silent);
+    watched
+        .fixture
+        .connection("pve-03", ConnectionState::Silent);
     watched.wait_s(3_600);
     assert_eq!(watched.open(), [(1, "bond-degraded".to_owned())]);
 }
@@ -697,7 +701,9 @@ fn countdown_is_replaced_by_what_happened() {
         ending(|watched| watched.found_for_s(5, &[])),
         ending(|watched| watched.found_for_s(35, &[])),
         ending(|watched| {
-            watched.fixture.connection("pve-02", ConnectionState::Silent);
+            watched
+                .fixture
+                .connection("pve-02", ConnectionState::Silent);
             watched.found_for_s(35, &[]);
         }),
         ending(|watched| {

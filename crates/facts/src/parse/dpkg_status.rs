@@ -279,10 +279,12 @@ fn can_skip(line: &str) -> bool {
 }
 
 fn is_relevant(package: &str) -> bool {
-    RELEVANT_PACKAGES.iter().any(|known| match known.strip_suffix('*') {
-        Some(begin) => package.starts_with(begin),
-        None => package == *known,
-    })
+    RELEVANT_PACKAGES
+        .iter()
+        .any(|known| match known.strip_suffix('*') {
+            Some(begin) => package.starts_with(begin),
+            None => package == *known,
+        })
 }
 
 #[cfg(test)]

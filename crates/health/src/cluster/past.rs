@@ -513,7 +513,9 @@ impl NodePast {
     }
 
     fn learn_silence(&mut self, seen: &NodeFacts, now: Now) {
-        if let (Some(since_ms), ConnectionState::Connected) = (self.silent_since_ms, seen.connection) {
+        if let (Some(since_ms), ConnectionState::Connected) =
+            (self.silent_since_ms, seen.connection)
+        {
             self.last_return = Some(Return {
                 at_ms: now.mono_ms,
                 silent_for_ms: now.mono_ms.saturating_sub(since_ms),

@@ -48,7 +48,10 @@ impl Health<'_> {
         }
 
         let source = source_of(purpose);
-        if node.fact(source).is_none_or(|fact| !fact.read_state().known) {
+        if node
+            .fact(source)
+            .is_none_or(|fact| !fact.read_state().known)
+        {
             return Status::unread(node, source);
         }
         if !traced.is_complete {

@@ -34,7 +34,11 @@ pub struct Flaps {
 
 /// Returns the port's recent carrier changes, if it flaps. The kernel's counter is used too, because
 /// a port can flap faster than the agent reports.
-pub fn flaps(node: &FreshNode<'_>, port: &IfaceName, thresholds: &NodeThresholds<'_>) -> Option<Flaps> {
+pub fn flaps(
+    node: &FreshNode<'_>,
+    port: &IfaceName,
+    thresholds: &NodeThresholds<'_>,
+) -> Option<Flaps> {
     let thresholds = thresholds.interface(port);
     let past = node.node.past.ports.get(port)?;
     let window_ms = u64::from(thresholds.flap_window_s()) * 1_000;
@@ -176,7 +180,11 @@ pub fn is_full(node: &FreshNode<'_>, port: &IfaceName) -> bool {
 }
 
 /// Describes the port's errors of the last ten minutes, if there are too many.
-fn errors(node: &FreshNode<'_>, port: &IfaceName, thresholds: &NodeThresholds<'_>) -> Option<String> {
+fn errors(
+    node: &FreshNode<'_>,
+    port: &IfaceName,
+    thresholds: &NodeThresholds<'_>,
+) -> Option<String> {
     let past = node.node.past.ports.get(port)?;
     let limit = u64::from(thresholds.interface(port).port_errors());
 

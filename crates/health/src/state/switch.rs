@@ -109,10 +109,7 @@ impl<'a> Health<'a> {
         if ports.is_empty() && !self.nodes.is_empty() {
             // A port that is down and was never seen at a switch can be at this one.
             let unassigned = self.switches().remove(&None).unwrap_or_default();
-            if unassigned
-                .iter()
-                .all(|port| port.signal == PortSignal::Up)
-            {
+            if unassigned.iter().all(|port| port.signal == PortSignal::Up) {
                 return Status::absent();
             }
         }
@@ -193,7 +190,8 @@ impl<'a> Health<'a> {
             fresh,
             iface: &link.name,
             signal,
-            flaps: fresh.is_some_and(|fresh| port::flaps(&fresh, &link.name, &thresholds).is_some()),
+            flaps: fresh
+                .is_some_and(|fresh| port::flaps(&fresh, &link.name, &thresholds).is_some()),
         };
         Some((past, port))
     }

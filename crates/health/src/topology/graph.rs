@@ -245,7 +245,9 @@ impl<'a> Reporter<'a> {
     fn planned(&self, links: &[Link]) -> Option<(&Configuration, Planned)> {
         // Interfaces in an unread file would look removed.
         let read_state = self.fact(Family::Interfaces)?.read_state();
-        let files = self.interfaces().filter(|_| read_state.problems.is_empty())?;
+        let files = self
+            .interfaces()
+            .filter(|_| read_state.problems.is_empty())?;
         let current = files.current.as_ref()?;
         let next = files.pending.as_ref().unwrap_or(current);
 

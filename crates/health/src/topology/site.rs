@@ -111,9 +111,12 @@ impl Site {
         node: &NodeName,
         iface: &IfaceName,
     ) -> impl Iterator<Item = &DeclaredSwitch> {
-        self.switches
-            .iter()
-            .filter(|switch| switch.ports.iter().any(|pattern| pattern.matches(node, iface)))
+        self.switches.iter().filter(|switch| {
+            switch
+                .ports
+                .iter()
+                .any(|pattern| pattern.matches(node, iface))
+        })
     }
 
     /// Returns the declared place of a service, if any.

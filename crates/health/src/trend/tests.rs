@@ -162,7 +162,9 @@ fn silence_is_a_gap_and_its_flaps_count_afterwards() {
     recording.after(0, counters(0, 2, true));
     recording.fixture.connection(NODE, ConnectionState::Silent);
     recording.after(300, counters(0, 4, true));
-    recording.fixture.connection(NODE, ConnectionState::Connected);
+    recording
+        .fixture
+        .connection(NODE, ConnectionState::Connected);
     recording.after(300, |_| {});
     assert_eq!(recording.port_points(Metric::PortFlaps), [(0, 0), (10, 1)]);
 }

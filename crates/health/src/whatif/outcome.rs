@@ -220,7 +220,8 @@ impl WhatIf {
             .is_some_and(|reforming| reforming.is_dangerous);
         let mut fencing = Vec::new();
         for partition in &result.partitions {
-            let loses = partition.had_quorum != Some(false) && partition.vote.quorate != Certainty::Yes;
+            let loses =
+                partition.had_quorum != Some(false) && partition.vote.quorate != Certainty::Yes;
             if !partition.is_changed || !(loses || slow) {
                 continue;
             }

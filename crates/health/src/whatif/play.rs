@@ -320,7 +320,12 @@ impl WhatIf {
 
         let mut memberships = self.present.memberships.iter();
         if memberships.any(|membership| membership.quorate == Some(true)) {
-            match result.partitions.iter().map(|partition| partition.vote.quorate).max() {
+            match result
+                .partitions
+                .iter()
+                .map(|partition| partition.vote.quorate)
+                .max()
+            {
                 Some(Certainty::Yes) => {}
                 Some(Certainty::Unknown) => worst = Rank::QuorumLostEverywhere,
                 Some(Certainty::No) | None => rank = Rank::QuorumLostEverywhere,

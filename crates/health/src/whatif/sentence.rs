@@ -376,7 +376,11 @@ impl WhatIf {
                 Certainty::No => "not quorate",
                 Certainty::Unknown => "not certain",
             };
-            let be = if partition.nodes.len() == 1 { "is" } else { "are" };
+            let be = if partition.nodes.len() == 1 {
+                "is"
+            } else {
+                "are"
+            };
             trace.push(format!(
                 "{} {be} {decided}: {}.",
                 self.who(&partition.nodes),
@@ -707,11 +711,16 @@ fn partition_with_quorum(result: &PlayResult, quorate: Certainty) -> Option<&Raw
 /// Describes a result in which no partition has quorum.
 fn no_quorum(result: &PlayResult) -> String {
     let partitions = &result.partitions;
-    let Some(largest) = partitions.iter().max_by_key(|partition| partition.vote.votes) else {
+    let Some(largest) = partitions
+        .iter()
+        .max_by_key(|partition| partition.vote.votes)
+    else {
         return "no node is left".to_owned();
     };
 
-    let had_quorum = partitions.iter().any(|partition| partition.had_quorum == Some(true));
+    let had_quorum = partitions
+        .iter()
+        .any(|partition| partition.had_quorum == Some(true));
     let lost = if had_quorum && !result.failed.is_empty() {
         "quorum is lost everywhere"
     } else {
@@ -720,7 +729,10 @@ fn no_quorum(result: &PlayResult) -> String {
 
     if partitions.len() == 1 {
         format!("{lost}: {}", numbers(largest))
-    } else if partitions.iter().all(|partition| partition.nodes.len() == 1) {
+    } else if partitions
+        .iter()
+        .all(|partition| partition.nodes.len() == 1)
+    {
         format!("{lost}: every node is isolated")
     } else {
         format!(

@@ -292,7 +292,11 @@ fn only_the_node_without_lldp_is_uncertain() {
     };
     let outcome = simulate(&fixture, both());
     let mut partitions = outcome.partitions.iter();
-    assert!(partitions.any(|partition| partition.nodes == [name("pve-01")] && partition.quorate == Certainty::No));
+    assert!(
+        partitions
+            .any(|partition| partition.nodes == [name("pve-01")]
+                && partition.quorate == Certainty::No)
+    );
     assert_eq!(outcome.is_quorum_kept(), Certainty::Yes);
     let doubtful = outcome
         .partitions
@@ -391,7 +395,9 @@ fn silent_node_is_not_fenced_in_a_cluster_without_ha() {
 #[test]
 fn node_that_is_down_is_not_ranked() {
     let mut fixture = ClusterFixture::healthy();
-    fixture.leave(5).connection("pve-05", ConnectionState::Silent);
+    fixture
+        .leave(5)
+        .connection("pve-05", ConnectionState::Silent);
     let parts = Vec::from_iter(what_if(&fixture, &Site::default()).parts().cloned());
     assert!(parts.contains(&node("pve-04")) && !parts.contains(&node("pve-05")));
     assert_eq!(simulate(&fixture, [Failure::down(node("pve-05"))]).gone, []);
@@ -434,7 +440,10 @@ fn failing_a_node_that_is_already_down_changes_nothing() {
     let now = simulate(&fixture, []);
     expect!["Now quorum is OK: 3 of 4 votes, 3 needed."].assert_eq(&now.sentence());
     let again = simulate(&fixture, [Failure::down(node("pve-04"))]);
-    assert_eq!((&again.partitions, again.rank), (&now.partitions, Rank::Nothing));
+    assert_eq!(
+        (&again.partitions, again.rank),
+        (&now.partitions, Rank::Nothing)
+    );
     let next = simulate(
         &fixture,
         [Failure::down(node("pve-03")), Failure::down(node("pve-03"))],

@@ -19,7 +19,7 @@ use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::ha::{majority_view, lacks_master};
+use health::state::ha::{lacks_master, majority_view};
 use health::state::{Guest, Health, State};
 use health::whatif::{Certainty, Outcome, Rank};
 

@@ -58,7 +58,9 @@ fn crash_has_a_fate_for_each_guest() {
 #[test]
 fn alert_about_a_dead_node_has_the_same_fates() {
     let mut fixture = mixed_guests();
-    fixture.leave(3).connection("pve-03", ConnectionState::Silent);
+    fixture
+        .leave(3)
+        .connection("pve-03", ConnectionState::Silent);
     expect![[r#"critical pve-03: 5 guests might be offline: pve-03 is down or cut off: 3 of 3 votes left, can lose 1 more; VM 111 stays down (its disk scsi0 is local, and not replicated to pve-02); VM 112 might stay down (it uses usb0 of the host); VM 103 "web-3" and VM 113 restart on other nodes within 3 min; affects VM 103 "web-3", VM 110 "mail", VM 111 and 2 more"#]].assert_eq(&fixture.sentences(corosync_node_left::RULE));
 }
 

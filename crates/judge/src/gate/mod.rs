@@ -83,7 +83,8 @@ fn with_switch_names(scene: &Scene<'_>, request: &Request) -> Request {
     let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
     let mut elements = BTreeSet::new();
     for element in &request.elements {
-        elements.insert(switch_by_name(scene, &topology, element).unwrap_or_else(|| element.clone()));
+        elements
+            .insert(switch_by_name(scene, &topology, element).unwrap_or_else(|| element.clone()));
     }
     Request {
         elements,

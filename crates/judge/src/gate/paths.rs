@@ -360,7 +360,9 @@ fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, when_down: &Outcome)
 
         let (node, need) = (takeover.node, takeover.need);
         let is_corosync = matches!(need.purpose, Purpose::Corosync(_));
-        if need.is_vital() || (is_corosync && !keeps_a_link(case, graph, when_down, &takeovers, node)) {
+        if need.is_vital()
+            || (is_corosync && !keeps_a_link(case, graph, when_down, &takeovers, node))
+        {
             by_port
                 .entry((node, takeover.port))
                 .or_default()

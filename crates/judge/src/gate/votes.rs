@@ -325,7 +325,10 @@ fn partition_loses_quorum(case: &Case<'_>, partition: &Partition) -> Reason {
 
     let first = partition.nodes.first().cloned();
     let subject = first.map_or(Element::Cluster, Element::Node);
-    let headline = format!("the {} takes the quorum from {names}", case.request.noun_phrase());
+    let headline = format!(
+        "the {} takes the quorum from {names}",
+        case.request.noun_phrase()
+    );
     let text = Text::new(headline, &partition.reason);
     Reason::blocker(ReasonKind::QuorumLostForSome, subject, text).remedy(format!(
         "Give {names} another path first: `quorate what-if` shows what it depends on."

@@ -121,7 +121,8 @@ fn only_blockers_that_appear_after_the_grant_withdraw_the_lease() {
         panic!("it is a grant");
     };
     grant.overrode = crate::lease::testing::no_go("NO-GO - do not reboot pve-02");
-    grant.known_objections = BTreeSet::from([(ReasonKind::NodeDown, Element::Node(name("pve-04")))]);
+    grant.known_objections =
+        BTreeSet::from([(ReasonKind::NodeDown, Element::Node(name("pve-04")))]);
     fixture.leases.as_mut().unwrap().apply(&step);
     for _ in 0..3 {
         assert_eq!(look(&mut fixture, &mut watch), [""; 0]);

@@ -198,7 +198,8 @@ impl LeaseWatch {
         let request = lease.request();
         let verdict = gate::check_as_holder(scene, found, &request);
         let objection = verdict.reasons.iter().find(|reason| {
-            reason.is_about_others(&request) && !lease.grant.known_objections.contains(&reason.key())
+            reason.is_about_others(&request)
+                && !lease.grant.known_objections.contains(&reason.key())
         });
         let Some(why) = objection.map(|reason| reason.text.to_string()) else {
             self.against_ms = None;

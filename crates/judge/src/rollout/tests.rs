@@ -423,7 +423,8 @@ fn lost_port_counts_only_if_it_lasts_and_then_outlives_the_repair() {
 fn node_that_returns_after_an_end_by_force_is_still_compared() {
     let mut site = Site::new();
     site.update("pve-01", |_| ());
-    site.fixture.connection("pve-01", ConnectionState::NeverHeard);
+    site.fixture
+        .connection("pve-01", ConnectionState::NeverHeard);
     site.end_by_force();
     site.wait(3_600);
     site.watch = LeaseWatch::default();
@@ -484,7 +485,8 @@ fn long_absence_blocks_the_others_unless_a_rename_explains_it() {
             .connection("pve-01", ConnectionState::Silent);
         site.wait(seconds);
         // It returns on the old kernel.
-        site.fixture.connection("pve-01", ConnectionState::Connected);
+        site.fixture
+            .connection("pve-01", ConnectionState::Connected);
         site.fixture.all_are_members().reboot("pve-01");
         if headline == Some(renamed) {
             site.fixture.edit("pve-01", |report| {
@@ -702,7 +704,8 @@ fn lease_for_the_repair_does_not_end_the_watch_on_a_node_that_is_down() {
         let mut site = Site::new();
         site.ask(RolloutChange::Start, &[]);
         site.update("pve-01", |_| ());
-        site.fixture.connection("pve-01", ConnectionState::NeverHeard);
+        site.fixture
+            .connection("pve-01", ConnectionState::NeverHeard);
         site.end_by_force();
         take(&mut site.fixture, "pve-01");
         site.wait(60);

@@ -11,7 +11,7 @@ use crate::clusters::roster::Roster;
 use crate::identity::ca::ProvenKey;
 use crate::identity::certificate::IssuedCertificate;
 use crate::identity::enrolment::{Applicant, NotEnrolled};
-use crate::identity::node::{KnownCluster, EnrolmentState};
+use crate::identity::node::{EnrolmentState, KnownCluster};
 use crate::keeper::handle::{Keeper, ToAgent, agent_channel};
 use crate::keeper::hello;
 use crate::keeper::intake::Intake;

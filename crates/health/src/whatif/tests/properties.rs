@@ -128,7 +128,10 @@ fn missing_reading_never_improves_the_outcome() {
         let asked: Vec<Hypothesis> = (0..20)
             .map(|_| Hypothesis::down(some_parts(&what_if, &mut rng)))
             .collect();
-        let before: Vec<Outcome> = asked.iter().map(|it| what_if.simulate(it).unwrap()).collect();
+        let before: Vec<Outcome> = asked
+            .iter()
+            .map(|it| what_if.simulate(it).unwrap())
+            .collect();
         forget(&mut fixture, &mut rng, nodes);
         let Some(mut less) = ask(&fixture, &Site::default()) else {
             continue;
@@ -207,7 +210,14 @@ fn renaming_nodes_keeps_the_outcome() {
             let theirs = renamed.simulate(&Hypothesis::down(theirs)).unwrap();
             let ours = what_if.simulate(&Hypothesis::down(parts)).unwrap();
             assert_eq!((ours.rank, ours.worst), (theirs.rank, theirs.worst));
-            let partition = |partition: &Partition| (partition.nodes.len(), partition.votes, partition.needed, partition.quorate);
+            let partition = |partition: &Partition| {
+                (
+                    partition.nodes.len(),
+                    partition.votes,
+                    partition.needed,
+                    partition.quorate,
+                )
+            };
             let one: Vec<_> = ours.partitions.iter().map(partition).collect();
             let two: Vec<_> = theirs.partitions.iter().map(partition).collect();
             assert_eq!(one, two);

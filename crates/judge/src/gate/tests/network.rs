@@ -351,7 +351,9 @@ fn router_guest_is_found_on_the_node_that_took_it_over() {
     fixture.edit("pve-05", |report| {
         card(report).hardware_address = Some(mac(OUTSIDE))
     });
-    fixture.connection("pve-05", ConnectionState::Silent).leave(5);
+    fixture
+        .connection("pve-05", ConnectionState::Silent)
+        .leave(5);
     fixture.edit("pve-01", |report| {
         card(report).hardware_address = Some(mac(OUTSIDE))
     });

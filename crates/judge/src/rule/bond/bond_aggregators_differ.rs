@@ -38,7 +38,8 @@ fn split_aggregators(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let outside = lacp::outside_aggregator(bond);
     // Ports with different partners or speeds cannot share an aggregator. Both cases have their own
     // rule.
-    if outside.is_empty() || lacp::partners(bond).len() > 1 || !lacp::slower_ports(bond).is_empty() {
+    if outside.is_empty() || lacp::partners(bond).len() > 1 || !lacp::slower_ports(bond).is_empty()
+    {
         return None;
     }
 

@@ -45,7 +45,11 @@ fn ports_of<'a>(node: &'a FreshNode<'_>, bond: &Link) -> Vec<&'a Link> {
         .collect()
 }
 
-fn flapping_link(node: &FreshNode<'_>, bond: &Link, thresholds: &NodeThresholds<'_>) -> Option<Finding> {
+fn flapping_link(
+    node: &FreshNode<'_>,
+    bond: &Link,
+    thresholds: &NodeThresholds<'_>,
+) -> Option<Finding> {
     let flaps = port::flaps(node, &bond.name, thresholds)?;
     let times = flaps.changes;
 

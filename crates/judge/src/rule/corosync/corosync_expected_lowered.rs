@@ -169,7 +169,9 @@ mod tests {
     #[test]
     fn one_report_of_lowered_votes_does_not_hide_a_dead_node() {
         let mut fixture = ClusterFixture::with_nodes(3);
-        fixture.leave(3).connection("pve-03", ConnectionState::Silent);
+        fixture
+            .leave(3)
+            .connection("pve-03", ConnectionState::Silent);
         let dead = Element::Node(name("pve-03"));
         for (node, is_explained) in [("pve-01", false), ("pve-02", true)] {
             fixture.edit(node, |report| {

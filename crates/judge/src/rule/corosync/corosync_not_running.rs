@@ -141,7 +141,9 @@ fn ha_status<'a>(node: &'a FreshNode<'_>, reporting: &'a [FreshNode<'_>]) -> Opt
     match node.ha() {
         Some(ha) => Some(ha),
         // Other nodes still have the status from before a boot, so use it only after a loss in this one.
-        None if node.node.past.lost_quorum_ms.is_some() => majority_view(reporting).map(|(_, ha)| ha),
+        None if node.node.past.lost_quorum_ms.is_some() => {
+            majority_view(reporting).map(|(_, ha)| ha)
+        }
         None => None,
     }
 }

@@ -24,7 +24,7 @@ use health::cluster::ConnectionState;
 use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
-use health::state::knet::{links_across, is_connected};
+use health::state::knet::{is_connected, links_across};
 use health::state::membership::{corosync_failure, has_quorum, name_of, names};
 use health::state::votes::{VoteCount, forced_quorum};
 

@@ -96,7 +96,11 @@ fn finding(node: &FreshNode<'_>, link: &Link, thresholds: &NodeThresholds<'_>) -
 
 /// Whether `bond-speeds-differ` reports the port.
 fn differs_in_its_bond(node: &FreshNode<'_>, port: &IfaceName) -> bool {
-    let mut slower_ports = node.bonds().into_iter().flatten().flat_map(lacp::slower_ports);
+    let mut slower_ports = node
+        .bonds()
+        .into_iter()
+        .flatten()
+        .flat_map(lacp::slower_ports);
     slower_ports.any(|member| member.name == *port)
 }
 

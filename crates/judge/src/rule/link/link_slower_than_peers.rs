@@ -54,7 +54,9 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     // A node whose ports are unknown could be as slow.
     let nodes = scene.cluster.nodes.values();
     let unknown = nodes
-        .filter(|node| node.seen.connection != ConnectionState::Revoked && node.seen.links().is_none())
+        .filter(|node| {
+            node.seen.connection != ConnectionState::Revoked && node.seen.links().is_none()
+        })
         .count();
 
     let mut found = Vec::new();

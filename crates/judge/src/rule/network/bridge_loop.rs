@@ -199,11 +199,9 @@ fn with_sightings(found: Finding, seen: &[Sighting<'_>]) -> Finding {
              a bridge with two uplinks, a guest that bridges two interfaces, or a bond mode that the switch does not match.",
         );
     for sighting in seen {
-        found = found.impact(sighting.flooded.iter().cloned()).with_evidence(
-            sighting.node.name(),
-            sighting.family,
-            &sighting.evidence,
-        );
+        found = found
+            .impact(sighting.flooded.iter().cloned())
+            .with_evidence(sighting.node.name(), sighting.family, &sighting.evidence);
     }
     found
 }

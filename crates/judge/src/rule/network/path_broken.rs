@@ -89,7 +89,10 @@ fn finding(
     }
 
     for family in [Family::Bridges, Family::Guests, Family::Routes] {
-        if node.fact(family).is_some_and(|fact| fact.read_state().known) {
+        if node
+            .fact(family)
+            .is_some_and(|fact| fact.read_state().known)
+        {
             found.other_inputs.push((name.clone(), family));
         }
     }

@@ -265,13 +265,13 @@ pub(super) fn find(scene: &Scene<'_>, selection: Selection) -> Vec<Place> {
         group.or_default().insert(port.clone(), losses.clone());
     }
 
-    let links_across = between_ports(&topology, &splits);
-    let links_across = links_across.filter(|place| !by_subject.contains_key(&place.subject));
+    let between = between_ports(&topology, &splits);
+    let between = between.filter(|place| !by_subject.contains_key(&place.subject));
 
     for (subject, ports) in by_subject {
         places.extend(at_ports(scene, &topology, subject, ports));
     }
-    places.extend(links_across);
+    places.extend(between);
     places
 }
 

@@ -401,7 +401,8 @@ impl Group<'_> {
             ])
             .undo("Take the VLAN off the switch port again.");
         for peer in peers {
-            found = found.with_evidence(peer, Family::Bridges, format!("{bridge}: addresses learnt"));
+            found =
+                found.with_evidence(peer, Family::Bridges, format!("{bridge}: addresses learnt"));
         }
         found
     }

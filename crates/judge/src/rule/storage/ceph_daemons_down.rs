@@ -204,7 +204,9 @@ mod tests {
     fn lost_node_explains_its_daemons() {
         let mut fixture = with_ceph(false);
         stop(&mut fixture, &["pve-03"], &[4, 5]);
-        fixture.leave(3).connection("pve-03", ConnectionState::Silent);
+        fixture
+            .leave(3)
+            .connection("pve-03", ConnectionState::Silent);
         assert_eq!(causes(&fixture, RULE), ["corosync-node-left"]);
     }
 

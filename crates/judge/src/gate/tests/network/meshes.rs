@@ -154,7 +154,9 @@ fn only_meshes_that_forward_survive_a_cable() {
 fn dead_node_explains_the_cables_that_lead_to_it() {
     for (text, has_lldp) in all_meshes() {
         let mut fixture = mesh(text, has_lldp);
-        fixture.connection("pve-02", ConnectionState::Silent).leave(2);
+        fixture
+            .connection("pve-02", ConnectionState::Silent)
+            .leave(2);
         pull(&mut fixture, "pve-01", "nic1");
         pull(&mut fixture, "pve-03", "nic2");
         disconnect(&mut fixture, 0, |one, other| one == 2 || other == 2);
