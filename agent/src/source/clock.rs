@@ -42,7 +42,7 @@ fn by_systemd(host: &Host, builder: &mut ReadingBuilder) -> Option<Clock> {
     if !has_systemd {
         return None;
     }
-    builder.answer(host, &TIMEDATE, timedatectl::parse)
+    builder.answer(host, &TIMEDATE, timedatectl::parse).flatten()
 }
 
 #[cfg(test)]

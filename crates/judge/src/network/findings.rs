@@ -4,7 +4,7 @@ use super::Attachment;
 use crate::finding::{Finding, Severity};
 use crate::rule::Urgency;
 use crate::rule::network::path_test_failed;
-use facts::name::{IfaceName, NodeName};
+use facts::name::NodeName;
 use health::element::Element;
 use health::purpose::Purpose;
 
