@@ -43,7 +43,8 @@ impl Bridge {
             && (vlans, ports) == (&other.vlans, &other.ports)
     }
 
-    /// Returns the tag with which the frames of a row have arrived at the bridge's port.
+    /// Returns the VLAN tag that the learnt addresses' frames had on the wire, or `None` if they
+    /// were untagged.
     pub fn tag_of(&self, row: &LearntAddresses) -> Option<VlanId> {
         let vlan = row.vlan?;
         let port = self.ports.iter().find(|port| port.name == row.port);
@@ -78,6 +79,7 @@ impl Silence {
     pub const SHORT_S: u64 = 45;
     pub const LONG_S: u64 = 90;
 
+    /// Classifies the number of seconds since the last frame.
     pub fn of(seconds: u64) -> Self {
         match seconds {
             ..Self::SHORT_S => Self::None,

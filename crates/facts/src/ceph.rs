@@ -250,6 +250,7 @@ impl LocalCeph {
         running.is_some_and(|ids| !ids.contains(&daemon.id))
     }
 
+    /// Whether at least one daemon of this kind is known to run on the node.
     pub fn runs(&self, kind: &DaemonKind) -> bool {
         self.running.get(kind).is_some_and(|ids| !ids.is_empty())
     }

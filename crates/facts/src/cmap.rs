@@ -156,6 +156,7 @@ pub enum CmapValue {
 }
 
 impl CmapValue {
+    /// Returns the value if it is a non-negative integer.
     pub fn as_count(&self) -> Option<u64> {
         match *self {
             Self::I8(number) => u64::try_from(number).ok(),

@@ -152,18 +152,18 @@ pub fn setting<'a>(conf: &'a CorosyncConf, key: &str) -> Option<&'a str> {
 /// Returns `None` if any node lacks a valid name. A node missing from the list could not join, or
 /// would be treated as removed.
 pub fn node_names(conf: &CorosyncConf) -> Option<Vec<NodeName>> {
-    conf.nodes.iter().map(joins_as).collect()
+    conf.nodes.iter().map(node_name_of).collect()
 }
 
 /// Returns the name of each node that has an id.
 pub fn names_by_id(conf: &CorosyncConf) -> BTreeMap<u32, NodeName> {
     let nodes = conf.nodes.iter();
-    let named = nodes.filter_map(|node| Some((node.node_id?, joins_as(node)?)));
+    let named = nodes.filter_map(|node| Some((node.node_id?, node_name_of(node)?)));
     named.collect()
 }
 
-/// Returns `name`, or else the address of the first link, which can be a host name.
-fn joins_as(node: &ConfNode) -> Option<NodeName> {
+/// Returns a node's `name`, or else the address of its first link, which can be a host name.
+fn node_name_of(node: &ConfNode) -> Option<NodeName> {
     let name = node.name.as_ref().or_else(|| node.addresses.get(&0))?;
     NodeName::new(name.as_str()).ok()
 }

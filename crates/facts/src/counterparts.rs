@@ -34,13 +34,17 @@ const NAMES: &[&[&str]] = &[
 pub(crate) type Named<'a> = BTreeMap<String, &'a Value>;
 
 /// Indexes both lists by the same key fields.
-pub(crate) fn both_named<'a>(was: &'a [Value], is: &'a [Value]) -> Option<(Named<'a>, Named<'a>)> {
+pub(crate) fn index_both_by_key<'a>(
+    was: &'a [Value],
+    is: &'a [Value],
+) -> Option<(Named<'a>, Named<'a>)> {
     NAMES
         .iter()
-        .find_map(|fields| Some((named(was, fields)?, named(is, fields)?)))
+        .find_map(|fields| Some((index_by_key(was, fields)?, index_by_key(is, fields)?)))
 }
 
-fn name(element: &Value, fields: &[&str]) -> Option<String> {
+/// Joins the values of `fields` into a key. Returns `None` unless each is a string or a number.
+fn element_key(element: &Value, fields: &[&str]) -> Option<String> {
     let words = fields.iter().map(|field| match element.get(field)? {
         Value::String(name) => Some(name.clone()),
         Value::Number(number) => Some(number.to_string()),
@@ -49,11 +53,15 @@ fn name(element: &Value, fields: &[&str]) -> Option<String> {
     Some(words.collect::<Option<Vec<String>>>()?.join(" "))
 }
 
-/// Indexes the elements by name. Returns `None` if a name is missing or duplicated.
-fn named<'a>(list: &'a [Value], fields: &[&str]) -> Option<Named<'a>> {
+/// Indexes the elements by the values of `fields`. Returns `None` if a key is missing or
+/// duplicated.
+fn index_by_key<'a>(list: &'a [Value], fields: &[&str]) -> Option<Named<'a>> {
     let mut named = BTreeMap::new();
     for element in list {
-        if named.insert(name(element, fields)?, element).is_some() {
+        if named
+            .insert(element_key(element, fields)?, element)
+            .is_some()
+        {
             return None;
         }
     }

@@ -254,6 +254,7 @@ pub struct Passthrough {
 }
 
 impl Passthrough {
+    /// Derives the kind of device from the configuration key, such as `hostpci0`.
     pub fn kind(&self) -> DeviceKind {
         DeviceKind::from_word(
             self.slot

@@ -115,15 +115,15 @@ impl Ha {
 
     /// Whether the manager reports that no node of the cluster would reset itself.
     pub fn is_disarmed(&self) -> bool {
-        self.fencing() == Some(&FencingState::Disarmed)
+        self.fencing_state() == Some(&FencingState::Disarmed)
     }
 
     /// Whether the LRMs are releasing their watchdogs. Services are already frozen.
     pub fn is_disarming(&self) -> bool {
-        self.fencing() == Some(&FencingState::Disarming)
+        self.fencing_state() == Some(&FencingState::Disarming)
     }
 
-    fn fencing(&self) -> Option<&FencingState> {
+    fn fencing_state(&self) -> Option<&FencingState> {
         self.manager.as_ref()?.disarm.as_ref()?.state.as_ref()
     }
 }

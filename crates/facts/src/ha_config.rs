@@ -93,6 +93,7 @@ pub struct Datacenter {
 }
 
 impl HaRule {
+    /// Whether the rule lists this HA resource, such as `vm:100`.
     pub fn names(&self, resource: &str) -> bool {
         self.resources.iter().any(|id| id == resource)
     }

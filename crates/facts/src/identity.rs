@@ -55,7 +55,7 @@ impl ClusterId {
     pub fn new(text: impl Into<String>) -> Result<Self, BadIdentity> {
         let text = text.into();
         let fits = match text.strip_prefix(DIGEST_PREFIX) {
-            Some(digest) => digest.len() == DIGEST_DIGITS && digest.bytes().all(is_small_hex),
+            Some(digest) => digest.len() == DIGEST_DIGITS && digest.bytes().all(is_lowercase_hex),
             None => is_uuid(&text),
         };
         if fits {
@@ -97,12 +97,12 @@ pub fn is_uuid(text: &str) -> bool {
             if DASHES.contains(&at) {
                 byte == b'-'
             } else {
-                is_small_hex(byte)
+                is_lowercase_hex(byte)
             }
         })
 }
 
-fn is_small_hex(byte: u8) -> bool {
+fn is_lowercase_hex(byte: u8) -> bool {
     byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte)
 }
 
@@ -238,7 +238,8 @@ impl Identity {
         }
     }
 
-    /// A person or a program.
+    /// Creates the identity of a person or a program. With [`Role::Node`], it needs a cluster and a
+    /// valid node name.
     pub fn person(
         cluster: Option<ClusterId>,
         role: Role,

@@ -69,7 +69,7 @@ impl Configuration {
         self.last_applied != LastApplied::Same
     }
 
-    /// Whether some option has an effect that is not judged.
+    /// Whether any interface has an option whose effect Quorate cannot predict.
     pub fn has_unjudged_options(&self) -> bool {
         let mut details = self.interfaces.iter().flat_map(|own| &own.details);
         details.any(|details| !details.unjudged.is_empty())
@@ -206,6 +206,7 @@ impl ConfOption {
         }
     }
 
+    /// Whether the option is a `pre-up`, `up` or `post-up` command.
     pub(crate) fn is_command(&self) -> bool {
         Self::UP_HOOKS.contains(&self.key.as_str())
     }

@@ -94,6 +94,7 @@ impl Link {
         }
     }
 
+    /// Whether this is a VXLAN interface. Other kinds of tunnel do not count.
     pub fn is_tunnel(&self) -> bool {
         self.kind.as_deref() == Some("vxlan")
     }

@@ -99,7 +99,7 @@ const LATENCY_JUMP_US: f64 = 2_000.0;
 
 /// For a fluctuating field, returns its send delay and the minimum difference at which that delay
 /// applies. Returns `None` for other fields.
-fn measure(family: Family, field: &str) -> Option<(SendDelay, f64)> {
+fn send_policy(family: Family, field: &str) -> Option<(SendDelay, f64)> {
     let (_, judged, others) = MEASURES.iter().find(|(of, ..)| *of == family)?;
     let name = field.rsplit('.').next()?;
     if let Some((_, step)) = judged.iter().find(|(of, _)| *of == name) {
@@ -116,7 +116,7 @@ pub fn without(family: Family, value: &Value) -> Value {
         Value::Object(fields) => {
             let facts = fields
                 .iter()
-                .filter(|(key, _)| measure(family, key).is_none());
+                .filter(|(key, _)| send_policy(family, key).is_none());
             let facts = facts.map(|(key, value)| (key.clone(), without(family, value)));
             Value::Object(facts.collect())
         }
@@ -149,7 +149,7 @@ fn delay_of_change(before: &Fact, now: &Fact) -> Option<SendDelay> {
     if !MEASURES.iter().any(|(of, ..)| *of == family) {
         return Some(SendDelay::AtOnce);
     }
-    if traffic(before) != traffic(now) {
+    if vlan_activity(before) != vlan_activity(now) {
         return Some(SendDelay::AtOnce);
     }
 
@@ -157,9 +157,10 @@ fn delay_of_change(before: &Fact, now: &Fact) -> Option<SendDelay> {
     delay_of_value(family, was.known()?, is.known()?)
 }
 
-/// Returns what rules use of the learnt addresses: each port and VLAN that has any, whether it is busy,
-/// and its silence. A change needs no delay, because an idle node reads its bridges only once a minute.
-fn traffic(fact: &Fact) -> Vec<(&IfaceName, Option<VlanId>, bool, Silence)> {
+/// Summarises a bridge fact's learnt addresses: each port and VLAN that has any, whether it is
+/// busy, and its silence. A change needs no delay, because an idle node reads its bridges only once
+/// a minute.
+fn vlan_activity(fact: &Fact) -> Vec<(&IfaceName, Option<VlanId>, bool, Silence)> {
     let mut rows: Vec<&LearntAddresses> = Vec::new();
     match fact {
         Fact::Bridges(Reading::Known { value, .. }) => {
@@ -197,11 +198,13 @@ fn delay_of_value(family: Family, was: &Value, is: &Value) -> Option<SendDelay> 
     }
 }
 
+/// Returns how long the change of one JSON field may wait before it is sent, or `None` if the field
+/// is unchanged.
 fn delay_of_field(family: Family, key: &str, was: Option<&Value>, is: &Value) -> Option<SendDelay> {
     let Some(was) = was else {
         return Some(SendDelay::AtOnce);
     };
-    let Some((delay, step)) = measure(family, key) else {
+    let Some((delay, step)) = send_policy(family, key) else {
         return delay_of_value(family, was, is);
     };
 
@@ -212,15 +215,15 @@ fn delay_of_field(family: Family, key: &str, was: Option<&Value>, is: &Value) ->
     if was.is_null() != is.is_null() {
         return Some(SendDelay::AtOnce);
     }
-    if is_near(was, is, step) {
+    if differs_by_less_than(was, is, step) {
         return Some(SendDelay::QuarterHour);
     }
 
-    let is_jump = key.ends_with(RECENT_LATENCY) && !is_near(was, is, LATENCY_JUMP_US);
+    let is_jump = key.ends_with(RECENT_LATENCY) && !differs_by_less_than(was, is, LATENCY_JUMP_US);
     Some(if is_jump { SendDelay::AtOnce } else { delay })
 }
 
-fn is_near(was: &Value, is: &Value, step: f64) -> bool {
+fn differs_by_less_than(was: &Value, is: &Value, step: f64) -> bool {
     let both = was.as_f64().zip(is.as_f64());
     both.is_some_and(|(was, is)| (was - is).abs() < step)
 }

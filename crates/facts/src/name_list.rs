@@ -7,7 +7,7 @@ pub fn listed<T: ToString>(names: impl IntoIterator<Item = T>) -> String {
     for run in words.chunk_by(|name, next| are_consecutive(name, next)) {
         match run {
             [first, _, .., last] => {
-                let (_, number) = numbered(last);
+                let (_, number) = split_trailing_digits(last);
                 listed.push(format!("{first}..{number}"));
             }
             few => listed.extend_from_slice(few),
@@ -52,14 +52,16 @@ pub struct LineGroup<'a, T> {
 }
 
 /// Splits a name into its stem and its trailing digits.
-fn numbered(name: &str) -> (&str, &str) {
+fn split_trailing_digits(name: &str) -> (&str, &str) {
     let stem = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
     name.split_at(stem.len())
 }
 
+/// Whether `next` is `name` with its trailing number increased by one, as `pve-02` follows
+/// `pve-01`.
 fn are_consecutive(name: &str, next: &str) -> bool {
-    let (stem, digits) = numbered(name);
-    let (next_stem, next_digits) = numbered(next);
+    let (stem, digits) = split_trailing_digits(name);
+    let (next_stem, next_digits) = split_trailing_digits(next);
     if stem != next_stem || digits.len() != next_digits.len() {
         return false;
     }

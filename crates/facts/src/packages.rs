@@ -47,15 +47,15 @@ impl Packages {
 
     /// Whether HA's scheduler also counts the guests that it does not manage.
     pub fn ha_counts_all_guests(&self) -> Option<bool> {
-        self.has_ha_manager([5, 1, 2])
+        self.is_ha_manager_at_least([5, 1, 2])
     }
 
     /// Whether HA has the command `disarm-ha`.
     pub fn ha_can_disarm(&self) -> Option<bool> {
-        self.has_ha_manager([5, 1, 3])
+        self.is_ha_manager_at_least([5, 1, 3])
     }
 
-    fn has_ha_manager(&self, at_least: [u32; 3]) -> Option<bool> {
+    fn is_ha_manager_at_least(&self, at_least: [u32; 3]) -> Option<bool> {
         let version = self.versions.get("pve-ha-manager")?;
         let numbers = version.split(|letter: char| !letter.is_ascii_digit());
         Some(

@@ -97,7 +97,7 @@ impl NodePast {
     /// Adds lines to their boots. Lines that are already there are skipped.
     pub fn add(&mut self, lines: impl IntoIterator<Item = JournalEvent>) {
         for line in lines {
-            if let Some(boot) = self.boot_of(&line) {
+            if let Some(boot) = self.get_or_add_boot(&line) {
                 boot.lines.push(line);
             }
         }
@@ -110,8 +110,9 @@ impl NodePast {
         }
     }
 
-    /// A collector can have lines and whole boots that never reached the node's disk.
-    fn boot_of(&mut self, line: &JournalEvent) -> Option<&mut Boot> {
+    /// Returns the line's boot, with its time span extended to the line. A missing boot is added,
+    /// because a collector can have whole boots that never reached the node's disk.
+    fn get_or_add_boot(&mut self, line: &JournalEvent) -> Option<&mut Boot> {
         let (id, time) = (line.boot_id.as_ref()?, line.time?);
         let known = self.boots.iter().rposition(|boot| boot.id == *id);
         let index = known.unwrap_or_else(|| {

@@ -43,6 +43,8 @@ impl PortProof {
         self.name == other.name && self.cable == other.cable && own.eq(theirs)
     }
 
+    /// Records that the port carried this VLAN at the time `at`. A new VLAN is dropped if the list
+    /// is full of recent ones.
     pub(crate) fn add(&mut self, vlan: Option<VlanId>, at: Timestamp) {
         if self.vlans.len() >= MAX_VLANS {
             self.vlans
@@ -72,6 +74,8 @@ pub struct Cable {
 }
 
 impl Cable {
+    /// Whether nothing shows that the port was recabled or reconfigured, or lost its link, between
+    /// the two states.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         let has_lost_link = match (&self.carrier_changes, &other.carrier_changes) {
             (Some(before), Some(now)) => before.0 == now.0 && before.1 != now.1,
@@ -80,9 +84,9 @@ impl Cable {
 
         !has_lost_link
             && self.master == other.master
-            && can_be_equal(self.card.as_ref(), other.card.as_ref())
-            && can_be_equal(self.switch_port.as_ref(), other.switch_port.as_ref())
-            && can_be_equal(self.lacp_partner.as_ref(), other.lacp_partner.as_ref())
+            && is_equal_or_unknown(self.card.as_ref(), other.card.as_ref())
+            && is_equal_or_unknown(self.switch_port.as_ref(), other.switch_port.as_ref())
+            && is_equal_or_unknown(self.lacp_partner.as_ref(), other.lacp_partner.as_ref())
     }
 
     /// Takes over the values that are known now.
@@ -94,6 +98,6 @@ impl Cable {
     }
 }
 
-fn can_be_equal<T: PartialEq>(one: Option<&T>, other: Option<&T>) -> bool {
+fn is_equal_or_unknown<T: PartialEq>(one: Option<&T>, other: Option<&T>) -> bool {
     one.is_none() || other.is_none() || one == other
 }

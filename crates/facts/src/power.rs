@@ -115,11 +115,11 @@ impl PowerState {
     pub fn combine(scheduled: Option<&ScheduledShutdown>, systemd: Option<&SystemdState>) -> Self {
         let state = systemd.and_then(|systemd| systemd.state.as_ref());
         if state == Some(&SystemState::Stopping)
-            || systemd.is_some_and(SystemdState::has_begun_to_end)
+            || systemd.is_some_and(SystemdState::has_shutdown_job)
         {
             return Self::ShuttingDown;
         }
-        if scheduled.is_some_and(|scheduled| !scheduled.is_only_a_rehearsal()) {
+        if scheduled.is_some_and(|scheduled| !scheduled.is_dry_run()) {
             return Self::ShutdownScheduled;
         }
         match state {
@@ -158,7 +158,7 @@ pub struct ScheduledShutdown {
 
 impl ScheduledShutdown {
     /// Whether this is a dry run (`shutdown --dry-run`), which does not shut down.
-    fn is_only_a_rehearsal(&self) -> bool {
+    fn is_dry_run(&self) -> bool {
         matches!(&self.mode, Some(ShutdownMode::Other(mode)) if mode.starts_with("dry-"))
     }
 }
@@ -250,7 +250,7 @@ const TARGETS: &[(&str, ShutdownMode)] = &[
 impl SystemdState {
     /// Returns the shutdown mode that the queued jobs indicate.
     pub fn going_to(&self) -> Option<ShutdownMode> {
-        let named = |target: &str| self.starts().any(|unit| unit == target);
+        let named = |target: &str| self.units_with_start_job().any(|unit| unit == target);
         let found = TARGETS.iter().find(|(target, _)| named(target));
         found.map(|(_, mode)| mode.clone())
     }
@@ -262,11 +262,14 @@ impl SystemdState {
             .map(|job| job.unit.as_str())
     }
 
-    fn has_begun_to_end(&self) -> bool {
-        self.going_to().is_some() || self.starts().any(|unit| unit == "shutdown.target")
+    fn has_shutdown_job(&self) -> bool {
+        self.going_to().is_some()
+            || self
+                .units_with_start_job()
+                .any(|unit| unit == "shutdown.target")
     }
 
-    fn starts(&self) -> impl Iterator<Item = &str> {
+    fn units_with_start_job(&self) -> impl Iterator<Item = &str> {
         let jobs = self.jobs.iter().flat_map(|jobs| &jobs.listed);
         jobs.filter(|job| job.verb == JobVerb::Start)
             .map(|job| job.unit.as_str())

@@ -65,6 +65,7 @@ pub struct Readings<'a> {
 }
 
 impl<'a> Readings<'a> {
+    /// Borrows the facts about a node's network. An unknown list counts as empty.
     pub fn of(facts: &'a impl Facts) -> Self {
         Self {
             links: facts.links().map_or(&[], Vec::as_slice),
@@ -98,11 +99,14 @@ impl<'a> Readings<'a> {
         let mut rows = Vec::new();
         for bridge in self.bridges {
             for row in bridge.seen.iter().flatten() {
-                rows.push((row, self.receivers(row.port.as_str(), bridge.tag_of(row))));
+                rows.push((
+                    row,
+                    self.receiving_ports(row.port.as_str(), bridge.tag_of(row)),
+                ));
             }
         }
         for row in self.ovs.into_iter().flat_map(|ovs| &ovs.seen) {
-            rows.push((row, self.ovs_receivers(row).unwrap_or_default()));
+            rows.push((row, self.receiving_ovs_ports(row).unwrap_or_default()));
         }
 
         let mut all: BTreeMap<PortVlan<'a>, Traffic> = BTreeMap::new();
@@ -122,7 +126,7 @@ impl<'a> Readings<'a> {
     /// Whether the port still has the cable and the configuration that it had for this proof.
     pub fn confirms(&self, proof: &PortProof) -> bool {
         let link = self.link(proof.name.as_str());
-        link.is_some_and(|link| proof.cable.is_same(&self.cable(link)))
+        link.is_some_and(|link| proof.cable.is_same(&self.cable_identity(link)))
     }
 
     fn link(&self, name: &str) -> Option<&'a Link> {
@@ -130,7 +134,7 @@ impl<'a> Readings<'a> {
     }
 
     /// Returns the ports that can have received a frame that reached this interface with this tag.
-    fn receivers(&self, interface: &str, mut tag: Option<VlanId>) -> Vec<PortVlan<'a>> {
+    fn receiving_ports(&self, interface: &str, mut tag: Option<VlanId>) -> Vec<PortVlan<'a>> {
         let mut next = self.link(interface);
         for _ in 0..=MAX_TAGS {
             let Some(link) = next else {
@@ -139,7 +143,7 @@ impl<'a> Readings<'a> {
 
             match (link.kind.as_deref(), &link.link) {
                 (Some("vlan"), Some(lower)) => (next, tag) = (self.link(lower.as_str()), link.vlan),
-                (Some("bond"), _) => return self.bond_receivers(&link.name, tag),
+                (Some("bond"), _) => return self.receiving_bond_ports(&link.name, tag),
                 (Some("vxlan"), _) => return vec![(&link.name, None)],
                 // The card of a node that is itself a container is a veth without a peer here.
                 (None | Some("ipoib" | "dsa"), _) | (Some("veth"), None) => {
@@ -152,7 +156,8 @@ impl<'a> Readings<'a> {
         Vec::new()
     }
 
-    fn bond_receivers(&self, name: &IfaceName, tag: Option<VlanId>) -> Vec<PortVlan<'a>> {
+    /// Returns the ports of a bond that are up and not on standby, each with `tag`.
+    fn receiving_bond_ports(&self, name: &IfaceName, tag: Option<VlanId>) -> Vec<PortVlan<'a>> {
         let mut ports = Vec::new();
         for bond in self.bonds.iter().filter(|bond| bond.name == *name) {
             for port in &bond.slaves {
@@ -166,12 +171,13 @@ impl<'a> Readings<'a> {
         ports
     }
 
-    fn ovs_receivers(&self, row: &LearntAddresses) -> Option<Vec<PortVlan<'a>>> {
+    /// Returns the ports through which an Open vSwitch bridge can have learnt these addresses.
+    fn receiving_ovs_ports(&self, row: &LearntAddresses) -> Option<Vec<PortVlan<'a>>> {
         let ovs = self.ovs?;
         let port = ovs.port_with(row.port.as_str())?;
         let tag = row.vlan.filter(|vlan| port.tag != Some(vlan.get()));
         if port.interfaces.len() == 1 {
-            return Some(self.receivers(row.port.as_str(), tag));
+            return Some(self.receiving_ports(row.port.as_str(), tag));
         }
 
         let mut bonds = ovs.bonds.iter().flatten();
@@ -181,7 +187,7 @@ impl<'a> Readings<'a> {
             let is_standby = bond.mode == Some(OvsBondMode::ActiveBackup)
                 && bond.active_member.as_ref() != Some(&member.name);
             if member.enabled != Some(false) && !is_standby {
-                ports.extend(self.receivers(&member.name, tag));
+                ports.extend(self.receiving_ports(&member.name, tag));
             }
         }
         Some(ports)
@@ -212,7 +218,7 @@ impl<'a> Readings<'a> {
     }
 
     /// Returns the ports on which neighbours answer, or on which test frames have just arrived.
-    fn answering(&self) -> BTreeSet<PortVlan<'a>> {
+    fn ports_with_answers(&self) -> BTreeSet<PortVlan<'a>> {
         let mut interfaces = BTreeSet::new();
         for entry in self
             .routes
@@ -226,7 +232,7 @@ impl<'a> Readings<'a> {
 
         let mut ports = BTreeSet::new();
         for interface in interfaces {
-            ports.extend(self.receivers(interface, None));
+            ports.extend(self.receiving_ports(interface, None));
         }
 
         let frames = self.tests.and_then(|tests| tests.frames.as_ref());
@@ -239,7 +245,9 @@ impl<'a> Readings<'a> {
         ports
     }
 
-    fn cable(&self, link: &Link) -> Cable {
+    /// Collects the values that identify a port's connection, so that a change of cabling can be
+    /// detected.
+    fn cable_identity(&self, link: &Link) -> Cable {
         let mut bond_ports = self.bonds.iter().flat_map(|bond| &bond.slaves);
         let bond_port = bond_ports.find(|port| port.name == link.name);
         let partner = bond_port.and_then(|port| port.partner_mac.clone());
@@ -258,6 +266,7 @@ impl<'a> Readings<'a> {
         }
     }
 
+    /// Returns the LLDP chassis id and port id of the switch at this port.
     fn switch_port(&self, port: &IfaceName) -> Option<(String, String)> {
         let (chassis, _) = chassis_on(self.lldp, port)?;
         let neighbour = self.lldp.iter().find(|neighbour| {
@@ -287,9 +296,8 @@ impl ProofMemory {
         &self.ports
     }
 
-    /// Forgets the ports that have changed, and adds what the others carry now.
-    ///
-    /// Links go down and up while a node stops and starts, so such a node changes nothing.
+    /// Records the VLANs that each port carries now, and forgets the ports whose cabling changed.
+    /// Does nothing without quorum or during a shutdown, when links go down and up.
     pub fn update(&mut self, report: &NodeReport, now: Timestamp) {
         let readings = Readings::of_report(report);
         let state = readings.power.map(|power| power.state);
@@ -297,10 +305,10 @@ impl ProofMemory {
             return;
         }
 
-        self.forget_changed(&readings);
-        let waiting = self.follow_failovers(&readings, now);
+        self.forget_recabled_ports(&readings);
+        let waiting = self.track_standby_ports(&readings, now);
 
-        let mut carried = readings.answering();
+        let mut carried = readings.ports_with_answers();
         let mut quiet = Vec::new();
         for (place, traffic) in readings.traffic() {
             match traffic.silence {
@@ -316,7 +324,7 @@ impl ProofMemory {
         }
         for (port, vlan) in carried {
             if !waiting.contains(port.as_str())
-                && let Some(proof) = self.port(&readings, port, now)
+                && let Some(proof) = self.get_or_add_port(&readings, port, now)
             {
                 proof.add(vlan, now);
             }
@@ -326,7 +334,7 @@ impl ProofMemory {
         let earlier = now.checked_sub(Bridge::AGEING).unwrap_or(now);
         for (port, vlan) in quiet {
             if !waiting.contains(port.as_str())
-                && let Some(proof) = self.port(&readings, port, now)
+                && let Some(proof) = self.get_or_add_port(&readings, port, now)
                 && proof.carried_at(vlan).is_none()
             {
                 proof.add(vlan, earlier);
@@ -334,14 +342,16 @@ impl ProofMemory {
         }
     }
 
-    fn forget_changed(&mut self, readings: &Readings<'_>) {
+    /// Drops the proofs of ports whose connection has changed, and refreshes the connection details
+    /// of the others.
+    fn forget_recabled_ports(&mut self, readings: &Readings<'_>) {
         self.ports.retain_mut(|proof| {
             // A card can appear late in a boot.
             let Some(link) = readings.link(proof.name.as_str()) else {
                 return true;
             };
 
-            let cable = readings.cable(link);
+            let cable = readings.cable_identity(link);
             if !proof.cable.is_same(&cable) {
                 return false;
             }
@@ -352,8 +362,9 @@ impl ProofMemory {
         });
     }
 
-    /// Returns the ports of active-backup bonds that are on standby, or have only just taken over.
-    fn follow_failovers<'a>(
+    /// Tracks since when each port of an active-backup bond is active. Returns those that are on
+    /// standby, or have only just taken over.
+    fn track_standby_ports<'a>(
         &mut self,
         readings: &Readings<'a>,
         now: Timestamp,
@@ -385,7 +396,7 @@ impl ProofMemory {
     }
 
     /// Returns the entry of a port, and creates it if there is room.
-    fn port(
+    fn get_or_add_port(
         &mut self,
         readings: &Readings<'_>,
         name: &IfaceName,
@@ -399,7 +410,7 @@ impl ProofMemory {
             if self.ports.len() < MAX_PORTS && link.carrier != Some(false) {
                 self.ports.push(PortProof {
                     name: name.clone(),
-                    cable: readings.cable(link),
+                    cable: readings.cable_identity(link),
                     at: now,
                     vlans: Vec::new(),
                 });

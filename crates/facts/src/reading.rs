@@ -45,6 +45,7 @@ pub struct Problem {
 }
 
 impl Problem {
+    /// Creates a problem for one unreadable line of `source`.
     pub fn line(source: &str, bad_line: BadLine) -> Self {
         let BadLine {
             line_number,
@@ -59,6 +60,7 @@ impl Problem {
         }
     }
 
+    /// Creates a problem for a file or output that could not be read at all.
     pub fn whole(source: &str, why: impl Into<String>) -> Self {
         Self {
             source: source.to_owned(),

@@ -57,24 +57,25 @@ impl Recheck {
 }
 
 impl Fact {
-    /// Counts the faults whose end nothing announces. A reading that has failed is one.
+    /// Counts the faults in this fact that only another reading can show to be over. A failed
+    /// reading counts as one.
     pub fn faults(&self) -> usize {
         if self.read_state().failed.is_some() {
             return 1;
         }
 
         match self {
-            Self::Time(reading) => count(reading, |clock| {
+            Self::Time(reading) => count_if_known(reading, |clock| {
                 usize::from(clock.synchronised == Some(false))
             }),
-            Self::Storage(reading) => count(reading, |storage| {
+            Self::Storage(reading) => count_if_known(reading, |storage| {
                 let jobs = storage.replication.iter().flatten();
                 storage.inactive.as_ref().map_or(0, Vec::len)
                     + jobs.filter(|job| job.keeps_failing()).count()
             }),
-            Self::Ceph(reading) => count(reading, Ceph::faults),
-            Self::Boot(reading) => count(reading, Boot::faults),
-            Self::CorosyncConf(reading) => count(reading, |files| files.faults()),
+            Self::Ceph(reading) => count_if_known(reading, Ceph::faults),
+            Self::Boot(reading) => count_if_known(reading, Boot::faults),
+            Self::CorosyncConf(reading) => count_if_known(reading, |files| files.faults()),
             // These are read often, or as soon as they change.
             Self::Bonds(_)
             | Self::Links(_)
@@ -100,7 +101,7 @@ impl Fact {
     }
 }
 
-fn count<T>(reading: &Reading<T>, faults: impl FnOnce(&T) -> usize) -> usize {
+fn count_if_known<T>(reading: &Reading<T>, faults: impl FnOnce(&T) -> usize) -> usize {
     reading.known().map_or(0, faults)
 }
 
@@ -119,6 +120,7 @@ impl Ceph {
 }
 
 impl Boot {
+    /// Counts the full file systems and the required mounts without a device.
     fn faults(&self) -> usize {
         let file_systems = self.file_systems.iter().flatten();
         let full = file_systems.filter(|file_system| file_system.is_full());

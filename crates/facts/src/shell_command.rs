@@ -26,6 +26,7 @@ macro_rules! shell {
 pub struct ShellCommand(String);
 
 impl ShellCommand {
+    /// Wraps a line whose arguments are already quoted. Only the `shell!` macro calls this.
     #[doc(hidden)]
     pub fn from_quoted(line: fmt::Arguments<'_>) -> Self {
         Self(line.to_string())
@@ -50,7 +51,7 @@ impl ShellCommand {
     /// Appends any text as one word, such as a script or an option. A foreign name needs a place
     /// where a leading hyphen makes no option, as a person's name has in `quorate-collector operator`.
     pub fn exact_arg(self, text: &str) -> Self {
-        if !text.is_empty() && text.chars().all(is_plain) {
+        if !text.is_empty() && text.chars().all(is_safe_unquoted) {
             return self.push(text);
         }
         self.push(&format!("'{}'", text.replace('\'', r"'\''")))
@@ -75,7 +76,7 @@ impl ShellCommand {
     }
 }
 
-fn is_plain(letter: char) -> bool {
+fn is_safe_unquoted(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || "-_.:/,@+".contains(letter)
 }
 

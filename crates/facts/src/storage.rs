@@ -74,11 +74,12 @@ impl StorageConfig {
             // LINSTOR's plugin is not part of Proxmox VE, which still treats it as shared.
             StorageKind::Other(kind) if kind == "drbd" => Some(true),
             StorageKind::Other(_) => self.shared,
-            kind if kind.is_remote() => Some(true),
+            kind if kind.is_always_shared() => Some(true),
             _ => Some(self.shared == Some(true)),
         }
     }
 
+    /// Whether the storage lists its content types, and `content` is not among them.
     pub fn forbids(&self, content: &str) -> bool {
         !self.content.is_empty() && !self.content.iter().any(|allowed| allowed == content)
     }
@@ -93,6 +94,7 @@ impl StorageConfig {
         self.is_shared() == Some(true) && !is_replicated
     }
 
+    /// Whether the storage is enabled and configured for this node.
     pub fn is_for(&self, node: &NodeName) -> bool {
         !self.disabled && self.nodes.as_ref().is_none_or(|nodes| nodes.contains(node))
     }
@@ -189,7 +191,7 @@ impl StorageKind {
     }
 
     /// Whether this kind is always shared, regardless of the configuration.
-    fn is_remote(&self) -> bool {
+    fn is_always_shared(&self) -> bool {
         !matches!(
             self,
             Self::Directory | Self::Btrfs | Self::Lvm | Self::LvmThin | Self::Zfs | Self::Other(_)

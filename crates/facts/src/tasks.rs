@@ -120,6 +120,8 @@ impl Task {
         }
     }
 
+    /// Whether the task started at most [`MAX_RETRY_PAUSE_MS`] after an attempt that failed at
+    /// `failure`.
     pub fn is_retry_after(&self, failure: Timestamp) -> bool {
         self.started.as_millisecond() - failure.as_millisecond() <= MAX_RETRY_PAUSE_MS
     }

@@ -92,12 +92,12 @@ impl BadLine {
         Self {
             line_number: line.number,
             line: line.text.chars().take(MAX_BAD_LINE_CHARS).collect(),
-            why: cut(why.into()),
+            why: truncate_reason(why.into()),
         }
     }
 }
 
-fn cut(mut why: String) -> String {
+fn truncate_reason(mut why: String) -> String {
     if let Some((end, _)) = why.char_indices().nth(MAX_WHY_CHARS) {
         why.truncate(end);
         why.push('…');
@@ -174,7 +174,7 @@ impl Unreadable {
         Self::BadLine(BadLine {
             line_number: at,
             line: around,
-            why: cut(error.to_string()),
+            why: truncate_reason(error.to_string()),
         })
     }
 }
@@ -232,6 +232,7 @@ impl BadLines {
         }
     }
 
+    /// Combines the parsed value with the bad lines collected so far.
     pub fn with<T>(mut self, value: T) -> Parsed<T> {
         if self.dropped > 0
             && let Some(last) = self.kept.last_mut()

@@ -149,7 +149,7 @@ impl Units {
     /// that they want or require, with all aliases resolved. Each of `watched` is a name to report
     /// and the unit that it resolves to.
     pub fn predict(files: &Files, target: &str, watched: &[(String, String)]) -> Self {
-        let failing = failing(files);
+        let failing = unstartable_units(files);
         let mut started: BTreeMap<&str, &UnitFile> = BTreeMap::new();
         let mut unread = BTreeSet::new();
         let mut queue = vec![target];
@@ -180,19 +180,20 @@ impl Units {
 
         Self {
             at_boot,
-            cycles: cycles(start_order(&started)),
+            cycles: ordering_cycles(start_order(&started)),
             unread: unread.into_iter().collect(),
         }
     }
 }
 
-fn kind_of(name: &str) -> &str {
+/// Returns the suffix of a unit's name, such as `service`.
+fn unit_type(name: &str) -> &str {
     name.rsplit('.').next().unwrap_or_default()
 }
 
 /// Returns why a unit cannot start, leaving its requirements aside.
-fn own_fault(name: &str, unit: &Unit) -> Option<UnitStart> {
-    match (unit, kind_of(name)) {
+fn own_start_failure(name: &str, unit: &Unit) -> Option<UnitStart> {
+    match (unit, unit_type(name)) {
         (Unit::Masked, _) => Some(UnitStart::Masked),
         // Units of these kinds exist without a file.
         (Unit::NotFound, "device" | "mount" | "scope" | "slice" | "swap") => None,
@@ -207,10 +208,10 @@ fn own_fault(name: &str, unit: &Unit) -> Option<UnitStart> {
 }
 
 /// Returns the units that cannot start, whoever asks for them.
-fn failing(files: &Files) -> BTreeMap<&str, UnitStart> {
+fn unstartable_units(files: &Files) -> BTreeMap<&str, UnitStart> {
     let mut failing: BTreeMap<&str, UnitStart> = BTreeMap::new();
     for (name, unit) in files {
-        if let Some(fault) = own_fault(name, unit) {
+        if let Some(fault) = own_start_failure(name, unit) {
             failing.insert(name.as_str(), fault);
         }
     }
@@ -238,7 +239,7 @@ fn failing(files: &Files) -> BTreeMap<&str, UnitStart> {
 fn default_order(name: &str, file: &UnitFile) -> (&'static [&'static str], Option<&'static str>) {
     let has = |option: &str| file.mount_options.iter().any(|set| set == option);
     let is_remote = NETWORK_FILE_SYSTEMS.contains(&file.kind.trim_start_matches("fuse."));
-    match kind_of(name) {
+    match unit_type(name) {
         _ if file.no_default_dependencies => (&[], None),
         "service" => (&["sysinit.target", "basic.target"], None),
         "socket" => (&["sysinit.target"], Some("sockets.target")),
@@ -264,7 +265,7 @@ fn default_order(name: &str, file: &UnitFile) -> (&'static [&'static str], Optio
 /// Returns the unit that a socket, timer, path or automount starts.
 fn triggered_unit(name: &str, file: &UnitFile) -> Option<String> {
     let stem = name.rsplit_once('.').map_or(name, |(stem, _)| stem);
-    match kind_of(name) {
+    match unit_type(name) {
         "socket" | "timer" | "path" => file
             .triggers
             .clone()
@@ -276,7 +277,10 @@ fn triggered_unit(name: &str, file: &UnitFile) -> Option<String> {
 
 /// Whether the unit uses a path at or below `mount_point`.
 fn needs_mount(name: &str, file: &UnitFile, mount_point: &str) -> bool {
-    let own = file.mount_point.iter().filter(|_| kind_of(name) == "mount");
+    let own = file
+        .mount_point
+        .iter()
+        .filter(|_| unit_type(name) == "mount");
     file.paths
         .iter()
         .chain(own)
@@ -295,6 +299,7 @@ fn add_wait(order: &mut Order<'_>, late: &str, early: &str) {
     }
 }
 
+/// Returns the units that each started unit waits for, from explicit and default dependencies.
 fn start_order<'a>(started: &BTreeMap<&'a str, &'a UnitFile>) -> Order<'a> {
     let mut order: Order<'a> = started
         .keys()
@@ -303,7 +308,7 @@ fn start_order<'a>(started: &BTreeMap<&'a str, &'a UnitFile>) -> Order<'a> {
 
     let mut mounts = Vec::new();
     for (&name, file) in started {
-        if kind_of(name) == "mount"
+        if unit_type(name) == "mount"
             && let Some(mount_point) = &file.mount_point
         {
             mounts.push((name, mount_point.as_str()));
@@ -341,7 +346,7 @@ fn start_order<'a>(started: &BTreeMap<&'a str, &'a UnitFile>) -> Order<'a> {
 /// A target waits for the units that it pulls in, unless they wait for it.
 fn add_waits_of_targets(order: &mut Order<'_>, started: &BTreeMap<&str, &UnitFile>) {
     for (&target, file) in started {
-        if kind_of(target) != "target" || file.no_default_dependencies {
+        if unit_type(target) != "target" || file.no_default_dependencies {
             continue;
         }
         for unit in file.pulled_in() {
@@ -356,7 +361,7 @@ fn add_waits_of_targets(order: &mut Order<'_>, started: &BTreeMap<&str, &UnitFil
 }
 
 /// Returns a shortest cycle through each unit that is in one, essential units first.
-fn cycles(mut order: Order<'_>) -> Vec<Vec<String>> {
+fn ordering_cycles(mut order: Order<'_>) -> Vec<Vec<String>> {
     // Remove the units that can start in turn. On a healthy node that is all of them.
     loop {
         let mut ready = Vec::new();
@@ -382,6 +387,7 @@ fn cycles(mut order: Order<'_>) -> Vec<Vec<String>> {
     cycles
 }
 
+/// Finds the shortest ordering cycle through `first` by breadth-first search.
 fn shortest_cycle<'a>(order: &Order<'a>, first: &'a str) -> Option<Vec<String>> {
     let mut reached_from: BTreeMap<&str, &str> = BTreeMap::new();
     let mut queue = VecDeque::from([first]);

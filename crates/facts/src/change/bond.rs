@@ -1,8 +1,8 @@
 //! Describes changes of bonds and their ports.
 
 use crate::bond::{Bond, BondPort, MiiStatus};
-use crate::change::pair::{ItemChange, pairs};
-use crate::change::sentence::{became, sentence};
+use crate::change::pair::{ItemChange, pair_by_key};
+use crate::change::sentence::{join_clauses, value_change_clause};
 use crate::change::{Change, differences};
 use crate::hardware_address::HardwareAddress;
 use crate::report::Family;
@@ -10,7 +10,7 @@ use crate::text::counted;
 
 pub(super) fn changes(before: &[Bond], after: &[Bond]) -> Vec<Change> {
     let mut changes = Vec::new();
-    for pair in pairs(before, after, |bond| &bond.name) {
+    for pair in pair_by_key(before, after, |bond| &bond.name) {
         match pair {
             ItemChange::Came(bond) => {
                 changes.push(bond_change(bond, format!("{} is new", bond.name)))
@@ -18,7 +18,7 @@ pub(super) fn changes(before: &[Bond], after: &[Bond]) -> Vec<Change> {
             ItemChange::Went(bond) => {
                 changes.push(bond_change(bond, format!("{} is gone", bond.name)))
             }
-            ItemChange::Stayed(was, is) if was != is => changes.extend(changed(was, is)),
+            ItemChange::Stayed(was, is) if was != is => changes.extend(describe_change(was, is)),
             ItemChange::Stayed(..) => {}
         }
     }
@@ -29,7 +29,8 @@ fn bond_change(bond: &Bond, sentence: String) -> Change {
     Change::new(Family::Bonds, bond.name.as_str(), sentence)
 }
 
-fn changed(was: &Bond, is: &Bond) -> Option<Change> {
+/// Describes how one bond and its ports changed, or returns `None` if nothing is worth reporting.
+fn describe_change(was: &Bond, is: &Bond) -> Option<Change> {
     let found = differences(was, is, &[]);
     let mut clauses = Vec::new();
     if was.mii_status != is.mii_status {
@@ -41,7 +42,7 @@ fn changed(was: &Bond, is: &Bond) -> Option<Change> {
         });
     }
 
-    for pair in pairs(&was.slaves, &is.slaves, |port| &port.name) {
+    for pair in pair_by_key(&was.slaves, &is.slaves, |port| &port.name) {
         match pair {
             ItemChange::Came(port) => clauses.push(format!("port {} joined", port.name)),
             ItemChange::Went(port) => clauses.push(format!("port {} left", port.name)),
@@ -49,7 +50,7 @@ fn changed(was: &Bond, is: &Bond) -> Option<Change> {
         }
     }
     if !clauses.is_empty() {
-        clauses.push(ports_up(is));
+        clauses.push(ports_up_clause(is));
     }
 
     if was.active_slave != is.active_slave {
@@ -66,10 +67,11 @@ fn changed(was: &Bond, is: &Bond) -> Option<Change> {
         ));
     }
 
-    let sentence = sentence(is.name.as_str(), &clauses)?;
-    Some(Change::new(Family::Bonds, is.name.as_str(), sentence).with(found))
+    let sentence = join_clauses(is.name.as_str(), &clauses)?;
+    Some(Change::new(Family::Bonds, is.name.as_str(), sentence).with_differences(found))
 }
 
+/// Returns one phrase for each change of a bond port, such as `port eno1 is down`.
 fn port_clauses(was: &BondPort, is: &BondPort) -> Vec<String> {
     let name = format!("port {}", is.name);
     let mut clauses = Vec::new();
@@ -92,31 +94,31 @@ fn port_clauses(was: &BondPort, is: &BondPort) -> Vec<String> {
     }
 
     let of_port = |what: &str| format!("{name}: {what}");
-    clauses.extend(became(
+    clauses.extend(value_change_clause(
         &of_port("speed"),
         " Mbit/s",
         was.speed_mbps.as_ref(),
         is.speed_mbps.as_ref(),
     ));
-    clauses.extend(became(
+    clauses.extend(value_change_clause(
         &of_port("duplex"),
         "",
         was.duplex.as_ref(),
         is.duplex.as_ref(),
     ));
-    clauses.extend(became(
+    clauses.extend(value_change_clause(
         &of_port("aggregator"),
         "",
         was.aggregator_id.as_ref(),
         is.aggregator_id.as_ref(),
     ));
-    clauses.extend(became(
+    clauses.extend(value_change_clause(
         &of_port("actor churn"),
         "",
         was.actor_churn.as_ref(),
         is.actor_churn.as_ref(),
     ));
-    clauses.extend(became(
+    clauses.extend(value_change_clause(
         &of_port("partner churn"),
         "",
         was.partner_churn.as_ref(),
@@ -141,7 +143,7 @@ fn partner_clause(
     }
 }
 
-fn ports_up(bond: &Bond) -> String {
+fn ports_up_clause(bond: &Bond) -> String {
     let count = bond.slaves.iter().filter(|port| port.is_up()).count();
     let all = counted(bond.slaves.len(), "port");
     format!("{count} of {all} up")

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::bridge::{Bridge, BridgePort, VlanRange};
-use crate::change::pair::{ItemChange, pairs};
-use crate::change::sentence::{became, sentence};
+use crate::change::pair::{ItemChange, pair_by_key};
+use crate::change::sentence::{join_clauses, value_change_clause};
 use crate::change::{Change, differences};
 use crate::report::Family;
 
@@ -13,29 +13,31 @@ const LEFT_OUT: &[&str] = &["seen"];
 
 pub(super) fn changes(before: &[Bridge], after: &[Bridge]) -> Vec<Change> {
     let mut changes = Vec::new();
-    for pair in pairs(before, after, |bridge| &bridge.name) {
+    for pair in pair_by_key(before, after, |bridge| &bridge.name) {
         match pair {
-            ItemChange::Came(bridge) => changes.push(whole(bridge, "is new")),
-            ItemChange::Went(bridge) => changes.push(whole(bridge, "is gone")),
-            ItemChange::Stayed(was, is) => changes.extend(changed(was, is)),
+            ItemChange::Came(bridge) => changes.push(bridge_change(bridge, "is new")),
+            ItemChange::Went(bridge) => changes.push(bridge_change(bridge, "is gone")),
+            ItemChange::Stayed(was, is) => changes.extend(describe_change(was, is)),
         }
     }
     changes
 }
 
-fn name(bridge: &Bridge) -> &str {
+fn display_name(bridge: &Bridge) -> &str {
     bridge
         .name
         .as_ref()
         .map_or("ports without a known bridge", |name| name.as_str())
 }
 
-fn whole(bridge: &Bridge, what: &str) -> Change {
-    let sentence = format!("{} {what}", name(bridge));
-    Change::new(Family::Bridges, name(bridge), sentence)
+/// Creates a change whose sentence is the bridge's name followed by `what`, such as `is new`.
+fn bridge_change(bridge: &Bridge, what: &str) -> Change {
+    let sentence = format!("{} {what}", display_name(bridge));
+    Change::new(Family::Bridges, display_name(bridge), sentence)
 }
 
-fn changed(was: &Bridge, is: &Bridge) -> Option<Change> {
+/// Describes how one bridge and its ports changed, or returns `None` if nothing is worth reporting.
+fn describe_change(was: &Bridge, is: &Bridge) -> Option<Change> {
     if was == is {
         return None;
     }
@@ -55,34 +57,41 @@ fn changed(was: &Bridge, is: &Bridge) -> Option<Change> {
         was.vlans.as_deref(),
         is.vlans.as_deref(),
     ));
-    for pair in pairs(&was.ports, &is.ports, |port| &port.name) {
+    for pair in pair_by_key(&was.ports, &is.ports, |port| &port.name) {
         match pair {
             ItemChange::Came(port) => clauses.push(format!("port {} joined", port.name)),
             ItemChange::Went(port) => clauses.push(format!("port {} left", port.name)),
             ItemChange::Stayed(was, is) => clauses.extend(port_clauses(was, is)),
         }
     }
-    clauses.extend(became(
+    clauses.extend(value_change_clause(
         "state",
         "",
         was.operstate.as_ref(),
         is.operstate.as_ref(),
     ));
 
-    let sentence = sentence(name(is), &clauses)?;
-    Some(Change::new(Family::Bridges, name(is), sentence).with(found))
+    let sentence = join_clauses(display_name(is), &clauses)?;
+    Some(Change::new(Family::Bridges, display_name(is), sentence).with_differences(found))
 }
 
+/// Returns one phrase for each change of a bridge port's VLANs or state.
 fn port_clauses(was: &BridgePort, is: &BridgePort) -> Vec<String> {
     let name = format!("port {}", is.name);
     let mut clauses = vlan_clauses(&name, was.vlans.as_deref(), is.vlans.as_deref());
-    clauses.extend(became(&name, "", was.state.as_ref(), is.state.as_ref()));
+    clauses.extend(value_change_clause(
+        &name,
+        "",
+        was.state.as_ref(),
+        is.state.as_ref(),
+    ));
     clauses
 }
 
+/// Returns phrases for the VLANs that a port or bridge, named by `who`, has lost or gained.
 fn vlan_clauses(who: &str, was: Option<&[VlanRange]>, is: Option<&[VlanRange]>) -> Vec<String> {
     let (was, is) = match (was, is) {
-        (Some(was), Some(is)) => (ids(was), ids(is)),
+        (Some(was), Some(is)) => (vlan_ids(was), vlan_ids(is)),
         (None, Some(_)) => return vec![format!("{who}: its VLANs are known")],
         (Some(_), None) => return vec![format!("{who}: its VLANs are unknown")],
         (None, None) => return Vec::new(),
@@ -92,15 +101,15 @@ fn vlan_clauses(who: &str, was: Option<&[VlanRange]>, is: Option<&[VlanRange]>) 
     let lost: Vec<u16> = was.difference(&is).copied().collect();
     let got: Vec<u16> = is.difference(&was).copied().collect();
     if !lost.is_empty() {
-        clauses.push(format!("{who} lost {}", ranges(&lost)));
+        clauses.push(format!("{who} lost {}", format_vlan_ranges(&lost)));
     }
     if !got.is_empty() {
-        clauses.push(format!("{who} got {}", ranges(&got)));
+        clauses.push(format!("{who} got {}", format_vlan_ranges(&got)));
     }
     clauses
 }
 
-fn ids(ranges: &[VlanRange]) -> BTreeSet<u16> {
+fn vlan_ids(ranges: &[VlanRange]) -> BTreeSet<u16> {
     ranges
         .iter()
         .flat_map(|range| range.first.get()..=range.last.get())
@@ -111,7 +120,7 @@ fn ids(ranges: &[VlanRange]) -> BTreeSet<u16> {
 const MAX_RANGES: usize = 6;
 
 /// Formats VLAN ids as text with ranges, such as `VLAN 30` or `VLANs 2-4, 7`.
-fn ranges(ids: &[u16]) -> String {
+fn format_vlan_ranges(ids: &[u16]) -> String {
     let mut runs: Vec<(u16, u16)> = Vec::new();
     for &id in ids {
         match runs.last_mut() {

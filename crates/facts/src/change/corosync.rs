@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::change::pair::{ItemChange, pairs};
-use crate::change::sentence::became;
+use crate::change::pair::{ItemChange, pair_by_key};
+use crate::change::sentence::value_change_clause;
 use crate::change::{Change, differences};
 use crate::corosync::{Corosync, LinkStatus, Member};
 use crate::report::Family;
@@ -12,6 +12,7 @@ use crate::report::Family;
 /// Fields that the comparison ignores, because they fluctuate or repeat another field.
 const LEFT_OUT: &[&str] = &["not_members"];
 
+/// Returns at most one change each for the membership, the quorum and every link.
 pub(super) fn changes(before: &Corosync, after: &Corosync) -> Vec<Change> {
     let found = differences(before, after, LEFT_OUT);
     let mut changes = Vec::new();
@@ -22,7 +23,7 @@ pub(super) fn changes(before: &Corosync, after: &Corosync) -> Vec<Change> {
                 .filter(|difference| paths.iter().any(|path| difference.is_below(path)));
             let own = own.cloned().collect();
             let sentence = format!("{subject}: {}", clauses.join("; "));
-            changes.push(Change::new(Family::Corosync, subject, sentence).with(own));
+            changes.push(Change::new(Family::Corosync, subject, sentence).with_differences(own));
         }
     };
 
@@ -52,18 +53,24 @@ const QUORUM: &[&str] = &[
     "qdevice",
 ];
 
+/// Returns phrases for the nodes that joined, left or changed their votes.
 fn membership_clauses(before: &Corosync, after: &Corosync) -> Vec<String> {
     let (Some(was), Some(is)) = (&before.members, &after.members) else {
         return Vec::new();
     };
     let mut clauses = Vec::new();
-    for pair in pairs(was, is, |member| member.node_id) {
+    for pair in pair_by_key(was, is, |member| member.node_id) {
         match pair {
-            ItemChange::Came(member) => clauses.push(format!("{} joined", node(member))),
-            ItemChange::Went(member) => clauses.push(format!("{} left", node(member))),
+            ItemChange::Came(member) => clauses.push(format!("{} joined", member_label(member))),
+            ItemChange::Went(member) => clauses.push(format!("{} left", member_label(member))),
             ItemChange::Stayed(was, is) if was.votes != is.votes => {
-                let what = format!("votes of {}", node(is));
-                clauses.extend(became(&what, "", was.votes.as_ref(), is.votes.as_ref()));
+                let what = format!("votes of {}", member_label(is));
+                clauses.extend(value_change_clause(
+                    &what,
+                    "",
+                    was.votes.as_ref(),
+                    is.votes.as_ref(),
+                ));
             }
             ItemChange::Stayed(..) => {}
         }
@@ -72,7 +79,7 @@ fn membership_clauses(before: &Corosync, after: &Corosync) -> Vec<String> {
         clauses.push(format!(
             "{} of {} nodes are members",
             is.len(),
-            names(after).len().max(is.len())
+            node_labels_by_id(after).len().max(is.len())
         ));
     } else if before.ring_id != after.ring_id {
         clauses.push("regrouped with the same members".to_owned());
@@ -80,13 +87,14 @@ fn membership_clauses(before: &Corosync, after: &Corosync) -> Vec<String> {
     clauses
 }
 
-fn node(member: &Member) -> String {
+fn member_label(member: &Member) -> String {
     match &member.name {
         Some(name) => format!("{name} (node {})", member.node_id),
         None => format!("node {}", member.node_id),
     }
 }
 
+/// Returns phrases for changes of the quorum state, the vote counts and the qdevice.
 fn quorum_clauses(before: &Corosync, after: &Corosync) -> Vec<String> {
     let mut clauses = Vec::new();
     match (before.quorate, after.quorate) {
@@ -110,14 +118,14 @@ fn quorum_clauses(before: &Corosync, after: &Corosync) -> Vec<String> {
     }
 
     if before.qdevice != after.qdevice {
-        let what = became("qdevice", "", qdevice_flags(before), qdevice_flags(after));
+        let what = value_change_clause("qdevice", "", qdevice_flags(before), qdevice_flags(after));
         clauses.push(what.unwrap_or_else(|| "the qdevice's votes changed".to_owned()));
     }
 
     if clauses.is_empty() && before.flags != after.flags {
         let was = before.flags.as_ref().map(|flags| flags.join(" "));
         let is = after.flags.as_ref().map(|flags| flags.join(" "));
-        clauses.extend(became("flags", "", was.as_ref(), is.as_ref()));
+        clauses.extend(value_change_clause("flags", "", was.as_ref(), is.as_ref()));
     }
     clauses
 }
@@ -135,9 +143,9 @@ fn clauses_by_link(before: &Corosync, after: &Corosync) -> BTreeMap<String, Vec<
     let (Some(was), Some(is)) = (&before.links, &after.links) else {
         return BTreeMap::new();
     };
-    let names = names(after);
+    let names = node_labels_by_id(after);
     let mut by_link = BTreeMap::new();
-    for pair in pairs(was, is, |link| link.link.to_string()) {
+    for pair in pair_by_key(was, is, |link| link.link.to_string()) {
         let (number, clauses) = match pair {
             ItemChange::Came(link) => (&link.link, vec!["is new".to_owned()]),
             ItemChange::Went(link) => (&link.link, vec!["is gone".to_owned()]),
@@ -150,6 +158,7 @@ fn clauses_by_link(before: &Corosync, after: &Corosync) -> BTreeMap<String, Vec<
     by_link
 }
 
+/// Returns phrases for the changes of one corosync link: connected peers, MTU and address.
 fn link_clauses(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>) -> Vec<String> {
     let (Some(peers_then), Some(peers_now)) = (&was.peers, &is.peers) else {
         return Vec::new();
@@ -164,7 +173,7 @@ fn link_clauses(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>
     let (mut lost, mut back, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
     let mut apart = Vec::new();
     let mut clauses = Vec::new();
-    for pair in pairs(peers_then, peers_now, |peer| peer.node_id) {
+    for pair in pair_by_key(peers_then, peers_now, |peer| peer.node_id) {
         let (then, now) = match pair {
             ItemChange::Stayed(then, now) => (then, now),
             ItemChange::Came(now) => {
@@ -184,7 +193,7 @@ fn link_clauses(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>
             (Some(_), None) => unknown.push(named(now.node_id)),
             _ => {}
         }
-        let mtu = became(
+        let mtu = value_change_clause(
             "MTU",
             " bytes",
             then.mtu_bytes.as_ref(),
@@ -208,7 +217,7 @@ fn link_clauses(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>
             clauses.push(format!("{what} {}", nodes.join(", ")));
         }
     }
-    clauses.extend(became(
+    clauses.extend(value_change_clause(
         "address",
         "",
         was.address.as_ref(),
@@ -218,7 +227,7 @@ fn link_clauses(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>
 }
 
 /// Returns the display name of each known node.
-fn names(corosync: &Corosync) -> BTreeMap<u32, String> {
+fn node_labels_by_id(corosync: &Corosync) -> BTreeMap<u32, String> {
     let mut names = BTreeMap::new();
     for link in corosync.links.iter().flatten() {
         for peer in link.peers.iter().flatten() {
@@ -231,7 +240,7 @@ fn names(corosync: &Corosync) -> BTreeMap<u32, String> {
         .chain(&corosync.members)
         .flatten()
     {
-        names.insert(member.node_id, node(member));
+        names.insert(member.node_id, member_label(member));
     }
     names
 }

@@ -1,7 +1,7 @@
 //! Describes changes of network interfaces. Bonding state is covered by the `bond` module.
 
-use crate::change::pair::{ItemChange, pairs};
-use crate::change::sentence::{became, sentence};
+use crate::change::pair::{ItemChange, pair_by_key};
+use crate::change::sentence::{join_clauses, value_change_clause};
 use crate::change::{Change, differences};
 use crate::link::{Address, Link, Statistics};
 use crate::report::Family;
@@ -12,13 +12,13 @@ const LEFT_OUT: &[&str] = &["bond", "bond_port"];
 
 pub(super) fn changes(before: &[Link], after: &[Link]) -> Vec<Change> {
     let mut changes = Vec::new();
-    for pair in pairs(before, after, |link| &link.name) {
+    for pair in pair_by_key(before, after, |link| &link.name) {
         match pair {
             ItemChange::Came(link) => changes.push(link_change(link, describe_new(link))),
             ItemChange::Went(link) => {
                 changes.push(link_change(link, format!("{} is gone", link.name)))
             }
-            ItemChange::Stayed(was, is) => changes.extend(changed(was, is)),
+            ItemChange::Stayed(was, is) => changes.extend(describe_change(was, is)),
         }
     }
     changes
@@ -39,8 +39,9 @@ fn describe_new(link: &Link) -> String {
     format!("{} is new ({kind}{state})", link.name)
 }
 
-fn changed(was: &Link, is: &Link) -> Option<Change> {
-    let (was, is) = (without_measures(was), without_measures(is));
+/// Describes how one interface changed, or returns `None` if nothing is worth reporting.
+fn describe_change(was: &Link, is: &Link) -> Option<Change> {
+    let (was, is) = (without_counters(was), without_counters(is));
     if was == is {
         return None;
     }
@@ -51,12 +52,12 @@ fn changed(was: &Link, is: &Link) -> Option<Change> {
     }
 
     let name = is.name.as_str();
-    let sentence = sentence(name, &clauses(&was, &is))?;
-    Some(Change::new(Family::Links, name, sentence).with(found))
+    let sentence = join_clauses(name, &link_clauses(&was, &is))?;
+    Some(Change::new(Family::Links, name, sentence).with_differences(found))
 }
 
 /// Clears the counters, which grow all the time. Only the number of carrier changes is kept.
-fn without_measures(link: &Link) -> Link {
+fn without_counters(link: &Link) -> Link {
     let mut link = link.clone();
     link.statistics = link.statistics.map(|counters| Statistics {
         carrier_changes: counters.carrier_changes,
@@ -65,7 +66,8 @@ fn without_measures(link: &Link) -> Link {
     link
 }
 
-fn clauses(was: &Link, is: &Link) -> Vec<String> {
+/// Returns one phrase for each change of an interface, such as `lost its carrier`.
+fn link_clauses(was: &Link, is: &Link) -> Vec<String> {
     let mut clauses = Vec::new();
     match (was.admin_up, is.admin_up) {
         (Some(true), Some(false)) => clauses.push("was set down".to_owned()),
@@ -95,7 +97,7 @@ fn clauses(was: &Link, is: &Link) -> Vec<String> {
         was.duplex.as_ref(),
         is.duplex.as_ref(),
     ));
-    clauses.extend(became(
+    clauses.extend(value_change_clause(
         "MTU",
         " bytes",
         was.mtu_bytes.as_ref(),
@@ -103,13 +105,18 @@ fn clauses(was: &Link, is: &Link) -> Vec<String> {
     ));
     clauses.extend(master_clause(was, is));
     clauses.extend(address_clauses(was, is));
-    clauses.extend(became("MAC address", "", was.mac.as_ref(), is.mac.as_ref()));
+    clauses.extend(value_change_clause(
+        "MAC address",
+        "",
+        was.mac.as_ref(),
+        is.mac.as_ref(),
+    ));
     if let (Some(was), Some(is)) = (&was.bridge_port, &is.bridge_port) {
-        clauses.extend(became("bridge port", "", Some(was), Some(is)));
+        clauses.extend(value_change_clause("bridge port", "", Some(was), Some(is)));
     }
 
     if clauses.is_empty() {
-        clauses.extend(became(
+        clauses.extend(value_change_clause(
             "state",
             "",
             was.operstate.as_ref(),
@@ -128,7 +135,7 @@ fn speed_or_duplex_clause<T: PartialEq + std::fmt::Display>(
     is: Option<&T>,
 ) -> Option<String> {
     match (was, is) {
-        (Some(_), Some(_)) => became(what, unit, was, is),
+        (Some(_), Some(_)) => value_change_clause(what, unit, was, is),
         (None, Some(is)) => Some(format!("{what} is {is}{unit}")),
         (_, None) => None,
     }
@@ -148,6 +155,7 @@ fn flap_clause(was: &Link, is: &Link) -> Option<String> {
     ))
 }
 
+/// Returns a phrase if the interface joined or left a bond or bridge.
 fn master_clause(was: &Link, is: &Link) -> Option<String> {
     match (&was.master, &is.master) {
         (None, Some(new)) => Some(format!("joined {new}")),
@@ -175,7 +183,7 @@ fn address_clauses(was: &Link, is: &Link) -> Vec<String> {
 
     let key = |address: &Address| (address.address, address.prefix_len);
     let mut clauses = Vec::new();
-    for pair in pairs(was, is, key) {
+    for pair in pair_by_key(was, is, key) {
         match pair {
             ItemChange::Came(address) => {
                 clauses.push(format!("got the address {}", describe(address)))

@@ -70,7 +70,7 @@ impl Change {
         Self::new(family, family.key(), sentence)
     }
 
-    fn with(mut self, changes: Vec<Difference>) -> Self {
+    fn with_differences(mut self, changes: Vec<Difference>) -> Self {
         self.changes = changes;
         self
     }
@@ -82,25 +82,29 @@ pub fn changes(before: &Fact, after: &Fact) -> Vec<Change> {
     let family = after.family();
     let mut changes = match (before, after) {
         (Fact::Bonds(before), Fact::Bonds(after)) => {
-            compare(family, before, after, |before, after| {
+            compare_readings(family, before, after, |before, after| {
                 bond::changes(before, after)
             })
         }
         (Fact::Links(before), Fact::Links(after)) => {
-            compare(family, before, after, |before, after| {
+            compare_readings(family, before, after, |before, after| {
                 link::changes(before, after)
             })
         }
         (Fact::Bridges(before), Fact::Bridges(after)) => {
-            compare(family, before, after, |before, after| {
+            compare_readings(family, before, after, |before, after| {
                 bridge::changes(before, after)
             })
         }
         (Fact::Corosync(before), Fact::Corosync(after)) => {
-            compare(family, before, after, corosync::changes)
+            compare_readings(family, before, after, corosync::changes)
         }
-        (Fact::Tasks(before), Fact::Tasks(after)) => compare(family, before, after, task::changes),
-        (Fact::Power(before), Fact::Power(after)) => compare(family, before, after, power::changes),
+        (Fact::Tasks(before), Fact::Tasks(after)) => {
+            compare_readings(family, before, after, task::changes)
+        }
+        (Fact::Power(before), Fact::Power(after)) => {
+            compare_readings(family, before, after, power::changes)
+        }
         _ => generic_changes(before, after),
     };
 
@@ -121,7 +125,7 @@ pub fn from_journal(event: &JournalEvent) -> Change {
 }
 
 /// Compares the states of two readings. If both are known, `known` compares their values.
-fn compare<T: PartialEq>(
+fn compare_readings<T: PartialEq>(
     family: Family,
     before: &Reading<T>,
     after: &Reading<T>,
@@ -149,13 +153,13 @@ fn generic_changes(before: &Fact, after: &Fact) -> Vec<Change> {
         generic_sentence(family).filter(|_| before.has_same_value(after) != Some(true))
     else {
         let (before, after) = (before.without_value(), after.without_value());
-        return compare(family, &before, &after, |(), ()| Vec::new());
+        return compare_readings(family, &before, &after, |(), ()| Vec::new());
     };
 
     // Remove fluctuating values first, so that they cannot affect a list that is compared as one
     // value.
     let facts = |fact: &Fact| fact.to_json().map(|value| measure::without(family, &value));
-    compare(family, &facts(before), &facts(after), |before, after| {
+    compare_readings(family, &facts(before), &facts(after), |before, after| {
         let mut found = value::differences(before, after);
         // The result of the start check also changes with other files, and with DNS.
         found.retain(|difference| family != Family::CorosyncConf || !difference.is_below("start"));
@@ -164,7 +168,7 @@ fn generic_changes(before: &Fact, after: &Fact) -> Vec<Change> {
         if found.is_empty() {
             return Vec::new();
         }
-        vec![Change::new(family, family.key(), sentence).with(found)]
+        vec![Change::new(family, family.key(), sentence).with_differences(found)]
     })
 }
 

@@ -12,7 +12,7 @@ pub(super) enum ItemChange<'a, T> {
 }
 
 /// Pairs items by key, in the order of `before`, followed by the new items.
-pub(super) fn pairs<'a, T, K: Eq + Hash>(
+pub(super) fn pair_by_key<'a, T, K: Eq + Hash>(
     before: &'a [T],
     after: &'a [T],
     key: impl Fn(&'a T) -> K,

@@ -14,7 +14,7 @@ pub(super) fn changes(before: &Power, after: &Power) -> Vec<Change> {
         sentence.push_str(" for a reboot");
     }
     let change = Change::new(Family::Power, "power", sentence);
-    vec![change.with(differences(before, after, &[]))]
+    vec![change.with_differences(differences(before, after, &[]))]
 }
 
 #[cfg(test)]

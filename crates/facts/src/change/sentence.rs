@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 /// Formats `MTU is 9000 bytes, was 1500 bytes`, with `unknown` for a missing value. Returns `None`
 /// if the values are equal.
-pub(super) fn became<T: PartialEq + Display>(
+pub(super) fn value_change_clause<T: PartialEq + Display>(
     what: &str,
     unit: &str,
     before: Option<&T>,
@@ -25,6 +25,6 @@ pub(super) fn became<T: PartialEq + Display>(
 }
 
 /// Joins the clauses about one subject into a sentence. Returns `None` if there are none.
-pub(super) fn sentence(subject: &str, clauses: &[String]) -> Option<String> {
+pub(super) fn join_clauses(subject: &str, clauses: &[String]) -> Option<String> {
     (!clauses.is_empty()).then(|| format!("{subject}: {}", clauses.join("; ")))
 }

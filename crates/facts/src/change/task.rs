@@ -1,23 +1,26 @@
 //! Describes the Proxmox VE tasks that started or ended between two readings.
 
 use crate::change::Change;
-use crate::change::pair::{ItemChange, pairs};
+use crate::change::pair::{ItemChange, pair_by_key};
 use crate::report::Family;
 use crate::tasks::{Task, TaskOutcome, Tasks};
 use crate::text::counted;
 
 pub(super) fn changes(before: &Tasks, after: &Tasks) -> Vec<Change> {
     let mut changes = Vec::new();
-    for pair in pairs(&before.running, &after.running, |running| {
+    for pair in pair_by_key(&before.running, &after.running, |running| {
         (running.task.pid, running.task.pid_start)
     }) {
         match pair {
-            ItemChange::Came(running) => changes.push(change(&running.task, "began")),
+            ItemChange::Came(running) => changes.push(task_change(&running.task, "began")),
             ItemChange::Went(running) => {
-                changes.push(change(&running.task, &how_it_ended(&running.task, after)));
+                changes.push(task_change(
+                    &running.task,
+                    &outcome_clause(&running.task, after),
+                ));
             }
             ItemChange::Stayed(was, is) if was.alive != is.alive && is.alive == Some(false) => {
-                changes.push(change(&is.task, "has no process any more"));
+                changes.push(task_change(&is.task, "has no process any more"));
             }
             ItemChange::Stayed(..) => {}
         }
@@ -25,7 +28,8 @@ pub(super) fn changes(before: &Tasks, after: &Tasks) -> Vec<Change> {
     changes
 }
 
-fn change(task: &Task, what: &str) -> Change {
+/// Creates a change whose sentence names the task and ends with `what`, such as `began`.
+fn task_change(task: &Task, what: &str) -> Change {
     let subject = match &task.id {
         Some(id) => format!("{} {id}", task.kind),
         None => task.kind.to_string(),
@@ -34,7 +38,8 @@ fn change(task: &Task, what: &str) -> Change {
     Change::new(Family::Tasks, subject, sentence)
 }
 
-fn how_it_ended(task: &Task, after: &Tasks) -> String {
+/// Returns the phrase for a task that no longer runs, from its outcome in the newer task list.
+fn outcome_clause(task: &Task, after: &Tasks) -> String {
     let ended = after.ended.iter().find(|ended| ended.task == *task);
     match ended.and_then(|ended| ended.outcome.as_ref()) {
         Some(TaskOutcome::Ok) => "ended well".to_owned(),

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::counterparts::both_named;
+use crate::counterparts::index_both_by_key;
 
 /// The maximum length of a value in a sentence.
 const MAX_VALUE_CHARS: usize = 80;
@@ -30,12 +30,13 @@ impl Difference {
 
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (before, after) = (shortened(&self.before), shortened(&self.after));
+        let (before, after) = (display_value(&self.before), display_value(&self.after));
         write!(f, "{} is {after}, was {before}", self.path)
     }
 }
 
-fn shortened(value: &Value) -> String {
+/// Formats a value for a sentence, truncated to [`MAX_VALUE_CHARS`].
+fn display_value(value: &Value) -> String {
     let text = match value {
         Value::Null => return "unknown".to_owned(),
         Value::String(text) => text.clone(),
@@ -51,36 +52,38 @@ fn shortened(value: &Value) -> String {
 
 pub(super) fn differences(before: &Value, after: &Value) -> Vec<Difference> {
     let mut found = Vec::new();
-    collect("", before, after, &mut found);
+    collect_differences("", before, after, &mut found);
     found
 }
 
-fn collect(path: &str, before: &Value, after: &Value, found: &mut Vec<Difference>) {
+/// Appends every difference at or below `path` to `found`. List elements are matched by their key
+/// fields, not by position.
+fn collect_differences(path: &str, before: &Value, after: &Value, found: &mut Vec<Difference>) {
     if before == after {
         return;
     }
     match (before, after) {
         (Value::Object(was), Value::Object(is)) => {
             for (key, was) in was {
-                collect(
-                    &below(path, key),
+                collect_differences(
+                    &child_path(path, key),
                     was,
                     is.get(key).unwrap_or(&Value::Null),
                     found,
                 );
             }
             for (key, is) in is.iter().filter(|(key, _)| !was.contains_key(*key)) {
-                collect(&below(path, key), &Value::Null, is, found);
+                collect_differences(&child_path(path, key), &Value::Null, is, found);
             }
         }
-        (Value::Array(was), Value::Array(is)) => match both_named(was, is) {
+        (Value::Array(was), Value::Array(is)) => match index_both_by_key(was, is) {
             Some((was, is)) => {
                 for (name, was) in &was {
                     let is = is.get(name).copied().unwrap_or(&Value::Null);
-                    collect(&format!("{path}[{name}]"), was, is, found);
+                    collect_differences(&format!("{path}[{name}]"), was, is, found);
                 }
                 for (name, is) in is.iter().filter(|(name, _)| !was.contains_key(*name)) {
-                    collect(&format!("{path}[{name}]"), &Value::Null, is, found);
+                    collect_differences(&format!("{path}[{name}]"), &Value::Null, is, found);
                 }
             }
             None => found.push(difference(path, before, after)),
@@ -97,7 +100,7 @@ fn difference(path: &str, before: &Value, after: &Value) -> Difference {
     }
 }
 
-fn below(path: &str, key: &str) -> String {
+fn child_path(path: &str, key: &str) -> String {
     if path.is_empty() {
         key.to_owned()
     } else {

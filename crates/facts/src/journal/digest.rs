@@ -26,10 +26,11 @@ pub struct Digest {
 }
 
 impl Digest {
-    /// Digests lines of several boots, in any order and with duplicates. It judges the end of a boot
-    /// only if `last_entries` has it, which promises that `lines` hold all signs of a shutdown.
+    /// Builds a digest from the lines of several boots, in any order and with duplicates. A boot's
+    /// end is classified only if `last_entries` has it, which promises that `lines` hold all signs
+    /// of a shutdown.
     pub fn of_history(mut lines: Vec<JournalEvent>, last_entries: &LastEntries) -> Self {
-        sort(&mut lines);
+        sort_by_boot_and_uptime(&mut lines);
         lines.dedup_by(|line, before| line.cursor.is_some() && line.cursor == before.cursor);
 
         let mut digest = Self::default();
@@ -40,38 +41,41 @@ impl Digest {
 
         let mut before: &[JournalEvent] = &[];
         for boot in boots(&lines) {
-            digest.end_boot(before, boot, last_entries);
+            digest.record_boot_end(before, boot, last_entries);
             for line in boot {
-                digest.take(line);
+                digest.process_line(line);
             }
             before = boot;
         }
 
         for line in before {
-            *digest.read_ms(line) = line.uptime_ms;
+            *digest.history_uptime_ms_mut(line) = line.uptime_ms;
         }
         digest
     }
 
-    /// Adds the journal's next line, unless the history had it.
+    /// Adds a live journal line, unless it was already processed as part of the history.
     pub fn add(&mut self, line: &JournalEvent) {
         let boot_id = line.boot_id.as_ref();
         let is_of_past_boot = boot_id.is_some_and(|id| self.past_boots.contains(id));
         let was_read = line.boot_id == self.boot_id
             && line.uptime_ms.is_some()
-            && line.uptime_ms <= *self.read_ms(line);
+            && line.uptime_ms <= *self.history_uptime_ms_mut(line);
 
         if !is_of_past_boot && !was_read {
-            self.take(line);
+            self.process_line(line);
         }
     }
 
+    /// Copies the symptoms and the record into `journal`.
     pub fn write_to(&self, journal: &mut Journal) {
         journal.symptoms = self.symptoms.list();
         journal.record = self.record.clone();
     }
 
-    fn read_ms(&mut self, line: &JournalEvent) -> &mut Option<u64> {
+    /// Returns the uptime up to which the history covered this line's source: the kernel, or all
+    /// other programs.
+    fn history_uptime_ms_mut(&mut self, line: &JournalEvent) -> &mut Option<u64> {
         if line.is_from_kernel() {
             &mut self.kernel_read_ms
         } else {
@@ -79,7 +83,9 @@ impl Digest {
         }
     }
 
-    fn take(&mut self, line: &JournalEvent) {
+    /// Updates the boot and shutdown state, the symptoms and the record from one line. A daemon's
+    /// failure during a planned stop is ignored.
+    fn process_line(&mut self, line: &JournalEvent) {
         let is_banner_without_id = line.boot_id.is_none() && line.means(&Meaning::Started);
         if line.boot_id != self.boot_id || is_banner_without_id {
             self.begin_boot(line);
@@ -106,6 +112,8 @@ impl Digest {
         self.add_to_record(line);
     }
 
+    /// Records a loss of quorum, planned stop, daemon crash or card hang, or ends the node's
+    /// absence when it regains quorum.
     fn add_to_record(&mut self, line: &JournalEvent) {
         let Some(time) = line.time else {
             return;
@@ -122,11 +130,12 @@ impl Digest {
             (Some(Meaning::CardHung), _, Some(card)) => Mishap::CardHang(card.clone()),
             _ => return,
         };
-        if !mishap.is_absence() || self.record.absence().is_none() {
+        if !mishap.is_absence() || self.record.open_absence().is_none() {
             self.record.add(mishap, time, Some(line));
         }
     }
 
+    /// Resets the per-boot state at the first line of a new boot.
     fn begin_boot(&mut self, first: &JournalEvent) {
         if first.boot_id != self.boot_id {
             let before = std::mem::replace(&mut self.boot_id, first.boot_id.clone());
@@ -142,7 +151,14 @@ impl Digest {
         self.stopping.clear();
     }
 
-    fn end_boot(&mut self, lines: &[JournalEvent], next: &[JournalEvent], known: &LastEntries) {
+    /// Adds a record entry if the boot with these `lines` ended without a shutdown. `next` holds
+    /// the lines of the following boot.
+    fn record_boot_end(
+        &mut self,
+        lines: &[JournalEvent],
+        next: &[JournalEvent],
+        known: &LastEntries,
+    ) {
         // The kernel's lines can reach further back than those that show a shutdown.
         let of_service = lines.iter().find(|line| !line.is_from_kernel());
         let Some(last_entry) = of_service.and_then(|line| known.get(line.boot_id.as_ref()?)) else {
@@ -158,7 +174,7 @@ impl Digest {
         };
 
         // The end of a node that was already out belongs to that absence.
-        match self.record.absence() {
+        match self.record.open_absence() {
             Some(absence) if mishap != Mishap::KernelCrash => {
                 if absence.mishap == Mishap::DropOut && mishap == Mishap::Fenced {
                     absence.mishap = mishap;
@@ -170,7 +186,7 @@ impl Digest {
 }
 
 /// Sorts by boot and by uptime, because the clock can be wrong early in a boot.
-fn sort(lines: &mut [JournalEvent]) {
+fn sort_by_boot_and_uptime(lines: &mut [JournalEvent]) {
     let mut ends: BTreeMap<Option<String>, Option<Timestamp>> = BTreeMap::new();
     for line in lines.iter() {
         let end = ends.entry(line.boot_id.clone()).or_default();
@@ -181,7 +197,7 @@ fn sort(lines: &mut [JournalEvent]) {
 }
 
 impl Journal {
-    /// Works out the symptoms and the record from its events and these older lines.
+    /// Computes the journal's symptoms and record from its events and the older lines in `history`.
     pub fn digest(&mut self, mut history: Vec<JournalEvent>, last_entries: &LastEntries) {
         history.extend(self.events.iter().cloned());
         Digest::of_history(history, last_entries).write_to(self);

@@ -34,7 +34,7 @@ pub fn track_distress<T: Borrow<JournalEvent>>(kept: &mut Vec<T>, event: T) {
         Meaning::PmxcfsRetries
             if kept
                 .iter()
-                .any(|line| is_forming_at(line.borrow(), event.borrow())) => {}
+                .any(|line| is_recent_membership_change(line.borrow(), event.borrow())) => {}
         Meaning::DaemonCrashed if !event.borrow().is_about_quorum_daemon() => {}
         Meaning::PmxcfsRetries
         | Meaning::PmxcfsWriteLost
@@ -50,10 +50,10 @@ pub fn track_distress<T: Borrow<JournalEvent>>(kept: &mut Vec<T>, event: T) {
 
 /// Adds the first line of a complaint in each minute, and drops the oldest if there are too many.
 fn add_recurring<T: Borrow<JournalEvent>>(kept: &mut Vec<T>, event: T, meaning: &Meaning) {
-    let minute = minute_of(event.borrow());
+    let minute = unix_minute(event.borrow());
     if kept
         .iter()
-        .any(|line| has_meaning(line, meaning) && minute_of(line.borrow()) == minute)
+        .any(|line| has_meaning(line, meaning) && unix_minute(line.borrow()) == minute)
     {
         return;
     }
@@ -74,13 +74,13 @@ fn has_meaning<T: Borrow<JournalEvent>>(line: &T, meaning: &Meaning) -> bool {
     line.borrow().meaning.as_ref() == Some(meaning)
 }
 
-fn minute_of(line: &JournalEvent) -> Option<i64> {
+fn unix_minute(line: &JournalEvent) -> Option<i64> {
     line.time.map(|time| time.as_second() / 60)
 }
 
 /// Whether `line` began a membership change so shortly before `event` that pmxcfs still has to wait.
 /// If the change takes longer, the later retries count.
-fn is_forming_at(line: &JournalEvent, event: &JournalEvent) -> bool {
+fn is_recent_membership_change(line: &JournalEvent, event: &JournalEvent) -> bool {
     /// With a QDevice, a clean leave takes about 2 s.
     const ORDINARY_MS: u64 = 5_000;
     let times = line.time.zip(event.time);
@@ -91,7 +91,8 @@ fn is_forming_at(line: &JournalEvent, event: &JournalEvent) -> bool {
 }
 
 impl Journal {
-    /// Returns the events that [`track_distress`] keeps, oldest first.
+    /// Returns the events that show trouble in corosync, pmxcfs or the HA manager, oldest first.
+    /// See [`track_distress`].
     pub fn distress(&self) -> Vec<&JournalEvent> {
         let mut kept = Vec::new();
         for event in &self.events {

@@ -63,17 +63,22 @@ pub fn boot_end<'a>(
     next: &'a [JournalEvent],
 ) -> BootEnd<'a> {
     let end = last_entry.or_else(|| lines.iter().rev().find_map(|line| line.time));
-    let last = tail(lines, end, BEFORE_THE_END);
+    let last = lines_before_end(lines, end, BEFORE_THE_END);
 
-    let shutdown = find(tail(lines, end, LONGEST_SHUTDOWN), &Meaning::ShutdownAsked);
-    let crash = find(last, &Meaning::KernelFault).or_else(|| crash_dump(next));
+    let shutdown = first_with_meaning(
+        lines_before_end(lines, end, LONGEST_SHUTDOWN),
+        &Meaning::ShutdownAsked,
+    );
+    let crash = first_with_meaning(last, &Meaning::KernelFault).or_else(|| crash_dump(next));
     let (ending, evidence) = if shutdown.is_some() {
         (Ending::ShutDown, shutdown)
-    } else if let Some(alarm) = standing_alarm(last) {
+    } else if let Some(alarm) = unresolved_watchdog_alarm(last) {
         (Ending::Fenced(fence_cause(last)), Some(alarm))
     } else if crash.is_some() {
         (Ending::Crashed, crash)
-    } else if let Some(lost) = lost_lock(tail(lines, end, UNTIL_THE_RESET)) {
+    } else if let Some(lost) =
+        unresolved_ha_lock_loss(lines_before_end(lines, end, UNTIL_THE_RESET))
+    {
         (Ending::ProbablyFenced(fence_cause(last)), Some(lost))
     } else {
         (Ending::NoTrace, None)
@@ -82,7 +87,11 @@ pub fn boot_end<'a>(
 }
 
 /// Returns the lines of the last `span` before `end`.
-fn tail(lines: &[JournalEvent], end: Option<Timestamp>, span: SignedDuration) -> &[JournalEvent] {
+fn lines_before_end(
+    lines: &[JournalEvent],
+    end: Option<Timestamp>,
+    span: SignedDuration,
+) -> &[JournalEvent] {
     let older = lines.iter().rposition(|line| match (line.time, end) {
         (Some(time), Some(end)) => end.duration_since(time) > span,
         _ => false,
@@ -91,17 +100,23 @@ fn tail(lines: &[JournalEvent], end: Option<Timestamp>, span: SignedDuration) ->
     lines.get(start..).unwrap_or_default()
 }
 
-fn find<'a>(lines: &'a [JournalEvent], meaning: &Meaning) -> Option<&'a JournalEvent> {
+fn first_with_meaning<'a>(
+    lines: &'a [JournalEvent],
+    meaning: &Meaning,
+) -> Option<&'a JournalEvent> {
     lines.iter().find(|line| line.means(meaning))
 }
 
+/// Returns the line that reports the previous kernel's crash dump, if it comes early in the next
+/// boot.
 fn crash_dump(next: &[JournalEvent]) -> Option<&JournalEvent> {
     let booted = next.iter().find_map(|line| line.time)?;
-    let dump = find(next, &Meaning::CrashDump)?;
+    let dump = first_with_meaning(next, &Meaning::CrashDump)?;
     (dump.time?.duration_since(booted) <= AFTER_THE_BOOT).then_some(dump)
 }
 
-fn standing_alarm(lines: &[JournalEvent]) -> Option<&JournalEvent> {
+/// Returns the last watchdog alarm, unless the watchdog was fed afterwards.
+fn unresolved_watchdog_alarm(lines: &[JournalEvent]) -> Option<&JournalEvent> {
     let last = lines
         .iter()
         .rfind(|line| line.is_alarm() || line.means(&Meaning::WatchdogIsFed))?;
@@ -109,7 +124,7 @@ fn standing_alarm(lines: &[JournalEvent]) -> Option<&JournalEvent> {
 }
 
 /// Returns HA's line about its lost lock, unless it has recovered.
-fn lost_lock(lines: &[JournalEvent]) -> Option<&JournalEvent> {
+fn unresolved_ha_lock_loss(lines: &[JournalEvent]) -> Option<&JournalEvent> {
     let mut lost = None;
     for line in lines {
         match line.meaning {
@@ -123,6 +138,7 @@ fn lost_lock(lines: &[JournalEvent]) -> Option<&JournalEvent> {
     lost
 }
 
+/// Derives why the node was fenced from the last state of corosync and quorum in these lines.
 fn fence_cause(lines: &[JournalEvent]) -> FenceCause {
     let mut cause = FenceCause::HaStuck;
     for line in lines {

@@ -10,10 +10,12 @@ const STARTS: &str = "Starting ";
 const FAILS: &str = "process exited";
 
 impl Daemon {
-    /// Whether systemd says these words about the daemon's unit.
-    fn systemd_says(self, line: &JournalEvent, words: &str) -> bool {
+    /// Whether the line is from systemd, names this daemon's unit and contains `words`.
+    fn is_systemd_message_with(self, line: &JournalEvent, words: &str) -> bool {
         let unit = format!("{}.service", self.unit());
-        is_from(line, "systemd") && line.message.contains(&unit) && line.message.contains(words)
+        has_identifier(line, "systemd")
+            && line.message.contains(&unit)
+            && line.message.contains(words)
     }
 
     /// Whether the line is an error of this daemon, close to systemd's line about its `end`.
@@ -22,14 +24,14 @@ impl Daemon {
             return false;
         };
 
-        is_from(line, self.name())
+        has_identifier(line, self.name())
             && line.is_error()
             && logged.as_millisecond().abs_diff(ended.as_millisecond()) <= REASON_WITHIN_MS
             && !line.message.contains("Engine exiting")
     }
 }
 
-fn is_from(line: &JournalEvent, name: &str) -> bool {
+fn has_identifier(line: &JournalEvent, name: &str) -> bool {
     line.identifier.as_deref() == Some(name)
 }
 
@@ -37,7 +39,7 @@ impl Journal {
     /// Returns the daemon's last error before its exit, or else systemd's line about a failure.
     /// Returns `None` if it was stopped without an error, or has been started since.
     pub fn exit_reason(&self, daemon: Daemon) -> Option<&str> {
-        let (end, error) = self.exit(daemon)?;
+        let (end, error) = self.find_exit_lines(daemon)?;
         Some(&error.unwrap_or(end).message)
     }
 
@@ -55,10 +57,10 @@ impl Journal {
                 lines.extend(
                     self.events
                         .iter()
-                        .rfind(|line| daemon.systemd_says(line, STARTS)),
+                        .rfind(|line| daemon.is_systemd_message_with(line, STARTS)),
                 );
             }
-            if let Some((end, error)) = self.exit(daemon) {
+            if let Some((end, error)) = self.find_exit_lines(daemon) {
                 lines.extend(error);
                 lines.push(end);
             }
@@ -66,19 +68,20 @@ impl Journal {
         lines.into_iter()
     }
 
-    /// Returns systemd's line about the exit, and the daemon's error.
-    fn exit(&self, daemon: Daemon) -> Option<(&JournalEvent, Option<&JournalEvent>)> {
+    /// Returns systemd's line about the daemon's last exit, and the daemon's error before it.
+    /// Returns `None` if the daemon runs or stopped cleanly.
+    fn find_exit_lines(&self, daemon: Daemon) -> Option<(&JournalEvent, Option<&JournalEvent>)> {
         let last_run = self
             .events
-            .rsplit(|line| daemon.systemd_says(line, STARTS))
+            .rsplit(|line| daemon.is_systemd_message_with(line, STARTS))
             .next()?;
         let end = last_run.iter().find(|line| {
-            daemon.systemd_says(line, FAILS)
-                || daemon.systemd_says(line, "Deactivated successfully")
+            daemon.is_systemd_message_with(line, FAILS)
+                || daemon.is_systemd_message_with(line, "Deactivated successfully")
         })?;
 
-        let is_killed =
-            daemon.systemd_says(end, "code=killed") || daemon.systemd_says(end, "code=dumped");
+        let is_killed = daemon.is_systemd_message_with(end, "code=killed")
+            || daemon.is_systemd_message_with(end, "code=dumped");
         let error = if is_killed {
             None
         } else {
@@ -86,7 +89,7 @@ impl Journal {
                 .iter()
                 .rfind(|line| daemon.explains_exit(line, end))
         };
-        (error.is_some() || daemon.systemd_says(end, FAILS)).then_some((end, error))
+        (error.is_some() || daemon.is_systemd_message_with(end, FAILS)).then_some((end, error))
     }
 }
 

@@ -73,6 +73,7 @@ impl Journal {
         self.witness(time);
     }
 
+    /// Extends the time span `first` to `last` to an entry with this time.
     pub fn witness(&mut self, time: Option<Timestamp>) {
         self.first = self.first.or(time);
         self.last = time.or(self.last);
@@ -113,6 +114,7 @@ pub struct JournalEvent {
 }
 
 impl JournalEvent {
+    /// Whether the entry was classified as `meaning`.
     pub fn means(&self, meaning: &Meaning) -> bool {
         self.meaning.as_ref() == Some(meaning)
     }
@@ -130,6 +132,7 @@ impl JournalEvent {
         self.means(&Meaning::DaemonCrashed) || self.means(&Meaning::DaemonFailed)
     }
 
+    /// Whether the entry reports a start, stop or crash of corosync or pmxcfs.
     pub fn is_about_quorum_daemon(&self) -> bool {
         matches!(self.daemon, Some(Daemon::Corosync | Daemon::Pmxcfs))
     }

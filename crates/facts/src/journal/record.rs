@@ -62,11 +62,12 @@ impl Record {
         self.since.is_none() && self.entries.is_empty()
     }
 
-    /// Returns the entry of the absence that has not ended.
-    pub(super) fn absence(&mut self) -> Option<&mut RecordEntry> {
+    /// Returns the entry for the node's current absence from the cluster, if it is still out.
+    pub(super) fn open_absence(&mut self) -> Option<&mut RecordEntry> {
         self.entries.iter_mut().rfind(|entry| entry.until.is_none())
     }
 
+    /// Marks every open entry as ended at `time`, because the node is back in the cluster.
     pub(super) fn end_absence(&mut self, time: Timestamp) {
         for entry in &mut self.entries {
             entry.until.get_or_insert(time);
@@ -92,7 +93,7 @@ impl Record {
             return;
         }
 
-        self.make_room(&mishap, at);
+        self.evict_old_entries(&mishap, at);
         let quote = line.and_then(|line| line.message.lines().next());
         self.entries.push(RecordEntry {
             mishap,
@@ -102,7 +103,9 @@ impl Record {
         });
     }
 
-    fn make_room(&mut self, mishap: &Mishap, now: Timestamp) {
+    /// Drops entries older than [`RECORD_DAYS`], and the oldest one of this kind if the kind is at
+    /// its limit.
+    fn evict_old_entries(&mut self, mishap: &Mishap, now: Timestamp) {
         let is_alike = |entry: &RecordEntry| discriminant(&entry.mishap) == discriminant(mishap);
         let alike = self.entries.iter().filter(|entry| is_alike(entry)).count();
         if alike >= MAX_OF_A_KIND

@@ -44,6 +44,7 @@ pub fn track_standing(kept: &mut Vec<JournalEvent>, event: JournalEvent) {
 }
 
 impl Journal {
+    /// Drops all events except those that are still in effect; see [`Self::active_events`].
     pub fn only_standing(mut self) -> Self {
         self.events = self.active_events().into_iter().cloned().collect();
         self

@@ -52,8 +52,9 @@ pub enum SymptomKind {
 }
 
 impl SymptomKind {
-    /// Returns `None` for a line that says nothing against the node, or that has a rule of its own.
-    fn of(line: &JournalEvent) -> Option<Self> {
+    /// Classifies a journal line. Returns `None` if it shows no fault of the node, or has a rule of
+    /// its own.
+    fn from_line(line: &JournalEvent) -> Option<Self> {
         let Some(meaning) = &line.meaning else {
             if line.card.is_some() {
                 return Some(Self::CardErrors);
@@ -91,12 +92,14 @@ impl SymptomKind {
         }
     }
 
-    /// Returns how long the journal must be without its lines. Faults of hardware come in bursts.
-    fn lasts(self) -> SignedDuration {
+    /// Returns how long a symptom stays active after its last line. It is longer for hardware
+    /// faults, which come in bursts.
+    fn expiry(self) -> SignedDuration {
         SignedDuration::from_hours(if self <= Self::CorrectedErrors { 6 } else { 1 })
     }
 
-    /// Firmware repeats old hardware errors at each boot, and disks can time out while they spin up.
+    /// Whether such lines are normal during a boot: firmware repeats old hardware errors, and disks
+    /// can time out while they spin up.
     fn is_usual_at_boot(self) -> bool {
         matches!(
             self,
@@ -151,6 +154,7 @@ pub(super) struct Symptoms {
 }
 
 impl Symptoms {
+    /// Counts a journal line as a symptom, unless it is boot noise or about a removable disk.
     pub(super) fn add(&mut self, line: &JournalEvent) {
         self.first_line = self.first_line.or(line.time);
         let is_boot_noise = line.uptime_ms.is_some_and(|ms| ms < BOOT_NOISE_MS);
@@ -160,7 +164,7 @@ impl Symptoms {
         self.track_devices(line);
         self.track_daemons(line);
 
-        let Some(kind) = SymptomKind::of(line) else {
+        let Some(kind) = SymptomKind::from_line(line) else {
             return;
         };
         if kind.is_storage() && self.is_removable(line) {
@@ -171,6 +175,7 @@ impl Symptoms {
         }
     }
 
+    /// Marks a daemon as dead when it fails, and clears the mark when it starts.
     fn track_daemons(&mut self, line: &JournalEvent) {
         let Some(daemon) = line.daemon.filter(|daemon| UNWATCHED.contains(daemon)) else {
             return;
@@ -185,6 +190,7 @@ impl Symptoms {
         }
     }
 
+    /// Learns the bus addresses of network cards, and which disks are removable or were unplugged.
     fn track_devices(&mut self, line: &JournalEvent) {
         if let (Some(address), Some(port)) = (&line.device, &line.card)
             && self.cards.len() < MAX_DEVICES
@@ -193,7 +199,7 @@ impl Symptoms {
         }
 
         match line.meaning {
-            Some(Meaning::RemovableDisk) => self.forget_disk(line.device.clone()),
+            Some(Meaning::RemovableDisk) => self.mark_disk_removable(line.device.clone()),
             Some(Meaning::UsbRemoved) => {
                 self.usb_removed = line.time;
                 let repeats = self.tally.repeats().iter();
@@ -202,10 +208,12 @@ impl Symptoms {
                     .map(|repeat| repeat.line.device.clone())
                     .collect();
                 for disk in unplugged {
-                    self.forget_disk(disk);
+                    self.mark_disk_removable(disk);
                 }
             }
-            _ if self.was_unplugged(line, line.time) => self.forget_disk(line.device.clone()),
+            _ if self.was_unplugged(line, line.time) => {
+                self.mark_disk_removable(line.device.clone())
+            }
             _ => {}
         }
     }
@@ -225,13 +233,14 @@ impl Symptoms {
                     .first
                     .is_some_and(|first| removed.duration_since(first) > UNPLUGGING)
         });
-        SymptomKind::of(line).is_some_and(SymptomKind::is_storage)
+        SymptomKind::from_line(line).is_some_and(SymptomKind::is_storage)
             && disk.starts_with("sd")
             && began.duration_since(removed).abs() <= UNPLUGGING
             && !failed_before
     }
 
-    fn forget_disk(&mut self, disk: Option<String>) {
+    /// Discards a disk's errors so far, and remembers to ignore later ones.
+    fn mark_disk_removable(&mut self, disk: Option<String>) {
         let Some(disk) = disk.filter(|disk| !self.removable.contains(disk)) else {
             return;
         };
@@ -249,11 +258,12 @@ impl Symptoms {
         disk.is_some_and(|disk| self.removable.contains(disk))
     }
 
-    /// Returns the symptoms, the most telling first. Some may be over by now.
+    /// Returns the symptoms, the most certain first. Some may have expired by now.
     pub(super) fn list(&self) -> Vec<Symptom> {
         let repeats = self.tally.repeats().iter();
-        let mut symptoms: Vec<Symptom> =
-            repeats.filter_map(|repeat| self.symptom(repeat)).collect();
+        let mut symptoms: Vec<Symptom> = repeats
+            .filter_map(|repeat| self.symptom_from_repeat(repeat))
+            .collect();
 
         // Old symptoms must not displace new ones.
         let times = self
@@ -279,12 +289,13 @@ impl Symptoms {
         symptoms
     }
 
-    fn symptom(&self, repeat: &Repeat) -> Option<Symptom> {
+    /// Converts a group of similar lines to a symptom, with its certainty and expiry.
+    fn symptom_from_repeat(&self, repeat: &Repeat) -> Option<Symptom> {
         let line = &repeat.line;
-        let kind = SymptomKind::of(line)?;
+        let kind = SymptomKind::from_line(line)?;
         let certainty = match kind.lines_needed() {
             None => self.certainty_of_unknown(repeat)?,
-            Some(needed) if self.lines_around(kind, line.time?) < needed => Certainty::Isolated,
+            Some(needed) if self.count_lines_near(kind, line.time?) < needed => Certainty::Isolated,
             Some(_) if kind == SymptomKind::ProcessCrashes => Certainty::Unconfirmed,
             Some(_) => Certainty::Certain,
         };
@@ -297,21 +308,21 @@ impl Symptoms {
             kind,
             certainty,
             quote: repeat.quote(),
-            until: Some(line.time?.checked_add(kind.lasts()).ok()?),
+            until: Some(line.time?.checked_add(kind.expiry()).ok()?),
             daemon: line.daemon,
             card: line.card.as_ref().or(by_address).cloned(),
         })
     }
 
     /// Counts the lines of a kind, in any shape, that are close to `time`.
-    fn lines_around(&self, kind: SymptomKind, time: Timestamp) -> u32 {
+    fn count_lines_near(&self, kind: SymptomKind, time: Timestamp) -> u32 {
         let mut lines: u32 = 0;
         for repeat in self.tally.repeats() {
-            if SymptomKind::of(&repeat.line) != Some(kind) {
+            if SymptomKind::from_line(&repeat.line) != Some(kind) {
                 continue;
             }
             for (began, count) in &repeat.minutes {
-                if began.duration_since(time).abs() <= kind.lasts() {
+                if began.duration_since(time).abs() <= kind.expiry() {
                     lines = lines.saturating_add(*count);
                 }
             }
@@ -319,7 +330,8 @@ impl Symptoms {
         lines
     }
 
-    /// Returns `None` for a line that was there from the boot on.
+    /// Rates a kernel message without a known meaning: it is certain only if it is a new error and
+    /// keeps recurring. Returns `None` for boot noise and rare warnings.
     fn certainty_of_unknown(&self, repeat: &Repeat) -> Option<Certainty> {
         let (first, last) = (repeat.first?, repeat.line.time?);
         if Some(first) <= self.boot_noise_until {

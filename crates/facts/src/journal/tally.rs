@@ -23,6 +23,7 @@ pub struct Repeat {
 }
 
 impl Repeat {
+    /// Counts one more line, and keeps it as the newest.
     fn add(&mut self, line: &JournalEvent) {
         self.count = self.count.saturating_add(1);
         self.line = JournalEvent {
@@ -75,16 +76,18 @@ impl Tally {
             .repeats
             .iter()
             .position(|repeat| repeat.line.is_like(line));
-        let index = known.unwrap_or_else(|| self.insert(line));
+        let index = known.unwrap_or_else(|| self.insert_repeat(line));
 
         let repeat = self.repeats.get_mut(index)?;
         repeat.add(line);
         Some(repeat)
     }
 
-    fn insert(&mut self, line: &JournalEvent) -> usize {
+    /// Appends an empty group for this line's shape and returns its index, evicting another group
+    /// if the tally is full.
+    fn insert_repeat(&mut self, line: &JournalEvent) -> usize {
         if self.repeats.len() >= MAX_SHAPES
-            && let Some(index) = self.least_telling()
+            && let Some(index) = self.eviction_candidate()
         {
             self.repeats.remove(index);
         }
@@ -98,9 +101,9 @@ impl Tally {
         self.repeats.len() - 1
     }
 
-    /// Users can cause warnings in endless shapes. So a fault outlasts a line without a meaning, an
-    /// error outlasts a warning, and a new line an old one.
-    fn least_telling(&self) -> Option<usize> {
+    /// Returns the index of the least important group, because users can cause warnings in endless
+    /// shapes. A fault outlasts other lines, an error a warning, and a new line an old one.
+    fn eviction_candidate(&self) -> Option<usize> {
         let lines = self.repeats.iter().map(|repeat| &repeat.line).enumerate();
         let least = lines.min_by_key(|(_, line)| (line.is_fault(), line.is_error(), line.time));
         least.map(|(index, _)| index)

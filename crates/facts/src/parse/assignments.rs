@@ -25,10 +25,10 @@ impl Assignment<'_> {
 
 /// Returns all assignments, skipping comments and other lines.
 pub(super) fn assignments(text: &str) -> impl Iterator<Item = Assignment<'_>> {
-    lines(text).filter_map(assignment)
+    lines(text).filter_map(parse_assignment)
 }
 
-fn assignment(line: Line<'_>) -> Option<Assignment<'_>> {
+fn parse_assignment(line: Line<'_>) -> Option<Assignment<'_>> {
     let text = line.text.trim();
     let text = text.strip_prefix("export ").unwrap_or(text);
     let (key, value) = text.split_once('=')?;

@@ -12,12 +12,12 @@ use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 /// Parses one bond. Fails only if no line is recognised.
 pub fn parse(name: IfaceName, text: &str) -> Result<Parsed<Bond>, Unreadable> {
     let mut bad_lines = BadLines::default();
-    let mut reader = BondParser::read(name.clone(), lines(text), &mut bad_lines);
+    let mut reader = BondParser::parse_lines(name.clone(), lines(text), &mut bad_lines);
 
-    if let Some(cut) = reader.cut_line(text) {
+    if let Some(cut) = reader.truncated_last_line(text) {
         bad_lines = BadLines::default();
         let before = lines(text).take_while(|line| line.number < cut.number);
-        reader = BondParser::read(name, before, &mut bad_lines);
+        reader = BondParser::parse_lines(name, before, &mut bad_lines);
         bad_lines.push(BadLine::new(cut, "the text is cut off here"));
     }
 
@@ -71,13 +71,13 @@ const HEAD_ENDS: [&str; 6] = [
 ];
 
 impl<'a> BondParser<'a> {
-    fn read(
+    fn parse_lines(
         name: IfaceName,
         lines: impl Iterator<Item = Line<'a>>,
         bad_lines: &mut BadLines,
     ) -> Self {
         let mut reader = BondParser {
-            bond: empty(name),
+            bond: empty_bond(name),
             section: BondSection::Header,
             known_lines: 0,
             last_known: None,
@@ -85,7 +85,7 @@ impl<'a> BondParser<'a> {
         };
         for line in lines {
             let known_before = reader.known_lines;
-            bad_lines.keep(reader.line(line));
+            bad_lines.keep(reader.read_line(line));
             if reader.known_lines > known_before {
                 reader.last_known = Some(line);
             }
@@ -95,7 +95,7 @@ impl<'a> BondParser<'a> {
 
     /// Returns the last line if it looks truncated: it has no newline, and no header or port block
     /// ends with such a line. A truncated number or name would otherwise parse as a valid one.
-    fn cut_line(&self, text: &str) -> Option<Line<'a>> {
+    fn truncated_last_line(&self, text: &str) -> Option<Line<'a>> {
         let last = self.last_known.filter(|_| !text.ends_with('\n'))?;
         let (key, value) = last.key_value().unwrap_or((last.text.trim(), ""));
 
@@ -113,7 +113,8 @@ impl<'a> BondParser<'a> {
         (is_last && !is_whole).then_some(last)
     }
 
-    fn line(&mut self, line: Line<'a>) -> Result<(), BadLine> {
+    /// Applies one line to the current section, and counts it if it is recognised.
+    fn read_line(&mut self, line: Line<'a>) -> Result<(), BadLine> {
         if self.begin_section(line)? {
             self.known_lines += 1;
             return Ok(());
@@ -154,6 +155,7 @@ impl<'a> BondParser<'a> {
         Ok(true)
     }
 
+    /// Starts the block of a new port at its `Slave Interface:` line.
     fn begin_port(&mut self, line: Line<'a>, name: &str) -> Result<(), BadLine> {
         if self.bond.slaves.len() == 1 {
             let end = self.last_known.and_then(Line::key_value);
@@ -174,6 +176,7 @@ impl<'a> BondParser<'a> {
         Ok(())
     }
 
+    /// Starts the actor's or partner's LACP details of the current port.
     fn begin_pdu(&mut self, line: Line<'_>, section: BondSection) -> Result<bool, BadLine> {
         if self.bond.slaves.is_empty() {
             return Err(BadLine::new(line, ORPHAN));
@@ -182,7 +185,7 @@ impl<'a> BondParser<'a> {
         Ok(true)
     }
 
-    /// Returns whether the key is known, as do the methods below.
+    /// Applies a line of the bond's header, and returns whether its key is known.
     fn read_header(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
         let bond = &mut self.bond;
         match key {
@@ -190,15 +193,17 @@ impl<'a> BondParser<'a> {
                 // Strip the option that can follow the mode:
                 // `fault-tolerance (active-backup) (fail_over_mac active)`.
                 let mode = value.split(" (fail_over_mac ").next().unwrap_or(value);
-                bond.mode = Some(BondMode::from_word(&word(line, mode)?));
+                bond.mode = Some(BondMode::from_word(&non_empty_value(line, mode)?));
             }
             "Transmit Hash Policy" => {
                 // The policy's number follows: `layer3+4 (1)`.
                 let policy = value.split(" (").next().unwrap_or(value);
-                bond.hash_policy = Some(HashPolicy::from_word(&word(line, policy)?));
+                bond.hash_policy = Some(HashPolicy::from_word(&non_empty_value(line, policy)?));
             }
-            "Currently Active Slave" => bond.active_slave = port_name(line, value)?,
-            "MII Status" => bond.mii_status = Some(MiiStatus::from_word(&word(line, value)?)),
+            "Currently Active Slave" => bond.active_slave = parse_port_name(line, value)?,
+            "MII Status" => {
+                bond.mii_status = Some(MiiStatus::from_word(&non_empty_value(line, value)?))
+            }
             "MII Polling Interval (ms)" => bond.mii_polling_ms = Some(line.number(value, "it")?),
             "ARP Polling Interval (ms)" => bond.arp_polling_ms = Some(line.number(value, "it")?),
             "Ethernet Channel Bonding Driver"
@@ -221,10 +226,11 @@ impl<'a> BondParser<'a> {
         Ok(true)
     }
 
+    /// Applies a line of the `802.3ad info` section, and returns whether its key is known.
     fn read_lacp(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
         let lacp = self.bond.lacp.get_or_insert_default();
         match key {
-            "LACP rate" => lacp.rate = Some(LacpRate::from_word(&word(line, value)?)),
+            "LACP rate" => lacp.rate = Some(LacpRate::from_word(&non_empty_value(line, value)?)),
             "Min links" => lacp.min_links = Some(line.number(value, "the number of links")?),
             "LACP active"
             | "Aggregator selection policy (ad_select)"
@@ -235,36 +241,42 @@ impl<'a> BondParser<'a> {
         Ok(true)
     }
 
+    /// Applies a line about the active aggregator, and returns whether its key is known.
     fn read_aggregator(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
         let lacp = self.bond.lacp.get_or_insert_default();
         match key {
             "Aggregator ID" => {
                 lacp.active_aggregator = Some(line.number(value, "the aggregator")?);
             }
-            "Partner Mac Address" => self.bond.partner_mac = Some(address(line, value)?),
+            "Partner Mac Address" => self.bond.partner_mac = Some(parse_mac_address(line, value)?),
             "Number of ports" | "Actor Key" | "Partner Key" => {}
             _ => return Ok(false),
         }
         Ok(true)
     }
 
+    /// Applies a line to the current port, and returns whether its key is known.
     fn read_port(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
         let Some(port) = self.bond.slaves.last_mut() else {
             return Ok(false);
         };
         match key {
-            "MII Status" => port.mii_status = Some(MiiStatus::from_word(&word(line, value)?)),
+            "MII Status" => {
+                port.mii_status = Some(MiiStatus::from_word(&non_empty_value(line, value)?))
+            }
             "Speed" => {
-                port.speed_mbps = speed(line, value)?;
+                port.speed_mbps = parse_speed_mbps(line, value)?;
                 port.speed_unknown = port.speed_mbps.is_none();
             }
-            "Duplex" => port.duplex = Some(Duplex::from_word(&word(line, value)?)),
+            "Duplex" => port.duplex = Some(Duplex::from_word(&non_empty_value(line, value)?)),
             "Link Failure Count" => port.failures = Some(line.number(value, "the count")?),
             "Aggregator ID" if value == "N/A" => port.aggregator_id = None,
             "Aggregator ID" => port.aggregator_id = Some(line.number(value, "the aggregator")?),
-            "Actor Churn State" => port.actor_churn = Some(Churn::from_word(&word(line, value)?)),
+            "Actor Churn State" => {
+                port.actor_churn = Some(Churn::from_word(&non_empty_value(line, value)?))
+            }
             "Partner Churn State" => {
-                port.partner_churn = Some(Churn::from_word(&word(line, value)?));
+                port.partner_churn = Some(Churn::from_word(&non_empty_value(line, value)?));
             }
             "Permanent HW addr"
             | "Slave queue ID"
@@ -275,13 +287,16 @@ impl<'a> BondParser<'a> {
         Ok(true)
     }
 
+    /// Applies a line of the current port's LACP details, and returns whether its key is known.
     fn read_pdu(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
         let Some(port) = self.bond.slaves.last_mut() else {
             return Ok(false);
         };
         let of_partner = matches!(self.section, BondSection::PartnerPdu);
         match key {
-            "system mac address" if of_partner => port.partner_mac = Some(address(line, value)?),
+            "system mac address" if of_partner => {
+                port.partner_mac = Some(parse_mac_address(line, value)?)
+            }
             "port state" => {
                 let state = Some(line.number(value, "the port state")?);
                 if of_partner {
@@ -315,14 +330,15 @@ fn is_port_key(key: &str) -> bool {
     keys.contains(&key)
 }
 
-fn word(line: Line<'_>, value: &str) -> Result<String, BadLine> {
+fn non_empty_value(line: Line<'_>, value: &str) -> Result<String, BadLine> {
     match value.trim() {
         "" => Err(BadLine::new(line, "the value is missing")),
         word => Ok(word.to_owned()),
     }
 }
 
-fn port_name(line: Line<'_>, value: &str) -> Result<Option<IfaceName>, BadLine> {
+/// Parses a port's name. The kernel prints `None` if there is no such port.
+fn parse_port_name(line: Line<'_>, value: &str) -> Result<Option<IfaceName>, BadLine> {
     match value.trim() {
         "None" => Ok(None),
         name => IfaceName::new(name)
@@ -333,7 +349,7 @@ fn port_name(line: Line<'_>, value: &str) -> Result<Option<IfaceName>, BadLine> 
 
 /// Returns `None` for an unknown speed. The driver reports -1, which kernels before 3.x printed as
 /// an unsigned 16-bit or 32-bit number.
-fn speed(line: Line<'_>, value: &str) -> Result<Option<u32>, BadLine> {
+fn parse_speed_mbps(line: Line<'_>, value: &str) -> Result<Option<u32>, BadLine> {
     if value.eq_ignore_ascii_case("unknown") {
         return Ok(None);
     }
@@ -347,13 +363,13 @@ fn speed(line: Line<'_>, value: &str) -> Result<Option<u32>, BadLine> {
 }
 
 /// Parses a 6-byte address. LACP runs over Ethernet, so any other length is a fragment.
-fn address(line: Line<'_>, value: &str) -> Result<HardwareAddress, BadLine> {
+fn parse_mac_address(line: Line<'_>, value: &str) -> Result<HardwareAddress, BadLine> {
     let address = value.parse().ok();
     let address = address.filter(|_| value.split(':').count() == 6);
     address.ok_or_else(|| BadLine::new(line, "it is not a hardware address of 6 bytes"))
 }
 
-fn empty(name: IfaceName) -> Bond {
+fn empty_bond(name: IfaceName) -> Bond {
     Bond {
         name,
         mode: None,

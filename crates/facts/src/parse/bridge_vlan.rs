@@ -26,7 +26,7 @@ struct VlanEntry {
 }
 
 impl VlanEntry {
-    fn range(&self) -> VlanRange {
+    fn to_range(&self) -> VlanRange {
         VlanRange {
             first: self.vlan,
             last: self.last.unwrap_or(self.vlan),
@@ -45,10 +45,10 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<PortVlans>>, Unreadable> {
         let mut vlans = Vec::new();
         // Merge consecutive VLANs into ranges: by default, iproute2 prints each one separately.
         for entry in &port.vlans {
-            entry.range().join(&mut vlans);
+            entry.to_range().join(&mut vlans);
         }
 
-        if is_in_order(&vlans) {
+        if is_sorted_and_disjoint(&vlans) {
             let name = port.ifname;
             value.push(PortVlans { name, vlans });
         } else {
@@ -62,7 +62,7 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<PortVlans>>, Unreadable> {
     Ok(bad_lines.with(value))
 }
 
-fn is_in_order(ranges: &[VlanRange]) -> bool {
+fn is_sorted_and_disjoint(ranges: &[VlanRange]) -> bool {
     let mut pairs = ranges.iter().zip(ranges.iter().skip(1));
     ranges.iter().all(|range| range.first <= range.last)
         && pairs.all(|(range, next)| range.last < next.first)

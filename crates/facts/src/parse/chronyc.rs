@@ -8,9 +8,9 @@ use crate::text::{BadLines, Line, Parsed, Unreadable, lines};
 const SERVER: usize = 1;
 const LEAP: usize = 13;
 
-/// Parses the line. Returns `Unreadable` if chronyc cannot reach its daemon.
+/// Parses the output of `chronyc -c tracking`. Fails if chronyc cannot reach its daemon.
 pub fn tracking(text: &str) -> Result<Parsed<Clock>, Unreadable> {
-    let Some(line) = lines(text).find(is_tracking) else {
+    let Some(line) = lines(text).find(is_tracking_line) else {
         return Err(Unreadable::complaint_in(text, |line| {
             // Match chronyc's errors, such as `506 Cannot talk to daemon` or `501 Not authorised`.
             line.starts_with("50") || line.starts_with("Could not")
@@ -30,7 +30,9 @@ pub fn tracking(text: &str) -> Result<Parsed<Clock>, Unreadable> {
     }))
 }
 
-fn is_tracking(line: &Line<'_>) -> bool {
+/// Whether the line has the format of `chronyc -c tracking`: a hexadecimal reference id and at
+/// least twelve more values.
+fn is_tracking_line(line: &Line<'_>) -> bool {
     let mut values = line.text.trim().split(',');
     let is_id = |id: &str| id.len() == 8 && id.bytes().all(|sign| sign.is_ascii_hexdigit());
     values.next().is_some_and(is_id) && values.count() >= 12

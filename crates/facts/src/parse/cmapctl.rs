@@ -20,17 +20,17 @@ pub fn parse(text: &str) -> Result<Parsed<Cmap>, Unreadable> {
     let mut known_lines = 0_usize;
     let mut overflow = None;
     for line in lines(text) {
-        if is_complaint(line.text) {
+        if is_error_message(line.text) {
             complaint.get_or_insert(line);
             bad_lines.push(BadLine::new(line, "the tool says that it failed here"));
             continue;
         }
 
-        let Some(entry) = split(line.text) else {
+        let Some(entry) = split_entry(line.text) else {
             continue;
         };
         known_lines += 1;
-        let Some((key, value)) = bad_lines.keep(read(line, &entry)) else {
+        let Some((key, value)) = bad_lines.keep(parse_entry(line, &entry)) else {
             continue;
         };
 
@@ -64,9 +64,9 @@ struct CmapLine<'a> {
     rest: &'a str,
 }
 
-/// Returns `None` if the line is not a key. A string value may contain brackets and ` = `, but a
-/// key may not, so the first bracket starts the type.
-fn split(line: &str) -> Option<CmapLine<'_>> {
+/// Splits `key (type) = value`, or returns `None` for other lines. A string value may contain
+/// brackets and ` = `, but a key may not, so the first bracket starts the type.
+fn split_entry(line: &str) -> Option<CmapLine<'_>> {
     let (key, rest) = line.trim_start().split_once(" (")?;
     let (kind, rest) = rest.split_once(')')?;
     let is_key = (1..=MAX_KEY_BYTES).contains(&key.len())
@@ -78,7 +78,8 @@ fn split(line: &str) -> Option<CmapLine<'_>> {
     (is_key && is_kind).then_some(CmapLine { key, kind, rest })
 }
 
-fn read(line: Line<'_>, entry: &CmapLine<'_>) -> Result<(String, CmapValue), BadLine> {
+/// Returns an entry's key and its value, parsed according to the entry's type.
+fn parse_entry(line: Line<'_>, entry: &CmapLine<'_>) -> Result<(String, CmapValue), BadLine> {
     // Trailing blanks were trimmed, so a line with an empty string ends in ` =`.
     let shown = entry
         .rest
@@ -97,15 +98,15 @@ fn read(line: Line<'_>, entry: &CmapLine<'_>) -> Result<(String, CmapValue), Bad
         ("u16", Some(number)) => CmapValue::U16(line.number(number, "the value")?),
         ("u32", Some(number)) => CmapValue::U32(line.number(number, "the value")?),
         ("u64", Some(number)) => CmapValue::U64(line.number(number, "the value")?),
-        ("flt", Some(number)) => CmapValue::Flt(finite(line, number)?),
-        ("dbl", Some(number)) => CmapValue::Dbl(finite(line, number)?),
+        ("flt", Some(number)) => CmapValue::Flt(parse_finite_float(line, number)?),
+        ("dbl", Some(number)) => CmapValue::Dbl(parse_finite_float(line, number)?),
         (_, Some(text)) => CmapValue::Other(text.to_owned().into()),
     };
     Ok((entry.key.to_owned(), value))
 }
 
 /// Parses a float. Rejects `nan` and `inf`, which JSON cannot represent.
-fn finite(line: Line<'_>, number: &str) -> Result<f64, BadLine> {
+fn parse_finite_float(line: Line<'_>, number: &str) -> Result<f64, BadLine> {
     let number: f64 = line.number(number, "the value")?;
     if number.is_finite() {
         Ok(number)
@@ -115,7 +116,7 @@ fn finite(line: Line<'_>, number: &str) -> Result<f64, BadLine> {
 }
 
 /// Whether the line is an error from the tool, or from a shell that did not find it.
-fn is_complaint(line: &str) -> bool {
+fn is_error_message(line: &str) -> bool {
     let line = line.trim_start();
     let begins = [
         "Failed to initialize",
@@ -131,7 +132,7 @@ fn is_complaint(line: &str) -> bool {
     let phrases = ["command not found", "No such file or directory"];
 
     begins.iter().any(|begin| line.starts_with(begin))
-        || (split(line).is_none() && phrases.iter().any(|phrase| line.contains(phrase)))
+        || (split_entry(line).is_none() && phrases.iter().any(|phrase| line.contains(phrase)))
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub fn parse(text: &str) -> Result<Parsed<CorosyncConf>, Unreadable> {
         if is_cut && line.key_value().is_some() {
             continue;
         }
-        bad_lines.keep(reader.line(line));
+        bad_lines.keep(reader.read_line(line));
     }
 
     if !reader.has_section {
@@ -93,7 +93,9 @@ pub fn running(cmap: &Cmap) -> Option<CorosyncConf> {
         let number = value.as_count().map(|count| count.to_string());
         if let Some(text) = cmap.text(key).or(number.as_deref()) {
             reader.path = vec![section.to_owned()];
-            reader.setting(Line { number: 1, text }, name, text).ok()?;
+            reader
+                .apply_setting(Line { number: 1, text }, name, text)
+                .ok()?;
         }
     }
 
@@ -111,17 +113,17 @@ struct ConfParser {
 }
 
 impl ConfParser {
-    fn line(&mut self, line: Line<'_>) -> Result<(), BadLine> {
+    fn read_line(&mut self, line: Line<'_>) -> Result<(), BadLine> {
         let text = line.text.trim();
         if text.is_empty() || text.starts_with('#') {
             return Ok(());
         }
         if let Some((section, rest)) = text.split_once('{') {
-            return self.open(line, section.trim_end_matches([' ', '\t', ':']), rest);
+            return self.open_section(line, section.trim_end_matches([' ', '\t', ':']), rest);
         }
         if let Some((key, value)) = line.key_value() {
             return match self.too_deep {
-                0 => self.setting(line, key, value),
+                0 => self.apply_setting(line, key, value),
                 _ => Ok(()),
             };
         }
@@ -146,7 +148,7 @@ impl ConfParser {
         }
     }
 
-    fn open(&mut self, line: Line<'_>, section: &str, rest: &str) -> Result<(), BadLine> {
+    fn open_section(&mut self, line: Line<'_>, section: &str, rest: &str) -> Result<(), BadLine> {
         self.has_section |= self.path.is_empty() && SECTIONS.contains(&section);
         if self.path.len() >= MAX_DEPTH {
             self.too_deep += 1;
@@ -175,22 +177,24 @@ impl ConfParser {
         Ok(())
     }
 
-    fn setting(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<(), BadLine> {
+    /// Stores `key: value` in the current section. An unknown key goes to `other`, with the secret
+    /// key redacted.
+    fn apply_setting(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<(), BadLine> {
         let path = self.path.join(".");
         let known = match path.as_str() {
-            "totem" => totem_setting(&mut self.conf.totem, line, key, value)?,
+            "totem" => apply_totem_setting(&mut self.conf.totem, line, key, value)?,
             "totem.interface" => match self.conf.totem.interfaces.last_mut() {
-                Some(interface) => interface_setting(interface, line, key, value)?,
+                Some(interface) => apply_interface_setting(interface, line, key, value)?,
                 None => false,
             },
             "nodelist.node" => match self.conf.nodes.last_mut() {
-                Some(node) => node_setting(node, line, key, value)?,
+                Some(node) => apply_node_setting(node, line, key, value)?,
                 None => false,
             },
-            "quorum" => quorum_setting(&mut self.conf.quorum, line, key, value)?,
-            "quorum.device" => device_setting(self.device(), line, key, value)?,
+            "quorum" => apply_quorum_setting(&mut self.conf.quorum, line, key, value)?,
+            "quorum.device" => apply_device_setting(self.device_section_mut(), line, key, value)?,
             _ if path.starts_with("quorum.device.") => {
-                device_model(self.device(), &path, key, value)
+                apply_device_model_setting(self.device_section_mut(), &path, key, value)
             }
             _ => false,
         };
@@ -214,13 +218,13 @@ impl ConfParser {
         Ok(())
     }
 
-    fn device(&mut self) -> &mut DeviceSection {
+    fn device_section_mut(&mut self) -> &mut DeviceSection {
         self.conf.quorum.device.get_or_insert_default()
     }
 }
 
-/// Returns whether the key is known, as do the functions below.
-fn totem_setting(
+/// Stores a setting of the `totem` section, and returns whether its key is known.
+fn apply_totem_setting(
     totem: &mut Totem,
     line: Line<'_>,
     key: &str,
@@ -242,7 +246,9 @@ fn totem_setting(
     Ok(true)
 }
 
-fn interface_setting(
+/// Stores a setting of a `totem.interface` section. It accepts every key, so it never returns
+/// false.
+fn apply_interface_setting(
     interface: &mut TotemInterface,
     line: Line<'_>,
     key: &str,
@@ -260,7 +266,8 @@ fn interface_setting(
     Ok(true)
 }
 
-fn node_setting(
+/// Stores a setting of a `node` section, and returns whether its key is known.
+fn apply_node_setting(
     node: &mut ConfNode,
     line: Line<'_>,
     key: &str,
@@ -288,7 +295,8 @@ fn ring_number(key: &str) -> Option<LinkNumber> {
     LinkNumber::from_str(key.strip_prefix("ring")?.strip_suffix("_addr")?).ok()
 }
 
-fn quorum_setting(
+/// Stores a setting of the `quorum` section, and returns whether its key is known.
+fn apply_quorum_setting(
     quorum: &mut QuorumSection,
     line: Line<'_>,
     key: &str,
@@ -298,30 +306,34 @@ fn quorum_setting(
         "provider" => quorum.provider = Some(value.to_owned()),
         "expected_votes" => quorum.expected_votes = Some(line.number(value, "the vote count")?),
         "votes" => quorum.votes = Some(line.number(value, "the vote count")?),
-        "two_node" => quorum.two_node = Some(flag(line, value)?),
-        "wait_for_all" => quorum.wait_for_all = Some(flag(line, value)?),
-        "last_man_standing" => quorum.last_man_standing = Some(flag(line, value)?),
+        "two_node" => quorum.two_node = Some(parse_flag(line, value)?),
+        "wait_for_all" => quorum.wait_for_all = Some(parse_flag(line, value)?),
+        "last_man_standing" => quorum.last_man_standing = Some(parse_flag(line, value)?),
         "last_man_standing_window" => {
             quorum.last_man_standing_window_ms = Some(line.number(value, "the time")?);
         }
-        "auto_tie_breaker" => quorum.auto_tie_breaker = Some(flag(line, value)?),
+        "auto_tie_breaker" => quorum.auto_tie_breaker = Some(parse_flag(line, value)?),
         "auto_tie_breaker_node" => quorum.auto_tie_breaker_node = Some(value.to_owned()),
-        "allow_downscale" => quorum.allow_downscale = Some(flag(line, value)?),
-        "expected_votes_tracking" => quorum.expected_votes_tracking = Some(flag(line, value)?),
+        "allow_downscale" => quorum.allow_downscale = Some(parse_flag(line, value)?),
+        "expected_votes_tracking" => {
+            quorum.expected_votes_tracking = Some(parse_flag(line, value)?)
+        }
         _ => return Ok(false),
     }
     Ok(true)
 }
 
 /// Parses a flag. Corosync accepts a number from 0 to 255, but not `yes` or `on`.
-fn flag(line: Line<'_>, value: &str) -> Result<bool, BadLine> {
+fn parse_flag(line: Line<'_>, value: &str) -> Result<bool, BadLine> {
     match value.parse::<u8>() {
         Ok(number) => Ok(number != 0),
         Err(_) => Err(BadLine::new(line, "corosync takes only 0 or 1 here")),
     }
 }
 
-fn device_setting(
+/// Stores a setting of the `quorum.device` section. It accepts every key, so it never returns
+/// false.
+fn apply_device_setting(
     device: &mut DeviceSection,
     line: Line<'_>,
     key: &str,
@@ -340,7 +352,12 @@ fn device_setting(
 }
 
 /// Applies a setting of the quorum device's model, such as `quorum.device.net.host`.
-fn device_model(device: &mut DeviceSection, path: &str, key: &str, value: &str) -> bool {
+fn apply_device_model_setting(
+    device: &mut DeviceSection,
+    path: &str,
+    key: &str,
+    value: &str,
+) -> bool {
     let value = value.to_owned();
     match (path, key) {
         ("quorum.device.net", "host") => device.host = Some(value),

@@ -12,7 +12,7 @@ pub const INPUT: &str = "/proc/self/fd/0";
 /// Returns the copy that corosync uses after a boot. pmxcfs starts first, and overwrites the local
 /// copy unless that has a higher version, or the cluster's has none.
 pub fn next_copy(cluster: Option<&str>, local: Option<&str>) -> ConfCopy {
-    let [cluster, local] = [cluster, local].map(|text| text.and_then(version).unwrap_or(0));
+    let [cluster, local] = [cluster, local].map(|text| text.and_then(config_version).unwrap_or(0));
     if cluster > 0 && cluster >= local {
         ConfCopy::Cluster
     } else {
@@ -21,7 +21,7 @@ pub fn next_copy(cluster: Option<&str>, local: Option<&str>) -> ConfCopy {
 }
 
 /// Returns the version as pmxcfs reads it: the first one in the text, even in a comment.
-fn version(text: &str) -> Option<u64> {
+fn config_version(text: &str) -> Option<u64> {
     text.split("config_version").skip(1).find_map(|rest| {
         let value = rest.trim_start().strip_prefix(':')?.trim_start();
         let mut numbers = value.split(|letter: char| !letter.is_ascii_digit());

@@ -118,6 +118,7 @@ impl DpkgParser {
         }
     }
 
+    /// Reads the next line of dpkg's status file.
     pub fn line(&mut self, text: &str) {
         self.line_number += 1;
         if self.first_line.is_some() && can_skip(text) {
@@ -170,6 +171,8 @@ impl DpkgParser {
         Ok(self.bad_lines.with(self.packages))
     }
 
+    /// Records the package whose paragraph has just ended: its version, waiting update and
+    /// unfinished state.
     fn end_paragraph(&mut self) {
         let Paragraph {
             package,
@@ -199,7 +202,7 @@ impl DpkgParser {
         let reinstall_required = flag != "ok";
         self.add_if_relevant(&package, want, &state, version.as_deref());
         if !matches!(state, DpkgState::ConfigFiles | DpkgState::NotInstalled) {
-            self.check_update(&package, version.as_deref().filter(|_| want == "install"));
+            self.drop_update_if_stale(&package, version.as_deref().filter(|_| want == "install"));
         }
         if reinstall_required || !state.is_settled() {
             self.add_unsettled(UnsettledPackage {
@@ -211,6 +214,8 @@ impl DpkgParser {
         }
     }
 
+    /// Records the version and hold state of a package in [`RELEVANT_PACKAGES`]. `want` is dpkg's
+    /// selection state, such as `install` or `hold`.
     fn add_if_relevant(
         &mut self,
         package: &str,
@@ -243,8 +248,9 @@ impl DpkgParser {
         }
     }
 
-    /// Drops the update of an installed package, unless it replaces `upgradable`.
-    fn check_update(&mut self, package: &str, upgradable: Option<&str>) {
+    /// Drops the offered update of an installed package, unless it replaces exactly the version
+    /// `upgradable`.
+    fn drop_update_if_stale(&mut self, package: &str, upgradable: Option<&str>) {
         let Some(updates) = &mut self.updates else {
             return;
         };

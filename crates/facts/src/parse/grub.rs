@@ -26,7 +26,7 @@ pub fn default_entry(config: &str, environment: &str) -> Option<Entry> {
         let value = line.trim().strip_prefix("set default=")?;
         let value = value.trim_matches(['"', '\'']);
         match value.strip_prefix("${") {
-            Some(name) => variable(environment, name.trim_end_matches('}')),
+            Some(name) => grubenv_value(environment, name.trim_end_matches('}')),
             None => Some(value),
         }
     });
@@ -34,18 +34,18 @@ pub fn default_entry(config: &str, environment: &str) -> Option<Entry> {
     // The choice of grub-reboot comes first in the file. GRUB starts its first entry if the chosen
     // one does not exist.
     let mut choices = choices.take(1).chain(["0", "0>0"]);
-    choices.find_map(|choice| entry(config, choice))
+    choices.find_map(|choice| find_menu_entry(config, choice))
 }
 
 /// Returns the first value that `grubenv` gives the variable, unless it is empty.
-fn variable<'a>(environment: &'a str, name: &str) -> Option<&'a str> {
+fn grubenv_value<'a>(environment: &'a str, name: &str) -> Option<&'a str> {
     assignments(environment)
         .find(|assignment| assignment.key == name && !assignment.value.is_empty())
         .map(|assignment| assignment.value)
 }
 
 /// Looks up `submenu>entry`, where each part is a number, a title or an id.
-fn entry(config: &str, choice: &str) -> Option<Entry> {
+fn find_menu_entry(config: &str, choice: &str) -> Option<Entry> {
     let parts = Vec::from_iter(choice.split('>'));
     let mut blocks = vec![Block {
         items: 0,

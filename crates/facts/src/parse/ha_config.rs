@@ -30,7 +30,7 @@ pub fn parse_resources(text: &str) -> Result<Parsed<Vec<HaResource>>, Unreadable
             id: format!("{}:{}", section.kind, section.id),
             group: section.text("group"),
             state: section.text("state").map(RequestedState::from),
-            unknown: unknown_settings(&section, is_guest, is_resource_option),
+            unknown: unknown_settings(&section, is_guest, is_known_resource_option),
         });
     }
     Ok(bad_lines.with(resources))
@@ -44,7 +44,7 @@ pub fn parse_groups(text: &str) -> Result<Parsed<Vec<HaGroup>>, Unreadable> {
             id: section.id.to_owned(),
             nodes: section.nodes("nodes", &mut bad_lines).unwrap_or_default(),
             restricted: section.flag("restricted", &mut bad_lines) == Some(true),
-            unknown: unknown_settings(&section, section.kind == "group", is_group_option),
+            unknown: unknown_settings(&section, section.kind == "group", is_known_group_option),
         });
     }
     Ok(bad_lines.with(groups))
@@ -65,7 +65,7 @@ pub fn parse_rules(text: &str) -> Result<Parsed<Vec<HaRule>>, Unreadable> {
             strict: section.flag("strict", &mut bad_lines) == Some(true),
             affinity: section.text("affinity").map(Affinity::from),
             unknown: unknown_settings(&section, is_known, |key, value| {
-                is_rule_option(&kind, key, value)
+                is_known_rule_option(&kind, key, value)
             }),
             kind,
         });
@@ -80,23 +80,26 @@ fn unknown_settings(
     is_known_option: impl Fn(&str, &str) -> bool,
 ) -> Vec<String> {
     if !is_known_type {
-        return vec![quote(&format!("{}: {}", section.kind, section.id))];
+        return vec![truncated_excerpt(&format!(
+            "{}: {}",
+            section.kind, section.id
+        ))];
     }
 
     let mut unknown = Vec::new();
     for (key, value) in section.options() {
         if key != "comment" && !is_known_option(key, value) {
-            unknown.push(quote(&format!("{key} {value}")));
+            unknown.push(truncated_excerpt(&format!("{key} {value}")));
         }
     }
     unknown
 }
 
-fn quote(text: &str) -> String {
+fn truncated_excerpt(text: &str) -> String {
     text.trim().chars().take(MAX_BAD_LINE_CHARS).collect()
 }
 
-fn is_resource_option(key: &str, value: &str) -> bool {
+fn is_known_resource_option(key: &str, value: &str) -> bool {
     match key {
         "group" => true,
         "state" => !matches!(RequestedState::from_word(value), RequestedState::Other(_)),
@@ -108,11 +111,11 @@ fn is_resource_option(key: &str, value: &str) -> bool {
     }
 }
 
-fn is_group_option(key: &str, _value: &str) -> bool {
+fn is_known_group_option(key: &str, _value: &str) -> bool {
     matches!(key, "nodes" | "restricted" | "nofailback")
 }
 
-fn is_rule_option(kind: &HaRuleKind, key: &str, value: &str) -> bool {
+fn is_known_rule_option(kind: &HaRuleKind, key: &str, value: &str) -> bool {
     match key {
         "resources" | "disable" => true,
         "affinity" => !matches!(Affinity::from_word(value), Affinity::Other(_)),
@@ -122,7 +125,7 @@ fn is_rule_option(kind: &HaRuleKind, key: &str, value: &str) -> bool {
 }
 
 /// Whether a property of a line in `datacenter.cfg` is understood, or has no effect on a shutdown.
-fn is_datacenter_property(key: &str, name: &str, value: &str) -> bool {
+fn is_known_datacenter_property(key: &str, name: &str, value: &str) -> bool {
     match (key, name) {
         ("ha", "shutdown_policy") => {
             !matches!(ShutdownPolicy::from_word(value), ShutdownPolicy::Other(_))
@@ -145,12 +148,14 @@ fn is_datacenter_property(key: &str, name: &str, value: &str) -> bool {
     }
 }
 
+/// Returns the properties in one line of `datacenter.cfg` that are not understood, as text for
+/// people.
 fn unknown_properties(key: &str, text: &str) -> Vec<String> {
     let mut unknown = Vec::new();
     for (name, value) in properties(text) {
-        if !is_datacenter_property(key, name, value) {
+        if !is_known_datacenter_property(key, name, value) {
             let sign = if name.is_empty() { "" } else { "=" };
-            unknown.push(quote(&format!("{key}: {name}{sign}{value}")));
+            unknown.push(truncated_excerpt(&format!("{key}: {name}{sign}{value}")));
         }
     }
     unknown

@@ -66,11 +66,11 @@ pub fn parse(text: &str) -> Result<Vec<Neighbour>, Unreadable> {
         .into_iter()
         .flat_map(|entries| entries.interface)
         .filter(|interface| !is_guest_interface(interface.name.as_str()));
-    Ok(entries.map(LldpInterface::neighbour).collect())
+    Ok(entries.map(LldpInterface::into_neighbour).collect())
 }
 
 impl LldpInterface {
-    fn neighbour(self) -> Neighbour {
+    fn into_neighbour(self) -> Neighbour {
         let chassis = self.chassis.into_iter().next().unwrap_or_default();
         let port = self.port.into_iter().next().unwrap_or_default();
         let is_bridge = chassis

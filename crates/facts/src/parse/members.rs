@@ -9,12 +9,12 @@ use serde_json::{Map, Value};
 
 use crate::members::{MemberNode, Members, MembersCluster};
 use crate::name::NodeId;
-use crate::parse::json::{Fields, object_of};
+use crate::parse::json::{Fields, parse_object};
 use crate::text::{BadLines, Parsed, Unreadable};
 
 /// Parses the member list. Fails if the object has none of the expected keys.
 pub fn parse(text: &str) -> Result<Parsed<Members>, Unreadable> {
-    let object = object_of(text)?;
+    let object = parse_object(text)?;
     if !["nodename", "cluster", "nodelist"]
         .iter()
         .any(|key| object.contains_key(*key))
@@ -22,21 +22,21 @@ pub fn parse(text: &str) -> Result<Parsed<Members>, Unreadable> {
         return Err(Unreadable::foreign(text));
     }
     let mut bad_lines = BadLines::default();
-    let members = members(&mut Fields::new(object, &mut bad_lines));
+    let members = read_members(&mut Fields::new(object, &mut bad_lines));
     Ok(bad_lines.with(members))
 }
 
-fn members(fields: &mut Fields<'_>) -> Members {
+fn read_members(fields: &mut Fields<'_>) -> Members {
     let nodes = fields.members("nodelist").unwrap_or_default();
     Members {
         node_name: fields.node("nodename"),
         version: fields.number("version"),
-        cluster: cluster(fields),
-        nodes: node_list(fields, nodes),
+        cluster: read_cluster(fields),
+        nodes: read_node_list(fields, nodes),
     }
 }
 
-fn cluster(fields: &mut Fields<'_>) -> Option<MembersCluster> {
+fn read_cluster(fields: &mut Fields<'_>) -> Option<MembersCluster> {
     let value = fields.take("cluster")?;
     let mut fields = fields.inside("cluster", value)?;
     Some(MembersCluster {
@@ -47,7 +47,7 @@ fn cluster(fields: &mut Fields<'_>) -> Option<MembersCluster> {
     })
 }
 
-fn node_list(fields: &mut Fields<'_>, list: Map<String, Value>) -> Vec<MemberNode> {
+fn read_node_list(fields: &mut Fields<'_>, list: Map<String, Value>) -> Vec<MemberNode> {
     let mut nodes = Vec::new();
     for (key, value) in list {
         let Some(name) = fields.node_key(&key, &value) else {
@@ -60,9 +60,9 @@ fn node_list(fields: &mut Fields<'_>, list: Map<String, Value>) -> Vec<MemberNod
             ip: None,
         };
         if let Some(mut fields) = fields.inside(&key, value) {
-            node.id = id(&mut fields);
+            node.id = read_node_id(&mut fields);
             node.online = fields.yes_or_no("online");
-            node.ip = ip(&mut fields);
+            node.ip = read_ip_address(&mut fields);
         }
         nodes.push(node);
     }
@@ -71,20 +71,20 @@ fn node_list(fields: &mut Fields<'_>, list: Map<String, Value>) -> Vec<MemberNod
     nodes
 }
 
-fn id(fields: &mut Fields<'_>) -> Option<NodeId> {
+fn read_node_id(fields: &mut Fields<'_>) -> Option<NodeId> {
     let id: u32 = fields.number("id")?;
     let read = NodeId::new(id).ok();
     if read.is_none() {
-        fields.refuse("id", &Value::from(id), "a node id is never zero");
+        fields.report_invalid("id", &Value::from(id), "a node id is never zero");
     }
     read
 }
 
-fn ip(fields: &mut Fields<'_>) -> Option<IpAddr> {
+fn read_ip_address(fields: &mut Fields<'_>) -> Option<IpAddr> {
     let text = fields.text("ip")?;
     let read = text.parse().ok();
     if read.is_none() {
-        fields.refuse("ip", &Value::from(text), "it is not an IP address");
+        fields.report_invalid("ip", &Value::from(text), "it is not an IP address");
     }
     read
 }

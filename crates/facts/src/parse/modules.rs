@@ -19,7 +19,8 @@ pub fn normal_name(name: &str) -> String {
     name.replace('-', "_")
 }
 
-fn path_in<'a>(index: &'a str, module: &str) -> Option<&'a str> {
+/// Finds a module's file in the text of `modules.dep` or `modules.builtin`.
+fn find_module_path<'a>(index: &'a str, module: &str) -> Option<&'a str> {
     let mut paths = index.lines().filter_map(|line| line.split(':').next());
     paths.find(|path| {
         let file = path.rsplit('/').next().unwrap_or_default();
@@ -31,15 +32,15 @@ fn path_in<'a>(index: &'a str, module: &str) -> Option<&'a str> {
 impl<'a> Modules<'a> {
     /// Returns the file of a loadable module, relative to the kernel's directory.
     pub fn path(&self, module: &str) -> Option<&'a str> {
-        path_in(self.dep, module)
+        find_module_path(self.dep, module)
     }
 
     pub fn is_builtin(&self, module: &str) -> bool {
-        path_in(self.builtin, module).is_some()
+        find_module_path(self.builtin, module).is_some()
     }
 
     /// Returns the modules that udev would load for a device with this `MODALIAS`.
-    fn for_device(&self, device: &str) -> Vec<&'a str> {
+    fn modules_for_device(&self, device: &str) -> Vec<&'a str> {
         let module = |line: &'a str| {
             let (alias, module) = line.strip_prefix("alias ")?.split_once(' ')?;
             // Comparing the literal start first rules out nearly all of the 30,000 lines.
@@ -60,7 +61,7 @@ impl<'a> Modules<'a> {
             return NextDriver::Claimed;
         }
 
-        let listed = device.map_or_else(|| vec![module], |device| self.for_device(device));
+        let listed = device.map_or_else(|| vec![module], |device| self.modules_for_device(device));
         let other = listed
             .iter()
             .copied()
@@ -93,8 +94,8 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Adds a file of `modprobe.d`. Its claims count only if it `is_new`: a card that has its own
-    /// driver has escaped those of the last boot.
+    /// Adds the blacklists and passthrough device ids in a file of `modprobe.d`. The ids count only
+    /// if the file `is_new`: those of the last boot have left the cards alone.
     pub fn add_file(&mut self, text: &str, is_new: bool) {
         for line in text.replace("\\\n", " ").lines() {
             let words = Vec::from_iter(line.split_whitespace());
@@ -115,13 +116,15 @@ impl Policy {
         }
     }
 
-    /// Adds the kernel's `next` command line. Its claims count unless the `running` one has them.
+    /// Adds the blacklists and passthrough device ids in the kernel's `next` command line. The ids
+    /// count unless the `running` one has them too.
     pub fn add_command_line(&mut self, next: &str, running: &str) {
         for word in next.split_whitespace() {
             self.add_argument(word, running.split_whitespace().all(|old| old != word));
         }
     }
 
+    /// Whether `module_blacklist=` makes the kernel refuse the module.
     fn is_refused(&self, module: &str) -> bool {
         self.refused.iter().any(|name| name == module)
     }
@@ -130,6 +133,8 @@ impl Policy {
         self.is_refused(module) || self.blacklist.iter().any(|name| name == module)
     }
 
+    /// Applies one kernel argument that blacklists modules or, if it `is_new`, reserves PCI devices
+    /// for passthrough.
     fn add_argument(&mut self, word: &str, is_new: bool) {
         let word = normal_name(word).replace('"', "");
         let (key, list) = word.split_once('=').unwrap_or_default();

@@ -11,6 +11,7 @@ pub fn required(fstab: &str) -> Vec<RequiredMount> {
     fstab.lines().filter_map(required_mount).collect()
 }
 
+/// Parses one line of `/etc/fstab`. Returns `None` unless the boot waits for its block device.
 fn required_mount(line: &str) -> Option<RequiredMount> {
     let mut words = line.split_ascii_whitespace();
     let (source, place) = (words.next()?, words.next()?);

@@ -18,7 +18,7 @@ pub fn speed(text: &str) -> Result<Parsed<Option<u32>>, Unreadable> {
         Err(_) => None,
     };
 
-    let mbps = mbps.ok_or_else(|| bad(text, "the speed is not a number of Mb/s"))?;
+    let mbps = mbps.ok_or_else(|| bad_line(text, "the speed is not a number of Mb/s"))?;
     Ok(Parsed::whole((mbps < UNKNOWN_FROM).then_some(mbps)))
 }
 
@@ -46,6 +46,7 @@ pub fn driver(text: &str) -> Result<Parsed<Option<String>>, Unreadable> {
 /// How much of a driver's name is kept.
 const MAX_NAME_CHARS: usize = 100;
 
+/// Returns the single word in a sysfs file, and fails if there are none or several.
 fn only_word(text: &str) -> Result<&str, Unreadable> {
     let mut words = text.split_whitespace();
     match (words.next(), words.next()) {
@@ -55,7 +56,7 @@ fn only_word(text: &str) -> Result<&str, Unreadable> {
     }
 }
 
-fn bad(text: &str, why: &str) -> BadLine {
+fn bad_line(text: &str, why: &str) -> BadLine {
     let line = Line {
         number: 1,
         text: text.trim(),

@@ -19,11 +19,11 @@ pub fn parse(name: &str, text: &str) -> Result<Parsed<Certificate>, Unreadable> 
     let mut known = false;
     for line in lines(text) {
         if let Some(subject) = line.text.strip_prefix("subject=") {
-            certificate.unit = unit(subject);
+            certificate.unit = organisational_unit(subject);
             certificate.subject = Some(subject.trim().to_owned());
             known = true;
         } else if let Some(end) = line.text.strip_prefix("notAfter=") {
-            let read = moment(end).ok_or_else(|| {
+            let read = parse_date(end).ok_or_else(|| {
                 BadLine::new(line, "it is not a date like Nov 18 09:33:52 2036 GMT")
             });
             certificate.expires = bad_lines.keep(read);
@@ -40,14 +40,14 @@ pub fn parse(name: &str, text: &str) -> Result<Parsed<Certificate>, Unreadable> 
 }
 
 /// Returns the OU value. Escaped commas are not handled, because a cluster id has none.
-fn unit(subject: &str) -> Option<String> {
+fn organisational_unit(subject: &str) -> Option<String> {
     let parts = subject.split([',', '+']).map(str::trim);
     let mut units = parts.filter_map(|part| part.strip_prefix("OU="));
     units.next().map(str::to_owned)
 }
 
 /// Parses a date such as `Nov  8 09:33:52 2036 GMT`. openssl always prints GMT.
-fn moment(text: &str) -> Option<Timestamp> {
+fn parse_date(text: &str) -> Option<Timestamp> {
     let words: Vec<&str> = text.split_ascii_whitespace().collect();
     let clock = words.join(" ");
     let clock = clock.strip_suffix(" GMT")?;

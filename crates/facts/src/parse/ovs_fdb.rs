@@ -19,7 +19,7 @@ pub fn parse(
     }
 
     let mut rows = BTreeMap::new();
-    for (port, vlan, silence) in lines.filter_map(|line| entry(line.text, ports)) {
+    for (port, vlan, silence) in lines.filter_map(|line| parse_fdb_entry(line.text, ports)) {
         let row = rows.entry((port, vlan)).or_insert_with(|| LearntAddresses {
             port: port.clone(),
             vlan,
@@ -32,8 +32,9 @@ pub fn parse(
     Ok(rows.into_values().collect())
 }
 
-/// Returns `None` for the entries of other ports, and for those whose age is `static`.
-fn entry<'a>(
+/// Parses one row into its port, VLAN and age class. Returns `None` for other ports, and if the age
+/// is `static`.
+fn parse_fdb_entry<'a>(
     line: &str,
     ports: &'a BTreeMap<u32, IfaceName>,
 ) -> Option<(&'a IfaceName, Option<VlanId>, Silence)> {

@@ -78,7 +78,7 @@ pub fn parse(text: &str) -> Result<Ovs, Unreadable> {
     let (_, root) = root.pop_first().ok_or_else(|| Unreadable::foreign(text))?;
 
     let mut ovs = Ovs::default();
-    for row in referred(bridges, &root, "bridges") {
+    for row in take_referenced_rows(bridges, &root, "bridges") {
         ovs.bridges.push(read_bridge(&row, ports, interfaces));
     }
     Ok(ovs)
@@ -89,8 +89,8 @@ fn read_bridge(row: &Columns, ports: &mut Table, interfaces: &mut Table) -> OvsB
         stp: ["stp_enable", "rstp_enable"]
             .iter()
             .any(|column| row.get(*column) == Some(&Value::Bool(true))),
-        name: word(row, "name"),
-        ports: referred(ports, row, "ports")
+        name: string_column(row, "name"),
+        ports: take_referenced_rows(ports, row, "ports")
             .map(|port| read_port(&port, interfaces))
             .collect(),
     }
@@ -98,11 +98,11 @@ fn read_bridge(row: &Columns, ports: &mut Table, interfaces: &mut Table) -> OvsB
 
 fn read_port(row: &Columns, interfaces: &mut Table) -> OvsPort {
     OvsPort {
-        name: word(row, "name"),
-        tag: vlans(row, "tag").first().copied(),
-        trunks: vlans(row, "trunks"),
-        is_access: is_access(row),
-        interfaces: referred(interfaces, row, "interfaces")
+        name: string_column(row, "name"),
+        tag: vlan_ids_in_column(row, "tag").first().copied(),
+        trunks: vlan_ids_in_column(row, "trunks"),
+        is_access: is_access_port(row),
+        interfaces: take_referenced_rows(interfaces, row, "interfaces")
             .map(|interface| read_interface(&interface))
             .collect(),
     }
@@ -110,8 +110,8 @@ fn read_port(row: &Columns, interfaces: &mut Table) -> OvsPort {
 
 fn read_interface(row: &Columns) -> OvsInterface {
     OvsInterface {
-        name: word(row, "name"),
-        kind: word(row, "type").map(|word| OvsInterfaceKind::from_word(&word)),
+        name: string_column(row, "name"),
+        kind: string_column(row, "type").map(|word| OvsInterfaceKind::from_word(&word)),
     }
 }
 
@@ -122,8 +122,8 @@ pub fn port_numbers(text: &str) -> BTreeMap<String, u32> {
 
     let mut numbers = BTreeMap::new();
     for row in tables.into_iter().flatten().flat_map(|table| table.rows) {
-        let number = first(&row.columns, "ofport").and_then(Value::as_u64);
-        if let Some(name) = word(&row.columns, "name")
+        let number = first_atom(&row.columns, "ofport").and_then(Value::as_u64);
+        if let Some(name) = string_column(&row.columns, "name")
             && let Some(number) = number.and_then(|number| u32::try_from(number).ok())
         {
             numbers.insert(name, number);
@@ -138,35 +138,39 @@ type Table = BTreeMap<String, Columns>;
 
 /// Returns the rows that a column refers to, in order. Each row is removed from its table, so no
 /// input can make it appear twice.
-fn referred(table: &mut Table, row: &Columns, column: &str) -> impl Iterator<Item = Columns> {
+fn take_referenced_rows(
+    table: &mut Table,
+    row: &Columns,
+    column: &str,
+) -> impl Iterator<Item = Columns> {
     let uuids = row.get(column).map(atoms).unwrap_or_default();
     uuids
         .into_iter()
         .filter_map(|uuid| table.remove(uuid.get(1)?.as_str()?))
 }
 
-/// Without a `vlan_mode`, a port with a tag is an access port. A `dot1q-tunnel` port also puts all
-/// its frames into the VLAN `tag`.
-fn is_access(port: &Columns) -> bool {
-    match word(port, "vlan_mode") {
+/// Whether the port puts all its frames into the VLAN `tag`. Without a `vlan_mode`, any port with a
+/// tag does.
+fn is_access_port(port: &Columns) -> bool {
+    match string_column(port, "vlan_mode") {
         Some(mode) => mode == "access" || mode == "dot1q-tunnel",
-        None => first(port, "tag").is_some(),
+        None => first_atom(port, "tag").is_some(),
     }
 }
 
-fn vlans(row: &Columns, column: &str) -> Vec<u16> {
+fn vlan_ids_in_column(row: &Columns, column: &str) -> Vec<u16> {
     let ids = row.get(column).map(atoms).unwrap_or_default().into_iter();
     ids.filter_map(|id| u16::try_from(id.as_u64()?).ok())
         .collect()
 }
 
 /// Returns a string column, or `None` if it is empty.
-fn word(row: &Columns, column: &str) -> Option<String> {
-    let word = first(row, column)?.as_str()?;
+fn string_column(row: &Columns, column: &str) -> Option<String> {
+    let word = first_atom(row, column)?.as_str()?;
     (!word.is_empty()).then(|| word.to_owned())
 }
 
-fn first<'a>(row: &'a Columns, column: &str) -> Option<&'a Value> {
+fn first_atom<'a>(row: &'a Columns, column: &str) -> Option<&'a Value> {
     atoms(row.get(column)?).into_iter().next()
 }
 

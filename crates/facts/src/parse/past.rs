@@ -55,18 +55,18 @@ pub fn tagged<'a>(text: &'a str, tag: &'a str) -> impl Iterator<Item = &'a str> 
 /// Parses everything but the entries. `zone` is the node's. Returns `None` without a list of boots.
 pub fn parse(text: &str, zone: &TimeZone) -> Option<NodePast> {
     let volatile = tagged(text, "volatile").find_map(|seconds| seconds.parse().ok());
-    let packages = tagged(text, "dpkg").filter_map(|line| package_change(line, zone));
+    let packages = tagged(text, "dpkg").filter_map(|line| parse_package_change(line, zone));
     Some(NodePast {
-        boots: boots(tagged(text, "boots").next()?)?,
+        boots: parse_boots(tagged(text, "boots").next()?)?,
         packages: packages.collect(),
-        tasks: past_tasks(text),
+        tasks: parse_past_tasks(text),
         is_read: true,
         volatile_since: volatile.and_then(|seconds| Timestamp::from_second(seconds).ok()),
         ..NodePast::default()
     })
 }
 
-fn boots(json: &str) -> Option<Vec<Boot>> {
+fn parse_boots(json: &str) -> Option<Vec<Boot>> {
     let mut boots = Vec::new();
     for listed in journal::listed_boots(json).ok()? {
         boots.push(Boot {
@@ -80,7 +80,7 @@ fn boots(json: &str) -> Option<Vec<Boot>> {
 }
 
 /// Parses `2026-11-21 14:00:03 upgrade corosync:amd64 3.1.8-pve1 3.1.9-pve2`.
-fn package_change(line: &str, zone: &TimeZone) -> Option<PackageChange> {
+fn parse_package_change(line: &str, zone: &TimeZone) -> Option<PackageChange> {
     let words = Vec::from_iter(line.split(' '));
     let [
         date,
@@ -103,7 +103,8 @@ fn package_change(line: &str, zone: &TimeZone) -> Option<PackageChange> {
     })
 }
 
-fn past_tasks(text: &str) -> Vec<PastTask> {
+/// Collects the running and ended Proxmox VE tasks from the lines tagged `index` and `active`.
+fn parse_past_tasks(text: &str) -> Vec<PastTask> {
     let mut found = Vec::new();
     let index = Vec::from_iter(tagged(text, "index")).join("\n");
     let mut ended = tasks::parse_index(&index, false).map_or(Vec::new(), |parsed| parsed.value);
@@ -137,13 +138,14 @@ pub fn entries(text: &str) -> impl Iterator<Item = JournalEvent> {
         Some(JournalEvent {
             time: entry.time,
             cursor: entry.cursor,
-            ..other_warning(line)?
+            ..parse_other_root_warning(line)?
         })
     })
 }
 
-/// Such a line has no meaning: it can only be quoted.
-fn other_warning(line: &str) -> Option<JournalEvent> {
+/// Parses a warning or error of any other program that runs as root. Such an event is not
+/// classified, and can only be quoted.
+fn parse_other_root_warning(line: &str) -> Option<JournalEvent> {
     let entry: serde_json::Value = serde_json::from_str(line).ok()?;
     let field = |name: &str| entry.get(name)?.as_str();
 
@@ -174,20 +176,22 @@ fn other_warning(line: &str) -> Option<JournalEvent> {
     })
 }
 
+/// Extracts structured data, such as the nodes that joined, from a line of corosync, HA or the
+/// kernel.
 pub fn detail(line: &JournalEvent) -> Option<Detail<'_>> {
     let text = line.message.as_str();
     match line.identifier.as_deref()? {
-        "corosync" => of_corosync(text.split_once("] ")?.1),
-        "pve-ha-crm" | "pve-ha-lrm" => of_ha(text),
+        "corosync" => parse_corosync_detail(text.split_once("] ")?.1),
+        "pve-ha-crm" | "pve-ha-lrm" => parse_ha_detail(text),
         _ if line.means(&Meaning::Started) => Some(Detail::Kernel {
             release: text.split(' ').nth(2)?,
         }),
-        "kernel" if is_trace(line) => Some(Detail::Trace),
+        "kernel" if is_stack_trace_line(line) => Some(Detail::Trace),
         _ => None,
     }
 }
 
-fn is_trace(line: &JournalEvent) -> bool {
+fn is_stack_trace_line(line: &JournalEvent) -> bool {
     let text = line.message.as_str();
     let is_frame = text.contains("+0x") && !text.starts_with("WARNING: ");
     // Registers have short names, or names in capitals.
@@ -196,12 +200,12 @@ fn is_trace(line: &JournalEvent) -> bool {
     is_frame || !has_words || TRACE_PHRASES.iter().any(|phrase| text.contains(phrase))
 }
 
-fn of_corosync(text: &str) -> Option<Detail<'_>> {
+fn parse_corosync_detail(text: &str) -> Option<Detail<'_>> {
     if let Some(rest) = text.strip_prefix("A new membership (") {
         return Some(Detail::Membership {
             ring: rest.split_once(')')?.0,
-            joined: ids_after(rest, "joined:"),
-            left: ids_after(rest, "left:"),
+            joined: node_ids_after(rest, "joined:"),
+            left: node_ids_after(rest, "left:"),
         });
     }
 
@@ -225,13 +229,13 @@ fn of_corosync(text: &str) -> Option<Detail<'_>> {
     }
 }
 
-fn ids_after(text: &str, label: &str) -> Vec<u32> {
+fn node_ids_after(text: &str, label: &str) -> Vec<u32> {
     let rest = text.split_once(label).map_or("", |(_, rest)| rest);
     let words = rest.split_whitespace();
     words.map_while(|word| word.parse().ok()).collect()
 }
 
-fn of_ha(text: &str) -> Option<Detail<'_>> {
+fn parse_ha_detail(text: &str) -> Option<Detail<'_>> {
     match Vec::from_iter(text.split('\''))[..] {
         ["watchdog active"] => Some(Detail::Armed(true)),
         ["watchdog closed (disabled)"] => Some(Detail::Armed(false)),

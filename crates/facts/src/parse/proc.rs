@@ -8,7 +8,7 @@ use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 pub fn uptime(text: &str) -> Result<Parsed<f64>, Unreadable> {
     let line = first_line(text)?;
     let word = line.text.split_ascii_whitespace().next();
-    let seconds = non_negative(line, word.unwrap_or_default(), "the uptime")?;
+    let seconds = parse_non_negative(line, word.unwrap_or_default(), "the uptime")?;
     Ok(BadLines::default().with(seconds))
 }
 
@@ -21,16 +21,18 @@ pub fn started_s(text: &str) -> Result<Parsed<f64>, Unreadable> {
     // The process name can contain parentheses, so split at the last one.
     let after_name = line.text.rsplit_once(')').map(|(_, rest)| rest);
     let ticks = after_name.and_then(|rest| rest.split_ascii_whitespace().nth(19));
-    let ticks = non_negative(line, ticks.unwrap_or_default(), "the time of its start")?;
+    let ticks = parse_non_negative(line, ticks.unwrap_or_default(), "the time of its start")?;
     Ok(BadLines::default().with(ticks / TICKS))
 }
 
 /// Returns the local addresses of the unconnected sockets in `/proc/net/udp` or `udp6`.
 pub fn udp_listeners(text: &str) -> Vec<SocketAddr> {
-    text.lines().filter_map(udp_listener).collect()
+    text.lines().filter_map(parse_udp_listener).collect()
 }
 
-fn udp_listener(line: &str) -> Option<SocketAddr> {
+/// Returns the local address in one line of `/proc/net/udp` or `udp6`, unless the socket is
+/// connected.
+fn parse_udp_listener(line: &str) -> Option<SocketAddr> {
     let mut words = line.split_ascii_whitespace().skip(1);
     let (address, port) = words.next()?.split_once(':')?;
     words.next().filter(|remote| remote.ends_with(":0000"))?;
@@ -82,7 +84,7 @@ fn first_line(text: &str) -> Result<Line<'_>, Unreadable> {
 }
 
 /// Parses a finite, non-negative number. JSON cannot represent infinity.
-fn non_negative(line: Line<'_>, word: &str, what: &str) -> Result<f64, BadLine> {
+fn parse_non_negative(line: Line<'_>, word: &str, what: &str) -> Result<f64, BadLine> {
     let number: f64 = line.number(word, what)?;
     if number.is_finite() && number >= 0.0 {
         Ok(number)

@@ -6,7 +6,7 @@
 
 use serde_json::Value;
 
-use crate::parse::json::{object_of, refused};
+use crate::parse::json::{invalid_value_line, parse_object};
 use crate::pve_version::PveVersion;
 use crate::text::{BadLines, Parsed, Unreadable};
 
@@ -15,7 +15,7 @@ const MAX_COUNTERS: usize = 500;
 
 /// Parses the counters. Fails if the object has no `starttime`.
 pub fn parse(text: &str) -> Result<Parsed<PveVersion>, Unreadable> {
-    let object = object_of(text)?;
+    let object = parse_object(text)?;
     if !object.contains_key("starttime") {
         return Err(Unreadable::foreign(text));
     }
@@ -30,14 +30,14 @@ pub fn parse(text: &str) -> Result<Parsed<PveVersion>, Unreadable> {
                     Some(count) => {
                         version.counters.insert(key, count);
                     }
-                    None => bad_lines.push(refused(&key, &value, "it is not a count")),
+                    None => bad_lines.push(invalid_value_line(&key, &value, "it is not a count")),
                 }
             }
             (_, Value::Number(_)) => {
                 let why = format!("only the first {MAX_COUNTERS} counters are kept");
-                bad_lines.push(refused(&key, &value, &why));
+                bad_lines.push(invalid_value_line(&key, &value, &why));
             }
-            _ => bad_lines.push(refused(&key, &value, "it is not a count")),
+            _ => bad_lines.push(invalid_value_line(&key, &value, "it is not a count")),
         }
     }
     Ok(bad_lines.with(version))

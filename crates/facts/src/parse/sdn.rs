@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use crate::name::{IfaceName, NodeName};
-use crate::parse::json::object_of;
+use crate::parse::json::parse_object;
 use crate::routes::RoutedZone;
 use crate::text::{Parsed, Unreadable};
 
@@ -13,18 +13,19 @@ const MAX_ENTRIES: usize = 1_024;
 
 /// Returns the EVPN zones that have exit nodes.
 pub fn parse(text: &str) -> Result<Parsed<Vec<RoutedZone>>, Unreadable> {
-    let config = Value::Object(object_of(text)?);
+    let config = Value::Object(parse_object(text)?);
 
     let mut zones = Vec::new();
-    for (id, zone) in entries(&config, "/zones/ids").take(MAX_ENTRIES) {
-        let exits =
-            entries(zone, "/exitnodes").filter_map(|(name, _)| NodeName::new(name.as_str()).ok());
+    for (id, zone) in object_entries_at(&config, "/zones/ids").take(MAX_ENTRIES) {
+        let exits = object_entries_at(zone, "/exitnodes")
+            .filter_map(|(name, _)| NodeName::new(name.as_str()).ok());
         let exit_nodes = Vec::from_iter(exits.take(MAX_ENTRIES));
-        if !has_text(zone, "type", "evpn") || exit_nodes.is_empty() {
+        if !has_string_value(zone, "type", "evpn") || exit_nodes.is_empty() {
             continue;
         }
 
-        let vnets = entries(&config, "/vnets/ids").filter(|(_, vnet)| has_text(vnet, "zone", id));
+        let vnets = object_entries_at(&config, "/vnets/ids")
+            .filter(|(_, vnet)| has_string_value(vnet, "zone", id));
         let vnets = vnets.filter_map(|(name, _)| IfaceName::new(name.as_str()).ok());
         zones.push(RoutedZone {
             id: id.clone(),
@@ -35,11 +36,12 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<RoutedZone>>, Unreadable> {
     Ok(Parsed::whole(zones))
 }
 
-fn has_text(object: &Value, key: &str, wanted: &str) -> bool {
+fn has_string_value(object: &Value, key: &str, wanted: &str) -> bool {
     object.get(key).and_then(Value::as_str) == Some(wanted)
 }
 
-fn entries<'a>(
+/// Iterates over the object at a JSON pointer. Yields nothing if there is no such object.
+fn object_entries_at<'a>(
     value: &'a Value,
     pointer: &str,
 ) -> impl Iterator<Item = (&'a String, &'a Value)> + use<'a> {

@@ -37,7 +37,7 @@ pub(super) fn sections<'a>(
             is_in_section = false;
         } else if line.indent() > 0 && is_in_section {
             add_option(&mut sections, line, words, bad_lines);
-        } else if let Some((kind, id)) = header(line) {
+        } else if let Some((kind, id)) = parse_section_header(line) {
             is_in_section = sections.len() < MAX_SECTIONS;
             if is_in_section {
                 let options = Vec::new();
@@ -58,7 +58,7 @@ pub(super) fn sections<'a>(
     Ok(sections)
 }
 
-fn header(line: Line<'_>) -> Option<(&str, &str)> {
+fn parse_section_header(line: Line<'_>) -> Option<(&str, &str)> {
     let (kind, id) = line.text.split_once(':')?;
     let id = id.trim();
     let is_word = |word: &str| !word.is_empty() && !word.contains(char::is_whitespace);
@@ -95,6 +95,7 @@ impl<'a> Section<'a> {
         self.options.iter().map(|(key, value, _)| (*key, *value))
     }
 
+    /// Returns an option's value, or `None` if it is missing or empty.
     pub(super) fn text(&self, key: &str) -> Option<String> {
         let (value, _) = self.find(key)?;
         (!value.is_empty()).then(|| value.to_owned())
@@ -113,12 +114,13 @@ impl<'a> Section<'a> {
     /// Parses a list separated by commas, semicolons or blanks. Empty if the option is missing.
     pub(super) fn list(&self, key: &str) -> Vec<String> {
         let value = self.find(key).map_or("", |(value, _)| value);
-        words(value).map(str::to_owned).collect()
+        split_list(value).map(str::to_owned).collect()
     }
 
+    /// Parses an option as a node name. An invalid name becomes a bad line.
     pub(super) fn node(&self, key: &str, bad_lines: &mut BadLines) -> Option<NodeName> {
         let (value, line) = self.find(key)?;
-        node(value, line, bad_lines)
+        parse_node_name(value, line, bad_lines)
     }
 
     /// Parses a list of `node[:priority]`. Returns `None` if the option is missing.
@@ -130,25 +132,25 @@ impl<'a> Section<'a> {
         let (value, line) = self.find(key)?;
 
         let mut nodes = Vec::new();
-        for word in words(value) {
+        for word in split_list(value) {
             let (name, priority) = match word.split_once(':') {
                 Some((name, priority)) => (name, Some(priority)),
                 None => (word, None),
             };
             let priority =
                 priority.and_then(|priority| bad_lines.keep(line.number(priority, "a priority")));
-            nodes.extend(node(name, line, bad_lines).map(|name| (name, priority)));
+            nodes.extend(parse_node_name(name, line, bad_lines).map(|name| (name, priority)));
         }
         Some(nodes)
     }
 }
 
-fn node(name: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Option<NodeName> {
+fn parse_node_name(name: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Option<NodeName> {
     let read = NodeName::new(name).map_err(|bad| BadLine::new(line, bad.to_string()));
     bad_lines.keep(read)
 }
 
-fn words(value: &str) -> impl Iterator<Item = &str> {
+fn split_list(value: &str) -> impl Iterator<Item = &str> {
     value
         .split([',', ';', ' ', '\t'])
         .filter(|word| !word.is_empty())

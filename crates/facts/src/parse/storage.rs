@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use crate::name::NodeName;
-use crate::parse::json::{Fields, object_of};
+use crate::parse::json::{Fields, parse_object};
 use crate::parse::section_config::{Section, properties, sections};
 use crate::storage::{ReplicationJob, ReplicationState, StorageConfig, StorageKind, StorageSeen};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, escape_unprintable, lines};
@@ -186,7 +186,7 @@ pub fn parse_replication_state(text: &str) -> Result<Parsed<ReplicationResults>,
     // Proxmox VE accepts an empty file.
     let text = if text.trim().is_empty() { "{}" } else { text };
 
-    for (guest, jobs) in object_of(text)?.into_iter().take(MAX_ENTRIES) {
+    for (guest, jobs) in parse_object(text)?.into_iter().take(MAX_ENTRIES) {
         let serde_json::Value::Object(jobs) = jobs else {
             continue;
         };
@@ -206,7 +206,7 @@ pub fn parse_replication_state(text: &str) -> Result<Parsed<ReplicationResults>,
                     .timestamp("last_sync")
                     .filter(|at| *at > Timestamp::UNIX_EPOCH),
                 failures: fields.number("fail_count").unwrap_or(0),
-                error: fields.text("error").map(|error| shortened(&error)),
+                error: fields.text("error").map(|error| truncate_error(&error)),
             };
             results.insert((guest, target), state);
         }
@@ -215,7 +215,7 @@ pub fn parse_replication_state(text: &str) -> Result<Parsed<ReplicationResults>,
 }
 
 /// Shortens an error. It often quotes a long command first, and has the reason at its end.
-fn shortened(error: &str) -> String {
+fn truncate_error(error: &str) -> String {
     let error = escape_unprintable(error.trim());
     match error.chars().count().saturating_sub(MAX_ERROR_CHARS) {
         0 => error,

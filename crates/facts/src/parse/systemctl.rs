@@ -12,7 +12,7 @@ const NOT_HERE: &str = "System has not been booted with systemd as init system";
 
 /// Reads the manager's properties. `None`: systemd is not this node's init.
 pub fn show(text: &str) -> Result<Parsed<Option<SystemdState>>, Unreadable> {
-    if is_not_here(text) {
+    if says_systemd_is_not_init(text) {
         return Ok(BadLines::default().with(None));
     }
     let mut systemd = SystemdState::default();
@@ -35,13 +35,13 @@ pub fn show(text: &str) -> Result<Parsed<Option<SystemdState>>, Unreadable> {
     if known {
         Ok(bad_lines.with(Some(systemd)))
     } else {
-        Err(complaint_in(text))
+        Err(systemctl_error(text))
     }
 }
 
 /// Reads the list of jobs, with its heading or without. `None`: systemd is not this node's init.
 pub fn list_jobs(text: &str) -> Result<Parsed<Option<Jobs>>, Unreadable> {
-    if is_not_here(text) {
+    if says_systemd_is_not_init(text) {
         return Ok(BadLines::default().with(None));
     }
     let mut jobs = Jobs::default();
@@ -80,15 +80,16 @@ pub fn list_jobs(text: &str) -> Result<Parsed<Option<Jobs>>, Unreadable> {
     if known {
         Ok(bad_lines.with(Some(jobs)))
     } else {
-        Err(complaint_in(text))
+        Err(systemctl_error(text))
     }
 }
 
-fn is_not_here(text: &str) -> bool {
+fn says_systemd_is_not_init(text: &str) -> bool {
     text.lines().any(|line| line.starts_with(NOT_HERE))
 }
 
-fn complaint_in(text: &str) -> Unreadable {
+/// Returns the error for unrecognised output, with systemctl's own error message if it has one.
+fn systemctl_error(text: &str) -> Unreadable {
     Unreadable::complaint_in(text, |line| {
         line.starts_with("Failed to ") || line.starts_with("Unknown ")
     })

@@ -75,7 +75,7 @@ fn read_active_line(line: Line<'_>) -> Result<ListedTask, BadLine> {
     if rest.is_empty() {
         return Ok(ListedTask::Running(task));
     }
-    ended_task(line, task, rest).map(ListedTask::Ended)
+    parse_ended_task(line, task, rest).map(ListedTask::Ended)
 }
 
 /// Parses `index`, which lists the newest tasks last. Set `cut` if only the end of
@@ -88,7 +88,7 @@ pub fn parse_index(text: &str, cut: bool) -> Result<Parsed<Vec<EndedTask>>, Unre
             continue;
         }
         let (upid, rest) = split_word(line.text);
-        let task = parse_upid(line, upid).and_then(|task| ended_task(line, task, rest));
+        let task = parse_upid(line, upid).and_then(|task| parse_ended_task(line, task, rest));
         tasks.extend(bad_lines.keep(task));
     }
 
@@ -98,19 +98,21 @@ pub fn parse_index(text: &str, cut: bool) -> Result<Parsed<Vec<EndedTask>>, Unre
     Ok(bad_lines.with(tasks))
 }
 
-fn ended_task(line: Line<'_>, task: Task, rest: &str) -> Result<EndedTask, BadLine> {
+/// Completes a task with the end time and status in `rest`, the end of its line.
+fn parse_ended_task(line: Line<'_>, task: Task, rest: &str) -> Result<EndedTask, BadLine> {
     let (end, status) = split_word(rest);
-    let ended = hex(line, end, "the end time").and_then(|end| time(line, end))?;
+    let ended =
+        parse_hex(line, end, "the end time").and_then(|end| timestamp_from_seconds(line, end))?;
     Ok(EndedTask {
         task,
         ended: Some(ended),
-        outcome: outcome(status),
+        outcome: parse_outcome(status),
     })
 }
 
 /// Parses a status from pve-common (PVE/Tools.pm: upid_read_status). `unexpected status` means that
 /// the log is incomplete because the task was killed.
-fn outcome(status: &str) -> Option<TaskOutcome> {
+fn parse_outcome(status: &str) -> Option<TaskOutcome> {
     let status = status.trim();
     if status.is_empty() {
         return None;
@@ -132,27 +134,28 @@ fn parse_upid(line: Line<'_>, upid: &str) -> Result<Task, BadLine> {
         return Err(BadLine::new(line, why));
     };
 
-    let pid = u32::try_from(hex(line, pid, "the process id")?)
+    let pid = u32::try_from(parse_hex(line, pid, "the process id")?)
         .map_err(|_| BadLine::new(line, "the process id is too large"))?;
     Ok(Task {
         node: (*node).to_owned(),
         pid,
-        pid_start: hex(line, pid_start, "the process's start time")?,
-        started: hex(line, started, "the start time").and_then(|at| time(line, at))?,
+        pid_start: parse_hex(line, pid_start, "the process's start time")?,
+        started: parse_hex(line, started, "the start time")
+            .and_then(|at| timestamp_from_seconds(line, at))?,
         kind: TaskKind::from_word(kind),
         id: (!id.is_empty()).then(|| (*id).to_owned()),
         user: (*user).to_owned(),
     })
 }
 
-fn hex(line: Line<'_>, digits: &str, what: &str) -> Result<u64, BadLine> {
+fn parse_hex(line: Line<'_>, digits: &str, what: &str) -> Result<u64, BadLine> {
     // Check the digits explicitly, because `from_str_radix` also accepts a sign.
     let all_digits = digits.bytes().all(|digit| digit.is_ascii_hexdigit());
     let read = u64::from_str_radix(digits, 16).ok().filter(|_| all_digits);
     read.ok_or_else(|| BadLine::new(line, format!("{what} is not a hexadecimal number")))
 }
 
-fn time(line: Line<'_>, seconds: u64) -> Result<Timestamp, BadLine> {
+fn timestamp_from_seconds(line: Line<'_>, seconds: u64) -> Result<Timestamp, BadLine> {
     let seconds = i64::try_from(seconds).ok();
     let read = seconds.and_then(|seconds| Timestamp::from_second(seconds).ok());
     read.ok_or_else(|| BadLine::new(line, "its time is invalid"))
@@ -202,7 +205,7 @@ const VAGUE_ERRORS: &[&str] = &["exit code", "exited with code", "check log"];
 /// the cleanup.
 pub fn migration_error(log: &str) -> Option<MigrationError> {
     let mut output = None;
-    for line in log.lines().map(without_time) {
+    for line in log.lines().map(strip_timestamp) {
         let is_vague = VAGUE_ERRORS.iter().any(|part| line.contains(part));
         let Some(error) = line.trim_start_matches("TASK ").strip_prefix("ERROR: ") else {
             if line.starts_with("# ") || line.starts_with("starting ") {
@@ -227,7 +230,7 @@ pub fn migration_error(log: &str) -> Option<MigrationError> {
     None
 }
 
-fn without_time(line: &str) -> &str {
+fn strip_timestamp(line: &str) -> &str {
     match line.split_at_checked("2026-12-18 21:14:02".len()) {
         Some((time, rest)) if time.parse::<jiff::civil::DateTime>().is_ok() => rest.trim(),
         _ => line.trim(),

@@ -7,7 +7,7 @@ use crate::text::{BadLine, BadLines, Parsed, Unreadable};
 
 /// Parses the output. The value is `None` if systemd is not this node's init.
 pub fn parse(text: &str) -> Result<Parsed<Option<Clock>>, Unreadable> {
-    if text.lines().any(is_no_systemd) {
+    if text.lines().any(says_systemd_is_not_init) {
         return Ok(BadLines::default().with(None));
     }
     let Some(found) = assignments(text).find(|found| found.key == "NTPSynchronized") else {
@@ -25,7 +25,7 @@ pub fn parse(text: &str) -> Result<Parsed<Option<Clock>>, Unreadable> {
     })))
 }
 
-fn is_no_systemd(line: &str) -> bool {
+fn says_systemd_is_not_init(line: &str) -> bool {
     line.starts_with("System has not been booted with systemd as init system")
 }
 

@@ -5,7 +5,7 @@ use crate::hardware_address::HardwareAddress;
 use crate::units::UnitFile;
 
 /// Calls `visit` with the section, key and value of each setting.
-fn settings(text: &str, mut visit: impl FnMut(&str, &str, &str)) {
+fn for_each_setting(text: &str, mut visit: impl FnMut(&str, &str, &str)) {
     let (mut section, mut whole) = (String::new(), String::new());
     let lines = text.lines().map(str::trim);
     // The empty line ends a continuation in the last line.
@@ -29,7 +29,7 @@ fn settings(text: &str, mut visit: impl FnMut(&str, &str, &str)) {
 
 /// Adds the settings of a unit file or drop-in to `unit`.
 pub fn apply(unit: &mut UnitFile, text: &str) {
-    settings(text, |section, key, value| {
+    for_each_setting(text, |section, key, value| {
         // A name with a specifier or without a type cannot be looked up.
         let words = value.split_whitespace().filter(|word| !word.contains('%'));
         let names = words.clone().filter(|word| word.contains('.'));
@@ -75,9 +75,10 @@ pub struct LinkFile {
     pub name: Option<String>,
 }
 
+/// Parses a systemd.link file for the addresses that it matches and the name that it assigns.
 pub fn link(text: &str) -> LinkFile {
     let mut file = LinkFile::default();
-    settings(text, |section, key, value| match (section, key) {
+    for_each_setting(text, |section, key, value| match (section, key) {
         ("Match", "MACAddress" | "PermanentMACAddress") => {
             let macs = value.split_whitespace().map(str::parse::<HardwareAddress>);
             file.macs.extend(macs.flatten());

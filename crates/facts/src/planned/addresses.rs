@@ -11,7 +11,7 @@ use super::links::Links;
 use crate::interfaces::ConfAddress;
 use crate::link::{Address, Link};
 
-pub(super) fn global(link: &Link) -> impl Iterator<Item = &Address> {
+pub(super) fn global_addresses(link: &Link) -> impl Iterator<Item = &Address> {
     link.addresses
         .iter()
         .flatten()
@@ -26,19 +26,24 @@ fn is_global(address: &Address) -> bool {
 }
 
 /// The network that the address connects to.
-pub(super) fn network(address: &Address) -> Option<IpNet> {
+pub(super) fn connected_network(address: &Address) -> Option<IpNet> {
     let network = IpNet::new(address.peer.unwrap_or(address.address), address.prefix_len?);
     Some(network.ok()?.trunc())
 }
 
-fn host_prefix(address: IpAddr) -> u8 {
+fn max_prefix_len(address: IpAddr) -> u8 {
     IpNet::from(address).prefix_len()
 }
 
+/// Sets each link's addresses to those that it has after the change.
 pub(super) fn assign(change: &Change<'_>, links: &mut Links<'_>) {
     // Older agents report no prefixes. An address that moves or changes probably keeps its own.
-    let all = change.running.links.values().flat_map(|link| global(link));
-    let networks: BTreeSet<IpNet> = all.filter_map(network).collect();
+    let all = change
+        .running
+        .links
+        .values()
+        .flat_map(|link| global_addresses(link));
+    let networks: BTreeSet<IpNet> = all.filter_map(connected_network).collect();
 
     for (name, link) in &mut links.by_name {
         let addresses = planned_addresses(change, name, link, &networks);
@@ -93,10 +98,10 @@ fn planned_addresses(
     let mut addresses = Vec::new();
     for address in running {
         if let Some(declared) = pending.remove(&address.address) {
-            addresses.push(updated(address, declared));
+            addresses.push(updated_address(address, declared));
         } else if !before.contains(&address.address)
-            && (is_foreign(change, link, address, declares_any)
-                || (is_applied && is_added_later(change, name, address, declares_any)))
+            && (is_externally_managed(change, link, address, declares_any)
+                || (is_applied && may_be_added_by_script(change, name, address, declares_any)))
         {
             addresses.push(address.clone());
         }
@@ -111,27 +116,28 @@ fn planned_addresses(
         .is_some_and(|stanza| stanza.details.is_none());
     for conf in declared {
         if let Some(new) = pending.remove(&conf.address) {
-            addresses.push(created(new, is_from_old_agent.then_some(networks)));
+            addresses.push(new_address(new, is_from_old_agent.then_some(networks)));
         }
     }
     addresses
 }
 
-fn updated(running: &Address, declared: &ConfAddress) -> Address {
+/// Returns a running address with the prefix and peer that the new configuration declares.
+fn updated_address(running: &Address, declared: &ConfAddress) -> Address {
     match (declared.peer, declared.prefix_len) {
         (None, None) => running.clone(),
         (Some(_), _) if declared.peer == running.peer => running.clone(),
         _ => Address {
             scope: running.scope.clone(),
-            ..created(declared, None)
+            ..new_address(declared, None)
         },
     }
 }
 
 /// Returns a new address. Without a prefix, it takes that of the network in `known` that it is in.
-fn created(declared: &ConfAddress, known: Option<&BTreeSet<IpNet>>) -> Address {
+fn new_address(declared: &ConfAddress, known: Option<&BTreeSet<IpNet>>) -> Address {
     let address = declared.address;
-    let host = host_prefix(address);
+    let host = max_prefix_len(address);
     let prefix_len = declared
         .prefix_len
         .or_else(|| guess_prefix(address, known?));
@@ -153,14 +159,19 @@ fn created(declared: &ConfAddress, known: Option<&BTreeSet<IpNet>>) -> Address {
 
 /// Returns the prefix length of the smallest network in `known` that contains the address.
 fn guess_prefix(address: IpAddr, known: &BTreeSet<IpNet>) -> Option<u8> {
-    (0..=host_prefix(address)).rev().find(|length| {
+    (0..=max_prefix_len(address)).rev().find(|length| {
         IpNet::new(address, *length).is_ok_and(|network| known.contains(&network.trunc()))
     })
 }
 
 /// Whether a running address that the files do not have comes from the kernel, DHCP, a routing
 /// daemon or other software.
-fn is_foreign(change: &Change<'_>, link: &Link, address: &Address, declares_any: bool) -> bool {
+fn is_externally_managed(
+    change: &Change<'_>,
+    link: &Link,
+    address: &Address,
+    declares_any: bool,
+) -> bool {
     let name = link.name.as_str();
     let is_up = change.next.up.contains_key(name);
     let details = change.next.details(name).filter(|_| is_up);
@@ -186,8 +197,13 @@ fn is_foreign(change: &Change<'_>, link: &Link, address: &Address, declares_any:
 }
 
 /// Whether a script or a failover daemon may have added the address.
-fn is_added_later(change: &Change<'_>, name: &str, address: &Address, declares_any: bool) -> bool {
-    let is_host = address.prefix_len == Some(host_prefix(address.address));
+fn may_be_added_by_script(
+    change: &Change<'_>,
+    name: &str,
+    address: &Address,
+    declares_any: bool,
+) -> bool {
+    let is_host = address.prefix_len == Some(max_prefix_len(address.address));
     (change.next.up.contains_key(name) && change.next.is_opaque(name)) || (declares_any && is_host)
 }
 

@@ -55,6 +55,7 @@ fn running_mode(change: &Change<'_>, name: &str) -> Option<BondMode> {
     from_link.or_else(|| change.running.bonds.get(name)?.mode.clone())
 }
 
+/// Predicts a bond's mode, minimum number of links and LACP rate after the change.
 fn planned_details(change: &Change<'_>, link: &Link) -> BondDetails {
     let name = link.name.as_str();
     let before = link.bond.clone().unwrap_or_default();
@@ -90,6 +91,8 @@ fn planned_details(change: &Change<'_>, link: &Link) -> BondDetails {
     }
 }
 
+/// Predicts a bond after the change. It keeps its LACP partner and active port only if its mode and
+/// at least one port stay.
 fn planned_bond(
     change: &Change<'_>,
     links: &Links<'_>,
@@ -199,17 +202,17 @@ pub(super) fn with_carriers<'a>(
     links: &Links<'_>,
 ) -> BTreeMap<&'a str, Bond> {
     for bond in bonds.values_mut() {
-        update_status(change, links, bond.name.as_str(), &mut bond.mii_status);
+        update_mii_status(change, links, bond.name.as_str(), &mut bond.mii_status);
         for port in &mut bond.slaves {
-            update_status(change, links, port.name.as_str(), &mut port.mii_status);
+            update_mii_status(change, links, port.name.as_str(), &mut port.mii_status);
         }
-        bond.active_slave = active_port(change, bond);
+        bond.active_slave = planned_active_port(change, bond);
     }
     bonds
 }
 
 /// Derives the MII status from the carrier, unless it is known and the link's state stays.
-fn update_status(
+fn update_mii_status(
     change: &Change<'_>,
     links: &Links<'_>,
     name: &str,
@@ -231,7 +234,9 @@ fn primary_port<'a>(files: &Files<'a>, bond: &str) -> Option<&'a str> {
     files.details(bond)?.bond_primary.as_deref()
 }
 
-fn active_port(change: &Change<'_>, bond: &Bond) -> Option<IfaceName> {
+/// Predicts a bond's active port, preferring one that is up, then the primary, then the current
+/// one. Returns `None` in modes without an active port.
+fn planned_active_port(change: &Change<'_>, bond: &Bond) -> Option<IfaceName> {
     let name = bond.name.as_str();
     let primary = primary_port(&change.next, name);
     let keeps_primary = primary == primary_port(&change.current, name);

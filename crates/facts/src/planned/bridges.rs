@@ -20,7 +20,7 @@ pub(super) fn plan<'a>(
     links: &mut Links<'a>,
 ) -> Option<BTreeMap<&'a str, Bridge>> {
     for (name, link) in &mut links.by_name {
-        update_link(change, name, link);
+        update_bridge_attributes(change, name, link);
     }
 
     let before = vlans_by_parent(change.running.links.values().copied());
@@ -37,8 +37,8 @@ pub(super) fn plan<'a>(
             name: Some(link.name.clone()),
             operstate: link.operstate.clone(),
             vlan_filtering: link.vlan_filtering,
-            vlans: running.map_or_else(default_table, |before| before.vlans.clone()),
-            ports: ports(change, links, link, &mut budget)?,
+            vlans: running.map_or_else(default_vlan_table, |before| before.vlans.clone()),
+            ports: planned_ports(change, links, link, &mut budget)?,
             seen: running.and_then(|before| before.seen.clone()),
         };
 
@@ -52,14 +52,18 @@ pub(super) fn plan<'a>(
             let none = BTreeSet::new();
             let before = before.get(name).unwrap_or(&none);
             let after = after.get(name).unwrap_or(&none);
-            bridge.vlans = bridge.vlans.map(|own| own_vlans(&own, before, after));
+            bridge.vlans = bridge
+                .vlans
+                .map(|own| planned_self_vlans(&own, before, after));
         }
         bridges.insert(name, bridge);
     }
     Some(bridges)
 }
 
-pub(super) fn listed(bridges: BTreeMap<&str, Bridge>, running: &[Bridge]) -> Vec<Bridge> {
+/// Lists the planned bridges in the order of the running ones, followed by the new ones and the
+/// nameless placeholder.
+pub(super) fn in_running_order(bridges: BTreeMap<&str, Bridge>, running: &[Bridge]) -> Vec<Bridge> {
     let names = running.iter().filter_map(|bridge| bridge.name.as_ref());
     let mut listed = in_order(bridges, names.map(IfaceName::as_str));
     listed.extend(
@@ -71,7 +75,9 @@ pub(super) fn listed(bridges: BTreeMap<&str, Bridge>, running: &[Bridge]) -> Vec
     listed
 }
 
-fn update_link(change: &Change<'_>, name: &str, link: &mut Link) {
+/// Predicts a link's VLAN filtering and STP setting if it is a bridge, and its port state if it is
+/// a bridge port.
+fn update_bridge_attributes(change: &Change<'_>, name: &str, link: &mut Link) {
     if change.next.is_bridge(name) {
         let is_aware =
             change.strict_setting(name, |details| details.vlan_aware, link.vlan_filtering);
@@ -106,7 +112,9 @@ fn update_link(change: &Change<'_>, name: &str, link: &mut Link) {
     }
 }
 
-fn ports(
+/// Predicts a bridge's ports with their VLANs. Returns `None` if their VLAN ranges exceed `budget`,
+/// which is reduced by those used.
+fn planned_ports(
     change: &Change<'_>,
     links: &Links<'_>,
     bridge: &Link,
@@ -116,7 +124,7 @@ fn ports(
     let is_aware = bridge.vlan_filtering == Some(true);
     let running = change.running.bridges.get(name);
     let was_aware = running.is_some_and(|before| before.vlan_filtering == Some(true));
-    let inherited = merged(vids(&change.next, name));
+    let inherited = merge_spans(bridge_vids(&change.next, name));
 
     let mut ports = BTreeMap::new();
     for &port in links.ports(name) {
@@ -124,11 +132,12 @@ fn ports(
         let before = change.running.bridge_ports.get(port).copied();
         let before = before.filter(|_| change.running.master(port) == Some(name));
         let is_listed = change.next.masters.get(port) == Some(&name);
-        let is_kept = !is_aware || !is_listed || (was_aware && has_own_table(change, name, port));
+        let is_kept =
+            !is_aware || !is_listed || (was_aware && has_scripted_vlan_table(change, name, port));
         let vlans = match before {
             Some(before) if is_kept => before.vlans.clone(),
-            _ if is_aware && is_listed => port_table(change, name, port, &inherited),
-            _ => default_table(),
+            _ if is_aware && is_listed => planned_port_vlans(change, name, port, &inherited),
+            _ => default_vlan_table(),
         };
 
         *budget = budget.checked_sub(vlans.as_ref().map_or(0, Vec::len))?;
@@ -145,28 +154,28 @@ fn ports(
 }
 
 /// Whether something other than the known options may have set the port's VLANs.
-fn has_own_table(change: &Change<'_>, bridge: &str, port: &str) -> bool {
+fn has_scripted_vlan_table(change: &Change<'_>, bridge: &str, port: &str) -> bool {
     let (next, current) = (&change.next, &change.current);
-    let has_vids = !vids(next, bridge).is_empty() || !vids(next, port).is_empty();
+    let has_vids = !bridge_vids(next, bridge).is_empty() || !bridge_vids(next, port).is_empty();
     let is_scripted = (next.is_opaque(bridge) || next.is_opaque(port)) && !has_vids;
-    let keeps_vids =
-        vids(next, bridge) == vids(current, bridge) && vids(next, port) == vids(current, port);
+    let keeps_vids = bridge_vids(next, bridge) == bridge_vids(current, bridge)
+        && bridge_vids(next, port) == bridge_vids(current, port);
     (next.hooked_tables.contains(port) || is_scripted) && keeps_vids
 }
 
 /// Returns the `bridge-vids` of a stanza.
-fn vids<'a>(files: &Files<'a>, name: &str) -> &'a [VlanSpan] {
+fn bridge_vids<'a>(files: &Files<'a>, name: &str) -> &'a [VlanSpan] {
     files
         .stanza(name)
         .map_or(&[], |stanza| stanza.vids.as_slice())
 }
 
 /// The table that the kernel gives to a new bridge or port.
-fn default_table() -> Option<Vec<VlanRange>> {
-    Some(vec![native(VlanId::new(1).ok()?)])
+fn default_vlan_table() -> Option<Vec<VlanRange>> {
+    Some(vec![native_vlan(VlanId::new(1).ok()?)])
 }
 
-fn native(id: VlanId) -> VlanRange {
+fn native_vlan(id: VlanId) -> VlanRange {
     VlanRange {
         first: id,
         last: id,
@@ -175,7 +184,7 @@ fn native(id: VlanId) -> VlanRange {
     }
 }
 
-fn tagged(first: VlanId, last: VlanId) -> VlanRange {
+fn tagged_range(first: VlanId, last: VlanId) -> VlanRange {
     VlanRange {
         first,
         last,
@@ -185,7 +194,7 @@ fn tagged(first: VlanId, last: VlanId) -> VlanRange {
 }
 
 /// Returns the spans as sorted, disjoint ranges.
-fn merged(spans: &[VlanSpan]) -> Vec<VlanRange> {
+fn merge_spans(spans: &[VlanSpan]) -> Vec<VlanRange> {
     let mut spans: Vec<&VlanSpan> = spans
         .iter()
         .filter(|span| span.first <= span.last)
@@ -198,15 +207,16 @@ fn merged(spans: &[VlanSpan]) -> Vec<VlanRange> {
             Some(last) if span.first.get() <= last.last.get() + 1 => {
                 last.last = last.last.max(span.last);
             }
-            _ => ranges.push(tagged(span.first, span.last)),
+            _ => ranges.push(tagged_range(span.first, span.last)),
         }
     }
     ranges
 }
 
-/// Follows `_apply_bridge_vlan_aware_port_settings_all` in ifupdown2's bridge.py. Without
-/// `bridge-vids`, a port has only its untagged VLAN.
-fn port_table(
+/// Predicts the VLANs of a port of a VLAN-aware bridge, like
+/// `_apply_bridge_vlan_aware_port_settings_all` in ifupdown2's bridge.py. Without `bridge-vids`, a
+/// port has only its untagged VLAN.
+fn planned_port_vlans(
     change: &Change<'_>,
     bridge: &str,
     port: &str,
@@ -214,10 +224,10 @@ fn port_table(
 ) -> Option<Vec<VlanRange>> {
     let details = change.next.details(port);
     if let Some(access) = details.and_then(|details| details.access) {
-        return Some(vec![native(access)]);
+        return Some(vec![native_vlan(access)]);
     }
 
-    let own = merged(vids(&change.next, port));
+    let own = merge_spans(bridge_vids(&change.next, port));
     let ranges = if own.is_empty() {
         inherited
     } else {
@@ -231,14 +241,14 @@ fn port_table(
         .iter()
         .find_map(|name| change.next.details(name)?.pvid);
     let pvid = pvid.or(VlanId::new(1).ok())?;
-    let mut table = without(ranges, &BTreeSet::from([pvid]));
-    table.push(native(pvid));
+    let mut table = without_vlans(ranges, &BTreeSet::from([pvid]));
+    table.push(native_vlan(pvid));
     table.sort_by_key(|range| range.first);
     Some(table)
 }
 
 /// Cuts the VLANs `ids` out of the ranges.
-fn without(ranges: &[VlanRange], ids: &BTreeSet<VlanId>) -> Vec<VlanRange> {
+fn without_vlans(ranges: &[VlanRange], ids: &BTreeSet<VlanId>) -> Vec<VlanRange> {
     let mut rest = Vec::new();
     for range in ranges.iter().filter(|range| range.first <= range.last) {
         let mut keep = |first: u64, last: u64| {
@@ -263,6 +273,7 @@ fn without(ranges: &[VlanRange], ids: &BTreeSet<VlanId>) -> Vec<VlanRange> {
     rest
 }
 
+/// Groups the ids of the VLAN interfaces by their parent interface.
 fn vlans_by_parent<'a>(
     links: impl Iterator<Item = &'a Link>,
 ) -> BTreeMap<&'a str, BTreeSet<VlanId>> {
@@ -275,8 +286,9 @@ fn vlans_by_parent<'a>(
     vlans
 }
 
-/// ifupdown2 adds a bridge itself to the VLAN of each of its VLAN interfaces.
-fn own_vlans(
+/// Predicts the VLANs of the bridge itself, which ifupdown2 adds to the VLAN of each of its VLAN
+/// interfaces. `before` and `after` are the ids of those interfaces.
+fn planned_self_vlans(
     own: &[VlanRange],
     before: &BTreeSet<VlanId>,
     after: &BTreeSet<VlanId>,
@@ -286,12 +298,12 @@ fn own_vlans(
         gone.remove(&range.first);
     }
 
-    let mut ranges = without(own, &gone);
+    let mut ranges = without_vlans(own, &gone);
     for &id in after {
         let at = own.partition_point(|range| range.last < id);
         let is_new = own.get(at).is_none_or(|range| range.first > id);
         if is_new {
-            ranges.push(tagged(id, id));
+            ranges.push(tagged_range(id, id));
         }
     }
 

@@ -61,32 +61,37 @@ impl fmt::Display for Doubt {
     }
 }
 
+/// Returns the changed options that might do harm although the predicted state does not show it.
 pub(super) fn find(
     change: &Change<'_>,
     links: &Links<'_>,
     bonds: &BTreeMap<&str, Bond>,
 ) -> Vec<Doubt> {
     let mut doubts = changed_options(change);
-    doubts.extend(rival_gateways(change));
-    doubts.extend(rival_networks(change, links));
+    doubts.extend(competing_gateways(change));
+    doubts.extend(competing_networks(change, links));
 
     for (name, kind) in &change.next.up {
-        doubts.extend(other_ovs_type(change, name));
+        doubts.extend(ovs_type_change(change, name));
         if *kind == Kind::Bridge {
-            doubts.extend(spanning_tree(change, links, name));
+            doubts.extend(spanning_tree_change(change, links, name));
         }
         if let Some(bond) = bonds.get(name) {
             doubts.extend(lost_monitoring(change, bond));
-            doubts.extend(other_balancing(change, bond));
-            doubts.extend(other_primary(change, bond));
+            doubts.extend(balancing_mode_change(change, bond));
+            doubts.extend(failover_to_new_primary(change, bond));
         }
     }
     doubts
 }
 
-/// Compares the options that are not judged. Their order and their place in the files do not count.
+/// Returns a warning for each added, changed or removed option whose effect is not predicted. Order
+/// and place in the files do not count.
 fn changed_options(change: &Change<'_>) -> Vec<Doubt> {
-    let (before, after) = (unjudged(&change.current), unjudged(&change.next));
+    let (before, after) = (
+        unjudged_options(&change.current),
+        unjudged_options(&change.next),
+    );
     let mut doubts = Vec::new();
 
     let mut replaced = BTreeSet::new();
@@ -115,7 +120,8 @@ fn changed_options(change: &Change<'_>) -> Vec<Doubt> {
     doubts
 }
 
-fn unjudged<'a>(files: &Files<'a>) -> BTreeSet<(&'a str, &'a ConfOption)> {
+/// Returns the applied options whose effect is not predicted, each with its interface.
+fn unjudged_options<'a>(files: &Files<'a>) -> BTreeSet<(&'a str, &'a ConfOption)> {
     let mut options = BTreeSet::new();
     for &(name, interface) in &files.applied {
         if let Some(details) = &interface.details {
@@ -137,11 +143,11 @@ fn has_option(link: &Link, option: &ConfOption) -> Option<bool> {
 }
 
 /// Returns the new gateways that have the same address family and metric as another one.
-fn rival_gateways(change: &Change<'_>) -> Vec<Doubt> {
-    let before = gateways(&change.current);
+fn competing_gateways(change: &Change<'_>) -> Vec<Doubt> {
+    let before = gateways_by_family_and_metric(&change.current);
     let mut doubts = Vec::new();
 
-    for (slot, rivals) in gateways(&change.next) {
+    for (slot, rivals) in gateways_by_family_and_metric(&change.next) {
         for rival in &rivals {
             let is_new = before.get(&slot).is_none_or(|old| !old.contains(rival));
             if is_new && rivals.len() > 1 {
@@ -157,7 +163,9 @@ fn rival_gateways(change: &Change<'_>) -> Vec<Doubt> {
 type Slot = (bool, Option<u32>);
 
 /// Returns the gateways of the main table, each with its interface.
-fn gateways<'a>(files: &Files<'a>) -> BTreeMap<Slot, BTreeSet<(&'a str, core::net::IpAddr)>> {
+fn gateways_by_family_and_metric<'a>(
+    files: &Files<'a>,
+) -> BTreeMap<Slot, BTreeSet<(&'a str, core::net::IpAddr)>> {
     let mut slots: BTreeMap<Slot, BTreeSet<_>> = BTreeMap::new();
     for &(name, interface) in &files.applied {
         if files.masters.contains_key(name) {
@@ -175,11 +183,11 @@ fn gateways<'a>(files: &Files<'a>) -> BTreeMap<Slot, BTreeSet<(&'a str, core::ne
 }
 
 /// Returns the addresses that connect an interface to a network that another interface has too.
-fn rival_networks(change: &Change<'_>, links: &Links<'_>) -> Vec<Doubt> {
+fn competing_networks(change: &Change<'_>, links: &Links<'_>) -> Vec<Doubt> {
     let mut networks: BTreeMap<_, BTreeMap<&str, _>> = BTreeMap::new();
     for (&name, link) in &links.by_name {
-        for address in addresses::global(link) {
-            if let Some(network) = addresses::network(address) {
+        for address in addresses::global_addresses(link) {
+            if let Some(network) = addresses::connected_network(address) {
                 let members = networks.entry(network).or_default();
                 members.insert(name, address.address);
             }
@@ -190,8 +198,10 @@ fn rival_networks(change: &Change<'_>, links: &Links<'_>) -> Vec<Doubt> {
     for (network, members) in networks {
         for (name, address) in &members {
             let running = change.running.link(name).into_iter();
-            let mut before = running.flat_map(addresses::global);
-            if members.len() > 1 && !before.any(|old| addresses::network(old) == Some(network)) {
+            let mut before = running.flat_map(addresses::global_addresses);
+            if members.len() > 1
+                && !before.any(|old| addresses::connected_network(old) == Some(network))
+            {
                 let option =
                     ConfOption::new("address", format!("{address}/{}", network.prefix_len()));
                 doubts.push(Doubt::new(name, option, DoubtKind::RivalRoute));
@@ -201,8 +211,8 @@ fn rival_networks(change: &Change<'_>, links: &Links<'_>) -> Vec<Doubt> {
     doubts
 }
 
-/// Notices a port of Open vSwitch with another type. The prediction keeps its running device.
-fn other_ovs_type(change: &Change<'_>, name: &str) -> Option<Doubt> {
+/// Warns if an Open vSwitch port changes its type. The prediction keeps its running device.
+fn ovs_type_change(change: &Change<'_>, name: &str) -> Option<Doubt> {
     let before = change.current.details(name)?.ovs.kind.as_ref()?;
     let after = change.next.details(name)?.ovs.kind.as_ref()?;
 
@@ -210,7 +220,8 @@ fn other_ovs_type(change: &Change<'_>, name: &str) -> Option<Doubt> {
     (before != after).then(|| Doubt::new(name, option, DoubtKind::Added))
 }
 
-fn spanning_tree(change: &Change<'_>, links: &Links<'_>, bridge: &str) -> Option<Doubt> {
+/// Warns if the change turns STP on or off on a bridge that has ports.
+fn spanning_tree_change(change: &Change<'_>, links: &Links<'_>, bridge: &str) -> Option<Doubt> {
     let before = change.running.link(bridge).is_some_and(|link| link.stp);
     let after = links.get(bridge)?.stp;
     if before == after || change.next.ports(bridge).is_empty() {
@@ -221,6 +232,7 @@ fn spanning_tree(change: &Change<'_>, links: &Links<'_>, bridge: &str) -> Option
     Some(Doubt::new(bridge, option, DoubtKind::SpanningTree))
 }
 
+/// Warns if the change turns off both MII and ARP monitoring of a bond.
 fn lost_monitoring(change: &Change<'_>, bond: &Bond) -> Option<Doubt> {
     let name = bond.name.as_str();
     let running = change.running.bonds.get(name)?;
@@ -236,8 +248,9 @@ fn is_monitored(bond: &Bond) -> bool {
     bond.mii_polling_ms > Some(0) || bond.arp_polling_ms > Some(0)
 }
 
-/// Notices a change between the modes that give the same paths, but need different switches.
-fn other_balancing(change: &Change<'_>, bond: &Bond) -> Option<Doubt> {
+/// Warns if a bond changes between load-balancing modes, which give the same paths but need
+/// different switch settings.
+fn balancing_mode_change(change: &Change<'_>, bond: &Bond) -> Option<Doubt> {
     let name = bond.name.as_str();
     let before = change.running.bonds.get(name)?.mode.as_ref()?;
     let after = bond.mode.as_ref()?;
@@ -255,7 +268,8 @@ fn is_balancing(mode: &BondMode) -> bool {
     matches!(mode, BalanceRr | BalanceXor | BalanceTlb | BalanceAlb)
 }
 
-fn other_primary(change: &Change<'_>, bond: &Bond) -> Option<Doubt> {
+/// Warns if `bond-primary` makes another port the bond's active one.
+fn failover_to_new_primary(change: &Change<'_>, bond: &Bond) -> Option<Doubt> {
     let name = bond.name.as_str();
     let primary = change.next.details(name)?.bond_primary.as_ref()?;
     let before = change.running.bonds.get(name)?.active_slave.as_ref()?;

@@ -60,6 +60,8 @@ pub(super) struct Files<'a> {
 }
 
 impl<'a> Files<'a> {
+    /// Works out which interfaces the configuration brings up at boot, in which order, and with
+    /// which ports and addresses.
     pub(super) fn new(configuration: &'a Configuration, running: &Index<'a>) -> Self {
         let mut files = Self {
             is_predictable: !configuration.is_incomplete,
@@ -86,7 +88,7 @@ impl<'a> Files<'a> {
             let is_idle_alias =
                 interface.name.contains(':') && !starts_all && !starts_at_boot(interface);
             if interface.has_stanza && files.up.contains_key(name) && !is_idle_alias {
-                files.apply(name, interface, running);
+                files.apply_stanza(name, interface, running);
             }
         }
 
@@ -128,6 +130,8 @@ impl<'a> Files<'a> {
         self.addresses.get(name).map_or(&[], Vec::as_slice)
     }
 
+    /// Whether the configuration creates this virtual interface, as opposed to configuring an
+    /// existing device.
     pub(super) fn creates(&self, name: &str) -> bool {
         self.up
             .get(name)
@@ -138,6 +142,8 @@ impl<'a> Files<'a> {
         self.ports.get(name).map_or(&[], Vec::as_slice)
     }
 
+    /// Indexes a stanza under the kernel's name for its interface, with its bond master and veth
+    /// peer. Aliases are skipped.
     fn add_stanza(&mut self, name: &'a str, interface: &'a Interface, running: &Index<'a>) {
         if interface.name.contains(':') {
             return;
@@ -155,7 +161,8 @@ impl<'a> Files<'a> {
         }
     }
 
-    fn kind(&self, name: &'a str, running: &Index<'a>) -> Kind<'a> {
+    /// Determines the kind of an interface from its stanza, its name and the running link.
+    fn interface_kind(&self, name: &'a str, running: &Index<'a>) -> Kind<'a> {
         let (stanza, details) = (self.stanza(name), self.details(name));
         let link = running.link(name);
         match details.and_then(|details| details.ovs.kind.as_ref()) {
@@ -183,11 +190,13 @@ impl<'a> Files<'a> {
         } else if stanza.is_some_and(|stanza| stanza.bond.is_some()) {
             Kind::Bond
         } else {
-            self.vlan(name, running).unwrap_or(Kind::Existing)
+            self.vlan_kind(name, running).unwrap_or(Kind::Existing)
         }
     }
 
-    fn vlan(&self, name: &'a str, running: &Index<'a>) -> Option<Kind<'a>> {
+    /// Returns the parent and id of a VLAN interface, from its stanza or a name such as `bond0.30`.
+    /// Returns `None` for other interfaces.
+    fn vlan_kind(&self, name: &'a str, running: &Index<'a>) -> Option<Kind<'a>> {
         let declared = self.stanza(name).and_then(|stanza| stanza.vlan.as_ref());
         let by_name = name.rsplit_once('.');
         let id = declared.and_then(|vlan| vlan.id);
@@ -215,7 +224,7 @@ impl<'a> Files<'a> {
             return self.up.contains_key(name);
         }
 
-        let kind = self.kind(name, running);
+        let kind = self.interface_kind(name, running);
         let exists = match kind {
             Kind::Existing => running.link(name).is_some(),
             Kind::OvsOnly => true,
@@ -231,7 +240,7 @@ impl<'a> Files<'a> {
             return false;
         }
 
-        self.add_ports(name, kind, running, depth);
+        self.bring_up_ports(name, kind, running, depth);
         self.up.insert(name, kind);
         self.order.push(name);
 
@@ -254,7 +263,8 @@ impl<'a> Files<'a> {
         true
     }
 
-    fn add_ports(&mut self, name: &'a str, kind: Kind<'a>, running: &Index<'a>, depth: usize) {
+    /// Brings up the ports of a bond or bridge and records their master, or lists them as missing.
+    fn bring_up_ports(&mut self, name: &'a str, kind: Kind<'a>, running: &Index<'a>, depth: usize) {
         let Some(stanza) = self.stanza(name) else {
             return;
         };
@@ -287,7 +297,8 @@ impl<'a> Files<'a> {
         }
     }
 
-    fn apply(&mut self, name: &'a str, interface: &'a Interface, running: &Index<'a>) {
+    /// Records the addresses of a stanza that comes up, and the effects of its hooks.
+    fn apply_stanza(&mut self, name: &'a str, interface: &'a Interface, running: &Index<'a>) {
         self.applied.push((name, interface));
         let addresses = self.addresses.entry(name).or_default();
         let Some(details) = &interface.details else {

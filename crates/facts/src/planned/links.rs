@@ -70,6 +70,7 @@ impl<'a> OvsNames<'a> {
     }
 }
 
+/// Predicts which links exist after the change, with their MTUs and masters.
 pub(super) fn plan<'a>(change: &Change<'a>, ovs: Option<&Ovs>) -> Links<'a> {
     let mut links = Links::default();
     for &name in &change.next.order {
@@ -83,7 +84,7 @@ pub(super) fn plan<'a>(change: &Change<'a>, ovs: Option<&Ovs>) -> Links<'a> {
 
     let in_ovs = ovs.map(OvsNames::new).unwrap_or_default();
     let hooked = hooked_with_lower_links(change);
-    carry_over(change, &mut links, &hooked, &in_ovs);
+    keep_unconfigured_links(change, &mut links, &hooked, &in_ovs);
     assign_masters(change, &mut links, &hooked, &in_ovs);
     links
 }
@@ -144,6 +145,7 @@ fn set_down(link: &mut Link) {
     }
 }
 
+/// Predicts an interface's MTU from its options and from hooks that set it.
 fn planned_mtu(change: &Change<'_>, links: &Links<'_>, name: &str) -> Option<u32> {
     let running = links.mtu(name);
     let from_options = mtu_from_options(change, links, name, running);
@@ -159,7 +161,8 @@ fn planned_mtu(change: &Change<'_>, links: &Links<'_>, name: &str) -> Option<u32
     Some(from_hook)
 }
 
-/// Follows `process_mtu` in ifupdown2's address.py.
+/// Predicts an interface's MTU without regard to hooks, like `process_mtu` in ifupdown2's
+/// address.py.
 fn mtu_from_options(
     change: &Change<'_>,
     links: &Links<'_>,
@@ -211,6 +214,7 @@ fn is_ethernet_card(link: &Link) -> bool {
     link.kind.is_none() && link.link_type.as_deref() == Some("ether")
 }
 
+/// Gives the ports of a Linux or Open vSwitch bond the bond's MTU.
 fn pass_mtu_to_ports(change: &Change<'_>, links: &mut Links<'_>, name: &str, mtu: Option<u32>) {
     let ovs_mtu = change
         .next
@@ -233,7 +237,8 @@ fn pass_mtu_to_ports(change: &Change<'_>, links: &mut Links<'_>, name: &str, mtu
     }
 }
 
-/// Returns the interfaces that hooks mention, and what those that no stanza brings up rest on.
+/// Returns the interfaces that hooks mention. For those that no stanza brings up, it adds their
+/// ports and parents, recursively.
 fn hooked_with_lower_links<'a>(change: &Change<'a>) -> BTreeSet<&'a str> {
     let mut queue: Vec<&str> = change.next.hooked.iter().copied().collect();
     let mut hooked = BTreeSet::new();
@@ -251,7 +256,7 @@ fn hooked_with_lower_links<'a>(change: &Change<'a>) -> BTreeSet<&'a str> {
 }
 
 /// Adds the running links that the files do not bring up, unless they disappear.
-fn carry_over<'a>(
+fn keep_unconfigured_links<'a>(
     change: &Change<'a>,
     links: &mut Links<'a>,
     hooked: &BTreeSet<&str>,
@@ -294,7 +299,7 @@ fn carry_over<'a>(
     remove_orphans(change, links);
 }
 
-/// The kernel deletes a device together with its parent or peer.
+/// Removes the links whose parent or veth peer is gone, as the kernel does.
 fn remove_orphans(change: &Change<'_>, links: &mut Links<'_>) {
     let mut orphans = Vec::new();
     for (&name, link) in &links.by_name {
@@ -314,7 +319,7 @@ fn remove_orphans(change: &Change<'_>, links: &mut Links<'_>) {
 /// bridge and ports do not change.
 fn on_demand_bridges<'a>(change: &Change<'a>, links: &Links<'a>) -> BTreeSet<&'a str> {
     let mut bases: BTreeSet<&str> = change.next.order.iter().copied().collect();
-    bases.retain(|name| is_unchanged_base(change, links, name));
+    bases.retain(|name| is_unchanged_base_bridge(change, links, name));
 
     let mut bridges = BTreeSet::new();
     for &name in change.running.links.keys() {
@@ -337,7 +342,7 @@ fn on_demand_bridges<'a>(change: &Change<'a>, links: &Links<'a>) -> BTreeSet<&'a
 }
 
 /// Whether `name` is a bridge that is not VLAN-aware, and keeps its uplinks and all MTUs.
-fn is_unchanged_base(change: &Change<'_>, links: &Links<'_>, name: &str) -> bool {
+fn is_unchanged_base_bridge(change: &Change<'_>, links: &Links<'_>, name: &str) -> bool {
     let (next, running) = (&change.next, change.running);
     if !next.is_bridge(name) || !keeps_mtu(change, links, name) {
         return false;
@@ -371,6 +376,8 @@ fn is_taken_or_removed(change: &Change<'_>, port: &str) -> bool {
         || (change.current.creates(port) && !change.next.creates(port))
 }
 
+/// Sets each link's master after the change. A port that loses its master goes down unless it is
+/// configured, and a guest's port disappears.
 fn assign_masters<'a>(
     change: &Change<'a>,
     links: &mut Links<'a>,
@@ -390,7 +397,9 @@ fn assign_masters<'a>(
                 is_kernel.then_some(OVS_DATAPATH)
             }
             None if before == Some(OVS_DATAPATH) && !change.running.ovs_ports.is_empty() => None,
-            None => before.filter(|master| stays_port(change, links, hooked, name, master)),
+            None => {
+                before.filter(|master| keeps_running_master(change, links, hooked, name, master))
+            }
         };
 
         let has_left = before.is_some() && master.is_none();
@@ -412,7 +421,7 @@ fn assign_masters<'a>(
 }
 
 /// Whether a port stays in its running master, although the files do not list it there.
-fn stays_port(
+fn keeps_running_master(
     change: &Change<'_>,
     links: &Links<'_>,
     hooked: &BTreeSet<&str>,
@@ -450,7 +459,7 @@ pub(super) fn derive_carriers<'a>(change: &Change<'a>, links: &mut Links<'a>) {
             Some(parent) => vec![parent.as_str()],
             None => links.ports(name).to_vec(),
         };
-        if is_undisturbed(change, links, link, &lower) {
+        if has_unchanged_lower_links(change, links, link, &lower) {
             continue;
         }
 
@@ -463,7 +472,12 @@ pub(super) fn derive_carriers<'a>(change: &Change<'a>, links: &mut Links<'a>) {
 }
 
 /// Whether the link runs now, on the same lower links with the same carriers.
-fn is_undisturbed(change: &Change<'_>, links: &Links<'_>, link: &Link, lower: &[&str]) -> bool {
+fn has_unchanged_lower_links(
+    change: &Change<'_>,
+    links: &Links<'_>,
+    link: &Link,
+    lower: &[&str],
+) -> bool {
     let (running, name) = (change.running, link.name.as_str());
     let has_same_ports = || {
         lower.len() == running.ports(name).len()
@@ -479,6 +493,8 @@ fn is_undisturbed(change: &Change<'_>, links: &Links<'_>, link: &Link, lower: &[
             .all(|below| running.link(below).map(carrier) == links.get(below).map(carrier))
 }
 
+/// Returns whether enough `lower` links have a carrier to give this virtual link one, or `None` if
+/// unknown.
 fn derived_carrier(links: &Links<'_>, link: &Link, lower: &[&str]) -> Option<bool> {
     let needed = match (link.kind.as_deref(), &link.bond) {
         (_, Some(bond)) if bond.mode == Some(BondMode::Ieee8023ad) => {

@@ -94,7 +94,7 @@ pub fn plan(
     Some(Planned {
         links: in_order(links.by_name, names),
         bonds: in_order(bonds, running.bonds.iter().map(|bond| bond.name.as_str())),
-        bridges: bridges::listed(bridges, running.bridges),
+        bridges: bridges::in_running_order(bridges, running.bridges),
         ovs,
         routes,
         missing_ports: missing_ports
@@ -104,7 +104,8 @@ pub fn plan(
     })
 }
 
-/// Whether the files have a running global address, bond or bridge.
+/// Whether the configuration belongs to this node: it declares at least one of the running global
+/// addresses, bonds or bridges.
 fn describes_node(configuration: &Configuration, running: &Running<'_>) -> bool {
     let mut declared: BTreeSet<IpAddr> = BTreeSet::new();
     let mut masters = BTreeSet::new();
@@ -117,7 +118,7 @@ fn describes_node(configuration: &Configuration, running: &Running<'_>) -> bool 
 
     running.links.iter().any(|link| {
         (link.kind.is_some() && masters.contains(link.name.as_str()))
-            || addresses::global(link).any(|own| declared.contains(&own.address))
+            || addresses::global_addresses(link).any(|own| declared.contains(&own.address))
     })
 }
 

@@ -13,6 +13,8 @@ use crate::ovs::{
 
 type Ports<'a> = BTreeMap<&'a str, OvsPort>;
 
+/// Predicts the bridges and bonds of Open vSwitch after the change. Returns `None` if it neither
+/// runs nor is configured.
 pub(super) fn plan(change: &Change<'_>, running: Option<&Ovs>) -> Option<Ovs> {
     let next = &change.next;
     // Older agents do not report the options.
@@ -34,20 +36,20 @@ pub(super) fn plan(change: &Change<'_>, running: Option<&Ovs>) -> Option<Ovs> {
         let name = before.name.as_deref().unwrap_or_default();
         let is_foreign = next.hooked.contains(name) || !name.starts_with("vmbr");
         if let Some(ports) = declared.remove(name) {
-            bridges.push(bridge(change, name, ports, Some(before)));
+            bridges.push(planned_bridge(change, name, ports, Some(before)));
         } else if is_foreign && !change.current.creates(name) && !next.creates(name) {
             bridges.push(before.clone());
         }
     }
     for (name, ports) in declared {
-        bridges.push(bridge(change, name, ports, None));
+        bridges.push(planned_bridge(change, name, ports, None));
     }
 
     let bonds = match running {
         Some(ovs) => ovs.bonds.as_deref(),
         None => Some(&[][..]),
     };
-    let bonds = bonds.map(|before| self::bonds(change, &bridges, before));
+    let bonds = bonds.map(|before| self::planned_bonds(change, &bridges, before));
     Some(Ovs {
         bridges,
         bonds,
@@ -80,13 +82,14 @@ fn declared_bridges<'a>(change: &Change<'a>) -> BTreeMap<&'a str, Ports<'a>> {
         if let Some(bridge) = bridge
             && let Some(ports) = bridges.get_mut(bridge)
         {
-            ports.insert(name, port(change, name, &details.ovs));
+            ports.insert(name, planned_port(change, name, &details.ovs));
         }
     }
     bridges
 }
 
-fn bridge<'a>(
+/// Predicts a bridge from its declared `ports`, and keeps the running ports of guests and scripts.
+fn planned_bridge<'a>(
     change: &Change<'_>,
     name: &str,
     mut ports: Ports<'a>,
@@ -117,7 +120,8 @@ fn bridge<'a>(
     }
 }
 
-fn port(change: &Change<'_>, name: &str, conf: &ConfOvs) -> OvsPort {
+/// Predicts a port's interfaces and VLAN settings from its `ovs_` options.
+fn planned_port(change: &Change<'_>, name: &str, conf: &ConfOvs) -> OvsPort {
     let running = change.running.ovs_ports.get(name).copied();
     let kind = match conf.kind {
         Some(OvsType::Bridge | OvsType::IntPort) => Some(OvsInterfaceKind::Internal),
@@ -174,7 +178,7 @@ fn port(change: &Change<'_>, name: &str, conf: &ConfOvs) -> OvsPort {
     }
 }
 
-fn bonds(change: &Change<'_>, bridges: &[OvsBridge], running: &[OvsBond]) -> Vec<OvsBond> {
+fn planned_bonds(change: &Change<'_>, bridges: &[OvsBridge], running: &[OvsBond]) -> Vec<OvsBond> {
     let before: BTreeMap<&str, &OvsBond> = running
         .iter()
         .map(|bond| (bond.name.as_str(), bond))
@@ -184,7 +188,7 @@ fn bonds(change: &Change<'_>, bridges: &[OvsBridge], running: &[OvsBond]) -> Vec
     for port in bridges.iter().flat_map(|bridge| &bridge.ports) {
         if port.interfaces.len() > 1
             && let Some(name) = port.name.as_deref()
-            && let Some(planned) = bond(change, port, before.get(name).copied())
+            && let Some(planned) = planned_bond(change, port, before.get(name).copied())
         {
             bonds.insert(name, planned);
         }
@@ -192,7 +196,8 @@ fn bonds(change: &Change<'_>, bridges: &[OvsBridge], running: &[OvsBond]) -> Vec
     in_order(bonds, running.iter().map(|bond| bond.name.as_str()))
 }
 
-fn bond(change: &Change<'_>, port: &OvsPort, running: Option<&OvsBond>) -> Option<OvsBond> {
+/// Predicts the state of a bond. It keeps its running state if its members and LACP setting stay.
+fn planned_bond(change: &Change<'_>, port: &OvsPort, running: Option<&OvsBond>) -> Option<OvsBond> {
     let name = port.name.as_deref()?;
     let Some(details) = change.next.details(name) else {
         return running.cloned();

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ipnet::IpNet;
 
 use super::Change;
-use super::addresses::{global, network};
+use super::addresses::{connected_network, global_addresses};
 use super::files::{Files, Kind};
 use super::links::Links;
 use crate::interfaces::{ConfRoute, Interface};
@@ -27,7 +27,7 @@ impl<'a> Networks<'a> {
         let mut networks = Self::default();
         for link in links.filter(|link| link.admin_up != Some(false)) {
             let name = link.name.as_str();
-            for network in global(link).filter_map(network) {
+            for network in global_addresses(link).filter_map(connected_network) {
                 networks.interfaces.entry(network).or_default().insert(name);
                 networks.addressed.insert((name, network.addr().is_ipv6()));
             }
@@ -35,23 +35,26 @@ impl<'a> Networks<'a> {
         networks
     }
 
-    fn has(&self, interface: &str, network: IpNet) -> bool {
+    fn is_connected_to(&self, interface: &str, network: IpNet) -> bool {
         self.interfaces
             .get(&network)
             .is_some_and(|names| names.contains(interface))
     }
 
+    /// Whether the address is in one of the interface's directly connected networks.
     fn reaches(&self, interface: &str, address: IpAddr) -> bool {
-        prefixes(address).any(|network| self.has(interface, network))
+        enclosing_networks(address).any(|network| self.is_connected_to(interface, network))
     }
 
+    /// Returns an interface in the smallest connected network that contains the address.
     fn interface_for(&self, address: IpAddr) -> Option<&'a str> {
-        prefixes(address).find_map(|network| self.interfaces.get(&network)?.first().copied())
+        enclosing_networks(address)
+            .find_map(|network| self.interfaces.get(&network)?.first().copied())
     }
 }
 
 /// The networks that contain an address, the smallest first.
-fn prefixes(address: IpAddr) -> impl Iterator<Item = IpNet> {
+fn enclosing_networks(address: IpAddr) -> impl Iterator<Item = IpNet> {
     std::iter::successors(Some(IpNet::from(address)), IpNet::supernet)
 }
 
@@ -69,6 +72,8 @@ struct Planner<'a> {
     slots: BTreeSet<(IpNet, u32)>,
 }
 
+/// Predicts the main routing table: the running routes that survive the change, and those of new
+/// addresses, gateways and hooks.
 pub(super) fn plan(change: &Change<'_>, links: &Links<'_>, running: Option<&Routes>) -> Routes {
     let before = Networks::new(change.running.links.values().copied());
     let after = Networks::new(links.by_name.values());
@@ -190,7 +195,7 @@ fn default_route(interface: &Interface, gateway: IpAddr) -> Option<ConfRoute> {
         .flat_map(|details| &details.gateway_metrics);
     let last_metric = metrics.rfind(|(address, _)| *address == gateway);
     Some(ConfRoute {
-        destination: prefixes(gateway).last()?,
+        destination: enclosing_networks(gateway).last()?,
         gateway: Some(gateway),
         interface: None,
         metric: last_metric.map(|(_, metric)| *metric),
@@ -198,6 +203,8 @@ fn default_route(interface: &Interface, gateway: IpAddr) -> Option<ConfRoute> {
     })
 }
 
+/// Returns the destination, metric and next hop that the kernel gives a declared route on this
+/// interface.
 fn route_key(route: &ConfRoute, interface: &str) -> Option<RouteKey> {
     let default_metric = if route.destination.addr().is_ipv6() {
         1024
@@ -233,11 +240,11 @@ impl Planner<'_> {
         if self.declared.contains(&key) {
             return true;
         }
-        if self.was_declared.contains(&key) || !self.keeps_base(hop, is_v6) {
+        if self.was_declared.contains(&key) || !self.keeps_master_and_addresses(hop, is_v6) {
             return false;
         }
-        if hop.gateway.is_none() && self.before.has(name, destination) {
-            return self.after.has(name, destination);
+        if hop.gateway.is_none() && self.before.is_connected_to(name, destination) {
+            return self.after.is_connected_to(name, destination);
         }
 
         let next = &self.change.next;
@@ -262,7 +269,7 @@ impl Planner<'_> {
     }
 
     /// Whether the interface keeps the master and the addresses that a next hop rests on.
-    fn keeps_base(&self, hop: &NextHop, is_v6: bool) -> bool {
+    fn keeps_master_and_addresses(&self, hop: &NextHop, is_v6: bool) -> bool {
         let name = hop.interface.as_str();
         let master = self.links.get(name).and_then(|link| link.master.as_ref());
         let loses_addresses = self.before.addressed.contains(&(name, is_v6))
@@ -284,7 +291,7 @@ impl Planner<'_> {
 
     /// Adds the routes of the new addresses, or of all if the running table is not known.
     fn add_connected_routes(&self, table: &mut Vec<Route>, is_known: bool) {
-        let addresses = self.links.by_name.values().flat_map(global);
+        let addresses = self.links.by_name.values().flat_map(global_addresses);
         let peers: BTreeSet<IpAddr> = addresses.filter_map(|address| address.peer).collect();
 
         for (&destination, names) in &self.after.interfaces {
@@ -292,7 +299,7 @@ impl Planner<'_> {
             for link in names.iter().filter_map(|name| self.links.get(name)) {
                 let name = link.name.as_str();
                 let master = link.master.as_ref().map(IfaceName::as_str);
-                let is_running = self.before.has(name, destination)
+                let is_running = self.before.is_connected_to(name, destination)
                     && master == self.change.running.master(name);
                 // An IPv4 address has no such route on `lo`, or as a /32 without a peer.
                 let is_local = !is_v6
@@ -354,7 +361,7 @@ impl Planner<'_> {
 
             let mut destinations = lookup.destinations.clone();
             destinations.retain(|address| {
-                let route = prefixes(*address).find_map(|network| best.get(&network));
+                let route = enclosing_networks(*address).find_map(|network| best.get(&network));
                 route.is_none_or(|route| !route.next_hops.contains(hop))
             });
             if !destinations.is_empty() {
@@ -367,6 +374,8 @@ impl Planner<'_> {
         lookups
     }
 
+    /// Whether the change leaves the interface's state, master, addresses, gateways and hooks as
+    /// they are.
     fn is_untouched(&self, name: &str) -> bool {
         let (Some(before), Some(after)) = (self.change.running.link(name), self.links.get(name))
         else {
@@ -379,7 +388,7 @@ impl Planner<'_> {
             )
         });
         (before.admin_up, &before.master) == (after.admin_up, &after.master)
-            && global(before).eq(global(after))
+            && global_addresses(before).eq(global_addresses(after))
             && next == current
     }
 }

@@ -93,6 +93,7 @@ impl<'a> Index<'a> {
         self.vlan_of_altname(name).unwrap_or(name)
     }
 
+    /// Returns the kernel's name of the running VLAN interface that is written as `ALTNAME.ID`.
     fn vlan_of_altname(&self, name: &str) -> Option<&'a str> {
         let (parent, id) = name.split_once('.')?;
         let link = self.link(&format!("{}.{id}", self.altnames.get(parent)?))?;

@@ -143,7 +143,7 @@ fn describe_link(link: &Link) -> String {
     for part in parts.into_iter().flatten() {
         write!(text, " {part}").unwrap();
     }
-    for it in addresses::global(link) {
+    for it in addresses::global_addresses(link) {
         write!(text, " {}/{}", it.address, it.prefix_len.unwrap()).unwrap();
     }
     text

@@ -17,7 +17,7 @@ pub fn parse(text: &str) -> Parsed<CephNetworks> {
     let mut bad_lines = BadLines::default();
     let mut networks = CephNetworks::default();
     for line in lines(text) {
-        let Some((key, value)) = setting(line.text) else {
+        let Some((key, value)) = parse_setting(line.text) else {
             continue;
         };
         let named = match key.as_str() {
@@ -44,7 +44,7 @@ pub fn parse(text: &str) -> Parsed<CephNetworks> {
 /// Returns the addresses or host names in `mon_host`. An entry is `HOST`, `HOST:PORT` or
 /// `[v2:HOST:3300/0,v1:HOST:6789/0]`.
 pub fn monitor_hosts(text: &str) -> Vec<String> {
-    let settings = lines(text).filter_map(|line| setting(line.text));
+    let settings = lines(text).filter_map(|line| parse_setting(line.text));
     let lists = settings.filter_map(|(key, value)| (key == "mon_host").then_some(value));
 
     let mut hosts: Vec<String> = Vec::new();
@@ -70,7 +70,7 @@ fn host_of(word: &str) -> &str {
 }
 
 /// Splits a line into its normalised key and its value.
-fn setting(line: &str) -> Option<(String, &str)> {
+fn parse_setting(line: &str) -> Option<(String, &str)> {
     let (key, value) = line.split(['#', ';']).next()?.split_once('=')?;
     Some((key.trim().replace([' ', '-'], "_"), value))
 }

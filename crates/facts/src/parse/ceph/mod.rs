@@ -26,7 +26,7 @@ pub fn parse(text: &str) -> Result<Ceph, Unreadable> {
     if text.trim_start().starts_with("[{") || text.trim() == "[]" {
         let osds: Vec<OsdInfo> = Unreadable::unless_json(text)?;
         return Ok(Ceph {
-            osds_down: Some(osds.iter().filter_map(OsdInfo::down).collect()),
+            osds_down: Some(osds.iter().filter_map(OsdInfo::as_down_osd).collect()),
             ..Ceph::default()
         });
     }
@@ -45,7 +45,7 @@ pub fn parse(text: &str) -> Result<Ceph, Unreadable> {
         .any(|kind| answer.contains_key(*kind));
     let ceph = if is_list {
         NodeList::deserialize(Value::Object(answer)).map(|list| Ceph {
-            daemons: Some(list.daemons()),
+            daemons: Some(list.into_daemons()),
             ..Ceph::default()
         })
     } else {
@@ -108,7 +108,7 @@ impl OsdInfo {
     }
 
     /// Returns the OSD if it is down although it should run.
-    fn down(&self) -> Option<DownOsd> {
+    fn as_down_osd(&self) -> Option<DownOsd> {
         let is_out = self.r#in == 0;
         let should_run = (!is_out || self.has_state("autoout"))
             && !self.has_state("new")
@@ -151,7 +151,7 @@ impl fmt::Display for DaemonId {
 }
 
 impl NodeList {
-    fn daemons(self) -> Vec<Daemon> {
+    fn into_daemons(self) -> Vec<Daemon> {
         let mut daemons = Vec::new();
         for (kind, hosts) in [
             (DaemonKind::Mon, self.mon),

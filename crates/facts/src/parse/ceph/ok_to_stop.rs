@@ -16,14 +16,14 @@ pub fn parse(what: DaemonKind, text: &str) -> Result<OkToStop, Unreadable> {
     let mut lines = text.lines().map(str::trim);
     let error = lines.find(|line| line.starts_with("Error "));
     let answer = if what == DaemonKind::Osd {
-        OkToStopJson::read(text)?
+        OkToStopJson::find_in_output(text)?
     } else {
-        named(&what, text)
+        parse_plain_text_approval(&what, text)
     };
     let ok = match (error.and_then(|error| error.split(':').next()), &answer) {
         (Some("Error EBUSY"), _) => Some(false),
         (Some("Error EAGAIN"), _) => None,
-        (None, Some(answer)) => Some(answer.is_yes()),
+        (None, Some(answer)) => Some(answer.allows_stop()),
         (Some(_) | None, _) => return Err(Unreadable::complaint(error.unwrap_or(text))),
     };
     let answer = answer.unwrap_or_default();
@@ -37,8 +37,8 @@ pub fn parse(what: DaemonKind, text: &str) -> Result<OkToStop, Unreadable> {
     })
 }
 
-/// The JSON answer for OSDs (src/mgr/DaemonServer.cc). For other daemons, `named` fills in only the
-/// verdict and the ids.
+/// The JSON answer for OSDs (src/mgr/DaemonServer.cc). For other daemons, the parser fills in only
+/// the verdict and the ids.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct OkToStopJson {
@@ -53,7 +53,7 @@ struct OkToStopJson {
 
 impl OkToStopJson {
     /// Parses the JSON object in the text. An error line may follow it.
-    fn read(text: &str) -> Result<Option<Self>, Unreadable> {
+    fn find_in_output(text: &str) -> Result<Option<Self>, Unreadable> {
         let json = text.find('{').and_then(|at| text.get(at..));
         let answer = json.and_then(|json| Deserializer::from_str(json).into_iter().next());
         answer
@@ -61,7 +61,9 @@ impl OkToStopJson {
             .map_err(|error| Unreadable::from_json(text, &error))
     }
 
-    fn is_yes(&self) -> bool {
+    /// Whether Ceph says that the daemons can stop, and lists no placement group that contradicts
+    /// it.
+    fn allows_stop(&self) -> bool {
         let against = [
             &self.bad_no_pool_pgs,
             &self.bad_already_inactive,
@@ -75,7 +77,7 @@ impl OkToStopJson {
 /// Parses a positive answer. For monitors it is
 /// `quorum should be preserved (a,b) after stopping [c]`. For MDS it is
 /// `should be safe to stop [pve-01]`, where the id may also be `mds.pve-01`.
-fn named(what: &DaemonKind, text: &str) -> Option<OkToStopJson> {
+fn parse_plain_text_approval(what: &DaemonKind, text: &str) -> Option<OkToStopJson> {
     let (begin, before_ids) = match what {
         DaemonKind::Mon => ("quorum should be preserved (", "after stopping "),
         _ => ("should be safe to stop", "should be safe to stop"),

@@ -87,18 +87,18 @@ pub fn is_read(key: &str) -> bool {
         || SINGLE_DEVICES.contains(&key)
         || key == "rootfs"
         || key.starts_with(IP_CONFIG)
-        || numbered(key).is_some()
+        || device_key_prefix(key).is_some()
 }
 
 /// Returns the prefix of a disk, network card or device key: `scsi` for `scsi0`.
-fn numbered(key: &str) -> Option<&str> {
+fn device_key_prefix(key: &str) -> Option<&str> {
     let word = key.trim_end_matches(|sign: char| sign.is_ascii_digit());
     let known = word == "net" || DISKS.contains(&word) || DEVICES.contains(&word);
     (known && word.len() < key.len()).then_some(word)
 }
 
-fn is_disk(key: &str) -> bool {
-    key == "rootfs" || numbered(key).is_some_and(|word| DISKS.contains(&word))
+fn is_disk_key(key: &str) -> bool {
+    key == "rootfs" || device_key_prefix(key).is_some_and(|word| DISKS.contains(&word))
 }
 
 /// One line of a section.
@@ -117,6 +117,7 @@ struct Sections<'a> {
 }
 
 impl<'a> Sections<'a> {
+    /// Sorts the lines of a guest's file into current settings, pending changes and snapshots.
     fn split(text: &'a str) -> Self {
         let mut sections = Self::default();
         let mut section = None;
@@ -145,7 +146,7 @@ impl<'a> Sections<'a> {
     }
 
     /// Returns the current entries with the pending changes applied.
-    fn next_start(&self) -> Vec<Entry<'a>> {
+    fn with_pending_applied(&self) -> Vec<Entry<'a>> {
         let deleted = value_of(&self.pending, "delete").unwrap_or_default();
         let mut changed = BTreeSet::from_iter(deleted.split([',', ';', ' ', '!']));
         changed.extend(self.pending.iter().map(|entry| entry.key));
@@ -166,17 +167,25 @@ fn value_of<'a>(entries: &[Entry<'a>], key: &str) -> Option<&'a str> {
 pub fn parse(kind: &GuestKind, text: &str) -> Parsed<GuestConfig> {
     let sections = Sections::split(text);
     let mut bad_lines = BadLines::default();
-    let mut config = configuration(kind, &sections.current, &mut bad_lines);
+    let mut config = build_config(kind, &sections.current, &mut bad_lines);
 
     if !sections.pending.is_empty() {
         // The changes are also read alone, so that each bad line is reported once.
-        configuration(kind, &sections.pending, &mut bad_lines);
-        let next = configuration(kind, &sections.next_start(), &mut BadLines::default());
+        build_config(kind, &sections.pending, &mut bad_lines);
+        let next = build_config(
+            kind,
+            &sections.with_pending_applied(),
+            &mut BadLines::default(),
+        );
         config.pending = (next != config).then(|| Box::new(next));
     }
 
-    for entry in sections.snapshots.iter().filter(|entry| is_disk(entry.key)) {
-        let disk = disk(entry.key, entry.value, kind);
+    for entry in sections
+        .snapshots
+        .iter()
+        .filter(|entry| is_disk_key(entry.key))
+    {
+        let disk = parse_disk(entry.key, entry.value, kind);
         if !config.snapshot_disks.contains(&disk) {
             push_limited(&mut config.snapshot_disks, disk, entry.line, &mut bad_lines);
         }
@@ -184,10 +193,10 @@ pub fn parse(kind: &GuestKind, text: &str) -> Parsed<GuestConfig> {
     bad_lines.with(config)
 }
 
-fn configuration(kind: &GuestKind, entries: &[Entry<'_>], bad_lines: &mut BadLines) -> GuestConfig {
+fn build_config(kind: &GuestKind, entries: &[Entry<'_>], bad_lines: &mut BadLines) -> GuestConfig {
     let mut config = GuestConfig::default();
     for &entry in entries {
-        apply(&mut config, kind, entry, bad_lines);
+        apply_entry(&mut config, kind, entry, bad_lines);
         for file in start_files(entry) {
             push_limited(&mut config.files, file, entry.line, bad_lines);
         }
@@ -203,7 +212,7 @@ fn configuration(kind: &GuestKind, entries: &[Entry<'_>], bad_lines: &mut BadLin
     }
     for net in &mut config.nets {
         if let Some(value) = value_of(entries, &net.slot.replace("net", IP_CONFIG)) {
-            net.addresses = addresses(value);
+            net.addresses = static_addresses(value);
         }
     }
     config
@@ -212,7 +221,7 @@ fn configuration(kind: &GuestKind, entries: &[Entry<'_>], bad_lines: &mut BadLin
 fn apply_machine_options(config: &mut GuestConfig, entries: &[Entry<'_>]) {
     config.is_emulated = value_of(entries, "kvm").and_then(flag) == Some(false)
         || value_of(entries, "arch").is_some_and(|arch| arch != "x86_64");
-    config.conflict = conflict(config, entries);
+    config.conflict = find_option_conflict(config, entries);
 
     if let Some(machine) = value_of(entries, "machine") {
         let name = property(machine, "type").or(property(machine, ""));
@@ -227,7 +236,8 @@ fn apply_machine_options(config: &mut GuestConfig, entries: &[Entry<'_>]) {
     }
 }
 
-fn conflict(config: &GuestConfig, entries: &[Entry<'_>]) -> Option<OptionConflict> {
+/// Returns a combination of options that keeps the VM from starting, if there is one.
+fn find_option_conflict(config: &GuestConfig, entries: &[Entry<'_>]) -> Option<OptionConflict> {
     let vcpus: Option<u32> = value_of(entries, "vcpus").and_then(|count| count.parse().ok());
     if vcpus > Some(config.total_cores()) {
         return Some(OptionConflict::MoreVcpusThanCores);
@@ -243,14 +253,18 @@ fn conflict(config: &GuestConfig, entries: &[Entry<'_>]) -> Option<OptionConflic
     plugs_memory.then_some(OptionConflict::MemoryHotplugWithoutNuma)
 }
 
+/// Returns the volumes and host paths in one configuration line that the guest needs to start or
+/// migrate.
 fn start_files(Entry { line, key, value }: Entry<'_>) -> Vec<StartFile> {
-    let names = match (key, numbered(key)) {
+    let names = match (key, device_key_prefix(key)) {
         (StartFile::MOUNT_ENTRY, _) => return Vec::from_iter(bound_path(line.text)),
         ("hookscript" | "cicustom", _) => Vec::from_iter(properties(value).map(|(_, name)| name)),
         (_, Some("dev" | "serial")) => {
             Vec::from_iter(property(value, "path").or(property(value, "")))
         }
-        _ if is_disk(key) && !is_cloud_init(volume_or_path(value)) => vec![volume_or_path(value)],
+        _ if is_disk_key(key) && !is_cloud_init_volume(volume_or_path(value)) => {
+            vec![volume_or_path(value)]
+        }
         _ => return Vec::new(),
     };
 
@@ -287,17 +301,20 @@ pub fn bound_path(line: &str) -> Option<StartFile> {
     })
 }
 
+/// Whether every node has this host path, such as `/dev/null`, so that using it ties no guest to
+/// its node.
 fn is_on_every_node(path: &str) -> bool {
     let path = Path::new(path.trim_end_matches(|sign: char| sign.is_ascii_digit()));
     ON_EVERY_NODE.iter().any(|common| path.starts_with(common))
 }
 
+/// Extracts the volume or host path from a disk's property string.
 fn volume_or_path(value: &str) -> &str {
     let named = property(value, "file").or(property(value, "volume"));
     named.or(property(value, "")).unwrap_or_default()
 }
 
-fn apply(
+fn apply_entry(
     config: &mut GuestConfig,
     kind: &GuestKind,
     Entry { line, key, value }: Entry<'_>,
@@ -311,8 +328,8 @@ fn apply(
             let plain = property(value, "current").unwrap_or(value);
             config.memory_mib = bad_lines.keep(line.number(plain, "the memory"));
         }
-        "template" => config.template = yes_or_no(line, value, bad_lines) == Some(true),
-        "onboot" => config.onboot = yes_or_no(line, value, bad_lines) == Some(true),
+        "template" => config.template = parse_bool(line, value, bad_lines) == Some(true),
+        "onboot" => config.onboot = parse_bool(line, value, bad_lines) == Some(true),
         "cores" => config.cores = bad_lines.keep(line.number(value, "the number of cores")),
         "sockets" => config.sockets = bad_lines.keep(line.number(value, "the number of sockets")),
         "cpu" => {
@@ -328,16 +345,21 @@ fn apply(
             push_limited(&mut config.passthrough, device, line, bad_lines);
         }
         "lock" => config.lock = text.map(GuestLock::from_word),
-        _ if is_disk(key) => {
-            push_limited(&mut config.disks, disk(key, value, kind), line, bad_lines);
+        _ if is_disk_key(key) => {
+            push_limited(
+                &mut config.disks,
+                parse_disk(key, value, kind),
+                line,
+                bad_lines,
+            );
         }
-        _ => match numbered(key) {
+        _ => match device_key_prefix(key) {
             Some("net") => {
-                let net = net(key, value, line, bad_lines);
+                let net = parse_net(key, value, line, bad_lines);
                 push_limited(&mut config.nets, net, line, bad_lines);
             }
             Some(_) => {
-                if let Some(device) = device(key, value) {
+                if let Some(device) = parse_passthrough(key, value) {
                     push_limited(&mut config.passthrough, device, line, bad_lines);
                 }
             }
@@ -355,7 +377,7 @@ fn push_limited<T>(list: &mut Vec<T>, item: T, line: Line<'_>, bad_lines: &mut B
     }
 }
 
-fn yes_or_no(line: Line<'_>, value: &str, bad_lines: &mut BadLines) -> Option<bool> {
+fn parse_bool(line: Line<'_>, value: &str, bad_lines: &mut BadLines) -> Option<bool> {
     let read = flag(value).filter(|_| !value.is_empty());
     if read.is_none() {
         bad_lines.push(BadLine::new(line, "it is neither yes nor no"));
@@ -369,12 +391,12 @@ fn flag_property(value: &str, key: &str) -> Option<bool> {
 
 /// Parses a disk, such as `local-zfs:vm-100-disk-0,size=32G`, `none,media=cdrom` or
 /// `/dev/disk/by-id/x,backup=0`.
-fn disk(slot: &str, value: &str, kind: &GuestKind) -> GuestDisk {
+fn parse_disk(slot: &str, value: &str, kind: &GuestKind) -> GuestDisk {
     let place = volume_or_path(value);
     let is_on_host = place.starts_with('/') || place == "cdrom";
     let origin = if is_on_host {
         Some(DiskOrigin::Host)
-    } else if is_cloud_init(place) {
+    } else if is_cloud_init_volume(place) {
         Some(DiskOrigin::CloudInit)
     } else {
         // `base-100-disk-0/vm-101-disk-0`, or `100/base-100-disk-0.qcow2/101/vm-101-disk-0.qcow2`.
@@ -394,7 +416,7 @@ fn disk(slot: &str, value: &str, kind: &GuestKind) -> GuestDisk {
     }
 }
 
-fn is_cloud_init(place: &str) -> bool {
+fn is_cloud_init_volume(place: &str) -> bool {
     let name = place.rsplit([':', '/']).next().unwrap_or_default();
     let volume = name.split('.').next().unwrap_or_default();
     volume == "cloudinit" || (volume.starts_with("vm-") && volume.ends_with("-cloudinit"))
@@ -402,7 +424,7 @@ fn is_cloud_init(place: &str) -> bool {
 
 /// Parses a network card, such as `virtio=02:00:00:00:00:01,bridge=vmbr0,tag=10` or
 /// `name=eth0,bridge=vmbr0,tag=10`.
-fn net(slot: &str, value: &str, line: Line<'_>, bad_lines: &mut BadLines) -> GuestNet {
+fn parse_net(slot: &str, value: &str, line: Line<'_>, bad_lines: &mut BadLines) -> GuestNet {
     let vlan = property(value, "tag").and_then(|tag| {
         let read = tag.parse().ok().and_then(|id| VlanId::new(id).ok());
         if read.is_none() {
@@ -423,18 +445,18 @@ fn net(slot: &str, value: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Gue
         hardware_address,
         bridge: property(value, "bridge").map(str::to_owned),
         vlan,
-        trunks: trunks(value, line, bad_lines),
+        trunks: parse_trunks(value, line, bad_lines),
         // For a VM, 1 means the MTU of the bridge.
         mtu_bytes: property(value, "mtu")
             .and_then(|mtu| mtu.parse().ok())
             .filter(|mtu| *mtu > 1),
         is_unplugged: flag_property(value, "link_down") == Some(true),
-        addresses: addresses(value),
+        addresses: static_addresses(value),
     }
 }
 
 /// Parses `trunks=20;30-40`.
-fn trunks(card: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Vec<RangeInclusive<u16>> {
+fn parse_trunks(card: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Vec<RangeInclusive<u16>> {
     let list = property(card, "trunks").unwrap_or_default();
     let mut ranges = Vec::new();
     for part in list.split_terminator(';').take(MAX_DEVICES) {
@@ -447,7 +469,8 @@ fn trunks(card: &str, line: Line<'_>, bad_lines: &mut BadLines) -> Vec<RangeIncl
     ranges
 }
 
-fn addresses(value: &str) -> Vec<IpAddr> {
+/// Returns the addresses in the `ip` and `ip6` properties, without their prefix lengths.
+fn static_addresses(value: &str) -> Vec<IpAddr> {
     ["ip", "ip6"]
         .into_iter()
         .filter_map(|key| property(value, key)?.split('/').next()?.parse().ok())
@@ -456,7 +479,7 @@ fn addresses(value: &str) -> Vec<IpAddr> {
 
 /// Parses `mapping=gpu,pcie=1`, `0000:01:00,pcie=1` or `host=1234:5678`. Returns `None` for `spice`
 /// and `socket`, which are not host devices.
-fn device(slot: &str, value: &str) -> Option<Passthrough> {
+fn parse_passthrough(slot: &str, value: &str) -> Option<Passthrough> {
     if slot.starts_with("virtiofs") {
         let directory = property(value, "dirid").or(property(value, ""));
         return Some(Passthrough {

@@ -9,7 +9,7 @@ mod tests;
 use std::collections::BTreeSet;
 
 use crate::guests::{GuestKind, GuestList, ListedGuest};
-use crate::parse::json::{Fields, object_of};
+use crate::parse::json::{Fields, parse_object};
 use crate::text::{BadLines, Parsed, Unreadable};
 
 /// How many guests of a cluster are kept.
@@ -17,7 +17,7 @@ const MAX_GUESTS: usize = 20_000;
 
 /// Reads `.vmlist`. Without a guest it holds only `version`.
 pub fn parse_list(text: &str) -> Result<Parsed<GuestList>, Unreadable> {
-    let object = object_of(text)?;
+    let object = parse_object(text)?;
     if !object.contains_key("version") {
         return Err(Unreadable::foreign(text));
     }
@@ -31,22 +31,22 @@ pub fn parse_list(text: &str) -> Result<Parsed<GuestList>, Unreadable> {
 
     for (id, value) in fields.members("ids").unwrap_or_default() {
         let Ok(number) = id.parse::<u32>() else {
-            fields.refuse(&id, &value, "its key is not a guest's id");
+            fields.report_invalid(&id, &value, "its key is not a guest's id");
             continue;
         };
         if list.guests.len() >= MAX_GUESTS {
             let why = format!("only the first {MAX_GUESTS} guests are kept");
-            fields.refuse(&id, &value, &why);
+            fields.report_invalid(&id, &value, &why);
             continue;
         }
-        if let Some(guest) = fields.inside(&id, value).and_then(listed_guest) {
+        if let Some(guest) = fields.inside(&id, value).and_then(parse_listed_guest) {
             list.guests.insert(number, guest);
         }
     }
     Ok(bad_lines.with(list))
 }
 
-fn listed_guest(mut fields: Fields<'_>) -> Option<ListedGuest> {
+fn parse_listed_guest(mut fields: Fields<'_>) -> Option<ListedGuest> {
     // Read both first, so that each bad value is reported.
     let kind = fields.text("type").map(GuestKind::from);
     let node = fields.node("node");

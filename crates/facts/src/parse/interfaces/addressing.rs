@@ -2,7 +2,7 @@
 
 use core::net::IpAddr;
 
-use super::options::ip;
+use super::options::parse_ip;
 use crate::interfaces::{ConfAddress, Interface};
 use crate::text::{BadLine, Line};
 
@@ -18,21 +18,26 @@ pub(super) struct Addressing {
 }
 
 impl Addressing {
+    /// Collects one address option of the stanza, such as `address`, `netmask` or `gateway`.
     pub(super) fn read(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<(), BadLine> {
         match key {
             "address" => {
                 let bad = || BadLine::new(line, "it is not an IP address");
-                self.addresses.push(address(value).ok_or_else(bad)?);
+                self.addresses.push(parse_address(value).ok_or_else(bad)?);
             }
-            "netmask" => self.netmasks.push(prefix_len(value)),
-            "pointopoint" => self.peers.push(address(value).map(|peer| peer.address)),
-            "gateway" => self.gateways.push(ip(line, value)?),
+            "netmask" => self.netmasks.push(parse_prefix_len(value)),
+            "pointopoint" => self
+                .peers
+                .push(parse_address(value).map(|peer| peer.address)),
+            "gateway" => self.gateways.push(parse_ip(line, value)?),
             "metric" => self.metric = self.metric.or(value.parse().ok()),
             _ => {}
         }
         Ok(())
     }
 
+    /// Pairs each address with its netmask and peer, and adds the addresses and gateways to the
+    /// interface.
     pub(super) fn add_to(self, interface: &mut Interface) {
         let details = interface.details.get_or_insert_default();
         let (mut netmasks, mut peers) = (self.netmasks.into_iter(), self.peers.into_iter());
@@ -51,17 +56,17 @@ impl Addressing {
 }
 
 /// Parses `10.0.0.1`, `10.0.0.1/24` or `10.0.0.1/255.255.255.0`.
-pub(super) fn address(text: &str) -> Option<ConfAddress> {
+pub(super) fn parse_address(text: &str) -> Option<ConfAddress> {
     let (address, prefix) = text.split_once('/').unwrap_or((text, ""));
     Some(ConfAddress {
         address: address.parse().ok()?,
-        prefix_len: prefix_len(prefix),
+        prefix_len: parse_prefix_len(prefix),
         peer: None,
     })
 }
 
 /// Parses `24` or `255.255.255.0`.
-pub(super) fn prefix_len(text: &str) -> Option<u8> {
+pub(super) fn parse_prefix_len(text: &str) -> Option<u8> {
     let from_mask = || ipnet::ip_mask_to_prefix(text.parse().ok()?).ok();
     text.parse().ok().or_else(from_mask)
 }

@@ -7,7 +7,7 @@ use crate::name::VlanId;
 use crate::ovs::OvsBondMode;
 
 /// Applies the `FAMILY METHOD` of an `iface` line.
-pub(super) fn method(details: &mut Details, text: &str) {
+pub(super) fn apply_method(details: &mut Details, text: &str) {
     let mut words = text.split_whitespace();
     let (Some(family), Some(method)) = (words.next(), words.next()) else {
         return;
@@ -19,10 +19,10 @@ pub(super) fn method(details: &mut Details, text: &str) {
         _ if family == "inet6" => details.is_dynamic_v6 = true,
         _ => details.is_dynamic_v4 = true,
     }
-    unjudged::option(details, family, method);
+    unjudged::record_option(details, family, method);
 }
 
-pub(super) fn flag(value: &str) -> Option<bool> {
+pub(super) fn parse_flag(value: &str) -> Option<bool> {
     match value {
         "yes" | "on" | "1" | "true" => Some(true),
         "no" | "off" | "0" | "false" => Some(false),
@@ -31,21 +31,23 @@ pub(super) fn flag(value: &str) -> Option<bool> {
 }
 
 /// Applies one option. The first value of a repeated option wins.
-pub(super) fn read(details: &mut Details, key: &str, value: &str) {
+pub(super) fn apply_option(details: &mut Details, key: &str, value: &str) {
     let name = || Some(value.to_owned());
-    let is_on = flag(value) == Some(true);
+    let is_on = parse_flag(value) == Some(true);
     let vlan = || VlanId::new(value.parse().ok()?).ok();
     match key {
         "autoconf" | "accept-ra" => details.is_dynamic_v6 |= value != "0",
         "link-down" => details.stays_down |= is_on,
-        "link-type" => set(&mut details.link_kind, name()),
-        "vxlan-id" | "vxlan-vnifilter" => set(&mut details.link_kind, Some("vxlan".to_owned())),
-        "vrf-table" => set(&mut details.link_kind, Some("vrf".to_owned())),
-        "veth-peer-name" => set(&mut details.veth_peer, name()),
-        "vrf" => set(&mut details.vrf, name()),
-        "vlan-raw-device" => set(&mut details.vlan_raw_device, name()),
-        "bond-mode" => set(&mut details.bond_mode, Some(bond_mode(value))),
-        "bond-primary" => set(&mut details.bond_primary, name()),
+        "link-type" => set_if_unset(&mut details.link_kind, name()),
+        "vxlan-id" | "vxlan-vnifilter" => {
+            set_if_unset(&mut details.link_kind, Some("vxlan".to_owned()))
+        }
+        "vrf-table" => set_if_unset(&mut details.link_kind, Some("vrf".to_owned())),
+        "veth-peer-name" => set_if_unset(&mut details.veth_peer, name()),
+        "vrf" => set_if_unset(&mut details.vrf, name()),
+        "vlan-raw-device" => set_if_unset(&mut details.vlan_raw_device, name()),
+        "bond-mode" => set_if_unset(&mut details.bond_mode, Some(parse_bond_mode(value))),
+        "bond-primary" => set_if_unset(&mut details.bond_primary, name()),
         "bond-lacp-rate" => {
             let is_fast = matches!(value, "1" | "fast");
             let rate = if is_fast {
@@ -53,46 +55,46 @@ pub(super) fn read(details: &mut Details, key: &str, value: &str) {
             } else {
                 LacpRate::Slow
             };
-            set(&mut details.lacp_rate, Some(rate));
+            set_if_unset(&mut details.lacp_rate, Some(rate));
         }
-        "bond-min-links" => set(&mut details.min_links, value.parse().ok()),
-        "bond-miimon" => set(&mut details.mii_polling_ms, value.parse().ok()),
-        "bond-arp-interval" => set(&mut details.arp_polling_ms, value.parse().ok()),
-        "bridge-vlan-aware" => set(&mut details.vlan_aware, Some(is_on)),
-        "bridge-stp" => set(&mut details.stp, Some(is_on)),
-        "bridge-pvid" => set(&mut details.pvid, vlan()),
-        "bridge-access" => set(&mut details.access, vlan()),
+        "bond-min-links" => set_if_unset(&mut details.min_links, value.parse().ok()),
+        "bond-miimon" => set_if_unset(&mut details.mii_polling_ms, value.parse().ok()),
+        "bond-arp-interval" => set_if_unset(&mut details.arp_polling_ms, value.parse().ok()),
+        "bridge-vlan-aware" => set_if_unset(&mut details.vlan_aware, Some(is_on)),
+        "bridge-stp" => set_if_unset(&mut details.stp, Some(is_on)),
+        "bridge-pvid" => set_if_unset(&mut details.pvid, vlan()),
+        "bridge-access" => set_if_unset(&mut details.access, vlan()),
         "bridge-allow-untagged" => details.drops_untagged |= !is_on,
-        "ovs-type" => set(&mut details.ovs.kind, Some(OvsType::from_word(value))),
-        "ovs-bridge" => set(&mut details.ovs.bridge, name()),
+        "ovs-type" => set_if_unset(&mut details.ovs.kind, Some(OvsType::from_word(value))),
+        "ovs-bridge" => set_if_unset(&mut details.ovs.bridge, name()),
         "ovs-bonds" => {
             let members = value.split_whitespace().map(str::to_owned);
             details.ovs.members.extend(members);
         }
-        "ovs-mtu" => set(&mut details.ovs.mtu_bytes, value.parse().ok()),
-        "ovs-tunnel-type" => set(&mut details.ovs.tunnel_type, name()),
+        "ovs-mtu" => set_if_unset(&mut details.ovs.mtu_bytes, value.parse().ok()),
+        "ovs-tunnel-type" => set_if_unset(&mut details.ovs.tunnel_type, name()),
         "ovs-options" => {
             for option in value.split_whitespace() {
-                ovs_option(details, option);
+                apply_ovs_option(details, option);
             }
         }
         "ovs-extra" => {
             details.hooks.has_unknown = true;
             for option in value.split_whitespace() {
-                ovs_stp(details, option);
+                apply_ovs_stp(details, option);
             }
         }
         _ => {}
     }
 }
 
-fn set<T>(slot: &mut Option<T>, value: Option<T>) {
+fn set_if_unset<T>(slot: &mut Option<T>, value: Option<T>) {
     if slot.is_none() {
         *slot = value;
     }
 }
 
-pub(super) fn bond_mode(value: &str) -> BondMode {
+pub(super) fn parse_bond_mode(value: &str) -> BondMode {
     match value {
         "0" => BondMode::BalanceRr,
         "1" => BondMode::ActiveBackup,
@@ -106,8 +108,8 @@ pub(super) fn bond_mode(value: &str) -> BondMode {
 }
 
 /// Applies a `column=value` of ovs-vsctl(8), which accepts unique prefixes such as `trunk`.
-fn ovs_option(details: &mut Details, option: &str) {
-    ovs_stp(details, option);
+fn apply_ovs_option(details: &mut Details, option: &str) {
+    apply_ovs_stp(details, option);
     let Some((column, value)) = option.split_once('=') else {
         return;
     };
@@ -115,7 +117,7 @@ fn ovs_option(details: &mut Details, option: &str) {
     let ovs = &mut details.ovs;
     match column.replace('-', "_").as_str() {
         "tag" => ovs.tag = value.parse().ok(),
-        "trunk" | "trunks" => ovs.trunks = trunks(value),
+        "trunk" | "trunks" => ovs.trunks = parse_trunks(value),
         "vlan_mode" => ovs.is_access = Some(value == "access"),
         "bond_mode" => ovs.bond_mode = Some(OvsBondMode::from_word(value)),
         "lacp" => ovs.has_lacp = value != "off",
@@ -123,14 +125,15 @@ fn ovs_option(details: &mut Details, option: &str) {
     }
 }
 
-pub(super) fn ovs_stp(details: &mut Details, option: &str) {
+/// Records whether spanning tree is on, if the option is `stp_enable=…` or `rstp_enable=…`.
+pub(super) fn apply_ovs_stp(details: &mut Details, option: &str) {
     if let Some(("stp_enable" | "rstp_enable", value)) = option.split_once('=') {
         details.stp = Some(details.stp == Some(true) || value == "true");
     }
 }
 
 /// Parses `10,20,30-40` into sorted ids.
-fn trunks(list: &str) -> Vec<u16> {
+fn parse_trunks(list: &str) -> Vec<u16> {
     let range = |part: &str| {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
         Some((first.parse::<u16>().ok()?, last.parse::<u16>().ok()?))

@@ -5,8 +5,8 @@ use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::IpNet;
 
-use super::addressing::{address, prefix_len};
-use super::details::ovs_stp;
+use super::addressing::{parse_address, parse_prefix_len};
+use super::details::apply_ovs_stp;
 use crate::interfaces::{ConfAddress, ConfOption, ConfRoute, Details, Hooks};
 use crate::name::IfaceName;
 
@@ -25,8 +25,9 @@ fn is_harmless(word: &str) -> bool {
     HARMLESS.split(' ').any(|program| program == word)
 }
 
-/// Reads the commands of one hook of the interface `own`.
-pub(super) fn read(details: &mut Details, own: &str, text: &str) {
+/// Records the routes, addresses and links that the commands of one hook change. `own` is the
+/// hook's interface.
+pub(super) fn record_effects(details: &mut Details, own: &str, text: &str) {
     let text = text.split_once(" #").map_or(text, |(text, _)| text);
     for command in text.split([';', '&', '|']) {
         let words = command.split_whitespace();
@@ -43,20 +44,20 @@ pub(super) fn read(details: &mut Details, own: &str, text: &str) {
 
         let hooks = &mut details.hooks;
         let is_known = match program.rsplit('/').next().unwrap_or_default() {
-            "ip" => read_ip(hooks, arguments),
-            "route" => read_route(hooks, arguments),
-            "bridge" => read_bridge(hooks, arguments),
+            "ip" => record_ip_command(hooks, arguments),
+            "route" => record_route_command(hooks, arguments),
+            "bridge" => record_bridge_command(hooks, arguments),
             "echo" => (!command.contains("/sys/class/") && !command.contains("/sys/devices/"))
                 .then_some(()),
             "ovs-vsctl" => {
                 for option in arguments {
-                    ovs_stp(details, option);
+                    apply_ovs_stp(details, option);
                 }
                 None
             }
             // The rest of `2>&1`.
             "1" | "2" => Some(()),
-            program => read_other(hooks, program, arguments),
+            program => record_other_command(hooks, program, arguments),
         };
         details.hooks.has_unknown |= is_known.is_none();
     }
@@ -67,14 +68,16 @@ fn word_after<'a>(words: &[&'a str], key: &str) -> Option<&'a str> {
     rest.nth(1).copied()
 }
 
+/// Returns the word if it is a literal interface name, and not an option or a shell expression.
 fn interface_name(word: &str) -> Option<String> {
     let is_plain = |sign: char| sign.is_ascii_alphanumeric() || "-_.:".contains(sign);
     let is_name = word.chars().all(is_plain) && !word.starts_with('-');
     (is_name && IfaceName::new(word).is_ok()).then(|| word.to_owned())
 }
 
-/// Returns `None` if the command has effects that are not recorded, as do the functions below.
-fn read_ip(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
+/// Records the effects of an `ip` command with these arguments. Returns `None` if it has effects
+/// that cannot be recorded.
+fn record_ip_command(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
     let is_v6 = words.contains(&"-6");
     let words = words.iter().copied();
     let words: Vec<&str> = words.skip_while(|word| word.starts_with('-')).collect();
@@ -90,8 +93,8 @@ fn read_ip(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
 
     if object_is("address") && adds {
         let own = ConfAddress {
-            peer: word_after(rest, "peer").and_then(|peer| Some(address(peer)?.address)),
-            ..rest.iter().find_map(|word| address(word))?
+            peer: word_after(rest, "peer").and_then(|peer| Some(parse_address(peer)?.address)),
+            ..rest.iter().find_map(|word| parse_address(word))?
         };
         hooks
             .addresses
@@ -100,19 +103,21 @@ fn read_ip(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
         if word_after(rest, "table").is_some_and(|table| table != "main") || rest.contains(&"vrf") {
             hooks.has_policy = true;
         } else {
-            hooks.routes.push(ip_route(rest, is_v6)?);
+            hooks.routes.push(parse_ip_route(rest, is_v6)?);
         }
     } else if object_is("rule") {
         hooks.has_policy = true;
     } else if object_is("link") || object_is("tunnel") || object_is("tuntap") {
-        read_ip_link(hooks, rest)?;
+        record_ip_link_command(hooks, rest)?;
     } else if !object_is("neighbour") {
         return None;
     }
     Some(())
 }
 
-fn read_ip_link(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
+/// Records the interface, master and MTU that an `ip link` command names. Returns `None` if it has
+/// other effects.
+fn record_ip_link_command(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
     let unnamed = match words {
         ["link", _, own, ..] | ["up" | "down", own, ..] | [own, ..] => Some(*own),
         [] => None,
@@ -136,7 +141,8 @@ fn read_ip_link(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
     (!words.contains(&"type")).then_some(())
 }
 
-fn ip_route(words: &[&str], is_v6: bool) -> Option<ConfRoute> {
+/// Parses the arguments of `ip route add`. Returns `None` for a multipath route.
+fn parse_ip_route(words: &[&str], is_v6: bool) -> Option<ConfRoute> {
     if words.contains(&"nexthop") {
         return None;
     }
@@ -146,29 +152,31 @@ fn ip_route(words: &[&str], is_v6: bool) -> Option<ConfRoute> {
         None => None,
     };
     let destination = words.iter().find(|word| **word != "to")?;
-    complete_route(words, destination, gateway, is_v6)
+    build_route(words, destination, gateway, is_v6)
 }
 
 /// Reads a command of net-tools: `route add -net 10.0.0.0 netmask 255.0.0.0 gw 10.1.0.1`.
-fn read_route(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
+fn record_route_command(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
     let is_v6 = words.contains(&"-6") || words.contains(&"inet6");
     let mut rest = words.iter().skip_while(|word| **word != "add").skip(1);
     let destination = rest.find(|word| !word.starts_with('-'))?;
     let gateway = word_after(words, "gw").and_then(|gateway| gateway.parse().ok());
-    let route = complete_route(words, destination, gateway, is_v6)?;
+    let route = build_route(words, destination, gateway, is_v6)?;
     hooks.routes.push(route);
     Some(())
 }
 
-fn complete_route(
+/// Builds a route from its destination and gateway, and from the netmask, device and metric in the
+/// command's `words`.
+fn build_route(
     words: &[&str],
     destination: &str,
     gateway: Option<IpAddr>,
     is_v6: bool,
 ) -> Option<ConfRoute> {
     let destination = if destination != "default" {
-        let network = address(destination)?;
-        let netmask = word_after(words, "netmask").and_then(prefix_len);
+        let network = parse_address(destination)?;
+        let netmask = word_after(words, "netmask").and_then(parse_prefix_len);
         match network.prefix_len.or(netmask) {
             Some(length) => IpNet::new(network.address, length).ok()?.trunc(),
             None => network.address.into(),
@@ -192,7 +200,9 @@ fn complete_route(
     })
 }
 
-fn read_bridge(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
+/// Records the interface whose VLAN table a `bridge vlan` command changes. Returns `None` if it
+/// names none.
+fn record_bridge_command(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
     if words.contains(&"vlan") {
         hooks
             .vlan_tables
@@ -201,7 +211,9 @@ fn read_bridge(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
     Some(())
 }
 
-fn read_other(hooks: &mut Hooks, program: &str, words: &[&str]) -> Option<()> {
+/// Records the interfaces that `ifup`, `ifconfig` and similar programs name. Returns `None` unless
+/// the program is harmless, because its full effect is unknown.
+fn record_other_command(hooks: &mut Hooks, program: &str, words: &[&str]) -> Option<()> {
     let named = match (program, words) {
         ("ifup" | "ifenslave", names) | ("brctl", ["addbr" | "addif", names @ ..]) => names,
         ("ifconfig", [own, ..]) => {

@@ -62,7 +62,7 @@ pub fn parse_onto(
             number,
             text: &text,
         };
-        reader.line(line, &mut bad_lines);
+        reader.read_line(line, &mut bad_lines);
     }
     reader.end_stanza();
     Ok(bad_lines.with(()))
@@ -75,7 +75,7 @@ fn is_interfaces_file(text: &str) -> bool {
     for line in lines(text) {
         let text = line.text.trim_start();
         let word = text.split_whitespace().next().unwrap_or_default();
-        if keyword(word).is_some() {
+        if parse_keyword(word).is_some() {
             return true;
         }
         only_comments &= text.is_empty() || text.starts_with('#');
@@ -117,7 +117,7 @@ enum Keyword {
     Other,
 }
 
-fn keyword(word: &str) -> Option<Keyword> {
+fn parse_keyword(word: &str) -> Option<Keyword> {
     Some(match word {
         "auto" | "allow-auto" => Keyword::Auto,
         "iface" => Keyword::Iface,
@@ -138,12 +138,12 @@ struct InterfacesParser<'a> {
 }
 
 impl InterfacesParser<'_> {
-    fn line(&mut self, line: Line<'_>, bad_lines: &mut BadLines) {
+    fn read_line(&mut self, line: Line<'_>, bad_lines: &mut BadLines) {
         let text = line.text.trim();
         if text.is_empty() || text.starts_with('#') {
             return;
         }
-        self.configuration.is_incomplete |= hides_settings(text);
+        self.configuration.is_incomplete |= has_unsupported_syntax(text);
         if text.starts_with('%') {
             // Report a template line as unreadable, because its expansion is unknown.
             bad_lines.push(BadLine::new(
@@ -154,16 +154,23 @@ impl InterfacesParser<'_> {
         }
 
         let (word, rest) = split_word(text);
-        if let Some(keyword) = keyword(word) {
+        if let Some(keyword) = parse_keyword(word) {
             self.end_stanza();
-            bad_lines.keep(self.keyword_line(line, &keyword, word, rest));
+            bad_lines.keep(self.read_keyword_line(line, &keyword, word, rest));
         } else if rest.is_empty() {
             bad_lines.push(BadLine::new(line, "the option has no value"));
         } else if let Some(at) = self.stanza
             && let Some(interface) = self.configuration.interfaces.get_mut(at)
         {
             let key = word.replace('_', "-");
-            options::read(interface, &mut self.addressing, line, &key, rest, bad_lines);
+            options::apply_stanza_option(
+                interface,
+                &mut self.addressing,
+                line,
+                &key,
+                rest,
+                bad_lines,
+            );
         }
     }
 
@@ -177,7 +184,7 @@ impl InterfacesParser<'_> {
     }
 
     /// Handles a keyword line, which ends the previous stanza.
-    fn keyword_line(
+    fn read_keyword_line(
         &mut self,
         line: Line<'_>,
         keyword: &Keyword,
@@ -188,16 +195,20 @@ impl InterfacesParser<'_> {
             return Err(BadLine::new(line, "the keyword has no argument"));
         }
         match keyword {
-            Keyword::Iface => return self.iface(line, rest),
+            Keyword::Iface => return self.begin_stanza(line, rest),
             Keyword::Auto => {
                 for name in rest.split_whitespace() {
-                    self.interface(name).1.auto = true;
+                    self.get_or_add_interface(name).1.auto = true;
                 }
             }
             Keyword::Allow => {
                 let class = word.trim_start_matches("allow-");
                 for name in rest.split_whitespace() {
-                    let details = self.interface(name).1.details.get_or_insert_default();
+                    let details = self
+                        .get_or_add_interface(name)
+                        .1
+                        .details
+                        .get_or_insert_default();
                     // The limit keeps a long class from being copied for every name.
                     details.classes.push(class.chars().take(16).collect());
                 }
@@ -217,16 +228,16 @@ impl InterfacesParser<'_> {
     }
 
     /// Parses the start of a stanza: `iface NAME [FAMILY METHOD] [inherits OTHER]`.
-    fn iface(&mut self, line: Line<'_>, rest: &str) -> Result<(), BadLine> {
+    fn begin_stanza(&mut self, line: Line<'_>, rest: &str) -> Result<(), BadLine> {
         let (name, method) = split_word(rest);
         if name.contains('/') {
             // Only ifupdown supports patterns with '/'. The kernel rejects such names.
             return Err(BadLine::new(line, "an interface name cannot contain '/'"));
         }
 
-        let (at, interface) = self.interface(name);
+        let (at, interface) = self.get_or_add_interface(name);
         interface.has_stanza = true;
-        details::method(interface.details.get_or_insert_default(), method);
+        details::apply_method(interface.details.get_or_insert_default(), method);
         let vlan = vlan_by_name(name);
         if interface.vlan.is_none() && !interface.is_ovs {
             interface.vlan.clone_from(&vlan);
@@ -241,7 +252,7 @@ impl InterfacesParser<'_> {
     }
 
     /// Returns the index and the interface with this name, adding it if it is new.
-    fn interface(&mut self, name: &str) -> (usize, &mut Interface) {
+    fn get_or_add_interface(&mut self, name: &str) -> (usize, &mut Interface) {
         let interfaces = &mut self.configuration.interfaces;
         let at = match self.by_name.get(name) {
             Some(at) if *at < interfaces.len() => *at,
@@ -264,7 +275,7 @@ impl InterfacesParser<'_> {
 }
 
 /// Whether a line has effects that this parser cannot follow.
-fn hides_settings(text: &str) -> bool {
+fn has_unsupported_syntax(text: &str) -> bool {
     let (word, rest) = split_word(text);
     match word {
         "mapping" | "rename" | "inherits" => true,

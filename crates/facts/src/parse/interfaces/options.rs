@@ -10,7 +10,7 @@ use crate::name::VlanId;
 use crate::text::{BadLine, BadLines, Line};
 
 /// Applies one option to the interface. `key` must use `-`, not `_`.
-pub(super) fn read(
+pub(super) fn apply_stanza_option(
     interface: &mut Interface,
     addressing: &mut Addressing,
     line: Line<'_>,
@@ -20,7 +20,7 @@ pub(super) fn read(
 ) {
     // The values of these options are shell commands, which may contain `#` comments.
     if hooks::UP.contains(&key) {
-        hook(interface, key, value);
+        apply_hook(interface, key, value);
         return;
     }
     if hooks::DOWN.contains(&key) {
@@ -35,16 +35,16 @@ pub(super) fn read(
         }
         None => value,
     };
-    details::read(interface.details.get_or_insert_default(), key, value);
-    unjudged::option(interface.details.get_or_insert_default(), key, value);
+    details::apply_option(interface.details.get_or_insert_default(), key, value);
+    unjudged::record_option(interface.details.get_or_insert_default(), key, value);
 
     let done = match key {
         "mtu" | "ovs-mtu" => set_once(&mut interface.mtu_bytes, line.number(value, "the MTU")),
         "address" | "netmask" | "pointopoint" | "gateway" | "metric" => {
             addressing.read(line, key, value)
         }
-        "vxlan-remoteip" => ip(line, value).map(|peer| interface.tunnel_peers.push(peer)),
-        "vxlan-local-tunnelip" => set_once(&mut interface.tunnel_source, ip(line, value)),
+        "vxlan-remoteip" => parse_ip(line, value).map(|peer| interface.tunnel_peers.push(peer)),
+        "vxlan-local-tunnelip" => set_once(&mut interface.tunnel_source, parse_ip(line, value)),
         "bond-master" => {
             // A port that names its bond may repeat the bond's options (ifenslave), but is not a
             // bond.
@@ -52,10 +52,10 @@ pub(super) fn read(
             set_once(&mut interface.bond_master, Ok(value.to_owned()))
         }
         "bridge-vids" | "bridge-trunk" => {
-            vlan_ranges(&mut interface.vids, line, value, bad_lines);
+            add_vlan_ranges(&mut interface.vids, line, value, bad_lines);
             Ok(())
         }
-        _ if key.starts_with("vlan-") => vlan(interface, line, key, value),
+        _ if key.starts_with("vlan-") => apply_vlan_option(interface, line, key, value),
         _ => {
             read_kind_option(interface, key, value);
             Ok(())
@@ -64,15 +64,16 @@ pub(super) fn read(
     bad_lines.keep(done);
 }
 
-/// Applies a hook. Of all commands, only one that adds a route to the main table is judged.
-fn hook(interface: &mut Interface, key: &str, text: &str) {
+/// Records the effects of a hook. Unless it only adds one route to the main table, it also counts
+/// as an option with unknown effect.
+fn apply_hook(interface: &mut Interface, key: &str, text: &str) {
     let details = interface.details.get_or_insert_default();
     let routes = details.hooks.routes.len();
-    hooks::read(details, &interface.name, text);
+    hooks::record_effects(details, &interface.name, text);
 
     let is_one_route = details.hooks.routes.len() > routes && !text.contains([';', '&', '|']);
     if !is_one_route {
-        unjudged::command(details, key, text);
+        unjudged::record_command(details, key, text);
     }
 }
 
@@ -103,7 +104,7 @@ fn set_once<T>(slot: &mut Option<T>, value: Result<T, BadLine>) -> Result<(), Ba
     Ok(())
 }
 
-pub(super) fn ip(line: Line<'_>, value: &str) -> Result<IpAddr, BadLine> {
+pub(super) fn parse_ip(line: Line<'_>, value: &str) -> Result<IpAddr, BadLine> {
     value
         .parse()
         .map_err(|_| BadLine::new(line, "it is not an IP address"))
@@ -132,19 +133,24 @@ fn add_ports(list: &str, ports: &mut Vec<String>) -> bool {
 /// Characters that Proxmox VE never uses in interface names.
 const PATTERN_SIGNS: [char; 11] = ['*', '?', '+', '[', ']', '(', ')', '|', '^', '$', '\\'];
 
-fn vlan_id(line: Line<'_>, value: &str) -> Result<VlanId, BadLine> {
+fn parse_vlan_id(line: Line<'_>, value: &str) -> Result<VlanId, BadLine> {
     let id = value.parse().ok().and_then(|id| VlanId::new(id).ok());
     id.ok_or_else(|| BadLine::new(line, "it is not a VLAN id: 1 to 4094"))
 }
 
 /// Parses a VLAN list such as `2-4094`, `2 4 10-20` or `2,4,10-20`. An invalid part is reported,
 /// and the others are kept.
-fn vlan_ranges(ranges: &mut Vec<VlanSpan>, line: Line<'_>, value: &str, bad_lines: &mut BadLines) {
+fn add_vlan_ranges(
+    ranges: &mut Vec<VlanSpan>,
+    line: Line<'_>,
+    value: &str,
+    bad_lines: &mut BadLines,
+) {
     let parts = value.split(|sign: char| sign == ',' || sign == ';' || sign.is_whitespace());
     for part in parts.filter(|part| !part.is_empty()) {
         let (from, to) = part.split_once('-').unwrap_or((part, part));
-        let ends =
-            bad_lines.keep(vlan_id(line, from).and_then(|from| Ok((from, vlan_id(line, to)?))));
+        let ends = bad_lines
+            .keep(parse_vlan_id(line, from).and_then(|from| Ok((from, parse_vlan_id(line, to)?))));
         match ends {
             Some((first, last)) if first.get() <= last.get() => {
                 ranges.push(VlanSpan { first, last });
@@ -156,7 +162,12 @@ fn vlan_ranges(ranges: &mut Vec<VlanSpan>, line: Line<'_>, value: &str, bad_line
 }
 
 /// Applies a `vlan-` option. An explicit id overrides the one in the name.
-fn vlan(interface: &mut Interface, line: Line<'_>, key: &str, value: &str) -> Result<(), BadLine> {
+fn apply_vlan_option(
+    interface: &mut Interface,
+    line: Line<'_>,
+    key: &str,
+    value: &str,
+) -> Result<(), BadLine> {
     match key {
         "vlan-raw-device" => {
             let by_name = interface.name.strip_prefix("vlan");
@@ -164,7 +175,7 @@ fn vlan(interface: &mut Interface, line: Line<'_>, key: &str, value: &str) -> Re
             let vlan = interface.vlan.get_or_insert_default();
             vlan.id = vlan.id.or(by_name);
         }
-        "vlan-id" => interface.vlan.get_or_insert_default().id = Some(vlan_id(line, value)?),
+        "vlan-id" => interface.vlan.get_or_insert_default().id = Some(parse_vlan_id(line, value)?),
         _ => {}
     }
     Ok(())

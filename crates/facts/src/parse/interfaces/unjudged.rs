@@ -2,8 +2,8 @@
 //!
 //! An option is recorded unless it is listed here. Parsing it is not enough.
 
-use super::addressing::{address, prefix_len};
-use super::details::{bond_mode, flag};
+use super::addressing::{parse_address, parse_prefix_len};
+use super::details::{parse_bond_mode, parse_flag};
 use super::hooks;
 use crate::bond::BondMode;
 use crate::interfaces::{ConfOption, Details, OvsType};
@@ -13,19 +13,24 @@ const MAX_CHARS: usize = 60;
 /// A bond that checks its ports less often fails over too slowly for corosync.
 const MAX_MIIMON_MS: u32 = 1_000;
 
-/// Records one option. `key` must use `-`, not `_`.
-pub(super) fn option(details: &mut Details, key: &str, value: &str) {
+/// Records an option, unless its effect is predicted or harmless. `key` must use `-`, not `_`.
+pub(super) fn record_option(details: &mut Details, key: &str, value: &str) {
     if key == "ovs-options" {
         for column in value.split_whitespace() {
-            ovs_column(details, column);
+            record_ovs_column(details, column);
         }
     } else if !is_judged(key, value) && !is_harmless(key, value) {
-        let shown = if is_public(key, value) { value } else { "" };
+        let shown = if is_safe_to_quote(key, value) {
+            value
+        } else {
+            ""
+        };
         record(details, key, shown, value);
     }
 }
 
-fn ovs_column(details: &mut Details, column: &str) {
+/// Records one `column=value` of `ovs_options`, unless its effect is predicted.
+fn record_ovs_column(details: &mut Details, column: &str) {
     if is_judged_ovs_column(column) {
         return;
     }
@@ -39,7 +44,7 @@ fn ovs_column(details: &mut Details, column: &str) {
 }
 
 /// Records a hook by its program. Any other word can be a secret.
-pub(super) fn command(details: &mut Details, key: &str, text: &str) {
+pub(super) fn record_command(details: &mut Details, key: &str, text: &str) {
     let program = text.split_whitespace().next().unwrap_or_default();
     let is_program = program.starts_with('/') || hooks::is_known_program(program);
 
@@ -47,7 +52,7 @@ pub(super) fn command(details: &mut Details, key: &str, text: &str) {
 }
 
 /// Whether the value cannot be a secret: it configures a link, or is a flag or a small number.
-fn is_public(key: &str, value: &str) -> bool {
+fn is_safe_to_quote(key: &str, value: &str) -> bool {
     let topic = key.split('-').next().unwrap_or_default();
     let is_about_links = matches!(
         topic,
@@ -63,7 +68,7 @@ fn is_public(key: &str, value: &str) -> bool {
             | "vrf"
             | "vxlan"
     );
-    is_about_links || flag(value).is_some() || value.parse::<u16>().is_ok()
+    is_about_links || parse_flag(value).is_some() || value.parse::<u16>().is_ok()
 }
 
 /// Whether the prediction follows the option, and the verdict compares the result with the running
@@ -74,16 +79,17 @@ fn is_judged(key: &str, value: &str) -> bool {
         "address" | "gateway" | "mtu" | "ovs-mtu" | "bridge-ports" | "bridge-vids"
         | "bridge-trunk" | "slaves" | "bond-slaves" | "bond-ports" | "bond-master"
         | "bond-primary" | "vlan-id" | "vlan-raw-device" | "ovs-bridge" | "ovs-bonds" => true,
-        "netmask" => prefix_len(value).is_some(),
-        "pointopoint" => address(value).is_some(),
-        "bridge-stp" | "bridge-vlan-aware" | "link-down" => flag(value).is_some(),
-        "bond-mode" => !matches!(bond_mode(value), BondMode::Other(_)),
+        "netmask" => parse_prefix_len(value).is_some(),
+        "pointopoint" => parse_address(value).is_some(),
+        "bridge-stp" | "bridge-vlan-aware" | "link-down" => parse_flag(value).is_some(),
+        "bond-mode" => !matches!(parse_bond_mode(value), BondMode::Other(_)),
         "bond-miimon" => value.parse().is_ok_and(|ms: u32| ms <= MAX_MIIMON_MS),
         "ovs-type" => !matches!(OvsType::from_word(value), OvsType::Other(_)),
         _ => false,
     }
 }
 
+/// Whether the prediction covers this `column=value` of `ovs_options`.
 fn is_judged_ovs_column(column: &str) -> bool {
     match column.split_once('=') {
         Some(("tag", id)) => id.parse::<u16>().is_ok(),
@@ -124,7 +130,7 @@ fn record(details: &mut Details, key: &str, shown: &str, whole: &str) {
     });
 }
 
-/// FNV-1a. It notices an edit, and is too short to give the text away.
+/// Returns the text's 32-bit FNV-1a hash. It shows an edit, and is too short to give the text away.
 fn checksum(text: &str) -> u32 {
     let mut hash: u32 = 0x811c_9dc5;
     for byte in text.bytes() {

@@ -52,11 +52,15 @@ pub(super) struct CardLine {
     pub(super) bus_address: Option<String>,
 }
 
-/// `has_device` says that the kernel attributes the line to a piece of hardware, which no name in
-/// its text can cause.
+/// Recognises a kernel message about a network card, and extracts its meaning, interface and bus
+/// address. `has_device` says that the kernel attributes the line to hardware, which a process
+/// cannot forge.
 pub(super) fn classify(message: &str, has_device: bool, is_error: bool) -> Option<CardLine> {
     if let Some(frame) = ReturnedFrame::parse(message) {
-        return Some(CardLine::of((Meaning::OwnFrameReturned, frame.port)));
+        return Some(CardLine::from_meaning_and_port((
+            Meaning::OwnFrameReturned,
+            frame.port,
+        )));
     }
 
     let (head, _) = message.split_once(": ").unwrap_or_default();
@@ -66,14 +70,14 @@ pub(super) fn classify(message: &str, has_device: bool, is_error: bool) -> Optio
     let bus_address = words.get(1).filter(|word| is_genuine && word.contains(':'));
     let bus_address = bus_address.map(|word| word.chars().take(MAX_NAME_BYTES).collect());
 
-    let known = match Card::with_bus_id(message).filter(|_| is_genuine) {
-        Some(card) => card.meaning(),
+    let known = match Card::parse_with_bus_id(message).filter(|_| is_genuine) {
+        Some(card) => card.meaning_and_port(),
         // A process can be called `tg3: a link up`.
-        None if without_device(message.get(..PROCESS_NAME_BYTES)?).is_some() => None,
-        None => without_device(message),
+        None if classify_without_bus_id(message.get(..PROCESS_NAME_BYTES)?).is_some() => None,
+        None => classify_without_bus_id(message),
     };
     let line = match known {
-        Some(known) => CardLine::of(known),
+        Some(known) => CardLine::from_meaning_and_port(known),
         None if is_driver && is_genuine => CardLine {
             meaning: is_error.then_some(Meaning::CardError),
             port: words.get(2).and_then(|name| IfaceName::new(*name).ok()),
@@ -88,7 +92,7 @@ pub(super) fn classify(message: &str, has_device: bool, is_error: bool) -> Optio
 }
 
 impl CardLine {
-    fn of((meaning, port): (Meaning, IfaceName)) -> Self {
+    fn from_meaning_and_port((meaning, port): (Meaning, IfaceName)) -> Self {
         Self {
             meaning: Some(meaning),
             port: Some(port),
@@ -97,11 +101,13 @@ impl CardLine {
     }
 }
 
-fn without_device(message: &str) -> Option<(Meaning, IfaceName)> {
-    Card::after_driver_prefix(message)
-        .or_else(|| Card::in_brackets(message))
-        .or_else(|| Card::after_watchdog_prefix(message))?
-        .meaning()
+/// Returns the meaning and the interface of a card's message in one of the formats that have no bus
+/// id.
+fn classify_without_bus_id(message: &str) -> Option<(Meaning, IfaceName)> {
+    Card::parse_with_driver_prefix(message)
+        .or_else(|| Card::parse_qede(message))
+        .or_else(|| Card::parse_netdev_watchdog(message))?
+        .meaning_and_port()
 }
 
 /// A message split into the interface name and the driver's text.
@@ -111,14 +117,16 @@ struct Card<'a> {
 }
 
 impl<'a> Card<'a> {
-    fn meaning(&self) -> Option<(Meaning, IfaceName)> {
-        let meaning = self.hang_or_reset().or_else(|| self.link_change())?;
+    fn meaning_and_port(&self) -> Option<(Meaning, IfaceName)> {
+        let meaning = self
+            .classify_hang_or_reset()
+            .or_else(|| self.classify_link_change())?;
         Some((meaning, IfaceName::new(self.iface.trim()).ok()?))
     }
 
     /// Parses a message with a bus id, such as `tg3 0000:02:00.0 eno3: Link is down` or
     /// `igb 0000:01:00.0 eno1: igb: eno1 NIC Link is Up …`.
-    fn with_bus_id(message: &'a str) -> Option<Self> {
+    fn parse_with_bus_id(message: &'a str) -> Option<Self> {
         let (head, what) = message.split_once(": ")?;
         let mut words = head.split(' ');
         let (driver, bus_id) = (words.next()?, words.next()?);
@@ -147,7 +155,7 @@ impl<'a> Card<'a> {
 
     /// Parses a message that starts with only the driver's name, such as
     /// `e1000e: eno1 NIC Link is Up …` or `mlx4_en: ens1: Link Up`.
-    fn after_driver_prefix(message: &'a str) -> Option<Self> {
+    fn parse_with_driver_prefix(message: &'a str) -> Option<Self> {
         let (driver, rest) = message.split_once(": ")?;
         let (iface, what) = rest.split_once(' ')?;
         let iface = iface.trim_end_matches(':');
@@ -155,7 +163,7 @@ impl<'a> Card<'a> {
     }
 
     /// Parses the format of the qede driver: `[qede_link_update:2451(eno1)]Link is up`.
-    fn in_brackets(message: &'a str) -> Option<Self> {
+    fn parse_qede(message: &'a str) -> Option<Self> {
         let (_, after_location) = message
             .strip_prefix("[qede_link_update:")?
             .split_once('(')?;
@@ -165,14 +173,14 @@ impl<'a> Card<'a> {
 
     /// Parses the transmit timeout message of kernels before 6.5:
     /// `NETDEV WATCHDOG: eno1 (e1000e): transmit queue 0 timed out`.
-    fn after_watchdog_prefix(message: &'a str) -> Option<Self> {
+    fn parse_netdev_watchdog(message: &'a str) -> Option<Self> {
         let rest = message.strip_prefix("NETDEV WATCHDOG: ")?;
         let (iface, _) = rest.split_once(" (")?;
         let what = message;
         Some(Self { iface, what })
     }
 
-    fn hang_or_reset(&self) -> Option<Meaning> {
+    fn classify_hang_or_reset(&self) -> Option<Meaning> {
         const HANGS: [&str; 8] = [
             "tx_timeout: ",
             "Tx timeout",
@@ -194,7 +202,7 @@ impl<'a> Card<'a> {
 
     /// Parses `NIC Link is Up 1000 Mbps …`, `Link is down`, `link up, 10Gbps, …`, and atlantic's
     /// `link change old 0 new 10000`.
-    fn link_change(&self) -> Option<Meaning> {
+    fn classify_link_change(&self) -> Option<Meaning> {
         let lower = self.what.to_ascii_lowercase();
         if let Some(speeds) = lower.strip_prefix("link change old ") {
             let is_down = speeds.ends_with(" new 0");

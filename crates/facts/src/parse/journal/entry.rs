@@ -61,7 +61,7 @@ pub fn programs() -> impl Iterator<Item = &'static str> {
 }
 
 impl LogProgram {
-    fn named(identifier: &str) -> Option<Self> {
+    fn from_identifier(identifier: &str) -> Option<Self> {
         let known = PROGRAMS.iter().find(|(name, _)| *name == identifier);
         known.map(|(_, program)| *program)
     }
@@ -70,7 +70,7 @@ impl LogProgram {
 impl JournalFields {
     /// Converts the entry to an event. Returns `None` if its sender or its message is irrelevant.
     pub(super) fn into_event(self) -> Option<JournalEvent> {
-        let program = self.program()?;
+        let program = self.verified_program()?;
         let text = self.message.as_deref().unwrap_or_default();
         let priority = self.priority.and_then(|level| level.parse().ok());
         let mut event = JournalEvent {
@@ -89,9 +89,9 @@ impl JournalFields {
                     return None;
                 }
             }
-            LogProgram::Systemd => match systemd::of_daemon(text) {
+            LogProgram::Systemd => match systemd::classify_daemon_message(text) {
                 Some((daemon, meaning)) => (event.daemon, event.meaning) = (Some(daemon), meaning),
-                None => event.meaning = Some(systemd::of_machine(text)?),
+                None => event.meaning = Some(systemd::classify_host_message(text)?),
             },
             // The agent's own `corosync -t` logs syntax errors under corosync's name.
             LogProgram::Corosync if text.contains(crate::parse::corosync_test::INPUT) => {
@@ -106,15 +106,15 @@ impl JournalFields {
             }
         }
 
-        event.message = cut(text);
+        event.message = truncate_message(text);
         Some(event)
     }
 
     /// Identifies the sender. Anybody can claim an identifier, so the fields that journald adds must
     /// confirm it. `_COMM` confirms nothing: a process chooses its own name.
-    fn program(&self) -> Option<LogProgram> {
+    fn verified_program(&self) -> Option<LogProgram> {
         let name = self.identifier.as_deref()?;
-        let program = LogProgram::named(name)?;
+        let program = LogProgram::from_identifier(name)?;
 
         let is_confirmed = match name {
             "kernel" => self.is_from_kernel(),
@@ -125,7 +125,7 @@ impl JournalFields {
         is_confirmed.then_some(program)
     }
 
-    fn came_by(&self, transport: &str) -> bool {
+    fn has_transport(&self, transport: &str) -> bool {
         self.transport.as_deref() == Some(transport)
     }
 
@@ -133,20 +133,22 @@ impl JournalFields {
         self.uid.as_deref() == Some("0")
     }
 
-    /// A write to `/dev/kmsg` has the kernel's transport too, but never its facility.
+    /// Whether the kernel wrote the entry. A write to `/dev/kmsg` has the kernel's transport too,
+    /// but never its facility.
     pub(super) fn is_from_kernel(&self) -> bool {
-        self.came_by("kernel") && self.facility.as_deref() == Some("0")
+        self.has_transport("kernel") && self.facility.as_deref() == Some("0")
     }
 
-    /// Users and containers run their own systemd, which is not process 1 here. While journald is
-    /// down, process 1 logs to `/dev/kmsg`, which only root can write.
+    /// Whether process 1 wrote the entry, and not the systemd of a user or a container. While
+    /// journald is down, process 1 logs to `/dev/kmsg`, which only root can write.
     fn is_from_init(&self) -> bool {
-        if self.came_by("kernel") {
+        if self.has_transport("kernel") {
             return self.syslog_pid.as_deref() == Some("1");
         }
         self.is_from_root() && self.pid.as_deref() == Some("1")
     }
 
+    /// Whether the fields that journald adds confirm that this system service wrote the entry.
     fn is_from_service(&self, service: &str) -> bool {
         if !self.is_from_root() {
             return false;
@@ -160,12 +162,12 @@ impl JournalFields {
             // The process exited before journald looked it up, so these are a daemon's last words.
             // A service's output keeps its unit even then. Other output can be that of a setuid
             // program, which a user has connected to the journal.
-            (None, None) => !self.came_by("stdout"),
+            (None, None) => !self.has_transport("stdout"),
         }
     }
 }
 
-fn cut(message: &str) -> String {
+fn truncate_message(message: &str) -> String {
     let message = message.trim();
     match message.char_indices().nth(MAX_MESSAGE_CHARS) {
         Some((end, _)) => message.get(..end).unwrap_or(message).to_owned(),

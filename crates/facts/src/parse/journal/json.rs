@@ -11,7 +11,8 @@ use crate::parse::journal::entry::JournalFields;
 pub const FIELDS: &str = "_TRANSPORT,_SYSTEMD_UNIT,_SYSTEMD_CGROUP,_UID,_PID,_KERNEL_DEVICE,\
     SYSLOG_IDENTIFIER,SYSLOG_PID,SYSLOG_FACILITY,PRIORITY,MESSAGE";
 
-pub(super) fn read(text: &str) -> Result<JournalFields, serde_json::Error> {
+/// Parses one line of `journalctl -o json` into the fields that are used.
+pub(super) fn parse_fields(text: &str) -> Result<JournalFields, serde_json::Error> {
     let mut fields: Map<String, Value> = serde_json::from_str(text)?;
     // An overlong unit or control group must not pass for a missing one.
     let [unit, cgroup] = ["_SYSTEMD_UNIT", "_SYSTEMD_CGROUP"]

@@ -99,8 +99,9 @@ const NOT_OF_HOST: &[&str] = &[
     "critical target error",
 ];
 
-/// Fills in what the line means and what it is about, and returns whether to keep it. `hardware` is
-/// the device that the kernel attributes the line to, which no name in its text can cause.
+/// Sets the event's meaning, card, device and daemon from a kernel message, and returns whether to
+/// keep it. `hardware` is the device that the kernel attributes the line to, which a process cannot
+/// forge.
 pub(super) fn classify(event: &mut JournalEvent, text: &str, hardware: Option<&str>) -> bool {
     let is_warning = event.priority.is_some_and(|level| level <= WARNING);
 
@@ -121,11 +122,11 @@ pub(super) fn classify(event: &mut JournalEvent, text: &str, hardware: Option<&s
     if let Some(line) = card::classify(text, hardware.is_some(), event.is_error()) {
         (event.meaning, event.card) = (line.meaning, line.port);
         event.device = line.bus_address.or(event.device.take());
-    } else if let Some((port, text)) = of_bond(text) {
+    } else if let Some((port, text)) = split_bond_message(text) {
         event.meaning = bond_meaning(text);
         // A bond reports its ports' changes as information.
         return is_warning || event.meaning.is_some() || port.is_some();
-    } else if let Some(meaning) = of_machine(text) {
+    } else if let Some(meaning) = classify_host_message(text) {
         event.meaning = Some(meaning);
     } else if let Some((meaning, disk)) = storage::classify(text) {
         event.meaning = Some(meaning);
@@ -134,11 +135,13 @@ pub(super) fn classify(event: &mut JournalEvent, text: &str, hardware: Option<&s
     is_warning || (event.meaning.is_some() && !event.means(&Meaning::NotOfHost))
 }
 
-fn of_machine(text: &str) -> Option<Meaning> {
-    if is_banner(text) {
+/// Classifies a kernel message about the machine as a whole, such as a boot, a panic or a memory
+/// error.
+fn classify_host_message(text: &str) -> Option<Meaning> {
+    if is_boot_banner(text) {
         return Some(Meaning::Started);
     }
-    if says(text, "usb ", ": USB disconnect, device") {
+    if matches_phrase(text, "usb ", ": USB disconnect, device") {
         return Some(Meaning::UsbRemoved);
     }
     if NOT_OF_HOST.iter().any(|source| text.starts_with(source)) {
@@ -146,7 +149,7 @@ fn of_machine(text: &str) -> Option<Meaning> {
     }
 
     // `EDAC MC0: 1 CE memory read error on DIMM_A1`
-    if says(text, "EDAC ", " on ") {
+    if matches_phrase(text, "EDAC ", " on ") {
         match text.split(' ').nth(3) {
             Some("UE") => return Some(Meaning::MachineCheck),
             Some("CE") => return Some(Meaning::CorrectedError),
@@ -156,12 +159,13 @@ fn of_machine(text: &str) -> Option<Meaning> {
 
     let row = PHRASES
         .iter()
-        .find(|(beginning, phrase, _)| says(text, beginning, phrase));
+        .find(|(beginning, phrase, _)| matches_phrase(text, beginning, phrase));
     row.map(|(_, _, meaning)| meaning.clone())
 }
 
-/// Whether the text has this beginning and then this phrase, which ends beyond a process name.
-pub(super) fn says(text: &str, beginning: &str, phrase: &str) -> bool {
+/// Whether the text starts with `beginning` and then contains `phrase`. The match must be longer
+/// than a process name, so that no process can forge it.
+pub(super) fn matches_phrase(text: &str, beginning: &str, phrase: &str) -> bool {
     let Some(rest) = text.strip_prefix(beginning) else {
         return false;
     };
@@ -211,7 +215,7 @@ fn bus_address(hardware: &str) -> Option<String> {
 }
 
 /// Matches `Linux version 6.`, which is one byte more than a process name can hold.
-fn is_banner(message: &str) -> bool {
+fn is_boot_banner(message: &str) -> bool {
     let Some(release) = message.strip_prefix("Linux version ") else {
         return false;
     };
@@ -221,7 +225,7 @@ fn is_banner(message: &str) -> bool {
 }
 
 /// Splits `bond0: (slave eno1): interface is now down` into the port, if there is one, and the text.
-fn of_bond(message: &str) -> Option<(Option<&str>, &str)> {
+fn split_bond_message(message: &str) -> Option<(Option<&str>, &str)> {
     let message = message.strip_prefix("bonding: ").unwrap_or(message);
     let (bond, text) = message.split_once(": ")?;
     IfaceName::new(bond).ok()?;
@@ -234,6 +238,7 @@ fn of_bond(message: &str) -> Option<(Option<&str>, &str)> {
     Some((Some(port), text))
 }
 
+/// Classifies a message of the bonding driver, given without the names of bond and port.
 fn bond_meaning(text: &str) -> Option<Meaning> {
     match text {
         "now running without any active interface!" => Some(Meaning::NoActivePort),
@@ -260,7 +265,7 @@ mod tests {
                 .take(PROCESS_NAME_BYTES)
                 .collect();
             let text = format!("{name}: page allocation failure: order:4, mode:0x40cc0");
-            assert!(!says(&text, beginning, phrase), "{text}");
+            assert!(!matches_phrase(&text, beginning, phrase), "{text}");
         }
     }
 }

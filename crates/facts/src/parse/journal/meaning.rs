@@ -91,34 +91,35 @@ const HA: &[Row] = &[
     ("loop take too long", Meaning::HaLoopSlow),
 ];
 
-/// A phrase counts only at the start of the program's text. Further on, pmxcfs quotes file names, and
-/// the HA manager quotes the errors of guests.
+/// Returns the meaning of a cluster daemon's message. A phrase counts only at the start, because
+/// pmxcfs quotes file names further on, and the HA manager the errors of guests.
 pub(super) fn classify(program: LogProgram, message: &str) -> Option<Meaning> {
     let (rows, text) = match program {
         LogProgram::Kernel | LogProgram::Systemd => return None,
-        LogProgram::Corosync => return of_corosync(message),
+        LogProgram::Corosync => return classify_corosync_message(message),
         LogProgram::Pmxcfs if message.starts_with(WRITE_LOST) => {
             return Some(Meaning::PmxcfsWriteLost);
         }
         // `[status] notice: node lost quorum`
         LogProgram::Pmxcfs => (PMXCFS, message.strip_prefix('[')?.split_once(": ")?.1),
         LogProgram::Qdevice => (QDEVICE, message),
-        LogProgram::Watchdog => (WATCHDOG, without_client(message)),
+        LogProgram::Watchdog => (WATCHDOG, strip_client_prefix(message)),
         LogProgram::Ha => (HA, message),
     };
     let row = rows.iter().find(|(words, _)| text.starts_with(words));
     row.map(|(_, meaning)| meaning.clone())
 }
 
-/// Corosync quotes no foreign text, so a phrase counts anywhere after the subsystem: `[KNET  ] …`.
-fn of_corosync(message: &str) -> Option<Meaning> {
+/// Returns the meaning of a corosync message. Corosync quotes no foreign text, so a phrase counts
+/// anywhere after the subsystem: `[KNET  ] …`.
+fn classify_corosync_message(message: &str) -> Option<Meaning> {
     let text = message.trim_start().strip_prefix('[')?;
     let row = COROSYNC.iter().find(|(words, _)| text.contains(words));
     row.map(|(_, meaning)| meaning.clone())
 }
 
 /// Removes `client ` or `client (PID 1234) ` from the start of a line of watchdog-mux.
-fn without_client(message: &str) -> &str {
+fn strip_client_prefix(message: &str) -> &str {
     if let Some(rest) = message.strip_prefix("client (PID ") {
         return rest.split_once(") ").map_or(rest, |(_, text)| text);
     }

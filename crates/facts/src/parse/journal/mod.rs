@@ -42,7 +42,7 @@ pub fn parse_line(line: &str) -> Result<OneOrMany, Unreadable> {
     if line.len() > MAX_LINE_BYTES {
         return Err(Unreadable::foreign(line));
     }
-    let entry = json::read(line).map_err(|error| Unreadable::from_json(line, &error))?;
+    let entry = json::parse_fields(line).map_err(|error| Unreadable::from_json(line, &error))?;
     let cursor = entry.cursor.clone();
     let time = entry.time;
     let is_from_kernel = entry.is_from_kernel();
@@ -88,6 +88,7 @@ pub(super) struct ListedBoot {
     pub(super) last_entry: i64,
 }
 
+/// Parses the output of `journalctl --list-boots --output=json`.
 pub(super) fn listed_boots(text: &str) -> Result<Vec<ListedBoot>, Unreadable> {
     serde_json::from_str(text).map_err(|error| Unreadable::from_json(text, &error))
 }

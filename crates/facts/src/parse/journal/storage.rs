@@ -1,6 +1,6 @@
 //! Recognises errors of disks, their controllers and file systems, and finds the disk.
 
-use super::kernel::says;
+use super::kernel::matches_phrase;
 use crate::journal::{JournalEvent, Meaning};
 
 /// The maximum length of a device's name.
@@ -73,14 +73,16 @@ const EXT4: [&str; 2] = ["EXT4-fs ", "Aborting journal "];
 
 /// Returns the meaning of a line about storage, and the disk that it names.
 pub(super) fn classify(text: &str) -> Option<(Meaning, Option<String>)> {
-    if says(text, "sd ", "] Attached SCSI removable disk")
-        || says(text, "sd ", "Medium not present")
+    if matches_phrase(text, "sd ", "] Attached SCSI removable disk")
+        || matches_phrase(text, "sd ", "Medium not present")
     {
         return Some((Meaning::RemovableDisk, disk_after(text, "[")));
     }
 
-    if let Some((meaning, disk)) = fault(text) {
-        let is_foreign = disk.as_deref().is_some_and(|name| !is_of_host(name, text));
+    if let Some((meaning, disk)) = find_storage_fault(text) {
+        let is_foreign = disk
+            .as_deref()
+            .is_some_and(|name| !is_host_disk(name, text));
         let meaning = if is_foreign {
             Meaning::NotOfHost
         } else {
@@ -91,7 +93,7 @@ pub(super) fn classify(text: &str) -> Option<(Meaning, Option<String>)> {
 
     let mut words = text.split([' ', '(', ')', '[', ']', ',', ':']);
     words
-        .any(|word| !is_of_host(word, text))
+        .any(|word| !is_host_disk(word, text))
         .then_some((Meaning::NotOfHost, None))
 }
 
@@ -111,7 +113,7 @@ pub fn attribute_volume(event: &mut JournalEvent, name_of: impl FnOnce(&str) -> 
         return;
     }
 
-    if let Some((meaning, _)) = fault(&event.message)
+    if let Some((meaning, _)) = find_storage_fault(&event.message)
         && name_of(device).is_some_and(|name| !is_volume_of_guest(&name))
     {
         event.meaning = Some(meaning);
@@ -131,13 +133,13 @@ fn is_volume_of_guest(name: &str) -> bool {
 }
 
 /// Returns the fault that a line reports, and the disk that it names.
-fn fault(text: &str) -> Option<(Meaning, Option<String>)> {
+fn find_storage_fault(text: &str) -> Option<(Meaning, Option<String>)> {
     for (rows, meaning) in [
         (FAILURES, Meaning::StorageFailure),
         (ERRORS, Meaning::StorageError),
     ] {
         for (beginning, phrase, before_name) in rows {
-            if says(text, beginning, phrase) {
+            if matches_phrase(text, beginning, phrase) {
                 return Some((meaning, disk_after(text, before_name)));
             }
         }
@@ -165,7 +167,9 @@ fn disk_after(text: &str, before: &str) -> Option<String> {
     Some(disk).filter(|disk| (1..=MAX_NAME_BYTES).contains(&disk.len()))
 }
 
-fn is_of_host(disk: &str, line: &str) -> bool {
+/// Whether the disk that `line` names belongs to the node, and is not a guest's volume, an image or
+/// an optical drive.
+fn is_host_disk(disk: &str, line: &str) -> bool {
     let Some(number) = disk.find(|letter: char| letter.is_ascii_digit()) else {
         return true;
     };

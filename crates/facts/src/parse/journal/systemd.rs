@@ -43,7 +43,7 @@ const JOB_WORDS: &[(&str, Option<Meaning>)] = &[
 const CRASH_SIGNALS: [&str; 6] = ["/SEGV", "/ABRT", "/BUS", "/ILL", "/FPE", "/TRAP"];
 
 /// Returns the meaning of a line about the whole machine.
-pub(super) fn of_machine(message: &str) -> Option<Meaning> {
+pub(super) fn classify_host_message(message: &str) -> Option<Meaning> {
     let row = BEGINNINGS
         .iter()
         .find(|(beginning, _)| message.starts_with(beginning));
@@ -51,26 +51,27 @@ pub(super) fn of_machine(message: &str) -> Option<Meaning> {
 }
 
 /// Returns the daemon that a line is about, and the line's meaning.
-pub(super) fn of_daemon(message: &str) -> Option<(Daemon, Option<Meaning>)> {
+pub(super) fn classify_daemon_message(message: &str) -> Option<(Daemon, Option<Meaning>)> {
     for (words, meaning) in JOB_WORDS {
         if let Some(rest) = message.strip_prefix(words) {
             let unit = rest.split(' ').next()?;
-            return Some((daemon(unit.trim_end_matches('.'))?, meaning.clone()));
+            return Some((daemon_of_unit(unit.trim_end_matches('.'))?, meaning.clone()));
         }
     }
 
     let (unit, text) = message.split_once(": ")?;
-    Some((daemon(unit)?, of_exit(text)))
+    Some((daemon_of_unit(unit)?, classify_exit_message(text)))
 }
 
-/// Compares the whole name, because a user's mount can be called `tmp-corosync.service.mount`.
-fn daemon(unit: &str) -> Option<Daemon> {
+/// Returns the daemon with this systemd unit. The whole name must match, because a user's mount can
+/// be called `tmp-corosync.service.mount`.
+fn daemon_of_unit(unit: &str) -> Option<Daemon> {
     let name = unit.strip_suffix(".service")?;
     Daemon::ALL.into_iter().find(|daemon| daemon.unit() == name)
 }
 
 /// Classifies `Main process exited, code=killed, status=11/SEGV` and `Failed with result 'signal'.`
-fn of_exit(text: &str) -> Option<Meaning> {
+fn classify_exit_message(text: &str) -> Option<Meaning> {
     if let Some(how) = text.strip_prefix("Main process exited, ") {
         let is_crash = CRASH_SIGNALS.iter().any(|signal| how.ends_with(signal));
         return Some(if is_crash {

@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 use serde_json::{Map, Value};
 
-use super::{refused, word_of};
+use super::{invalid_value_line, scalar_to_string};
 use crate::name::NodeName;
 use crate::text::{BadLines, MAX_BAD_LINE_CHARS};
 
@@ -34,19 +34,20 @@ impl<'a> Fields<'a> {
         match value {
             Value::Object(object) => Some(Fields {
                 object,
-                path: join(&self.path, key),
+                path: child_path(&self.path, key),
                 bad_lines: self.bad_lines,
             }),
             value => {
-                self.refuse(key, &value, "it is not an object");
+                self.report_invalid(key, &value, "it is not an object");
                 None
             }
         }
     }
 
-    pub(in crate::parse) fn refuse(&mut self, key: &str, value: &Value, why: &str) {
-        let path = join(&self.path, key);
-        self.bad_lines.push(refused(&path, value, why));
+    /// Records a bad line for the value under `key`, with the reason `why`.
+    pub(in crate::parse) fn report_invalid(&mut self, key: &str, value: &Value, why: &str) {
+        let path = child_path(&self.path, key);
+        self.bad_lines.push(invalid_value_line(&path, value, why));
     }
 
     /// Removes and returns a value. `null` counts as missing.
@@ -55,7 +56,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Removes and converts a value. Records a bad line if the conversion fails.
-    fn read<T>(
+    fn take_converted<T>(
         &mut self,
         key: &str,
         why: &str,
@@ -64,23 +65,26 @@ impl<'a> Fields<'a> {
         let value = self.take(key)?;
         let converted = convert(&value);
         if converted.is_none() {
-            self.refuse(key, &value, why);
+            self.report_invalid(key, &value, why);
         }
         converted
     }
 
+    /// Removes and returns a string, or a number as a string.
     pub(in crate::parse) fn text(&mut self, key: &str) -> Option<String> {
-        self.read(key, "it is not a text", word_of)
+        self.take_converted(key, "it is not a text", scalar_to_string)
     }
 
+    /// Removes and returns an integer. Records a bad line if it does not fit in `N`.
     pub(in crate::parse) fn number<N: TryFrom<i64>>(&mut self, key: &str) -> Option<N> {
-        self.read(key, "it is not a number in the allowed range", |value| {
+        self.take_converted(key, "it is not a number in the allowed range", |value| {
             N::try_from(number_of(value)?).ok()
         })
     }
 
+    /// Removes and returns a flag that is written as 0 or 1.
     pub(in crate::parse) fn yes_or_no(&mut self, key: &str) -> Option<bool> {
-        self.read(key, "it is neither 0 nor 1", |value| {
+        self.take_converted(key, "it is neither 0 nor 1", |value| {
             match number_of(value)? {
                 0 => Some(false),
                 1 => Some(true),
@@ -89,15 +93,16 @@ impl<'a> Fields<'a> {
         })
     }
 
+    /// Removes a value and parses it as a node name.
     pub(in crate::parse) fn node(&mut self, key: &str) -> Option<NodeName> {
-        self.read(key, "it is not a node name", |value| {
+        self.take_converted(key, "it is not a node name", |value| {
             NodeName::new(value.as_str()?).ok()
         })
     }
 
     /// Removes a value and parses it as seconds since 1970.
     pub(in crate::parse) fn timestamp(&mut self, key: &str) -> Option<Timestamp> {
-        self.read(key, "it is not a time in seconds since 1970", |value| {
+        self.take_converted(key, "it is not a time in seconds since 1970", |value| {
             Timestamp::from_second(number_of(value)?).ok()
         })
     }
@@ -107,7 +112,7 @@ impl<'a> Fields<'a> {
         match self.take(key)? {
             Value::Object(members) => Some(members),
             value => {
-                self.refuse(key, &value, "it is not an object");
+                self.report_invalid(key, &value, "it is not an object");
                 None
             }
         }
@@ -118,7 +123,7 @@ impl<'a> Fields<'a> {
         match NodeName::new(key) {
             Ok(name) => Some(name),
             Err(_) => {
-                self.refuse(key, value, "its key is not a node name");
+                self.report_invalid(key, value, "its key is not a node name");
                 None
             }
         }
@@ -129,19 +134,19 @@ impl<'a> Fields<'a> {
 fn number_of(value: &Value) -> Option<i64> {
     match value {
         Value::Bool(yes) => Some(i64::from(*yes)),
-        Value::Number(number) => whole_part(&number.to_string()),
-        Value::String(text) => whole_part(text.trim()),
+        Value::Number(number) => parse_integer_part(&number.to_string()),
+        Value::String(text) => parse_integer_part(text.trim()),
         _ => None,
     }
 }
 
-fn whole_part(text: &str) -> Option<i64> {
+fn parse_integer_part(text: &str) -> Option<i64> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let digits = fraction.bytes().all(|digit| digit.is_ascii_digit());
     digits.then(|| whole.parse().ok())?
 }
 
-fn join(path: &str, key: &str) -> String {
+fn child_path(path: &str, key: &str) -> String {
     // A key can be as long as the input, so truncate it.
     let key = key.chars().take(MAX_BAD_LINE_CHARS);
     if path.is_empty() {

@@ -11,7 +11,7 @@ use crate::text::{BadLine, Line, Unreadable};
 pub(super) use fields::Fields;
 
 /// Parses the text as a JSON object.
-pub(super) fn object_of(text: &str) -> Result<Map<String, Value>, Unreadable> {
+pub(super) fn parse_object(text: &str) -> Result<Map<String, Value>, Unreadable> {
     let text = text.trim_start_matches('\u{feff}');
     match serde_json::from_str(text) {
         Ok(Value::Object(object)) => Ok(object),
@@ -22,7 +22,7 @@ pub(super) fn object_of(text: &str) -> Result<Map<String, Value>, Unreadable> {
 }
 
 /// Returns the bad line for a value of an unexpected type.
-pub(super) fn refused(path: &str, value: &Value, why: &str) -> BadLine {
+pub(super) fn invalid_value_line(path: &str, value: &Value, why: &str) -> BadLine {
     // Do not quote objects and lists: they could hold megabytes.
     let quoted = match value {
         Value::Object(_) => "an object".to_owned(),
@@ -40,7 +40,7 @@ pub(super) fn refused(path: &str, value: &Value, why: &str) -> BadLine {
 }
 
 /// Returns a string, or a number as a string.
-fn word_of(value: &Value) -> Option<String> {
+fn scalar_to_string(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(number) => Some(number.to_string()),

@@ -19,11 +19,11 @@ use crate::ha::{
 use crate::name::NodeName;
 use crate::text::{BadLines, Parsed, Unreadable};
 
-use crate::parse::json::{Fields, object_of};
+use crate::parse::json::{Fields, parse_object};
 
 /// Parses one node's `lrm_status`. Fails if the object has none of the expected keys.
 pub fn parse(text: &str) -> Result<Parsed<LrmStatus>, Unreadable> {
-    let object = object_of(text)?;
+    let object = parse_object(text)?;
     if !["mode", "state", "timestamp"]
         .iter()
         .any(|key| object.contains_key(*key))
@@ -31,23 +31,23 @@ pub fn parse(text: &str) -> Result<Parsed<LrmStatus>, Unreadable> {
         return Err(Unreadable::foreign(text));
     }
     let mut bad_lines = BadLines::default();
-    let status = lrm_status(Fields::new(object, &mut bad_lines));
+    let status = read_lrm_status(Fields::new(object, &mut bad_lines));
     Ok(bad_lines.with(status))
 }
 
 /// Parses `manager_status`. Fails if the object has none of the expected keys.
 pub fn parse_manager_status(text: &str) -> Result<Parsed<ManagerStatus>, Unreadable> {
-    let object = object_of(text)?;
+    let object = parse_object(text)?;
     let keys = ["master_node", "timestamp", "node_status", "service_status"];
     if !keys.iter().any(|key| object.contains_key(*key)) {
         return Err(Unreadable::foreign(text));
     }
     let mut bad_lines = BadLines::default();
-    let status = manager_status(Fields::new(object, &mut bad_lines));
+    let status = read_manager_status(Fields::new(object, &mut bad_lines));
     Ok(bad_lines.with(status))
 }
 
-fn lrm_status(mut fields: Fields<'_>) -> LrmStatus {
+fn read_lrm_status(mut fields: Fields<'_>) -> LrmStatus {
     LrmStatus {
         mode: fields.text("mode").map(LrmMode::from),
         state: fields.text("state").map(LrmState::from),
@@ -56,19 +56,19 @@ fn lrm_status(mut fields: Fields<'_>) -> LrmStatus {
     }
 }
 
-fn manager_status(mut fields: Fields<'_>) -> ManagerStatus {
+fn read_manager_status(mut fields: Fields<'_>) -> ManagerStatus {
     let services = fields.members("service_status");
     ManagerStatus {
         master_node: fields.node("master_node"),
         timestamp: fields.timestamp("timestamp"),
         is_old: None,
-        node_status: node_status(&mut fields),
-        service_status: services.map(|services| service_status(&mut fields, services)),
-        disarm: disarm(&mut fields),
+        node_status: read_node_states(&mut fields),
+        service_status: services.map(|services| read_services(&mut fields, services)),
+        disarm: read_disarm(&mut fields),
     }
 }
 
-fn node_status(fields: &mut Fields<'_>) -> BTreeMap<NodeName, HaNodeState> {
+fn read_node_states(fields: &mut Fields<'_>) -> BTreeMap<NodeName, HaNodeState> {
     let mut nodes = BTreeMap::new();
     for (name, value) in fields.members("node_status").unwrap_or_default() {
         let Some(node) = fields.node_key(&name, &value) else {
@@ -78,25 +78,28 @@ fn node_status(fields: &mut Fields<'_>) -> BTreeMap<NodeName, HaNodeState> {
             Some(state) => {
                 nodes.insert(node, HaNodeState::from_word(state));
             }
-            None => fields.refuse(&name, &value, "it is not a node's state"),
+            None => fields.report_invalid(&name, &value, "it is not a node's state"),
         }
     }
     nodes
 }
 
-fn service_status(
+fn read_services(
     fields: &mut Fields<'_>,
     services: Map<String, Value>,
 ) -> BTreeMap<String, HaService> {
     let mut read = BTreeMap::new();
     for (id, value) in services {
-        let service = fields.inside(&id, value).map(service).unwrap_or_default();
+        let service = fields
+            .inside(&id, value)
+            .map(read_service)
+            .unwrap_or_default();
         read.insert(id, service);
     }
     read
 }
 
-fn service(mut fields: Fields<'_>) -> HaService {
+fn read_service(mut fields: Fields<'_>) -> HaService {
     HaService {
         node: fields.node("node"),
         state: fields.text("state").map(ServiceState::from),
@@ -106,7 +109,7 @@ fn service(mut fields: Fields<'_>) -> HaService {
     }
 }
 
-fn disarm(fields: &mut Fields<'_>) -> Option<Disarm> {
+fn read_disarm(fields: &mut Fields<'_>) -> Option<Disarm> {
     let value = fields.take("disarm")?;
     let mut fields = fields.inside("disarm", value)?;
     Some(Disarm {

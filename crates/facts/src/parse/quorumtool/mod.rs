@@ -27,7 +27,7 @@ pub fn parse(text: &str) -> Result<Parsed<Corosync>, Unreadable> {
         if says_not_running(line.text) {
             return Err(Unreadable::tool_failed(line.text));
         }
-        bad_lines.keep(reader.line(line));
+        bad_lines.keep(reader.read_line(line));
     }
 
     if reader.known_lines == 0 {
@@ -63,7 +63,7 @@ struct QuorumtoolParser {
 const CUT: &str = "the text ends within this line, which might be cut off";
 
 impl QuorumtoolParser {
-    fn line(&mut self, line: Line<'_>) -> Result<(), BadLine> {
+    fn read_line(&mut self, line: Line<'_>) -> Result<(), BadLine> {
         if line.is_blank() {
             return Ok(());
         }
@@ -71,14 +71,14 @@ impl QuorumtoolParser {
         if let Some(row) = self.table.line(line, is_unended) {
             // A title or header alone does not count: a table without rows was truncated.
             self.known_lines += usize::from(!matches!(row, Ok(MemberRow::Begin)));
-            return self.row(line, row?);
+            return self.apply_row(line, row?);
         }
 
         let Some((key, value)) = line.key_value() else {
             return Ok(());
         };
         let before = is_unended.then(|| self.corosync.clone());
-        let mut known = self.setting(line, key, value);
+        let mut known = self.apply_setting(line, key, value);
         // Discard a value on an unterminated last line: a number may lack digits and a list its
         // last flags. Only `Quorate: Yes` or `No` is always complete.
         if let (Some(before), Ok(true)) = (before, &known)
@@ -96,19 +96,19 @@ impl QuorumtoolParser {
     }
 
     /// Applies a `key: value` line, and returns whether the key is known.
-    fn setting(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
+    fn apply_setting(&mut self, line: Line<'_>, key: &str, value: &str) -> Result<bool, BadLine> {
         let corosync = &mut self.corosync;
         match key {
-            "Name" | "Cluster Name" => corosync.cluster_name = Some(word(line, value)?),
+            "Name" | "Cluster Name" => corosync.cluster_name = Some(non_empty_value(line, value)?),
             "Config Version" => corosync.config_version = Some(line.number(value, "the version")?),
             "Nodes" => {
                 let count = line.number(value, "the node count")?;
                 let why = format!("it counts {count} nodes, which does not match its list");
                 self.node_count = Some((BadLine::new(line, why), count));
             }
-            "Node ID" => corosync.node_id = Some(table::node_id(line, value)?),
-            "Ring ID" => corosync.ring_id = Some(word(line, value)?),
-            "Quorate" => corosync.quorate = Some(yes_or_no(line, value)?),
+            "Node ID" => corosync.node_id = Some(table::parse_node_id(line, value)?),
+            "Ring ID" => corosync.ring_id = Some(non_empty_value(line, value)?),
+            "Quorate" => corosync.quorate = Some(parse_yes_or_no(line, value)?),
             "Expected votes" => {
                 corosync.expected_votes = Some(line.number(value, "the vote count")?);
             }
@@ -130,7 +130,8 @@ impl QuorumtoolParser {
         Ok(true)
     }
 
-    fn row(&mut self, line: Line<'_>, row: MemberRow) -> Result<(), BadLine> {
+    /// Applies one row of the membership table: a header, a node or the qdevice.
+    fn apply_row(&mut self, line: Line<'_>, row: MemberRow) -> Result<(), BadLine> {
         match row {
             MemberRow::Begin => {
                 // The text can contain several tables (`corosync-quorumtool -m`). The last one
@@ -234,14 +235,14 @@ impl QuorumtoolParser {
     }
 }
 
-fn word(line: Line<'_>, value: &str) -> Result<String, BadLine> {
+fn non_empty_value(line: Line<'_>, value: &str) -> Result<String, BadLine> {
     match value {
         "" => Err(BadLine::new(line, "the value is missing")),
         word => Ok(word.to_owned()),
     }
 }
 
-fn yes_or_no(line: Line<'_>, value: &str) -> Result<bool, BadLine> {
+fn parse_yes_or_no(line: Line<'_>, value: &str) -> Result<bool, BadLine> {
     match value.to_ascii_lowercase().as_str() {
         "yes" => Ok(true),
         "no" => Ok(false),

@@ -53,27 +53,29 @@ impl MemberTable {
         }
         let (first, rest) = split_word(text);
         if first.eq_ignore_ascii_case("Nodeid") {
-            self.state = TableState::Headed(columns(rest));
+            self.state = TableState::Headed(parse_header_columns(rest));
             return Some(Ok(MemberRow::Begin));
         }
 
         let second_is_number = is_digits(split_word(rest).0);
         let is_row = match self.state {
-            TableState::Outside => is_id(first) && second_is_number,
-            TableState::Titled | TableState::Headed(_) => is_id(first) || second_is_number,
+            TableState::Outside => looks_like_node_id(first) && second_is_number,
+            TableState::Titled | TableState::Headed(_) => {
+                looks_like_node_id(first) || second_is_number
+            }
         };
         if !is_row {
             return None;
         }
 
-        if is_unended && !self.is_whole(rest) {
+        if is_unended && !self.is_row_complete(rest) {
             return Some(Err(BadLine::new(line, CUT)));
         }
-        Some(self.row(line, first, rest))
+        Some(self.parse_row(line, first, rest))
     }
 
     /// Whether an unterminated row has all required cells. `rest` is the text after the node id.
-    fn is_whole(&self, rest: &str) -> bool {
+    fn is_row_complete(&self, rest: &str) -> bool {
         let columns = match &self.state {
             TableState::Headed(columns) if !rest.contains("Qdevice") => columns.len(),
             TableState::Headed(_) | TableState::Titled | TableState::Outside => 1,
@@ -94,20 +96,20 @@ impl MemberTable {
         self.state = TableState::Outside;
     }
 
-    fn row(&self, line: Line<'_>, id: &str, rest: &str) -> Result<MemberRow, BadLine> {
-        let id = node_id_or_zero(line, id)?;
+    fn parse_row(&self, line: Line<'_>, id: &str, rest: &str) -> Result<MemberRow, BadLine> {
+        let id = parse_node_id_or_zero(line, id)?;
         match &self.state {
-            _ if id == 0 => Ok(qdevice_row(line, rest)),
-            TableState::Headed(columns) => Ok(member_row(line, id, columns, rest)),
+            _ if id == 0 => Ok(parse_qdevice_row(line, rest)),
+            TableState::Headed(columns) => Ok(parse_member_row(line, id, columns, rest)),
             TableState::Titled | TableState::Outside => {
-                Ok(member_row(line, id, &guess_columns(rest), rest))
+                Ok(parse_member_row(line, id, &guess_columns(rest), rest))
             }
         }
     }
 }
 
 /// The columns between node id and name.
-fn columns(header: &str) -> Vec<MemberColumn> {
+fn parse_header_columns(header: &str) -> Vec<MemberColumn> {
     let mut columns: Vec<MemberColumn> = header
         .split_whitespace()
         .map(|title| match title.to_ascii_lowercase().as_str() {
@@ -122,21 +124,27 @@ fn columns(header: &str) -> Vec<MemberColumn> {
     columns
 }
 
+/// Infers the columns of a table without a header from the text after a row's node id.
 fn guess_columns(rest: &str) -> Vec<MemberColumn> {
     let (votes, rest) = split_word(rest);
     let (flags, name) = split_word(rest);
     let mut columns = Vec::new();
     if is_digits(votes) || votes.is_empty() {
         columns.push(MemberColumn::Votes);
-        if looks_like_flags(flags) && !without_local(name).0.is_empty() {
+        if looks_like_qdevice_flags(flags) && !strip_local_mark(name).0.is_empty() {
             columns.push(MemberColumn::Qdevice);
         }
     }
     columns
 }
 
-fn member_row(line: Line<'_>, node_id: u32, columns: &[MemberColumn], rest: &str) -> MemberRow {
-    let (mut rest, local) = without_local(rest);
+fn parse_member_row(
+    line: Line<'_>,
+    node_id: u32,
+    columns: &[MemberColumn],
+    rest: &str,
+) -> MemberRow {
+    let (mut rest, local) = strip_local_mark(rest);
     let mut member = Member {
         node_id,
         local: Some(local),
@@ -152,20 +160,20 @@ fn member_row(line: Line<'_>, node_id: u32, columns: &[MemberColumn], rest: &str
                 Err(bad_line) => bad = Some(bad_line),
             },
             // Nothing follows this cell, so it is the name and the flags are missing.
-            MemberColumn::Qdevice if after.is_empty() && !looks_like_flags(cell) => break,
+            MemberColumn::Qdevice if after.is_empty() && !looks_like_qdevice_flags(cell) => break,
             MemberColumn::Qdevice => member.qdevice_flags = Some(cell.to_owned()),
             MemberColumn::Unknown if after.is_empty() => break,
             MemberColumn::Unknown => {}
         }
         rest = after;
     }
-    (member.name, member.addresses) = names(rest);
+    (member.name, member.addresses) = split_name_and_addresses(rest);
     MemberRow::Member(member, bad)
 }
 
 /// Splits a cell into the node's name and the addresses that `-a` prints after it:
 /// `pve-01, 10.21.0.11`.
-fn names(cell: &str) -> (Option<String>, Option<Vec<String>>) {
+fn split_name_and_addresses(cell: &str) -> (Option<String>, Option<Vec<String>>) {
     let mut parts = cell
         .split(", ")
         .map(|part| without_stray_zone(part.trim_end_matches(',').trim()))
@@ -203,8 +211,8 @@ fn without_stray_zone(name: &str) -> &str {
 
 /// Parses the qdevice's row: `0 1 Qdevice`, `0 0 Qdevice (votes 1)`, or the same with flags before
 /// the name.
-fn qdevice_row(line: Line<'_>, rest: &str) -> MemberRow {
-    let (rest, _) = without_local(rest);
+fn parse_qdevice_row(line: Line<'_>, rest: &str) -> MemberRow {
+    let (rest, _) = strip_local_mark(rest);
     let (votes, rest) = split_word(rest);
     let mut qdevice = Qdevice::default();
     let mut bad = None;
@@ -224,21 +232,21 @@ fn qdevice_row(line: Line<'_>, rest: &str) -> MemberRow {
 
     let (first, after) = split_word(name);
     // The tool leaves this column blank, so the header cannot distinguish flags from the name.
-    if looks_like_flags(first) || (first.contains(',') && !after.is_empty()) {
+    if looks_like_qdevice_flags(first) || (first.contains(',') && !after.is_empty()) {
         qdevice.flags = Some(first.to_owned());
     }
     MemberRow::Qdevice(qdevice, bad)
 }
 
 /// Parses a non-zero node id, in decimal or in hexadecimal with `0x`.
-pub(super) fn node_id(line: Line<'_>, text: &str) -> Result<u32, BadLine> {
-    match node_id_or_zero(line, text)? {
+pub(super) fn parse_node_id(line: Line<'_>, text: &str) -> Result<u32, BadLine> {
+    match parse_node_id_or_zero(line, text)? {
         0 => Err(BadLine::new(line, "a node id is never zero")),
         id => Ok(id),
     }
 }
 
-fn node_id_or_zero(line: Line<'_>, text: &str) -> Result<u32, BadLine> {
+fn parse_node_id_or_zero(line: Line<'_>, text: &str) -> Result<u32, BadLine> {
     let read = match text.strip_prefix("0x").or(text.strip_prefix("0X")) {
         Some(hex) => u32::from_str_radix(hex, 16),
         None => text.parse(),
@@ -253,13 +261,14 @@ pub(super) fn split_word(text: &str) -> (&str, &str) {
         .map_or((text, ""), |(word, rest)| (word, rest.trim_start()))
 }
 
-fn without_local(cell: &str) -> (&str, bool) {
+/// Removes a trailing `(local)`, and returns whether it was there.
+fn strip_local_mark(cell: &str) -> (&str, bool) {
     cell.trim()
         .strip_suffix("(local)")
         .map_or((cell.trim(), false), |before| (before.trim_end(), true))
 }
 
-fn looks_like_flags(word: &str) -> bool {
+fn looks_like_qdevice_flags(word: &str) -> bool {
     let flags = ["A", "NA", "V", "NV", "MW", "NMW", "NR", "NW"];
     word.split(',').all(|flag| flags.contains(&flag))
 }
@@ -269,7 +278,7 @@ fn is_digits(word: &str) -> bool {
 }
 
 /// Whether the word looks like a decimal or hexadecimal node id.
-fn is_id(word: &str) -> bool {
+fn looks_like_node_id(word: &str) -> bool {
     is_digits(word)
         || word.starts_with("0x")
             && word
