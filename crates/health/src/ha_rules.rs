@@ -66,7 +66,7 @@ impl NodeRule<'_> {
     }
 
     /// The preferred nodes. A positive rule can list some that are not in the `cluster`.
-    fn preferred<'s>(&'s self, cluster: &[&'s NodeName]) -> Vec<&'s NodeName> {
+    fn preferred_nodes<'s>(&'s self, cluster: &[&'s NodeName]) -> Vec<&'s NodeName> {
         let known = self.priorities.keys().chain(cluster).copied();
         known.filter(|node| self.priority(node).is_some()).collect()
     }
@@ -83,8 +83,8 @@ impl<'a> HaRules<'a> {
         let nodes = Vec::from_iter(ha.nodes());
         let mut dropped = rules.invalid_node_rules(nodes.len());
         dropped.extend(rules.invalid_resource_rules());
-        dropped.extend(rules.torn_bundles());
-        dropped.extend(rules.crowded_rules(&nodes));
+        dropped.extend(rules.conflicting_bundle_rules());
+        dropped.extend(rules.rules_with_too_few_nodes(&nodes));
 
         rules.node_rules.retain(|rule| !dropped.contains(&rule.id));
         for list in [&mut rules.positive, &mut rules.negative] {
@@ -111,7 +111,8 @@ impl<'a> HaRules<'a> {
         services
     }
 
-    /// Returns the services that must not share a node with this one, each with the rule that says so.
+    /// Returns the services that must not share a node with this one, each with the id of the
+    /// negative affinity rule that says so.
     pub fn rivals(&self, service: &'a str) -> BTreeMap<&'a str, &'a str> {
         let bundle = self.bundle_of(service);
 
@@ -131,6 +132,7 @@ impl<'a> HaRules<'a> {
         rivals
     }
 
+    /// Adds the enabled node affinity and resource affinity rules of the HA configuration.
     fn add_rules(&mut self, ha: &'a Ha) {
         for rule in ha.config.enabled_rules() {
             let id = rule.id.as_str();
@@ -150,7 +152,7 @@ impl<'a> HaRules<'a> {
                     self.node_rules.push(NodeRule {
                         id: RuleId::Rule(id),
                         services,
-                        priorities: priorities(&rule.nodes),
+                        priorities: node_priorities(&rule.nodes),
                         is_negative: rule.affinity == Some(Affinity::Negative),
                         is_strict: rule.strict,
                     });
@@ -161,6 +163,7 @@ impl<'a> HaRules<'a> {
         }
     }
 
+    /// Adds each HA group as a node affinity rule for its member services.
     fn add_groups(&mut self, ha: &'a Ha) {
         for group in ha.config.groups.iter().flatten() {
             let resources = ha.config.resources.iter().flatten();
@@ -169,14 +172,15 @@ impl<'a> HaRules<'a> {
             self.node_rules.push(NodeRule {
                 id: RuleId::Group(&group.id),
                 services: members.map(|resource| resource.id.as_str()).collect(),
-                priorities: priorities(&group.nodes),
+                priorities: node_priorities(&group.nodes),
                 is_negative: false,
                 is_strict: group.restricted,
             });
         }
     }
 
-    /// A rule that connects two bundles joins only the first of them, as it does in HA.
+    /// Merges positive affinity rules that share a service into bundles. A rule that connects two
+    /// bundles joins only the first of them, as it does in HA.
     fn merge_bundles(&mut self) {
         self.bundles.clear();
         self.positive
@@ -242,8 +246,9 @@ impl<'a> HaRules<'a> {
         invalid
     }
 
-    /// Finds bundles that a negative rule or several node rules pull apart, and those rules.
-    fn torn_bundles(&self) -> Vec<RuleId<'a>> {
+    /// Returns the rules of each bundle that a negative rule or several node rules would pull
+    /// apart, together with those rules.
+    fn conflicting_bundle_rules(&self) -> Vec<RuleId<'a>> {
         let mut torn = Vec::new();
         for bundle in &self.bundles {
             for rule in &self.negative {
@@ -263,7 +268,7 @@ impl<'a> HaRules<'a> {
     }
 
     /// Finds negative rules with more services than nodes, and the node rules that cause that.
-    fn crowded_rules(&self, cluster: &[&NodeName]) -> Vec<RuleId<'a>> {
+    fn rules_with_too_few_nodes(&self, cluster: &[&NodeName]) -> Vec<RuleId<'a>> {
         let mut crowded = Vec::new();
         for rule in &self.negative {
             if rule.services.len() > cluster.len() {
@@ -274,7 +279,7 @@ impl<'a> HaRules<'a> {
             let (mut confined, mut nodes) = (Services::new(), BTreeSet::new());
             for node_rule in &node_rules {
                 confined.extend(node_rule.services.intersection(&rule.services));
-                nodes.extend(node_rule.preferred(cluster));
+                nodes.extend(node_rule.preferred_nodes(cluster));
             }
             if confined.len() > nodes.len() {
                 crowded.push(RuleId::Rule(rule.id));
@@ -285,7 +290,7 @@ impl<'a> HaRules<'a> {
     }
 }
 
-fn priorities(nodes: &[(NodeName, Option<u32>)]) -> BTreeMap<&NodeName, u32> {
+fn node_priorities(nodes: &[(NodeName, Option<u32>)]) -> BTreeMap<&NodeName, u32> {
     nodes
         .iter()
         .map(|(node, priority)| (node, priority.unwrap_or(0)))

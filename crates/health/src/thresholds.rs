@@ -70,7 +70,7 @@ macro_rules! thresholds {
 
         impl NodeThresholds<'_> {
             $($(#[$doc])* pub fn $name(&self) -> $kind {
-                let fits = self.fitting().filter_map(|row| row.$name).next_back();
+                let fits = self.matching_overrides().filter_map(|row| row.$name).next_back();
                 fits.unwrap_or(self.thresholds.$name)
             })+
         }
@@ -124,6 +124,7 @@ impl Thresholds {
 }
 
 impl<'a> NodeThresholds<'a> {
+    /// Narrows the thresholds to one interface of the node.
     #[must_use]
     pub fn interface(self, interface: &'a IfaceName) -> Self {
         Self {
@@ -132,7 +133,7 @@ impl<'a> NodeThresholds<'a> {
         }
     }
 
-    fn fitting(&self) -> impl DoubleEndedIterator<Item = &'a Override> {
+    fn matching_overrides(&self) -> impl DoubleEndedIterator<Item = &'a Override> {
         let (node, interface) = (self.node, self.interface);
         self.thresholds.overrides.iter().filter(move |row| {
             row.node.as_ref().is_none_or(|named| named == node)

@@ -46,13 +46,15 @@ struct SearchInput {
 }
 
 impl Cache {
-    /// Returns `None` if the cache holds a value of another type. `init` gets the earlier value.
+    /// Returns the cached value, or computes it with `init`, which gets the last outdated value.
+    /// Returns `None` if the cache holds a value of another type.
     pub(crate) fn get_or_init<T: Derived>(&self, init: impl FnOnce(Option<&T>) -> T) -> Option<&T> {
         let earlier = self.earlier.as_ref().and_then(downcast::<T>);
         downcast(self.value.get_or_init(|| Arc::new(init(earlier))))
     }
 
-    /// Returns the last substitute if it `fits`, and otherwise keeps a new one.
+    /// Returns a value for callers that the cached one does not suit: the last such value if it
+    /// `fits`, or else a new one from `init`.
     pub(crate) fn substitute<T: Derived>(
         &self,
         fits: impl FnOnce(&T) -> bool,
@@ -82,7 +84,7 @@ impl Cache {
         facts: &[&Arc<Fact>],
         is_same: impl Fn(&Fact, &Fact) -> bool,
     ) -> bool {
-        let mut checked = self.checked();
+        let mut checked = self.lock_checked();
         let alike = checked.alike.entry(family).or_default();
         let (mut known, mut new): (Option<&Fact>, Vec<&Fact>) = (None, Vec::new());
         for &fact in facts {
@@ -127,7 +129,7 @@ impl Cache {
                 .extend(facts.map(|fact| fact.map(Arc::downgrade)));
         }
         let address = |fact: &Option<Weak<Fact>>| fact.as_ref().map(Weak::as_ptr);
-        let is_known = self.checked().in_vain.get(name).is_some_and(|last| {
+        let is_known = self.lock_checked().in_vain.get(name).is_some_and(|last| {
             let addresses = last.facts.iter().map(address);
             last.nodes == input.nodes
                 && last.other.downcast_ref::<O>() == input.other.downcast_ref()
@@ -142,7 +144,7 @@ impl Cache {
         }
         let found = search();
         if found.is_empty() {
-            self.checked().in_vain.insert(name, input);
+            self.lock_checked().in_vain.insert(name, input);
         }
         found
     }
@@ -154,7 +156,7 @@ impl Cache {
         K: Any + Send + PartialEq,
         V: Any + Send + Clone,
     {
-        if let Some(memo) = self.checked().memos.get(name)
+        if let Some(memo) = self.lock_checked().memos.get(name)
             && let Some((last_key, value)) = memo.downcast_ref::<(K, V)>()
             && *last_key == key
         {
@@ -162,16 +164,17 @@ impl Cache {
         }
 
         let value = compute();
-        self.checked()
+        self.lock_checked()
             .memos
             .insert(name, Box::new((key, value.clone())));
         value
     }
 
-    fn checked(&self) -> MutexGuard<'_, Checked> {
+    fn lock_checked(&self) -> MutexGuard<'_, Checked> {
         self.checked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Keeps the cached value if `node`'s new facts leave it valid, and otherwise clears it.
     pub(super) fn update(&mut self, node: &Node, now: Now) {
         let Some(value) = self.value.get().cloned() else {
             return;

@@ -37,7 +37,8 @@ struct Flood {
 }
 
 impl Surplus {
-    /// Records two readings of the port's counters that are `seconds` apart.
+    /// Updates the usual surplus and the flood state from two readings of the port's counters that
+    /// are `seconds` apart.
     pub(super) fn learn(
         &mut self,
         was: &PortTraffic,

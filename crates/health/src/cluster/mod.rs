@@ -180,7 +180,7 @@ impl Cluster {
             })
     }
 
-    /// Looks up a node's name by its id, in the agreed nodelist.
+    /// Looks up a node's name by its corosync id, in the nodelist that most nodes report.
     pub fn name_of(&self, id: NodeId, now: Now) -> Option<NodeName> {
         let nodes: Vec<FreshNode<'_>> = self.fresh(now).collect();
         let (_, conf) = witness::nodelist(&nodes)?;
@@ -205,7 +205,7 @@ impl<'a> FreshNode<'a> {
         Some(self.age_ms(line.time?))
     }
 
-    /// Returns the age of a time that the node's own clock gave.
+    /// Returns the age of a timestamp from the node's own clock, corrected for that clock's skew.
     pub fn age_ms(&self, time: jiff::Timestamp) -> i64 {
         let skew_ms = self.node.seen.skew_ms.unwrap_or_default();
         let now_ms = self.now.unix_ms.saturating_add(skew_ms);

@@ -72,6 +72,7 @@ impl NodeFacts {
         }
     }
 
+    /// Creates the empty facts of a node that has not reported yet.
     pub fn never_heard() -> Self {
         Self {
             connection: ConnectionState::NeverHeard,
@@ -104,13 +105,14 @@ impl Node {
         }
     }
 
+    /// Replaces the node's facts with `seen`, and records their changes in its history.
     pub(super) fn apply(&mut self, seen: NodeFacts, now: Now) {
         // Update the history also if a shutdown is recorded: one restored by `recall` may already
         // be over.
         if !self.seen.is_same_but_ages(&seen) || self.past.going_down.is_some() {
             let past = Arc::make_mut(&mut self.past);
             past.learn(&self.seen, &seen, now);
-            past.learn_port_use(&seen, now);
+            past.learn_routed_ports(&seen, now);
             past.learn_outages(&seen, now);
             past.learn_countdowns(&self.name, &seen, now);
             past.learn_shutdown(&self.name, &seen, now);

@@ -43,6 +43,7 @@ impl PortOutage {
         self.from_ms <= at_ms && self.until_ms.is_none_or(|until_ms| at_ms < until_ms)
     }
 
+    /// Starts an outage, and notes the servers that still answer echo tests.
     fn begin(facts: &NodeFacts, from_ms: u64) -> Self {
         let servers = server_echoes(facts)
             .filter(|echo| echo.is_answered())
@@ -55,7 +56,8 @@ impl PortOutage {
         }
     }
 
-    fn observe(&mut self, facts: &NodeFacts) {
+    /// Records which servers answer and which are silent, once the outage has settled.
+    fn record_server_replies(&mut self, facts: &NodeFacts) {
         let Some(tests) = facts.facts.get(&Family::Tests) else {
             return;
         };
@@ -79,6 +81,7 @@ impl PortOutage {
 }
 
 impl NodePast {
+    /// Starts, updates or ends each port's outage according to its carrier.
     pub(super) fn learn_outages(&mut self, facts: &NodeFacts, now: Now) {
         for (name, port) in &self.ports {
             let lasting = self
@@ -87,7 +90,7 @@ impl NodePast {
                 .filter(|outage| outage.until_ms.is_none());
 
             match (port.lost_carrier_ms, lasting) {
-                (Some(_), Some(outage)) => outage.observe(facts),
+                (Some(_), Some(outage)) => outage.record_server_replies(facts),
                 (None, Some(outage)) => outage.until_ms = Some(now.mono_ms),
                 (Some(from_ms), None) if !is_guest_interface(name.as_str()) => {
                     let outage = PortOutage::begin(facts, from_ms);
@@ -99,6 +102,7 @@ impl NodePast {
     }
 }
 
+/// Returns the echo tests whose target is a server or a gateway, not another node.
 fn server_echoes(facts: &NodeFacts) -> impl Iterator<Item = &Echo> {
     let echoes = facts.tests().into_iter().flat_map(|tests| &tests.echoes);
     echoes.filter(|echo| echo.peer.is_none())

@@ -58,7 +58,8 @@ pub struct Counter {
 }
 
 impl Counter {
-    fn count(&mut self, count: u64, now: Now) {
+    /// Stores the counter's current value, and keeps at most one sample per minute.
+    fn record(&mut self, count: u64, now: Now) {
         if count < self.last {
             // The counter was reset, so older samples are not comparable.
             self.samples.clear();
@@ -103,7 +104,8 @@ pub struct TransitionTimes {
 }
 
 impl TransitionTimes {
-    fn happened(&mut self, now: Now) {
+    /// Records a state change at the current time, and drops the oldest one if the list is full.
+    fn record(&mut self, now: Now) {
         if self.at_ms.len() == MAX_TRANSITIONS {
             self.at_ms.pop_front();
         }
@@ -165,7 +167,7 @@ pub struct PortPast {
 
 impl PortPast {
     /// Records a short outage that ends with this report. Call it before `lost_carrier_ms` is updated.
-    fn learn_outage(&mut self, before: &Link, link: &Link, now: Now) {
+    fn learn_short_outage(&mut self, before: &Link, link: &Link, now: Now) {
         // Many cards reset their link when `ifreload` changes them.
         if (before.ifindex, before.mtu_bytes, &before.master)
             != (link.ifindex, link.mtu_bytes, &link.master)
@@ -186,18 +188,19 @@ impl PortPast {
             _ => false,
         };
         if was_short && self.short_outages.within(ONE_OUTAGE_MS, now) == 0 {
-            self.short_outages.happened(now);
+            self.short_outages.record(now);
         }
     }
 
+    /// Records when the port lost or regained its carrier.
     fn learn_carrier(&mut self, was: Option<bool>, is: Option<bool>, now: Now) {
         match (was, is) {
             (Some(true), Some(false)) => {
-                self.carrier.happened(now);
+                self.carrier.record(now);
                 self.lost_carrier_ms = Some(now.mono_ms);
             }
             (Some(false), Some(true)) => {
-                self.carrier.happened(now);
+                self.carrier.record(now);
                 self.got_carrier_ms = Some(now.mono_ms);
             }
             _ => {}
@@ -208,19 +211,19 @@ impl PortPast {
         }
     }
 
-    fn learn_errors(&mut self, link: &Link, now: Now) {
+    fn learn_error_counters(&mut self, link: &Link, now: Now) {
         let Some(statistics) = &link.statistics else {
             return;
         };
 
         if let Some(count) = statistics.rx_crc_errors.or(statistics.rx_errors) {
-            self.damaged.count(count, now);
+            self.damaged.record(count, now);
         }
         if let Some(count) = statistics.tx_errors {
-            self.tx_errors.count(count, now);
+            self.tx_errors.record(count, now);
         }
         if let Some(count) = statistics.carrier_changes {
-            self.carrier_changes.count(count, now);
+            self.carrier_changes.record(count, now);
         }
     }
 
@@ -462,42 +465,42 @@ impl NodePast {
         self.learn_power(seen, now);
         self.learn_ceph(before, seen);
 
-        if is_new(Family::Links, before, seen)
+        if has_new_fact(Family::Links, before, seen)
             && let Some(links) = seen.links()
         {
             let was = before.links().map_or(&[][..], Vec::as_slice);
             self.learn_links(was, links, now);
         }
-        if is_new(Family::Bridges, before, seen)
+        if has_new_fact(Family::Bridges, before, seen)
             && let (Some(was), Some(is)) = (before.bridges(), seen.bridges())
         {
             self.learn_bridges(was, is, now);
         }
-        if is_new(Family::Bonds, before, seen)
+        if has_new_fact(Family::Bonds, before, seen)
             && let Some(bonds) = seen.bonds()
         {
             self.learn_bonds(bonds, now);
         }
-        if is_new(Family::Lldp, before, seen)
+        if has_new_fact(Family::Lldp, before, seen)
             && let Some(neighbours) = seen.lldp()
         {
             self.learn_switches(neighbours);
         }
-        if is_new(Family::Host, before, seen)
+        if has_new_fact(Family::Host, before, seen)
             && let (Some(was), Some(is)) = (before.host(), seen.host())
         {
             self.learn_traffic(was, is, now);
         }
 
-        if is_new(Family::Corosync, before, seen) {
+        if has_new_fact(Family::Corosync, before, seen) {
             self.learn_quorum(before, seen, now);
         }
-        if is_new(Family::Cmap, before, seen)
+        if has_new_fact(Family::Cmap, before, seen)
             && let Some(cmap) = seen.cmap()
         {
             self.learn_knet(before.cmap(), cmap, now);
         }
-        if is_new(Family::Ha, before, seen)
+        if has_new_fact(Family::Ha, before, seen)
             && let Some(ha) = seen.ha()
         {
             self.learn_ha(ha, now);
@@ -512,6 +515,7 @@ impl NodePast {
         Some(self.ports.entry(name.clone()).or_default())
     }
 
+    /// Records when the node stopped reporting, and when it came back.
     fn learn_silence(&mut self, seen: &NodeFacts, now: Now) {
         if let (Some(since_ms), ConnectionState::Connected) =
             (self.silent_since_ms, seen.connection)
@@ -530,8 +534,9 @@ impl NodePast {
         };
     }
 
+    /// Records a reboot, and resets the history that does not survive one.
     fn learn_boot(&mut self, now: Now) {
-        self.boots.happened(now);
+        self.boots.record(now);
         self.lost_quorum_ms = None;
         self.had_quorum = false;
 
@@ -544,20 +549,22 @@ impl NodePast {
         }
     }
 
+    /// Keeps Ceph's last answer for as long as reading Ceph fails.
     fn learn_ceph(&mut self, before: &NodeFacts, seen: &NodeFacts) {
-        if failure_of(Family::Ceph, seen).is_none() {
+        if read_error_kind(Family::Ceph, seen).is_none() {
             self.last_ceph = None;
         } else if let Some(was) = before.ceph() {
             self.last_ceph = Some(Box::new(was.clone()));
         }
     }
 
-    /// Without a working corosync a node has no quorum either.
+    /// Records when the node lost or regained quorum. A corosync that has stopped, crashed or hangs
+    /// counts as a loss.
     fn learn_quorum(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
         use ReadErrorKind::{Crashed, Stopped, Timeout};
 
-        let failure = failure_of(Family::Corosync, seen);
-        if failure == Some(Stopped) && failure_of(Family::Corosync, before) != failure {
+        let failure = read_error_kind(Family::Corosync, seen);
+        if failure == Some(Stopped) && read_error_kind(Family::Corosync, before) != failure {
             self.stopped_corosync_ms = Some(now.mono_ms);
         }
 
@@ -610,7 +617,7 @@ impl NodePast {
 
     /// Records when the conditions that start a watchdog countdown began.
     pub(super) fn learn_countdowns(&mut self, name: &NodeName, seen: &NodeFacts, now: Now) {
-        if failure_of(Family::Members, seen).is_some() {
+        if read_error_kind(Family::Members, seen).is_some() {
             self.lost_pmxcfs_unix_ms.get_or_insert(now.unix_ms);
         } else if self.lost_pmxcfs_unix_ms.take().is_some() {
             self.regained_pmxcfs_ms = Some(now.mono_ms);
@@ -624,6 +631,7 @@ impl NodePast {
         }
     }
 
+    /// Records the start of a shutdown, and forgets it once the node runs again.
     fn learn_power(&mut self, seen: &NodeFacts, now: Now) {
         self.going_down.take_if(|going| !going.is_of(&seen.boot_id));
 
@@ -646,6 +654,7 @@ impl NodePast {
         }
     }
 
+    /// Records since when each node is in HA maintenance, and since when HA is disarmed.
     fn learn_ha(&mut self, ha: &Ha, now: Now) {
         let manager = ha.manager.as_ref();
 
@@ -664,6 +673,7 @@ impl NodePast {
         self.disarmed_since_ms = is_disarmed.then(|| self.disarmed_since_ms.unwrap_or(now.mono_ms));
     }
 
+    /// Updates each interface's history of speed, carrier and errors.
     fn learn_links(&mut self, was: &[Link], links: &[Link], now: Now) {
         for link in links {
             let Some(port) = self.port_mut(&link.name) else {
@@ -680,13 +690,14 @@ impl NodePast {
             }
 
             if let Some(before) = before {
-                port.learn_outage(before, link, now);
+                port.learn_short_outage(before, link, now);
             }
             port.learn_carrier(before.and_then(|before| before.carrier), link.carrier, now);
-            port.learn_errors(link, now);
+            port.learn_error_counters(link, now);
         }
     }
 
+    /// Updates each port's traffic history from two readings of the host's counters.
     fn learn_traffic(&mut self, was: &HostLoad, is: &HostLoad, now: Now) {
         let Some(seconds) = NonZeroU64::new(is.uptime_s.saturating_sub(was.uptime_s)) else {
             return;
@@ -701,6 +712,7 @@ impl NodePast {
         }
     }
 
+    /// Restarts the MAC learning time of each bridge port that is new or has changed.
     fn learn_bridges(&mut self, was: &[Bridge], bridges: &[Bridge], now: Now) {
         for bridge in bridges {
             let before = was.iter().find(|before| before.name == bridge.name);
@@ -714,6 +726,7 @@ impl NodePast {
         }
     }
 
+    /// Records each bond's highest port count, its failovers and its LACP partners.
     fn learn_bonds(&mut self, bonds: &[Bond], now: Now) {
         for bond in bonds {
             if self.bonds.len() >= MAX_REMEMBERED && !self.bonds.contains_key(&bond.name) {
@@ -725,7 +738,7 @@ impl NodePast {
             if let Some(active) = &bond.active_slave {
                 let was = past.active.replace(active.clone());
                 if was.is_some_and(|was| was != *active) {
-                    past.active_changes.happened(now);
+                    past.active_changes.record(now);
                 }
             }
 
@@ -740,6 +753,7 @@ impl NodePast {
         }
     }
 
+    /// Remembers the switch that LLDP shows behind each port.
     fn learn_switches(&mut self, neighbours: &[Neighbour]) {
         let ports: BTreeSet<&IfaceName> = neighbours
             .iter()
@@ -762,9 +776,10 @@ impl NodePast {
         }
     }
 
+    /// Records corosync's retransmits, and each knet link that went up or down.
     fn learn_knet(&mut self, was: Option<&Cmap>, cmap: &Cmap, now: Now) {
         if let Some(count) = cmap.count("stats.srp.mcast_retx") {
-            self.retransmits.count(count, now);
+            self.retransmits.record(count, now);
         }
 
         for (key, _) in cmap.entries() {
@@ -780,7 +795,7 @@ impl NodePast {
                 if self.knet.len() >= MAX_REMEMBERED && !self.knet.contains_key(link) {
                     continue;
                 }
-                self.knet.entry(link.to_owned()).or_default().happened(now);
+                self.knet.entry(link.to_owned()).or_default().record(now);
             }
         }
     }
@@ -794,7 +809,7 @@ impl GoingDown {
 }
 
 /// Whether `seen` has another fact of this family than `before`.
-fn is_new(family: Family, before: &NodeFacts, seen: &NodeFacts) -> bool {
+fn has_new_fact(family: Family, before: &NodeFacts, seen: &NodeFacts) -> bool {
     let Some(is) = seen.facts.get(&family) else {
         return false;
     };
@@ -802,6 +817,7 @@ fn is_new(family: Family, before: &NodeFacts, seen: &NodeFacts) -> bool {
     was.is_none_or(|was| !Arc::ptr_eq(&was.fact, &is.fact))
 }
 
-fn failure_of(family: Family, facts: &NodeFacts) -> Option<ReadErrorKind> {
+/// Returns why the node could not read this kind of fact, if it could not.
+fn read_error_kind(family: Family, facts: &NodeFacts) -> Option<ReadErrorKind> {
     Some(facts.fact(family)?.read_state().failed?.kind)
 }

@@ -10,7 +10,9 @@ use facts::routes::RouteOrigin;
 const RETIRED_MS: u64 = 300_000;
 
 impl NodePast {
-    pub(super) fn learn_port_use(&mut self, facts: &NodeFacts, now: Now) {
+    /// Marks the ports that a routing daemon uses now, and unmarks those that have had a link but
+    /// no route for [`RETIRED_MS`].
+    pub(super) fn learn_routed_ports(&mut self, facts: &NodeFacts, now: Now) {
         let mut routed = BTreeSet::new();
         for route in facts.routes().into_iter().flat_map(|routes| &routes.table) {
             if route.origin == RouteOrigin::Daemon {

@@ -58,10 +58,8 @@ fn reported_quorum(node: &FreshNode<'_>) -> Option<bool> {
     node.corosync()?.quorate
 }
 
-/// Returns the witnesses for a part of Ceph's state. A node that cannot reach Ceph is none.
-///
-/// Each node polls the same monitors, so a reading is outdated as soon as two other
-/// nodes have newer ones.
+/// Returns the nodes with the newest readings of the part of Ceph's state that `has_part` selects.
+/// All nodes poll the same monitors, so a reading is outdated once two others are newer.
 pub fn of_ceph<'a>(
     nodes: &'a [FreshNode<'_>],
     has_part: impl Fn(&Ceph) -> bool,
@@ -92,6 +90,7 @@ pub fn are_unanimous(nodes: &[FreshNode<'_>], family: Family) -> bool {
         .are_alike(family, &facts, have_same_content)
 }
 
+/// Whether two facts hold the same local corosync.conf, or the same HA state apart from timestamps.
 fn have_same_content(a: &Fact, b: &Fact) -> bool {
     match (a, b) {
         (Fact::CorosyncConf(a), Fact::CorosyncConf(b)) => {
@@ -150,11 +149,11 @@ pub fn nodelist<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a Cor
                 .iter()
                 .filter(|node| is_among(node, &quorate))
                 .count();
-            let remembered = enrolled().filter(|node| last_conf(node) == Some(copy.value));
+            let remembered = enrolled().filter(|node| last_reported_conf(node) == Some(copy.value));
             Reverse((
                 (in_quorum >= NEEDED).then_some(in_quorum),
                 copy.witnesses.len(),
-                Reverse(mismatches(copy.value, enrolled())),
+                Reverse(count_nodelist_mismatches(copy.value, enrolled())),
                 remembered.count(),
                 in_quorum,
                 copy.value.totem.config_version,
@@ -191,7 +190,7 @@ pub fn running_conf<'a>(nodes: &'a [FreshNode<'_>]) -> Option<Cow<'a, CorosyncCo
         return Some(Cow::Borrowed(file));
     }
 
-    match conf_from_maps(nodes) {
+    match conf_from_cmap(nodes) {
         Some(conf) => Some(Cow::Owned(conf)),
         None if is_rejected => None,
         None => Some(Cow::Borrowed(file)),
@@ -199,7 +198,7 @@ pub fn running_conf<'a>(nodes: &'a [FreshNode<'_>]) -> Option<Cow<'a, CorosyncCo
 }
 
 /// Returns the configuration in corosync's map, if it has the same quorum rules on all nodes.
-fn conf_from_maps(nodes: &[FreshNode<'_>]) -> Option<CorosyncConf> {
+fn conf_from_cmap(nodes: &[FreshNode<'_>]) -> Option<CorosyncConf> {
     let mut confs = nodes
         .iter()
         .filter_map(|node| node.cmap())
@@ -221,7 +220,8 @@ pub fn local_conf<'a>(node: &'a FreshNode<'_>) -> Option<&'a CorosyncConf> {
     (!conf.nodes.is_empty()).then_some(conf)
 }
 
-fn last_conf(node: &Node) -> Option<&CorosyncConf> {
+/// Returns the corosync.conf of the node's last report, however old, unless the node is revoked.
+fn last_reported_conf(node: &Node) -> Option<&CorosyncConf> {
     match &*node.held(Family::CorosyncConf)?.fact {
         Fact::CorosyncConf(files) if node.seen.connection != ConnectionState::Revoked => {
             files.known()?.local.as_ref()
@@ -231,7 +231,10 @@ fn last_conf(node: &Node) -> Option<&CorosyncConf> {
 }
 
 /// Counts the enrolled nodes that a nodelist lacks, and its entries that are not enrolled.
-fn mismatches<'a>(conf: &CorosyncConf, enrolled: impl Iterator<Item = &'a Node>) -> (usize, usize) {
+fn count_nodelist_mismatches<'a>(
+    conf: &CorosyncConf,
+    enrolled: impl Iterator<Item = &'a Node>,
+) -> (usize, usize) {
     let (mut lacking, mut listed) = (0, 0);
     for node in enrolled {
         let mut names = conf.nodes.iter().map(|entry| entry.name.as_deref());
@@ -268,7 +271,8 @@ pub fn ha_content(ha: &Ha) -> impl PartialEq + '_ {
     (manager, lrms.collect::<Vec<_>>(), &ha.config, &ha.commands)
 }
 
-/// Combines reports on one watchdog. A witness that does not know is ignored.
+/// Combines several nodes' reports on whether one HA watchdog is armed. One "yes" is enough, and
+/// "unknown" is ignored.
 pub fn armed(reports: impl Iterator<Item = Armed>) -> Armed {
     let known = reports.filter(|armed| *armed != Armed::Unknown);
     let worst = known.max_by_key(|armed| *armed == Armed::Yes);
@@ -296,6 +300,7 @@ impl Topic {
         Self::CephHealth,
     ];
 
+    /// Returns the kind of fact that holds this topic.
     pub fn family(self) -> Family {
         match self {
             Self::Membership => Family::Corosync,
@@ -306,8 +311,9 @@ impl Topic {
         }
     }
 
-    /// Compares the witnesses. One that could read only a part of the fact is left out, unless that
-    /// part is used anyway, as for the membership and the nodelist.
+    /// Returns the groups of nodes that report different values for this topic, or `None` if all
+    /// agree. A node that read the fact only in part is left out, except for the membership and the
+    /// nodelist.
     pub fn dispute<'a>(self, nodes: &'a [FreshNode<'_>]) -> Option<Dispute<'a>> {
         if matches!(self, Self::Nodelist | Self::Ha) && are_unanimous(nodes, self.family()) {
             return None;
@@ -323,7 +329,9 @@ impl Topic {
                 || fact.is_some_and(|fact| fact.read_state().problems.is_empty())
         });
         match self {
-            Self::Membership => Dispute::among(overlapping(accounts(witnesses, member_ids))),
+            Self::Membership => {
+                Dispute::among(overlapping_memberships(accounts(witnesses, member_ids)))
+            }
             Self::Nodelist => Dispute::among(accounts(witnesses, |node| {
                 let conf = local_conf(node)?;
                 let entries = conf
@@ -356,7 +364,7 @@ impl Topic {
 
 /// Keeps the memberships that share a node with another one. Partitions without a common member do
 /// not contradict each other.
-fn overlapping(mut all: Vec<Account<'_, Vec<u32>>>) -> Vec<Account<'_, Vec<u32>>> {
+fn overlapping_memberships(mut all: Vec<Account<'_, Vec<u32>>>) -> Vec<Account<'_, Vec<u32>>> {
     let lists: Vec<Vec<u32>> = all.iter().map(|account| account.value.clone()).collect();
     all.retain(|Account { value, .. }| {
         let mut others = lists.iter().filter(|other| *other != value);
@@ -373,6 +381,7 @@ pub struct Dispute<'a> {
 }
 
 impl<'a> Dispute<'a> {
+    /// Creates a dispute from groups of witnesses, or returns `None` if there are fewer than two.
     pub fn among<T>(accounts: Vec<Account<'a, T>>) -> Option<Self> {
         let mut sides: Vec<Vec<&'a NodeName>> = Vec::new();
         for account in accounts {
@@ -389,7 +398,7 @@ impl<'a> Dispute<'a> {
         }
     }
 
-    /// Returns the step that ends the dispute.
+    /// Returns advice for the operator on how to end the dispute.
     pub fn remedy(&self) -> String {
         match self.dissenter() {
             Some(node) => format!(

@@ -73,8 +73,8 @@ impl fmt::Display for FailureMargin {
 pub fn failure_margin(what_if: &mut WhatIf) -> FailureMargin {
     let unknown_ports = what_if.unknown_ports();
     let nodes = what_if.nodes_by_votes();
-    let certain = search(what_if, &nodes, false);
-    let possible = search(what_if, &nodes, true);
+    let certain = smallest_quorum_breaking_set(what_if, &nodes, false);
+    let possible = smallest_quorum_breaking_set(what_if, &nodes, true);
 
     let fewer = match (&certain, &possible) {
         (Some(certain), Some(possible)) => possible.len() < certain.len(),
@@ -98,10 +98,14 @@ pub fn failure_margin(what_if: &mut WhatIf) -> FailureMargin {
 
 /// Returns the smallest set of parts whose failure costs quorum. With `possibly`, it is enough that
 /// it might.
-fn search(what_if: &mut WhatIf, nodes: &[Element], possibly: bool) -> Option<Vec<Element>> {
+fn smallest_quorum_breaking_set(
+    what_if: &mut WhatIf,
+    nodes: &[Element],
+    possibly: bool,
+) -> Option<Vec<Element>> {
     let shared: Vec<Element> = what_if
         .parts()
-        .filter(|part| is_shared(part, possibly))
+        .filter(|part| is_shared_part(part, possibly))
         .take(MAX_TRIED)
         .cloned()
         .collect();
@@ -121,19 +125,22 @@ fn search(what_if: &mut WhatIf, nodes: &[Element], possibly: bool) -> Option<Vec
                 None => nodes.len(),
             };
             if let Some(max_nodes) = max_parts.checked_sub(choice.len())
-                && let Some(count) = fewest_nodes(what_if, &choice, nodes, max_nodes, possibly)
+                && let Some(count) =
+                    fewest_nodes_to_lose_quorum(what_if, &choice, nodes, max_nodes, possibly)
             {
                 let parts = choice.iter().chain(nodes.iter().take(count));
                 best = Some(parts.cloned().collect());
             }
-            larger.extend(with_one_more(&choice, &shared));
+            larger.extend(extended_choices(&choice, &shared));
         }
         choices = larger;
     }
     best
 }
 
-fn is_shared(part: &Element, possibly: bool) -> bool {
+/// Whether several nodes depend on the part. Parts that only might be a single device count if
+/// `possibly` is set.
+fn is_shared_part(part: &Element, possibly: bool) -> bool {
     match part {
         Element::Switch(_)
         | Element::SwitchLink(..)
@@ -146,7 +153,7 @@ fn is_shared(part: &Element, possibly: bool) -> bool {
 }
 
 /// Extends `choice` by each of the `shared` parts that come after its last one.
-fn with_one_more(choice: &[Element], shared: &[Element]) -> Vec<Vec<Element>> {
+fn extended_choices(choice: &[Element], shared: &[Element]) -> Vec<Vec<Element>> {
     let last = shared.iter().position(|part| Some(part) == choice.last());
     let later = shared.iter().skip(last.map_or(0, |last| last + 1));
     later
@@ -157,7 +164,7 @@ fn with_one_more(choice: &[Element], shared: &[Element]) -> Vec<Vec<Element>> {
 /// Returns how many nodes, up to `max_nodes`, must fail in addition to `choice` to cost quorum.
 ///
 /// A binary search works, because losing more nodes never restores quorum.
-fn fewest_nodes(
+fn fewest_nodes_to_lose_quorum(
     what_if: &mut WhatIf,
     choice: &[Element],
     nodes: &[Element],
@@ -184,6 +191,8 @@ fn fewest_nodes(
     Some(high)
 }
 
+/// Whether the failure of all `parts` ends quorum on every node. With `possibly`, it is enough that
+/// it might.
 fn costs_quorum<'a>(
     what_if: &mut WhatIf,
     parts: impl Iterator<Item = &'a Element>,

@@ -76,7 +76,7 @@ impl Health<'_> {
     /// Returns the bonds of a node, or a status that says why they are unknown.
     pub fn bonds_of(&self, name: &NodeName) -> Result<Vec<BondSummary>, Status> {
         let Some(node) = self.node(name) else {
-            return Err(self.silence(name));
+            return Err(self.silent_node_status(name));
         };
         if node.bonds().is_none() {
             let unread = Status::unread(node, Family::Bonds);

@@ -51,8 +51,8 @@ const USUAL_FLAGS: &[&str] = &[
     "notieragent",
 ];
 
-/// Returns the faults that `read` finds, each with the witnesses that report it. A fault that two
-/// witnesses deny is left out.
+/// Returns the Ceph faults that `read` extracts from the newest reports, each with the nodes that
+/// report it. A fault that two nodes deny is left out.
 pub fn faults<'a, T: Ord>(
     nodes: &'a [FreshNode<'_>],
     read: impl Fn(&Ceph) -> Option<Vec<T>>,
@@ -131,25 +131,30 @@ pub struct Complaints<'a> {
 }
 
 impl<'a> Complaints<'a> {
+    /// Extracts Ceph's overall health and its raised checks, or `None` if they are not reported.
     pub fn of(ceph: &'a Ceph) -> Option<Self> {
         let health = ceph.health.as_ref()?;
 
         let mut checks = Vec::new();
         for (name, check) in &health.checks {
-            checks.push((name.as_str(), check, check_state(name, check)));
+            checks.push((name.as_str(), check, health_check_state(name, check)));
         }
 
         let status = health.status.as_ref()?;
         Some(Self { status, checks })
     }
 
+    /// Returns the state of the worst health check, or that of the overall health if none is
+    /// raised.
     pub fn state(&self) -> State {
         let worst = self.checks.iter().map(|(_, _, state)| *state).max();
         worst.unwrap_or_else(|| severity_state(self.status))
     }
 }
 
-fn check_state(name: &str, check: &HealthCheck) -> State {
+/// Returns what a raised health check means for Ceph. A muted check, or a usual and harmless
+/// warning, counts as working.
+fn health_check_state(name: &str, check: &HealthCheck) -> State {
     let has_usual_flags = name == "OSDMAP_FLAGS"
         && check
             .flags()
@@ -178,7 +183,7 @@ fn severity_state(status: &HealthStatus) -> State {
 
 impl Health<'_> {
     pub(super) fn ceph_status(&self) -> Status {
-        self.worst_ceph_report(report_status)
+        self.worst_ceph_report(overall_status)
     }
 
     /// Judges a daemon (`osd.3`), the daemons of a host (`host ceph-1`) or a health check.
@@ -186,7 +191,7 @@ impl Health<'_> {
         if name.contains(['.', ' ']) {
             self.worst_ceph_report(|ceph| daemons_status(ceph, name))
         } else {
-            self.worst_ceph_report(|ceph| check_status(ceph, name))
+            self.worst_ceph_report(|ceph| health_check_status(ceph, name))
         }
     }
 
@@ -207,7 +212,8 @@ impl Health<'_> {
         elements
     }
 
-    /// Judges the newest readings. The worst counts, so that one node cannot hide a fault.
+    /// Applies `judge` to the newest Ceph reports and returns the worst status, so that one node
+    /// cannot hide a fault.
     fn worst_ceph_report(&self, judge: impl Fn(&Ceph) -> Status) -> Status {
         let worst = witness::of_ceph(&self.nodes, |ceph| ceph.health.is_some())
             .into_iter()
@@ -235,10 +241,11 @@ impl Health<'_> {
     }
 }
 
-fn report_status(ceph: &Ceph) -> Status {
+/// Judges Ceph by one node's report of its monitors, OSDs, blocked I/O and health checks.
+fn overall_status(ceph: &Ceph) -> Status {
     let monitors_up = ceph.quorum_names.as_ref().map(Vec::len);
     let mut status = match (monitors_up, ceph.monitors_down()) {
-        (Some(up), Some(down)) => count_status(up, down.len(), "monitors"),
+        (Some(up), Some(down)) => up_count_status(up, down.len(), "monitors"),
         _ => Status::new(State::Unknown, "monitors not reported"),
     };
 
@@ -248,7 +255,7 @@ fn report_status(ceph: &Ceph) -> Status {
         .as_ref()
         .and_then(|map| usize::try_from(map.num_up_osds?).ok());
     match (osds_up, &ceph.osds_down) {
-        (Some(up), Some(down)) => status.include(count_status(up, down.len(), "OSDs up")),
+        (Some(up), Some(down)) => status.include(up_count_status(up, down.len(), "OSDs up")),
         _ => status.add(State::Unknown, "OSDs not reported"),
     }
 
@@ -259,7 +266,11 @@ fn report_status(ceph: &Ceph) -> Status {
     match Complaints::of(ceph) {
         Some(complaints) if *complaints.status == HealthStatus::Ok => {}
         Some(complaints) => {
-            let words = format!("{} ({})", complaints.status, check_names(ceph, &complaints));
+            let words = format!(
+                "{} ({})",
+                complaints.status,
+                raised_check_names(ceph, &complaints)
+            );
             status.add(complaints.state(), words);
         }
         None => status.add(State::Unknown, "health not reported"),
@@ -268,7 +279,8 @@ fn report_status(ceph: &Ceph) -> Status {
     status
 }
 
-fn count_status(up: usize, down: usize, what: &str) -> Status {
+/// Returns a status such as `2 of 3 monitors`, which is degraded if any is down.
+fn up_count_status(up: usize, down: usize, what: &str) -> Status {
     let state = if down > 0 {
         State::Degraded
     } else {
@@ -277,7 +289,8 @@ fn count_status(up: usize, down: usize, what: &str) -> Status {
     Status::new(state, format!("{up} of {} {what}", up.saturating_add(down)))
 }
 
-fn check_names(ceph: &Ceph, complaints: &Complaints<'_>) -> String {
+/// Lists the first few health checks that are not muted, and counts the rest.
+fn raised_check_names(ceph: &Ceph, complaints: &Complaints<'_>) -> String {
     let mut names = Vec::new();
     for (name, check, _) in &complaints.checks {
         match *name {
@@ -294,17 +307,18 @@ fn check_names(ceph: &Ceph, complaints: &Complaints<'_>) -> String {
     names.join(", ")
 }
 
-fn check_status(ceph: &Ceph, name: &str) -> Status {
+fn health_check_status(ceph: &Ceph, name: &str) -> Status {
     match ceph
         .health
         .as_ref()
         .and_then(|health| health.checks.get(name))
     {
-        Some(check) => Status::new(check_state(name, check), &check.summary.message),
+        Some(check) => Status::new(health_check_state(name, check), &check.summary.message),
         None => Status::new(State::Working, format!("Ceph does not report {name}")),
     }
 }
 
+/// Judges the daemon with this name (`osd.3`), or the monitors and OSDs of a host (`host ceph-1`).
 fn daemons_status(ceph: &Ceph, name: &str) -> Status {
     let Some(daemons) = &ceph.daemons else {
         return Status::new(State::Unknown, "Ceph's daemons are not reported");

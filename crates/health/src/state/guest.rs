@@ -37,7 +37,7 @@ impl Guest {
         Self {
             id: guest.id,
             kind: guest.kind.clone(),
-            name: config.and_then(|config| config.name.as_deref().map(harmless_name)),
+            name: config.and_then(|config| config.name.as_deref().map(sanitized_name)),
             node: node.clone(),
         }
     }
@@ -68,8 +68,9 @@ impl Guest {
     }
 }
 
-/// A guest's owner chooses its name, which must not pass for markup, a command or our own words.
-fn harmless_name(name: &str) -> String {
+/// Shortens a guest's name and replaces unusual characters with `?`. Its owner chooses the name,
+/// which must not pass for markup, a command or our own words.
+fn sanitized_name(name: &str) -> String {
     let mut harmless = String::new();
     for letter in name.chars().take(MAX_NAME_CHARS) {
         let is_allowed = letter.is_ascii_alphanumeric() || "-._".contains(letter);
@@ -128,43 +129,44 @@ impl Health<'_> {
             Element::Membership(name)
             | Element::Pmxcfs(name)
             | Element::Lrm(name)
-            | Element::Knet { from: name, .. } => self.managed_guests_of(name),
+            | Element::Knet { from: name, .. } => self.ha_guests_of(name),
             Element::Cluster
             | Element::Margin
             | Element::Network(_)
             | Element::Qdevice
             | Element::Ha => self
                 .enrolled()
-                .flat_map(|node| self.managed_guests_of(&node.name))
+                .flat_map(|node| self.ha_guests_of(&node.name))
                 .collect(),
 
-            Element::Need(name, purpose) => self.users(name, |need| need.purpose == *purpose),
-            Element::Iface(name, interface) => self.users(name, |need| {
+            Element::Need(name, purpose) => {
+                self.guests_with_need(name, |need| need.purpose == *purpose)
+            }
+            Element::Iface(name, interface) => self.guests_with_need(name, |need| {
                 need.stacks().any(|stack| stack.uses(interface))
             }),
             Element::Vlan(name, interface, vlan) => {
                 let needs = self.needs_in_vlan(name, interface, *vlan);
-                self.users(name, |need| needs.contains(&need))
+                self.guests_with_need(name, |need| needs.contains(&need))
             }
-            Element::SiteVlan(id) => {
-                self.all_users(|need| need.stacks().any(|stack| stack.vlans.contains(id)))
-            }
+            Element::SiteVlan(id) => self
+                .all_guests_with_need(|need| need.stacks().any(|stack| stack.vlans.contains(id))),
             Element::SwitchLink(..) | Element::UnknownSwitches | Element::Clock(_) => Vec::new(),
             Element::Switch(name) | Element::LacpSystem(name) => self
                 .ports_at(name)
                 .into_iter()
                 .flat_map(|(node, port)| self.guests_on(&Element::Iface(node, port)))
                 .collect(),
-            Element::Gateway(address) => self.all_users(|need| {
+            Element::Gateway(address) => self.all_guests_with_need(|need| {
                 let address = address.parse().ok();
                 address.is_some() && need.paths.iter().any(|path| path.gateway == address)
             }),
             Element::Storage(id) => {
                 let purpose = Purpose::Storage(id.clone());
-                self.all_users(|need| need.purpose == purpose)
+                self.all_guests_with_need(|need| need.purpose == purpose)
             }
             Element::CephCluster | Element::Ceph(_) => {
-                self.all_users(|need| need.purpose == Purpose::CephPublic)
+                self.all_guests_with_need(|need| need.purpose == Purpose::CephPublic)
             }
         };
 
@@ -192,7 +194,7 @@ impl Health<'_> {
             .collect()
     }
 
-    fn managed_guests_of(&self, name: &NodeName) -> Vec<Guest> {
+    fn ha_guests_of(&self, name: &NodeName) -> Vec<Guest> {
         let Some(ha) = self.cluster.nodes.get(name).and_then(|node| node.seen.ha()) else {
             return Vec::new();
         };
@@ -204,7 +206,7 @@ impl Health<'_> {
     }
 
     /// Returns the guests of a node that have one of the selected needs.
-    fn users(&self, name: &NodeName, is_selected: impl Fn(&Need) -> bool) -> Vec<Guest> {
+    fn guests_with_need(&self, name: &NodeName, is_selected: impl Fn(&Need) -> bool) -> Vec<Guest> {
         let mut ids: BTreeSet<u32> = BTreeSet::new();
         for need in self.needs_of(name) {
             if is_selected(need) {
@@ -217,15 +219,15 @@ impl Health<'_> {
         guests
     }
 
-    fn all_users(&self, is_selected: impl Fn(&Need) -> bool) -> Vec<Guest> {
+    fn all_guests_with_need(&self, is_selected: impl Fn(&Need) -> bool) -> Vec<Guest> {
         self.enrolled()
-            .flat_map(|node| self.users(&node.name, &is_selected))
+            .flat_map(|node| self.guests_with_need(&node.name, &is_selected))
             .collect()
     }
 
     pub(super) fn guest_status(&self, id: u32) -> Status {
         if let Some(guest) = self.guest(id) {
-            return self.on_node(&guest.node, |node| self.status_at_home(node, &guest));
+            return self.on_node(&guest.node, |node| self.guest_status_on_node(node, &guest));
         }
 
         let listing = self.nodes.iter().filter_map(|node| node.guests());
@@ -236,8 +238,8 @@ impl Health<'_> {
         Status::absent()
     }
 
-    /// A running guest is as healthy as its networks and storages.
-    fn status_at_home(&self, node: &FreshNode<'_>, guest: &Guest) -> Status {
+    /// Judges a guest by whether it runs on `node`, and by the networks and storages that it uses.
+    fn guest_status_on_node(&self, node: &FreshNode<'_>, guest: &Guest) -> Status {
         let mut here = node.guests().into_iter().flat_map(|guests| &guests.here);
         let Some(report) = here.find(|report| report.id == guest.id) else {
             return Status::unread(node, Family::Guests);

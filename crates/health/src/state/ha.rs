@@ -15,7 +15,7 @@ use super::membership::lacks_quorum;
 use super::{Health, State, Status};
 use crate::cluster::{FreshNode, witness};
 
-/// Returns each witness with its report.
+/// Returns each quorate node with the HA state that it reports.
 pub fn witnesses<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<(&'a FreshNode<'a>, &'a Ha)> {
     let quorate = witness::quorate(nodes).into_iter();
     quorate
@@ -36,7 +36,8 @@ pub fn majority_view<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'
     Some((node.name(), node.ha()?))
 }
 
-/// Returns a witness that reports the fault, unless two others deny it.
+/// Returns a quorate node whose HA state satisfies `has_fault`, unless two others report no such
+/// fault.
 pub fn fault<'a>(
     nodes: &'a [FreshNode<'_>],
     has_fault: impl Fn(&Ha) -> bool,
@@ -92,6 +93,8 @@ pub fn lacks_master(nodes: &[FreshNode<'_>], ha: &Ha) -> bool {
     ha.has_master() == Some(false) || own.is_some_and(pmxcfs_hangs)
 }
 
+/// Judges the node's `/etc/pve`: broken if pmxcfs has failed or does not answer, degraded if it is
+/// read-only without quorum.
 pub(super) fn pmxcfs_status(node: &FreshNode<'_>) -> Status {
     let name = node.name();
     if let Some(line) = node
@@ -155,6 +158,8 @@ pub(super) fn lrm_status(node: &FreshNode<'_>) -> Status {
 }
 
 impl Health<'_> {
+    /// Judges HA as a whole by its services, its master and its nodes, as most quorate nodes report
+    /// them.
     pub(super) fn ha_status(&self) -> Status {
         let Some((witness, ha)) = majority_view(&self.nodes) else {
             return self.unreported_ha_status();
@@ -203,7 +208,8 @@ impl Health<'_> {
         status.read_from(witness, Family::Ha)
     }
 
-    /// HA is absent only if some node's last report says so, and none contradicts it.
+    /// Returns HA's status when no quorate node reports it: absent if the nodes' last reports show
+    /// no HA services, and otherwise unknown.
     fn unreported_ha_status(&self) -> Status {
         let mut has_services = None;
         for node in self.enrolled() {
@@ -233,6 +239,7 @@ impl Health<'_> {
     }
 }
 
+/// Maps the state of an HA service to a health state and a phrase for display.
 fn service_state(service: &HaService) -> (State, &'static str) {
     match &service.state {
         Some(ServiceState::Error) => (State::Broken, "in error"),

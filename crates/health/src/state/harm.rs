@@ -68,7 +68,7 @@ impl Health<'_> {
                         }
                     }
                 }
-                _ => hurt.extend(self.hurt_without_path(element, guests)),
+                _ => hurt.extend(self.stopped_or_offline_guests(element, guests)),
             }
         }
 
@@ -83,8 +83,13 @@ impl Health<'_> {
         hurt
     }
 
-    /// Judges the guests of an HA service, or of a node that may be silent.
-    fn hurt_without_path(&self, element: &Element, mut guests: Vec<Guest>) -> Vec<HurtGuest> {
+    /// Returns those of `guests` that are stopped because their HA service is broken, or that may
+    /// be offline because their node has vanished.
+    fn stopped_or_offline_guests(
+        &self,
+        element: &Element,
+        mut guests: Vec<Guest>,
+    ) -> Vec<HurtGuest> {
         let harm = match element {
             Element::Service(_) if self.state(element) == State::Broken => Harm::Stopped,
             Element::Need(name, _) if self.has_vanished(name) => Harm::MayBeOffline,
@@ -123,6 +128,7 @@ impl Health<'_> {
             .find(|guest| guest.id == id)
     }
 
+    /// Classifies what a guest suffers when it loses these storages and networks.
     fn harm_of_losing(&self, guest: &Guest, lost: &BTreeSet<&Purpose>) -> Harm {
         let lost_storage = lost.iter().any(|purpose| purpose.is_storage());
         let lost_network = lost.iter().any(|purpose| purpose.is_guest_network());
@@ -134,6 +140,7 @@ impl Health<'_> {
         }
     }
 
+    /// Whether the guest still has a network that is not `lost`, or a passed-through device.
     fn keeps_a_network(&self, guest: &Guest, lost: &BTreeSet<&Purpose>) -> bool {
         let keeps_a_bridge = self.needs_of(&guest.node).any(|need| {
             matches!(need.purpose, Purpose::Guests { .. })

@@ -12,7 +12,8 @@ use crate::cluster::FreshNode;
 /// Nodes notice one event this far apart: a fence follows the loss of quorum by a minute.
 const SAME_EVENT: SignedDuration = SignedDuration::from_mins(3);
 
-/// Returns the symptoms that are not over, the most telling first.
+/// Returns the signs of trouble in the node's journal that are not over yet, the most significant
+/// first.
 pub fn symptoms<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a Symptom> {
     let all = node
         .journal()
@@ -21,6 +22,7 @@ pub fn symptoms<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a Symptom
     all.filter(move |symptom| symptom.until.is_none_or(|until| node.age_ms(until) < 0))
 }
 
+/// Whether the symptom makes its node count as degraded. An isolated one does not.
 pub fn degrades(symptom: &Symptom) -> bool {
     symptom.certainty != Certainty::Isolated
 }
@@ -56,17 +58,19 @@ impl Health<'_> {
         let mut own = Vec::new();
         for entry in &journal.record.entries {
             let is_recent = node.age_ms(entry.at) < RECORD_DAYS * 86_400_000;
-            if is_recent && self.is_own(node.name(), entry) {
+            if is_recent && self.is_caused_by_node(node.name(), entry) {
                 own.push(entry);
             }
         }
 
         let mut repeated = own.clone();
-        repeated.retain(|entry| own.iter().any(|other| repeats(entry, other)));
+        repeated.retain(|entry| own.iter().any(|other| is_recurrence(entry, other)));
         repeated
     }
 
-    fn is_own(&self, name: &NodeName, entry: &RecordEntry) -> bool {
+    /// Whether the node itself caused a recorded mishap, rather than planned work, its peers or a
+    /// power cut of the site.
+    fn is_caused_by_node(&self, name: &NodeName, entry: &RecordEntry) -> bool {
         match entry.mishap {
             Mishap::Planned => false,
             Mishap::KernelCrash | Mishap::DaemonCrash(_) | Mishap::CardHang(_) => true,
@@ -82,12 +86,15 @@ impl Health<'_> {
             // If most nodes end at once, the site lost its power.
             Mishap::NoTrace => {
                 let peers = self.peer_records(name);
-                let with_it = peers.filter(|record| ended_with(record, entry)).count();
+                let with_it = peers
+                    .filter(|record| went_down_at_same_time(record, entry))
+                    .count();
                 with_it == 0 || 2 * (with_it + 1) <= self.node_names().len()
             }
         }
     }
 
+    /// Returns the 30-day records of mishaps of the other reporting nodes.
     fn peer_records(&self, name: &NodeName) -> impl Iterator<Item = &Record> {
         let peers = self.nodes.iter().filter(move |peer| peer.name() != name);
         peers.filter_map(|peer| Some(&peer.journal()?.record))
@@ -96,7 +103,7 @@ impl Health<'_> {
 
 /// Whether two entries are separate occasions of one kind. A crash of one daemon often takes others
 /// with it.
-fn repeats(entry: &RecordEntry, other: &RecordEntry) -> bool {
+fn is_recurrence(entry: &RecordEntry, other: &RecordEntry) -> bool {
     let is_same_kind = match (&entry.mishap, &other.mishap) {
         (Mishap::DaemonCrash(_), Mishap::DaemonCrash(_))
         | (Mishap::CardHang(_), Mishap::CardHang(_)) => true,
@@ -105,6 +112,7 @@ fn repeats(entry: &RecordEntry, other: &RecordEntry) -> bool {
     is_same_kind && entry.at.duration_since(other.at).abs() > SAME_EVENT
 }
 
+/// Whether a node's record covers `time`, and shows no absence from the cluster around then.
 fn was_in_cluster(record: &Record, time: Timestamp) -> bool {
     let mut absences = record
         .entries
@@ -114,9 +122,9 @@ fn was_in_cluster(record: &Record, time: Timestamp) -> bool {
         && !absences.any(|absence| overlaps(absence, time, Some(time)))
 }
 
-/// Whether the node went down while `end` lasted, and without a trace too. A UPS may have let it shut
-/// down instead.
-fn ended_with(record: &Record, end: &RecordEntry) -> bool {
+/// Whether `record` shows its node going down together with `end`: without a trace too, or in a
+/// shutdown that a UPS may have started.
+fn went_down_at_same_time(record: &Record, end: &RecordEntry) -> bool {
     record.entries.iter().any(|entry| {
         let began_together = entry.at.duration_since(end.at).abs() <= SAME_EVENT;
         match entry.mishap {
@@ -127,6 +135,7 @@ fn ended_with(record: &Record, end: &RecordEntry) -> bool {
     })
 }
 
+/// Whether the entry overlaps the period from `from` to `until`, give or take [`SAME_EVENT`].
 fn overlaps(entry: &RecordEntry, from: Timestamp, until: Option<Timestamp>) -> bool {
     until.is_none_or(|until| entry.at.duration_since(until) <= SAME_EVENT)
         && entry

@@ -10,12 +10,13 @@ use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::{Failures, Need, PathState};
 
+/// Returns the elements that fail together with one interface of a node.
 pub fn of_interface(node: &FreshNode<'_>, interface: &IfaceName) -> BTreeSet<Element> {
     of_interfaces(node, [interface])
 }
 
-/// Returns the interfaces themselves, those that rest only on them, and the needs without another
-/// path.
+/// Returns the elements that fail with these interfaces: themselves, the interfaces that depend
+/// only on them, and the needs without another path.
 pub fn of_interfaces<'a>(
     node: &FreshNode<'_>,
     interfaces: impl IntoIterator<Item = &'a IfaceName>,
@@ -44,7 +45,8 @@ pub fn of_interfaces<'a>(
     elements
 }
 
-/// Returns a need of the node `name` and its corosync links. `witness` supplies the nodelist.
+/// Returns the elements that fail with a need of the node `name`: the need, and for corosync its
+/// links to all peers. `witness` supplies the nodelist.
 pub fn of_need(witness: &FreshNode<'_>, name: &NodeName, need: &Need) -> Vec<Element> {
     let mut elements = vec![Element::Need(name.clone(), need.purpose.clone())];
 

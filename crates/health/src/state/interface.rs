@@ -49,13 +49,14 @@ impl Health<'_> {
             && !self.interfaces_of(name).contains(interface)
     }
 
+    /// Judges a port by its own state, and any other interface by the ports below it.
     pub(super) fn interface_status(&self, node: &FreshNode<'_>, name: &IfaceName) -> Status {
         if node.links().is_none() {
             return Status::unread(node, Family::Links);
         }
         let link = node.link(name);
         if link.is_some_and(is_port) {
-            let mut status = self.port_status(node, name);
+            let mut status = self.cached_port_status(node, name);
             if status.state.is_usable()
                 && let Some(proof) = self.standby_proof(node, name)
             {
@@ -64,7 +65,7 @@ impl Health<'_> {
             return status;
         }
         let Some(mut stack) = self.graph.interface_stack(node, name) else {
-            return missing_status(node, name);
+            return missing_interface_status(node, name);
         };
 
         // A bridge that lacks one VLAN still carries the others.
@@ -86,6 +87,7 @@ impl Health<'_> {
         Status::worst(needs.into_iter().map(|need| self.need_status(node, need)))
     }
 
+    /// Returns the node's needs whose traffic passes the interface `name` in this VLAN.
     pub(super) fn needs_in_vlan(&self, node: &NodeName, name: &IfaceName, vlan: u16) -> Vec<&Need> {
         let mut needs = Vec::new();
         for need in self.needs_of(node) {
@@ -125,7 +127,7 @@ impl Health<'_> {
                 && port.peer.is_none()
                 && port::bond_of(bonds, &port.name).is_none();
             if !is_optional || port.state != PathState::Down {
-                ports.push(self.port_status(node, &port.name));
+                ports.push(self.cached_port_status(node, &port.name));
             }
         }
 
@@ -133,7 +135,7 @@ impl Health<'_> {
         Status::redundant(ports, usize::try_from(needed).unwrap_or(usize::MAX))
     }
 
-    fn port_status(&self, node: &FreshNode<'_>, name: &IfaceName) -> Status {
+    fn cached_port_status(&self, node: &FreshNode<'_>, name: &IfaceName) -> Status {
         let id = (node.name().clone(), name.clone());
         if let Some(status) = self.ports.borrow().get(&id) {
             return status.clone();
@@ -165,8 +167,9 @@ impl Health<'_> {
     }
 }
 
-/// An interface that does not exist is broken if the node's files bring it up.
-fn missing_status(node: &FreshNode<'_>, name: &IfaceName) -> Status {
+/// Judges an interface that does not exist: broken if the node's configuration brings it up at
+/// boot, and otherwise absent.
+fn missing_interface_status(node: &FreshNode<'_>, name: &IfaceName) -> Status {
     // The kernel does not list the bonds of Open vSwitch.
     if node.has_failed(Family::Ovs) {
         return Status::unread(node, Family::Ovs);

@@ -102,7 +102,8 @@ pub fn is_any_down(nodes: &[FreshNode<'_>]) -> bool {
         .any(|(_, peer)| peer.connected == Some(false))
 }
 
-/// Returns every reported link, and whether it is down: neither side reports it as connected.
+/// Returns every pair of nodes with a reported corosync link, and `true` if neither side reports
+/// that link as connected.
 pub fn pairs(nodes: &[FreshNode<'_>]) -> BTreeMap<NodePair, bool> {
     let mut pairs = BTreeMap::new();
     let Some((_, conf)) = nodelist(nodes) else {
@@ -170,7 +171,7 @@ pub fn links_across(conf: &CorosyncConf, inside: &BTreeSet<NodeName>) -> BTreeSe
     elements
 }
 
-/// Returns the links of one node to these peers, in one direction.
+/// Returns one element for each corosync link between `node` and these peers.
 pub fn elements_of(
     node: &NodeName,
     links: &BTreeMap<LinkNumber, BTreeSet<NodeName>>,
@@ -282,7 +283,8 @@ pub enum FaultGroup {
     Pair(NodePair),
 }
 
-/// Groups the faulty pairs. `known` has all pairs whose state is known.
+/// Groups the `bad` node pairs by their likely cause: a whole network, one node, part of a network,
+/// or a single pair. `known` has all pairs whose state is known.
 pub fn groups(bad: &BTreeSet<NodePair>, known: &BTreeSet<NodePair>) -> Vec<FaultGroup> {
     let mut groups = Vec::new();
     let mut blamed: BTreeMap<&NodeName, BTreeMap<LinkNumber, BTreeSet<NodeName>>> = BTreeMap::new();
@@ -326,8 +328,9 @@ pub fn groups(bad: &BTreeSet<NodePair>, known: &BTreeSet<NodePair>) -> Vec<Fault
     groups
 }
 
-/// Returns whether the node reaches any peer on this link. `None` if it has no peers there.
-pub(super) fn answer(node: &FreshNode<'_>, link: LinkNumber) -> Option<Status> {
+/// Returns whether the node reaches any peer on this corosync link. `None` if it has no peers
+/// there.
+pub(super) fn link_reach_status(node: &FreshNode<'_>, link: LinkNumber) -> Option<Status> {
     if node.corosync().is_none() {
         return Some(Status::unread(node, Family::Corosync));
     }
@@ -377,6 +380,7 @@ impl Health<'_> {
         own_id.or_else(|| id_of(nodelist(&self.nodes)?.1, name))
     }
 
+    /// Judges the corosync link from `node` to the node `to`, as `node` sees it.
     pub(super) fn knet_status(
         &self,
         node: &FreshNode<'_>,
@@ -407,6 +411,7 @@ impl Health<'_> {
         Status::seen(state, node, Family::Corosync, words).since(since_ms)
     }
 
+    /// Whether all ports that carry this corosync link on the node are down.
     fn has_lost_all_ports(&self, name: &NodeName, link: LinkNumber) -> bool {
         let Some(need) = self.graph.need(name, &Purpose::Corosync(link)) else {
             return false;

@@ -18,6 +18,7 @@ pub fn is_lacp(bond: &Bond) -> bool {
     bond.mode == Some(BondMode::Ieee8023ad)
 }
 
+/// Returns the bond's ports that are up.
 pub fn up(bond: &Bond) -> impl Iterator<Item = &BondPort> {
     bond.slaves.iter().filter(|port| port.is_up())
 }
@@ -159,11 +160,12 @@ pub fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Chu
     }
 }
 
+/// Whether either side of the port is in this LACP churn state.
 fn has_churn(port: &BondPort, churn: &Churn) -> bool {
     port.actor_churn.as_ref() == Some(churn) || port.partner_churn.as_ref() == Some(churn)
 }
 
-/// Returns the fault of a port that is up, if it has one.
+/// Returns the LACP or speed fault of a bond port that is up, if it has one.
 pub(super) fn status(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Status> {
     let unanswered = unanswered(bond);
     let (state, words) = if unanswered.contains(&port) {
@@ -200,6 +202,7 @@ pub fn describe_aggregator(port: &BondPort) -> String {
     }
 }
 
+/// Lists the ports' names, sorted and separated by commas.
 pub fn names(ports: &[&BondPort]) -> String {
     let names: BTreeSet<&str> = ports.iter().map(|port| port.name.as_str()).collect();
     Vec::from_iter(names).join(", ")

@@ -36,6 +36,7 @@ struct Endpoint<'a> {
 }
 
 impl Health<'_> {
+    /// Returns each hardware address that several interfaces or guests use in one network.
     pub fn mac_conflicts(&self) -> BTreeMap<HardwareAddress, MacConflict> {
         let mut endpoints = Vec::new();
         for node in self.enrolled() {
@@ -44,17 +45,19 @@ impl Health<'_> {
                     .silent_for_ms(self.now)
                     .is_some_and(|ms| ms < SILENT_MS)
             {
-                endpoints.extend(self.endpoints(node));
+                endpoints.extend(self.host_endpoints(node));
             }
         }
 
         let mut conflicts: BTreeMap<HardwareAddress, MacConflict> = BTreeMap::new();
         for own in &endpoints {
             let has_rival_node = endpoints.iter().any(|other| {
-                other.mac == own.mac && other.node != own.node && are_rivals(own.link, other.link)
+                other.mac == own.mac
+                    && other.node != own.node
+                    && are_distinct_hosts_in_subnet(own.link, other.link)
             });
-            let local = self.local_rivals(own);
-            let guests = self.rival_guests(own, &endpoints);
+            let local = self.local_interfaces_with_same_mac(own);
+            let guests = self.guests_with_same_mac(own, &endpoints);
             if !has_rival_node && local.is_empty() && guests.is_empty() {
                 continue;
             }
@@ -68,7 +71,8 @@ impl Health<'_> {
         conflicts
     }
 
-    fn endpoints<'n>(&'n self, node: &'n Node) -> Vec<Endpoint<'n>> {
+    /// Returns the active interfaces through which the node sends its own traffic, each once.
+    fn host_endpoints<'n>(&'n self, node: &'n Node) -> Vec<Endpoint<'n>> {
         let mut endpoints: Vec<Endpoint<'n>> = Vec::new();
         let needs = self
             .needs_of(&node.name)
@@ -94,7 +98,7 @@ impl Health<'_> {
     }
 
     /// Returns the node's other interfaces that bring the same address into the network on other ports.
-    fn local_rivals(&self, own: &Endpoint<'_>) -> Vec<IfaceName> {
+    fn local_interfaces_with_same_mac(&self, own: &Endpoint<'_>) -> Vec<IfaceName> {
         let mut rivals = Vec::new();
         let Some(node) = self.node(own.node) else {
             return rivals;
@@ -102,7 +106,7 @@ impl Health<'_> {
 
         for link in node.links().into_iter().flatten() {
             if active_mac(link) == Some(own.mac)
-                && are_rivals(own.link, link)
+                && are_distinct_hosts_in_subnet(own.link, link)
                 && let Some(stack) = self.graph.interface_stack(node, &link.name)
                 && !stack.ports.is_empty()
                 && !stack.shares_a_port_with(own.stack)
@@ -113,8 +117,8 @@ impl Health<'_> {
         rivals
     }
 
-    /// Returns the running guests that have the address of `own` in its network.
-    fn rival_guests(&self, own: &Endpoint<'_>, endpoints: &[Endpoint<'_>]) -> Vec<Guest> {
+    /// Returns the running guests that use the hardware address of `own` in its network.
+    fn guests_with_same_mac(&self, own: &Endpoint<'_>, endpoints: &[Endpoint<'_>]) -> Vec<Guest> {
         let mut rivals = Vec::new();
         if !self.graph.guests_by_mac.contains_key(own.mac) {
             return rivals;
@@ -129,7 +133,7 @@ impl Health<'_> {
                     })
                     .filter_map(|card| self.graph.need(host.name(), &network_of(card)?))
                     .flat_map(Need::stacks)
-                    .any(|stack| leads_to(host.name(), stack, own.link, endpoints));
+                    .any(|stack| is_in_network_of(host.name(), stack, own.link, endpoints));
                 if is_rival && guest.running == Some(true) {
                     rivals.push(Guest::new(host.name(), guest));
                 }
@@ -141,7 +145,12 @@ impl Health<'_> {
 
 /// Whether a guest's stack on `host` is in the network of `link`. The host's own interface in the same
 /// VLAN on the same port shows the subnet.
-fn leads_to(host: &NodeName, stack: &Stack, link: &Link, endpoints: &[Endpoint<'_>]) -> bool {
+fn is_in_network_of(
+    host: &NodeName,
+    stack: &Stack,
+    link: &Link,
+    endpoints: &[Endpoint<'_>],
+) -> bool {
     endpoints.iter().any(|endpoint| {
         endpoint.node == host
             && endpoint.stack.vlans == stack.vlans
@@ -150,6 +159,7 @@ fn leads_to(host: &NodeName, stack: &Stack, link: &Link, endpoints: &[Endpoint<'
     })
 }
 
+/// Returns the link's hardware address, unless the link is down or the address is zero.
 fn active_mac(link: &Link) -> Option<&HardwareAddress> {
     let is_down = link.admin_up == Some(false) || link.carrier == Some(false);
     link.mac.as_ref().filter(|mac| !is_down && !mac.is_zero())
@@ -157,19 +167,19 @@ fn active_mac(link: &Link) -> Option<&HardwareAddress> {
 
 /// Whether two interfaces are different hosts of one subnet. An anycast gateway has the same hardware
 /// address and the same IP address on every node, on purpose.
-fn are_rivals(link: &Link, other: &Link) -> bool {
-    let is_anycast =
-        addresses(link).any(|own| addresses(other).any(|theirs| theirs.address == own.address));
+fn are_distinct_hosts_in_subnet(link: &Link, other: &Link) -> bool {
+    let is_anycast = global_addresses(link)
+        .any(|own| global_addresses(other).any(|theirs| theirs.address == own.address));
     !is_anycast && share_a_subnet(link, other)
 }
 
 fn share_a_subnet(link: &Link, other: &Link) -> bool {
-    addresses(link)
+    global_addresses(link)
         .filter_map(|own| IpNet::new(own.address, own.prefix_len?).ok())
-        .any(|subnet| addresses(other).any(|theirs| subnet.contains(&theirs.address)))
+        .any(|subnet| global_addresses(other).any(|theirs| subnet.contains(&theirs.address)))
 }
 
-fn addresses(link: &Link) -> impl Iterator<Item = &Address> {
+fn global_addresses(link: &Link) -> impl Iterator<Item = &Address> {
     let all = link.addresses.iter().flatten();
     all.filter(|address| !matches!(address.scope.as_deref(), Some("link" | "host")))
 }

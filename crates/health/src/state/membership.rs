@@ -15,6 +15,7 @@ use super::{Health, State, Status, knet};
 use crate::cluster::witness::nodelist;
 use crate::cluster::{FreshNode, witness};
 
+/// Returns the corosync id that the nodelist gives this node.
 pub fn id_of(conf: &CorosyncConf, name: &NodeName) -> Option<u32> {
     let mut entries = conf.nodes.iter();
     entries
@@ -22,6 +23,7 @@ pub fn id_of(conf: &CorosyncConf, name: &NodeName) -> Option<u32> {
         .node_id
 }
 
+/// Returns the name that the nodelist gives this corosync id.
 pub fn name_of(conf: &CorosyncConf, id: u32) -> Option<NodeName> {
     let entry = conf.nodes.iter().find(|entry| entry.node_id == Some(id))?;
     NodeName::new(entry.name.clone()?).ok()
@@ -74,8 +76,8 @@ pub fn corosync_failure(node: &FreshNode<'_>) -> Option<ReadErrorKind> {
     Some(node.fact(Family::Corosync)?.read_state().failed?.kind)
 }
 
-/// Returns the peers that miss the node, unless two witnesses have it as a member. If any peer is
-/// quorate, only quorate nodes are witnesses.
+/// Returns the peers whose membership lacks this node, unless two witnesses have it as a member. If
+/// any peer is quorate, only quorate nodes are witnesses.
 pub fn peers_that_miss<'a>(
     nodes: &'a [FreshNode<'_>],
     id: u32,
@@ -169,6 +171,7 @@ impl Health<'_> {
         all
     }
 
+    /// Returns the votes of each partition, the quorate one first.
     pub fn partitions(&self) -> Vec<PartitionVotes> {
         partitions(self.cluster, self.now)
     }
@@ -190,7 +193,7 @@ impl Health<'_> {
             return Status::new(State::Unknown, "no node reports");
         }
 
-        let views = Vec::from_iter(self.nodes.iter().map(own_view));
+        let views = Vec::from_iter(self.nodes.iter().map(own_membership_status));
         let without_quorum = views
             .iter()
             .filter(|view| view.state == State::Broken)
@@ -232,8 +235,10 @@ impl Health<'_> {
         status
     }
 
+    /// Judges whether a node is in the quorate membership, by its own report and those of its
+    /// peers.
     pub(super) fn membership_status(&self, name: &NodeName) -> Status {
-        let own = self.on_node(name, own_view);
+        let own = self.on_node(name, own_membership_status);
         let Some((_, conf)) = nodelist(&self.nodes) else {
             return own;
         };
@@ -268,7 +273,7 @@ impl Health<'_> {
 }
 
 /// Returns what a node says about its own membership.
-fn own_view(node: &FreshNode<'_>) -> Status {
+fn own_membership_status(node: &FreshNode<'_>) -> Status {
     // Corosync stays stopped on a node that is in no cluster.
     if !is_quorate(node) && node.fact(Family::CorosyncConf) == Some(&Family::CorosyncConf.absent())
     {

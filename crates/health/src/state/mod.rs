@@ -205,6 +205,7 @@ impl<'a> Health<'a> {
         unread
     }
 
+    /// Returns the node with this name, if it reports.
     fn node(&self, name: &NodeName) -> Option<&FreshNode<'a>> {
         self.nodes.iter().find(|node| node.name() == name)
     }
@@ -215,7 +216,8 @@ impl<'a> Health<'a> {
         nodes.filter(|node| node.seen.connection != ConnectionState::Revoked)
     }
 
-    /// Judges an element that only its own node can see.
+    /// Applies `judge` to a reporting node. The status is absent if the node was removed, and
+    /// unknown if it is silent.
     fn on_node(&self, name: &NodeName, judge: impl FnOnce(&FreshNode<'a>) -> Status) -> Status {
         if let Some(node) = self.node(name) {
             return judge(node);
@@ -223,17 +225,18 @@ impl<'a> Health<'a> {
         if self.cluster.gone.contains(name) {
             return Status::absent();
         }
-        self.silence(name)
+        self.silent_node_status(name)
     }
 
-    /// Returns the status of what only a node can see that does not report.
-    fn silence(&self, name: &NodeName) -> Status {
+    /// Returns the status `Unknown`, with the reason that the node does not report.
+    fn silent_node_status(&self, name: &NodeName) -> Status {
         let node = self.cluster.nodes.get(name);
         Status::new(State::Unknown, format!("{name} does not report"))
             .since(node.and_then(|node| node.past.silent_since_ms))
     }
 
-    /// Judges an element that no report mentions. That means nothing until a node has read its source.
+    /// Returns the status of an element that no report mentions: absent if some node has read this
+    /// kind of fact, and otherwise unknown.
     fn absent_if_read(&self, family: Family) -> Status {
         let mut readings = self.enrolled().filter_map(|node| node.seen.fact(family));
         if readings.any(|fact| fact.read_state().known || *fact == family.absent()) {

@@ -38,7 +38,7 @@ impl Monitoring {
             }];
         }
 
-        self.agents.get(node).map(faults).unwrap_or_default()
+        self.agents.get(node).map(agent_faults).unwrap_or_default()
     }
 
     /// Returns the nodes whose agents are newer than the collector, by their version.
@@ -53,7 +53,8 @@ impl Monitoring {
     }
 }
 
-fn faults(agent: &AgentRecord) -> Vec<AgentFault> {
+/// Describes each fault in an agent's record, the worst first.
+fn agent_faults(agent: &AgentRecord) -> Vec<AgentFault> {
     let mut found = Vec::new();
     if let Some(rival) = &agent.rival {
         let result = if rival.is_ignored {
@@ -142,6 +143,7 @@ impl Health<'_> {
     }
 }
 
+/// Judges a part of the collector that all clusters share, such as its store or a receiver.
 fn shared_part_status(collector: &CollectorRecord, part: &CollectorPart) -> Status {
     match part {
         CollectorPart::Store => match &collector.store_error {
@@ -174,6 +176,7 @@ fn shared_part_status(collector: &CollectorRecord, part: &CollectorPart) -> Stat
     }
 }
 
+/// Returns a status with `state` and `words` if `has_fault` is set, and otherwise a working one.
 fn working_unless(has_fault: bool, state: State, words: &str) -> Status {
     if has_fault {
         Status::new(state, words)

@@ -38,7 +38,7 @@ impl Health<'_> {
         if let Purpose::Storage(id) = purpose
             && traced.storage(id).is_some()
         {
-            return storage_answer(node, id);
+            return pvestatd_status(node, id);
         }
         if matches!(purpose, Purpose::Guests { .. })
             && let Some(need) = guest_need(node, purpose)
@@ -47,7 +47,7 @@ impl Health<'_> {
             return self.need_status(node, &need);
         }
 
-        let source = source_of(purpose);
+        let source = source_family(purpose);
         if node
             .fact(source)
             .is_none_or(|fact| !fact.read_state().known)
@@ -62,7 +62,7 @@ impl Health<'_> {
 
     /// Judges one need of a reporting node.
     pub fn need_status(&self, node: &FreshNode<'_>, need: &Need) -> Status {
-        let answer = Self::far_end_answer(node, need);
+        let answer = Self::far_end_status(node, need);
         if need.basis != Basis::Traced || need.paths.is_empty() {
             let words = "the path cannot be traced to a port";
             return answer.unwrap_or_else(|| Status::new(State::Unknown, words));
@@ -71,7 +71,7 @@ impl Health<'_> {
         let mut paths = Vec::new();
         for path in &need.paths {
             let mut status = self.stack_status(node, &path.stack);
-            for words in self.test_problems(node.name(), need, path) {
+            for words in self.describe_test_losses(node.name(), need, path) {
                 status.include(Status::seen(State::Degraded, node, Family::Tests, words));
             }
             paths.push(status);
@@ -120,6 +120,7 @@ impl Health<'_> {
         is_harmful.then_some(defect)
     }
 
+    /// Whether guests on some node use the same network or storage over a path without a defect.
     fn serves_guests_elsewhere(&self, need: &Need) -> bool {
         self.graph
             .current()
@@ -128,22 +129,22 @@ impl Health<'_> {
             .any(|other| other.stacks().any(|stack| stack.defect.is_none()))
     }
 
-    /// Returns what the node's own traffic shows about the far end, if anything.
-    fn far_end_answer(node: &FreshNode<'_>, need: &Need) -> Option<Status> {
+    /// Returns whether the other end of a need answers, according to ARP, corosync or pvestatd.
+    fn far_end_status(node: &FreshNode<'_>, need: &Need) -> Option<Status> {
         if let Some(entry) = failed_neighbour(node, need) {
             let words = format!("{} does not answer", entry.address);
             return Some(Status::seen(State::Broken, node, Family::Routes, words));
         }
 
         match &need.purpose {
-            Purpose::Corosync(link) => knet::answer(node, *link),
-            Purpose::Storage(id) => Some(storage_answer(node, id)),
+            Purpose::Corosync(link) => knet::link_reach_status(node, *link),
+            Purpose::Storage(id) => Some(pvestatd_status(node, id)),
             _ => None,
         }
     }
 
     /// Describes where active tests lose the traffic of a path, also on standby ports.
-    fn test_problems(&self, node: &NodeName, need: &Need, path: &Path) -> Vec<String> {
+    fn describe_test_losses(&self, node: &NodeName, need: &Need, path: &Path) -> Vec<String> {
         let (tested, stack) = (&self.graph.tested, &path.stack);
         let mut problems = Vec::new();
 
@@ -151,16 +152,16 @@ impl Health<'_> {
         problems.extend(
             stack
                 .card()
-                .and_then(|card| self.test_loss((node, card), need, stack)),
+                .and_then(|card| self.describe_loss_at_port((node, card), need, stack)),
         );
         if problems.is_empty() {
             for port in &stack.ports {
-                problems.extend(self.test_loss((node, &port.name), need, stack));
+                problems.extend(self.describe_loss_at_port((node, &port.name), need, stack));
             }
         }
 
         if tested.is_split(node, need, stack) {
-            let vlan = in_vlan(stack);
+            let vlan = vlan_suffix(stack);
             problems.push(format!("some test packets{vlan} are lost between nodes"));
         }
         if problems.is_empty()
@@ -173,7 +174,8 @@ impl Health<'_> {
         problems
     }
 
-    fn test_loss(
+    /// Describes which test packets of a need are lost at this port, if any are.
+    fn describe_loss_at_port(
         &self,
         (node, port): (&NodeName, &IfaceName),
         need: &Need,
@@ -186,7 +188,10 @@ impl Health<'_> {
             (Loss::Large(_), Some(largest)) => format!("test packets above {largest} bytes"),
             (Loss::Large(bytes), None) => format!("test packets of {bytes} bytes"),
         };
-        Some(format!("{packets}{} are lost at {port}", in_vlan(stack)))
+        Some(format!(
+            "{packets}{} are lost at {port}",
+            vlan_suffix(stack)
+        ))
     }
 
     /// Whether all servers of a storage have stopped answering the node: its tests and TCP, or ARP.
@@ -210,7 +215,7 @@ impl Health<'_> {
                 Some(need) if self.graph.tested.has_server_problem(node.name(), need) => {
                     answers.push(self.need_status(node, need));
                 }
-                Some(need) => answers.extend(Self::far_end_answer(node, need)),
+                Some(need) => answers.extend(Self::far_end_status(node, need)),
                 None if node.storage().is_none() => {
                     answers.push(Status::unread(node, Family::Storage));
                 }
@@ -218,9 +223,10 @@ impl Health<'_> {
             }
         }
 
-        self.shared_status(answers)
+        self.server_status(answers)
     }
 
+    /// Judges a gateway by the paths of all nodes that use it, or that might.
     pub(super) fn gateway_status(&self, address: &str) -> Status {
         let mut users = Vec::new();
         for (name, node) in self.graph.current() {
@@ -233,11 +239,11 @@ impl Health<'_> {
             }
         }
 
-        self.shared_status(users)
+        self.server_status(users)
     }
 
     /// Combines the nodes' views of one server. It is broken only if no node reaches it.
-    fn shared_status(&self, mut views: Vec<Status>) -> Status {
+    fn server_status(&self, mut views: Vec<Status>) -> Status {
         views.retain(|view| !view.is_absent);
         if views.is_empty() && self.nodes.len() < self.enrolled().count().max(1) {
             return Status::new(State::Unknown, "no node that uses it reports");
@@ -263,8 +269,8 @@ pub fn failed_neighbour<'a>(node: &'a FreshNode<'_>, need: &Need) -> Option<&'a 
     first
 }
 
-/// Returns what pvestatd says about a storage.
-pub(super) fn storage_answer(node: &FreshNode<'_>, id: &str) -> Status {
+/// Returns whether pvestatd on the node reports this storage as active.
+pub(super) fn pvestatd_status(node: &FreshNode<'_>, id: &str) -> Status {
     let Some(storage) = node.storage() else {
         return Status::unread(node, Family::Storage);
     };
@@ -291,8 +297,8 @@ pub(super) fn storage_answer(node: &FreshNode<'_>, id: &str) -> Status {
     )
 }
 
-/// Returns the reading that says whether a node has a need with this purpose.
-fn source_of(purpose: &Purpose) -> Family {
+/// Returns the kind of fact that says whether a node has a need with this purpose.
+fn source_family(purpose: &Purpose) -> Family {
     match purpose {
         Purpose::Storage(_) => Family::Storage,
         Purpose::CephPublic | Purpose::CephCluster => Family::Ceph,
@@ -318,7 +324,8 @@ fn filters_vlans(node: &FreshNode<'_>, need: &Need) -> bool {
         .any(|link| link.vlan_filtering == Some(true))
 }
 
-fn in_vlan(stack: &Stack) -> String {
+/// Returns ` in VLAN 30` for a tagged stack, and an empty string otherwise.
+fn vlan_suffix(stack: &Stack) -> String {
     match stack.vlans.first() {
         Some(id) => format!(" in VLAN {id}"),
         None => String::new(),

@@ -84,11 +84,11 @@ pub fn frame_loss(
     if is_half_duplex(link) && is_needed(node, &link.name) {
         return Some(FrameLoss::HalfDuplex);
     }
-    if let Some(errors) = errors(node, &link.name, thresholds) {
+    if let Some(errors) = describe_errors(node, &link.name, thresholds) {
         return Some(FrameLoss::Errors(errors));
     }
 
-    let per_minute = overflow(node, &link.name)?;
+    let per_minute = overflow_drops_per_minute(node, &link.name)?;
     is_needed(node, &link.name).then_some(FrameLoss::Overflow { per_minute })
 }
 
@@ -100,6 +100,7 @@ fn is_half_duplex(link: &Link) -> bool {
     link.duplex == Some(Duplex::Half) && Signal::of(link).is_up() && !is_made_up
 }
 
+/// Whether the path of any of the node's needs uses this port.
 fn is_needed(node: &FreshNode<'_>, port: &IfaceName) -> bool {
     let graph = node.cluster.graph(node.now);
     let traced = graph.nodes.get(node.name());
@@ -107,7 +108,7 @@ fn is_needed(node: &FreshNode<'_>, port: &IfaceName) -> bool {
 }
 
 /// Returns the mean number of frames dropped per minute, if the port keeps overflowing.
-fn overflow(node: &FreshNode<'_>, port: &IfaceName) -> Option<u64> {
+fn overflow_drops_per_minute(node: &FreshNode<'_>, port: &IfaceName) -> Option<u64> {
     let (mut reports, mut sum) = (0, 0_u64);
     for sample in &node.node.past.ports.get(port)?.overflows {
         if node.now.mono_ms.saturating_sub(sample.at_ms) <= ERROR_WINDOW_MS {
@@ -180,7 +181,7 @@ pub fn is_full(node: &FreshNode<'_>, port: &IfaceName) -> bool {
 }
 
 /// Describes the port's errors of the last ten minutes, if there are too many.
-fn errors(
+fn describe_errors(
     node: &FreshNode<'_>,
     port: &IfaceName,
     thresholds: &NodeThresholds<'_>,
@@ -223,6 +224,8 @@ pub struct Hang<'a> {
     pub recovered_ago_ms: Option<i64>,
 }
 
+/// Returns the node's cards that hung recently according to its journal, and whether each has
+/// recovered.
 pub fn hangs<'a>(
     node: &'a FreshNode<'_>,
     thresholds: &NodeThresholds<'_>,
@@ -277,6 +280,7 @@ fn time_ms(event: &JournalEvent) -> Option<i64> {
     Some(event.time?.as_millisecond())
 }
 
+/// Judges one port by its link, its bond, its speed, and its recent hangs, flaps and errors.
 pub(super) fn status(node: &FreshNode<'_>, link: &Link, thresholds: &NodeThresholds<'_>) -> Status {
     let name = &link.name;
     let bonds = node.bonds().map_or(&[][..], Vec::as_slice);

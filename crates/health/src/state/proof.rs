@@ -53,6 +53,7 @@ impl Proof {
         self.is_proven() && self != Self::Remembered
     }
 
+    /// Returns the kind of fact that this evidence comes from.
     pub fn family(self) -> Family {
         match self {
             Self::Traffic | Self::NeverSeen | Self::FellSilent => Family::Bridges,
@@ -62,6 +63,7 @@ impl Proof {
         }
     }
 
+    /// Converts the proof into a status: working if it is proven, and otherwise assumed.
     pub(super) fn status(self, node: &FreshNode<'_>) -> Status {
         let state = match self.is_proven() {
             true => State::Working,
@@ -87,24 +89,25 @@ impl fmt::Display for Proof {
 }
 
 impl Health<'_> {
-    /// Returns `None` if there is nothing to prove: the need stays inside the node, has no known port,
-    /// or has a daemon that reports on it.
+    /// Returns the evidence that a need works beyond the node's own ports. `None` if the need stays
+    /// inside the node, has no known port, or has a daemon that reports on it.
     pub fn proof(&self, node: &FreshNode<'_>, need: &Need) -> Option<Proof> {
         let stack = need.stacks().find(|stack| stack.leaves_node())?;
 
         match need.purpose {
             Purpose::Corosync(_) | Purpose::ZoneExit(_) => None,
-            Purpose::Guests { .. } => Some(self.guest_proof(node, need, stack)),
-            Purpose::Storage(_) => self.size_proof(node, need, stack),
+            Purpose::Guests { .. } => Some(self.guest_network_proof(node, need, stack)),
+            Purpose::Storage(_) => self.jumbo_frame_proof(node, need, stack),
             Purpose::Gateway | Purpose::Qdevice | Purpose::Collector => server_proof(node, need),
             Purpose::Management
             | Purpose::Migration
             | Purpose::CephPublic
-            | Purpose::CephCluster => Some(self.peer_proof(node, need)),
+            | Purpose::CephCluster => Some(self.peer_network_proof(node, need)),
         }
     }
 
-    /// Returns the proof of a standby port: it must be known to carry all that it would take over.
+    /// Returns the weakest evidence that a standby port carries the networks that it would take
+    /// over. `None` if the port is no standby.
     pub(super) fn standby_proof(&self, node: &FreshNode<'_>, port: &IfaceName) -> Option<Proof> {
         let mut weakest = None;
         for stack in self.needs_of(node.name()).flat_map(Need::stacks) {
@@ -113,7 +116,7 @@ impl Health<'_> {
                 continue;
             }
 
-            let proof = if self.passes_frames(node, port, stack) {
+            let proof = if self.port_passes_frame_tests(node, port, stack) {
                 Proof::Test
             } else if has_carried(node, port, stack) {
                 Proof::Remembered
@@ -125,12 +128,14 @@ impl Health<'_> {
         weakest
     }
 
-    fn guest_proof(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> Proof {
+    /// Returns the best evidence that a guest network works: traffic, tests, corosync, or traffic
+    /// seen earlier.
+    fn guest_network_proof(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> Proof {
         let traffic = self.traffic_on(node, stack);
         if traffic.is_some_and(|traffic| traffic.silence < Silence::Long) {
             return Proof::Traffic;
         }
-        if self.is_tested(node, stack) {
+        if self.active_port_passes_tests(node, stack) {
             return Proof::Test;
         }
         if let Some(proof) = tunnel_proof(node, stack) {
@@ -140,7 +145,7 @@ impl Health<'_> {
             return Proof::Answer;
         }
 
-        let last = last_carried(node, stack);
+        let last = last_traffic_at(node, stack);
         if traffic.is_none() && last.is_none() {
             return match self.is_used_as_trunk(node, need, stack) {
                 true => Proof::Traffic,
@@ -148,14 +153,15 @@ impl Health<'_> {
             };
         }
 
-        match self.is_contradicted(node, need, stack, last) {
+        match self.misses_traffic_of_peers(node, need, stack, last) {
             true => Proof::FellSilent,
             false => Proof::Remembered,
         }
     }
 
-    /// Whether other nodes hear what this node, which is silent, should hear too.
-    fn is_contradicted(
+    /// Whether other nodes receive traffic in this network that this node should receive too, but
+    /// does not. `last` is when it last did.
+    fn misses_traffic_of_peers(
         &self,
         node: &FreshNode<'_>,
         need: &Need,
@@ -164,13 +170,14 @@ impl Health<'_> {
     ) -> bool {
         let traffic = self.traffic_on(node, stack);
         let knows_addresses = traffic.is_some_and(|traffic| traffic.addresses > 0);
-        let has_listened = |time| receivers(stack).all(|(port, _)| listens(node, port, time));
+        let has_listened =
+            |time| receiving_interfaces(stack).all(|(port, _)| has_listened_for(node, port, time));
 
         let is_silent = knows_addresses
             || has_listened(SignedDuration::from_secs(Silence::LONG_S.cast_signed()));
         let has_forgotten = !knows_addresses && has_listened(Bridge::AGEING);
         let is_old = !knows_addresses && last.is_some_and(|at| age(node, at) > MAX_SILENCE);
-        let expects_answers = self.has_stations(node, stack);
+        let expects_answers = self.has_address_or_guest_in(node, stack);
 
         for peer in self.nodes.iter().filter(|peer| peer.name() != node.name()) {
             let Some(theirs) = self.graph.need(peer.name(), &need.purpose) else {
@@ -186,7 +193,7 @@ impl Health<'_> {
 
             // A node without stations gets only the frames that go to all ports.
             let is_missed = heard.silence == Silence::None
-                && (expects_answers || !self.has_stations(peer, theirs));
+                && (expects_answers || !self.has_address_or_guest_in(peer, theirs));
             let is_busy = heard.addresses >= LearntAddresses::BUSY;
             if (is_silent && is_missed) || (has_forgotten && is_busy) || is_old {
                 return true;
@@ -196,7 +203,7 @@ impl Health<'_> {
     }
 
     /// Whether the node has an address or a running guest in the stack's network.
-    fn has_stations(&self, node: &FreshNode<'_>, stack: &Stack) -> bool {
+    fn has_address_or_guest_in(&self, node: &FreshNode<'_>, stack: &Stack) -> bool {
         self.needs_of(node.name()).any(|need| {
             let is_unused =
                 matches!(need.purpose, Purpose::Guests { .. }) && need.guests.is_empty();
@@ -204,6 +211,7 @@ impl Health<'_> {
         })
     }
 
+    /// Whether a connected corosync link uses the same ports and VLANs as `stack`.
     fn carries_corosync(&self, node: &FreshNode<'_>, stack: &Stack) -> bool {
         self.needs_of(node.name()).any(|need| {
             let Purpose::Corosync(link) = need.purpose else {
@@ -211,7 +219,8 @@ impl Health<'_> {
             };
             need.only_stack()
                 .is_some_and(|other| is_same_network(other, stack))
-                && knet::answer(node, link).is_some_and(|answer| answer.state == State::Working)
+                && knet::link_reach_status(node, link)
+                    .is_some_and(|answer| answer.state == State::Working)
         })
     }
 
@@ -222,7 +231,7 @@ impl Health<'_> {
             return false;
         }
 
-        let hears_tags = receivers(stack).any(|(port, _)| {
+        let hears_tags = receiving_interfaces(stack).any(|(port, _)| {
             let mut heard = self.traffic_of(node).into_iter().flat_map(BTreeMap::keys);
             heard.any(|(other, _)| other == port)
         });
@@ -230,14 +239,15 @@ impl Health<'_> {
             let theirs = self.graph.need(peer.name(), &need.purpose);
             let theirs = theirs.and_then(Need::only_stack);
             theirs.is_some_and(|theirs| {
-                self.traffic_on(peer, theirs).is_some() || last_carried(peer, theirs).is_some()
+                self.traffic_on(peer, theirs).is_some() || last_traffic_at(peer, theirs).is_some()
             })
         });
         hears_tags && !hears_untagged
     }
 
-    /// Returns the proof of a network between nodes.
-    fn peer_proof(&self, node: &FreshNode<'_>, need: &Need) -> Proof {
+    /// Returns the best evidence that a network between nodes works: echo tests, frame tests,
+    /// neighbours that answer, or traffic.
+    fn peer_network_proof(&self, node: &FreshNode<'_>, need: &Need) -> Proof {
         let mut is_unanswered = false;
         let with_peers = echoes(node).filter(|echo| echo.peer.is_some());
         for echo in with_peers.filter(|echo| Some(echo.source) == need.address) {
@@ -247,7 +257,10 @@ impl Health<'_> {
             is_unanswered = true;
         }
 
-        if need.stacks().any(|stack| self.is_tested(node, stack)) {
+        if need
+            .stacks()
+            .any(|stack| self.active_port_passes_tests(node, stack))
+        {
             return Proof::Test;
         }
         if is_unanswered {
@@ -265,16 +278,16 @@ impl Health<'_> {
             if self.traffic_on(node, stack).is_some() {
                 return Proof::Traffic;
             }
-            if last_carried(node, stack).is_some() {
+            if last_traffic_at(node, stack).is_some() {
                 return Proof::Remembered;
             }
         }
         Proof::NeverSeen
     }
 
-    /// A storage is active as soon as small packets pass. Returns the proof for jumbo frames, if echo
-    /// tests try to find it.
-    fn size_proof(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> Option<Proof> {
+    /// Returns the evidence that a storage's path passes jumbo frames, which its being active does
+    /// not show. `None` if it uses none, or if echo tests settle that or do not try.
+    fn jumbo_frame_proof(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> Option<Proof> {
         let bytes = stack.mtu_bytes().filter(|mtu| *mtu > STANDARD_MTU)?;
         let tested = &self.graph.tested;
         if need
@@ -298,30 +311,39 @@ impl Health<'_> {
             is_unanswered |= echo.is_filtered;
         }
 
-        match self.is_tested(node, stack) {
+        match self.active_port_passes_tests(node, stack) {
             true => Some(Proof::Test),
             false => is_unanswered.then_some(Proof::SizeUntested(bytes)),
         }
     }
 
     /// Whether a port in use has just passed frame tests. They do not enter tunnels.
-    fn is_tested(&self, node: &FreshNode<'_>, stack: &Stack) -> bool {
+    fn active_port_passes_tests(&self, node: &FreshNode<'_>, stack: &Stack) -> bool {
         stack.tunnel.is_none()
-            && receivers(stack).any(|(port, _)| self.passes_frames(node, port, stack))
+            && receiving_interfaces(stack)
+                .any(|(port, _)| self.port_passes_frame_tests(node, port, stack))
     }
 
-    fn passes_frames(&self, node: &FreshNode<'_>, port: &IfaceName, stack: &Stack) -> bool {
+    fn port_passes_frame_tests(
+        &self,
+        node: &FreshNode<'_>,
+        port: &IfaceName,
+        stack: &Stack,
+    ) -> bool {
         let tested = &self.graph.tested;
         tested.carries(node.name(), port, stack, |_| true) == Some(true)
     }
 
+    /// Returns the best traffic that the node's bridges have seen on the stack's active ports.
     fn traffic_on(&self, node: &FreshNode<'_>, stack: &Stack) -> Option<Traffic> {
         let all = self.traffic_of(node)?;
-        receivers(stack)
+        receiving_interfaces(stack)
             .filter_map(|(port, vlan)| all.get(&(port.clone(), vlan)).copied())
             .reduce(Traffic::best)
     }
 
+    /// Returns the traffic that the node's bridges have seen, by port and VLAN. It is computed on
+    /// first use.
     fn traffic_of(&self, node: &FreshNode<'_>) -> Option<&NodeTraffic> {
         let index = self
             .nodes
@@ -347,7 +369,7 @@ pub fn is_testable(stack: &Stack) -> bool {
 }
 
 /// Returns the places at which the stack's frames arrive now: its tunnel, or else its active ports.
-fn receivers(stack: &Stack) -> impl Iterator<Item = (&IfaceName, Option<VlanId>)> {
+fn receiving_interfaces(stack: &Stack) -> impl Iterator<Item = (&IfaceName, Option<VlanId>)> {
     let mut places = Vec::new();
     if let Some(tunnel) = &stack.tunnel {
         places.push((tunnel, None));
@@ -383,6 +405,7 @@ fn tunnel_proof(node: &FreshNode<'_>, stack: &Stack) -> Option<Proof> {
     proof
 }
 
+/// Returns whether the first hop towards a server answers ARP. `None` if the routes are unknown.
 fn server_proof(node: &FreshNode<'_>, need: &Need) -> Option<Proof> {
     let routes = node.routes()?;
     let has_answer = need.paths.iter().any(|path| {
@@ -399,8 +422,9 @@ fn echoes<'n>(node: &'n FreshNode<'_>) -> impl Iterator<Item = &'n Echo> {
     node.tests().into_iter().flat_map(|tests| &tests.echoes)
 }
 
-fn last_carried(node: &FreshNode<'_>, stack: &Stack) -> Option<Timestamp> {
-    receivers(stack)
+/// Returns when the agent last saw any active port of the stack carry its VLAN.
+fn last_traffic_at(node: &FreshNode<'_>, stack: &Stack) -> Option<Timestamp> {
+    receiving_interfaces(stack)
         .filter_map(|(port, vlan)| carried_at(node, port, vlan))
         .max()
 }
@@ -425,8 +449,13 @@ pub(super) fn age(node: &FreshNode<'_>, at: Timestamp) -> SignedDuration {
     SignedDuration::from_millis(now_ms.saturating_sub(at.as_millisecond()))
 }
 
-/// Whether the port has been able to learn addresses for this long. Only then its silence means anything.
-pub(super) fn listens(node: &FreshNode<'_>, port: &IfaceName, time: SignedDuration) -> bool {
+/// Whether the port has been able to learn MAC addresses for this long. Only then does a lack of
+/// traffic mean anything.
+pub(super) fn has_listened_for(
+    node: &FreshNode<'_>,
+    port: &IfaceName,
+    time: SignedDuration,
+) -> bool {
     let (past, now) = (&node.node.past, node.now);
     let time_ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
 

@@ -30,7 +30,7 @@ pub fn fault(corosync: &Corosync, is_configured: bool) -> Option<(Fault, &str)> 
         return None;
     }
 
-    let text = flags(corosync);
+    let text = qdevice_flags(corosync);
     let flags = Vec::from_iter(text.split(',').map(str::trim));
     if flags.contains(&"NA") || (is_configured && flags.contains(&"NR")) {
         return Some((Fault::NotRunning, text));
@@ -40,7 +40,8 @@ pub fn fault(corosync: &Corosync, is_configured: bool) -> Option<(Fault, &str)> 
     (withholds || flags.contains(&"NV")).then_some((Fault::NoVote, text))
 }
 
-fn flags(corosync: &Corosync) -> &str {
+/// Returns corosync's flags for the QDevice on this node, such as `A,V,NMW`.
+fn qdevice_flags(corosync: &Corosync) -> &str {
     if let Some(flags) = corosync
         .qdevice
         .as_ref()
@@ -63,6 +64,7 @@ fn flags(corosync: &Corosync) -> &str {
 }
 
 impl Health<'_> {
+    /// Judges the QDevice by which of the reporting nodes get its vote.
     pub(super) fn qdevice_status(&self) -> Status {
         if !self.has_qdevice() {
             return self.absent_if_read(Family::CorosyncConf);

@@ -49,7 +49,7 @@ impl Health<'_> {
         }
 
         let own = self.needs_of(name).map(|need| &need.purpose);
-        for purpose in own.chain(self.guest_needs()) {
+        for purpose in own.chain(self.guest_purposes()) {
             if !matches!(purpose, Purpose::Corosync(_)) {
                 elements.insert(Element::Need(name.clone(), purpose.clone()));
             }
@@ -84,12 +84,14 @@ impl Health<'_> {
         match element {
             Element::Lrm(_) => self.state(element) == State::Working,
             // Its networks and storages are elements of their own.
-            Element::Guest(id) => self.nodes.iter().any(|node| runs(node, *id)),
+            Element::Guest(id) => self.nodes.iter().any(|node| runs_guest(node, *id)),
             Element::Need(name, Purpose::Qdevice) => {
                 self.node(name).and_then(qdevice::votes) > Some(0)
             }
             Element::Need(name, purpose @ Purpose::Storage(id)) => {
-                let is_active = self.node(name).is_some_and(|node| is_active(node, id));
+                let is_active = self
+                    .node(name)
+                    .is_some_and(|node| is_storage_active(node, id));
                 is_active && !self.lacks_path(name, purpose)
             }
             _ => self.state(element).is_usable(),
@@ -104,11 +106,11 @@ impl Health<'_> {
 
     /// Whether a guest on any node uses this network.
     pub fn is_guest_network(&self, purpose: &Purpose) -> bool {
-        matches!(purpose, Purpose::Guests { .. }) && self.guest_needs().contains(purpose)
+        matches!(purpose, Purpose::Guests { .. }) && self.guest_purposes().contains(purpose)
     }
 
     /// Returns the networks and storages that the guests of all nodes use.
-    fn guest_needs(&self) -> BTreeSet<&Purpose> {
+    fn guest_purposes(&self) -> BTreeSet<&Purpose> {
         let mut purposes = BTreeSet::new();
         for node in &self.nodes {
             for need in self.needs_of(node.name()) {
@@ -149,7 +151,7 @@ impl CephCounts {
 
         Self {
             osds_up: ceph.osdmap.as_ref().and_then(|map| map.num_up_osds),
-            unclean_pgs: ceph.pgmap.as_ref().and_then(unclean_pgs),
+            unclean_pgs: ceph.pgmap.as_ref().and_then(count_unclean_pgs),
         }
     }
 
@@ -158,8 +160,8 @@ impl CephCounts {
     }
 }
 
-/// A placement group that is being scrubbed is clean.
-fn unclean_pgs(pgs: &PgMap) -> Option<u64> {
+/// Counts the placement groups that are not `active+clean`. One that is being scrubbed is clean.
+fn count_unclean_pgs(pgs: &PgMap) -> Option<u64> {
     let mut unclean = pgs.num_pgs?;
     for group in &pgs.pgs_by_state {
         if group.state_name.starts_with("active+clean") {
@@ -174,13 +176,14 @@ fn running_guests<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a facts
     here.filter(|guest| guest.running == Some(true))
 }
 
-fn runs(node: &FreshNode<'_>, id: u32) -> bool {
+fn runs_guest(node: &FreshNode<'_>, id: u32) -> bool {
     running_guests(node).any(|guest| guest.id == id)
 }
 
-/// pvestatd says nothing for the first minutes of a boot. A guest that runs from the storage does.
-fn is_active(node: &FreshNode<'_>, id: &str) -> bool {
-    match need::storage_answer(node, id).state {
+/// Whether the storage is active on the node. In the first minutes of a boot pvestatd says nothing,
+/// so a guest that runs from the storage counts instead.
+fn is_storage_active(node: &FreshNode<'_>, id: &str) -> bool {
+    match need::pvestatd_status(node, id).state {
         State::Working => true,
         State::Assumed => running_guests(node)
             .flat_map(storages)
@@ -198,12 +201,12 @@ fn is_host_interface(link: &Link) -> bool {
 
     matches!(link.kind.as_deref(), None | Some("bond" | "vlan"))
         && !is_of_guest
-        && !link.master.as_ref().is_some_and(is_made_for_guests)
+        && !link.master.as_ref().is_some_and(is_on_demand_vlan_bridge)
 }
 
 /// Matches names like `vmbr0v30`. Proxmox VE creates this bridge and the VLAN below it when the
 /// first guest with that tag starts.
-fn is_made_for_guests(bridge: &IfaceName) -> bool {
+fn is_on_demand_vlan_bridge(bridge: &IfaceName) -> bool {
     let numbers = bridge.as_str().strip_prefix("vmbr");
     numbers
         .and_then(|rest| rest.split_once('v'))

@@ -92,6 +92,7 @@ impl Status {
         Self::new(state, words).read_from(node.name(), family)
     }
 
+    /// Creates the status of an element that the cluster is known not to have.
     pub(super) fn absent() -> Self {
         Self {
             is_absent: true,
@@ -99,7 +100,8 @@ impl Status {
         }
     }
 
-    /// Creates the status of an element whose reading has no value.
+    /// Creates the status for a fact without a value: absent if the node has no such thing, and
+    /// otherwise unknown, with the reason.
     pub(super) fn unread(node: &FreshNode<'_>, family: Family) -> Self {
         let reading = node.fact(family);
         if reading.is_some_and(|fact| *fact == family.absent()) {
@@ -114,7 +116,8 @@ impl Status {
         Self::seen(State::Unknown, node, family, words)
     }
 
-    /// Combines parts that can replace each other, of which `needed` must be usable.
+    /// Combines the statuses of parts that can replace each other. A broken part only degrades the
+    /// result while at least `needed` parts are usable.
     pub(super) fn redundant(parts: Vec<Self>, needed: usize) -> Self {
         let usable = parts.iter().filter(|part| part.state.is_usable()).count();
         let unknown = parts
@@ -145,7 +148,8 @@ impl Status {
         status
     }
 
-    /// Adds a part that is needed too.
+    /// Merges in the status of another required part: the worse state wins, and the evidence adds
+    /// up.
     pub(super) fn include(&mut self, part: Self) {
         if part.state > self.state {
             self.state = part.state;
@@ -157,15 +161,17 @@ impl Status {
         self.evidence.extend(part.evidence);
     }
 
+    /// Adds one piece of evidence, and takes on its `state` if that is worse.
     pub(super) fn add(&mut self, state: State, words: impl Into<String>) {
         self.include(Self::new(state, words));
     }
 
+    /// Sets the time at which the state began.
     pub(super) fn since(self, since_ms: Option<u64>) -> Self {
         Self { since_ms, ..self }
     }
 
-    /// Names the source of all evidence that has none.
+    /// Sets this node and kind of fact as the source of all evidence that has none yet.
     pub(super) fn read_from(mut self, node: &NodeName, family: Family) -> Self {
         for observation in &mut self.evidence {
             observation.source.get_or_insert((node.clone(), family));
@@ -180,19 +186,20 @@ impl Status {
 
     /// Returns the evidence that speaks against the element, each clause once.
     pub fn problems(&self) -> Vec<&str> {
-        self.clauses_from(State::Degraded)
+        self.clauses_at_least(State::Degraded)
     }
 
     /// Returns why the element is not known to work: its problems, or else why it is only assumed.
     pub fn reasons(&self) -> Vec<&str> {
         match self.state_if_present() {
             None | Some(State::Working) => Vec::new(),
-            Some(State::Assumed) => self.clauses_from(State::Assumed),
+            Some(State::Assumed) => self.clauses_at_least(State::Assumed),
             Some(_) => self.problems(),
         }
     }
 
-    fn clauses_from(&self, mildest: State) -> Vec<&str> {
+    /// Returns the distinct clauses of the evidence whose state is `mildest` or worse.
+    fn clauses_at_least(&self, mildest: State) -> Vec<&str> {
         let mut clauses = Vec::new();
         for observation in &self.evidence {
             let words = observation.words.as_str();

@@ -61,6 +61,7 @@ impl<'a> Health<'a> {
             .all(|(_, port)| port.signal == PortSignal::Up && !port.flaps)
     }
 
+    /// Groups the nodes' ports by the name of the switch that they are plugged into.
     pub fn switches(&self) -> Switches<'a> {
         let mut ids_by_name: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
         for port in self.enrolled().flat_map(|node| node.past.ports.values()) {
@@ -104,6 +105,7 @@ impl<'a> Health<'a> {
             .collect()
     }
 
+    /// Judges a switch by the ports that reporting nodes have plugged into it.
     pub(super) fn switch_status(&self, switch: &str) -> Status {
         let ports = self.switch_ports(switch);
         if ports.is_empty() && !self.nodes.is_empty() {
@@ -146,6 +148,7 @@ impl<'a> Health<'a> {
         })
     }
 
+    /// Returns the history and the state of a link, if it is or was plugged into a switch.
     fn plugged_port(
         &self,
         node: &'a Node,

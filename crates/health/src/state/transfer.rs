@@ -20,7 +20,8 @@ pub struct Transfer<'a> {
     pub fills_port: bool,
 }
 
-/// Returns a transfer on the port that `node` uses for a corosync link. One on a full port comes first.
+/// Returns a running backup or migration that shares a port with this corosync link of `node`. One
+/// that fills the port comes first.
 pub fn on_link<'a>(
     nodes: &'a [FreshNode<'_>],
     node: &FreshNode<'_>,
@@ -33,7 +34,7 @@ pub fn on_link<'a>(
     let mut transfers = Vec::new();
     for source in nodes {
         for task in source.tasks().into_iter().flat_map(|tasks| &tasks.running) {
-            let Some(need) = need_of(task, source.name(), node.name(), traced) else {
+            let Some(need) = need_used_by_task(task, source.name(), node.name(), traced) else {
                 continue;
             };
 
@@ -55,7 +56,7 @@ pub fn on_link<'a>(
 }
 
 /// Returns the need of the node `name` that carries the data of a task on `source`.
-fn need_of<'a>(
+fn need_used_by_task<'a>(
     task: &RunningTask,
     source: &NodeName,
     name: &NodeName,

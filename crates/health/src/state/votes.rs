@@ -50,7 +50,8 @@ impl VoteCount {
     }
 }
 
-/// Returns all that the node's corosync says about votes, to compare it with that of other nodes.
+/// Returns the vote counts and members that the node's corosync reports, as a value to compare with
+/// that of other nodes.
 pub fn content(node: &FreshNode<'_>) -> Option<impl PartialEq + use<>> {
     let corosync = node.corosync()?;
     let members = corosync.members.as_ref()?.iter();
@@ -93,16 +94,17 @@ pub fn forced_quorum(node: &FreshNode<'_>, conf: &CorosyncConf) -> Option<u32> {
 /// them says, in this order.
 pub fn tool_disagreement(node: &FreshNode<'_>) -> Option<(String, String)> {
     let (libraries, tool) = (node.corosync()?, node.quorumtool()?);
-    if are_equal(libraries, tool) {
+    if have_same_votes(libraries, tool) {
         return None;
     }
 
-    let (libraries, tool) = (describe(libraries)?, describe(tool)?);
+    let (libraries, tool) = (describe_votes(libraries)?, describe_votes(tool)?);
     (libraries != tool).then_some((libraries, tool))
 }
 
-/// Detects the usual case without formatting. If this is `false`, the words can still be equal.
-fn are_equal(corosync: &Corosync, other: &Corosync) -> bool {
+/// Whether both readings have the same vote counts and member ids. This is a shortcut: if it is
+/// `false`, their descriptions can still be equal.
+fn have_same_votes(corosync: &Corosync, other: &Corosync) -> bool {
     let ids = corosync
         .members
         .iter()
@@ -117,7 +119,7 @@ fn are_equal(corosync: &Corosync, other: &Corosync) -> bool {
 }
 
 /// Returns `3 of 4 votes, 3 needed, members 1 2 4`, or `None` if a value is unknown.
-fn describe(corosync: &Corosync) -> Option<String> {
+fn describe_votes(corosync: &Corosync) -> Option<String> {
     let members = corosync.members.as_ref()?;
     let ids = BTreeSet::from_iter(members.iter().map(|member| member.node_id));
     let ids = Vec::from_iter(ids.iter().map(u32::to_string));
@@ -224,7 +226,7 @@ pub fn partitions(cluster: &Cluster, now: Now) -> Vec<PartitionVotes> {
     let (mut has_heavy_member, mut is_pmxcfs_hanging) = (false, false);
     let mut reporters: BTreeMap<PartitionVotes, Vec<NodeName>> = BTreeMap::new();
     for node in cluster.fresh(now) {
-        has_heavy_member |= lists_heavy_member(&node);
+        has_heavy_member |= has_multi_vote_member(&node);
         is_pmxcfs_hanging |= pmxcfs_hangs(&node);
         if let Some(votes) = PartitionVotes::from_node(&node) {
             reporters
@@ -246,7 +248,7 @@ pub fn partitions(cluster: &Cluster, now: Now) -> Vec<PartitionVotes> {
     partitions
 }
 
-fn lists_heavy_member(node: &FreshNode<'_>) -> bool {
+fn has_multi_vote_member(node: &FreshNode<'_>) -> bool {
     let members = node
         .corosync()
         .and_then(|corosync| corosync.members.as_ref());

@@ -20,22 +20,24 @@ use facts::report::Facts as _;
 type Views<'a> = [(Reporter<'a>, Option<NodeView<'a>>)];
 type Ends = Vec<(PortId, FarEnd)>;
 
+/// Determines what is at the other end of each port's cable, and marks the networks with
+/// node-to-node cables as meshes.
 pub(super) fn find(graph: &mut Graph, views: &Views<'_>) {
-    let ends = by_lldp(graph, views);
-    connect(graph, ends);
+    let ends = far_ends_from_lldp(graph, views);
+    set_unknown_far_ends(graph, ends);
 
     let mut ends = Ends::new();
     for network in &graph.networks {
-        ends.extend(by_routes(graph, network));
-        ends.extend(by_bridges(graph, network, views));
+        ends.extend(far_ends_from_routes(graph, network));
+        ends.extend(far_ends_from_bridges(graph, network, views));
     }
-    connect(graph, ends);
+    set_unknown_far_ends(graph, ends);
 
     let mut ends = Ends::new();
     for network in &graph.networks {
         ends.extend(assumed_ring(graph, network).unwrap_or_default());
     }
-    connect(graph, ends);
+    set_unknown_far_ends(graph, ends);
 
     for node in graph.nodes.values_mut() {
         set_peers(node);
@@ -45,7 +47,7 @@ pub(super) fn find(graph: &mut Graph, views: &Views<'_>) {
         graph
             .networks
             .iter()
-            .map(|network| has_cables(graph, network)),
+            .map(|network| has_direct_cables(graph, network)),
     );
     for (network, is_cabled) in graph.networks.iter_mut().zip(cabled) {
         network.is_mesh |= is_cabled;
@@ -67,7 +69,8 @@ fn set_peers(node: &mut GraphNode) {
     }
 }
 
-fn has_cables(graph: &Graph, network: &Network) -> bool {
+/// Whether any port in the network is cabled straight to another node.
+fn has_direct_cables(graph: &Graph, network: &Network) -> bool {
     graph
         .members(network)
         .flat_map(|(_, _, need)| need.stacks())
@@ -75,8 +78,8 @@ fn has_cables(graph: &Graph, network: &Network) -> bool {
         .any(|port| port.peer.is_some())
 }
 
-/// Sets the far ends that are still unknown.
-fn connect(graph: &mut Graph, ends: Ends) {
+/// Stores `ends` in the ports whose far end is still unknown.
+fn set_unknown_far_ends(graph: &mut Graph, ends: Ends) {
     for ((name, port), far_end) in ends {
         if let Some(node) = graph.nodes.get_mut(&name)
             && let Some(port) = node.ports.get_mut(&port)
@@ -87,7 +90,7 @@ fn connect(graph: &mut Graph, ends: Ends) {
     }
 }
 
-fn by_lldp(graph: &Graph, views: &Views<'_>) -> Ends {
+fn far_ends_from_lldp(graph: &Graph, views: &Views<'_>) -> Ends {
     let mut ends = Ends::new();
     for (reporter, _) in views {
         let Some(node) = graph.nodes.get(reporter.name()) else {
@@ -130,7 +133,7 @@ fn lldp_far_end(
         .iter()
         .find_map(|(id, name)| node_with_chassis(views, *id, *name));
     if let Some(peer) = peer {
-        let is_cable = seen.len() == 1 && can_be_cable(graph, reporter.name(), port, peer);
+        let is_cable = seen.len() == 1 && can_be_direct_cable(graph, reporter.name(), port, peer);
         return is_cable.then(|| FarEnd::Node(peer.clone()));
     }
 
@@ -162,9 +165,9 @@ fn node_with_chassis<'a>(
     None
 }
 
-/// An unmanaged switch passes LLDP on, so that a node behind it looks like a direct neighbour. It
-/// must be such a switch if the port reaches more than that node, and that node does not forward.
-fn can_be_cable(graph: &Graph, name: &NodeName, port: &IfaceName, peer: &NodeName) -> bool {
+/// Whether `port` can be cabled straight to `peer`, as LLDP suggests. If the port reaches more than
+/// `peer` and `peer` does not forward, an unmanaged switch must lie between them.
+fn can_be_direct_cable(graph: &Graph, name: &NodeName, port: &IfaceName, peer: &NodeName) -> bool {
     let (Some(node), Some(other)) = (graph.nodes.get(name), graph.nodes.get(peer)) else {
         return false;
     };
@@ -189,6 +192,7 @@ fn can_end_at(need: &Need, port: &IfaceName, peer: &NodeName) -> bool {
     })
 }
 
+/// Whether the node bridges this purpose's traffic between several ports.
 fn is_bridging(node: &GraphNode, purpose: &Purpose) -> bool {
     node.need(purpose)
         .is_some_and(|need| need.stacks().any(Stack::is_bridged))
@@ -207,7 +211,7 @@ pub fn is_between_nodes(node: &GraphNode, port: &IfaceName) -> bool {
 }
 
 /// Returns the ports by which two nodes of a routed mesh reach only each other.
-fn by_routes(graph: &Graph, network: &Network) -> Ends {
+fn far_ends_from_routes(graph: &Graph, network: &Network) -> Ends {
     let mut ends = Ends::new();
     if !network.is_mesh {
         return ends;
@@ -241,7 +245,7 @@ fn by_routes(graph: &Graph, network: &Network) -> Ends {
 
 /// Returns the cables of a node that hangs off another node's bridge: it has one port, and it is
 /// the only neighbour that the bridge has learnt on one of its ports.
-fn by_bridges(graph: &Graph, network: &Network, views: &Views<'_>) -> Ends {
+fn far_ends_from_bridges(graph: &Graph, network: &Network, views: &Views<'_>) -> Ends {
     let mut ends = Ends::new();
     for (name, _, need) in graph.members(network) {
         let Some(stack) = need.only_stack().filter(|stack| stack.is_bridged()) else {
@@ -304,6 +308,7 @@ struct RingNode<'a> {
 }
 
 impl RingNode<'_> {
+    /// Whether the port's far end is `peer`, or still unknown.
     fn can_lead_to(&self, port: &StackPort, peer: &NodeName) -> bool {
         let card = self.node.ports.get(&port.name);
         card.is_some_and(|card| {
@@ -311,6 +316,7 @@ impl RingNode<'_> {
         })
     }
 
+    /// Returns the port paired with `peer` as its assumed far end.
     fn assumed_end(&self, port: &StackPort, peer: &NodeName) -> (PortId, FarEnd) {
         let id = (self.name.clone(), port.name.clone());
         (id, FarEnd::AssumedNode(peer.clone()))
@@ -336,7 +342,7 @@ fn assumed_ring(graph: &Graph, network: &Network) -> Option<Ends> {
     let nodes: [RingNode<'_>; 3] = nodes.try_into().ok()?;
 
     // A dead node explains two ports without carrier better than a cut cable does.
-    let rings = (0..8).filter_map(|swaps| close_ring(nodes, swaps));
+    let rings = (0..8).filter_map(|swaps| try_ring_cabling(nodes, swaps));
     let (_, ends) = rings.min_by_key(|(cut_cables, _)| *cut_cables)?;
     Some(ends)
 }
@@ -349,7 +355,7 @@ fn leads_outside(node: &GraphNode, port: &IfaceName) -> bool {
 
 /// Cables the nodes in order. Each bit of `swaps` exchanges the ports of one node. Returns the number
 /// of cut cables and all ends, or `None` if the facts contradict this ring.
-fn close_ring(mut nodes: [RingNode<'_>; 3], swaps: u8) -> Option<(usize, Ends)> {
+fn try_ring_cabling(mut nodes: [RingNode<'_>; 3], swaps: u8) -> Option<(usize, Ends)> {
     for (index, node) in nodes.iter_mut().enumerate() {
         if (swaps >> index) & 1 == 1 {
             node.ports.reverse();

@@ -230,7 +230,11 @@ impl Change {
     pub(super) fn add_taken_addresses(&mut self, graph: &Graph, name: &NodeName, new: &[IpAddr]) {
         for &address in new {
             for (owner, node) in &graph.nodes {
-                for need in node.needs.iter().filter(|need| leads_to(need, address)) {
+                for need in node
+                    .needs
+                    .iter()
+                    .filter(|need| has_server_or_gateway(need, address))
+                {
                     let harm = Harm {
                         purpose: need.purpose.clone(),
                         kind: HarmKind::AddressTaken(address),
@@ -244,6 +248,7 @@ impl Change {
         }
     }
 
+    /// Records the addresses in the node's planned network that another node already has.
     pub(super) fn add_conflicts(
         &mut self,
         name: &NodeName,
@@ -282,7 +287,7 @@ pub(super) fn new_addresses(before: &[Link], after: &NodeView<'_>) -> Vec<IpAddr
         .collect()
 }
 
-fn leads_to(need: &Need, address: IpAddr) -> bool {
+fn has_server_or_gateway(need: &Need, address: IpAddr) -> bool {
     let mut paths = need.paths.iter();
     paths.any(|path| path.destination == Some(address) || path.gateway == Some(address))
 }
@@ -303,8 +308,8 @@ pub(super) fn compare(graph: &Graph, name: &NodeName, after: &[Need]) -> Option<
             .iter()
             .find(|planned| planned.purpose == need.purpose && planned.address == need.address);
         let kind = match planned {
-            _ if need.basis == Basis::AnyAddress => changed_candidate(need, planned),
-            Some(planned) => comparison.harm(need, planned),
+            _ if need.basis == Basis::AnyAddress => harm_to_possible_paths(need, planned),
+            Some(planned) => comparison.harm_to_need(need, planned),
             None => Some(HarmKind::Defect(Defect::NoRoute)),
         };
         harms.extend(kind.map(|kind| Harm {
@@ -339,12 +344,14 @@ fn breaks_corosync_link(harm: &Harm) -> bool {
 }
 
 /// Returns a harm if any of the paths that an untraced need might use does not stay as it is.
-fn changed_candidate(need: &Need, planned: Option<&Need>) -> Option<HarmKind> {
+fn harm_to_possible_paths(need: &Need, planned: Option<&Need>) -> Option<HarmKind> {
     let planned = planned.filter(|planned| planned.basis == Basis::AnyAddress)?;
 
     for path in &need.paths {
         let old = &path.stack;
-        if fault(old).is_none() && !planned.paths.iter().any(|new| can_replace(&new.stack, old)) {
+        if stack_fault(old).is_none()
+            && !planned.paths.iter().any(|new| can_replace(&new.stack, old))
+        {
             return old.top().cloned().map(HarmKind::PossiblePath);
         }
     }
@@ -353,14 +360,14 @@ fn changed_candidate(need: &Need, planned: Option<&Need>) -> Option<HarmKind> {
 
 /// Whether the new stack works, and sends the same frames on a port of the old one.
 fn can_replace(new: &Stack, old: &Stack) -> bool {
-    fault(new).is_none()
+    stack_fault(new).is_none()
         && new.shares_a_port_with(old)
         && new.vlans == old.vlans
         && new.mtu_bytes() == old.mtu_bytes()
 }
 
 /// Returns the harm of using the same ports in another way, or together with new ones.
-fn regrouping(old: &Stack, new: &Stack) -> Option<HarmKind> {
+fn harm_of_port_regrouping(old: &Stack, new: &Stack) -> Option<HarmKind> {
     if old.bond().is_some_and(|bond| bond.has_partner) && !new.speaks_lacp() {
         return Some(HarmKind::LacpEnds);
     }
@@ -392,7 +399,7 @@ fn regrouping(old: &Stack, new: &Stack) -> Option<HarmKind> {
 
 /// Returns the planned path that takes the place of `old`. It prefers the same destination, and
 /// then the same interface.
-fn successor<'a>(old: &Path, planned: &'a Need) -> Option<&'a Path> {
+fn replacement_path<'a>(old: &Path, planned: &'a Need) -> Option<&'a Path> {
     let mut same_destination = planned.paths.iter().filter(|new| {
         new.destination == old.destination && new.next_nodes.is_superset(&old.next_nodes)
     });
@@ -412,7 +419,7 @@ struct Comparison<'a> {
 
 impl Comparison<'_> {
     /// Returns the paths that other nodes have for the same purpose.
-    fn peers(&self, purpose: &Purpose) -> impl Iterator<Item = (&GraphNode, &Path)> {
+    fn peer_paths(&self, purpose: &Purpose) -> impl Iterator<Item = (&GraphNode, &Path)> {
         let others = self
             .graph
             .nodes
@@ -425,10 +432,12 @@ impl Comparison<'_> {
     }
 
     fn any_peer_path(&self, need: &Need, predicate: impl Fn(&Path) -> bool) -> bool {
-        self.peers(&need.purpose).any(|(_, path)| predicate(path))
+        self.peer_paths(&need.purpose)
+            .any(|(_, path)| predicate(path))
     }
 
-    fn harm(&self, need: &Need, planned: &Need) -> Option<HarmKind> {
+    /// Returns the worst harm of replacing a need's running paths with the `planned` ones.
+    fn harm_to_need(&self, need: &Need, planned: &Need) -> Option<HarmKind> {
         if !planned.is_traced() {
             let mut stacks = planned.stacks();
             let lost = stacks.find(|stack| stack.is_untraced() && stack.tunnel.is_some())?;
@@ -438,10 +447,10 @@ impl Comparison<'_> {
         let mut harms = Vec::new();
         let mut survivors = 0;
         for old in &need.paths {
-            if old.is_backup || old.is_diverted || fault(&old.stack).is_some() {
+            if old.is_backup || old.is_diverted || stack_fault(&old.stack).is_some() {
                 continue;
             }
-            match successor(old, planned).and_then(|new| self.harm_to_path(need, old, new)) {
+            match replacement_path(old, planned).and_then(|new| self.harm_to_path(need, old, new)) {
                 Some(harm) => harms.push(harm),
                 None => survivors += 1,
             }
@@ -456,9 +465,11 @@ impl Comparison<'_> {
         Some(worst)
     }
 
+    /// Returns the harm of replacing one running path with a planned one: a defect, or another
+    /// gateway, VLAN, port or MTU.
     fn harm_to_path(&self, need: &Need, old_path: &Path, new_path: &Path) -> Option<HarmKind> {
         let (old, new) = (&old_path.stack, &new_path.stack);
-        if let Some(fault) = fault(new) {
+        if let Some(fault) = stack_fault(new) {
             return Some(fault);
         }
         if old.ports.is_empty() {
@@ -501,7 +512,7 @@ impl Comparison<'_> {
                 is_certain: self.is_in_another_network(need, old, new),
             });
         } else {
-            harms.extend(regrouping(old, new));
+            harms.extend(harm_of_port_regrouping(old, new));
         }
         harms.extend(self.mtu_harm(need, old, new));
 
@@ -514,6 +525,8 @@ impl Comparison<'_> {
         harms.into_iter().rev().max_by_key(HarmKind::is_certain)
     }
 
+    /// Returns the harm of a changed MTU, unless the guests' packets still fit or another node uses
+    /// the new MTU too.
     fn mtu_harm(&self, need: &Need, old: &Stack, new: &Stack) -> Option<HarmKind> {
         let (from, to) = (old.usable_bytes()?, new.usable_bytes()?);
         if from == to {
@@ -547,7 +560,7 @@ impl Comparison<'_> {
     /// Whether the new ports carry other traffic now, on a switch that no node uses for this need.
     fn is_in_another_network(&self, need: &Need, old: &Stack, new: &Stack) -> bool {
         let used: Option<Vec<&String>> = self
-            .peers(&need.purpose)
+            .peer_paths(&need.purpose)
             .map(|(node, path)| (node, &path.stack))
             .chain([(self.node, old)])
             .flat_map(|(node, stack)| {
@@ -577,7 +590,7 @@ fn switch_behind<'a>(node: &'a GraphNode, port: &IfaceName) -> Option<&'a String
 }
 
 /// Returns the reason why a stack carries nothing.
-fn fault(stack: &Stack) -> Option<HarmKind> {
+fn stack_fault(stack: &Stack) -> Option<HarmKind> {
     if let Some(defect) = &stack.defect {
         return Some(HarmKind::Defect(defect.clone()));
     }

@@ -44,14 +44,14 @@ pub fn contradictions(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradic
             }
         }
         if ports.len() > 1 {
-            found.push(several_chassis(&declared.name, &ports));
+            found.push(several_chassis_conflict(&declared.name, &ports));
         }
     }
 
     for (chassis, names) in of_chassis.iter().filter(|(_, names)| names.len() > 1) {
-        found.extend(shared_chassis(chassis, names, &neighbours, site));
+        found.extend(shared_chassis_conflict(chassis, names, &neighbours, site));
     }
-    found.extend(declared_twice(cluster, now, site));
+    found.extend(ports_declared_twice(cluster, now, site));
     found.extend(unknown_names(cluster, now, site));
     found
 }
@@ -135,7 +135,7 @@ fn chassis_of_ports(cluster: &Cluster, now: Now) -> BTreeMap<PortId, String> {
 
 /// Reports a declared switch whose ports lead to several chassis according to LLDP. The smallest
 /// group of ports is most likely the miscabled one.
-fn several_chassis(name: &str, ports: &Ports<'_>) -> Contradiction {
+fn several_chassis_conflict(name: &str, ports: &Ports<'_>) -> Contradiction {
     let mut groups: Vec<(&String, &BTreeSet<&PortId>)> = ports.iter().collect();
     groups.sort_by_key(|(chassis, ports)| (std::cmp::Reverse(ports.len()), *chassis));
 
@@ -162,7 +162,7 @@ fn several_chassis(name: &str, ports: &Ports<'_>) -> Contradiction {
     }
 }
 
-/// Returns the words that follow the first of `count` ports.
+/// Returns ` and 2 more` to follow the first of three ports, and nothing for a single port.
 fn and_more(count: usize) -> String {
     match count {
         0 | 1 => String::new(),
@@ -171,8 +171,8 @@ fn and_more(count: usize) -> String {
 }
 
 /// Reports several declared switches that share one chassis, under the name of the first. A switch
-/// that also has another chassis is left to [`several_chassis`].
-fn shared_chassis(
+/// that also has another chassis is left to [`several_chassis_conflict`].
+fn shared_chassis_conflict(
     chassis: &str,
     names: &BTreeSet<&str>,
     neighbours: &BTreeMap<PortId, String>,
@@ -211,7 +211,7 @@ fn shared_chassis(
 }
 
 /// Reports ports that match the patterns of two switches.
-fn declared_twice(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
+fn ports_declared_twice(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
     let mut found: BTreeMap<(&str, &str), Vec<PortId>> = BTreeMap::new();
     for fresh in cluster.fresh(now) {
         for link in fresh.links().into_iter().flatten() {

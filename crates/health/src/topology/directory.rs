@@ -75,7 +75,7 @@ impl GuestIndex {
                 .iter()
                 .filter(|node| node.fresh.is_some() == is_reporting)
             {
-                index.add(node, nodes);
+                index.add_guests_of(node, nodes);
             }
         }
 
@@ -85,7 +85,9 @@ impl GuestIndex {
         index
     }
 
-    fn add(&mut self, node: &Reporter<'_>, all: &[Reporter<'_>]) {
+    /// Indexes the cards of a node's running guests, and the networks and storages of its HA
+    /// guests.
+    fn add_guests_of(&mut self, node: &Reporter<'_>, all: &[Reporter<'_>]) {
         let rules = node.ha().map(HaRules::new).unwrap_or_default();
         let started = started_services(node);
 
@@ -110,6 +112,7 @@ impl GuestIndex {
         }
     }
 
+    /// Indexes a guest by the IP and hardware addresses of its network cards.
     fn add_cards(&mut self, node: &NodeName, guest: &Guest) {
         for (card, purpose) in cards(guest) {
             let host = Host {
@@ -126,7 +129,7 @@ impl GuestIndex {
     }
 
     /// Returns the guest of `node` on whose bridge port a neighbour was learnt.
-    fn behind_bridge_port(&self, node: &NodeName, entry: &NeighbourEntry) -> Option<&Host> {
+    fn guest_behind_bridge_port(&self, node: &NodeName, entry: &NeighbourEntry) -> Option<&Host> {
         let id = guest_of_interface(entry.bridge_port.as_ref()?.as_str())?;
         self.by_mac.values().find(|host| {
             host.node == *node && host.guest.as_ref().is_some_and(|(guest, _)| *guest == id)
@@ -150,6 +153,7 @@ fn started_services<'r>(node: &'r Reporter<'_>) -> BTreeMap<u32, &'r str> {
 }
 
 impl Directory {
+    /// Collects the nodes' addresses, the networks between them and the qdevice's host.
     pub(super) fn new(nodes: Nodes<'_, '_>, guests: Arc<GuestIndex>) -> Self {
         let mut nodes_by_address: BTreeMap<IpAddr, Option<NodeName>> = BTreeMap::new();
         for (node, view) in nodes {
@@ -183,11 +187,13 @@ impl Directory {
         }
     }
 
+    /// Returns the node that has this address, unless several have it.
     pub(super) fn node_with(&self, address: IpAddr) -> Option<&NodeName> {
         self.nodes_by_address.get(&address)?.as_ref()
     }
 
-    /// Returns the node or guest that has this address. `entry` is what `asking` knows of it.
+    /// Returns the node or guest that has this address. `entry` is the neighbour entry for it on
+    /// the node `asking`.
     pub(super) fn host_of(
         &self,
         address: IpAddr,
@@ -207,7 +213,9 @@ impl Directory {
         }
 
         // A guest can answer with another address than its card's, as with VRRP.
-        if let Some(host) = entry.and_then(|entry| self.guests.behind_bridge_port(asking, entry)) {
+        if let Some(host) =
+            entry.and_then(|entry| self.guests.guest_behind_bridge_port(asking, entry))
+        {
             return Some(host.clone());
         }
 
@@ -226,6 +234,7 @@ pub(crate) fn cards(guest: &Guest) -> impl Iterator<Item = (&GuestNet, Purpose)>
     plugged_in.filter_map(|card| Some((card, network_of(card)?)))
 }
 
+/// Returns the bridge and the VLAN tag of a guest's card, as a purpose.
 pub fn network_of(card: &GuestNet) -> Option<Purpose> {
     let bridge = IfaceName::new(card.bridge.clone()?).ok()?;
     let vlan = card.vlan.map(VlanId::get);
@@ -248,6 +257,7 @@ pub fn storages(guest: &Guest) -> impl Iterator<Item = &str> {
     used.filter_map(|disk| disk.storage.as_deref())
 }
 
+/// Returns the nodes to which a strict node affinity rule limits a service, or `None` without one.
 fn allowed_nodes<'a>(
     rules: &HaRules<'a>,
     service: &'a str,
@@ -262,7 +272,8 @@ fn allowed_nodes<'a>(
 
 type Nodes<'a, 'b> = &'b [(Reporter<'a>, Option<NodeView<'a>>)];
 
-/// Takes each address from the node's running corosync, or else from the agreed nodelist.
+/// Returns one network per corosync link. Each address comes from the node's running corosync, or
+/// else from the agreed nodelist.
 fn corosync_networks(
     nodes: Nodes<'_, '_>,
     conf: Option<&facts::corosync_conf::CorosyncConf>,
@@ -322,6 +333,7 @@ fn resolve(nodes: Nodes<'_, '_>, host: &str) -> Option<IpAddr> {
     })
 }
 
+/// Returns the network of the nodes' addresses in `/etc/pve/.members`, if at least two have theirs.
 fn management_network(nodes: Nodes<'_, '_>) -> Option<PeerNetwork> {
     let mut members = BTreeMap::new();
     for (node, view) in nodes {

@@ -70,7 +70,7 @@ impl Endpoint {
     }
 }
 
-fn view(facts: &impl Facts) -> Option<NodeView<'_>> {
+fn node_view(facts: &impl Facts) -> Option<NodeView<'_>> {
     let running = Running {
         links: facts.links()?,
         bonds: facts.bonds().map_or(&[], Vec::as_slice),
@@ -82,7 +82,7 @@ fn view(facts: &impl Facts) -> Option<NodeView<'_>> {
     Some(NodeView::new(&running, configuration))
 }
 
-fn prefixed<'a>(view: &NodeView<'a>) -> Vec<(&'a Link, IpNet)> {
+fn addresses_with_prefix<'a>(view: &NodeView<'a>) -> Vec<(&'a Link, IpNet)> {
     let all = view.addresses();
     all.filter_map(|(link, own)| Some((link, IpNet::new(own.address, own.prefix_len?).ok()?)))
         .collect()
@@ -90,13 +90,14 @@ fn prefixed<'a>(view: &NodeView<'a>) -> Vec<(&'a Link, IpNet)> {
 
 /// Returns the node's global addresses with their prefix lengths, or `None` if they are unknown.
 pub fn addresses(facts: &impl Facts) -> Option<BTreeSet<IpNet>> {
-    let all = prefixed(&view(facts)?).into_iter();
+    let all = addresses_with_prefix(&node_view(facts)?).into_iter();
     Some(all.map(|(_, address)| address).collect())
 }
 
-/// Returns one overlay for each set of tunnel peers and MTU. The others have the same way.
+/// Returns the VXLAN bridges to test: one for each set of tunnel peers and MTU, because the others
+/// take the same path.
 pub fn overlays(facts: &impl Facts) -> Vec<Overlay> {
-    let Some(view) = view(facts) else {
+    let Some(view) = node_view(facts) else {
         return Vec::new();
     };
 
@@ -106,7 +107,7 @@ pub fn overlays(facts: &impl Facts) -> Vec<Overlay> {
             .master
             .as_ref()
             .and_then(|name| view.link(name.as_str()));
-        let Some(overlay) = bridge.and_then(overlay) else {
+        let Some(overlay) = bridge.and_then(bridge_overlay) else {
             continue;
         };
 
@@ -133,7 +134,8 @@ pub fn overlays(facts: &impl Facts) -> Vec<Overlay> {
     kinds.into_values().take(MAX_OVERLAYS).collect()
 }
 
-fn overlay(bridge: &Link) -> Option<Overlay> {
+/// Describes a bridge as an overlay to test, by its lowest IPv6 link-local address.
+fn bridge_overlay(bridge: &Link) -> Option<Overlay> {
     let addresses = bridge.addresses.iter().flatten().map(|own| own.address);
     let address = addresses
         .filter(|address| matches!(address, IpAddr::V6(address) if address.is_unicast_link_local()))
@@ -148,7 +150,7 @@ fn overlay(bridge: &Link) -> Option<Overlay> {
 
 /// Returns the gateways and the servers of the node's storages, or `None` if they are unknown.
 pub fn servers(facts: &impl Facts, node: &NodeName) -> Option<Vec<Server>> {
-    let (view, storage) = (view(facts)?, facts.storage()?);
+    let (view, storage) = (node_view(facts)?, facts.storage()?);
 
     let mut ports: BTreeMap<IpAddr, Option<u16>> = BTreeMap::new();
     for is_ipv4 in [true, false] {
@@ -173,7 +175,9 @@ pub fn servers(facts: &impl Facts, node: &NodeName) -> Option<Vec<Server>> {
         }
     }
 
-    ports.retain(|address, _| !address.is_loopback() && view.homes(*address).next().is_none());
+    ports.retain(|address, _| {
+        !address.is_loopback() && view.interfaces_with(*address).next().is_none()
+    });
     Some(Vec::from_iter(
         ports
             .into_iter()
@@ -200,7 +204,7 @@ pub fn guest_networks(facts: &impl Facts) -> GuestNetworks {
 ///
 /// Meshes are left out. Each of their ports is meant to reach only some nodes.
 pub fn endpoints(facts: &impl Facts, guest_networks: &GuestNetworks) -> Vec<Endpoint> {
-    let Some(view) = view(facts) else {
+    let Some(view) = node_view(facts) else {
         return Vec::new();
     };
 
@@ -236,7 +240,7 @@ pub fn endpoints(facts: &impl Facts, guest_networks: &GuestNetworks) -> Vec<Endp
 /// Traces each subnet of the node that is on exactly one interface.
 fn subnet_stacks(view: &NodeView<'_>) -> Vec<(NetworkName, Stack)> {
     let mut subnets: BTreeMap<IpNet, BTreeSet<&IfaceName>> = BTreeMap::new();
-    for (link, address) in prefixed(view) {
+    for (link, address) in addresses_with_prefix(view) {
         let homes = subnets.entry(address.trunc()).or_default();
         homes.insert(&link.name);
     }
@@ -252,13 +256,16 @@ fn subnet_stacks(view: &NodeView<'_>) -> Vec<(NetworkName, Stack)> {
     stacks
 }
 
+/// Whether frame tests can cover the stack: it is no mesh, has no defect, at most one VLAN tag and
+/// a known MTU.
 pub(crate) fn is_testable(stack: &Stack) -> bool {
     let failover = stack.bond().map(|bond| bond.failover);
     let is_mesh = stack.is_bridged() || failover == Some(Failover::Broadcast);
     !is_mesh && stack.defect.is_none() && stack.vlans.len() <= 1 && stack.mtu_bytes().is_some()
 }
 
-/// A switch drops the frames of a port that LACP has not accepted. The bond rules report that.
+/// Whether the port can send test frames: it is up, is no InfiniBand port, and LACP, if any, has
+/// accepted it.
 fn can_send(view: &NodeView<'_>, port: &StackPort) -> bool {
     view.link(port.name.as_str()).is_some_and(|link| {
         let lacp = link

@@ -92,6 +92,7 @@ impl Failures {
         failures
     }
 
+    /// Records the failure of an interface. Of two failures of one interface, the worse stays.
     pub fn fail(&mut self, node: &NodeName, interface: &IfaceName, failure: PortFailure) {
         let own = self.interfaces.entry(node.clone()).or_default();
         let known = own.entry(interface.clone()).or_insert(failure);
@@ -106,6 +107,7 @@ impl Failures {
         }
     }
 
+    /// Whether a server or router on the path is among the failures.
     fn has_server_of(&self, path: &Path) -> bool {
         let mut servers = path.servers.iter();
         servers.any(|address| self.servers.contains(address))
@@ -115,13 +117,14 @@ impl Failures {
         self.nodes.contains(node) || self.absent.contains(node)
     }
 
-    fn is_everywhere(&self) -> bool {
+    fn can_affect_any_node(&self) -> bool {
         self.is_outside || !self.networks.is_empty()
     }
 }
 
 impl Graph {
-    /// Returns the effects on the nodes that stay, ordered by node and purpose.
+    /// Returns what the failures do to the needs of the surviving nodes, ordered by node and
+    /// purpose.
     pub fn evaluate<'a>(&'a self, failures: &Failures) -> Vec<Effect<'a>> {
         let present = Failures {
             absent: failures.absent.clone(),
@@ -131,7 +134,7 @@ impl Graph {
 
         let mut effects: BTreeMap<(&NodeName, usize), Effect<'a>> = BTreeMap::new();
         for (name, node) in &self.nodes {
-            let is_concerned = failures.is_everywhere()
+            let is_concerned = failures.can_affect_any_node()
                 || node.depends_on_nodes
                 || failures.interfaces.contains_key(name);
             if !is_concerned || failures.is_down(name) {
@@ -143,7 +146,7 @@ impl Graph {
             for (index, need) in node.needs.iter().enumerate() {
                 let is_divided =
                     divided.contains(&need.purpose) && !need.purpose.is_between_nodes();
-                if !is_divided && !after.touches(need) {
+                if !is_divided && !after.affects_need(need) {
                     continue;
                 }
 
@@ -185,7 +188,8 @@ impl Graph {
         self.state_after(name, need, &Failures::default())
     }
 
-    /// Like [`Self::state`], after some failures.
+    /// Returns the state of one of a node's needs after `failures`, as far as the node's own part
+    /// goes.
     pub fn state_after(&self, name: &NodeName, need: &Need, failures: &Failures) -> PathState {
         match self.nodes.get(name) {
             Some(node) => Local::new(self, name, node, failures).need_state(need),
@@ -273,7 +277,8 @@ impl Graph {
                 staying.push((place, name));
             }
         }
-        let best_states = Vec::from_iter((0..members.len()).map(|own| after.best(own, &staying)));
+        let best_states =
+            Vec::from_iter((0..members.len()).map(|own| after.best_state_to_peers(own, &staying)));
 
         for &(own, name) in &staying {
             let (Some(&(_, _, need)), Some(&(_, index)), Some(&state)) = (
@@ -303,7 +308,7 @@ impl Graph {
                 let effect = Effect {
                     node: name,
                     need,
-                    before: before.best(own, &staying),
+                    before: before.best_state_to_peers(own, &staying),
                     after: state,
                     lost_peers,
                 };
@@ -327,18 +332,18 @@ impl Graph {
         for (local, need) in &locals {
             let row = locals
                 .iter()
-                .map(|(peer, _)| local.towards(need, peer.name));
+                .map(|(peer, _)| local.state_towards(need, peer.name));
             halves.states.extend(row);
         }
 
-        let sides = Vec::from_iter(locals.iter().map(|(local, need)| local.sides(need)));
+        let sides = Vec::from_iter(locals.iter().map(|(local, need)| local.split_sides(need)));
         let mut matrix = Reachability::new(members.len());
         for (from, own) in sides.iter().enumerate() {
             for (to, theirs) in sides.iter().enumerate() {
                 let both_ways = halves.get(from, to).min(halves.get(to, from));
                 matrix
                     .states
-                    .push(both_ways.min(across_splits(own, theirs)));
+                    .push(both_ways.min(state_across_splits(own, theirs)));
             }
         }
 
@@ -372,7 +377,7 @@ impl Reachability {
     }
 
     /// Returns the best state between one member and any other of `members`.
-    fn best(&self, own: usize, members: &[(usize, &NodeName)]) -> PathState {
+    fn best_state_to_peers(&self, own: usize, members: &[(usize, &NodeName)]) -> PathState {
         let peers = members.iter().filter(|(place, _)| *place != own);
         let states = peers.map(|(place, _)| self.get(own, *place));
         states.max().unwrap_or(PathState::Up)
@@ -392,8 +397,9 @@ impl Reachability {
     }
 }
 
-/// Returns whether two nodes are on the same side of all splits.
-fn across_splits(one: &[[bool; 2]], other: &[[bool; 2]]) -> PathState {
+/// Returns whether two nodes reach each other, given the sides of each split that they use: down if
+/// they are on opposite sides, unknown if one is on both.
+fn state_across_splits(one: &[[bool; 2]], other: &[[bool; 2]]) -> PathState {
     let mut state = PathState::Up;
     for (own, theirs) in one.iter().zip(other) {
         state = state.min(match (*own, *theirs) {
@@ -446,20 +452,23 @@ impl<'a> Local<'a> {
     }
 
     /// Returns for each split whether the need's traffic enters its first and its second side.
-    fn sides(&self, need: &Need) -> Vec<[bool; 2]> {
+    fn split_sides(&self, need: &Need) -> Vec<[bool; 2]> {
         let mut sides = Vec::new();
         for [left, right] in &self.failures.splits {
-            sides.push([self.enters(need, left), self.enters(need, right)]);
+            sides.push([
+                self.sends_through(need, left),
+                self.sends_through(need, right),
+            ]);
         }
         sides
     }
 
     /// Whether any of these ports carries the need's traffic.
-    fn enters(&self, need: &Need, side: &BTreeSet<PortId>) -> bool {
+    fn sends_through(&self, need: &Need, side: &BTreeSet<PortId>) -> bool {
         let mut ports = need
             .paths
             .iter()
-            .flat_map(|path| self.carrying(&path.stack));
+            .flat_map(|path| self.carrying_ports(&path.stack));
         ports.any(|port| side.contains(&(self.name.clone(), port.name.clone())))
     }
 
@@ -475,7 +484,7 @@ impl<'a> Local<'a> {
                 continue;
             }
 
-            let mut ports = Vec::from_iter(self.carrying(&path.stack));
+            let mut ports = Vec::from_iter(self.carrying_ports(&path.stack));
             let hashing = path.stack.bond().filter(|bond| bond.hashes_addresses);
             let is_rehashed = hashing.is_some() && ports.len() < path.stack.ports.len();
             ports.retain(|port| port.is_standby || is_rerouted || is_rehashed);
@@ -505,8 +514,8 @@ impl<'a> Local<'a> {
         matches!(need.purpose, Purpose::Corosync(link) if self.failures.networks.contains(&link))
     }
 
-    /// Whether a layer above the ports fails.
-    fn breaks(&self, stack: &Stack) -> bool {
+    /// Whether an interface, a VLAN or a corosync network above the stack's ports fails.
+    fn fails_above_ports(&self, stack: &Stack) -> bool {
         stack
             .through
             .iter()
@@ -522,7 +531,7 @@ impl<'a> Local<'a> {
     }
 
     /// Whether the need depends on anything that fails, or might.
-    fn touches(&self, need: &Need) -> bool {
+    fn affects_need(&self, need: &Need) -> bool {
         let is_hidden = !self.node.is_current
             || need.paths.is_empty()
             || need
@@ -532,32 +541,36 @@ impl<'a> Local<'a> {
         self.is_in_failed_network(need)
             || (is_hidden && (self.failures.is_outside || self.interfaces.is_some()))
             || (need.basis == Basis::Untraced && !self.failures.nodes.is_empty())
-            || need.paths.iter().any(|path| self.touches_path(path))
+            || need.paths.iter().any(|path| self.affects_path(path))
     }
 
-    fn touches_path(&self, path: &Path) -> bool {
-        self.breaks(&path.stack)
+    /// Whether an interface, a port, a server or a hosting node of the path fails.
+    fn affects_path(&self, path: &Path) -> bool {
+        self.fails_above_ports(&path.stack)
             || self.failures.has_server_of(path)
-            || path.stack.ports.iter().any(|port| self.touches_port(port))
+            || path.stack.ports.iter().any(|port| self.affects_port(port))
             || path
                 .hosts
                 .iter()
                 .any(|host| self.host_state(host) < PathState::Up)
     }
 
-    fn touches_port(&self, port: &StackPort) -> bool {
+    /// Whether the port fails, or the node at the other end of its cable does.
+    fn affects_port(&self, port: &StackPort) -> bool {
         let peer = port.peer.as_ref();
         self.failure_of(&port.name).is_some()
             || peer.is_some_and(|peer| self.failures.nodes.contains(peer))
     }
 
+    /// Returns the state of a need after the failures: that of its best path, or unknown if it is
+    /// not certain which path it uses.
     fn need_state(&self, need: &Need) -> PathState {
         if self.is_in_failed_network(need) {
             return PathState::Down;
         }
 
         let mut states = need.paths.iter().map(|path| match need.purpose {
-            _ if self.fails_over_in_vain(need, &path.stack) => PathState::Down,
+            _ if self.fails_over_to_broken_ports(need, &path.stack) => PathState::Down,
             _ if self.graph.tested.is_failed_server(self.name, need, path) => PathState::Down,
             Purpose::Guests { .. } => self.guest_path_state(path),
             _ => self.path_state(path),
@@ -567,10 +580,9 @@ impl<'a> Local<'a> {
             Basis::Traced => states.max().unwrap_or(PathState::Unknown),
             // An address that is down already cannot be the one in use.
             Basis::AnyAddress
-                if need
-                    .paths
-                    .iter()
-                    .all(|path| self.path_state(path) == PathState::Up || is_dark(&path.stack)) =>
+                if need.paths.iter().all(|path| {
+                    self.path_state(path) == PathState::Up || is_already_down(&path.stack)
+                }) =>
             {
                 states.max().unwrap_or(PathState::Unknown)
             }
@@ -581,7 +593,7 @@ impl<'a> Local<'a> {
 
     /// Whether the failures leave the need only ports that have failed their tests. A test never makes
     /// a need count as lost already, because its result can be out of date.
-    fn fails_over_in_vain(&self, need: &Need, stack: &Stack) -> bool {
+    fn fails_over_to_broken_ports(&self, need: &Need, stack: &Stack) -> bool {
         let tested = &self.graph.tested;
         if tested.drops.is_empty() {
             return false;
@@ -590,11 +602,12 @@ impl<'a> Local<'a> {
         let breaks = |port: &StackPort| tested.breaks(self.name, &port.name, need, stack);
         let mut ports = stack.ports.iter();
         ports.any(|port| port.state != PathState::Down && !port.is_standby && !breaks(port))
-            && self.carrying(stack).next().is_some()
-            && self.carrying(stack).all(breaks)
+            && self.carrying_ports(stack).next().is_some()
+            && self.carrying_ports(stack).all(breaks)
     }
 
-    /// Guests lose nothing with a cable that only leads to the guests of a node that is down.
+    /// Returns the state of a guest network's path. It ignores cables that lead only to a node that
+    /// is down, because guests lose nothing with them.
     fn guest_path_state(&self, path: &Path) -> PathState {
         let ports = &path.stack.ports;
         let dead_ends = ports.iter().filter(|port| self.is_dead_end(port)).count();
@@ -632,6 +645,7 @@ impl<'a> Local<'a> {
         true
     }
 
+    /// Returns the state of a path after the failures, including the servers and nodes on it.
     fn path_state(&self, path: &Path) -> PathState {
         if self.failures.has_server_of(path) {
             return PathState::Down;
@@ -675,7 +689,7 @@ impl<'a> Local<'a> {
     }
 
     /// Returns the state of this node's half of the direct connection to `peer`.
-    fn towards(&self, need: &Need, peer: &NodeName) -> PathState {
+    fn state_towards(&self, need: &Need, peer: &NodeName) -> PathState {
         if self.failures.is_down(self.name) {
             return PathState::Down;
         }
@@ -693,7 +707,9 @@ impl<'a> Local<'a> {
         states.max().unwrap_or(PathState::Down)
     }
 
-    fn condition(&self, port: &StackPort) -> PortCondition {
+    /// Returns the condition of a port after the failures. It is down if the node at its far end
+    /// is.
+    fn port_condition(&self, port: &StackPort) -> PortCondition {
         let is_peer_down = port
             .peer
             .as_ref()
@@ -708,18 +724,18 @@ impl<'a> Local<'a> {
     }
 
     /// Returns the ports that carry the stack's traffic after the failures.
-    fn carrying<'s>(&self, stack: &'s Stack) -> impl Iterator<Item = &'s StackPort> {
+    fn carrying_ports<'s>(&self, stack: &'s Stack) -> impl Iterator<Item = &'s StackPort> {
         let live = stack
             .ports
             .iter()
-            .filter(|port| self.condition(port) != PortCondition::Down);
+            .filter(|port| self.port_condition(port) != PortCondition::Down);
         let has_active = live.clone().any(|port| !port.is_standby);
         live.filter(move |port| !has_active || !port.is_standby)
     }
 
     /// Returns the state of a stack, counting only the ports that `counts` accepts.
     fn stack_state(&self, stack: &Stack, counts: impl Fn(&StackPort) -> bool) -> PathState {
-        if stack.defect.is_some() || self.breaks(stack) {
+        if stack.defect.is_some() || self.fails_above_ports(stack) {
             return PathState::Down;
         }
         if stack.ports.is_empty() {
@@ -739,7 +755,7 @@ impl<'a> Local<'a> {
         };
         let count = |wanted| {
             ports()
-                .filter(|port| self.condition(port) == wanted)
+                .filter(|port| self.port_condition(port) == wanted)
                 .count()
         };
         let (up, unknown) = (count(PortCondition::Up), count(PortCondition::Unknown));
@@ -756,15 +772,18 @@ impl<'a> Local<'a> {
         match &stack.grouping {
             PortGrouping::Several if up < ports().count() => PathState::Unknown,
             PortGrouping::Bond(bond) if count(PortCondition::Mute) > 0 => {
-                by_carrier.min(self.with_mute_port(stack, bond.failover))
+                by_carrier.min(self.bond_state_with_mute_port(stack, bond.failover))
             }
             _ => by_carrier,
         }
     }
 
     /// Returns the state of a bond in which a port keeps its carrier, but passes nothing.
-    fn with_mute_port(&self, stack: &Stack, failover: Failover) -> PathState {
-        let carrying = Vec::from_iter(self.carrying(stack).map(|port| self.condition(port)));
+    fn bond_state_with_mute_port(&self, stack: &Stack, failover: Failover) -> PathState {
+        let carrying = Vec::from_iter(
+            self.carrying_ports(stack)
+                .map(|port| self.port_condition(port)),
+        );
         match (failover, carrying.as_slice()) {
             (Failover::LacpFast, _) if self.failures.is_fast_lacp_in_time => PathState::Up,
             (Failover::Broadcast, _) | (Failover::ActiveBackup, [PortCondition::Up]) => {
@@ -776,6 +795,7 @@ impl<'a> Local<'a> {
     }
 }
 
-fn is_dark(stack: &Stack) -> bool {
+/// Whether the stack has a defect, or all its ports are down.
+fn is_already_down(stack: &Stack) -> bool {
     stack.defect.is_some() || stack.ports.iter().all(|port| port.state == PathState::Down)
 }

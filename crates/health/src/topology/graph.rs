@@ -177,12 +177,14 @@ impl<'a> Reporter<'a> {
             .collect()
     }
 
+    /// Whether the node's running guests, storages and routes are all known.
     fn is_complete(&self) -> bool {
         (self.knows_all_running_guests() || self.is_absent(Family::Guests))
             && (self.storage().is_some() || self.is_absent(Family::Storage))
             && (self.routes().is_some() || self.is_absent(Family::Routes))
     }
 
+    /// Whether the node reports that it has nothing of this kind.
     fn is_absent(&self, family: Family) -> bool {
         self.fact(family)
             .is_some_and(|fact| *fact == family.absent())
@@ -200,7 +202,7 @@ impl<'a> Reporter<'a> {
         guests.left_out == 0 && running.all(|guest| guest.config.is_some())
     }
 
-    fn running(&self) -> Option<Running<'_>> {
+    fn running_network(&self) -> Option<Running<'_>> {
         Some(Running {
             links: self.links()?,
             bonds: self.bonds().map_or(&[], Vec::as_slice),
@@ -225,7 +227,7 @@ impl<'a> Reporter<'a> {
     /// Returns the links, if the next boot renames a card. The new name is added as an altname, so
     /// that the files can use it while the prediction keeps today's names.
     fn renamed_links(&self, links: &[Link]) -> Option<Vec<Link>> {
-        let renames = Vec::from_iter(renames(self.boot()?));
+        let renames = Vec::from_iter(boot_renames(self.boot()?));
         if renames.is_empty() {
             return None;
         }
@@ -242,7 +244,7 @@ impl<'a> Reporter<'a> {
 
     /// Returns the configuration that the next reload or boot applies, and the network that it builds
     /// from these links.
-    fn planned(&self, links: &[Link]) -> Option<(&Configuration, Planned)> {
+    fn planned_network(&self, links: &[Link]) -> Option<(&Configuration, Planned)> {
         // Interfaces in an unread file would look removed.
         let read_state = self.fact(Family::Interfaces)?.read_state();
         let files = self
@@ -253,19 +255,20 @@ impl<'a> Reporter<'a> {
 
         let running = Running {
             links,
-            ..self.running()?
+            ..self.running_network()?
         };
         Some((next, plan(next, current.applied(), &running)?))
     }
 
+    /// Indexes the node's running network for tracing. `None` if its interfaces are unknown.
     fn view(&self) -> Option<NodeView<'_>> {
         let configuration = self.interfaces().and_then(|files| files.current.as_ref());
-        Some(NodeView::new(&self.running()?, configuration))
+        Some(NodeView::new(&self.running_network()?, configuration))
     }
 }
 
 /// Returns the cards that a link file renames at the next boot, each with its new name.
-fn renames(boot: &Boot) -> impl Iterator<Item = (&IfaceName, &String)> {
+fn boot_renames(boot: &Boot) -> impl Iterator<Item = (&IfaceName, &String)> {
     let cards = boot.kernels.iter().flat_map(|kernel| &kernel.cards);
     cards.take(MAX_CARDS).filter_map(|card| match &card.naming {
         Naming::LinkFile(new) if new != card.name.as_str() => Some((&card.name, new)),
@@ -314,7 +317,8 @@ struct Prediction {
 }
 
 impl Prediction {
-    fn complete(&self, graph: &Graph, name: &NodeName) -> Option<Change> {
+    /// Returns the predicted change, with the harms that depend on the other nodes' paths added.
+    fn complete_change(&self, graph: &Graph, name: &NodeName) -> Option<Change> {
         let mut change = self.change.clone();
         change
             .harms
@@ -325,6 +329,7 @@ impl Prediction {
 }
 
 impl NodeTrace {
+    /// Traces a node's needs and ports, and predicts what applying its network files would do.
     fn new(
         node: &Reporter<'_>,
         view: Option<&NodeView<'_>>,
@@ -340,8 +345,8 @@ impl NodeTrace {
             return trace;
         };
 
-        trace.needs = Arc::new(trace.needs_in(node, view, directory));
-        trace.ports = ports(view, &trace.needs);
+        trace.needs = Arc::new(trace.trace_needs(node, view, directory));
+        trace.ports = graph_ports(view, &trace.needs);
 
         if node.fresh.is_some() {
             let links = node.without_unresolved_altnames(view.links);
@@ -356,7 +361,7 @@ impl NodeTrace {
         trace
     }
 
-    fn needs_in(
+    fn trace_needs(
         &self,
         node: &Reporter<'_>,
         view: &NodeView<'_>,
@@ -372,13 +377,14 @@ impl NodeTrace {
         tracer.needs()
     }
 
+    /// Traces the node's needs in the network that its files would build from `links`.
     fn predict(
         &self,
         node: &Reporter<'_>,
         links: &[Link],
         directory: &Directory,
     ) -> Option<Prediction> {
-        let (next, planned) = node.planned(links)?;
+        let (next, planned) = node.planned_network(links)?;
         let state = Running {
             links: &planned.links,
             bonds: &planned.bonds,
@@ -394,7 +400,7 @@ impl NodeTrace {
         change.missing_ports.clone_from(&planned.missing_ports);
         change.doubts.clone_from(&planned.doubts);
 
-        let needs = self.needs_in(node, &view, directory);
+        let needs = self.trace_needs(node, &view, directory);
         // The files of most nodes change nothing, so one copy is enough.
         let needs = match needs == *self.needs {
             true => Arc::clone(&self.needs),
@@ -409,7 +415,8 @@ impl NodeTrace {
 }
 
 impl Graph {
-    /// Connects the traces of the nodes.
+    /// Builds the graph from the nodes' traces: it joins their networks, finds cables, and adds
+    /// test results and predicted changes.
     fn assemble<'a>(
         views: &'a [(Reporter<'a>, Option<NodeView<'a>>)],
         reporters: &[Reporter<'_>],
@@ -436,14 +443,15 @@ impl Graph {
         }
 
         for network in &directory.networks {
-            graph.join(network, reporters);
+            graph.add_network(network, reporters);
         }
         cables::find(&mut graph, views);
         graph.tested = Tested::new(&graph, views);
 
         for (name, trace) in traces {
             let predictions = [&trace.prediction, &trace.reload_prediction];
-            let changes = predictions.map(|prediction| prediction.as_ref()?.complete(&graph, name));
+            let changes =
+                predictions.map(|prediction| prediction.as_ref()?.complete_change(&graph, name));
             if let Some(part) = graph.nodes.get_mut(name) {
                 [part.change, part.change_by_reload] = changes;
             }
@@ -452,7 +460,7 @@ impl Graph {
     }
 
     /// Links the needs that belong to one network, and marks the routers among its members.
-    fn join(&mut self, network: &PeerNetwork, reporters: &[Reporter<'_>]) {
+    fn add_network(&mut self, network: &PeerNetwork, reporters: &[Reporter<'_>]) {
         let mut joined = Network {
             members: self.need_indices(network),
             is_mesh: false,
@@ -501,6 +509,7 @@ impl Graph {
         indices
     }
 
+    /// Returns the nodes of a network, each with its need for that network.
     pub(super) fn members<'a>(
         &'a self,
         network: &'a Network,
@@ -577,7 +586,7 @@ fn trace_interfaces(node: &FreshNode<'_>) -> Vec<(IfaceName, Stack)> {
 }
 
 /// Returns the node's cards. A veth counts only if a path uses it.
-fn ports(view: &NodeView<'_>, needs: &[Need]) -> BTreeMap<IfaceName, GraphPort> {
+fn graph_ports(view: &NodeView<'_>, needs: &[Need]) -> BTreeMap<IfaceName, GraphPort> {
     let mut used = Vec::new();
     let mut spare = Vec::new();
     for link in view.links {
@@ -622,7 +631,7 @@ impl NodeInputs {
             name: node.name.clone(),
             state: (node.seen.connection, node.is_reporting(now)),
             all_facts: Arc::clone(&node.seen.facts),
-            facts: INPUTS.map(|family| input(node, family, now).cloned()),
+            facts: INPUTS.map(|family| usable_fact(node, family, now).cloned()),
         }
     }
 
@@ -642,7 +651,7 @@ impl NodeInputs {
             if !families.contains(&family) {
                 continue;
             }
-            let is_same = match (old.as_ref(), input(node, family, now)) {
+            let is_same = match (old.as_ref(), usable_fact(node, family, now)) {
                 (Some(old), Some(new)) => Arc::ptr_eq(old, new) || is_alike(old, new),
                 (old, new) => old.is_none() && new.is_none(),
             };
@@ -654,8 +663,8 @@ impl NodeInputs {
     }
 }
 
-/// Returns a node's fact if it counts: it is fresh, or the last one of a silent node.
-fn input(node: &Node, family: Family, now: Now) -> Option<&Arc<Fact>> {
+/// Returns a node's fact if it is fresh, or the last one of a silent node.
+fn usable_fact(node: &Node, family: Family, now: Now) -> Option<&Arc<Fact>> {
     let held = node.held(family)?;
     let counts = !node.is_reporting(now) || held.age_ms(now) <= limit_ms(family);
     counts.then_some(&held.fact)
@@ -663,7 +672,7 @@ fn input(node: &Node, family: Family, now: Now) -> Option<&Arc<Fact>> {
 
 /// Whether two readings give the same graph. These facts change often in parts that it ignores.
 fn have_same_structure(one: &Fact, other: &Fact) -> bool {
-    fn both<T>(
+    fn both_known_and<T>(
         one: &facts::reading::Reading<T>,
         other: &facts::reading::Reading<T>,
         is_same: impl Fn(&T, &T) -> bool,
@@ -673,26 +682,28 @@ fn have_same_structure(one: &Fact, other: &Fact) -> bool {
     }
 
     match (one, other) {
-        (Fact::Ha(one), Fact::Ha(other)) => both(one, other, |a, b| {
+        (Fact::Ha(one), Fact::Ha(other)) => both_known_and(one, other, |a, b| {
             a.config == b.config && a.nodes().eq(b.nodes())
         }),
-        (Fact::Bridges(one), Fact::Bridges(other)) => both(one, other, |a, b| {
+        (Fact::Bridges(one), Fact::Bridges(other)) => both_known_and(one, other, |a, b| {
             a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.has_same_settings(b))
         }),
-        (Fact::Ovs(one), Fact::Ovs(other)) => both(one, other, |a, b| {
+        (Fact::Ovs(one), Fact::Ovs(other)) => both_known_and(one, other, |a, b| {
             (&a.bridges, &a.bonds) == (&b.bridges, &b.bonds)
         }),
-        (Fact::Boot(one), Fact::Boot(other)) => both(one, other, |a, b| renames(a).eq(renames(b))),
-        (Fact::Packages(one), Fact::Packages(other)) => both(one, other, |a, b| {
+        (Fact::Boot(one), Fact::Boot(other)) => {
+            both_known_and(one, other, |a, b| boot_renames(a).eq(boot_renames(b)))
+        }
+        (Fact::Packages(one), Fact::Packages(other)) => both_known_and(one, other, |a, b| {
             a.resolves_altnames() == b.resolves_altnames()
         }),
-        (Fact::Ceph(one), Fact::Ceph(other)) => both(one, other, |a, b| {
+        (Fact::Ceph(one), Fact::Ceph(other)) => both_known_and(one, other, |a, b| {
             (&a.networks, &a.daemons) == (&b.networks, &b.daemons)
         }),
-        (Fact::Storage(one), Fact::Storage(other)) => both(one, other, |a, b| {
+        (Fact::Storage(one), Fact::Storage(other)) => both_known_and(one, other, |a, b| {
             (&a.configured, &a.iscsi_portals) == (&b.configured, &b.iscsi_portals)
         }),
-        (Fact::Tasks(one), Fact::Tasks(other)) => both(one, other, |a, b| {
+        (Fact::Tasks(one), Fact::Tasks(other)) => both_known_and(one, other, |a, b| {
             a.written_storages().eq(b.written_storages())
         }),
         _ => false,
@@ -726,7 +737,7 @@ impl CachedGraph {
         for (node, view) in &views {
             let mut ceph = vec![Purpose::CephPublic, Purpose::CephCluster];
             ceph.retain(|purpose| uses(&views, node, purpose));
-            let kept = earlier.and_then(|earlier| earlier.trace_of(node.node, now));
+            let kept = earlier.and_then(|earlier| earlier.reusable_trace_of(node.node, now));
             let trace = match kept.filter(|trace| trace.ceph == ceph) {
                 Some(trace) => Arc::clone(trace),
                 None => Arc::new(NodeTrace::new(node, view.as_ref(), &directory, ceph)),
@@ -746,7 +757,8 @@ impl CachedGraph {
         }
     }
 
-    /// Like [`Self::has_same_inputs`], but trusts a node that has had no update.
+    /// Whether the graph is still valid. Unlike [`Self::has_same_inputs`], it skips the facts of a
+    /// node that has had no update.
     fn is_unchanged(&self, cluster: &Cluster, now: Now) -> bool {
         let mut nodes = cluster.nodes.values().zip(&self.inputs);
         self.inputs.len() == cluster.nodes.len()
@@ -757,12 +769,14 @@ impl CachedGraph {
             })
     }
 
+    /// Whether every node still has the very facts that the graph was built from.
     fn has_same_inputs(&self, cluster: &Cluster, now: Now) -> bool {
         let mut nodes = cluster.nodes.values().zip(&self.inputs);
         self.inputs.len() == cluster.nodes.len()
             && nodes.all(|(node, then)| then.matches(node, now, &INPUTS, |_, _| false))
     }
 
+    /// Whether the guest and HA facts of every node still give the same guest index.
     fn has_same_guests(&self, cluster: &Cluster, now: Now) -> bool {
         let mut nodes = cluster.nodes.values().zip(&self.inputs);
         self.inputs.len() == cluster.nodes.len()
@@ -772,14 +786,15 @@ impl CachedGraph {
     }
 
     /// Returns the node's inputs, unless its facts have changed since in a way that matters.
-    fn inputs_of(&self, node: &Node, now: Now) -> Option<&Arc<NodeInputs>> {
+    fn unchanged_inputs_of(&self, node: &Node, now: Now) -> Option<&Arc<NodeInputs>> {
         let then = self.inputs.iter().find(|inputs| inputs.name == node.name)?;
         let is_same = then.matches(node, now, &INPUTS, have_same_structure);
         is_same.then_some(then)
     }
 
-    fn trace_of(&self, node: &Node, now: Now) -> Option<&Arc<NodeTrace>> {
-        self.inputs_of(node, now)?;
+    /// Returns the node's cached trace, unless its facts have changed in a way that matters.
+    fn reusable_trace_of(&self, node: &Node, now: Now) -> Option<&Arc<NodeTrace>> {
+        self.unchanged_inputs_of(node, now)?;
         self.traces.get(&node.name)
     }
 }
@@ -805,7 +820,7 @@ impl Cluster {
 impl Derived for CachedGraph {
     /// Drops the graph if the node's new facts change it, or if some of them have gone stale.
     fn after_update(self: Arc<Self>, node: &Node, now: Now) -> Option<Arc<dyn Derived>> {
-        let before = self.inputs_of(node, now)?;
+        let before = self.unchanged_inputs_of(node, now)?;
         if Arc::ptr_eq(&before.all_facts, &node.seen.facts) {
             return Some(self);
         }

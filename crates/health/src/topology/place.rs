@@ -50,7 +50,7 @@ pub fn claims(cluster: &Cluster, now: Now, site: &Site, service: SharedService) 
             guests_on(node).iter().any(|guest| guest.id == *id)
         }),
         (None, SharedService::Qdevice) => hosts_of_qnetd(cluster, now),
-        (None, SharedService::Collector) => hosts_of(cluster, now, &site.machine),
+        (None, SharedService::Collector) => hosts_of_collector(cluster, now, &site.machine),
     }
 }
 
@@ -74,7 +74,7 @@ fn running_guests_on<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a Gu
 }
 
 /// Returns the nodes that are the collector's `machine` or run it as a guest.
-fn hosts_of(cluster: &Cluster, now: Now, machine: &CollectorMachine) -> Vec<NodeName> {
+fn hosts_of_collector(cluster: &Cluster, now: Now, machine: &CollectorMachine) -> Vec<NodeName> {
     if *machine == CollectorMachine::default() {
         return Vec::new();
     }
@@ -123,7 +123,8 @@ fn has_address(node: &FreshNode<'_>, address: IpAddr) -> bool {
         .any(|own| own.address == address)
 }
 
-/// No node sees the hardware address behind a router, but a guest's file can have its address.
+/// Whether a running guest of the node is configured with the destination address of one of these
+/// paths. Behind a router, no hardware address can show that.
 fn has_guest_at_destination(node: &FreshNode<'_>, paths: &[&Path]) -> bool {
     running_guests_on(node)
         .flat_map(cards)
@@ -224,7 +225,7 @@ fn hints_at_qnetd(guest: &Guest, qnetd: Option<IpAddr>) -> bool {
         .any(|address| are_in_one_subnet(*address, qnetd))
 }
 
-/// Assumes the usual prefix lengths, /24 and /64.
+/// Whether two addresses share a /24 or a /64, the usual prefix lengths.
 fn are_in_one_subnet(a: IpAddr, b: IpAddr) -> bool {
     match (a, b) {
         (IpAddr::V4(a), IpAddr::V4(b)) => a.to_bits() >> 8 == b.to_bits() >> 8,

@@ -25,12 +25,14 @@ pub struct Server {
 }
 
 impl Server {
+    /// Whether `name` is the id of one of the server's storages, or its `address`.
     fn is_called(&self, address: IpAddr, name: &str) -> bool {
         self.storages.contains(name) || name.parse() == Ok(address)
     }
 
-    /// Returns whether it is still reached after the `failed` switches have joined the `dark` ones.
-    fn state(&self, failed: &BTreeSet<&SwitchId>, dark: &BTreeSet<&SwitchId>) -> PathState {
+    /// Returns whether the server is still reachable after the `failed` switches go down, in
+    /// addition to the `dark` ones that are down already.
+    fn state_after(&self, failed: &BTreeSet<&SwitchId>, dark: &BTreeSet<&SwitchId>) -> PathState {
         let has_failed = |switch: &SwitchId| failed.contains(switch);
         let is_down = |switch: &SwitchId| failed.contains(switch) || dark.contains(switch);
 
@@ -57,13 +59,13 @@ impl Topology {
 
         let mut dark = BTreeSet::new();
         for (id, switch) in &self.switches {
-            if self.is_dark(switch) {
+            if self.are_all_ports_down(switch) {
                 dark.insert(id);
             }
         }
 
         for (address, server) in &self.servers {
-            match server.state(switches, &dark) {
+            match server.state_after(switches, &dark) {
                 PathState::Down => failures.servers.insert(*address),
                 PathState::Unknown => failures.unplaced_servers.insert(*address),
                 PathState::Up => continue,
@@ -84,7 +86,7 @@ impl Topology {
         servers.any(|(address, server)| server.is_called(*address, name))
     }
 
-    fn is_dark(&self, switch: &Switch) -> bool {
+    fn are_all_ports_down(&self, switch: &Switch) -> bool {
         switch.ports.iter().all(|(node, port)| {
             let node = self.graph.nodes.get(node);
             let port = node.and_then(|node| node.ports.get(port));
@@ -93,12 +95,14 @@ impl Topology {
     }
 }
 
+/// Returns the servers on the nodes' paths, each with the switches that it is declared for or has
+/// failed with.
 pub(super) fn find(
     topology: &Topology,
     cluster: &Cluster,
     site: &Site,
 ) -> BTreeMap<IpAddr, Server> {
-    let mut servers = on_paths(topology);
+    let mut servers = servers_on_paths(topology);
 
     for declared in &site.switches {
         let Some(switch) = topology.switch_called(&declared.name) else {
@@ -125,7 +129,9 @@ pub(super) fn find(
     servers
 }
 
-fn on_paths(topology: &Topology) -> BTreeMap<IpAddr, Server> {
+/// Returns the servers and routers on all paths, each with its storages and the switches at which
+/// those paths begin.
+fn servers_on_paths(topology: &Topology) -> BTreeMap<IpAddr, Server> {
     let mut servers: BTreeMap<IpAddr, Server> = BTreeMap::new();
     for (name, node) in topology.graph.current() {
         for need in &node.needs {
@@ -158,6 +164,8 @@ struct SwitchOutage<'a> {
 }
 
 impl<'a> SwitchOutage<'a> {
+    /// Combines the latest outages of all ports of a switch. `None` unless each port had one, and
+    /// they belong to several nodes.
     fn latest(cluster: &'a Cluster, switch: &'a Switch) -> Option<Self> {
         // The ports of a single node cannot tell a dead switch from a pulled cable.
         if switch.ports.first()?.0 == switch.ports.last()?.0 {
@@ -176,7 +184,8 @@ impl<'a> SwitchOutage<'a> {
         })
     }
 
-    /// Whether the nodes that had another way to the server lost it. They must agree.
+    /// Whether the server stopped answering during this outage, according to all nodes that had
+    /// another port towards it.
     fn has_silenced(&self, topology: &Topology, address: IpAddr) -> bool {
         let mut is_silent = false;
         for (node, outage) in &self.ports {
@@ -186,14 +195,15 @@ impl<'a> SwitchOutage<'a> {
 
             match outage.servers.get(&address) {
                 Some(ServerReply::Answered) => return false,
-                Some(ServerReply::Silent(at_ms)) => is_silent |= self.covers(*at_ms),
+                Some(ServerReply::Silent(at_ms)) => is_silent |= self.was_down_at(*at_ms),
                 Some(ServerReply::Awaited) | None => {}
             }
         }
         is_silent
     }
 
-    fn covers(&self, at_ms: u64) -> bool {
+    /// Whether the outage had settled at this time, and all ports were still down.
+    fn was_down_at(&self, at_ms: u64) -> bool {
         at_ms >= self.settled_ms && self.ports.iter().all(|(_, outage)| outage.covers(at_ms))
     }
 

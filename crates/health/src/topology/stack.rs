@@ -161,7 +161,7 @@ impl Stack {
         }
     }
 
-    /// Traces the traffic that the node itself sends on this interface.
+    /// Follows the traffic that the node itself sends on the interface `top` down to its ports.
     pub(super) fn below(view: &NodeView<'_>, top: &IfaceName) -> Self {
         let Some(link) = view.link(top.as_str()) else {
             return Self::default();
@@ -192,7 +192,8 @@ impl Stack {
         Some(search.finish())
     }
 
-    /// Traces the traffic of a guest's card.
+    /// Follows the traffic of a guest's card, with this bridge and VLAN tag, down to the node's
+    /// ports.
     pub(super) fn of_guest(view: &NodeView<'_>, bridge: &IfaceName, tag: Option<VlanId>) -> Self {
         let Some(link) = view.link(bridge.as_str()) else {
             return Self::defective(Defect::Missing(bridge.clone()));
@@ -375,6 +376,7 @@ impl<'v, 'a> Search<'v, 'a> {
         }
     }
 
+    /// Returns the traced stack, after deciding how its ports are grouped.
     fn finish(mut self) -> Stack {
         self.stack.grouping = match (self.fork, self.bonds.pop()) {
             (Some(fork), _) => fork,
@@ -390,10 +392,12 @@ impl<'v, 'a> Search<'v, 'a> {
         self.stack
     }
 
-    fn fail(&mut self, defect: Defect) {
+    /// Records a defect, unless the stack already has one.
+    fn record_defect(&mut self, defect: Defect) {
         self.stack.defect.get_or_insert(defect);
     }
 
+    /// Lowers the stack's MTU, and the one below its tunnel, to that of this link.
     fn record_mtu(&mut self, link: &Link) {
         if let Some(mtu) = link.mtu_bytes
             && self.stack.mtu_bytes().is_none_or(|least| mtu < least)
@@ -407,6 +411,7 @@ impl<'v, 'a> Search<'v, 'a> {
         }
     }
 
+    /// Adds a port to the stack. One that spanning tree blocks counts as a standby.
     fn add_port(&mut self, link: &Link, is_standby: bool) {
         if self.stack.ports.len() > MAX_PORTS {
             return;
@@ -438,7 +443,7 @@ impl<'v, 'a> Search<'v, 'a> {
 
         self.record_mtu(link);
         if link.admin_up == Some(false) && self.fork.is_none() {
-            self.fail(Defect::Disabled(link.name.clone()));
+            self.record_defect(Defect::Disabled(link.name.clone()));
         }
 
         let lower = link.link.as_ref();
@@ -448,7 +453,7 @@ impl<'v, 'a> Search<'v, 'a> {
             (Some("bond"), _) => self.descend_bond(link),
             (Some("vlan"), Some(lower)) => {
                 self.stack.vlans.extend(link.vlan);
-                self.require_own_vlan(lower, link.vlan);
+                self.check_bridge_has_vlan(lower, link.vlan);
                 self.descend(lower, link.vlan);
             }
             (Some("macvlan" | "ipvlan"), Some(lower)) => self.descend(lower, tag),
@@ -483,17 +488,19 @@ impl<'v, 'a> Search<'v, 'a> {
             .as_deref()
     }
 
-    /// A VLAN interface on a bridge works only if the bridge itself is a member of the VLAN.
-    fn require_own_vlan(&mut self, lower: &Link, vlan: Option<VlanId>) {
+    /// Records a defect if `lower` is a VLAN-aware bridge that is not itself a member of the VLAN.
+    /// A VLAN interface on it then gets nothing.
+    fn check_bridge_has_vlan(&mut self, lower: &Link, vlan: Option<VlanId>) {
         if let Some(vlan) = vlan
             && let Some(own) = self.vlans_of(lower, &lower.name)
             && range_with(own, vlan).is_none()
         {
             let interface = lower.name.clone();
-            self.fail(Defect::VlanNotCarried { interface, vlan });
+            self.record_defect(Defect::VlanNotCarried { interface, vlan });
         }
     }
 
+    /// Returns the ports of a bridge that can lead out of the node.
     fn uplinks(&self, bridge: &Link) -> Vec<&'a Link> {
         let mut uplinks: Vec<&Link> = self.view.members(&bridge.name).take(MAX_MEMBERS).collect();
         uplinks.retain(|port| !matches!(port.kind.as_deref(), Some("tun" | "dummy")));
@@ -525,15 +532,16 @@ impl<'v, 'a> Search<'v, 'a> {
             .any(|uplink| IfaceName::new(format!("{}.{vlan}", uplink.name)).is_err());
         if uplinks.is_empty() || has_too_long_name {
             let interface = bridge.name.clone();
-            self.fail(Defect::VlanNotCarried { interface, vlan });
+            self.record_defect(Defect::VlanNotCarried { interface, vlan });
         }
     }
 
+    /// Follows frames through a Linux bridge to the uplinks that pass their VLAN.
     fn descend_bridge(&mut self, bridge: &'a Link, mut tag: Option<VlanId>) {
         let mut uplinks = self.uplinks(bridge);
         if uplinks.is_empty() {
             if self.lacks_configured_port(&bridge.name) {
-                self.fail(Defect::NoUplink(bridge.name.clone()));
+                self.record_defect(Defect::NoUplink(bridge.name.clone()));
             } else {
                 self.stack.is_internal = true;
             }
@@ -559,7 +567,7 @@ impl<'v, 'a> Search<'v, 'a> {
         }
 
         if uplinks.len() > 1 {
-            self.fork = Some(fork(bridge.stp));
+            self.fork = Some(bridge_port_grouping(bridge.stp));
         }
         for uplink in uplinks {
             self.descend(uplink, tag);
@@ -589,10 +597,11 @@ impl<'v, 'a> Search<'v, 'a> {
         } else if let Some(first) = uplinks.first().copied()
             && let Some(defect) = self.vlan_defect(bridge, first, vlan)
         {
-            self.fail(defect);
+            self.record_defect(defect);
         }
     }
 
+    /// Whether this port of a VLAN-aware bridge sends the VLAN without a tag.
     fn is_untagged(&self, bridge: &Link, port: &Link, vlan: VlanId) -> bool {
         self.vlans_of(bridge, &port.name)
             .and_then(|ranges| range_with(ranges, vlan))
@@ -611,6 +620,7 @@ impl<'v, 'a> Search<'v, 'a> {
         (self.is_from_node && are_all_known).then_some(native.first)
     }
 
+    /// Returns why an uplink does not pass this VLAN to the bridge, if it does not.
     fn vlan_defect(&self, bridge: &Link, uplink: &'a Link, vlan: VlanId) -> Option<Defect> {
         if let Some(other) = self.view.vlan_on(&uplink.name, vlan.get())
             && !self.is_untagged(bridge, uplink, vlan)
@@ -630,6 +640,7 @@ impl<'v, 'a> Search<'v, 'a> {
         Some(Defect::VlanNotCarried { interface, vlan })
     }
 
+    /// Adds the ports of a Linux bond, and records how it fails over and how many ports it needs.
     fn descend_bond(&mut self, link: &'a Link) {
         let bond = self.view.bonds.iter().find(|bond| bond.name == link.name);
         let details = link.bond.as_ref();
@@ -649,7 +660,7 @@ impl<'v, 'a> Search<'v, 'a> {
         let active = active.filter(|_| failover == Failover::ActiveBackup);
         let ports: Vec<&Link> = self.view.members(&link.name).take(MAX_PORTS + 1).collect();
         if ports.is_empty() && self.fork.is_none() {
-            self.fail(Defect::NoUplink(link.name.clone()));
+            self.record_defect(Defect::NoUplink(link.name.clone()));
         }
         for port in ports {
             self.add_port(port, active.is_some_and(|active| *active != port.name));
@@ -676,12 +687,13 @@ impl<'v, 'a> Search<'v, 'a> {
         });
     }
 
-    /// Continues in the underlay. The tunnel's frames have none of the tags from above it.
+    /// Follows a VXLAN tunnel into the interfaces that carry its packets, and drops the VLAN tags
+    /// from above it.
     fn descend_tunnel(&mut self, link: &Link) {
         let mut lower: Vec<&'a Link> = Vec::new();
         if let Some(tunnel) = self.view.configured(&link.name) {
             for peer in tunnel.tunnel_peers.iter().take(MAX_TUNNEL_PEERS) {
-                if self.view.homes(*peer).next().is_some() {
+                if self.view.interfaces_with(*peer).next().is_some() {
                     continue;
                 }
                 for hop in self.view.route_to(*peer, None).active {
@@ -694,7 +706,7 @@ impl<'v, 'a> Search<'v, 'a> {
                 && let Some(source) = tunnel.tunnel_source
             {
                 self.stack.is_evpn = true;
-                lower.extend(self.view.homes(source).map(|(home, _)| home));
+                lower.extend(self.view.interfaces_with(source).map(|(home, _)| home));
                 lower.retain(|home| !is_loopback(home));
             }
         }
@@ -745,6 +757,8 @@ impl<'v, 'a> Search<'v, 'a> {
         uplinks
     }
 
+    /// Follows frames from the internal port `own` of an Open vSwitch bridge to the uplinks that
+    /// pass their VLAN.
     fn descend_ovs(
         &mut self,
         top: &Link,
@@ -756,7 +770,7 @@ impl<'v, 'a> Search<'v, 'a> {
         if bridge.name.as_deref() != Some(top.name.as_str()) {
             self.record_mtu(top);
             if top.admin_up == Some(false) {
-                self.fail(Defect::Disabled(top.name.clone()));
+                self.record_defect(Defect::Disabled(top.name.clone()));
             }
         }
 
@@ -774,7 +788,7 @@ impl<'v, 'a> Search<'v, 'a> {
             if uplinks.iter().any(|(port, _)| ovs_carries(port, vlan)) {
                 uplinks.retain(|(port, _)| ovs_carries(port, vlan));
             } else if let Some(interface) = ovs_name(first) {
-                self.fail(Defect::VlanNotCarried { interface, vlan });
+                self.record_defect(Defect::VlanNotCarried { interface, vlan });
             }
             if uplinks.iter().all(|(port, _)| port.tag == Some(vlan.get())) {
                 self.stack.vlans.retain(|other| *other != vlan);
@@ -782,7 +796,7 @@ impl<'v, 'a> Search<'v, 'a> {
         }
 
         if uplinks.len() > 1 {
-            self.fork = Some(fork(bridge.stp));
+            self.fork = Some(bridge_port_grouping(bridge.stp));
         }
         for (port, cards) in uplinks {
             match (cards.as_slice(), ovs_name(port)) {
@@ -792,6 +806,7 @@ impl<'v, 'a> Search<'v, 'a> {
         }
     }
 
+    /// Adds the cards of an Open vSwitch bond as ports, and records how it fails over.
     fn add_ovs_bond(&mut self, name: IfaceName, cards: &[&Link]) {
         let bonds = self.view.ovs.and_then(|ovs| ovs.bonds.as_ref());
         let bond = bonds
@@ -828,7 +843,7 @@ impl<'v, 'a> Search<'v, 'a> {
     }
 }
 
-fn fork(runs_stp: bool) -> PortGrouping {
+fn bridge_port_grouping(runs_stp: bool) -> PortGrouping {
     match runs_stp {
         true => PortGrouping::SpanningTree,
         false => PortGrouping::Several,
@@ -847,6 +862,7 @@ fn has_only_local_interfaces(bridge: &OvsBridge) -> bool {
     interfaces.all(|interface| matches!(interface.kind, None | Some(Internal | System | Tap)))
 }
 
+/// Whether an Open vSwitch port passes this VLAN, as its tag or on its trunk.
 fn ovs_carries(port: &OvsPort, vlan: VlanId) -> bool {
     let is_listed = port.trunks.is_empty() || port.trunks.contains(&vlan.get());
     port.tag == Some(vlan.get()) || (!port.is_access && is_listed)

@@ -76,6 +76,7 @@ impl SwitchNames {
     }
 }
 
+/// Identifies the switch behind each port of the reporting nodes, and stores it in `topology`.
 pub(super) fn find(topology: &mut Topology, cluster: &Cluster, now: Now, site: &Site) {
     let mut neighbours: BTreeMap<PortId, SwitchNames> = BTreeMap::new();
     for fresh in cluster.fresh(now) {
@@ -104,7 +105,7 @@ pub(super) fn find(topology: &mut Topology, cluster: &Cluster, now: Now, site: &
             let names = SwitchNames {
                 declared,
                 chassis,
-                system: system(&fresh, iface),
+                system: lacp_system_id(&fresh, iface),
             };
             neighbours.insert(id, names);
         }
@@ -113,8 +114,10 @@ pub(super) fn find(topology: &mut Topology, cluster: &Cluster, now: Now, site: &
     add_switches(topology, &neighbours);
 }
 
+/// Assigns each port to its switch, or to its LACP system if only that is known, and lists the
+/// switches in `topology`.
 fn add_switches(topology: &mut Topology, neighbours: &BTreeMap<PortId, SwitchNames>) {
-    let labels = labels(neighbours);
+    let labels = chassis_labels(neighbours);
     let mut of_system: BTreeMap<&str, BTreeSet<SwitchId>> = BTreeMap::new();
     for names in neighbours.values() {
         if let (Some(system), Some(id)) = (&names.system, names.certain_id()) {
@@ -148,7 +151,7 @@ fn add_switches(topology: &mut Topology, neighbours: &BTreeMap<PortId, SwitchNam
 }
 
 /// Maps each chassis to its LLDP name, unless another chassis has the same name.
-fn labels(neighbours: &BTreeMap<PortId, SwitchNames>) -> BTreeMap<String, String> {
+fn chassis_labels(neighbours: &BTreeMap<PortId, SwitchNames>) -> BTreeMap<String, String> {
     let mut ids_by_name: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for names in neighbours.values() {
         if let Some((id, Some(name))) = &names.chassis {
@@ -189,7 +192,7 @@ fn last_chassis(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<(String, Opt
 }
 
 /// Returns the port's LACP partner, or the last one seen.
-fn system(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<String> {
+fn lacp_system_id(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<String> {
     let mut slaves = fresh
         .bonds()
         .into_iter()

@@ -32,19 +32,20 @@ pub(super) struct Tracer<'t, 'a> {
 }
 
 impl Tracer<'_, '_> {
+    /// Lists everything that the node needs the network for, with its paths, ordered by purpose.
     pub(super) fn needs(&self) -> Vec<Need> {
         let mut needs: Vec<Need> = Vec::new();
         for network in &self.directory.networks {
-            needs.extend(self.between_nodes(network));
+            needs.extend(self.need_between_nodes(network));
         }
         for purpose in self.ceph {
             if !self.is_in_confirmed_network(purpose) {
-                needs.push(self.any_address(purpose.clone()));
+                needs.push(self.need_with_unknown_path(purpose.clone()));
             }
         }
 
         if let Some(host) = &self.directory.qdevice {
-            needs.push(self.to_server(Purpose::Qdevice, host.as_deref()));
+            needs.push(self.need_to_hosts(Purpose::Qdevice, host.as_deref()));
         }
         if let Some(collector) = self.view.routes.and_then(|routes| routes.collector) {
             needs.push(Need::new(Purpose::Collector, self.paths_to(collector)));
@@ -57,14 +58,14 @@ impl Tracer<'_, '_> {
         }
         self.add_storages(&mut needs);
 
-        let guest_networks = self.guest_networks();
+        let guest_networks = self.guest_network_needs();
         let zones = self
             .view
             .routes
             .into_iter()
             .flat_map(|routes| &routes.zones);
         for zone in zones.take(MAX_NEEDS) {
-            needs.extend(self.zone_exit(zone, &guest_networks));
+            needs.extend(self.zone_exit_need(zone, &guest_networks));
         }
         needs.extend(guest_networks);
 
@@ -72,6 +73,7 @@ impl Tracer<'_, '_> {
         needs
     }
 
+    /// Whether the node is in a network for this purpose that a second node confirms.
     fn is_in_confirmed_network(&self, purpose: &Purpose) -> bool {
         self.directory.networks.iter().any(|network| {
             network.purpose == *purpose
@@ -83,7 +85,7 @@ impl Tracer<'_, '_> {
     /// Returns the paths to the default gateway of IPv4 or of IPv6. A gateway that the files declare
     /// is needed even if its route is gone.
     fn gateway_paths(&self, is_ipv4: bool) -> Option<Vec<Path>> {
-        let paths = self.paths(self.view.default_route(is_ipv4), None);
+        let paths = self.paths_via_hops(self.view.default_route(is_ipv4), None);
         if !paths.is_empty() {
             return Some(paths);
         }
@@ -95,7 +97,7 @@ impl Tracer<'_, '_> {
     }
 
     /// Returns the stopped guests that the next boot starts. HA guests ignore `onboot`.
-    fn starting_guests(&self) -> impl Iterator<Item = &Guest> {
+    fn onboot_guests(&self) -> impl Iterator<Item = &Guest> {
         let guests = self
             .node
             .guests()
@@ -118,7 +120,7 @@ impl Tracer<'_, '_> {
     }
 
     /// Returns the HA guests of other nodes that use `purpose` and are allowed here.
-    fn arriving(&self, purpose: &Purpose) -> impl Iterator<Item = &HaGuest> {
+    fn arriving_guests(&self, purpose: &Purpose) -> impl Iterator<Item = &HaGuest> {
         let name = self.node.name();
         let guests = self
             .directory
@@ -136,7 +138,9 @@ impl Tracer<'_, '_> {
         })
     }
 
-    fn any_address(&self, purpose: Purpose) -> Need {
+    /// Creates a need whose destination is unknown, with one possible path for each of the node's
+    /// addresses.
+    fn need_with_unknown_path(&self, purpose: Purpose) -> Need {
         let homes = self.view.addresses().map(|(link, _)| &link.name);
         let stacks = homes
             .take(MAX_PATHS)
@@ -148,12 +152,18 @@ impl Tracer<'_, '_> {
         }
     }
 
-    fn to_server<'h>(&self, purpose: Purpose, hosts: impl IntoIterator<Item = &'h str>) -> Need {
+    /// Creates a need with the paths to these host names or addresses.
+    fn need_to_hosts<'h>(
+        &self,
+        purpose: Purpose,
+        hosts: impl IntoIterator<Item = &'h str>,
+    ) -> Need {
         let addresses = hosts.into_iter().filter_map(|host| self.view.resolve(host));
-        self.to_addresses(purpose, addresses)
+        self.need_to_addresses(purpose, addresses)
     }
 
-    fn to_storage(&self, purpose: Purpose, storage: &StorageConfig) -> Need {
+    /// Creates a need with the paths to a storage's servers, or to all portals of its iSCSI target.
+    fn need_to_storage(&self, purpose: Purpose, storage: &StorageConfig) -> Need {
         // An iSCSI target can have more portals than the one that is configured.
         if matches!(storage.kind, StorageKind::Iscsi)
             && let Some(portal) = storage.hosts().find_map(|host| self.view.resolve(host))
@@ -163,30 +173,31 @@ impl Tracer<'_, '_> {
                 .iter()
                 .find(|all| all.contains(&portal))
         {
-            return self.to_addresses(purpose, portals.iter().copied());
+            return self.need_to_addresses(purpose, portals.iter().copied());
         }
 
-        self.to_server(purpose, storage.hosts())
+        self.need_to_hosts(purpose, storage.hosts())
     }
 
-    fn to_addresses(&self, purpose: Purpose, addresses: impl Iterator<Item = IpAddr>) -> Need {
+    /// Creates a need with the paths to these addresses, or with possible paths if none is known.
+    fn need_to_addresses(&self, purpose: Purpose, addresses: impl Iterator<Item = IpAddr>) -> Need {
         let paths = addresses
             .take(MAX_PATHS)
             .flat_map(|address| self.paths_to(address));
         let paths: Vec<Path> = paths.take(MAX_PATHS).collect();
         match paths.is_empty() {
-            true => self.any_address(purpose),
+            true => self.need_with_unknown_path(purpose),
             false => Need::new(purpose, paths),
         }
     }
 
     /// Returns the paths to a server. Empty if the routes are unknown.
     fn paths_to(&self, server: IpAddr) -> Vec<Path> {
-        if server.is_loopback() || self.view.homes(server).next().is_some() {
+        if server.is_loopback() || self.view.interfaces_with(server).next().is_some() {
             return vec![Stack::internal().into()];
         }
 
-        let mut paths = self.paths(self.view.route_to(server, None), Some(server));
+        let mut paths = self.paths_via_hops(self.view.route_to(server, None), Some(server));
         if paths.is_empty() && self.view.routes.is_some() {
             paths.push(Stack::defective(Defect::NoRoute).into());
         }
@@ -194,13 +205,15 @@ impl Tracer<'_, '_> {
     }
 
     /// Returns a path for each next hop. Without a `server`, the paths end at their gateways.
-    fn paths(&self, choice: RouteChoice, server: Option<IpAddr>) -> Vec<Path> {
-        hops(choice)
+    fn paths_via_hops(&self, choice: RouteChoice, server: Option<IpAddr>) -> Vec<Path> {
+        next_hops(choice)
             .take(MAX_PATHS)
             .map(|(hop, is_backup)| self.path_via(&hop, server, is_backup))
             .collect()
     }
 
+    /// Traces the path through one next hop, and notes whether its router and its server run inside
+    /// the cluster.
     fn path_via(&self, hop: &NextHop, server: Option<IpAddr>, is_backup: bool) -> Path {
         let (mut hosts, mut servers) = (Vec::new(), Vec::new());
         for address in hop.gateway.into_iter().chain(server) {
@@ -235,17 +248,18 @@ impl Tracer<'_, '_> {
         self.directory.host_of(address, self.node.name(), entry)
     }
 
-    fn between_nodes(&self, network: &PeerNetwork) -> Option<Need> {
+    /// Traces the node's paths to the other members of a network. `None` if the node is no member.
+    fn need_between_nodes(&self, network: &PeerNetwork) -> Option<Need> {
         let purpose = network.purpose.clone();
         let Some(own) = *network.members.get(self.node.name())? else {
-            return Some(self.any_address(purpose));
+            return Some(self.need_with_unknown_path(purpose));
         };
         let mut need = Need {
             address: Some(own),
             ..Need::new(purpose, Vec::new())
         };
 
-        let Some((home, _)) = self.view.homes(own).next() else {
+        let Some((home, _)) = self.view.interfaces_with(own).next() else {
             let are_all_read = self.view.links.iter().all(|link| link.addresses.is_some());
             let defect = are_all_read.then_some(Defect::NoAddress(own));
             need.paths
@@ -253,7 +267,7 @@ impl Tracer<'_, '_> {
             return Some(need);
         };
 
-        let is_shared = self.view.homes(own).nth(1).is_some();
+        let is_shared = self.view.interfaces_with(own).nth(1).is_some();
         let is_routed = is_shared || is_loopback(home);
         if is_routed && self.view.routes.is_none() {
             need.basis = Basis::Untraced;
@@ -268,13 +282,13 @@ impl Tracer<'_, '_> {
             if let Some(address) = *address
                 && let Some(choice) = self.route_to_peer(own, address, is_routed)
             {
-                self.add_peer(&mut need, network, (peer, address), choice);
+                self.add_paths_to_peer(&mut need, network, (peer, address), choice);
             } else if !is_routed {
                 let hop = NextHop {
                     interface: home.name.clone(),
                     gateway: None,
                 };
-                if let Some(path) = self.path_for(&mut need, &hop, false) {
+                if let Some(path) = self.get_or_add_path(&mut need, &hop, false) {
                     path.next_nodes.insert(peer.clone());
                 }
             }
@@ -304,7 +318,9 @@ impl Tracer<'_, '_> {
         is_usable.then_some(choice)
     }
 
-    fn add_peer(
+    /// Adds the next hops towards one peer to the need's paths, and notes the nodes that relay for
+    /// it.
+    fn add_paths_to_peer(
         &self,
         need: &mut Need,
         network: &PeerNetwork,
@@ -319,11 +335,11 @@ impl Tracer<'_, '_> {
         };
         let is_on_link = self
             .view
-            .homes(own)
+            .interfaces_with(own)
             .any(|(link, subnet)| link.name.as_str() != "lo" && covers(subnet, address));
 
-        for (hop, is_backup) in hops(choice) {
-            let Some(path) = self.path_for(need, &hop, is_backup) else {
+        for (hop, is_backup) in next_hops(choice) {
+            let Some(path) = self.get_or_add_path(need, &hop, is_backup) else {
                 continue;
             };
 
@@ -345,7 +361,7 @@ impl Tracer<'_, '_> {
     }
 
     /// Returns the need's path that leaves by this interface, and adds it if it is new.
-    fn path_for<'n>(
+    fn get_or_add_path<'n>(
         &self,
         need: &'n mut Need,
         hop: &NextHop,
@@ -367,6 +383,8 @@ impl Tracer<'_, '_> {
         Some(path)
     }
 
+    /// Adds a need for each storage that may use the network. The guests on the cluster's own Ceph
+    /// are added to the need for its public network.
     fn add_storages(&self, needs: &mut Vec<Need>) {
         let own = Vec::from_iter(own_storages(self.node));
         for (storage, users) in own.iter().zip(self.storages) {
@@ -378,17 +396,20 @@ impl Tracer<'_, '_> {
                 .filter(|storage| storage.server.is_some())
                 .or(base);
             let need = match (remote, &storage.kind) {
-                (Some(remote), _) => self.to_storage(purpose, remote),
+                (Some(remote), _) => self.need_to_storage(purpose, remote),
                 (None, StorageKind::Rbd | StorageKind::Cephfs) => {
                     add_ceph_clients(needs, &users.guests);
                     continue;
                 }
                 // A mount or a SAN that was set up by hand. It may not use this network at all.
-                _ if storage.is_shared() != Some(false) => self.any_address(purpose),
+                _ if storage.is_shared() != Some(false) => self.need_with_unknown_path(purpose),
                 _ => continue,
             };
 
-            let arriving_guest = self.arriving(&need.purpose).next().map(|guest| guest.id);
+            let arriving_guest = self
+                .arriving_guests(&need.purpose)
+                .next()
+                .map(|guest| guest.id);
             needs.push(Need {
                 paths: need.paths,
                 basis: need.basis,
@@ -398,9 +419,9 @@ impl Tracer<'_, '_> {
         }
     }
 
-    /// Returns the need for an exit node, if running guests use the zone. Their own networks stand
-    /// for the way there.
-    fn zone_exit(&self, zone: &RoutedZone, networks: &[Need]) -> Option<Need> {
+    /// Returns the need for the exit nodes of an EVPN zone, if running guests use the zone. The
+    /// guests' own `networks` stand for the way there.
+    fn zone_exit_need(&self, zone: &RoutedZone, networks: &[Need]) -> Option<Need> {
         let mut guests: BTreeSet<u32> = BTreeSet::new();
         for need in networks {
             if let Purpose::Guests { bridge, .. } = &need.purpose
@@ -436,7 +457,9 @@ impl Tracer<'_, '_> {
         })
     }
 
-    fn guest_networks(&self) -> Vec<Need> {
+    /// Returns a need for each network of the guests that run here, that HA can move here, or that
+    /// start at boot.
+    fn guest_network_needs(&self) -> Vec<Need> {
         let mut needs: BTreeMap<Purpose, Need> = BTreeMap::new();
         let trace = |purpose: &Purpose| guest_network(self.view, purpose);
 
@@ -453,17 +476,17 @@ impl Tracer<'_, '_> {
         let wanted = self.directory.guests.managed.keys();
         let wanted = wanted.filter(|purpose| matches!(purpose, Purpose::Guests { .. }));
         for purpose in wanted.take(MAX_NEEDS) {
-            if let Some(first) = self.arriving(purpose).next() {
+            if let Some(first) = self.arriving_guests(purpose).next() {
                 let need = needs.entry(purpose.clone()).or_insert_with_key(trace);
                 need.arriving_guest = Some(first.id);
-                for guest in self.arriving(purpose) {
+                for guest in self.arriving_guests(purpose) {
                     need.guest_mtu = need.guest_mtu.max(guest.mtu_bytes.zip(Some(guest.id)));
                 }
             }
         }
 
         // These needs list no guest, so they are not vital.
-        for (_, purpose) in self.starting_guests().flat_map(cards) {
+        for (_, purpose) in self.onboot_guests().flat_map(cards) {
             if needs.len() < MAX_NEEDS {
                 needs.entry(purpose).or_insert_with_key(trace);
             }
@@ -491,6 +514,7 @@ impl Tracer<'_, '_> {
     }
 }
 
+/// Adds these guests to the needs for Ceph's public network.
 fn add_ceph_clients(needs: &mut [Need], guests: &[u32]) {
     for need in needs {
         if need.purpose == Purpose::CephPublic {
@@ -540,6 +564,7 @@ pub(super) fn storage_users(node: &Reporter<'_>, directory: &Directory) -> Vec<N
     needs
 }
 
+/// Creates the need for one guest network, traced from its bridge down to the ports.
 pub(super) fn guest_network(view: &NodeView<'_>, purpose: &Purpose) -> Need {
     let stack = match purpose {
         Purpose::Guests { bridge, vlan } => {
@@ -552,7 +577,7 @@ pub(super) fn guest_network(view: &NodeView<'_>, purpose: &Purpose) -> Need {
 }
 
 /// Returns each next hop, and whether it is a backup.
-fn hops(choice: RouteChoice) -> impl Iterator<Item = (NextHop, bool)> {
+fn next_hops(choice: RouteChoice) -> impl Iterator<Item = (NextHop, bool)> {
     let active = choice.active.into_iter().map(|hop| (hop, false));
     active.chain(choice.backups.into_iter().map(|hop| (hop, true)))
 }

@@ -82,14 +82,17 @@ impl<'a> NodeView<'a> {
         self.by_name.get(name).copied()
     }
 
+    /// Returns the ports of a bond or bridge, without those of guests.
     pub(super) fn members(&self, master: &IfaceName) -> impl Iterator<Item = &'a Link> {
         self.members.get(master).into_iter().flatten().copied()
     }
 
+    /// Returns the VLAN interface with this id on `parent`.
     pub(super) fn vlan_on(&self, parent: &'a IfaceName, id: u16) -> Option<&'a Link> {
         self.vlans.get(&(parent, id)).copied()
     }
 
+    /// Returns the interface's entry in the node's network files.
     pub(super) fn configured(&self, name: &IfaceName) -> Option<&'a Interface> {
         self.configuration?.interface(name.as_str())
     }
@@ -99,13 +102,17 @@ impl<'a> NodeView<'a> {
     }
 
     /// Returns the interfaces that have this address. In a routed mesh there are several.
-    pub(super) fn homes(&self, address: IpAddr) -> impl Iterator<Item = (&'a Link, &'a Address)> {
+    pub(super) fn interfaces_with(
+        &self,
+        address: IpAddr,
+    ) -> impl Iterator<Item = (&'a Link, &'a Address)> {
         self.addresses()
             .filter(move |(_, own)| own.address == address)
     }
 
     pub(super) fn has_address(&self, interface: &IfaceName, address: IpAddr) -> bool {
-        self.homes(address).any(|(link, _)| link.name == *interface)
+        self.interfaces_with(address)
+            .any(|(link, _)| link.name == *interface)
     }
 
     /// Parses an address, or looks up the address that the node found for a host name.
@@ -123,7 +130,7 @@ impl<'a> NodeView<'a> {
     /// Returns the next hops for a destination. The kernel's own answer comes first, then the main
     /// table, then the networks of the node's addresses.
     pub(super) fn route_to(&self, destination: IpAddr, source: Option<IpAddr>) -> RouteChoice {
-        let mut choice = self.choose(|route| route.destination.contains(&destination));
+        let mut choice = self.best_route(|route| route.destination.contains(&destination));
 
         let mut lookups = self.routes.into_iter().flat_map(|routes| &routes.lookups);
         let lookup = lookups.find(|lookup| lookup.destinations.contains(&destination));
@@ -158,7 +165,7 @@ impl<'a> NodeView<'a> {
     }
 
     pub(super) fn default_route(&self, is_ipv4: bool) -> RouteChoice {
-        self.choose(|route| is_default(route) && route.destination.addr().is_ipv4() == is_ipv4)
+        self.best_route(|route| is_default(route) && route.destination.addr().is_ipv4() == is_ipv4)
     }
 
     /// Returns the interface on which the files set a gateway in the main table, if routes are known.
@@ -200,7 +207,9 @@ impl<'a> NodeView<'a> {
         })
     }
 
-    fn choose(&self, applies: impl Fn(&Route) -> bool) -> RouteChoice {
+    /// Returns the next hops of the most specific route that `applies` accepts, and those of the
+    /// routes that would take over.
+    fn best_route(&self, applies: impl Fn(&Route) -> bool) -> RouteChoice {
         let table = self.routes.into_iter().flat_map(|routes| &routes.table);
         let mut routes: Vec<&Route> = table
             .take(MAX_ROUTES)

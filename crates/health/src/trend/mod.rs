@@ -38,6 +38,7 @@ const MAX_SERIES: usize = 100;
 const MAX_CHANGES: usize = 100;
 const MAX_BACKUPS: usize = 1_000;
 
+/// Converts Unix milliseconds to minutes since 1970.
 pub fn minutes(unix_ms: i64) -> Minutes {
     Minutes::try_from(unix_ms.max(0) / 60_000).unwrap_or(Minutes::MAX)
 }
@@ -131,6 +132,8 @@ impl NodeTrends {
         }
     }
 
+    /// Records the period of a backup, or extends it. Beyond the limit, the oldest backup is
+    /// dropped.
     fn add_backup(&mut self, from_unix_ms: i64, to_unix_ms: i64) {
         let end = self.backups.entry(from_unix_ms).or_insert(from_unix_ms);
         *end = to_unix_ms.max(*end);
@@ -148,6 +151,7 @@ impl NodeTrends {
         }
     }
 
+    /// Returns the times of all values, backups and setting changes.
     fn times(&self) -> impl Iterator<Item = Minutes> {
         let points = self
             .series

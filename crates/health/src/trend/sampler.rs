@@ -62,16 +62,18 @@ impl Sampler {
                 baseline.measured.clear();
             }
 
-            baseline.measure(&node, own);
+            baseline.add_measurements(&node, own);
             if now.unix_ms.abs_diff(baseline.booted_unix_ms) >= BOOT_SETTLES_MS {
-                baseline.compare_settings(&node, own);
+                baseline.add_setting_changes(&node, own);
             }
         }
     }
 }
 
 impl Baseline {
-    fn measure(&mut self, node: &FreshNode<'_>, trends: &mut NodeTrends) {
+    /// Adds the node's current measurements to its trends, and keeps their facts for the next
+    /// sample.
+    fn add_measurements(&mut self, node: &FreshNode<'_>, trends: &mut NodeTrends) {
         let start = step_start(minutes(node.now.unix_ms), FINE_STEP);
         let is_new_step = std::mem::replace(&mut self.start, start) != start;
         let mut sample = Sample {
@@ -81,7 +83,7 @@ impl Baseline {
         };
 
         for family in MEASURED {
-            let Some(fact) = known(node, family) else {
+            let Some(fact) = known_fact(node, family) else {
                 continue;
             };
             let before = self.measured.insert(fact.family(), Arc::clone(fact));
@@ -95,9 +97,10 @@ impl Baseline {
         }
     }
 
-    fn compare_settings(&mut self, node: &FreshNode<'_>, trends: &mut NodeTrends) {
+    /// Adds the network settings that have changed since the last sample to the node's trends.
+    fn add_setting_changes(&mut self, node: &FreshNode<'_>, trends: &mut NodeTrends) {
         for family in settings::FAMILIES {
-            if let Some(fact) = known(node, family)
+            if let Some(fact) = known_fact(node, family)
                 && let Some(before) = self.configured.insert(fact.family(), Arc::clone(fact))
                 && !Arc::ptr_eq(&before, fact)
             {
@@ -110,7 +113,7 @@ impl Baseline {
 }
 
 /// Returns a fact if it is fresh and was read successfully.
-fn known<'a>(node: &FreshNode<'a>, family: Family) -> Option<&'a Arc<Fact>> {
+fn known_fact<'a>(node: &FreshNode<'a>, family: Family) -> Option<&'a Arc<Fact>> {
     let is_known = node.fact(family)?.read_state().known;
     let held = node.node.held(family)?;
     is_known.then_some(&held.fact)
@@ -154,9 +157,10 @@ impl Sample<'_> {
         }
     }
 
+    /// Adds corosync's retransmits, and the latency, loss and drops of each link.
     fn add_corosync(&mut self, before: &Cmap, cmap: &Cmap) {
         const LINKS: &str = "stats.knet.node";
-        let growth_of = |key: &str| growth(before.count(key), cmap.count(key));
+        let growth_of = |key: &str| counter_growth(before.count(key), cmap.count(key));
         let retransmits = growth_of("stats.srp.mcast_retx");
         self.add(Metric::Retransmits, &Origin::Node, retransmits);
 
@@ -202,13 +206,18 @@ impl Sample<'_> {
         self.trends.is_truncated |= ports.next().is_some();
     }
 
+    /// Adds a port's errors and carrier losses between two readings of its counters.
     fn add_port(&mut self, port: &Link, was: &Statistics, is: &Statistics) {
         let origin = Origin::Port(port.name.clone());
-        self.add(Metric::PortErrors, &origin, growth(errors(was), errors(is)));
+        self.add(
+            Metric::PortErrors,
+            &origin,
+            counter_growth(total_errors(was), total_errors(is)),
+        );
 
         // The kernel counts both directions. An odd change is a loss if the carrier is gone.
         let is_down = u64::from(port.carrier == Some(false));
-        let changes = growth(was.carrier_changes, is.carrier_changes);
+        let changes = counter_growth(was.carrier_changes, is.carrier_changes);
         let flaps = changes.map(|changes| changes.saturating_add(is_down) / 2);
         self.add(Metric::PortFlaps, &origin, flaps);
     }
@@ -275,12 +284,12 @@ impl Sample<'_> {
     }
 }
 
-fn errors(statistics: &Statistics) -> Option<u64> {
+fn total_errors(statistics: &Statistics) -> Option<u64> {
     Some(statistics.rx_errors?.saturating_add(statistics.tx_errors?))
 }
 
 /// Returns by how much a counter has grown. That is unknown if it was reset.
-fn growth(before: Option<u64>, now: Option<u64>) -> Option<u64> {
+fn counter_growth(before: Option<u64>, now: Option<u64>) -> Option<u64> {
     now?.checked_sub(before?)
 }
 

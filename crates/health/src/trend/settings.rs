@@ -73,7 +73,7 @@ type Settings<'a> = BTreeMap<(&'a str, Setting), Option<String>>;
 
 /// Compares two facts of one kind. A value that is unknown in either is no change.
 pub(super) fn changes(before: &Fact, after: &Fact, at_unix_ms: i64) -> Vec<SettingChange> {
-    let (was, is) = (settings(before), settings(after));
+    let (was, is) = (settings_of(before), settings_of(after));
     let gone = was.keys().filter(|key| !is.contains_key(*key));
 
     let mut changes = Vec::new();
@@ -85,10 +85,10 @@ pub(super) fn changes(before: &Fact, after: &Fact, at_unix_ms: i64) -> Vec<Setti
         {
             changes.push(SettingChange {
                 at_unix_ms,
-                subject: shortened(subject),
+                subject: truncated(subject),
                 setting,
-                before: shortened(old),
-                after: shortened(new),
+                before: truncated(old),
+                after: truncated(new),
             });
         }
     }
@@ -110,13 +110,14 @@ fn value_of<'a>(
     is_none.then_some(NONE)
 }
 
-fn settings(fact: &Fact) -> Settings<'_> {
+/// Extracts the network settings from one fact, without those of guests' interfaces.
+fn settings_of(fact: &Fact) -> Settings<'_> {
     let known = match fact {
-        Fact::Links(reading) => reading.known().map(|links| of_links(links)),
-        Fact::Bridges(reading) => reading.known().map(|bridges| of_bridges(bridges)),
-        Fact::Ovs(reading) => reading.known().map(of_ovs),
+        Fact::Links(reading) => reading.known().map(|links| link_settings(links)),
+        Fact::Bridges(reading) => reading.known().map(|bridges| bridge_settings(bridges)),
+        Fact::Ovs(reading) => reading.known().map(ovs_settings),
         Fact::Corosync(reading) => reading.known().map(|corosync| {
-            let version = text(corosync.config_version);
+            let version = to_text(corosync.config_version);
             Settings::from([(("corosync.conf", Setting::Version), version)])
         }),
         _ => None,
@@ -127,56 +128,59 @@ fn settings(fact: &Fact) -> Settings<'_> {
     settings
 }
 
-fn of_links(links: &[Link]) -> Settings<'_> {
+fn link_settings(links: &[Link]) -> Settings<'_> {
     let mut settings = Settings::new();
     for link in links {
         let bond = link.bond.clone().unwrap_or_default();
         let aware = link.vlan_filtering.map(|is| if is { "yes" } else { "no" });
         let values = [
-            (Setting::Mtu, text(link.mtu_bytes)),
-            (Setting::Master, Some(list(link.master.iter(), NONE))),
-            (Setting::Addresses, link.addresses.as_deref().map(addresses)),
-            (Setting::BondMode, text(bond.mode)),
-            (Setting::LacpRate, text(bond.lacp_rate)),
-            (Setting::VlanAware, text(aware)),
+            (Setting::Mtu, to_text(link.mtu_bytes)),
+            (Setting::Master, Some(join_or(link.master.iter(), NONE))),
+            (
+                Setting::Addresses,
+                link.addresses.as_deref().map(format_addresses),
+            ),
+            (Setting::BondMode, to_text(bond.mode)),
+            (Setting::LacpRate, to_text(bond.lacp_rate)),
+            (Setting::VlanAware, to_text(aware)),
         ];
         settings.extend(values.map(|(setting, value)| ((link.name.as_str(), setting), value)));
     }
     settings
 }
 
-fn of_bridges(bridges: &[Bridge]) -> Settings<'_> {
+fn bridge_settings(bridges: &[Bridge]) -> Settings<'_> {
     let mut settings = Settings::new();
     for bridge in bridges {
         if bridge.vlan_filtering != Some(true) {
             continue;
         }
         for port in &bridge.ports {
-            let value = port.vlans.as_deref().map(vlans);
+            let value = port.vlans.as_deref().map(format_vlans);
             settings.insert((port.name.as_str(), Setting::Vlans), value);
         }
     }
     settings
 }
 
-fn of_ovs(ovs: &Ovs) -> Settings<'_> {
+fn ovs_settings(ovs: &Ovs) -> Settings<'_> {
     let mut settings = Settings::new();
     for port in ovs.bridges.iter().flat_map(|bridge| &bridge.ports) {
         if let Some(name) = port.name.as_deref() {
-            settings.insert((name, Setting::Tag), Some(list(port.tag.iter(), NONE)));
-            let trunks = list(port.trunks.iter(), "all");
+            settings.insert((name, Setting::Tag), Some(join_or(port.tag.iter(), NONE)));
+            let trunks = join_or(port.trunks.iter(), "all");
             settings.insert((name, Setting::Vlans), Some(trunks));
         }
     }
     for bond in ovs.bonds.iter().flatten() {
-        let mode = text(bond.mode.as_ref());
+        let mode = to_text(bond.mode.as_ref());
         settings.insert((bond.name.as_str(), Setting::BondMode), mode);
     }
     settings
 }
 
 /// Lists the addresses that somebody configured. Link-local ones come and go with the carrier.
-fn addresses(addresses: &[Address]) -> String {
+fn format_addresses(addresses: &[Address]) -> String {
     let mut words = Vec::new();
     for address in addresses {
         if address.scope.as_deref() == Some("link") {
@@ -189,10 +193,10 @@ fn addresses(addresses: &[Address]) -> String {
     }
 
     words.sort();
-    list(words.iter(), NONE)
+    join_or(words.iter(), NONE)
 }
 
-fn vlans(ranges: &[VlanRange]) -> String {
+fn format_vlans(ranges: &[VlanRange]) -> String {
     let words = ranges.iter().map(|range| {
         let untagged = if range.untagged { " untagged" } else { "" };
         match range.first == range.last {
@@ -200,10 +204,11 @@ fn vlans(ranges: &[VlanRange]) -> String {
             false => format!("{}-{}{untagged}", range.first, range.last),
         }
     });
-    list(words, NONE)
+    join_or(words, NONE)
 }
 
-fn list(items: impl Iterator<Item = impl ToString>, if_empty: &str) -> String {
+/// Joins the items with commas, or returns `if_empty` if there are none.
+fn join_or(items: impl Iterator<Item = impl ToString>, if_empty: &str) -> String {
     let words = Vec::from_iter(items.map(|item| item.to_string()));
     match words.is_empty() {
         true => if_empty.to_owned(),
@@ -211,11 +216,11 @@ fn list(items: impl Iterator<Item = impl ToString>, if_empty: &str) -> String {
     }
 }
 
-fn text(value: Option<impl ToString>) -> Option<String> {
+fn to_text(value: Option<impl ToString>) -> Option<String> {
     value.map(|value| value.to_string())
 }
 
-fn shortened(text: &str) -> String {
+fn truncated(text: &str) -> String {
     let more = text.chars().nth(MAX_CHARS).map(|_| '…');
     text.chars().take(MAX_CHARS).chain(more).collect()
 }

@@ -34,7 +34,7 @@ pub(crate) struct Ballot {
 impl Ballot {
     /// Returns the vote count and quorum state if only `members` remain of the membership at index
     /// `membership`.
-    pub(crate) fn ask(
+    pub(crate) fn count_votes(
         &mut self,
         present: &Present,
         membership: usize,
@@ -42,7 +42,7 @@ impl Ballot {
         with_qdevice: bool,
     ) -> Vote {
         let Some(together) = present.memberships.get(membership) else {
-            return unknown("there is no such membership");
+            return unknown_vote("there is no such membership");
         };
 
         let asked = if together.is_uniform {
@@ -58,9 +58,9 @@ impl Ballot {
         let is_as_now =
             *members == together.members && with_qdevice != together.with_qdevice.is_empty();
         let vote = if is_as_now {
-            as_it_is(together)
+            current_vote(together)
         } else {
-            simulate(present, together, &asked, with_qdevice)
+            simulate_vote(present, together, &asked, with_qdevice)
         };
         if self.kept.len() < MAX_KEPT {
             self.kept.insert(key, vote.clone());
@@ -69,7 +69,7 @@ impl Ballot {
     }
 }
 
-fn unknown(why: &str) -> Vote {
+fn unknown_vote(why: &str) -> Vote {
     Vote {
         votes: 0,
         expected: 0,
@@ -80,7 +80,8 @@ fn unknown(why: &str) -> Vote {
     }
 }
 
-fn as_it_is(together: &Membership) -> Vote {
+/// Returns the votes and the quorum state that a membership has now, without simulating anything.
+fn current_vote(together: &Membership) -> Vote {
     let Membership {
         votes,
         expected,
@@ -111,7 +112,8 @@ fn as_it_is(together: &Membership) -> Vote {
     }
 }
 
-fn simulate(
+/// Runs the quorum model for the case that only `members` remain of the membership `together`.
+fn simulate_vote(
     present: &Present,
     together: &Membership,
     members: &NodeMask,
@@ -119,7 +121,7 @@ fn simulate(
 ) -> Vote {
     let voters = match &together.voters {
         Ok(voters) => voters.clone(),
-        Err(why) => return unknown(why),
+        Err(why) => return unknown_vote(why),
     };
 
     let device = if with_qdevice {
@@ -138,7 +140,7 @@ fn simulate(
         .ok()
         .and_then(|after| after.partitions().into_iter().next());
     let Some(outlook) = outlook else {
-        return unknown("this case cannot be simulated");
+        return unknown_vote("this case cannot be simulated");
     };
 
     let partition = &outlook.partition;

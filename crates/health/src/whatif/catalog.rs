@@ -63,7 +63,7 @@ impl Catalog {
         for link in &present.links {
             catalog.add(Element::Network(link.link), "");
         }
-        catalog.add_paths(topology, |purpose| {
+        catalog.add_path_parts(topology, |purpose| {
             !matches!(purpose, Purpose::Guests { vlan: Some(_), .. })
         });
 
@@ -84,7 +84,7 @@ impl Catalog {
         for (place, name) in present.names.iter().enumerate() {
             catalog.add(Element::Node(name.clone()), "").place = Some(place);
         }
-        catalog.add_paths(topology, |_| true);
+        catalog.add_path_parts(topology, |_| true);
         for node in cluster.fresh(now) {
             let links = node.links().into_iter().flatten();
             for link in links.filter(|link| !is_guest_interface(link.name.as_str())) {
@@ -97,6 +97,7 @@ impl Catalog {
         catalog
     }
 
+    /// Returns the item for this part, and adds it first if it is new.
     fn add(&mut self, part: Element, label: &str) -> &mut Item {
         let id = *self.index.entry(part.clone()).or_insert(self.items.len());
         if id == self.items.len() {
@@ -114,6 +115,7 @@ impl Catalog {
         &mut self.items[id]
     }
 
+    /// Adds the nodes' storages that `counts` accepts.
     fn add_storages(&mut self, cluster: &Cluster, now: Now, counts: fn(&StorageConfig) -> bool) {
         for node in cluster.fresh(now) {
             let storages = node
@@ -127,7 +129,9 @@ impl Catalog {
         }
     }
 
-    fn add_paths(&mut self, topology: &Topology, counts: impl Fn(&Purpose) -> bool) {
+    /// Adds the interfaces, VLANs and unknown switches on the paths of the needs that `counts`
+    /// accepts.
+    fn add_path_parts(&mut self, topology: &Topology, counts: impl Fn(&Purpose) -> bool) {
         for (name, node) in topology.graph.current() {
             let needs = node.needs.iter().filter(|need| counts(&need.purpose));
             for stack in needs.flat_map(|need| &need.paths).map(|path| &path.stack) {
@@ -181,6 +185,7 @@ impl Catalog {
         None
     }
 
+    /// Translates failed items into the nodes, ports, VLANs and servers that fail in the graph.
     pub(crate) fn failures(
         &self,
         topology: &Topology,
@@ -217,7 +222,7 @@ impl Catalog {
         failures.is_outside =
             !(switches.is_empty() && failures.vlans.is_empty() && failures.splits.is_empty());
         for ((node, port), switch) in topology.ports.iter().filter(|_| !switches.is_empty()) {
-            if let Some(failure) = failure_behind(switch, &switches) {
+            if let Some(failure) = port_failure(switch, &switches) {
                 failures.fail(node, port, failure);
             }
         }
@@ -240,8 +245,8 @@ fn ports_of(topology: &Topology, id: &str) -> BTreeSet<PortId> {
         .unwrap_or_default()
 }
 
-/// Returns how a port fails with these switches.
-fn failure_behind(switch: &SwitchOf, failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
+/// Returns how a port that is plugged into `switch` is affected by the `failed` switches.
+fn port_failure(switch: &SwitchOf, failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
     match switch {
         SwitchOf::None => None,
         SwitchOf::Known(id) => failure_of_switch(id, failed),
@@ -249,7 +254,7 @@ fn failure_behind(switch: &SwitchOf, failed: &[(&Element, PortFailure)]) -> Opti
             failed,
             |part| matches!(part, Element::LacpSystem(system) if *system == id.0),
         )
-        .or_else(|| failure_behind_unknown(failed)),
+        .or_else(|| unknown_switch_failure(failed)),
         SwitchOf::OneOf(ids) => {
             // The port fails for certain only if all of these switches do.
             let mut failures = ids.iter().map(|id| failure_of_switch(id, failed));
@@ -260,7 +265,7 @@ fn failure_behind(switch: &SwitchOf, failed: &[(&Element, PortFailure)]) -> Opti
                     .then_some(PortFailure::Possible),
             }
         }
-        SwitchOf::Unknown => failure_behind_unknown(failed),
+        SwitchOf::Unknown => unknown_switch_failure(failed),
     }
 }
 
@@ -271,8 +276,8 @@ fn failure_of_switch(id: &SwitchId, failed: &[(&Element, PortFailure)]) -> Optio
     )
 }
 
-/// A port whose switch is unknown can be plugged into any switch that fails.
-fn failure_behind_unknown(failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
+/// Returns how a port with an unknown switch is affected: it may be plugged into any that fails.
+fn unknown_switch_failure(failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
     let has_switch = failed
         .iter()
         .any(|(part, _)| matches!(part, Element::Switch(_)));

@@ -74,6 +74,7 @@ impl NeedLoss {
         }
     }
 
+    /// Records that this node loses the need too, with its guests and its failed servers.
     pub(super) fn add(&mut self, node: &NodeName, need: &Need, failed_servers: &BTreeSet<IpAddr>) {
         self.is_vital |= need.is_vital();
         self.has_job |= need.has_job;
@@ -90,7 +91,7 @@ impl NeedLoss {
 
 impl Impact {
     /// Returns whether no corosync connection is down or possibly down.
-    pub(crate) fn is_nothing(&self) -> bool {
+    pub(crate) fn leaves_corosync_intact(&self) -> bool {
         let mut masks = self.down.iter().chain(&self.unknown);
         self.cuts.is_empty() && masks.all(NodeMask::is_empty)
     }
@@ -112,7 +113,9 @@ impl Impact {
         (certain, possible)
     }
 
-    fn mark(&mut self, link: Option<usize>, place: usize, state: PathState) {
+    /// Records the state of a node's path on the corosync link at this index, or to the qdevice if
+    /// `link` is `None`. `Up` means that it has lost redundancy.
+    fn record_state(&mut self, link: Option<usize>, place: usize, state: PathState) {
         let mask = match (state, link) {
             (PathState::Up, _) => Some(&mut self.thinner),
             (PathState::Down, Some(link)) => self.down.get_mut(link),
@@ -139,6 +142,8 @@ impl WhatIf {
         failures
     }
 
+    /// Evaluates the failed parts in the graph, and sorts the effects into those on corosync, on
+    /// the qdevice and on other needs.
     pub(super) fn impact(&self, failed: &[(ItemId, FailureMode)]) -> Impact {
         let failures = self.failures(failed);
         let mut impact = self.impact_on_untraced(&failures);
@@ -162,10 +167,10 @@ impl WhatIf {
                         .iter()
                         .position(|known| known.link == link)
                     {
-                        self.add_corosync(&mut impact, index, place, &effect);
+                        self.add_corosync_effect(&mut impact, index, place, &effect);
                     }
                 }
-                Purpose::Qdevice => impact.mark(None, place, doubting_defects(&effect)),
+                Purpose::Qdevice => impact.record_state(None, place, state_or_unknown(&effect)),
                 _ => match state_after(&effect) {
                     Some(PathState::Up) => impact.thinner.set(place),
                     Some(state) => add_loss(&mut losses, &effect, state, &failures),
@@ -235,21 +240,29 @@ impl WhatIf {
             for (index, link) in self.present.links.iter().enumerate() {
                 let purpose = Purpose::Corosync(link.link);
                 if failures.networks.contains(&link.link) {
-                    impact.mark(Some(index), place, PathState::Down);
+                    impact.record_state(Some(index), place, PathState::Down);
                 } else if failures.is_outside && graph.need(name, &purpose).is_none() {
-                    impact.mark(Some(index), place, PathState::Unknown);
+                    impact.record_state(Some(index), place, PathState::Unknown);
                 }
             }
             if graph.need(name, &Purpose::Qdevice).is_none() {
-                impact.mark(None, place, PathState::Unknown);
+                impact.record_state(None, place, PathState::Unknown);
             }
         }
         impact
     }
 
-    fn add_corosync(&self, impact: &mut Impact, link: usize, from: usize, effect: &Effect<'_>) {
+    /// Records an effect on one corosync link of the node at index `from`, and the peers that it
+    /// loses.
+    fn add_corosync_effect(
+        &self,
+        impact: &mut Impact,
+        link: usize,
+        from: usize,
+        effect: &Effect<'_>,
+    ) {
         if !impact.down.get(link).is_some_and(|down| down.has(from)) {
-            impact.mark(Some(link), from, doubting_defects(effect));
+            impact.record_state(Some(link), from, state_or_unknown(effect));
         }
 
         for peer in &effect.lost_peers {
@@ -265,9 +278,9 @@ impl WhatIf {
     }
 }
 
-/// Corosync itself says whether it is connected. If it is, although the graph finds no address or
-/// no route, the graph does not know the path.
-fn doubting_defects(effect: &Effect<'_>) -> PathState {
+/// Returns the need's state after the failures, or unknown if the graph finds no address or route
+/// for it. Corosync can be connected all the same, over a path that the graph does not know.
+fn state_or_unknown(effect: &Effect<'_>) -> PathState {
     let has_ports = effect
         .need
         .paths
@@ -294,6 +307,7 @@ fn state_after(effect: &Effect<'_>) -> Option<PathState> {
 
 type LossKey<'a> = (&'a Purpose, PathState, bool, bool);
 
+/// Adds an effect to the loss with the same purpose and state, which it creates if there is none.
 fn add_loss<'a>(
     losses: &mut BTreeMap<LossKey<'a>, NeedLoss>,
     effect: &Effect<'a>,

@@ -51,6 +51,7 @@ impl NodeMask {
         self.0 == [0; 4]
     }
 
+    /// Whether every node of `other` is in this set.
     pub(crate) fn holds(&self, other: &Self) -> bool {
         other.minus(self).is_empty()
     }

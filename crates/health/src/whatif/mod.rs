@@ -95,7 +95,7 @@ impl WhatIf {
                 let link = present.links.get(index);
                 let need = link.and_then(|link| graph.need(name, &Purpose::Corosync(link.link)));
                 if need.is_some_and(|need| graph.state(name, need) == PathState::Down) {
-                    present.doubt(place, index);
+                    present.mark_link_unknown(place, index);
                 }
             }
         }
@@ -149,6 +149,7 @@ impl WhatIf {
         })
     }
 
+    /// Looks up the parts that a hypothesis names, each once. Fails if one does not exist.
     pub fn failed(
         &mut self,
         hypothesis: &Hypothesis,
@@ -156,7 +157,7 @@ impl WhatIf {
         let mut failed = Vec::new();
         for failure in &hypothesis.failures {
             let found = self.catalog.find(&failure.part);
-            let id = found.ok_or_else(|| self.no_such(&failure.part))?;
+            let id = found.ok_or_else(|| self.unknown_part_error(&failure.part))?;
             if !failed.contains(&(id, failure.mode)) {
                 failed.push((id, failure.mode));
             }
@@ -164,14 +165,15 @@ impl WhatIf {
         Ok(failed)
     }
 
-    fn no_such(&self, asked: &Element) -> UnknownName {
+    /// Builds the error for a part that does not exist, with the names of the parts of its kind.
+    fn unknown_part_error(&self, asked: &Element) -> UnknownName {
         let (kind, name) = kind_and_name(asked);
         if let Element::SwitchLink(first, second) = asked {
             return match [first, second]
                 .into_iter()
                 .find(|name| !self.has_switch(name))
             {
-                Some(unknown) => self.no_such(&Element::Switch(unknown.clone())),
+                Some(unknown) => self.unknown_part_error(&Element::Switch(unknown.clone())),
                 None => UnknownName::unfit(kind, &name, "name two different switches"),
             };
         }
@@ -193,6 +195,7 @@ impl WhatIf {
         switches.any(|(id, switch)| id.0 == id_or_label || switch.label == id_or_label)
     }
 
+    /// Returns the name of the node at this index.
     fn name(&self, place: usize) -> Option<&NodeName> {
         self.present.names.get(place)
     }

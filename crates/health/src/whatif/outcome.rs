@@ -101,8 +101,9 @@ pub struct Outcome {
 }
 
 impl Partition {
-    /// A quorate partition counts without its nodes, so that the losses of different nodes are alike.
-    fn effect(&self) -> impl PartialEq + '_ {
+    /// Returns the values by which two outcomes compare this partition. A quorate one counts
+    /// without its nodes, so that the losses of different nodes are alike.
+    fn comparison_key(&self) -> impl PartialEq + '_ {
         let nodes = (self.quorate != Certainty::Yes).then_some(&self.nodes);
         (self.quorate, self.votes, self.needed, nodes)
     }
@@ -121,11 +122,11 @@ impl Outcome {
 
     /// Whether both do the same to networks, storage, quorum and fencing.
     pub fn has_same_effect(&self, other: &Self) -> bool {
-        let partitions = self.partitions.iter().map(Partition::effect);
+        let partitions = self.partitions.iter().map(Partition::comparison_key);
         self.networks == other.networks
             && self.needs == other.needs
             && self.fencing == other.fencing
-            && partitions.eq(other.partitions.iter().map(Partition::effect))
+            && partitions.eq(other.partitions.iter().map(Partition::comparison_key))
     }
 
     /// Whether some part of the cluster is quorate.
@@ -136,6 +137,7 @@ impl Outcome {
 }
 
 impl WhatIf {
+    /// Turns a simulation's raw result into an outcome with node names and sentences.
     pub(super) fn outcome(&self, result: &PlayResult) -> Outcome {
         let mut failures = Vec::new();
         for &(id, mode) in &result.failed {
@@ -149,22 +151,22 @@ impl WhatIf {
             consequences: self.consequences(result),
             rank: result.rank,
             worst: result.worst,
-            partitions: self.partitions(result),
+            partitions: self.named_partitions(result),
             gone: self.names(&result.removed),
-            networks: self.networks(result),
+            networks: self.network_losses(result),
             needs: result.affected.needs.clone(),
             unplaced: None,
             not_checked: self.not_checked(Some(result)),
             fencing: self.fencing(result),
             reforming: self.reforming(result),
             trace: Vec::new(),
-            unknown: self.unknowns(result),
+            unknown: self.missing_information(result),
         };
-        outcome.trace = self.trace(result, &outcome);
+        outcome.trace = self.explanation(result, &outcome);
         outcome
     }
 
-    fn partitions(&self, result: &PlayResult) -> Vec<Partition> {
+    fn named_partitions(&self, result: &PlayResult) -> Vec<Partition> {
         result
             .partitions
             .iter()
@@ -174,16 +176,17 @@ impl WhatIf {
                 expected: raw.vote.expected,
                 needed: raw.vote.needed,
                 quorate: raw.vote.quorate,
-                reason: self.reason(raw),
+                reason: self.quorum_reason(raw),
             })
             .collect()
     }
 
-    pub(super) fn networks(&self, result: &PlayResult) -> Vec<NetworkLoss> {
+    /// Returns each corosync link with the nodes that lose it, or might.
+    pub(super) fn network_losses(&self, result: &PlayResult) -> Vec<NetworkLoss> {
         let mut losses = Vec::new();
         for (index, reachability) in self.present.links.iter().enumerate() {
-            let nodes = self.names(&self.losing(result, index, false));
-            let perhaps = self.names(&self.losing(result, index, true));
+            let nodes = self.names(&self.nodes_losing_link(result, index, false));
+            let perhaps = self.names(&self.nodes_losing_link(result, index, true));
             if !nodes.is_empty() || !perhaps.is_empty() {
                 losses.push(NetworkLoss {
                     link: reachability.link,
@@ -196,7 +199,12 @@ impl WhatIf {
     }
 
     /// Returns the surviving nodes that lose the link at `index`, or with `perhaps`, might lose it.
-    pub(super) fn losing(&self, result: &PlayResult, index: usize, perhaps: bool) -> NodeMask {
+    pub(super) fn nodes_losing_link(
+        &self,
+        result: &PlayResult,
+        index: usize,
+        perhaps: bool,
+    ) -> NodeMask {
         let affected = &result.affected;
         let masks = if perhaps {
             &affected.unknown
@@ -214,6 +222,8 @@ impl WhatIf {
         )
     }
 
+    /// Returns the nodes that their HA watchdog resets, or might, because they lose quorum or
+    /// regroup too slowly.
     pub(super) fn fencing(&self, result: &PlayResult) -> Vec<Fencing> {
         let slow = self
             .reforming(result)

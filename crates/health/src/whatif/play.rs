@@ -58,6 +58,7 @@ enum DeviceVote {
 }
 
 impl WhatIf {
+    /// Computes the partitions that remain after these failures, their quorum, and the severity.
     pub(crate) fn simulate_failures(&mut self, failed: &[(ItemId, FailureMode)]) -> PlayResult {
         let mut removed = NodeMask::default();
         for (id, _) in failed {
@@ -125,15 +126,17 @@ impl WhatIf {
         };
 
         match group {
-            ReachableGroup::Whole(nodes) => add(*nodes, self.vote(membership, nodes, device)),
+            ReachableGroup::Whole(nodes) => {
+                add(*nodes, self.vote_of_group(membership, nodes, device))
+            }
             ReachableGroup::Around { core, perhaps } => {
                 let reason = UnknownReason::WhoReachesWhom;
-                let (vote, doubt) = self.vote(membership, core, device);
-                let (with_all, _) = self.vote(membership, &core.or(perhaps), device);
+                let (vote, doubt) = self.vote_of_group(membership, core, device);
+                let (with_all, _) = self.vote_of_group(membership, &core.or(perhaps), device);
                 if vote.quorate == with_all.quorate {
                     add(*core, (vote, doubt));
                 } else {
-                    add(*core, (unknown(vote), Some(reason)));
+                    add(*core, (with_unknown_quorum(vote), Some(reason)));
                 }
                 add(*perhaps, self.vote_of_subset(with_all, reason));
             }
@@ -146,7 +149,7 @@ impl WhatIf {
                     DeviceVote::DoesNot => DeviceVote::DoesNot,
                     DeviceVote::Votes | DeviceVote::Perhaps => DeviceVote::Votes,
                 };
-                let (vote, _) = self.vote(membership, nodes, at_best);
+                let (vote, _) = self.vote_of_group(membership, nodes, at_best);
                 add(*nodes, self.vote_of_subset(vote, reason));
             }
         }
@@ -158,16 +161,21 @@ impl WhatIf {
         if whole.quorate == Certainty::No && self.present.config.auto_tie_breaker.is_none() {
             return (whole, None);
         }
-        (unknown(whole), Some(reason))
+        (with_unknown_quorum(whole), Some(reason))
     }
 
-    fn vote(
+    /// Counts the votes of these nodes. Their quorum is unknown, with a reason, if it depends on an
+    /// uncertain qdevice vote.
+    fn vote_of_group(
         &mut self,
         membership: usize,
         nodes: &NodeMask,
         device: DeviceVote,
     ) -> (Vote, Option<UnknownReason>) {
-        let mut ask = |with| self.ballot.ask(&self.present, membership, nodes, with);
+        let mut ask = |with| {
+            self.ballot
+                .count_votes(&self.present, membership, nodes, with)
+        };
         match device {
             DeviceVote::Votes => (ask(true), None),
             DeviceVote::DoesNot => (ask(false), None),
@@ -176,12 +184,13 @@ impl WhatIf {
                 if with.quorate == without.quorate {
                     (without, None)
                 } else {
-                    (unknown(without), Some(UnknownReason::Qdevice))
+                    (with_unknown_quorum(without), Some(UnknownReason::Qdevice))
                 }
             }
         }
     }
 
+    /// Decides whether the qdevice votes for the group `nodes` after the failures.
     fn qdevice_vote(
         &self,
         membership: usize,
@@ -334,6 +343,7 @@ impl WhatIf {
         (rank, worst.max(rank))
     }
 
+    /// Whether a surviving node loses, or might lose, any path, peer or the qdevice's vote.
     fn loses_redundancy(&self, result: &PlayResult) -> bool {
         let affected = &result.affected;
         if !affected.cuts.is_empty() || !affected.needs.is_empty() {
@@ -356,6 +366,7 @@ impl WhatIf {
         })
     }
 
+    /// Whether any of these nodes has an HA watchdog that is armed, or might be.
     pub(super) fn may_fence(&self, nodes: &NodeMask) -> bool {
         nodes
             .iter()
@@ -363,7 +374,7 @@ impl WhatIf {
     }
 }
 
-fn unknown(vote: Vote) -> Vote {
+fn with_unknown_quorum(vote: Vote) -> Vote {
     let quorate = Certainty::Unknown;
     Vote { quorate, ..vote }
 }

@@ -109,6 +109,8 @@ pub(crate) struct Present {
 }
 
 impl Present {
+    /// Reads the quorum rules, the memberships, the link states and the watchdogs from the
+    /// reporting nodes.
     pub(crate) fn from_cluster(cluster: &Cluster, now: Now) -> Result<Self, NotKnown> {
         let fresh_nodes: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
         witness::nodelist(&fresh_nodes).ok_or(NotKnown::NoConfiguration)?;
@@ -125,12 +127,15 @@ impl Present {
         let mut present = Self {
             memberships: Vec::new(),
             links: Vec::new(),
-            armed: names.iter().map(|name| armed(&quorate, name)).collect(),
+            armed: names
+                .iter()
+                .map(|name| watchdog_state(&quorate, name))
+                .collect(),
             token_ms: fresh_nodes
                 .iter()
                 .filter_map(|fresh| fresh.cmap()?.count("runtime.config.totem.token"))
                 .min(),
-            reforming_ms: fresh_nodes.iter().filter_map(reforming).max(),
+            reforming_ms: fresh_nodes.iter().filter_map(membership_reform_ms).max(),
             config,
             ids,
             names,
@@ -147,11 +152,13 @@ impl Present {
         Ok(present)
     }
 
+    /// Returns the node's index, in the order of node ids.
     pub(crate) fn place(&self, name: &NodeName) -> Option<usize> {
         self.names.iter().position(|known| known == name)
     }
 
-    fn place_of(&self, id: u32) -> Option<usize> {
+    /// Returns the index of the node with this corosync id.
+    fn place_of_id(&self, id: u32) -> Option<usize> {
         self.ids.iter().position(|known| known.get() == id)
     }
 
@@ -169,6 +176,8 @@ impl Present {
             .any(|membership| membership.members.has(place))
     }
 
+    /// Groups the nodes' corosync reports into memberships. Reports with a common member are
+    /// merged.
     fn read_memberships(&mut self, nodes: &[FreshNode<'_>]) {
         let mut groups: Vec<(NodeMask, Vec<&Corosync>, bool)> = Vec::new();
         for node in nodes {
@@ -177,7 +186,7 @@ impl Present {
             };
             let rows = corosync.members.iter().flatten();
             let mut members =
-                NodeMask::from_places(rows.filter_map(|row| self.place_of(row.node_id)));
+                NodeMask::from_places(rows.filter_map(|row| self.place_of_id(row.node_id)));
             let is_in = self
                 .place(node.name())
                 .is_some_and(|place| members.has(place));
@@ -202,13 +211,13 @@ impl Present {
 
         groups.sort_by_key(|(members, _, _)| members.iter().next());
         for (members, reports, agree) in groups {
-            let membership = self.membership(members, &reports, agree);
+            let membership = self.merge_reports(members, &reports, agree);
             self.memberships.push(membership);
         }
     }
 
     /// Combines the reports of one membership. `agree` says whether they all list the same members.
-    fn membership(&self, members: NodeMask, reports: &[&Corosync], agree: bool) -> Membership {
+    fn merge_reports(&self, members: NodeMask, reports: &[&Corosync], agree: bool) -> Membership {
         let mut votes = BTreeMap::new();
         let mut with_qdevice = NodeMask::default();
         for place in members.iter() {
@@ -233,19 +242,19 @@ impl Present {
             && (with_qdevice.is_empty() || with_qdevice == members)
             && self.config.auto_tie_breaker.is_none();
 
-        let numbers = unanimous(reports, |report| report.expected_votes)
-            .zip(unanimous(reports, |report| report.quorum));
+        let numbers = unanimous_value(reports, |report| report.expected_votes)
+            .zip(unanimous_value(reports, |report| report.quorum));
         let (expected, needed) = numbers.unwrap_or_default();
 
         // One node must not add a vote, such as the qdevice's, that is not in the total.
-        let counted = unanimous(reports, |report| report.total_votes);
+        let counted = unanimous_value(reports, |report| report.total_votes);
         let is_inflated = counted.is_some_and(|counted| total > counted);
         let is_consistent = agree && numbers.is_some() && !is_inflated;
-        let quorate = unanimous(reports, |report| report.quorate).filter(|_| is_consistent);
+        let quorate = unanimous_value(reports, |report| report.quorate).filter(|_| is_consistent);
 
         let voters = match quorate {
             None => Err("its nodes disagree about members and votes".to_owned()),
-            Some(quorate) => self.resume(&ObservedMembership {
+            Some(quorate) => self.quorum_model(&ObservedMembership {
                 votes,
                 expected,
                 needed,
@@ -277,7 +286,9 @@ impl Present {
         reported.or(configured).unwrap_or(1)
     }
 
-    fn resume(&self, seen: &ObservedMembership) -> Result<Voters, String> {
+    /// Sets up the quorum model for an observed membership. Fails if the model does not reproduce
+    /// it.
+    fn quorum_model(&self, seen: &ObservedMembership) -> Result<Voters, String> {
         let voters = Voters::resume(self.config.clone(), seen);
         if voters.is_reproducible() {
             return Ok(voters);
@@ -293,7 +304,7 @@ impl Present {
     ///
     /// The kernel reports a lost carrier at once, corosync only seconds later. In between the link
     /// cannot be relied on, but corosync has not yet confirmed that it is down.
-    pub(crate) fn doubt(&mut self, node: usize, link: usize) {
+    pub(crate) fn mark_link_unknown(&mut self, node: usize, link: usize) {
         let all = NodeMask::from_places(0..self.names.len());
         let own = NodeMask::from_places([node]);
         let Some(link) = self.links.get_mut(link) else {
@@ -325,7 +336,9 @@ impl Present {
             for status in links.into_iter().flatten() {
                 let connections = reports.entry(status.link).or_default();
                 for peer in status.peers.iter().flatten() {
-                    if let (Some(to), Some(is_up)) = (self.place_of(peer.node_id), peer.connected) {
+                    if let (Some(to), Some(is_up)) =
+                        (self.place_of_id(peer.node_id), peer.connected)
+                    {
                         connections.push(Connection { from, to, is_up });
                     }
                 }
@@ -350,7 +363,7 @@ fn node_name(config: &QuorumConfig, id: NodeId) -> Option<NodeName> {
 }
 
 /// Returns a value if all reports have it.
-fn unanimous<T: Copy + PartialEq>(
+fn unanimous_value<T: Copy + PartialEq>(
     reports: &[&Corosync],
     read: impl Fn(&Corosync) -> Option<T>,
 ) -> Option<T> {
@@ -379,7 +392,8 @@ fn has_qdevice(id: NodeId, reports: &[&Corosync]) -> bool {
     accounts.chain(own).min().unwrap_or(false)
 }
 
-fn reforming(fresh: &FreshNode<'_>) -> Option<u64> {
+/// Returns the sum of corosync's token and consensus timeouts on this node.
+fn membership_reform_ms(fresh: &FreshNode<'_>) -> Option<u64> {
     let cmap = fresh.cmap()?;
     let token = cmap.count("runtime.config.totem.token")?;
     let consensus = cmap.count("runtime.config.totem.consensus")?;
@@ -388,7 +402,7 @@ fn reforming(fresh: &FreshNode<'_>) -> Option<u64> {
 
 /// Returns whether the node's watchdog is armed, according to a recent LRM status on the quorate
 /// nodes. One report that it is armed is enough.
-fn armed(quorate: &[&FreshNode<'_>], node: &NodeName) -> Armed {
+fn watchdog_state(quorate: &[&FreshNode<'_>], node: &NodeName) -> Armed {
     // HA's files are cluster-wide, so the others can also speak for a node whose agent is silent.
     let has_no_ha =
         |fresh: &&FreshNode<'_>| matches!(fresh.fact(Family::Ha), Some(Fact::Ha(Reading::Absent)));
@@ -399,7 +413,9 @@ fn armed(quorate: &[&FreshNode<'_>], node: &NodeName) -> Armed {
     let reports = quorate
         .iter()
         .filter_map(|fresh| match fresh.fact(Family::Ha)? {
-            Fact::Ha(Reading::Known { value, at, .. }) if is_recent(value, node, *at) => {
+            Fact::Ha(Reading::Known { value, at, .. })
+                if has_recent_lrm_status(value, node, *at) =>
+            {
                 Some(value.armed(node))
             }
             // No HA manager on the node itself.
@@ -409,7 +425,7 @@ fn armed(quorate: &[&FreshNode<'_>], node: &NodeName) -> Armed {
     witness::armed(reports)
 }
 
-fn is_recent(ha: &Ha, node: &NodeName, read_at: Timestamp) -> bool {
+fn has_recent_lrm_status(ha: &Ha, node: &NodeName, read_at: Timestamp) -> bool {
     let written = ha.lrm.get(node).and_then(|lrm| lrm.timestamp);
     written.is_some_and(|written| read_at.as_second() - written.as_second() <= LRM_IS_OLD_S)
 }

@@ -52,7 +52,7 @@ impl WhatIf {
 
     /// Counts the ports below corosync addresses whose switch is unknown.
     pub(crate) fn unknown_ports(&self) -> usize {
-        self.unplaced_ports(|purpose| matches!(purpose, Purpose::Corosync(_)))
+        self.ports_with_unknown_switch(|purpose| matches!(purpose, Purpose::Corosync(_)))
             .len()
     }
 

@@ -29,7 +29,7 @@ pub(crate) fn groups(
     impact: &Impact,
 ) -> Vec<ReachableGroup> {
     let alive = together.members.minus(removed);
-    if impact.is_nothing() {
+    if impact.leaves_corosync_intact() {
         let left = (!alive.is_empty()).then_some(ReachableGroup::Whole(alive));
         return left.into_iter().collect();
     }
@@ -40,7 +40,7 @@ pub(crate) fn groups(
     while let Some(seed) = left.iter().next() {
         let component = rows.component(seed, &alive);
         left = left.minus(&component);
-        groups.push(rows.classify(component, links, impact));
+        groups.push(rows.classify_component(component, links, impact));
     }
     groups
 }
@@ -53,6 +53,7 @@ struct Rows {
 }
 
 impl Rows {
+    /// Computes, for each `alive` node, the nodes that it reaches after the failures.
     fn new(alive: &NodeMask, links: &[Reachability], impact: &Impact) -> Self {
         let count = alive.iter().last().map_or(0, |last| last + 1);
         let mut certain = vec![NodeMask::default(); count];
@@ -80,7 +81,9 @@ impl Rows {
         component
     }
 
-    fn classify(
+    /// Classifies connected nodes by how well they reach each other: all do, some certainly do not,
+    /// a core certainly does, or it is unknown.
+    fn classify_component(
         &self,
         component: NodeMask,
         links: &[Reachability],
@@ -202,7 +205,7 @@ fn can_join(
     true
 }
 
-/// Returns an empty mask if the index is out of range.
+/// Returns the mask at `index`, or an empty one if the index is out of range.
 fn mask_at(masks: &[NodeMask], index: usize) -> NodeMask {
     masks.get(index).copied().unwrap_or_default()
 }

@@ -44,10 +44,10 @@ impl WhatIf {
     /// Describes each consequence in a clause: `all eight nodes lose corosync link 0`,
     /// `quorum is kept: 8 of 8 votes, 5 needed`.
     pub(super) fn consequences(&self, result: &PlayResult) -> Vec<String> {
-        let mut clauses = self.losses(result);
-        clauses.extend(self.cuts(result));
-        clauses.extend(self.quorum(result));
-        clauses.extend(self.resets(result));
+        let mut clauses = self.loss_clauses(result);
+        clauses.extend(self.lost_peer_clauses(result));
+        clauses.extend(self.quorum_clauses(result));
+        clauses.extend(self.fencing_clauses(result));
         clauses.retain(|clause| !clause.is_empty());
         clauses
     }
@@ -71,7 +71,7 @@ impl WhatIf {
         let mut clauses = Vec::new();
         for &(id, mode) in &result.failed {
             if let Some(item) = self.catalog.items.get(id) {
-                clauses.push(what_fails(&item.part, &item.label, mode));
+                clauses.push(failure_clause(&item.part, &item.label, mode));
             }
         }
         clauses.join(" and ")
@@ -79,11 +79,11 @@ impl WhatIf {
 
     /// Describes what nodes lose, with one clause for each set of nodes:
     /// `pve-03 loses corosync link 0 and storage nas (affects VM 103 "db")`.
-    fn losses(&self, result: &PlayResult) -> Vec<String> {
+    fn loss_clauses(&self, result: &PlayResult) -> Vec<String> {
         let mut losses = self.lost_needs(result);
         for (index, state) in self.present.links.iter().enumerate() {
             for is_certain in [true, false] {
-                let nodes = self.losing(result, index, !is_certain);
+                let nodes = self.nodes_losing_link(result, index, !is_certain);
                 let same = losses
                     .iter_mut()
                     .find(|loss| loss.nodes == nodes && loss.is_certain == is_certain);
@@ -127,6 +127,7 @@ impl WhatIf {
         losses
     }
 
+    /// Describes one loss: `pve-03 loses corosync link 0 and storage nas`.
     fn loss_clause(&self, loss: &Loss) -> String {
         let verb = match (loss.is_certain, loss.nodes.len()) {
             (false, _) => "might lose",
@@ -141,7 +142,11 @@ impl WhatIf {
             links => what.push(format!("corosync links {}", enumerated(links))),
         }
         what.extend(loss.needs.iter().cloned());
-        format!("{} {verb} {}", self.who(&loss.nodes), enumerated(what))
+        format!(
+            "{} {verb} {}",
+            self.name_nodes(&loss.nodes),
+            enumerated(what)
+        )
     }
 
     /// Names the first few guests of a group, and counts the rest.
@@ -163,7 +168,7 @@ impl WhatIf {
     }
 
     /// Describes the nodes that lose each other on a corosync link that both still have.
-    fn cuts(&self, result: &PlayResult) -> Vec<String> {
+    fn lost_peer_clauses(&self, result: &PlayResult) -> Vec<String> {
         let mut clauses = Vec::new();
         for (index, state) in self.present.links.iter().enumerate() {
             let cuts = || result.affected.cuts.iter().filter(|cut| cut.link == index);
@@ -177,7 +182,7 @@ impl WhatIf {
                 continue;
             }
 
-            let (who, link) = (self.who(&nodes), state.link);
+            let (who, link) = (self.name_nodes(&nodes), state.link);
             match nodes.len() {
                 2 => clauses.push(format!("{who} {verb} each other on corosync link {link}")),
                 _ => clauses.push(format!(
@@ -188,26 +193,30 @@ impl WhatIf {
         clauses
     }
 
-    fn quorum(&self, result: &PlayResult) -> Vec<String> {
+    /// Describes whether quorum is kept, uncertain or lost, and which nodes are cut off.
+    fn quorum_clauses(&self, result: &PlayResult) -> Vec<String> {
         if let Some(kept) = partition_with_quorum(result, Certainty::Yes) {
             let verb = if result.failed.is_empty() {
                 "is OK"
             } else {
                 "is kept"
             };
-            let mut clauses = vec![format!("quorum {verb}: {}", numbers(kept))];
-            clauses.extend(self.minorities(result));
+            let mut clauses = vec![format!("quorum {verb}: {}", votes_clause(kept))];
+            clauses.extend(self.minority_clauses(result));
             return clauses;
         }
 
         match partition_with_quorum(result, Certainty::Unknown) {
-            Some(doubtful) => vec![format!("quorum is uncertain: {}", self.reason(doubtful))],
-            None => vec![no_quorum(result)],
+            Some(doubtful) => vec![format!(
+                "quorum is uncertain: {}",
+                self.quorum_reason(doubtful)
+            )],
+            None => vec![no_quorum_clause(result)],
         }
     }
 
     /// Describes the partitions beside the quorate one. Those with the same fate share a clause.
-    fn minorities(&self, result: &PlayResult) -> Vec<String> {
+    fn minority_clauses(&self, result: &PlayResult) -> Vec<String> {
         let mut cut_off: Vec<(String, NodeMask, usize)> = Vec::new();
         let mut doubtful = NodeMask::default();
         for partition in &result.partitions {
@@ -215,7 +224,7 @@ impl WhatIf {
                 Certainty::Yes => {}
                 Certainty::Unknown => doubtful = doubtful.or(&partition.nodes),
                 Certainty::No => {
-                    let votes = numbers(partition);
+                    let votes = votes_clause(partition);
                     match cut_off.iter_mut().find(|(other, ..)| *other == votes) {
                         Some((_, nodes, parts)) => {
                             *nodes = nodes.or(&partition.nodes);
@@ -229,7 +238,7 @@ impl WhatIf {
 
         let mut clauses = Vec::new();
         for (votes, nodes, parts) in cut_off {
-            let who = self.who(&nodes);
+            let who = self.name_nodes(&nodes);
             let verb = if nodes.len() == 1 { "is" } else { "are" };
             let each = if parts == 1 { "" } else { "each part has " };
             clauses.push(format!(
@@ -237,7 +246,7 @@ impl WhatIf {
             ));
         }
         if !doubtful.is_empty() {
-            clauses.push(format!("{} might lose quorum", self.who(&doubtful)));
+            clauses.push(format!("{} might lose quorum", self.name_nodes(&doubtful)));
         }
         clauses
     }
@@ -266,7 +275,9 @@ impl WhatIf {
         effects
     }
 
-    fn resets(&self, result: &PlayResult) -> Vec<String> {
+    /// Describes the nodes that HA resets or might reset, and those that keep running without
+    /// quorum.
+    fn fencing_clauses(&self, result: &PlayResult) -> Vec<String> {
         let WatchdogEffects {
             sure,
             doubtful,
@@ -285,7 +296,7 @@ impl WhatIf {
             } else {
                 ("reset", "themselves")
             };
-            clauses.push(format!("{} {verb} {whom} {soon}", self.who(&sure)));
+            clauses.push(format!("{} {verb} {whom} {soon}", self.name_nodes(&sure)));
         }
         if !doubtful.is_empty() {
             let whom = if doubtful.len() == 1 {
@@ -293,7 +304,10 @@ impl WhatIf {
             } else {
                 "themselves"
             };
-            clauses.push(format!("{} might reset {whom} {soon}", self.who(&doubtful)));
+            clauses.push(format!(
+                "{} might reset {whom} {soon}",
+                self.name_nodes(&doubtful)
+            ));
         }
 
         if !unarmed.is_empty() {
@@ -304,7 +318,7 @@ impl WhatIf {
             };
             clauses.push(format!(
                 "{} will keep running with a read-only /etc/pve{why}",
-                self.who(&unarmed)
+                self.name_nodes(&unarmed)
             ));
         }
 
@@ -314,15 +328,15 @@ impl WhatIf {
         {
             clauses.push(format!(
                 "regrouping takes {}, so HA might reset {} although quorum is kept",
-                seconds(reforming.ms),
-                self.who(&if_slow)
+                format_seconds(reforming.ms),
+                self.name_nodes(&if_slow)
             ));
         }
         clauses
     }
 
     /// Names a set of nodes: `all eight nodes`, `pve-01 and pve-02`, `pve-01, pve-04..08`.
-    pub(super) fn who(&self, nodes: &NodeMask) -> String {
+    pub(super) fn name_nodes(&self, nodes: &NodeMask) -> String {
         let mut all = NodeMask::default();
         for membership in &self.present.memberships {
             all = all.or(&membership.members);
@@ -332,24 +346,24 @@ impl WhatIf {
         let many = names.len();
         match names.as_slice() {
             [] => "nobody".to_owned(),
-            _ if *nodes == all && many > 2 => format!("all {} nodes", number(many)),
+            _ if *nodes == all && many > 2 => format!("all {} nodes", number_in_words(many)),
             _ if many > MAX_NAMES => facts::name_list::listed(&names),
             _ => enumerated(names),
         }
     }
 
     /// Explains why a partition has or lacks quorum, or why that is unknown.
-    pub(super) fn reason(&self, partition: &RawPartition) -> String {
+    pub(super) fn quorum_reason(&self, partition: &RawPartition) -> String {
         match partition.doubt {
             None => partition.vote.reason.to_string(),
             Some(UnknownReason::NoClique) => format!(
                 "some connections between {} are missing, so it is unknown which of them stay together",
-                self.who(&partition.nodes)
+                self.name_nodes(&partition.nodes)
             ),
             Some(UnknownReason::WhoReachesWhom) => {
                 format!(
                     "the links that {} would keep are unknown",
-                    self.who(&partition.nodes)
+                    self.name_nodes(&partition.nodes)
                 )
             }
             Some(UnknownReason::Qdevice) => {
@@ -358,17 +372,19 @@ impl WhatIf {
         }
     }
 
-    pub(super) fn trace(&self, result: &PlayResult, outcome: &Outcome) -> Vec<String> {
+    /// Explains an outcome step by step, in complete sentences: paths, partitions, fencing and
+    /// regrouping.
+    pub(super) fn explanation(&self, result: &PlayResult, outcome: &Outcome) -> Vec<String> {
         let mut trace = Vec::new();
         for (id, mode) in &result.failed {
-            trace.extend(self.what_it_carries(*id, *mode));
+            trace.extend(self.failed_part_sentence(*id, *mode));
         }
 
         let needs = self.lost_needs(result);
         let needs = needs.iter().map(|loss| self.loss_clause(loss));
-        let paths = needs.chain(self.cuts(result));
+        let paths = needs.chain(self.lost_peer_clauses(result));
         trace.extend(paths.map(|clause| clause + "."));
-        trace.extend(self.lost_links(outcome));
+        trace.extend(self.lost_link_sentences(outcome));
 
         for partition in &result.partitions {
             let decided = match partition.vote.quorate {
@@ -383,16 +399,20 @@ impl WhatIf {
             };
             trace.push(format!(
                 "{} {be} {decided}: {}.",
-                self.who(&partition.nodes),
-                self.reason(partition)
+                self.name_nodes(&partition.nodes),
+                self.quorum_reason(partition)
             ));
         }
-        trace.extend(self.resets(result).into_iter().map(|clause| clause + "."));
+        trace.extend(
+            self.fencing_clauses(result)
+                .into_iter()
+                .map(|clause| clause + "."),
+        );
 
         if let Some(reforming) = outcome.reforming {
             let mut words = format!(
                 "Writes to /etc/pve pause for {}, until corosync has formed a new membership.",
-                seconds(reforming.ms)
+                format_seconds(reforming.ms)
             );
             if reforming.twice_outlasts_the_watchdog {
                 words.push_str(" Two losses in a row outlast the watchdog's 60 s.");
@@ -418,7 +438,7 @@ impl WhatIf {
     }
 
     /// Describes the nodes that lose a corosync link, and then those that might.
-    fn lost_links(&self, outcome: &Outcome) -> Vec<String> {
+    fn lost_link_sentences(&self, outcome: &Outcome) -> Vec<String> {
         let mut sentences = Vec::new();
         for loss in &outcome.networks {
             let places = loss
@@ -430,7 +450,7 @@ impl WhatIf {
                 let have = if mask.len() == 1 { "has" } else { "have" };
                 sentences.push(format!(
                     "{} {have} no connection left on corosync link {}.",
-                    self.who(&mask),
+                    self.name_nodes(&mask),
                     loss.link
                 ));
             }
@@ -442,14 +462,16 @@ impl WhatIf {
                     .perhaps
                     .iter()
                     .filter_map(|name| self.present.place(name));
-                let who = self.who(&NodeMask::from_places(places));
+                let who = self.name_nodes(&NodeMask::from_places(places));
                 sentences.push(format!("{who} might lose corosync link {}.", loss.link));
             }
         }
         sentences
     }
 
-    fn what_it_carries(&self, id: usize, mode: FailureMode) -> Option<String> {
+    /// Describes the ports of a failed switch, or how a bond notices a mute interface. `None` for
+    /// other parts.
+    fn failed_part_sentence(&self, id: usize, mode: FailureMode) -> Option<String> {
         let item = self.catalog.items.get(id)?;
         let Element::Switch(switch) = &item.part else {
             let waits = matches!(item.part, Element::Iface(..)) && mode == FailureMode::Mute;
@@ -475,7 +497,8 @@ impl WhatIf {
         })
     }
 
-    pub(super) fn unknowns(&self, result: &PlayResult) -> Vec<String> {
+    /// Describes the missing information that makes the result uncertain, and how to provide it.
+    pub(super) fn missing_information(&self, result: &PlayResult) -> Vec<String> {
         let is_open = partition_with_quorum(result, Certainty::Unknown).is_some();
         let is_struck = result.affected.unknown.iter().any(|mask| !mask.is_empty());
         let is_in_doubt = |purpose: &Purpose| match purpose {
@@ -498,8 +521,8 @@ impl WhatIf {
                 "Servers and routers count as being on either of the two switches.".to_owned(),
             );
         }
-        unknown.extend(self.unknown_paths(is_in_doubt, is_struck));
-        unknown.extend(self.unknown_switches(is_in_doubt));
+        unknown.extend(self.unknown_path_notes(is_in_doubt, is_struck));
+        unknown.extend(self.unknown_switch_note(is_in_doubt));
 
         if is_open
             && result
@@ -537,7 +560,11 @@ impl WhatIf {
     }
 
     /// Explains why paths cannot be followed to their ports.
-    fn unknown_paths(&self, counts: impl Fn(&Purpose) -> bool, with_corosync: bool) -> Vec<String> {
+    fn unknown_path_notes(
+        &self,
+        counts: impl Fn(&Purpose) -> bool,
+        with_corosync: bool,
+    ) -> Vec<String> {
         let mut unknown = Vec::new();
         for name in self
             .present
@@ -550,7 +577,7 @@ impl WhatIf {
             let mut needs = needs.filter(|need| counts(&need.purpose));
             if node.is_some_and(|node| node.is_current) {
                 let untraced = needs
-                    .filter(|need| !has_ports(need))
+                    .filter(|need| !has_known_ports(need))
                     .map(|need| &need.purpose);
                 let untraced = Vec::from_iter(untraced);
                 if !untraced.is_empty() {
@@ -569,8 +596,8 @@ impl WhatIf {
         unknown
     }
 
-    /// Returns the ports of these needs whose switch is unknown.
-    pub(super) fn unplaced_ports(
+    /// Returns the ports whose switch is unknown, among those of the needs that `counts` accepts.
+    pub(super) fn ports_with_unknown_switch(
         &self,
         counts: impl Fn(&Purpose) -> bool,
     ) -> BTreeSet<(&NodeName, &IfaceName)> {
@@ -650,7 +677,8 @@ impl WhatIf {
         lines
     }
 
-    /// Names the needs of guests that could depend on a failed node without a trace of it.
+    /// Names the networks and storages of guests that a failed node might provide, because their
+    /// paths are unknown.
     fn untraced_services(&self, parts: &[&Element]) -> Option<String> {
         let failed = Vec::from_iter(parts.iter().filter_map(|part| match part {
             Element::Node(name) => Some(name),
@@ -679,8 +707,10 @@ impl WhatIf {
         Some(format!("whether {nodes} provides {purposes}"))
     }
 
-    fn unknown_switches(&self, counts: impl Fn(&Purpose) -> bool) -> Option<String> {
-        let used = self.unplaced_ports(counts);
+    /// Says how many ports of the needs that `counts` accepts have an unknown switch, and how to
+    /// fix that.
+    fn unknown_switch_note(&self, counts: impl Fn(&Purpose) -> bool) -> Option<String> {
+        let used = self.ports_with_unknown_switch(counts);
         let (node, port) = used.first()?;
         let many = used.len();
         let system = used
@@ -709,7 +739,7 @@ fn partition_with_quorum(result: &PlayResult, quorate: Certainty) -> Option<&Raw
 }
 
 /// Describes a result in which no partition has quorum.
-fn no_quorum(result: &PlayResult) -> String {
+fn no_quorum_clause(result: &PlayResult) -> String {
     let partitions = &result.partitions;
     let Some(largest) = partitions
         .iter()
@@ -728,7 +758,7 @@ fn no_quorum(result: &PlayResult) -> String {
     };
 
     if partitions.len() == 1 {
-        format!("{lost}: {}", numbers(largest))
+        format!("{lost}: {}", votes_clause(largest))
     } else if partitions
         .iter()
         .all(|partition| partition.nodes.len() == 1)
@@ -738,12 +768,13 @@ fn no_quorum(result: &PlayResult) -> String {
         format!(
             "{lost}: the largest of {} parts has {}",
             partitions.len(),
-            numbers(largest)
+            votes_clause(largest)
         )
     }
 }
 
-fn what_fails(part: &Element, label: &str, mode: FailureMode) -> String {
+/// Describes one failure: `node pve-01 fails`, `switch sw-a dies`.
+fn failure_clause(part: &Element, label: &str, mode: FailureMode) -> String {
     let mute = mode == FailureMode::Mute;
     match part {
         Element::Node(node) => format!("node {node} fails"),
@@ -766,7 +797,7 @@ fn what_fails(part: &Element, label: &str, mode: FailureMode) -> String {
 }
 
 /// Formats a partition's votes, and the quorum rule that applies, as one clause.
-fn numbers(partition: &RawPartition) -> String {
+fn votes_clause(partition: &RawPartition) -> String {
     match &partition.vote.cause {
         // wait_for_all makes no difference while there are too few votes.
         Some(QuorumReason::WaitsForAll { votes, of, needed }) if votes < needed => {
@@ -777,7 +808,7 @@ fn numbers(partition: &RawPartition) -> String {
     }
 }
 
-fn number(many: usize) -> String {
+fn number_in_words(many: usize) -> String {
     const WORDS: [&str; 13] = [
         "no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine", "ten",
         "eleven", "twelve",
@@ -789,14 +820,15 @@ fn number(many: usize) -> String {
 
 fn counted(many: usize, what: &str) -> String {
     let s = if many == 1 { "" } else { "s" };
-    format!("{} {what}{s}", number(many))
+    format!("{} {what}{s}", number_in_words(many))
 }
 
-fn seconds(ms: u64) -> String {
+fn format_seconds(ms: u64) -> String {
     format!("{}.{} s", ms / 1_000, ms % 1_000 / 100)
 }
 
-fn has_ports(need: &Need) -> bool {
+/// Whether every path of the need is traced to a port, or stays inside the node.
+fn has_known_ports(need: &Need) -> bool {
     need.is_traced()
         && need
             .stacks()

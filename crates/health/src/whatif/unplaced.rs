@@ -45,6 +45,8 @@ impl fmt::Display for UnplacedServers {
 }
 
 impl WhatIf {
+    /// Returns the storages and gateways that nodes would also lose if their servers, whose switch
+    /// is unknown, are plugged into a failed switch.
     pub(crate) fn unplaced_servers(
         &self,
         failed: &[(ItemId, FailureMode)],

@@ -16,9 +16,11 @@ const MAX_STACKED: usize = 3;
 type Announcements<'a> = BTreeMap<&'a NodeName, &'a [VlanId]>;
 
 impl Health<'_> {
+    /// Returns the VLANs that a node uses and that LLDP announces to most nodes, but not to this
+    /// one.
     pub(super) fn unannounced_vlans(&self, tags: &GuestTags<'_>) -> Vec<MissingVlan> {
         let mut missing = Vec::new();
-        for (port, all) in self.announcements() {
+        for (port, all) in self.lldp_vlans_by_port() {
             let first = all.values().next();
             if all.values().all(|vlans| Some(vlans) == first) {
                 continue;
@@ -32,7 +34,8 @@ impl Health<'_> {
                 for vlan in vlans_in_use(node, port, tags) {
                     let announced = all.values().filter(|vlans| vlans.contains(&vlan)).count();
                     let nodes = all.len();
-                    if !own.contains(&vlan) && 2 * announced > nodes + self.unheard_nodes() {
+                    if !own.contains(&vlan) && 2 * announced > nodes + self.count_unreported_nodes()
+                    {
                         missing.push(MissingVlan {
                             node: node.name().clone(),
                             interface: port.clone(),
@@ -46,7 +49,8 @@ impl Health<'_> {
         missing
     }
 
-    fn announcements(&self) -> BTreeMap<&IfaceName, Announcements<'_>> {
+    /// Returns the VLANs that switches announce by LLDP, by port name and node.
+    fn lldp_vlans_by_port(&self) -> BTreeMap<&IfaceName, Announcements<'_>> {
         let mut all: BTreeMap<&IfaceName, Announcements<'_>> = BTreeMap::new();
         for node in self.enrolled() {
             for neighbour in node.seen.lldp().into_iter().flatten() {

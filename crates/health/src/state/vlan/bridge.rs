@@ -15,7 +15,7 @@ impl Health<'_> {
         for node in &self.nodes {
             for need in self.needs_of(node.name()) {
                 let defect = self.harmful_defect(need);
-                missing.extend(defect.and_then(|defect| missing_vlan(node, defect)));
+                missing.extend(defect.and_then(|defect| missing_vlan_of_defect(node, defect)));
             }
         }
         missing
@@ -28,7 +28,7 @@ impl Health<'_> {
         for (&bridge, vlans) in tags {
             let mut sides = Vec::new();
             for node in self.enrolled() {
-                let lacks = lacking(&node.seen, bridge, vlans.iter().copied());
+                let lacks = vlans_lacking_on_bridge(&node.seen, bridge, vlans.iter().copied());
                 sides.extend(lacks.map(|lacks| (&node.name, lacks)));
             }
 
@@ -37,9 +37,10 @@ impl Health<'_> {
                     let others = sides
                         .iter()
                         .filter(|(_, other)| other.vlans.contains(&vlan));
-                    let is_usual = 2 * others.count() + self.unheard_nodes() <= sides.len();
+                    let is_usual =
+                        2 * others.count() + self.count_unreported_nodes() <= sides.len();
                     if is_usual && self.reports_bridges(name) {
-                        missing.push(lacks.missing(name, vlan));
+                        missing.push(lacks.to_missing_vlan(name, vlan));
                     }
                 }
             }
@@ -61,7 +62,7 @@ struct Lacking<'a> {
 }
 
 impl Lacking<'_> {
-    fn missing(&self, node: &NodeName, vlan: VlanId) -> MissingVlan {
+    fn to_missing_vlan(&self, node: &NodeName, vlan: VlanId) -> MissingVlan {
         MissingVlan {
             node: node.clone(),
             interface: self.uplink.clone(),
@@ -74,8 +75,9 @@ impl Lacking<'_> {
     }
 }
 
-/// Returns `None` unless the node has this bridge, with an uplink and a known VLAN table.
-fn lacking<'a>(
+/// Returns those of the `wanted` VLANs that no uplink of the bridge carries. `None` unless the node
+/// has this VLAN-aware bridge, with an uplink and a known VLAN table.
+fn vlans_lacking_on_bridge<'a>(
     facts: &'a impl Facts,
     name: &str,
     wanted: impl Iterator<Item = VlanId>,
@@ -99,8 +101,8 @@ fn lacking<'a>(
     })
 }
 
-/// Returns `None` if the defect is not about a VLAN.
-fn missing_vlan(node: &FreshNode<'_>, defect: &Defect) -> Option<MissingVlan> {
+/// Converts a path's defect into a missing VLAN, or returns `None` if it is about something else.
+fn missing_vlan_of_defect(node: &FreshNode<'_>, defect: &Defect) -> Option<MissingVlan> {
     let (interface, vlan) = defect.vlan()?;
     let (bridge, kind) = bridge_of(node, interface);
     let evidence = match defect {

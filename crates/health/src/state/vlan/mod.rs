@@ -58,7 +58,7 @@ impl VlanEvidence {
         matches!(self, Self::NotOnBridge { .. } | Self::Taken { .. })
     }
 
-    /// Orders the kinds of evidence, the strongest first.
+    /// Returns a sort key that puts the strongest kind of evidence first.
     pub fn weakness(&self) -> (u8, u64) {
         match self {
             Self::NotOnBridge { .. } => (0, 0),
@@ -112,7 +112,7 @@ impl Health<'_> {
     }
 
     /// Counts the nodes whose network is not known yet. They could be on either side of a comparison.
-    fn unheard_nodes(&self) -> usize {
+    fn count_unreported_nodes(&self) -> usize {
         let nodes = self.enrolled();
         nodes.filter(|node| node.seen.links().is_none()).count()
     }

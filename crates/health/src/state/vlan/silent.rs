@@ -12,7 +12,7 @@ use jiff::SignedDuration;
 use super::{MissingVlan, VlanEvidence, is_carried, uplinks};
 use crate::cluster::FreshNode;
 use crate::state::Health;
-use crate::state::proof::{age, carried_at, listens};
+use crate::state::proof::{age, carried_at, has_listened_for};
 
 /// The number of other nodes that must have traffic in a VLAN that this node has never used.
 const MIN_PEERS: usize = 3;
@@ -43,6 +43,8 @@ struct Listener<'a> {
 }
 
 impl Health<'_> {
+    /// Returns the VLANs in which a node's bridge has learnt no address, although the same bridge
+    /// on other nodes has.
     pub(super) fn silent_vlans(&self) -> Vec<MissingVlan> {
         let mut bridges: BTreeMap<&IfaceName, Vec<Listener<'_>>> = BTreeMap::new();
         for node in &self.nodes {
@@ -57,8 +59,8 @@ impl Health<'_> {
             let segments = BTreeSet::from_iter(all.iter().flat_map(|own| own.addresses.keys()));
             for here in all.iter().filter(|listener| listener.has_listened) {
                 for &&segment in &segments {
-                    if here.hears(segment) == 0 && here.carries(segment) {
-                        missing.extend(here.missing(segment, all));
+                    if here.address_count(segment) == 0 && here.carries(segment) {
+                        missing.extend(here.missing_vlan(segment, all));
                     }
                 }
             }
@@ -68,6 +70,8 @@ impl Health<'_> {
 }
 
 impl<'a> Listener<'a> {
+    /// Counts the addresses that a bridge has learnt on its forwarding uplinks. `None` if it has no
+    /// such uplink, or its tables are unknown.
     fn new(node: &'a FreshNode<'a>, bridge: &'a Bridge) -> Option<Self> {
         let mut uplinks = uplinks(node.links()?, bridge);
         uplinks.retain(|(port, link)| {
@@ -89,30 +93,32 @@ impl<'a> Listener<'a> {
             node,
             bridge: bridge.name.as_ref()?,
             is_aware: bridge.vlan_filtering?,
-            has_listened: ports.all(|port| listens(node, port, Bridge::AGEING)),
+            has_listened: ports.all(|port| has_listened_for(node, port, Bridge::AGEING)),
             uplinks,
             addresses,
         })
     }
 
-    fn missing(&self, segment: Segment, all: &[Listener<'_>]) -> Option<MissingVlan> {
+    /// Reports a segment in which this bridge has learnt nothing, if the bridges of the other nodes
+    /// show that it should have.
+    fn missing_vlan(&self, segment: Segment, all: &[Listener<'_>]) -> Option<MissingVlan> {
         let mut others = Vec::new();
         for other in all
             .iter()
             .filter(|other| other.node.name() != self.node.name())
         {
-            let is_busy = other.hears(segment) >= LearntAddresses::BUSY;
+            let is_busy = other.address_count(segment) >= LearntAddresses::BUSY;
             if other.carries(segment) && (other.has_listened || is_busy) {
                 others.push(other);
             }
         }
-        let wait_ms = self.wait_ms(segment, &others)?;
+        let wait_ms = self.required_silence_ms(segment, &others)?;
 
-        others.retain(|other| other.hears(segment) > 0);
+        others.retain(|other| other.address_count(segment) > 0);
         Some(MissingVlan {
             node: self.node.name().clone(),
             interface: self.uplinks.first()?.0.name.clone(),
-            vlan: self.tag(segment),
+            vlan: self.wire_tag(segment),
             evidence: VlanEvidence::Silent {
                 bridge: self.bridge.clone(),
                 peers: others
@@ -126,8 +132,8 @@ impl<'a> Listener<'a> {
 
     /// Returns how long the segment must stay silent to be reported, or `None` if its silence means
     /// nothing.
-    fn wait_ms(&self, segment: Segment, others: &[&Listener<'_>]) -> Option<u64> {
-        let heard = Vec::from_iter(others.iter().map(|other| other.hears(segment)));
+    fn required_silence_ms(&self, segment: Segment, others: &[&Listener<'_>]) -> Option<u64> {
+        let heard = Vec::from_iter(others.iter().map(|other| other.address_count(segment)));
         let (least, most) = (*heard.iter().min()?, *heard.iter().max()?);
 
         // The uplink of an SDN vnet is judged as a bridge of its own.
@@ -137,7 +143,7 @@ impl<'a> Listener<'a> {
         }
 
         // The other nodes also hear this node's own stations, which never arrive on its uplink.
-        let guests = self.guest_cards(segment);
+        let guests = self.count_guest_cards(segment);
         let own = u32::try_from(guests + usize::from(self.has_address(segment))).ok()?;
         let is_busy = least >= LearntAddresses::BUSY && least > own;
         if is_busy && others.len() >= MIN_PEERS {
@@ -153,7 +159,7 @@ impl<'a> Listener<'a> {
             let has_stopped = silent_for.is_some_and(|time| time < RECENT);
             Some(if has_stopped { 0 } else { GUEST_BOOTS_MS })
         } else if silent_for.is_some()
-            && witnesses.any(|other| other.hears(segment) >= QUIET_ADDRESSES)
+            && witnesses.any(|other| other.address_count(segment) >= QUIET_ADDRESSES)
         {
             Some(AGEING_MS)
         } else {
@@ -161,6 +167,7 @@ impl<'a> Listener<'a> {
         }
     }
 
+    /// Whether the bridge's uplinks are configured to pass this segment.
     fn carries(&self, segment: Segment) -> bool {
         match segment {
             Some(vlan) => self.is_aware && is_carried(&self.uplinks, vlan) == Some(true),
@@ -168,12 +175,13 @@ impl<'a> Listener<'a> {
         }
     }
 
-    fn hears(&self, segment: Segment) -> u32 {
+    /// Returns the number of MAC addresses that the uplinks have learnt in this segment.
+    fn address_count(&self, segment: Segment) -> u32 {
         self.addresses.get(&segment).copied().unwrap_or_default()
     }
 
     /// Returns the tag that the segment's frames have on the cable.
-    fn tag(&self, segment: Segment) -> Option<VlanId> {
+    fn wire_tag(&self, segment: Segment) -> Option<VlanId> {
         let (port, link) = self.uplinks.first()?;
         link.vlan.or(segment.filter(|vlan| port.tags(*vlan)))
     }
@@ -183,7 +191,8 @@ impl<'a> Listener<'a> {
         let graph = self.node.cluster.graph(self.node.now);
         let stack = graph.interface_stack(self.node, &self.uplinks.first()?.0.name)?;
         let ports = stack.ports.iter().filter(|port| !port.is_standby);
-        let times = ports.filter_map(|port| carried_at(self.node, &port.name, self.tag(segment)));
+        let times =
+            ports.filter_map(|port| carried_at(self.node, &port.name, self.wire_tag(segment)));
         Some(age(self.node, times.max()?))
     }
 
@@ -195,10 +204,11 @@ impl<'a> Listener<'a> {
         };
         segment.is_some_and(|vlan| vlan.get() != 1)
             && self.own_interface(segment).is_none()
-            && self.guest_cards(segment) == 0
+            && self.count_guest_cards(segment) == 0
             && !self.running_cards().any(is_trunk)
     }
 
+    /// Returns the plugged-in network cards of the node's running guests.
     fn running_cards(&self) -> impl Iterator<Item = &'a GuestNet> + use<'a> {
         let guests = self.node.guests().into_iter().flat_map(|all| &all.here);
         guests
@@ -208,12 +218,14 @@ impl<'a> Listener<'a> {
             .filter(|card| !card.is_unplugged)
     }
 
-    fn guest_cards(&self, segment: Segment) -> usize {
+    fn count_guest_cards(&self, segment: Segment) -> usize {
         let cards = self.running_cards();
-        cards.filter(|card| self.has_card(segment, card)).count()
+        cards
+            .filter(|card| self.is_card_in_segment(segment, card))
+            .count()
     }
 
-    fn has_card(&self, segment: Segment, card: &GuestNet) -> bool {
+    fn is_card_in_segment(&self, segment: Segment, card: &GuestNet) -> bool {
         let (Some(bridge), own) = (&card.bridge, self.bridge.as_str()) else {
             return false;
         };

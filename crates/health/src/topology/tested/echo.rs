@@ -72,6 +72,8 @@ impl Tested {
         observations
     }
 
+    /// Turns one echo test into an observation between two ports, or a port and a server, and
+    /// records its figures. `None` if it says nothing about a path.
     fn read_echo(
         &mut self,
         graph: &Graph,
@@ -79,16 +81,16 @@ impl Tested {
         name: &NodeName,
         echo: &Echo,
     ) -> Option<Observation<Station>> {
-        let mut delivery = delivery(graph, testers, name, echo)?;
-        let here = exit(testers, name, echo, (echo.source, echo.destination))?;
+        let mut delivery = conclusive_delivery(graph, testers, name, echo)?;
+        let here = trace_exit(testers, name, echo, (echo.source, echo.destination))?;
         let mut fits = here.fits;
 
         let to = match &echo.peer {
             Some(peer) if peer == name => return None,
             Some(peer) => {
-                let there = exit(testers, peer, echo, (echo.destination, echo.source))?;
+                let there = trace_exit(testers, peer, echo, (echo.destination, echo.source))?;
                 fits &= there.fits;
-                self.remember(there)
+                self.register_exit(there)
             }
             None => Station::Server(echo.destination),
         };
@@ -110,7 +112,7 @@ impl Tested {
         }
 
         Some(Observation {
-            from: self.remember(here),
+            from: self.register_exit(here),
             // A tunnel hides the tests from the firewalls on its way.
             is_certain: echo.is_unresolved || echo.overlay.is_some(),
             overlay: echo.overlay.clone(),
@@ -123,7 +125,9 @@ impl Tested {
         })
     }
 
-    fn remember(&mut self, exit: Exit) -> Station {
+    /// Records whether a test leaves by a bond that spreads traffic or by a detour, and returns its
+    /// end as a station.
+    fn register_exit(&mut self, exit: Exit) -> Station {
         if exit.is_spread {
             self.spread.insert(exit.end.port_id());
         }
@@ -133,7 +137,8 @@ impl Tested {
         Station::Node(exit.end)
     }
 
-    /// Blames ports and servers for the failed echo tests, and returns the splits that are left.
+    /// Blames ports and servers for the failed echo tests. Returns the groups of ports that do not
+    /// reach each other although no single one is to blame.
     pub(super) fn locate_echoes(&mut self, echoes: &[Observation<Station>]) -> Vec<Split> {
         let is_spread = |station: &Station| {
             let end = station.end();
@@ -200,6 +205,7 @@ impl Tested {
         splits
     }
 
+    /// Records that a server loses packets, together with the ends whose tests with it fail.
     fn add_server_fault(
         &mut self,
         echoes: &[Observation<Station>],
@@ -229,7 +235,7 @@ fn ends_of(stations: &BTreeSet<Station>) -> BTreeSet<End> {
 }
 
 /// Returns the result of a test, or `None` if it says nothing about the path.
-fn delivery(
+fn conclusive_delivery(
     graph: &Graph,
     testers: &Testers<'_>,
     name: &NodeName,
@@ -264,7 +270,7 @@ fn has_working_tunnel(testers: &Testers<'_>, echo: &Echo) -> bool {
 }
 
 /// Follows a test from the address `own` of a node down to its ports.
-fn exit(
+fn trace_exit(
     testers: &Testers<'_>,
     node: &NodeName,
     echo: &Echo,
@@ -280,10 +286,10 @@ fn exit(
             (stack, Scope::Overlay, None)
         }
         None => {
-            view.homes(own).next()?;
+            view.interfaces_with(own).next()?;
             let route = view.route_to(other, Some(own));
             let hop = route.active.first()?;
-            let detour = detour(view, other, &hop.interface).filter(|_| !route.is_dynamic);
+            let detour = find_detour(view, other, &hop.interface).filter(|_| !route.is_dynamic);
             let scope = detour.as_ref().map_or(Scope::All, |_| Scope::Own);
             (Stack::below(view, &hop.interface), scope, detour)
         }
@@ -316,9 +322,12 @@ fn exit(
 
 /// Returns a detour if the node sends by `used`, although another interface is in the destination's
 /// subnet. The ports of a mesh have one address in common, and are no detour.
-fn detour(view: &NodeView<'_>, destination: IpAddr, used: &IfaceName) -> Option<Detour> {
+fn find_detour(view: &NodeView<'_>, destination: IpAddr, used: &IfaceName) -> Option<Detour> {
     let near = Vec::from_iter(view.addresses().filter(|(_, own)| covers(own, destination)));
-    let is_on_used = |address: IpAddr| view.homes(address).any(|(link, _)| link.name == *used);
+    let is_on_used = |address: IpAddr| {
+        view.interfaces_with(address)
+            .any(|(link, _)| link.name == *used)
+    };
 
     let (home, own) = near
         .iter()

@@ -26,7 +26,8 @@ impl<P> Default for Located<P> {
     }
 }
 
-/// `is_spread` accepts the parties that use another port for some of their partners.
+/// Finds the parties that drop frames, and the groups that do not reach each other, from all test
+/// results. `is_spread` accepts a party that uses another port for some of its partners.
 pub(super) fn locate<P: Ord + Clone>(
     all: &[Observation<P>],
     is_spread: impl Fn(&P) -> bool,
@@ -45,7 +46,7 @@ pub(super) fn locate<P: Ord + Clone>(
         }
 
         let passed = Passed::new(all, loss);
-        for party in passed.blamed(&failed, loss) {
+        for party in passed.blamed_parties(&failed, loss) {
             located.drops.entry(party.clone()).or_insert(loss);
         }
 
@@ -91,7 +92,7 @@ impl<P: Ord + Clone> Located<P> {
         }
 
         for pair in pairs.into_iter().take(MAX_SPLITS) {
-            let sides = pair.map(single);
+            let sides = pair.map(set_of_one);
             self.splits.push(Split { loss, sides });
         }
     }
@@ -106,6 +107,8 @@ struct Passed<'a, P> {
 }
 
 impl<'a, P: Ord + Clone> Passed<'a, P> {
+    /// Collects the tests that passed with respect to `loss`, and groups the parties that they
+    /// connect.
     fn new(all: &'a [Observation<P>], loss: Loss) -> Self {
         let (mut senders, mut receivers) = (BTreeSet::new(), BTreeSet::new());
         let mut partners: BTreeMap<&P, Vec<&P>> = BTreeMap::new();
@@ -132,7 +135,7 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
     }
 
     /// Returns the parties that fail in one direction with everybody, while their partners do not.
-    fn blamed(&self, failed: &[&'a Observation<P>], loss: Loss) -> BTreeSet<&'a P> {
+    fn blamed_parties(&self, failed: &[&'a Observation<P>], loss: Loss) -> BTreeSet<&'a P> {
         let (mut mute, mut deaf, mut blamed) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         for test in failed {
             let (sender, receiver) = (self.bad_sender(test), self.bad_receiver(test));
@@ -159,31 +162,36 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
 
     /// Whether `party` belongs to another working group than `partner`. Then the fault is between the
     /// groups, even if all of the party's tests in one direction have failed.
-    fn is_elsewhere(&self, party: &P, partner: &P) -> bool {
+    fn is_in_other_group(&self, party: &P, partner: &P) -> bool {
         let leader = self.leaders.get(party);
         leader.is_some() && leader != self.leaders.get(partner)
     }
 
+    /// Returns the sender of a failed test if it has reached nobody, while the receiver gets frames
+    /// from others.
     fn bad_sender(&self, test: &'a Observation<P>) -> Option<&'a P> {
         let [from, to] = test.parties();
         let is_alone = !self.senders.contains(from) && self.receivers.contains(to);
-        (is_alone && !self.is_elsewhere(from, to)).then_some(from)
+        (is_alone && !self.is_in_other_group(from, to)).then_some(from)
     }
 
+    /// Returns the receiver of a failed test if nobody has reached it, while the sender reaches
+    /// others.
     fn bad_receiver(&self, test: &'a Observation<P>) -> Option<&'a P> {
         let [from, to] = test.parties();
         let is_alone = !self.receivers.contains(to) && self.senders.contains(from);
-        (is_alone && !self.is_elsewhere(to, from)).then_some(to)
+        (is_alone && !self.is_in_other_group(to, from)).then_some(to)
     }
 
-    fn leader(&self, party: &'a P) -> &'a P {
+    /// Returns the first member of the party's group, or the party itself if it is in none.
+    fn group_leader(&self, party: &'a P) -> &'a P {
         self.leaders.get(party).copied().unwrap_or(party)
     }
 
     /// Whether passed tests connect both parties, and each has passed one in this direction.
     fn is_within_group(&self, test: &'a Observation<P>) -> bool {
         let [from, to] = test.parties();
-        self.leader(from) == self.leader(to)
+        self.group_leader(from) == self.group_leader(to)
             && self.senders.contains(from)
             && self.receivers.contains(to)
     }
@@ -192,7 +200,7 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
     fn splits(&self, failed: &[&'a Observation<P>], loss: Loss) -> Vec<Split<P>> {
         let (mut groups, mut singles) = (BTreeSet::new(), BTreeSet::new());
         for test in failed {
-            let [from, to] = test.parties().map(|party| self.leader(party));
+            let [from, to] = test.parties().map(|party| self.group_leader(party));
             if from == to {
                 singles.insert(test.parties());
             } else {
@@ -202,18 +210,18 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
 
         let mut splits = Vec::new();
         for leaders in groups.into_iter().take(MAX_SPLITS) {
-            let sides = leaders.map(|leader| self.group(leader));
+            let sides = leaders.map(|leader| self.group_members(leader));
             splits.push(Split { loss, sides });
         }
         for pair in singles.into_iter().take(MAX_SPLITS - splits.len()) {
-            let sides = pair.map(single);
+            let sides = pair.map(set_of_one);
             splits.push(Split { loss, sides });
         }
         splits
     }
 
-    fn group(&self, leader: &P) -> BTreeSet<P> {
-        let mut members = single(leader);
+    fn group_members(&self, leader: &P) -> BTreeSet<P> {
+        let mut members = set_of_one(leader);
         for (party, own_leader) in &self.leaders {
             if *own_leader == leader {
                 members.insert(P::clone(party));
@@ -223,7 +231,7 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
     }
 }
 
-fn single<P: Ord + Clone>(party: &P) -> BTreeSet<P> {
+fn set_of_one<P: Ord + Clone>(party: &P) -> BTreeSet<P> {
     BTreeSet::from([party.clone()])
 }
 
@@ -316,7 +324,10 @@ mod tests {
 
         let one_pair = locate(&ring(8, Delivery::Lost, |a, b| (a, b) == (2, 3)), |_| true);
         assert!(one_pair.drops.is_empty());
-        assert_eq!(one_pair.splits[0].sides, [single(&end(2)), single(&end(3))]);
+        assert_eq!(
+            one_pair.splits[0].sides,
+            [set_of_one(&end(2)), set_of_one(&end(3))]
+        );
     }
 
     #[test]

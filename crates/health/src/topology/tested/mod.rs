@@ -94,6 +94,7 @@ pub struct Figures {
 }
 
 impl Figures {
+    /// Merges in the packet size and the loss of one failed echo test.
     fn include(&mut self, test: &Observation<Station>) {
         self.merge(Self {
             largest_bytes: test
@@ -103,6 +104,7 @@ impl Figures {
         });
     }
 
+    /// Keeps the worse of both: the smaller packet size and the higher loss.
     pub fn merge(&mut self, other: Self) {
         self.largest_bytes = self
             .largest_bytes
@@ -133,7 +135,8 @@ impl<P> Observation<P> {
         [&self.from, &self.to]
     }
 
-    /// Whether the frames passed that `loss` is about. `None` if the test does not show that.
+    /// Whether this test delivered the frames that `loss` would drop. `None` if it does not show
+    /// that.
     fn passes(&self, loss: Loss) -> Option<bool> {
         match (loss, self.delivery) {
             (Loss::All, delivery) => Some(delivery != Delivery::Lost),
@@ -224,6 +227,8 @@ impl End {
 }
 
 impl Tested {
+    /// Collects the echo and frame tests of all reporting nodes, and locates the faults that
+    /// explain the failed ones.
     pub(super) fn new<'a>(
         graph: &Graph,
         nodes: &'a [(Reporter<'a>, Option<NodeView<'a>>)],
@@ -242,17 +247,18 @@ impl Tested {
             tested.add_frames(graph, &testers, name, tester);
         }
         tested.add_echo_ports(&echoes);
-        tested.drop_filtered();
-        tested.working.extend(working(&tested.frames));
+        tested.discard_mac_filtered_frames();
+        tested.working.extend(working_ports(&tested.frames));
 
         let by_echoes = tested.locate_echoes(&echoes);
         let by_frames = locate::locate(&tested.frames, |_| false);
         tested.drops.extend(by_frames.drops);
         tested.add_splits(by_frames.splits, by_echoes);
-        tested.drop_explained_overlays();
+        tested.discard_explained_overlay_faults();
         tested
     }
 
+    /// Records the ports of each echo test as working, or as once working if the test is now lost.
     fn add_echo_ports(&mut self, echoes: &[Observation<Station>]) {
         for echo in echoes {
             let ports = echo
@@ -267,6 +273,8 @@ impl Tested {
         }
     }
 
+    /// Keeps the splits that show a real fault. If all ports of a split have stopped passing
+    /// frames, each is marked as dropping them instead.
     fn add_splits(&mut self, by_frames: Vec<Split>, by_echoes: Vec<Split>) {
         // The echo tests of only two ports cannot tell a hung switch from one bad port.
         let mut splits = Vec::new();
@@ -282,14 +290,14 @@ impl Tested {
         }
 
         for (split, has_addresses) in splits {
-            if self.is_fault(&split, has_addresses) {
+            if self.is_real_fault(&split, has_addresses) {
                 self.splits.push(split);
             }
         }
     }
 
     /// Forgets the failed tests in tunnels that a fault of their underlay explains.
-    fn drop_explained_overlays(&mut self) {
+    fn discard_explained_overlay_faults(&mut self) {
         let mut failing = self.drops.clone();
         for split in &self.splits {
             failing.extend(
@@ -316,6 +324,8 @@ impl Tested {
         });
     }
 
+    /// Adds an observation for each VLAN of the frame tests that the node `name` received, or
+    /// should have.
     fn add_frames(
         &mut self,
         graph: &Graph,
@@ -334,8 +344,9 @@ impl Tested {
             .filter(|arrival| arrival.flow.to.0 == *name)
         {
             let flow = &arrival.flow;
-            let from = live_port(graph, testers, &flow.from).filter(|_| flow.from.0 != *name);
-            let Some((from, to)) = from.zip(live_port(graph, testers, &flow.to)) else {
+            let from =
+                active_test_port(graph, testers, &flow.from).filter(|_| flow.from.0 != *name);
+            let Some((from, to)) = from.zip(active_test_port(graph, testers, &flow.to)) else {
                 continue;
             };
 
@@ -368,8 +379,8 @@ impl Tested {
 
     /// Forgets the frames of ports that pass echoes but no frame at all. Their switch ports accept
     /// only known MAC addresses, so the frames say nothing about them.
-    fn drop_filtered(&mut self) {
-        let passing = working(&self.frames);
+    fn discard_mac_filtered_frames(&mut self) {
+        let passing = working_ports(&self.frames);
         let senders = self
             .frames
             .iter()
@@ -393,9 +404,10 @@ impl Tested {
         ports.all(|port| self.once_working.contains(&port) && !self.works(&port))
     }
 
-    /// Two single ends that never reached anything show a missing VLAN only if their ports pass
-    /// other tests. Untagged frames can be unwanted on a trunk, unless the nodes have addresses there.
-    fn is_fault(&self, split: &Split, has_addresses: bool) -> bool {
+    /// Whether a split shows a fault. Two single ends that never reached anything show a missing
+    /// VLAN only if their ports pass other tests. Untagged frames can be unwanted on a trunk,
+    /// unless the nodes have addresses there.
+    fn is_real_fault(&self, split: &Split, has_addresses: bool) -> bool {
         if split.sides.iter().any(|side| side.len() > 1) {
             return true;
         }
@@ -437,18 +449,20 @@ impl Tested {
         self.working.contains(port)
     }
 
+    /// Returns the worst figures of the failed echo tests at this end.
     pub fn figures_at(&self, end: &End) -> Figures {
         let figures = self.figures.get(&Station::Node(end.clone()));
         figures.copied().unwrap_or_default()
     }
 
+    /// Returns the worst figures of the failed echo tests with this server.
     pub fn figures_of(&self, server: IpAddr) -> Figures {
         let figures = self.figures.get(&Station::Server(server));
         figures.copied().unwrap_or_default()
     }
 
     /// Whether this loss at `end` concerns the frames of a need on one of its stacks.
-    fn hits(&self, end: &End, loss: Loss, need: &Need, stack: &Stack) -> bool {
+    fn loss_affects(&self, end: &End, loss: Loss, need: &Need, stack: &Stack) -> bool {
         let Loss::Large(bytes) = loss else {
             return end.carries(need, stack);
         };
@@ -478,7 +492,7 @@ impl Tested {
         for scope in [Scope::All, Scope::Overlay, Scope::Own] {
             let end = end.with_scope(scope);
             if let Some(loss) = self.drops.get(&end)
-                && self.hits(&end, *loss, need, stack)
+                && self.loss_affects(&end, *loss, need, stack)
             {
                 return Some((*loss, self.figures_at(&end)));
             }
@@ -490,7 +504,7 @@ impl Tested {
     pub fn is_split(&self, node: &NodeName, need: &Need, stack: &Stack) -> bool {
         self.splits.iter().any(|split| {
             let mut ends = split.sides.iter().flatten();
-            ends.any(|end| end.node == *node && self.hits(end, split.loss, need, stack))
+            ends.any(|end| end.node == *node && self.loss_affects(end, split.loss, need, stack))
         })
     }
 
@@ -527,7 +541,7 @@ impl Tested {
     ) -> bool {
         match self.loss((node, port), need, stack) {
             Some((Loss::All, _)) => true,
-            Some((Loss::Large(_), _)) => fills_frames(need, stack),
+            Some((Loss::Large(_), _)) => uses_full_size_frames(need, stack),
             Some((Loss::Some, _)) | None => false,
         }
     }
@@ -543,6 +557,8 @@ impl Tested {
         in_use.peek().is_some() && in_use.all(|path| self.breaks_path(node, need, path))
     }
 
+    /// Whether tests show that this path does not carry the need: its server test fails, or all its
+    /// active ports drop the frames.
     fn breaks_path(&self, node: &NodeName, need: &Need, path: &Path) -> bool {
         // The test with the server itself knows best, for example that it uses no jumbo frames.
         if let Some(answer) = self.server_answer(node, need, path) {
@@ -607,7 +623,7 @@ impl Graph {
             .iter()
             .filter(|need| {
                 need.stacks()
-                    .any(|stack| self.tested.hits(end, loss, need, stack))
+                    .any(|stack| self.tested.loss_affects(end, loss, need, stack))
             })
             .collect()
     }
@@ -624,7 +640,7 @@ impl Graph {
 }
 
 /// Whether the need's traffic is sure to use the largest frames that its interfaces allow.
-fn fills_frames(need: &Need, stack: &Stack) -> bool {
+fn uses_full_size_frames(need: &Need, stack: &Stack) -> bool {
     match need.purpose {
         Purpose::Storage(_) | Purpose::CephPublic | Purpose::CephCluster | Purpose::Migration => {
             true
@@ -634,7 +650,8 @@ fn fills_frames(need: &Need, stack: &Stack) -> bool {
     }
 }
 
-fn working(frames: &[Observation]) -> BTreeSet<PortId> {
+/// Returns the ports that sent or received at least one test frame successfully.
+fn working_ports(frames: &[Observation]) -> BTreeSet<PortId> {
     let passed = frames.iter().filter(|test| test.delivery != Delivery::Lost);
     passed
         .flat_map(Observation::parties)
@@ -643,7 +660,7 @@ fn working(frames: &[Observation]) -> BTreeSet<PortId> {
 }
 
 /// Returns a port that takes part in frame tests now.
-fn live_port<'a>(graph: &Graph, testers: &Testers<'a>, id: &PortId) -> Option<&'a TestPort> {
+fn active_test_port<'a>(graph: &Graph, testers: &Testers<'a>, id: &PortId) -> Option<&'a TestPort> {
     let (node, name) = id;
     let state = graph.nodes.get(node)?.ports.get(name)?.state;
     let tests: &'a NetworkTests = testers.get(node)?.tests;
