@@ -107,7 +107,7 @@ impl Voters {
     /// Returns the cluster after the event, using the likeliest message order. An event may repeat
     /// the current state: a node that is down can be lost again.
     pub fn step(&self, event: &Event) -> Result<Self, ImpossibleEvent> {
-        self.step_in(event, Order::LIKELIEST)
+        self.step_with_order(event, Order::LIKELIEST)
     }
 
     /// Returns every possible cluster after the event, the likeliest first.
@@ -120,7 +120,7 @@ impl Voters {
     pub(crate) fn branches(&self, event: &Event) -> Result<(Self, Vec<Self>), ImpossibleEvent> {
         let orders = Order::all(&self.first_senders(event), CountMoment::AtTheEnd);
         // Skip the first order: it starts with the lowest node, like the likeliest one.
-        self.branches_in(event, orders.into_iter().skip(1))
+        self.branches_for_orders(event, orders.into_iter().skip(1))
     }
 
     /// Whether [`Self::outcomes`] is exhaustive: it tries every node that could change the result
@@ -140,7 +140,7 @@ impl Voters {
         ];
 
         let orders = counted.map(|counted| Order::all(&everybody, counted));
-        let (likeliest, others) = self.branches_in(event, orders.concat())?;
+        let (likeliest, others) = self.branches_for_orders(event, orders.concat())?;
         Ok([vec![likeliest], others].concat())
     }
 
@@ -164,7 +164,9 @@ impl Voters {
         senders
     }
 
-    fn branches_in(
+    /// Returns the cluster after the event in the likeliest message order, and the different ones
+    /// that `orders` give.
+    fn branches_for_orders(
         &self,
         event: &Event,
         orders: impl IntoIterator<Item = Order>,
@@ -172,7 +174,7 @@ impl Voters {
         let likeliest = self.step(event)?;
         let mut others = Vec::new();
         for order in orders {
-            let outcome = self.step_in(event, order)?;
+            let outcome = self.step_with_order(event, order)?;
             if outcome != likeliest && !others.contains(&outcome) {
                 others.push(outcome);
             }
@@ -180,7 +182,8 @@ impl Voters {
         Ok((likeliest, others))
     }
 
-    fn step_in(&self, event: &Event, order: Order) -> Result<Self, ImpossibleEvent> {
+    /// Returns the cluster after the event, with the nodes sending their messages in this order.
+    fn step_with_order(&self, event: &Event, order: Order) -> Result<Self, ImpossibleEvent> {
         let mut next = self.clone();
         next.order = order;
 
@@ -191,7 +194,7 @@ impl Voters {
             Event::Split(groups) => next.split(groups)?,
             Event::Join => next.join(),
             Event::Reform(node) => {
-                let index = next.partition_of(*node)?;
+                let index = next.partition_index(*node)?;
                 next.form_membership(index, &[]);
             }
             Event::Qdevice(_) if self.config.qdevice.is_none() => {
@@ -200,7 +203,7 @@ impl Voters {
             Event::Qdevice(state) => next.qdevice = state.clone(),
             Event::Expected { node, votes } => next.set_expected(*node, *votes)?,
             Event::CancelWaitForAll { node } => {
-                let index = next.partition_of(*node)?;
+                let index = next.partition_index(*node)?;
                 next.for_each_voter(index, Voter::cancel_wait_for_all);
             }
             Event::WindowPasses => next.voters.values_mut().for_each(Voter::window_passes),
@@ -244,6 +247,8 @@ impl Voters {
         partitions
     }
 
+    /// Returns the votes and the quorum of a partition as its first node sees them, and the nodes
+    /// that disagree.
     fn verdict_for(&self, nodes: &BTreeSet<NodeId>) -> Option<PartitionVerdict> {
         let first = nodes.first().and_then(|node| self.voters.get(node))?;
 
@@ -265,6 +270,7 @@ impl Voters {
         })
     }
 
+    /// Removes nodes that fail without notice, and re-forms the memberships that they were in.
     fn remove_nodes(&mut self, nodes: &BTreeSet<NodeId>) -> Result<(), ImpossibleEvent> {
         self.check_configured(nodes)?;
         self.voters.retain(|node, _| !nodes.contains(node));
@@ -278,6 +284,7 @@ impl Voters {
         Ok(())
     }
 
+    /// Stops corosync cleanly on these nodes, one after the other.
     fn stop_nodes(&mut self, nodes: &BTreeSet<NodeId>) -> Result<(), ImpossibleEvent> {
         self.check_configured(nodes)?;
         for node in nodes {
@@ -288,7 +295,7 @@ impl Voters {
             {
                 voter.set_leaving();
                 let message = voter.node_info();
-                let index = self.partition_of(*node)?;
+                let index = self.partition_index(*node)?;
                 self.deliver(index, &[message]);
             }
             self.remove_nodes(&BTreeSet::from([*node]))?;
@@ -296,6 +303,7 @@ impl Voters {
         Ok(())
     }
 
+    /// Starts these nodes one after the other. Each joins the partition of the lowest running node.
     fn start_nodes(&mut self, nodes: &BTreeSet<NodeId>) -> Result<(), ImpossibleEvent> {
         self.check_configured(nodes)?;
         for node in nodes {
@@ -306,7 +314,7 @@ impl Voters {
             let lowest = self.voters.keys().next().copied();
             let message = self.boot(*node);
             let index = match lowest {
-                Some(lowest) => self.partition_of(lowest)?,
+                Some(lowest) => self.partition_index(lowest)?,
                 None => {
                     self.partitions.push(BTreeSet::new());
                     self.partitions.len() - 1
@@ -334,6 +342,7 @@ impl Voters {
         message
     }
 
+    /// Splits the running nodes into these groups. Nodes that no group names keep their partition.
     fn split(&mut self, groups: &[BTreeSet<NodeId>]) -> Result<(), ImpossibleEvent> {
         let mut named = BTreeSet::new();
         for group in groups {
@@ -363,8 +372,10 @@ impl Voters {
         self.set_partitions(vec![all]);
     }
 
+    /// Simulates `pvecm expected` on this node, for its whole partition. Fails if corosync refuses
+    /// it.
     fn set_expected(&mut self, node: NodeId, votes: u32) -> Result<(), ImpossibleEvent> {
-        let index = self.partition_of(node)?;
+        let index = self.partition_index(node)?;
         let voter = self
             .voters
             .get(&node)
@@ -388,7 +399,7 @@ impl Voters {
         Ok(())
     }
 
-    fn partition_of(&self, node: NodeId) -> Result<usize, ImpossibleEvent> {
+    fn partition_index(&self, node: NodeId) -> Result<usize, ImpossibleEvent> {
         self.check_configured(&BTreeSet::from([node]))?;
         self.partitions
             .iter()
@@ -422,13 +433,15 @@ impl Voters {
         let senders = self.order.sort(&members);
         match self.order.sent_state {
             SentState::Initial => {
-                let messages: Vec<NodeInfo> =
-                    senders.iter().filter_map(|node| self.send(*node)).collect();
+                let messages: Vec<NodeInfo> = senders
+                    .iter()
+                    .filter_map(|node| self.sync_message(*node))
+                    .collect();
                 self.deliver(index, &messages);
             }
             SentState::Updated => {
                 for node in senders {
-                    let message = self.send(node);
+                    let message = self.sync_message(node);
                     self.deliver(index, message.as_slice());
                 }
             }
@@ -441,7 +454,7 @@ impl Voters {
     }
 
     /// Returns the message that the node sends while a membership forms.
-    fn send(&mut self, node: NodeId) -> Option<NodeInfo> {
+    fn sync_message(&mut self, node: NodeId) -> Option<NodeInfo> {
         let voter = self.voters.get_mut(&node)?;
         let message = voter.node_info();
         if self.order.counted != CountMoment::AtTheEnd {
@@ -488,6 +501,7 @@ impl Voters {
         }
     }
 
+    /// Whether the qdevice votes for `node`, whose partition has these `members`.
     fn qdevice_votes_for(&self, node: NodeId, members: &BTreeSet<NodeId>) -> bool {
         let Some(device) = &self.config.qdevice else {
             return false;
@@ -515,6 +529,7 @@ impl Voters {
             .collect()
     }
 
+    /// Applies `act` to each node of the partition at `index`.
     fn for_each_voter(&mut self, index: usize, mut act: impl FnMut(&mut Voter)) {
         let Some(members) = self.partitions.get(index) else {
             return;

@@ -376,6 +376,7 @@ fn device_votes(
     }
 }
 
+/// Parses the `auto_tie_breaker` settings. An unreadable node list adds a note and disables it.
 fn read_tie_breaker(conf: &CorosyncConf, notes: &mut Vec<Note>) -> Option<AutoTieBreaker> {
     if !conf.quorum.auto_tie_breaker.unwrap_or(false) {
         return None;

@@ -81,6 +81,8 @@ impl Forecast {
         }
     }
 
+    /// Applies the event to every possible cluster state. The forecast becomes uncertain if there
+    /// are too many to track.
     pub fn step(&self, event: &Event) -> Result<Self, ImpossibleEvent> {
         let (likeliest, mut others) = self.likeliest.branches(event)?;
         let mut overflowed = self.overflowed || !self.likeliest.tries_every_first_sender(event);

@@ -90,6 +90,8 @@ pub fn votes_for(
     }
 }
 
+/// Whether ffsplit votes for `part`: it has more than half of the configured nodes, or exactly half
+/// and wins the tie.
 fn ffsplit_votes_for(
     tie_breaker: TieBreaker,
     part: &BTreeSet<NodeId>,
@@ -117,6 +119,7 @@ fn ffsplit_votes_for(
     tie_breaker.prefers(part, configured)
 }
 
+/// Whether lms votes for `part`: it is the largest partition, or wins the tie among the largest.
 fn lms_votes_for(
     tie_breaker: TieBreaker,
     part: &BTreeSet<NodeId>,

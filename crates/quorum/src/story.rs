@@ -38,7 +38,7 @@ pub fn node_ids(words: &str) -> Result<BTreeSet<NodeId>, BadEvent> {
         .split(',')
         .map(str::trim)
         .filter(|word| !word.is_empty())
-        .map(node_id)
+        .map(parse_node_id)
         .collect::<Result<_, _>>()?;
 
     if ids.is_empty() {
@@ -49,7 +49,7 @@ pub fn node_ids(words: &str) -> Result<BTreeSet<NodeId>, BadEvent> {
     Ok(ids)
 }
 
-fn node_id(word: &str) -> Result<NodeId, BadEvent> {
+fn parse_node_id(word: &str) -> Result<NodeId, BadEvent> {
     if let Ok(number) = word.parse::<u32>()
         && let Ok(id) = NodeId::new(number)
     {
@@ -61,9 +61,9 @@ fn node_id(word: &str) -> Result<NodeId, BadEvent> {
 }
 
 /// Parses the arguments of `expected`: a node id and a number of votes.
-fn expected_event(words: &str) -> Result<Event, BadEvent> {
+fn parse_expected_event(words: &str) -> Result<Event, BadEvent> {
     let (node, votes) = words.split_once(' ').unwrap_or((words, ""));
-    let node = node_id(node)?;
+    let node = parse_node_id(node)?;
 
     match votes.trim().parse::<u32>() {
         Ok(votes) => Ok(Event::Expected { node, votes }),
@@ -110,11 +110,11 @@ impl FromStr for Event {
             "up" => Self::Up(node_ids(rest)?),
             "split" => Self::Split(groups(rest)?),
             "join" if rest.is_empty() => Self::Join,
-            "reform" => Self::Reform(node_id(rest)?),
+            "reform" => Self::Reform(parse_node_id(rest)?),
             "qdevice" => Self::Qdevice(rest.parse()?),
-            "expected" => expected_event(rest)?,
+            "expected" => parse_expected_event(rest)?,
             "cancel-wait-for-all" => Self::CancelWaitForAll {
-                node: node_id(rest)?,
+                node: parse_node_id(rest)?,
             },
             "window" if rest.is_empty() => Self::WindowPasses,
             _ => {

@@ -324,7 +324,7 @@ impl Voter {
             .is_some_and(|known| known.presence == Presence::Member)
     }
 
-    fn qdevice_votes(&self) -> u32 {
+    fn configured_qdevice_votes(&self) -> u32 {
         self.config
             .qdevice
             .as_ref()
@@ -335,9 +335,10 @@ impl Voter {
         self.own_state().flags.qdevice_votes
     }
 
+    /// Returns the qdevice's votes if it votes for this node, and otherwise 0.
     fn qdevice_votes_cast(&self) -> u32 {
         if self.has_qdevice_votes() {
-            self.qdevice_votes()
+            self.configured_qdevice_votes()
         } else {
             0
         }
@@ -348,6 +349,7 @@ impl Voter {
         self.own_state_mut().flags.waits_for_all = waits;
     }
 
+    /// Sets the expected votes of all members. A value of 0 changes nothing.
     fn set_expected_of_members(&mut self, votes: u32) {
         if votes > 0 {
             for known in self.known.values_mut() {
@@ -361,7 +363,7 @@ impl Voter {
     /// Recounts the votes and updates whether the node is quorate (corosync's
     /// `recalculate_quorum`).
     fn recount(&mut self, needed: VotesNeeded, expect: ExpectedVotes) {
-        let device = self.qdevice_votes();
+        let device = self.configured_qdevice_votes();
         let possible = self
             .present_members()
             .fold(device, |sum, known| sum.saturating_add(known.votes));
@@ -497,6 +499,7 @@ impl Voter {
             && gone.is_none_or(|gone| gone < usize::from(self.quorum))
     }
 
+    /// Whether this partition has the node that `auto_tie_breaker` prefers.
     fn wins_tie(&self) -> bool {
         match &self.config.auto_tie_breaker {
             None => false,

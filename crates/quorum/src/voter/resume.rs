@@ -66,6 +66,7 @@ impl Voter {
         voter
     }
 
+    /// Infers from the observed votes why the node is quorate or not.
     fn observed_reason(&self) -> QuorumReason {
         let votes = self.total_votes();
         let (of, needed) = (self.expected_votes(), self.needed_votes());
