@@ -94,14 +94,14 @@ fn evaluate(rule: RuleId, function: RuleFn, scene: &Scene<'_>) -> Vec<Finding> {
         RuleFn::Cluster(evaluate) => evaluate(scene),
     };
 
-    limited(found)
+    limit_findings(found)
         .into_iter()
-        .map(|finding| with_hurt_guests(complete(rule, finding), scene))
+        .map(|finding| with_hurt_guests(with_rule_defaults(rule, finding), scene))
         .collect()
 }
 
 /// Applies [`MAX_FINDINGS`], and keeps the most severe findings.
-fn limited(mut found: Vec<Finding>) -> Vec<Finding> {
+fn limit_findings(mut found: Vec<Finding>) -> Vec<Finding> {
     if found.len() > MAX_FINDINGS {
         found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         let mut counts = std::collections::BTreeMap::new();
@@ -116,7 +116,7 @@ fn limited(mut found: Vec<Finding>) -> Vec<Finding> {
 }
 
 /// Sets the rule of a finding, and the fields that the rule left empty.
-fn complete(rule: RuleId, mut finding: Finding) -> Finding {
+fn with_rule_defaults(rule: RuleId, mut finding: Finding) -> Finding {
     finding.rule = rule;
     if finding.recovery.is_empty() {
         finding.recovery = match &finding.subject {

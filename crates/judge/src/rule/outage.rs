@@ -39,7 +39,7 @@ pub(super) fn lacks_corosync(node: &FreshNode<'_>) -> bool {
 }
 
 /// Quotes the reason why the daemon has exited. Returns an empty string if the journal has none.
-pub(super) fn exit_quote(node: &FreshNode<'_>, daemon: Daemon) -> String {
+pub(super) fn quote_exit_reason(node: &FreshNode<'_>, daemon: Daemon) -> String {
     match node
         .journal()
         .and_then(|journal| journal.exit_reason(daemon))
@@ -67,7 +67,7 @@ pub(super) fn is_shutting_down(node: &FreshNode<'_>) -> bool {
 
 /// Like [`Ha::armed`], but for announcing a reset: an LRM that was stopped has released its
 /// watchdog, although its last status still says `active`.
-pub(super) fn armed(ha: &Ha, node: &FreshNode<'_>) -> Armed {
+pub(super) fn watchdog_armed(ha: &Ha, node: &FreshNode<'_>) -> Armed {
     let name = node.name();
     let mode = ha.lrm.get(name).and_then(|lrm| lrm.mode.as_ref());
     let manager = ha.manager.as_ref();
@@ -86,12 +86,14 @@ pub(super) fn armed(ha: &Ha, node: &FreshNode<'_>) -> Armed {
 }
 
 /// Whether the node's own report shows a watchdog that resets it.
-pub(super) fn is_armed(node: &FreshNode<'_>) -> bool {
-    node.ha().is_some_and(|ha| armed(ha, node) == Armed::Yes)
+pub(super) fn is_watchdog_armed(node: &FreshNode<'_>) -> bool {
+    node.ha()
+        .is_some_and(|ha| watchdog_armed(ha, node) == Armed::Yes)
 }
 
-/// Delays a finding about a late LRM while that can be the remainder of an outage that has ended.
-pub(super) fn after_lrm_resumed(found: Finding, node: &FreshNode<'_>) -> Finding {
+/// Delays a finding about a late LRM if the node has just regained quorum or pmxcfs, because the
+/// LRM needs time to catch up.
+pub(super) fn delay_after_recent_outage(found: Finding, node: &FreshNode<'_>) -> Finding {
     let past = &node.node.past;
     let regained_ms = past.regained_quorum_ms.max(past.regained_pmxcfs_ms);
     if is_within(regained_ms, Delay::LASTING.ms(), node) {
@@ -102,7 +104,10 @@ pub(super) fn after_lrm_resumed(found: Finding, node: &FreshNode<'_>) -> Finding
 }
 
 /// Returns the corosync links between these nodes and all others. Empty without a nodelist.
-pub(super) fn corosync_links(scene: &Scene<'_>, nodes: &BTreeSet<NodeName>) -> BTreeSet<Element> {
+pub(super) fn corosync_links_of(
+    scene: &Scene<'_>,
+    nodes: &BTreeSet<NodeName>,
+) -> BTreeSet<Element> {
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
     match nodelist(&reporting) {
         Some((_, conf)) => links_across(conf, nodes),
@@ -111,7 +116,7 @@ pub(super) fn corosync_links(scene: &Scene<'_>, nodes: &BTreeSet<NodeName>) -> B
 }
 
 /// Returns `7 of 8 votes left, can lose 2 more`, or `None` if no node is quorate.
-pub(super) fn votes_left(nodes: &[FreshNode<'_>]) -> Option<String> {
+pub(super) fn describe_votes_left(nodes: &[FreshNode<'_>]) -> Option<String> {
     let votes = VoteMargin::smallest(nodes)?;
     let can_lose = match votes.margin {
         0 => "cannot lose another one".to_owned(),
@@ -139,7 +144,7 @@ impl<'a> Resets<'a> {
         let mut times = Vec::new();
         for node in candidates {
             if let Some(ha) = node.ha()
-                && is_armed(node)
+                && is_watchdog_armed(node)
                 && has_lost_quorum_since_boot(node, ha)
                 && let Some(due_ms) = reset_unix_ms(node, ha)
                 && due_ms >= scene.now.unix_ms
@@ -153,7 +158,7 @@ impl<'a> Resets<'a> {
         Some(Self { nodes, due_unix_ms })
     }
 
-    /// `pve-01..03 will reset themselves at about 03:13:05 UTC`
+    /// Returns the clause `pve-01..03 will reset themselves at about 03:13:05 UTC`.
     pub(super) fn clause(&self) -> String {
         let names = listed(self.nodes.iter().map(|node| node.name()));
         let whom = match self.nodes.len() {
@@ -165,8 +170,8 @@ impl<'a> Resets<'a> {
     }
 }
 
-/// Records that the detail of the finding has the clause of these resets, if there are any.
-pub(super) fn predicting(mut found: Finding, resets: Option<Resets<'_>>) -> Finding {
+/// Attaches the predicted watchdog resets, if any, to a finding whose detail already names them.
+pub(super) fn with_reset_prediction(mut found: Finding, resets: Option<Resets<'_>>) -> Finding {
     if let Some(resets) = resets {
         let without = Text::from(found.text.headline.as_str());
         let prediction = Prediction::new(&resets.nodes, Some(resets.due_unix_ms), without);
@@ -175,8 +180,8 @@ pub(super) fn predicting(mut found: Finding, resets: Option<Resets<'_>>) -> Find
     found
 }
 
-/// `doctor` and a collector that has just started did not see the loss. An LRM status from this boot
-/// shows them that the node had quorum.
+/// Whether the node had quorum in this boot and lost it. If the loss was not observed, an LRM
+/// status written since the boot proves the earlier quorum.
 fn has_lost_quorum_since_boot(node: &FreshNode<'_>, ha: &Ha) -> bool {
     if node.node.past.lost_quorum_ms.is_some() {
         return true;
@@ -207,7 +212,10 @@ pub(super) fn reset_unix_ms(node: &FreshNode<'_>, ha: &Ha) -> Option<i64> {
 
 /// Forecasts the HA guests that are still assigned to the lost nodes, from their last reports. They
 /// compete for the same nodes, so they are simulated together. Empty while no node has quorum.
-pub(super) fn guests_of(scene: &Scene<'_>, lost: BTreeSet<NodeName>) -> Vec<GuestForecast> {
+pub(super) fn forecast_guests_of(
+    scene: &Scene<'_>,
+    lost: BTreeSet<NodeName>,
+) -> Vec<GuestForecast> {
     let reporting = Vec::from_iter(scene.nodes());
     let Some((name, ha)) = majority_view(&reporting).filter(|(_, ha)| ha.has_services()) else {
         return Vec::new();
@@ -242,7 +250,7 @@ pub(super) fn guests_of(scene: &Scene<'_>, lost: BTreeSet<NodeName>) -> Vec<Gues
 /// suppress its alert. Does nothing if the node is booting or shutting down.
 ///
 /// A reset costs the cluster a vote that the maintenance has not given up yet.
-pub(super) fn as_fencing(found: Finding, node: &FreshNode<'_>) -> Finding {
+pub(super) fn mark_as_fencing(found: Finding, node: &FreshNode<'_>) -> Finding {
     match node.power().map(|power| power.state) {
         Some(PowerState::Booting | PowerState::ShuttingDown) => found,
         _ => found.with_symptoms([Element::Node(node.name().clone()), Element::Margin]),
@@ -252,7 +260,7 @@ pub(super) fn as_fencing(found: Finding, node: &FreshNode<'_>) -> Finding {
 /// Replaces the text of a finding by a reset `seconds` after the given time:
 /// `pve-03 resets itself at about 03:13:05 UTC`. Does nothing if that time has passed, or belongs to
 /// an earlier boot.
-pub(super) fn with_countdown(
+pub(super) fn with_reset_countdown(
     mut found: Finding,
     node: &FreshNode<'_>,
     (since_unix_ms, seconds): (Option<i64>, i64),

@@ -30,11 +30,11 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let bonds = node.bonds().into_iter().flatten();
     bonds
         .filter(|bond| lacp::is_lacp(bond))
-        .filter_map(|bond| split_aggregators(node, bond))
+        .filter_map(|bond| split_aggregators_finding(node, bond))
         .collect()
 }
 
-fn split_aggregators(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+fn split_aggregators_finding(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let outside = lacp::outside_aggregator(bond);
     // Ports with different partners or speeds cannot share an aggregator. Both cases have their own
     // rule.

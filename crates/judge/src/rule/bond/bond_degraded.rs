@@ -30,10 +30,14 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
-    bonds.filter_map(|bond| degraded(node, bond)).collect()
+    bonds
+        .filter_map(|bond| degraded_bond_finding(node, bond))
+        .collect()
 }
 
-fn degraded(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+/// Reports a bond with some ports down but not all, unless `port-down` reports them as direct
+/// cables to other nodes.
+fn degraded_bond_finding(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let down = lacp::down(bond);
     let ports = Vec::from_iter(down.iter().map(|(port, _)| *port));
     let (all, left) = (bond.slaves.len(), bond.slaves.len() - ports.len());

@@ -31,8 +31,8 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, thresholds: &NodeThresholds<'_>) ->
     for link in node.links().into_iter().flatten() {
         if link.kind.as_deref() == Some("bond") {
             let thresholds = thresholds.interface(&link.name);
-            let flapping = flapping_link(node, link, &thresholds);
-            found.extend(flapping.or_else(|| changing_active_port(node, link, &thresholds)));
+            let flapping = flapping_bond_finding(node, link, &thresholds);
+            found.extend(flapping.or_else(|| frequent_failover_finding(node, link, &thresholds)));
         }
     }
     found
@@ -45,7 +45,7 @@ fn ports_of<'a>(node: &'a FreshNode<'_>, bond: &Link) -> Vec<&'a Link> {
         .collect()
 }
 
-fn flapping_link(
+fn flapping_bond_finding(
     node: &FreshNode<'_>,
     bond: &Link,
     thresholds: &NodeThresholds<'_>,
@@ -91,7 +91,7 @@ fn flapping_link(
     Some(found)
 }
 
-fn changing_active_port(
+fn frequent_failover_finding(
     node: &FreshNode<'_>,
     bond: &Link,
     thresholds: &NodeThresholds<'_>,

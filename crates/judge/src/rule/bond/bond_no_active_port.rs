@@ -35,11 +35,11 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
     bonds
-        .filter_map(|bond| without_active_port(node, bond))
+        .filter_map(|bond| no_active_port_finding(node, bond))
         .collect()
 }
 
-fn without_active_port(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+fn no_active_port_finding(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let ports = &bond.slaves;
     if ports
         .iter()
@@ -57,13 +57,17 @@ fn without_active_port(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
 
     let name = node.name();
     let subject = Element::Iface(name.clone(), bond.name.clone());
-    let mut found = Finding::new(Severity::Critical, subject, describe(node, bond))
-        .impact(impact::of_interface(node, &bond.name))
-        .remedy(format!(
-            "Check the cables and switch ports of {}: `{}` on {name} says which ports have carrier.",
-            bond.name,
-            shell!("ip -s link show master {}", bond.name)
-        ));
+    let mut found = Finding::new(
+        Severity::Critical,
+        subject,
+        describe_bond_outage(node, bond),
+    )
+    .impact(impact::of_interface(node, &bond.name))
+    .remedy(format!(
+        "Check the cables and switch ports of {}: `{}` on {name} says which ports have carrier.",
+        bond.name,
+        shell!("ip -s link show master {}", bond.name)
+    ));
 
     if !ports.is_empty() {
         found = found.with_symptoms(lacp::elements(name, &Vec::from_iter(ports)));
@@ -75,7 +79,7 @@ fn without_active_port(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     Some(found)
 }
 
-fn describe(node: &FreshNode<'_>, bond: &Bond) -> Text {
+fn describe_bond_outage(node: &FreshNode<'_>, bond: &Bond) -> Text {
     let name = node.name();
     let headline = match bond.slaves.len() {
         0 => format!("{} of {name} has no port at all", bond.name),

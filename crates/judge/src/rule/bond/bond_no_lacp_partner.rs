@@ -37,28 +37,31 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let bonds = node.bonds().into_iter().flatten();
     bonds
         .filter(|bond| lacp::is_lacp(bond))
-        .flat_map(|bond| unanswered(node, bond))
+        .flat_map(|bond| unanswered_lacp_findings(node, bond))
         .collect()
 }
 
-fn unanswered(node: &FreshNode<'_>, bond: &Bond) -> Vec<Finding> {
+/// Returns one finding for the bond if no port that is up has an LACP partner, or else one for each
+/// port without a partner.
+fn unanswered_lacp_findings(node: &FreshNode<'_>, bond: &Bond) -> Vec<Finding> {
     let up: Vec<&BondPort> = lacp::up(bond).collect();
     let alone = lacp::unanswered(bond);
 
     if alone.len() == up.len() {
-        let Some(longest) = up.iter().map(|port| delay(node, port)).max() else {
+        let Some(longest) = up.iter().map(|port| partner_wait_delay(node, port)).max() else {
             return Vec::new();
         };
-        return vec![unanswered_bond(node, bond, &up).delay(longest)];
+        return vec![unanswered_bond_finding(node, bond, &up).delay(longest)];
     }
 
     alone
         .into_iter()
-        .map(|port| unanswered_port(node, bond, port).delay(delay(node, port)))
+        .map(|port| unanswered_port_finding(node, bond, port).delay(partner_wait_delay(node, port)))
         .collect()
 }
 
-fn delay(node: &FreshNode<'_>, port: &BondPort) -> Delay {
+/// Returns how long the port may lack an LACP partner before that is reported.
+fn partner_wait_delay(node: &FreshNode<'_>, port: &BondPort) -> Delay {
     if !lacp::is_state_known(port) {
         return Delay::CONFIRM.after_timer(SLOW_RATE_MS);
     }
@@ -77,7 +80,7 @@ fn delay(node: &FreshNode<'_>, port: &BondPort) -> Delay {
     }
 }
 
-fn unanswered_bond(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
+fn unanswered_bond_finding(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
     let name = node.name();
     let headline = format!("the switch does not answer LACP on {} of {name}", bond.name);
     let detail = match up.len() {
@@ -108,7 +111,7 @@ fn unanswered_bond(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Findi
     )
 }
 
-fn unanswered_port(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
+fn unanswered_port_finding(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
     let (name, port) = (node.name(), &port.name);
     let text = Text::new(
         format!("the switch does not answer LACP on {port} of {name}"),

@@ -28,10 +28,12 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
-    bonds.filter_map(|bond| unmonitored(node, bond)).collect()
+    bonds
+        .filter_map(|bond| unmonitored_bond_finding(node, bond))
+        .collect()
 }
 
-fn unmonitored(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+fn unmonitored_bond_finding(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let watches_arp = bond.arp_polling_ms.is_some_and(|every| every > 0);
     // With one port there is nothing to fail over to.
     if bond.mii_polling_ms != Some(0) || watches_arp || bond.slaves.len() < 2 {

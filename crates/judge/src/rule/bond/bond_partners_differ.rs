@@ -30,11 +30,11 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let bonds = node.bonds().into_iter().flatten();
     bonds
         .filter(|bond| lacp::is_lacp(bond))
-        .filter_map(|bond| several_partners(node, bond))
+        .filter_map(|bond| several_partners_finding(node, bond))
         .collect()
 }
 
-fn several_partners(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+fn several_partners_finding(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let partners = lacp::partners(bond);
     if partners.len() < 2 {
         return None;

@@ -34,13 +34,13 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let mut found = Vec::new();
     for bond in node.bonds().into_iter().flatten() {
         if lacp::is_lacp(bond) {
-            found.extend(lacp::up(bond).filter_map(|port| churned(node, bond, port)));
+            found.extend(lacp::up(bond).filter_map(|port| churned_port_finding(node, bond, port)));
         }
     }
     found
 }
 
-fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding> {
+fn churned_port_finding(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding> {
     let (whose, state) = match lacp::churned(node, bond, port)? {
         lacp::Churned::Own(state) => ("its own", state),
         lacp::Churned::Partner(state) => ("its partner's", state),

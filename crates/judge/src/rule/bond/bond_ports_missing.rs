@@ -34,8 +34,8 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let mut found = Vec::new();
     for bond in node.bonds().into_iter().flatten() {
         found.extend(match configured_ports(node, bond) {
-            Some(names) => fewer_than_configured(node, bond, &names),
-            None => fewer_than_before(node, bond),
+            Some(names) => fewer_ports_than_configured(node, bond, &names),
+            None => fewer_ports_than_before(node, bond),
         });
     }
     found
@@ -65,7 +65,11 @@ fn configured_ports<'a>(node: &'a FreshNode<'_>, bond: &Bond) -> Option<Vec<&'a 
     (!names.is_empty()).then_some(names)
 }
 
-fn fewer_than_configured(node: &FreshNode<'_>, bond: &Bond, wanted: &[&str]) -> Option<Finding> {
+fn fewer_ports_than_configured(
+    node: &FreshNode<'_>,
+    bond: &Bond,
+    wanted: &[&str],
+) -> Option<Finding> {
     let links = node.links()?;
     let mut missing = wanted.to_vec();
     missing.retain(|port| !has_port(bond, links, port));
@@ -86,7 +90,7 @@ fn fewer_than_configured(node: &FreshNode<'_>, bond: &Bond, wanted: &[&str]) -> 
 
     let listing = format!("{}: ports {}", bond.name, missing.join(" "));
     let presence = if first_exists { "there" } else { "not there" };
-    let mut found = finding(node, bond, Text::new(headline, detail))
+    let mut found = missing_ports_finding(node, bond, Text::new(headline, detail))
         .with_evidence(name, Family::Interfaces, listing)
         .with_evidence(name, Family::Links, format!("{first}: {presence}"));
 
@@ -114,7 +118,7 @@ fn has_port(bond: &Bond, links: &[Link], name: &str) -> bool {
 
 /// Finds a bond with fewer ports than it once had. Used if the configuration lists no ports. A bond
 /// with no ports left has its own rule.
-fn fewer_than_before(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+fn fewer_ports_than_before(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let had = node.node.past.bonds.get(&bond.name)?.most_ports;
     let has = bond.slaves.len();
     if has >= had || has == 0 {
@@ -134,10 +138,10 @@ fn fewer_than_before(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
         bond: bond.name.clone(),
         most: had,
     };
-    Some(finding(node, bond, text).recalls(name, recall))
+    Some(missing_ports_finding(node, bond, text).recalls(name, recall))
 }
 
-fn finding(node: &FreshNode<'_>, bond: &Bond, text: Text) -> Finding {
+fn missing_ports_finding(node: &FreshNode<'_>, bond: &Bond, text: Text) -> Finding {
     let name = node.name();
     let ports: Vec<_> = bond.slaves.iter().collect();
     let found = Finding::new(Severity::Warning, Element::Iface(name.clone(), bond.name.clone()), text)

@@ -50,12 +50,13 @@ const DRIVERS_WITH_SPEED: &[&str] = &[
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for bond in node.bonds().into_iter().flatten() {
-        found.extend(lacp::up(bond).filter_map(|port| without_speed(node, bond, port)));
+        found.extend(lacp::up(bond).filter_map(|port| unknown_speed_finding(node, bond, port)));
     }
     found
 }
 
-fn without_speed(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding> {
+/// Reports a bond port without a speed, if it had one before or its driver normally reports one.
+fn unknown_speed_finding(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Finding> {
     let link = node.link(&port.name)?;
     // The driver's current speed takes precedence over what the bond has stored.
     if !port.speed_unknown || link.speed_mbps.is_some() || Signal::of(link).is_down() {

@@ -28,10 +28,12 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bonds = node.bonds().into_iter().flatten();
-    bonds.filter_map(|bond| mixed_speeds(node, bond)).collect()
+    bonds
+        .filter_map(|bond| mixed_speeds_finding(node, bond))
+        .collect()
 }
 
-fn mixed_speeds(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+fn mixed_speeds_finding(node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let slower_ports = lacp::slower_ports(bond);
     if slower_ports.is_empty() {
         return None;

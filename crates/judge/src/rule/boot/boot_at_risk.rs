@@ -2,7 +2,7 @@
 
 use crate::finding::Finding;
 use crate::rule::NodeThresholds;
-use crate::rule::boot::boot_problems::{Outlook, finding};
+use crate::rule::boot::boot_problems::{Outlook, boot_problems_finding};
 use crate::rule_spec::*;
 use health::cluster::FreshNode;
 
@@ -23,7 +23,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let news = "might fail at its next boot";
-    Vec::from_iter(finding(node, Outlook::MightFail, news))
+    Vec::from_iter(boot_problems_finding(node, Outlook::MightFail, news))
 }
 
 #[cfg(test)]

@@ -36,7 +36,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let graph = node.cluster.graph(node.now);
     let traced = graph.nodes.get(node.name());
     let change = traced.and_then(|traced| traced.change.as_ref());
-    let missing = traced.map(missing_ports).unwrap_or_default();
+    let missing = traced.map(harmful_missing_ports).unwrap_or_default();
 
     let mut reasons = Vec::from_iter(network_problem(node, change, missing));
     reasons.extend(package_problem(node));
@@ -73,7 +73,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     }
 
     // If missing ports are the only reason, a finding about their bond or bridge explains this one.
-    if reasons.len() == 1 && !missing.is_empty() && !has_pending_file(node) {
+    if reasons.len() == 1 && !missing.is_empty() && !has_pending_network_change(node) {
         let owners = missing
             .iter()
             .filter_map(|(owner, _)| IfaceName::new(owner.clone()).ok())
@@ -83,14 +83,14 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     vec![found]
 }
 
-fn has_pending_file(node: &FreshNode<'_>) -> bool {
+fn has_pending_network_change(node: &FreshNode<'_>) -> bool {
     node.interfaces()
         .is_some_and(|files| files.pending.is_some())
 }
 
-/// Returns the missing ports, if the node's network is broken now or would be. A leftover bridge on a
-/// removed card does no harm.
-fn missing_ports(node: &GraphNode) -> &[(String, String)] {
+/// Returns the configured ports that do not exist, as (bond or bridge, port). Empty unless the
+/// node's network is broken now or would be after a boot.
+fn harmful_missing_ports(node: &GraphNode) -> &[(String, String)] {
     let Some(change) = &node.change else {
         return &[];
     };
@@ -119,7 +119,7 @@ fn network_problem(
     change: Option<&Change>,
     missing: &[(String, String)],
 ) -> Option<Reason> {
-    let is_read = has_pending_file(node);
+    let is_read = has_pending_network_change(node);
     // The boot fact is read more slowly, and can still list a file that was just applied.
     let is_whole = node.fact(Family::Interfaces).is_some_and(|fact| {
         let read_state = fact.read_state();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::rule::Scene;
-use crate::rule::network::stack::culprit;
+use crate::rule::network::stack::blamed_interface_or_node;
 use facts::name::{LinkNumber, NodeName};
 use health::cluster::FreshNode;
 use health::element::Element;
@@ -11,7 +11,7 @@ use health::state::knet::{FaultGroup, NodePair};
 use health::state::transfer::{self, Transfer};
 
 /// Returns ` at eno3` for an interface, and nothing for another element.
-pub(super) fn at_port(element: &Element) -> String {
+pub(super) fn at_port_suffix(element: &Element) -> String {
     match element {
         Element::Iface(_, port) => format!(" at {port}"),
         _ => String::new(),
@@ -19,7 +19,7 @@ pub(super) fn at_port(element: &Element) -> String {
 }
 
 /// Returns those of the `faulty` pairs that belong to a group.
-pub(super) fn pairs_of(group: &FaultGroup, faulty: &BTreeSet<NodePair>) -> Vec<NodePair> {
+pub(super) fn pairs_in_group(group: &FaultGroup, faulty: &BTreeSet<NodePair>) -> Vec<NodePair> {
     faulty
         .iter()
         .filter(|pair| match group {
@@ -33,17 +33,18 @@ pub(super) fn pairs_of(group: &FaultGroup, faulty: &BTreeSet<NodePair>) -> Vec<N
 }
 
 /// Lists the places that can be at fault if only one pair of nodes suffers.
-pub(super) fn alternatives(scene: &Scene<'_>, pair: &NodePair) -> String {
-    let [first, second] =
-        [&pair.one, &pair.other].map(|name| match culprit(scene, name, [&pair.link]) {
+pub(super) fn describe_possible_locations(scene: &Scene<'_>, pair: &NodePair) -> String {
+    let [first, second] = [&pair.one, &pair.other].map(|name| {
+        match blamed_interface_or_node(scene, name, [&pair.link]) {
             Element::Iface(_, port) => format!("{name} {port}"),
             _ => name.to_string(),
-        });
+        }
+    });
     format!("the fault is at {first}, at {second} or between them")
 }
 
 /// Returns the ends of these pairs that can be at fault: the blamed node, or else all.
-pub(super) fn suspects<'a>(
+pub(super) fn suspect_link_ends<'a>(
     subject: &Element,
     pairs: impl IntoIterator<Item = &'a NodePair>,
 ) -> BTreeSet<(&'a NodeName, LinkNumber)> {
@@ -59,7 +60,7 @@ pub(super) fn suspects<'a>(
 }
 
 /// Names a backup or migration that shares a port with one of these links. Empty if there is none.
-pub(super) fn competing_task(
+pub(super) fn describe_competing_task(
     nodes: &[FreshNode<'_>],
     ends: &BTreeSet<(&NodeName, LinkNumber)>,
 ) -> String {
@@ -76,12 +77,12 @@ pub(super) fn competing_task(
         .iter()
         .min_by_key(|(_, transfer)| !transfer.fills_port)
     {
-        Some((name, transfer)) => describe(name, transfer),
+        Some((name, transfer)) => describe_transfer(name, transfer),
         None => String::new(),
     }
 }
 
-fn describe(node: &NodeName, transfer: &Transfer<'_>) -> String {
+fn describe_transfer(node: &NodeName, transfer: &Transfer<'_>) -> String {
     let Transfer {
         task, source, port, ..
     } = transfer;

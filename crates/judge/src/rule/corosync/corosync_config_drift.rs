@@ -33,13 +33,15 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let inputs = [Family::Corosync, Family::CorosyncConf];
     let cache = &scene.cluster.cache;
-    let mut found = cache.search(RULE.name, &nodes, &inputs, (), || search(&nodes));
+    let mut found = cache.search(RULE.name, &nodes, &inputs, (), || {
+        find_drifted_nodes(&nodes)
+    });
     if found.is_empty() {
         return found;
     }
 
     // A bad file is the reason why corosync did not reload it, and has its own finding.
-    for outlook in rejoin::outlooks(scene) {
+    for outlook in rejoin::rejoin_risks(scene) {
         if outlook.is_certain {
             let subject = Element::Node(outlook.node.clone());
             found.retain(|finding| finding.subject != subject);
@@ -48,13 +50,17 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found
 }
 
-fn search(nodes: &[FreshNode<'_>]) -> Vec<Finding> {
+fn find_drifted_nodes(nodes: &[FreshNode<'_>]) -> Vec<Finding> {
     let majority = if witness::are_unanimous(nodes, Family::CorosyncConf) {
         None
     } else {
         majority_conf(nodes)
     };
-    Vec::from_iter(nodes.iter().filter_map(|node| drift(node, majority)))
+    Vec::from_iter(
+        nodes
+            .iter()
+            .filter_map(|node| drift_finding(node, majority)),
+    )
 }
 
 /// Returns the corosync.conf that more than half of the nodes, and at least three, have.
@@ -76,7 +82,9 @@ fn majority_conf<'a>(nodes: &'a [FreshNode<'_>]) -> Option<&'a CorosyncConf> {
     (count >= 3 && count * 2 > copies.len()).then_some(commonest)
 }
 
-fn drift(node: &FreshNode<'_>, majority: Option<&CorosyncConf>) -> Option<Finding> {
+/// Compares the node's corosync.conf with the cluster's copy, the majority's and the running
+/// version.
+fn drift_finding(node: &FreshNode<'_>, majority: Option<&CorosyncConf>) -> Option<Finding> {
     let name = node.name();
     let files = node.corosync_conf()?;
     let local = files.local.as_ref()?;
@@ -85,13 +93,13 @@ fn drift(node: &FreshNode<'_>, majority: Option<&CorosyncConf>) -> Option<Findin
     if let Some(cluster) = files.cluster.as_ref().filter(|cluster| *cluster != local) {
         reasons.push(format!(
             "the local copy differs from the cluster's ({})",
-            differences(local, cluster)
+            describe_differences(local, cluster)
         ));
     }
     if let Some(majority) = majority.filter(|majority| *majority != local) {
         reasons.push(format!(
             "the local copy differs from most nodes' ({})",
-            differences(local, majority)
+            describe_differences(local, majority)
         ));
     }
     if let Some(runs) = node.corosync().and_then(|corosync| corosync.config_version)
@@ -113,7 +121,7 @@ fn drift(node: &FreshNode<'_>, majority: Option<&CorosyncConf>) -> Option<Findin
     let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
         // A changed file reaches the nodes one after another, and corosync reloads it only then.
         .delay(Delay::LASTING)
-        .with_evidence(name, Family::CorosyncConf, version(local))
+        .with_evidence(name, Family::CorosyncConf, describe_version(local))
         .remedy(format!(
             "On {name}, run `diff /etc/pve/corosync.conf /etc/corosync/corosync.conf`; `journalctl -u corosync` says why a \
              reload failed. Write the right content to a copy, with a config_version above both. Test it with \
@@ -123,16 +131,20 @@ fn drift(node: &FreshNode<'_>, majority: Option<&CorosyncConf>) -> Option<Findin
     Some(found)
 }
 
-fn version(conf: &CorosyncConf) -> String {
+fn describe_version(conf: &CorosyncConf) -> String {
     conf.totem.config_version.map_or_else(
         || "no version".to_owned(),
         |version| format!("version {version}"),
     )
 }
 
-fn differences(own: &CorosyncConf, other: &CorosyncConf) -> String {
+fn describe_differences(own: &CorosyncConf, other: &CorosyncConf) -> String {
     if own.totem.config_version != other.totem.config_version {
-        return format!("{} instead of {}", version(own), version(other));
+        return format!(
+            "{} instead of {}",
+            describe_version(own),
+            describe_version(other)
+        );
     }
 
     let sections = [

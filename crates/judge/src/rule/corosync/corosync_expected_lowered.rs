@@ -76,7 +76,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             None => Delay::LASTING,
         })
         .with_symptoms([Element::Margin])
-        .impact(given_up(scene, lowered, conf));
+        .impact(written_off_elements(scene, lowered, conf));
     vec![found]
 }
 
@@ -84,9 +84,13 @@ fn expected_votes(node: &FreshNode<'_>) -> Option<u32> {
     node.corosync()?.expected_votes
 }
 
-/// Returns the nodes and links that the lowered votes do without. Returns nothing once the
-/// partition has lost another vote, so that a new failure is not hidden.
-fn given_up(scene: &Scene<'_>, lowered: &FreshNode<'_>, conf: &CorosyncConf) -> BTreeSet<Element> {
+/// Returns the absent nodes and their links, which `pvecm expected` has written off. Empty once the
+/// partition loses another vote, so that a new failure is not hidden.
+fn written_off_elements(
+    scene: &Scene<'_>,
+    lowered: &FreshNode<'_>,
+    conf: &CorosyncConf,
+) -> BTreeSet<Element> {
     let is_complete = lowered
         .corosync()
         .is_some_and(|corosync| VoteCount::of(corosync).is_complete());

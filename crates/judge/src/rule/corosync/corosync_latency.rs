@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::blame;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::culprit;
+use crate::rule::network::stack::blamed_interface_or_node;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::cmap::RECENT_LATENCY;
@@ -52,11 +52,18 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     groups(&slow, &known)
         .into_iter()
-        .map(|group| finding(scene, &nodes, &latencies, slow_links(scene, group, &slow)))
+        .map(|group| {
+            latency_finding(
+                scene,
+                &nodes,
+                &latencies,
+                slow_links_of_group(scene, group, &slow),
+            )
+        })
         .collect()
 }
 
-fn measured_us(latencies: &Latencies<'_>, pair: &NodePair) -> Vec<u64> {
+fn pair_latencies_us(latencies: &Latencies<'_>, pair: &NodePair) -> Vec<u64> {
     match latencies.get(pair) {
         Some(ends) => ends.values().copied().collect(),
         None => Vec::new(),
@@ -64,12 +71,16 @@ fn measured_us(latencies: &Latencies<'_>, pair: &NodePair) -> Vec<u64> {
 }
 
 fn count_slow_ends(latencies: &Latencies<'_>, pair: &NodePair, limit_us: u64) -> usize {
-    let measures = measured_us(latencies, pair);
+    let measures = pair_latencies_us(latencies, pair);
     measures.iter().filter(|us| **us >= limit_us).count()
 }
 
-fn slow_links(scene: &Scene<'_>, group: FaultGroup, slow: &BTreeSet<NodePair>) -> SlowLinks {
-    let pairs = blame::pairs_of(&group, slow);
+fn slow_links_of_group(
+    scene: &Scene<'_>,
+    group: FaultGroup,
+    slow: &BTreeSet<NodePair>,
+) -> SlowLinks {
+    let pairs = blame::pairs_in_group(&group, slow);
     let (subject, headline) = match group {
         FaultGroup::Network(link) => {
             let headline = format!("corosync network {link} is slow between all nodes");
@@ -82,8 +93,8 @@ fn slow_links(scene: &Scene<'_>, group: FaultGroup, slow: &BTreeSet<NodePair>) -
             (Element::Network(link), headline)
         }
         FaultGroup::Node(node, links) => {
-            let subject = culprit(scene, &node, links.keys());
-            let (numbers, at_port) = (listed(links.keys()), blame::at_port(&subject));
+            let subject = blamed_interface_or_node(scene, &node, links.keys());
+            let (numbers, at_port) = (listed(links.keys()), blame::at_port_suffix(&subject));
             let headline = format!("link {numbers} of {node} is slow to all its peers{at_port}");
             (subject, headline)
         }
@@ -101,7 +112,7 @@ fn slow_links(scene: &Scene<'_>, group: FaultGroup, slow: &BTreeSet<NodePair>) -
     }
 }
 
-fn finding(
+fn latency_finding(
     scene: &Scene<'_>,
     nodes: &[FreshNode<'_>],
     latencies: &Latencies<'_>,
@@ -112,7 +123,9 @@ fn finding(
         headline,
         pairs,
     } = slow;
-    let measures = pairs.iter().flat_map(|pair| measured_us(latencies, pair));
+    let measures = pairs
+        .iter()
+        .flat_map(|pair| pair_latencies_us(latencies, pair));
     let worst_us = measures.max().unwrap_or_default();
     let severity = if worst_us >= u64::from(scene.thresholds.latency_critical_us) {
         Severity::Critical
@@ -137,10 +150,10 @@ fn finding(
     );
     let mut text = Text::new(headline, detail);
     if let [pair] = pairs.as_slice() {
-        text = text.and(&blame::alternatives(scene, pair));
+        text = text.and(&blame::describe_possible_locations(scene, pair));
     }
-    let suspects = blame::suspects(&subject, &pairs);
-    text = text.and(&blame::competing_task(nodes, &suspects));
+    let suspects = blame::suspect_link_ends(&subject, &pairs);
+    text = text.and(&blame::describe_competing_task(nodes, &suspects));
 
     let mut found = Finding::new(severity, subject, text)
         .delay(delay)

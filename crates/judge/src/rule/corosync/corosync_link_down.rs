@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::culprit;
+use crate::rule::network::stack::blamed_interface_or_node;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{LinkNumber, NodeName};
@@ -44,7 +44,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     }
 
-    let (known, down) = known_and_down(&nodes);
+    let (known, down) = known_and_down_pairs(&nodes);
     let mut found = Vec::new();
     for group in groups(&down, &known) {
         let fault = match group {
@@ -53,22 +53,26 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             FaultGroup::Node(node, links) if links.len() == link_count(&node, &known) => {
                 // A node without any link is about to leave the membership. Wait, so that its
                 // leaving is reported instead of its links.
-                of_node(Element::Node(node.clone()), &node, &links)
+                node_links_down_finding(Element::Node(node.clone()), &node, &links)
                     .delay(PINGS_NOTICE.after_timer(reforming_ms(&nodes)))
             }
-            FaultGroup::Node(node, links) => {
-                of_node(culprit(scene, &node, links.keys()), &node, &links)
-            }
-            FaultGroup::Part(link, pairs) => of_several_pairs(link, &pairs, &known),
-            FaultGroup::Pair(pair) => of_pair(&pair),
+            FaultGroup::Node(node, links) => node_links_down_finding(
+                blamed_interface_or_node(scene, &node, links.keys()),
+                &node,
+                &links,
+            ),
+            FaultGroup::Part(link, pairs) => pairs_down_finding(link, &pairs, &known),
+            FaultGroup::Pair(pair) => pair_down_finding(&pair),
         };
-        found.push(with_evidence(fault, &nodes));
+        found.push(with_down_count_evidence(fault, &nodes));
     }
     found
 }
 
 /// Returns the pairs whose state is known, and those of them that are down.
-pub(super) fn known_and_down(nodes: &[FreshNode<'_>]) -> (BTreeSet<NodePair>, BTreeSet<NodePair>) {
+pub(super) fn known_and_down_pairs(
+    nodes: &[FreshNode<'_>],
+) -> (BTreeSet<NodePair>, BTreeSet<NodePair>) {
     let (mut known, mut down) = (BTreeSet::new(), BTreeSet::new());
     for (pair, is_down) in pairs(nodes) {
         if is_down {
@@ -90,7 +94,7 @@ fn link_count(node: &NodeName, known: &BTreeSet<NodePair>) -> usize {
     links.len()
 }
 
-fn of_node(
+fn node_links_down_finding(
     subject: Element,
     node: &NodeName,
     links: &BTreeMap<LinkNumber, BTreeSet<NodeName>>,
@@ -104,10 +108,10 @@ fn of_node(
         _ => String::new(),
     };
 
-    finding(subject, Text::new(headline, detail)).with_symptoms(elements_of(node, links))
+    link_down_finding(subject, Text::new(headline, detail)).with_symptoms(elements_of(node, links))
 }
 
-fn of_several_pairs(link: LinkNumber, down: &[NodePair], known: &BTreeSet<NodePair>) -> Finding {
+fn pairs_down_finding(link: LinkNumber, down: &[NodePair], known: &BTreeSet<NodePair>) -> Finding {
     let all = known.iter().filter(|pair| pair.link == link).count();
     let headline = format!(
         "corosync network {link} is down between {} of {all} pairs of nodes",
@@ -120,17 +124,17 @@ fn of_several_pairs(link: LinkNumber, down: &[NodePair], known: &BTreeSet<NodePa
         detail.push_str(&format!(" and {} more", down.len() - MAX_NAMED));
     }
 
-    finding(Element::Network(link), Text::new(headline, detail))
+    link_down_finding(Element::Network(link), Text::new(headline, detail))
         .with_symptoms(down.iter().map(NodePair::element))
 }
 
-fn of_pair(pair: &NodePair) -> Finding {
+fn pair_down_finding(pair: &NodePair) -> Finding {
     let NodePair { link, one, other } = pair;
     let headline = format!("corosync link {link} between {one} and {other} is down");
-    finding(pair.element(), Text::from(headline))
+    link_down_finding(pair.element(), Text::from(headline))
 }
 
-fn finding(subject: Element, text: Text) -> Finding {
+fn link_down_finding(subject: Element, text: Text) -> Finding {
     Finding::new(Severity::Warning, subject, text).delay(PINGS_NOTICE).remedy(
         "Ping between the nodes over this link; `corosync-cfgtool -n` shows the addresses. Then check cables, \
          switch ports, VLANs and the firewall (UDP 5405 and up).",
@@ -138,7 +142,7 @@ fn finding(subject: Element, text: Text) -> Finding {
 }
 
 /// Adds, for each node, how many of the lost connections are its own.
-fn with_evidence(mut found: Finding, nodes: &[FreshNode<'_>]) -> Finding {
+fn with_down_count_evidence(mut found: Finding, nodes: &[FreshNode<'_>]) -> Finding {
     for node in nodes {
         let name = node.name();
         let count = found

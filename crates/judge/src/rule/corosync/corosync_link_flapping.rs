@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::blame;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::culprit;
+use crate::rule::network::stack::blamed_interface_or_node;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name_list::listed;
@@ -37,13 +37,13 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     }
 
-    let (changes, known) = flapping(scene, &nodes);
+    let (changes, known) = flapping_and_known_pairs(scene, &nodes);
     let bad: BTreeSet<NodePair> = changes.keys().cloned().collect();
     let minutes = scene.thresholds.flap_window_s / 60;
 
     let mut found = Vec::new();
     for group in groups(&bad, &known) {
-        let pairs = blame::pairs_of(&group, &bad);
+        let pairs = blame::pairs_in_group(&group, &bad);
         let (subject, headline) = subject_and_headline(scene, group, pairs.len());
         let counts = pairs.iter().filter_map(|pair| changes.get(pair).copied());
         let times = counts.max().unwrap_or_default();
@@ -52,7 +52,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             headline,
             format!("it changed {times} times within {minutes} min"),
         );
-        found.push(finding(subject, text, &pairs, &nodes));
+        found.push(flapping_finding(subject, text, &pairs, &nodes));
     }
     found
 }
@@ -64,7 +64,7 @@ fn subject_and_headline(scene: &Scene<'_>, group: FaultGroup, pairs: usize) -> (
             format!("corosync network {link} flaps between {pairs} pairs of nodes"),
         ),
         FaultGroup::Node(node, links) => (
-            culprit(scene, &node, links.keys()),
+            blamed_interface_or_node(scene, &node, links.keys()),
             format!(
                 "link {} of {node} flaps to all its peers",
                 listed(links.keys())
@@ -80,7 +80,12 @@ fn subject_and_headline(scene: &Scene<'_>, group: FaultGroup, pairs: usize) -> (
     }
 }
 
-fn finding(subject: Element, text: Text, pairs: &[NodePair], nodes: &[FreshNode<'_>]) -> Finding {
+fn flapping_finding(
+    subject: Element,
+    text: Text,
+    pairs: &[NodePair],
+    nodes: &[FreshNode<'_>],
+) -> Finding {
     let mut found = Finding::new(Severity::Warning, subject, text)
         .with_symptoms(pairs.iter().map(NodePair::element))
         .remedy(
@@ -98,7 +103,7 @@ fn finding(subject: Element, text: Text, pairs: &[NodePair], nodes: &[FreshNode<
 
 /// Returns the node pairs whose link flaps, each with its number of state changes, and the set of
 /// all reported pairs.
-fn flapping(
+fn flapping_and_known_pairs(
     scene: &Scene<'_>,
     nodes: &[FreshNode<'_>],
 ) -> (BTreeMap<NodePair, usize>, BTreeSet<NodePair>) {

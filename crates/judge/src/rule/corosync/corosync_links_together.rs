@@ -28,17 +28,19 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 /// The hardware that all corosync links of a node share: a single point of failure.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Common {
+enum SharedHardware {
     Ports,
     Switch(String),
 }
 
+/// Returns one finding for each switch that carries all corosync links of some nodes, and one for
+/// the nodes whose links all use the same ports.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     // Naming all switches is expensive, and most clusters never need it here.
     let topology = LazyCell::new(|| Topology::from_cluster(scene.cluster, scene.now, scene.site));
 
-    let mut by_hardware: BTreeMap<Common, Vec<NodeName>> = BTreeMap::new();
+    let mut by_hardware: BTreeMap<SharedHardware, Vec<NodeName>> = BTreeMap::new();
     for (name, node) in graph.current() {
         let links = ports_of_each_link(node);
         let [first, _, ..] = links.as_slice() else {
@@ -50,13 +52,13 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         }
 
         let common = if links.iter().all(|ports| ports == first) {
-            Common::Ports
+            SharedHardware::Ports
         } else if is_on_one_switch(scene, name, node, &links)
             && let Some(port) = first.first()
             && let SwitchOf::Known(id) = topology.switch_of(name, port)
             && let Some(switch) = topology.switches.get(id)
         {
-            Common::Switch(switch.label.clone())
+            SharedHardware::Switch(switch.label.clone())
         } else {
             continue;
         };
@@ -65,7 +67,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     by_hardware
         .iter()
-        .map(|(common, nodes)| finding(common, nodes))
+        .map(|(common, nodes)| shared_hardware_finding(common, nodes))
         .collect()
 }
 
@@ -100,10 +102,10 @@ fn is_on_one_switch(
     switches.len() == 1
 }
 
-fn finding(common: &Common, nodes: &[NodeName]) -> Finding {
+fn shared_hardware_finding(common: &SharedHardware, nodes: &[NodeName]) -> Finding {
     let (what, subject) = match common {
-        Common::Ports => ("the same ports".to_owned(), Element::Cluster),
-        Common::Switch(name) => (format!("switch {name}"), Element::Switch(name.clone())),
+        SharedHardware::Ports => ("the same ports".to_owned(), Element::Cluster),
+        SharedHardware::Switch(name) => (format!("switch {name}"), Element::Switch(name.clone())),
     };
     let text = Text::new(
         format!("all corosync links of {} go over {what}", listed(nodes)),

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::corosync_link_down::{PINGS_NOTICE, known_and_down, reports_links};
+use crate::rule::corosync::corosync_link_down::{
+    PINGS_NOTICE, known_and_down_pairs, reports_links,
+};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::LinkNumber;
@@ -35,7 +37,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     }
 
-    let (known, down) = known_and_down(&nodes);
+    let (known, down) = known_and_down_pairs(&nodes);
     let mut lost = Vec::new();
     for group in groups(&down, &known) {
         if let FaultGroup::Network(link) = group {
@@ -46,12 +48,12 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let links: BTreeSet<LinkNumber> = known.iter().map(|pair| pair.link).collect();
     let left = links.len() - lost.len();
     lost.into_iter()
-        .map(|link| finding(scene, link, left, &known))
+        .map(|link| network_down_finding(scene, link, left, &known))
         .collect()
 }
 
-/// `left` is the number of networks that still work.
-fn finding(
+/// Reports that `link` is down between all nodes. `left` is the number of networks that still work.
+fn network_down_finding(
     scene: &Scene<'_>,
     link: LinkNumber,
     left: usize,

@@ -9,7 +9,10 @@ use crate::forecast::words::clauses;
 use crate::placement::Cause;
 use crate::rule::Scene;
 use crate::rule::corosync::corosync_link_down::PINGS_NOTICE;
-use crate::rule::outage::{Resets, exit_quote, guests_of, lacks_corosync, predicting, votes_left};
+use crate::rule::outage::{
+    Resets, describe_votes_left, forecast_guests_of, lacks_corosync, quote_exit_reason,
+    with_reset_prediction,
+};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::Daemon;
@@ -36,6 +39,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "back in the cluster",
 });
 
+/// Returns a finding for each node that its peers miss in their membership, with the forecast for
+/// its HA guests.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let Some((_, conf)) = nodelist(&nodes) else {
@@ -52,7 +57,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if missing.is_empty() {
         return Vec::new();
     }
-    let mut guests = guests_of(
+    let mut guests = forecast_guests_of(
         scene,
         missing.iter().map(|(_, name, _)| name.clone()).collect(),
     );
@@ -60,7 +65,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for (id, name, peers) in missing {
         let own = Vec::from_iter(guests.extract_if(.., |forecast| forecast.guest.node == name));
-        let mut left = finding(scene, &name, &peers, &nodes, &own);
+        let mut left = node_left_finding(scene, &name, &peers, &nodes, &own);
         let is_member_somewhere = quorate
             .iter()
             .any(|peer| *peer.name() != name && has_member(peer, id) == Some(true));
@@ -99,7 +104,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found
 }
 
-fn finding(
+/// Reports that `peers` miss the node `name` in their membership. `nodes` are all that report.
+fn node_left_finding(
     scene: &Scene<'_>,
     name: &NodeName,
     peers: &[&NodeName],
@@ -115,13 +121,13 @@ fn finding(
     let make_room = lack.map(|lack| format!("Free memory on {}.", lack.node));
 
     let mut more = Vec::from_iter(resets.as_ref().map(Resets::clause));
-    more.extend(votes_left(nodes));
+    more.extend(describe_votes_left(nodes));
     more.extend(clauses(guests));
     let mut text = Text::new(format!("{name} {what}"), more.join("; "));
     if let Some(node) = itself
         && lacks_corosync(node)
     {
-        text = text.and(&exit_quote(node, Daemon::Corosync));
+        text = text.and(&quote_exit_reason(node, Daemon::Corosync));
     }
 
     let mut found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
@@ -132,9 +138,11 @@ fn finding(
         let words = format!("{name} is not among the members");
         found = found.with_evidence(peer, Family::Corosync, words);
     }
-    predicting(found, resets)
+    with_reset_prediction(found, resets)
 }
 
+/// Returns the end of the headline and the remedy for a missing node. `itself` is that node's own
+/// report, if its agent still reports.
 fn state_and_remedy(name: &NodeName, itself: Option<&FreshNode<'_>>) -> (&'static str, String) {
     match itself {
         None => (

@@ -7,7 +7,8 @@ use crate::finding::{Finding, Severity};
 use crate::prediction::{Prediction, is_overdue, time_of_day};
 use crate::rule::Scene;
 use crate::rule::outage::{
-    RESTARTS_WITHIN_MS, armed, exit_quote, lacks_corosync, may_be_restarting, reset_unix_ms,
+    RESTARTS_WITHIN_MS, lacks_corosync, may_be_restarting, quote_exit_reason, reset_unix_ms,
+    watchdog_armed,
 };
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -54,13 +55,15 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 node,
                 now: scene.now,
             };
-            found.extend(finding(&node, &reporting));
+            found.extend(not_running_finding(&node, &reporting));
         }
     }
     found
 }
 
-fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding> {
+/// Reports a node whose corosync has failed while its HA watchdog is armed, with the time of the
+/// reset.
+fn not_running_finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding> {
     let (name, failure) = (node.name(), corosync_failure(node)?);
     let conf = nodelist(reporting).map(|(_, conf)| conf);
     let is_member = conf.and_then(|conf| agreed_membership(reporting, id_of(conf, name)?));
@@ -68,7 +71,7 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
 
     let ha = ha_status(node, reporting)?;
     let is_reporting = node.node.is_reporting(node.now);
-    if armed(ha, node) != Armed::Yes || (!is_reporting && is_member == Some(true)) {
+    if watchdog_armed(ha, node) != Armed::Yes || (!is_reporting && is_member == Some(true)) {
         return None;
     }
 
@@ -89,7 +92,7 @@ fn finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Option<Finding>
         Text::new(format!("{name} runs without a vote"), run)
     };
 
-    let text = text.and(&exit_quote(node, Daemon::Corosync));
+    let text = text.and(&quote_exit_reason(node, Daemon::Corosync));
     let links = conf.map(|conf| links_across(conf, &BTreeSet::from([name.clone()])));
     let delay = if failure == ReadErrorKind::Stopped && may_be_restarting(node) {
         Delay::timer(RESTARTS_WITHIN_MS)

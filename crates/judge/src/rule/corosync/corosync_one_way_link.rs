@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::culprit;
+use crate::rule::network::stack::blamed_interface_or_node;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{LinkNumber, NodeName};
@@ -46,7 +46,7 @@ impl OneWay {
         NodePair::new(self.link, self.from.clone(), self.to.clone())
     }
 
-    fn is_in(&self, group: &FaultGroup) -> bool {
+    fn is_in_group(&self, group: &FaultGroup) -> bool {
         match group {
             FaultGroup::Network(link) => self.link == *link,
             FaultGroup::Part(_, pairs) => pairs.contains(&self.pair()),
@@ -84,8 +84,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                     to: to.name().clone(),
                     link: link.link,
                 };
-                let there = connected(from, to, link.link);
-                let back = connected(to, from, link.link);
+                let there = reports_connected(from, to, link.link);
+                let back = reports_connected(to, from, link.link);
                 if there.is_some() && back.is_some() {
                     known.insert(way.pair());
                 }
@@ -99,12 +99,12 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let bad: BTreeSet<NodePair> = ways.iter().map(OneWay::pair).collect();
     groups(&bad, &known)
         .into_iter()
-        .map(|group| finding(scene, &group, &ways))
+        .map(|group| one_way_finding(scene, &group, &ways))
         .collect()
 }
 
 /// Returns whether `from` reports this link to `to` as connected.
-fn connected(from: &FreshNode<'_>, to: &FreshNode<'_>, link: LinkNumber) -> Option<bool> {
+fn reports_connected(from: &FreshNode<'_>, to: &FreshNode<'_>, link: LinkNumber) -> Option<bool> {
     is_connected(from, to.corosync()?.node_id?, link)
 }
 
@@ -116,7 +116,7 @@ fn subject_and_text(scene: &Scene<'_>, group: &FaultGroup, ways: &[&OneWay]) -> 
                 format!("corosync link {numbers} of {node} is one-way"),
                 describe_directions(node, ways),
             );
-            (culprit(scene, node, links.keys()), text)
+            (blamed_interface_or_node(scene, node, links.keys()), text)
         }
         (FaultGroup::Network(link) | FaultGroup::Part(link, _), _) => {
             let text = format!(
@@ -161,8 +161,8 @@ fn describe_directions(node: &NodeName, ways: &[&OneWay]) -> String {
     clauses.join(", and ")
 }
 
-fn finding(scene: &Scene<'_>, group: &FaultGroup, all: &BTreeSet<OneWay>) -> Finding {
-    let ways: Vec<&OneWay> = all.iter().filter(|way| way.is_in(group)).collect();
+fn one_way_finding(scene: &Scene<'_>, group: &FaultGroup, all: &BTreeSet<OneWay>) -> Finding {
+    let ways: Vec<&OneWay> = all.iter().filter(|way| way.is_in_group(group)).collect();
     let (subject, text) = subject_and_text(scene, group, &ways);
 
     let mut found = Finding::new(Severity::Warning, subject, text)

@@ -43,7 +43,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .iter()
         .filter_map(Facts::bonds)
         .flatten()
-        .all(|bond| weakness(bond).is_none())
+        .all(|bond| bond_mode_weakness(bond).is_none())
     {
         return Vec::new();
     }
@@ -51,9 +51,9 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut by_link: BTreeMap<LinkNumber, (Weakness, Vec<Bonded<'_>>)> = BTreeMap::new();
     let mut sound: BTreeSet<LinkNumber> = BTreeSet::new();
     for node in &nodes {
-        for (link, bond) in bonds_under(node) {
+        for (link, bond) in bonds_under_links(node) {
             if let Some(bond) = bond
-                && let Some(weak) = weakness(bond)
+                && let Some(weak) = bond_mode_weakness(bond)
             {
                 let (worst, bonds) = by_link.entry(link).or_insert((weak, Vec::new()));
                 *worst = weak.max(*worst);
@@ -67,11 +67,11 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let has_other = sound.iter().any(|link| !by_link.contains_key(link));
     by_link
         .iter()
-        .map(|(link, (weak, bonds))| finding(*link, *weak, bonds, has_other))
+        .map(|(link, (weak, bonds))| risky_bond_finding(*link, *weak, bonds, has_other))
         .collect()
 }
 
-fn weakness(bond: &Bond) -> Option<Weakness> {
+fn bond_mode_weakness(bond: &Bond) -> Option<Weakness> {
     match bond.mode.as_ref()? {
         BondMode::BalanceRr
         | BondMode::BalanceXor
@@ -86,7 +86,7 @@ fn weakness(bond: &Bond) -> Option<Weakness> {
 }
 
 /// Returns each corosync link of the node, with the bond below it if there is one.
-fn bonds_under<'a>(node: &'a FreshNode<'_>) -> Vec<(LinkNumber, Option<&'a Bond>)> {
+fn bonds_under_links<'a>(node: &'a FreshNode<'_>) -> Vec<(LinkNumber, Option<&'a Bond>)> {
     let (Some(corosync), Some(links), Some(bonds)) = (node.corosync(), node.links(), node.bonds())
     else {
         return Vec::new();
@@ -94,7 +94,7 @@ fn bonds_under<'a>(node: &'a FreshNode<'_>) -> Vec<(LinkNumber, Option<&'a Bond>
 
     let mut found = Vec::new();
     for status in corosync.links.iter().flatten() {
-        if let Some(top) = interface_of(status, links) {
+        if let Some(top) = interface_of_link(status, links) {
             let stack = with_lower_interfaces(links, top);
             let bond = bonds.iter().find(|bond| stack.contains(&bond.name));
             found.push((status.link, bond));
@@ -104,7 +104,7 @@ fn bonds_under<'a>(node: &'a FreshNode<'_>) -> Vec<(LinkNumber, Option<&'a Bond>
 }
 
 /// Returns the interface that has the node's address on this corosync link.
-fn interface_of<'a>(status: &LinkStatus, links: &'a [Link]) -> Option<&'a IfaceName> {
+fn interface_of_link<'a>(status: &LinkStatus, links: &'a [Link]) -> Option<&'a IfaceName> {
     let address: IpAddr = status.address.as_ref()?.parse().ok()?;
     let link = links.iter().find(|link| {
         let mut addresses = link.addresses.iter().flatten();
@@ -135,7 +135,14 @@ fn is_directly_below(links: &[Link], link: &Link, upper: &IfaceName) -> bool {
             .any(|vlan| vlan.name == *upper && vlan.link.as_ref() == Some(&link.name))
 }
 
-fn finding(link: LinkNumber, weak: Weakness, bonds: &[Bonded<'_>], has_other: bool) -> Finding {
+/// Reports that a corosync link runs over risky bonds. `has_other` is whether another link does
+/// not.
+fn risky_bond_finding(
+    link: LinkNumber,
+    weak: Weakness,
+    bonds: &[Bonded<'_>],
+    has_other: bool,
+) -> Finding {
     let places = listed(
         bonds
             .iter()

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::blame;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::culprit;
+use crate::rule::network::stack::blamed_interface_or_node;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::cmap::RECENT_LOSS;
@@ -56,6 +56,8 @@ struct LossyPair<'a> {
     reporters: Vec<&'a NodeName>,
 }
 
+/// Groups the lossy pairs of nodes by the node, pair or network to blame, with one finding for
+/// each.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let mut by_link: BTreeMap<LinkNumber, Vec<LossyPair<'_>>> = BTreeMap::new();
@@ -79,7 +81,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     for (link, mut lossy) in by_link {
         let subject = match lossy.as_slice() {
             [only] => subject_of_pair(scene, &nodes, &only.pair, &slightly_lossy),
-            _ => subject(link, &lossy),
+            _ => blamed_node_or_network(link, &lossy),
         };
         if let Element::Node(node) = &subject {
             lossy.retain(|loss| loss.pair.has(node));
@@ -89,7 +91,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     by_subject
         .into_iter()
-        .map(|(subject, lossy)| finding(scene, subject, &lossy, &nodes))
+        .map(|(subject, lossy)| packet_loss_finding(scene, subject, &lossy, &nodes))
         .collect()
 }
 
@@ -104,16 +106,17 @@ fn is_regrouping(nodes: &[FreshNode<'_>], name: &NodeName, pair: &NodePair) -> b
         return false;
     };
 
-    let is_stable =
-        !names(conf).any(|(id, peer)| pair.has(&peer) && was_interrupted(node, id, pair.link));
+    let is_stable = !names(conf)
+        .any(|(id, peer)| pair.has(&peer) && link_changed_recently(node, id, pair.link));
     names(conf).any(|(id, peer)| {
         !pair.has(&peer)
-            && was_interrupted(node, id, pair.link)
+            && link_changed_recently(node, id, pair.link)
             && (is_stable || statistic(node, id, pair.link, RECENT_LOSS).is_none())
     })
 }
 
-fn was_interrupted(node: &FreshNode<'_>, id: u32, link: LinkNumber) -> bool {
+/// Whether the node's knet link to the peer `id` went down or came up within [`REGROUPING_MS`].
+fn link_changed_recently(node: &FreshNode<'_>, id: u32, link: LinkNumber) -> bool {
     transitions(node, id, link).is_some_and(|changes| changes.within(REGROUPING_MS, node.now) > 0)
 }
 
@@ -135,7 +138,8 @@ fn subject_of_pair(
         let node = nodes.iter().find(|node| node.name() == name);
         if loses_more
             || node.is_some_and(|node| {
-                loses_others(nodes, node, pair) || has_bad_port(scene, node, pair.link)
+                has_unstable_link_outside_pair(nodes, node, pair)
+                    || has_bad_port(scene, node, pair.link)
             })
         {
             suspects.push(name);
@@ -149,11 +153,15 @@ fn subject_of_pair(
 }
 
 /// Whether the node's link to a node outside `pair` has recently gone down or come up.
-fn loses_others(nodes: &[FreshNode<'_>], node: &FreshNode<'_>, pair: &NodePair) -> bool {
+fn has_unstable_link_outside_pair(
+    nodes: &[FreshNode<'_>],
+    node: &FreshNode<'_>,
+    pair: &NodePair,
+) -> bool {
     let Some((_, conf)) = nodelist(nodes) else {
         return false;
     };
-    names(conf).any(|(id, peer)| !pair.has(&peer) && was_interrupted(node, id, pair.link))
+    names(conf).any(|(id, peer)| !pair.has(&peer) && link_changed_recently(node, id, pair.link))
 }
 
 /// Whether the counters of a port under this link show lost frames.
@@ -171,7 +179,9 @@ fn has_bad_port(scene: &Scene<'_>, node: &FreshNode<'_>, link: LinkNumber) -> bo
         .any(|card| port::frame_loss(node, card, &thresholds).is_some())
 }
 
-fn subject(link: LinkNumber, lossy: &[LossyPair<'_>]) -> Element {
+/// Returns the node that takes part in at least [`BLAMED_PERCENT`] of the loss, or else the
+/// network.
+fn blamed_node_or_network(link: LinkNumber, lossy: &[LossyPair<'_>]) -> Element {
     let total: u64 = lossy.iter().map(|loss| loss.permille).sum();
     let mut shares: BTreeMap<&NodeName, u64> = BTreeMap::new();
     for loss in lossy {
@@ -213,7 +223,12 @@ fn is_reported_down(
     false
 }
 
-fn describe(scene: &Scene<'_>, subject: &Element, lossy: &[LossyPair<'_>], permille: u64) -> Text {
+fn describe_packet_loss(
+    scene: &Scene<'_>,
+    subject: &Element,
+    lossy: &[LossyPair<'_>],
+    permille: u64,
+) -> Text {
     let links: BTreeSet<LinkNumber> = lossy.iter().map(|loss| loss.pair.link).collect();
     let share = format!("about {} % of the pings", (permille + 5) / 10);
     let link = listed(&links);
@@ -223,7 +238,7 @@ fn describe(scene: &Scene<'_>, subject: &Element, lossy: &[LossyPair<'_>], permi
             .iter()
             .flat_map(|loss| [&loss.pair.one, &loss.pair.other]);
         let peers: BTreeSet<&NodeName> = ends.filter(|end| *end != node).collect();
-        let port = blame::at_port(subject);
+        let port = blame::at_port_suffix(subject);
         let what = match links.len() {
             1 => format!("corosync link {link} of {node} loses packets{port}"),
             _ => format!("corosync links {link} of {node} lose packets{port}"),
@@ -236,7 +251,7 @@ fn describe(scene: &Scene<'_>, subject: &Element, lossy: &[LossyPair<'_>], permi
             format!("corosync link {link} loses packets"),
             format!("{share} between {} and {}", pair.one, pair.other),
         )
-        .and(&blame::alternatives(scene, pair)),
+        .and(&blame::describe_possible_locations(scene, pair)),
         _ => Text::new(
             format!("corosync network {link} loses packets"),
             format!(
@@ -247,7 +262,7 @@ fn describe(scene: &Scene<'_>, subject: &Element, lossy: &[LossyPair<'_>], permi
     }
 }
 
-fn finding(
+fn packet_loss_finding(
     scene: &Scene<'_>,
     subject: Element,
     lossy: &[LossyPair<'_>],
@@ -257,13 +272,13 @@ fn finding(
     let total: u64 = lossy.iter().map(|loss| loss.permille).sum();
     let permille = total.checked_div(lossy.len() as u64).unwrap_or_default();
     let subject = match subject {
-        Element::Node(node) => culprit(scene, &node, &links),
+        Element::Node(node) => blamed_interface_or_node(scene, &node, &links),
         other => other,
     };
 
-    let suspects = blame::suspects(&subject, lossy.iter().map(|loss| &loss.pair));
-    let text =
-        describe(scene, &subject, lossy, permille).and(&blame::competing_task(nodes, &suspects));
+    let suspects = blame::suspect_link_ends(&subject, lossy.iter().map(|loss| &loss.pair));
+    let text = describe_packet_loss(scene, &subject, lossy, permille)
+        .and(&blame::describe_competing_task(nodes, &suspects));
 
     let has_spare = lossy
         .iter()

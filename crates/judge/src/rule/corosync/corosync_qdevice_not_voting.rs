@@ -58,7 +58,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     }
 
-    let (text, remedy) = diagnose(&nodes, &affected);
+    let (text, remedy) = text_and_remedy(&nodes, &affected);
     let mut found = Finding::new(Severity::Warning, Element::Qdevice, text)
         .remedy(remedy)
         // If the qdevice fails with its host, its loss is noticed before the node's.
@@ -82,9 +82,10 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     vec![found]
 }
 
-/// Returns the text and the remedy.
-fn diagnose(nodes: &[FreshNode<'_>], affected: &[WithoutVote<'_>]) -> (Text, &'static str) {
-    let stopped = names_with(Fault::NotRunning, affected);
+/// Describes why the vote is missing: corosync-qdevice is stopped, qnetd is down, or qnetd does not
+/// vote for these nodes.
+fn text_and_remedy(nodes: &[FreshNode<'_>], affected: &[WithoutVote<'_>]) -> (Text, &'static str) {
+    let stopped = list_nodes_with_fault(Fault::NotRunning, affected);
     if !stopped.is_empty() {
         let headline = format!("corosync-qdevice does not run on {stopped}");
         return (
@@ -121,14 +122,14 @@ fn diagnose(nodes: &[FreshNode<'_>], affected: &[WithoutVote<'_>]) -> (Text, &'s
     let text = Text::new(
         format!(
             "the qdevice casts no vote for {}",
-            names_with(Fault::NoVote, affected)
+            list_nodes_with_fault(Fault::NoVote, affected)
         ),
         format!("{qnetd} is unreachable from there, or prefers other nodes"),
     );
     (text, CONNECT)
 }
 
-fn names_with(fault: Fault, affected: &[WithoutVote<'_>]) -> String {
+fn list_nodes_with_fault(fault: Fault, affected: &[WithoutVote<'_>]) -> String {
     let matching = affected.iter().filter(|lacking| lacking.fault == fault);
     listed(matching.map(|lacking| lacking.node.name()))
 }

@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::corosync::lowered_votes::is_just_forced;
-use crate::rule::network::stack::culprit;
+use crate::rule::network::stack::blamed_interface_or_node;
 use crate::rule::outage::{
-    RESTARTS_WITHIN_MS, Resets, exit_quote, lacks_corosync, may_be_restarting, predicting,
+    RESTARTS_WITHIN_MS, Resets, lacks_corosync, may_be_restarting, quote_exit_reason,
+    with_reset_prediction,
 };
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -59,7 +60,7 @@ struct ReportedPartition {
 
 impl ReportedPartition {
     /// Formats the partition's votes, for example `3 votes, 5 needed`.
-    fn describe(&self, place: &str) -> String {
+    fn describe_votes(&self, place: &str) -> String {
         match (self.votes, self.needed) {
             // Corosync keeps its old count while it forms a membership, or waits for all nodes.
             (Some(votes), Some(needed)) if votes >= needed => {
@@ -88,12 +89,12 @@ enum OtherNodes<'a> {
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let partitions = without_quorum(&nodes);
+    let partitions = partitions_without_quorum(&nodes);
     if partitions.is_empty() {
-        return Vec::from_iter(without_corosync(scene, &nodes));
+        return Vec::from_iter(corosync_stopped_finding(scene, &nodes));
     }
 
-    let rest = match other_nodes(&nodes, &partitions) {
+    let rest = match state_of_other_nodes(&nodes, &partitions) {
         OtherNodes::Nobody => return vec![cluster_finding(scene, &nodes, &partitions)],
         OtherNodes::Quorate => "the others keep running".to_owned(),
         OtherNodes::Unknown(names) => format!(
@@ -112,14 +113,14 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 /// Returns the partitions that have no quorum or a forced one, each with the nodes that report it.
-fn without_quorum<'a>(nodes: &[FreshNode<'a>]) -> Partitions<'a> {
-    let forced = forced_nodes(nodes);
+fn partitions_without_quorum<'a>(nodes: &[FreshNode<'a>]) -> Partitions<'a> {
+    let forced = nodes_with_forced_quorum(nodes);
 
     let mut partitions = Partitions::new();
     for node in nodes {
         let needed = forced.get(node.name()).copied();
         if (has_quorum(node) == Some(false) || needed.is_some())
-            && let Some(mut partition) = partition(node)
+            && let Some(mut partition) = reported_partition(node)
         {
             partition.needed = needed.or(partition.needed);
             partitions.entry(partition).or_default().push(node.name());
@@ -128,7 +129,7 @@ fn without_quorum<'a>(nodes: &[FreshNode<'a>]) -> Partitions<'a> {
     partitions
 }
 
-/// `rest` is the clause about the nodes outside the partition.
+/// Reports one partition without quorum. `rest` is the clause about the nodes outside it.
 fn partition_finding(
     scene: &Scene<'_>,
     nodes: &[FreshNode<'_>],
@@ -142,9 +143,9 @@ fn partition_finding(
 
     let has = if reporters.len() == 1 { "has" } else { "have" };
     let headline = format!("{} {has} no quorum", listed(reporters));
-    let mut text = Text::new(headline, partition.describe(""));
+    let mut text = Text::new(headline, partition.describe_votes(""));
     for node in &members {
-        if let Some(port) = silent_port(scene, node) {
+        if let Some(port) = port_without_peers(scene, node) {
             text = text.and(&format!("no peer answers on {port} of {}", node.name()));
         }
     }
@@ -163,7 +164,7 @@ fn partition_finding(
 
     let silent = silent_members(nodes, partition);
     let links = cut_links(nodes, [partition]);
-    let found = finding(subject, text.and(rest), resets, reporters, nodes)
+    let found = quorum_lost_finding(subject, text.and(rest), resets, reporters, nodes)
         .delay(delay)
         .affects(reporters.iter().copied())
         .affects(silent.iter().flat_map(Element::nodes));
@@ -171,7 +172,7 @@ fn partition_finding(
 }
 
 /// Returns the card or bond that carries all corosync links of a node, if none of them reaches a peer.
-fn silent_port(scene: &Scene<'_>, node: &FreshNode<'_>) -> Option<IfaceName> {
+fn port_without_peers(scene: &Scene<'_>, node: &FreshNode<'_>) -> Option<IfaceName> {
     let links = node.corosync()?.links.as_ref()?;
     for link in links {
         let mut peers = link.peers.as_ref()?.iter();
@@ -180,14 +181,14 @@ fn silent_port(scene: &Scene<'_>, node: &FreshNode<'_>) -> Option<IfaceName> {
         }
     }
 
-    match culprit(scene, node.name(), links.iter().map(|link| &link.link)) {
+    match blamed_interface_or_node(scene, node.name(), links.iter().map(|link| &link.link)) {
         Element::Iface(_, port) => Some(port),
         _ => None,
     }
 }
 
 /// Returns a finding if corosync has ended on the last nodes that could report the loss of quorum.
-fn without_corosync(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
+fn corosync_stopped_finding(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
     let stopped = Vec::from_iter(nodes.iter().filter(|node| lacks_corosync(node)));
     if stopped.is_empty() || nodes.iter().any(|node| node.corosync().is_some()) {
         return None;
@@ -216,7 +217,7 @@ fn without_corosync(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Findin
         _ => Element::Cluster,
     };
 
-    let mut found = finding(subject, text, Resets::among(scene, nodes), &[], nodes)
+    let mut found = quorum_lost_finding(subject, text, Resets::among(scene, nodes), &[], nodes)
         .delay(delay)
         .with_symptoms(names.iter().copied().cloned().map(Element::Node));
     for name in names {
@@ -225,6 +226,7 @@ fn without_corosync(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Findin
     Some(found)
 }
 
+/// Reports that no partition of the cluster has quorum.
 fn cluster_finding(
     scene: &Scene<'_>,
     nodes: &[FreshNode<'_>],
@@ -236,7 +238,7 @@ fn cluster_finding(
         parts => format!(" in the largest of {parts} parts"),
     };
     let votes = largest
-        .map(|largest| largest.describe(&parts))
+        .map(|largest| largest.describe_votes(&parts))
         .unwrap_or_default();
     let text = Text::new("no quorum", votes);
 
@@ -263,7 +265,7 @@ fn cluster_finding(
     }
 
     let resets = Resets::among(scene, nodes);
-    let found = finding(Element::Cluster, text, resets, &reporters, nodes);
+    let found = quorum_lost_finding(Element::Cluster, text, resets, &reporters, nodes);
     let found = as_symptom_of(found, &links).delay(delay);
     found.impact(links).impact(silent_nodes(nodes))
 }
@@ -281,16 +283,18 @@ fn is_network_returning(scene: &Scene<'_>, reporters: &[&NodeName]) -> bool {
     })
 }
 
-fn may_be_exiting(node: &FreshNode<'_>) -> bool {
+/// Whether corosync fails with an unclassified error, as it can while it exits.
+fn corosync_may_be_exiting(node: &FreshNode<'_>) -> bool {
     corosync_failure(node) == Some(ReadErrorKind::Other)
 }
 
-/// Without a spare vote, every restart of corosync costs quorum for a few seconds.
+/// Returns how long to wait before reporting lost quorum. Without a spare vote, every restart of
+/// corosync costs quorum for a few seconds.
 fn restart_delay(nodes: &[FreshNode<'_>]) -> Delay {
     if nodes.iter().any(may_be_restarting) {
         // Longer than the finding about that corosync waits, so that both go out in one message.
         Delay::CONFIRM.after_timer(RESTARTS_WITHIN_MS)
-    } else if nodes.iter().any(may_be_exiting) {
+    } else if nodes.iter().any(corosync_may_be_exiting) {
         Delay::CONFIRM
     } else {
         MEMBERSHIP_COMMITS
@@ -302,7 +306,7 @@ fn restart_delay(nodes: &[FreshNode<'_>]) -> Delay {
 ///
 /// Forcing quorum does not end the outage. Once no node reports a loss any more, the finding about
 /// the lowered votes has taken over, and a later loss is a new alarm.
-fn forced_nodes<'a>(nodes: &[FreshNode<'a>]) -> BTreeMap<&'a NodeName, u32> {
+fn nodes_with_forced_quorum<'a>(nodes: &[FreshNode<'a>]) -> BTreeMap<&'a NodeName, u32> {
     let Some((_, conf)) = nodelist(nodes) else {
         return BTreeMap::new();
     };
@@ -315,7 +319,11 @@ fn forced_nodes<'a>(nodes: &[FreshNode<'a>]) -> BTreeMap<&'a NodeName, u32> {
         .collect()
 }
 
-fn other_nodes<'a>(nodes: &'a [FreshNode<'_>], partitions: &Partitions<'_>) -> OtherNodes<'a> {
+/// Returns whether the nodes outside these partitions have quorum, might have it, or cannot.
+fn state_of_other_nodes<'a>(
+    nodes: &'a [FreshNode<'_>],
+    partitions: &Partitions<'_>,
+) -> OtherNodes<'a> {
     for node in witness::quorate(nodes) {
         if partitions
             .values()
@@ -361,7 +369,7 @@ fn as_symptom_of(found: Finding, links: &BTreeSet<Element>) -> Finding {
     }
 }
 
-fn partition(node: &FreshNode<'_>) -> Option<ReportedPartition> {
+fn reported_partition(node: &FreshNode<'_>) -> Option<ReportedPartition> {
     let count = VoteCount::of(node.corosync()?);
     Some(ReportedPartition {
         members: witness::member_ids(node).unwrap_or_default(),
@@ -414,7 +422,9 @@ fn is_reporting(nodes: &[FreshNode<'_>], name: &NodeName) -> bool {
     nodes.iter().any(|node| node.name() == name)
 }
 
-fn finding(
+/// Builds a finding about lost quorum, with the coming watchdog resets, the remedy and the evidence
+/// of `reporters`.
+fn quorum_lost_finding(
     subject: Element,
     text: Text,
     resets: Option<Resets<'_>>,
@@ -427,7 +437,7 @@ fn finding(
         .cloned()
         .map_or(Element::Cluster, Element::Membership);
     let found = Finding::new(Severity::Critical, subject, text).ends_with(element);
-    let mut found = predicting(found, resets).recovers_as("quorum is back").remedy(
+    let mut found = with_reset_prediction(found, resets).recovers_as("quorum is back").remedy(
         "Bring back the nodes or the network between them, and touch nothing else. `corosync-cfgtool -s` on each shows which \
          links are down. Do not use `pvecm expected`: two halves that both write destroy data.",
     );
@@ -435,7 +445,7 @@ fn finding(
     let stopped = Vec::from_iter(nodes.iter().filter(|node| lacks_corosync(node)));
     let quote = stopped
         .iter()
-        .map(|node| exit_quote(node, Daemon::Corosync))
+        .map(|node| quote_exit_reason(node, Daemon::Corosync))
         .find(|quote| !quote.is_empty());
     found.text = found.text.and(&quote.unwrap_or_default());
     if !stopped.is_empty() {

@@ -45,7 +45,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         "corosync retransmitted messages within the last 10 minutes",
         listed(counts),
     )
-    .and(&competing_task(scene, &nodes));
+    .and(&task_on_first_link(scene, &nodes));
 
     let mut found = Finding::new(Severity::Warning, Element::Cluster, text).remedy(
         "Something loses or delays packets: check errors and load of the ports under corosync's addresses, at \
@@ -68,15 +68,15 @@ fn excessive_retransmits(scene: &Scene<'_>, node: &FreshNode<'_>) -> Option<u64>
     (rose >= u64::from(scene.thresholds_for(node.name()).retransmits())).then_some(rose)
 }
 
-/// A message can be lost at any node. Unless it fails or has a lower priority, the first link carries
-/// them all.
-fn competing_task(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> String {
+/// Names a backup or migration that shares a port with the first corosync link, which normally
+/// carries all messages. Empty if there is none.
+fn task_on_first_link(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> String {
     let Some(link) = scene.health().knet_networks().first().copied() else {
         return String::new();
     };
 
     let ends = nodes.iter().map(|node| (node.name(), link)).collect();
-    blame::competing_task(nodes, &ends)
+    blame::describe_competing_task(nodes, &ends)
 }
 
 #[cfg(test)]

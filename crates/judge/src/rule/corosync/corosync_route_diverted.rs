@@ -47,13 +47,17 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         }
 
         for (top, paths) in diverted {
-            found.push(finding(&node, top, &paths));
+            found.push(diverted_route_finding(&node, top, &paths));
         }
     }
     found
 }
 
-fn finding(node: &FreshNode<'_>, interface: &IfaceName, paths: &[(&Need, &Path)]) -> Finding {
+fn diverted_route_finding(
+    node: &FreshNode<'_>,
+    interface: &IfaceName,
+    paths: &[(&Need, &Path)],
+) -> Finding {
     let name = node.name();
     let links = purpose::listed(paths.iter().map(|(need, _)| &need.purpose));
     let peers = paths.iter().flat_map(|(_, path)| &path.next_nodes);

@@ -32,6 +32,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 /// For each link, the traffic that shares it (`storage nas1`, `migrations`) and on which nodes.
 type Sharing = BTreeMap<LinkNumber, BTreeMap<String, BTreeSet<NodeName>>>;
 
+/// Returns one finding if corosync shares ports with heavy traffic, unless its preferred link has
+/// dedicated ports.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let (mut sharing, mut links, mut nodes) = (Sharing::new(), BTreeSet::new(), BTreeSet::new());
     let graph = scene.cluster.graph(scene.now);
@@ -59,7 +61,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     }
 
     let is_free = links.iter().any(|link| !sharing.contains_key(link));
-    vec![finding(&sharing, &nodes, is_free)]
+    vec![shared_ports_finding(&sharing, &nodes, is_free)]
 }
 
 /// Returns the node's corosync links that share ports with other traffic, and the kinds of that
@@ -77,7 +79,7 @@ fn shared_links(
         links.insert(link);
 
         for other in &traced.needs {
-            if is_heavy(&other.purpose) && share_a_port(need, other) {
+            if is_heavy_traffic(&other.purpose) && share_a_port(need, other) {
                 shared
                     .entry(link)
                     .or_default()
@@ -94,7 +96,7 @@ fn share_a_port(need: &Need, other: &Need) -> bool {
 }
 
 /// Whether this traffic can saturate a port.
-fn is_heavy(purpose: &Purpose) -> bool {
+fn is_heavy_traffic(purpose: &Purpose) -> bool {
     matches!(
         purpose,
         Purpose::Storage(_) | Purpose::CephPublic | Purpose::CephCluster | Purpose::Migration
@@ -117,7 +119,9 @@ fn traffic_name(node: &FreshNode<'_>, purpose: &Purpose) -> String {
     }
 }
 
-fn finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Finding {
+/// Lists the traffic that shares each corosync link. `is_free` is whether a link has dedicated
+/// ports.
+fn shared_ports_finding(sharing: &Sharing, nodes: &BTreeSet<NodeName>, is_free: bool) -> Finding {
     let mut clauses = Vec::new();
     for (link, by_traffic) in sharing {
         let uses: Vec<String> = by_traffic
@@ -159,10 +163,10 @@ pub(crate) fn preferred_link(conf: &CorosyncConf) -> Option<LinkNumber> {
     }
 
     let links = conf.nodes.first()?.addresses.keys().copied();
-    links.min_by_key(|link| std::cmp::Reverse(priority(conf, *link)))
+    links.min_by_key(|link| std::cmp::Reverse(link_priority(conf, *link)))
 }
 
-fn priority(conf: &CorosyncConf, link: LinkNumber) -> u32 {
+fn link_priority(conf: &CorosyncConf, link: LinkNumber) -> u32 {
     const DEFAULT: u32 = 1;
 
     let sections = conf.totem.interfaces.iter().rev();

@@ -33,13 +33,13 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let cache = &scene.cluster.cache;
     cache.search(RULE.name, &nodes, &[Family::Corosync], (), || {
-        search(scene, &nodes)
+        find_split_brain(scene, &nodes)
     })
 }
 
-fn search(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Vec<Finding> {
-    let parts = Vec::from_iter(nodes.iter().filter_map(Part::of));
-    let Some((first, second)) = disjoint(&parts) else {
+fn find_split_brain(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Vec<Finding> {
+    let parts = Vec::from_iter(nodes.iter().filter_map(QuoratePartition::from_node));
+    let Some((first, second)) = disjoint_partitions(&parts) else {
         return Vec::new();
     };
 
@@ -72,9 +72,11 @@ fn search(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Vec<Finding> {
     vec![found]
 }
 
-/// While a membership changes, an older report still lists the other side's members. So only
-/// partitions without a common member count.
-fn disjoint<'a>(parts: &'a [Part<'a>]) -> Option<(&'a Part<'a>, &'a Part<'a>)> {
+/// Returns two quorate partitions without a common member. An overlap can be just an old report
+/// from before a change of membership.
+fn disjoint_partitions<'a>(
+    parts: &'a [QuoratePartition<'a>],
+) -> Option<(&'a QuoratePartition<'a>, &'a QuoratePartition<'a>)> {
     for (index, first) in parts.iter().enumerate() {
         for second in parts.iter().skip(index + 1) {
             if first.members.is_disjoint(&second.members) {
@@ -86,7 +88,7 @@ fn disjoint<'a>(parts: &'a [Part<'a>]) -> Option<(&'a Part<'a>, &'a Part<'a>)> {
 }
 
 /// The membership of a node that reports quorum.
-struct Part<'a> {
+struct QuoratePartition<'a> {
     reporter: &'a NodeName,
     members: BTreeSet<u32>,
     /// Whether the members have the votes that corosync asks for. A node that has just lost its peers
@@ -94,8 +96,8 @@ struct Part<'a> {
     has_votes: bool,
 }
 
-impl<'a> Part<'a> {
-    fn of(node: &'a FreshNode<'_>) -> Option<Self> {
+impl<'a> QuoratePartition<'a> {
+    fn from_node(node: &'a FreshNode<'_>) -> Option<Self> {
         let members = BTreeSet::from_iter(witness::member_ids(node)?);
         if members.is_empty() || !is_quorate(node) {
             return None;

@@ -4,7 +4,7 @@
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::corosync::rejoin;
-use crate::rule::outage::{as_fencing, exit_quote, with_countdown};
+use crate::rule::outage::{mark_as_fencing, quote_exit_reason, with_reset_countdown};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::Armed;
@@ -44,7 +44,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         if let Some(error) = pmxcfs_failure(node) {
             // Read the node's last LRM status from the other nodes.
             let armed = ha::armed(&nodes, node.name());
-            found.push(finding(node, error, armed));
+            found.push(pmxcfs_failure_finding(node, error, armed));
         }
     }
     found
@@ -53,7 +53,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 /// Builds the finding for a caller whose probe of pmxcfs just failed. The node may not have
 /// reported the hang yet.
 pub fn pmxcfs_hangs_on(node: &NodeName, error: &ReadError) -> Finding {
-    from_probe(hang_finding(node, error))
+    mark_as_from_probe(hang_finding(node, error))
 }
 
 /// Builds the finding for a caller that just probed the node and got no answer at all.
@@ -67,7 +67,7 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
         .remedy(format!(
             "Check if {node} is up; `quorate status` shows it within seconds."
         ));
-    from_probe(found)
+    mark_as_from_probe(found)
 }
 
 /// Builds the finding for a caller that just asked the node to read its guests, and waited in vain.
@@ -79,12 +79,12 @@ pub fn late_guests_on(node: &NodeName) -> Finding {
     let found = Finding::new(Severity::Warning, Element::Node(node.clone()), text)
         .with_evidence(node, Family::Guests, "read before the question")
         .remedy("Ask again in a few seconds.");
-    from_probe(found)
+    mark_as_from_probe(found)
 }
 
-fn from_probe(mut found: Finding) -> Finding {
+fn mark_as_from_probe(mut found: Finding) -> Finding {
     found.is_from_probe = true;
-    crate::rule::complete(RULE, found)
+    crate::rule::with_rule_defaults(RULE, found)
 }
 
 fn hang_finding(name: &NodeName, error: &ReadError) -> Finding {
@@ -95,12 +95,12 @@ fn hang_finding(name: &NodeName, error: &ReadError) -> Finding {
         "/etc/pve would block everywhere, and HA would fence every node where it is \
              active",
     );
-    base_finding(name, error, Severity::Critical, text)
+    finding_with_restart_steps(name, error, Severity::Critical, text)
 }
 
-fn finding(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
+fn pmxcfs_failure_finding(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
     let mut found = finding_by_watchdog(node, error, armed);
-    found.text = found.text.and(&exit_quote(node, Daemon::Pmxcfs));
+    found.text = found.text.and(&quote_exit_reason(node, Daemon::Pmxcfs));
     if rejoin::lacks_host_address(node) {
         let name = node.name();
         let step = format!(
@@ -111,6 +111,8 @@ fn finding(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
     found
 }
 
+/// Picks the text and severity of a pmxcfs failure: critical if the HA watchdog is armed or pmxcfs
+/// hangs, and otherwise a warning.
 fn finding_by_watchdog(node: &FreshNode<'_>, error: &ReadError, armed: Armed) -> Finding {
     let name = node.name();
     if armed == Armed::Yes {
@@ -118,27 +120,32 @@ fn finding_by_watchdog(node: &FreshNode<'_>, error: &ReadError, armed: Armed) ->
             format!("pmxcfs on {name} does not answer"),
             "the HA watchdog is armed",
         );
-        let found = with_countdown(
-            base_finding(name, error, Severity::Critical, text),
+        let found = with_reset_countdown(
+            finding_with_restart_steps(name, error, Severity::Critical, text),
             node,
             (node.node.past.lost_pmxcfs_unix_ms, 60),
             "pmxcfs does not answer, and the HA watchdog is armed",
         );
-        return as_fencing(found, node);
+        return mark_as_fencing(found, node);
     }
 
     if pmxcfs_hangs(node) {
-        return as_fencing(hang_finding(name, error), node);
+        return mark_as_fencing(hang_finding(name, error), node);
     }
 
     let text = Text::new(
         format!("pmxcfs on {name} does not answer"),
         "guests keep running, but nothing can be changed there",
     );
-    base_finding(name, error, Severity::Warning, text)
+    finding_with_restart_steps(name, error, Severity::Warning, text)
 }
 
-fn base_finding(name: &NodeName, error: &ReadError, severity: Severity, text: Text) -> Finding {
+fn finding_with_restart_steps(
+    name: &NodeName,
+    error: &ReadError,
+    severity: Severity,
+    text: Text,
+) -> Finding {
     // Use one wording for all timeouts, whichever file the agent tried to read.
     let why = if error.kind == ReadErrorKind::Timeout {
         "/etc/pve does not answer"

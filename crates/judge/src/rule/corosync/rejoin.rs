@@ -87,7 +87,7 @@ pub(crate) enum Problem {
 /// The transport, the cipher and the hash, which must be the same on all nodes.
 type Protocol = [String; 3];
 
-fn protocol<'a>(setting: impl Fn(&str) -> Option<&'a str>) -> Protocol {
+fn protocol_from_settings<'a>(setting: impl Fn(&str) -> Option<&'a str>) -> Protocol {
     let (cipher, hash) = encryption(&setting);
     [setting("totem.transport").unwrap_or("knet"), cipher, hash].map(str::to_owned)
 }
@@ -192,7 +192,7 @@ impl Problem {
     }
 
     /// Whether the cause is usually in the cluster's file, so that all nodes have the problem.
-    fn is_of_cluster(&self) -> bool {
+    fn is_cluster_wide(&self) -> bool {
         !matches!(
             self,
             Self::Key(..)
@@ -208,7 +208,7 @@ impl Problem {
 
 /// The problems of one node.
 #[derive(Debug)]
-pub(crate) struct Outlook<'a> {
+pub(crate) struct RejoinRisk<'a> {
     pub(crate) node: &'a NodeName,
     /// Whether the node would certainly stay out of the cluster.
     pub(crate) is_certain: bool,
@@ -217,33 +217,34 @@ pub(crate) struct Outlook<'a> {
     source: (&'a NodeName, Family),
 }
 
-impl Outlook<'_> {
+impl RejoinRisk<'_> {
     fn has_cluster_problem(&self) -> bool {
-        self.problems.iter().any(Problem::is_of_cluster)
+        self.problems.iter().any(Problem::is_cluster_wide)
     }
 }
 
-/// Returns the outlook of each node that has a problem.
-pub(crate) fn outlooks<'a>(scene: &'a Scene<'_>) -> Vec<Outlook<'a>> {
+/// Returns, for each node that has any, the problems that could keep it from rejoining after a
+/// boot.
+pub(crate) fn rejoin_risks<'a>(scene: &'a Scene<'_>) -> Vec<RejoinRisk<'a>> {
     let nodes = Vec::from_iter(scene.nodes());
     if nodes.len() < scene.cluster.nodes.len() {
-        return find_outlooks(scene, &nodes);
+        return find_rejoin_risks(scene, &nodes);
     }
 
-    let addresses = Vec::from_iter(nodes.iter().map(addresses));
+    let addresses = Vec::from_iter(nodes.iter().map(interface_addresses));
     let cache = &scene.cluster.cache;
     cache.search("rejoin", &nodes, &INPUTS, addresses, || {
-        find_outlooks(scene, &nodes)
+        find_rejoin_risks(scene, &nodes)
     })
 }
 
-fn find_outlooks<'a>(scene: &'a Scene<'_>, nodes: &[FreshNode<'a>]) -> Vec<Outlook<'a>> {
-    let running = Running::new(nodes);
-    let mut all = Vec::from_iter(nodes.iter().filter_map(|node| outlook(node, &running)));
+fn find_rejoin_risks<'a>(scene: &'a Scene<'_>, nodes: &[FreshNode<'a>]) -> Vec<RejoinRisk<'a>> {
+    let running = RunningConfig::new(nodes);
+    let mut all = Vec::from_iter(nodes.iter().filter_map(|node| rejoin_risk(node, &running)));
 
     for node in scene.cluster.nodes.values() {
         if !node.is_reporting(scene.now) {
-            all.extend(outlook_while_down(node, &running));
+            all.extend(rejoin_risk_while_down(node, &running));
         }
     }
     all
@@ -261,7 +262,7 @@ fn next_start<'a>(node: &'a FreshNode<'_>) -> Option<&'a NextStart> {
 
 /// The settings that the quorate nodes run with.
 #[derive(Default)]
-struct Running<'a> {
+struct RunningConfig<'a> {
     members: BTreeSet<u32>,
     /// The members, and the nodes that are down.
     listed: BTreeSet<u32>,
@@ -277,7 +278,7 @@ struct Running<'a> {
     protocols: Vec<Protocol>,
 }
 
-impl<'a> Running<'a> {
+impl<'a> RunningConfig<'a> {
     fn new(nodes: &[FreshNode<'a>]) -> Self {
         let mut running = Self::default();
         let quorate = witness::quorate(nodes);
@@ -322,7 +323,8 @@ impl<'a> Running<'a> {
     }
 
     fn add_settings(&mut self, cmap: &Cmap) {
-        self.protocols.push(protocol(|key| cmap.text(key)));
+        self.protocols
+            .push(protocol_from_settings(|key| cmap.text(key)));
 
         // Every cluster has a name, so a map without one is incomplete.
         if cmap.get(CLUSTER_NAME).is_none() {
@@ -348,8 +350,9 @@ impl<'a> Running<'a> {
         }
     }
 
-    /// A reload changes neither the transport nor the port of a link, but a start does.
-    fn other_endpoint(&self, conf: &CorosyncConf, link: LinkNumber) -> Option<Problem> {
+    /// Returns a problem if the file changes the link's transport or port. A reload ignores both,
+    /// but a start applies them.
+    fn changed_transport_or_port(&self, conf: &CorosyncConf, link: LinkNumber) -> Option<Problem> {
         let (transport, port) = link_endpoint(conf, link);
         let transports = self.transports.get(&link);
         if let Some(running) =
@@ -370,14 +373,21 @@ impl<'a> Running<'a> {
         ))
     }
 
-    fn other_setting(&self, conf: &CorosyncConf, key: &'static str) -> Option<Problem> {
+    /// Returns a problem if the file's value of `key` differs from the one that the cluster runs
+    /// with.
+    fn changed_setting(&self, conf: &CorosyncConf, key: &'static str) -> Option<Problem> {
         let file = setting(conf, key).map(str::to_owned);
         let running = differing_value(&file, self.fixed.get(key)?)?;
         Some(Problem::OtherSetting(key, running.clone()))
     }
 
-    /// Returns the highest version among the other nodes if it makes a joining corosync exit.
-    fn newer(&self, node: &NodeName, conf: &CorosyncConf) -> Option<(u64, u64, &'a NodeName)> {
+    /// Returns the file's `config_version`, the highest running one and its node, if another node
+    /// runs with a higher one. A joining corosync then exits.
+    fn newer_config_version(
+        &self,
+        node: &NodeName,
+        conf: &CorosyncConf,
+    ) -> Option<(u64, u64, &'a NodeName)> {
         let file = conf.totem.config_version.filter(|version| *version > 0)?;
         let others = self.versions.iter().filter(|(_, name)| *name != node);
         let (running, name) = others.max().filter(|(running, _)| *running > file)?;
@@ -431,13 +441,13 @@ fn differing_value<'a, T: PartialEq>(file: &T, reports: &'a [T]) -> Option<&'a T
     reports.iter().find(|report| *report != file)
 }
 
-fn is_whole(fact: &Fact) -> bool {
+fn is_fully_read(fact: &Fact) -> bool {
     fact.read_state().problems.is_empty()
 }
 
 /// Returns the addresses of all the node's interfaces, or `None` if any of them is unknown.
-fn addresses(node: &FreshNode<'_>) -> Option<Vec<IpAddr>> {
-    if !is_whole(node.fact(Family::Links)?) {
+fn interface_addresses(node: &FreshNode<'_>) -> Option<Vec<IpAddr>> {
+    if !is_fully_read(node.fact(Family::Links)?) {
         return None;
     }
 
@@ -458,7 +468,7 @@ fn lacks_address(node: &FreshNode<'_>, address: IpAddr) -> bool {
         .flat_map(|network| &network.interfaces)
         .any(|interface| interface.addresses.contains(&address));
 
-    !is_configured && addresses(node).is_some_and(|all| !all.contains(&address))
+    !is_configured && interface_addresses(node).is_some_and(|all| !all.contains(&address))
 }
 
 /// The problems of one node, by whether they certainly keep it out of the cluster.
@@ -468,7 +478,8 @@ struct Problems {
     risks: Vec<Problem>,
 }
 
-fn outlook<'a>(node: &FreshNode<'a>, running: &Running<'_>) -> Option<Outlook<'a>> {
+/// Checks whether a reporting node would rejoin after a boot. Certain problems hide possible ones.
+fn rejoin_risk<'a>(node: &FreshNode<'a>, running: &RunningConfig<'_>) -> Option<RejoinRisk<'a>> {
     let files = node.corosync_conf()?;
     let start = files.start.as_ref();
 
@@ -479,7 +490,7 @@ fn outlook<'a>(node: &FreshNode<'a>, running: &Running<'_>) -> Option<Outlook<'a
     // Our reading of a file that corosync rejects means little.
     let is_rejected = start.is_some_and(|start| start.rejection.is_some());
     if !is_rejected && let Some(conf) = files.at_boot() {
-        check_file(node, files, conf, running, &mut found);
+        check_boot_conf(node, files, conf, running, &mut found);
     }
 
     let is_certain = !found.certain.is_empty();
@@ -488,7 +499,7 @@ fn outlook<'a>(node: &FreshNode<'a>, running: &Running<'_>) -> Option<Outlook<'a
     } else {
         found.risks
     };
-    (!problems.is_empty()).then_some(Outlook {
+    (!problems.is_empty()).then_some(RejoinRisk {
         node: node.name(),
         is_certain,
         problems,
@@ -497,23 +508,23 @@ fn outlook<'a>(node: &FreshNode<'a>, running: &Running<'_>) -> Option<Outlook<'a
 }
 
 /// Checks `conf`, the file of the next boot.
-fn check_file(
+fn check_boot_conf(
     node: &FreshNode<'_>,
     files: &CorosyncConfFiles,
     conf: &CorosyncConf,
-    running: &Running<'_>,
+    running: &RunningConfig<'_>,
     found: &mut Problems,
 ) {
     found
         .certain
         .extend(check_settings(node.name(), conf, running));
     for key in FIXED {
-        found.risks.extend(running.other_setting(conf, key));
+        found.risks.extend(running.changed_setting(conf, key));
     }
 
     // Corosync starts in both cases, but Proxmox VE does not take part in the cluster.
     let host = files.start.as_ref().and_then(|start| start.host.as_ref());
-    if host.is_some() && node.fact(Family::CorosyncConf).is_some_and(is_whole) {
+    if host.is_some() && node.fact(Family::CorosyncConf).is_some_and(is_fully_read) {
         if conf.quorum.provider.is_none() {
             found.certain.push(Problem::NoProvider);
         }
@@ -523,7 +534,7 @@ fn check_file(
     }
 
     let name = host.map_or(node.name().as_str(), |host| host.name.as_str());
-    if let Some(own) = entry(conf, name) {
+    if let Some(own) = nodelist_entry(conf, name) {
         let links = LinkCheck {
             node,
             conf,
@@ -536,7 +547,7 @@ fn check_file(
     }
 }
 
-fn last_files(node: &Node) -> Option<&CorosyncConfFiles> {
+fn last_known_conf_files(node: &Node) -> Option<&CorosyncConfFiles> {
     let Fact::CorosyncConf(files) = &*node.held(Family::CorosyncConf)?.fact else {
         return None;
     };
@@ -544,12 +555,16 @@ fn last_files(node: &Node) -> Option<&CorosyncConfFiles> {
     Some(files)
 }
 
-fn outlook_while_down<'a>(node: &'a Node, running: &Running<'a>) -> Option<Outlook<'a>> {
-    let conf = last_files(node)?.at_boot()?;
-    let id = entry(conf, node.name.as_str())?.node_id?;
+/// Returns the risk for a node that is down and has missed a newer version of corosync.conf.
+fn rejoin_risk_while_down<'a>(
+    node: &'a Node,
+    running: &RunningConfig<'a>,
+) -> Option<RejoinRisk<'a>> {
+    let conf = last_known_conf_files(node)?.at_boot()?;
+    let id = nodelist_entry(conf, node.name.as_str())?.node_id?;
     let is_down = running.listed.contains(&id) && !running.members.contains(&id);
-    let (file, running, peer) = running.newer(&node.name, conf)?;
-    (is_down && node.seen.connection != ConnectionState::Revoked).then(|| Outlook {
+    let (file, running, peer) = running.newer_config_version(&node.name, conf)?;
+    (is_down && node.seen.connection != ConnectionState::Revoked).then(|| RejoinRisk {
         node: &node.name,
         is_certain: true,
         problems: vec![Problem::MissedVersion { file, running }],
@@ -558,13 +573,14 @@ fn outlook_while_down<'a>(node: &'a Node, running: &Running<'a>) -> Option<Outlo
 }
 
 /// Returns a node's name. Old files have it only as the first address.
-fn name_of(entry: &ConfNode) -> Option<&String> {
+fn nodelist_name(entry: &ConfNode) -> Option<&String> {
     entry.name.as_ref().or_else(|| entry.addresses.get(&0))
 }
 
-fn entry<'a>(conf: &'a CorosyncConf, name: &str) -> Option<&'a ConfNode> {
+fn nodelist_entry<'a>(conf: &'a CorosyncConf, name: &str) -> Option<&'a ConfNode> {
     conf.nodes.iter().find(|entry| {
-        name_of(entry).is_some_and(|full| full == name || full.split('.').next() == Some(name))
+        nodelist_name(entry)
+            .is_some_and(|full| full == name || full.split('.').next() == Some(name))
     })
 }
 
@@ -600,7 +616,11 @@ fn check_start(node: &FreshNode<'_>, start: &NextStart, found: &mut Problems) {
 }
 
 /// Checks the settings that `corosync -t` accepts although corosync then exits or stays alone.
-fn check_settings(node: &NodeName, conf: &CorosyncConf, running: &Running<'_>) -> Vec<Problem> {
+fn check_settings(
+    node: &NodeName,
+    conf: &CorosyncConf,
+    running: &RunningConfig<'_>,
+) -> Vec<Problem> {
     let mut problems = Vec::new();
     if let Err(why) = QuorumConfig::new(conf)
         && why.is_rejected_by_corosync()
@@ -613,11 +633,11 @@ fn check_settings(node: &NodeName, conf: &CorosyncConf, running: &Running<'_>) -
         problems.push(Problem::Provider(provider.clone()));
     }
 
-    if let Some((file, running, _)) = running.newer(node, conf) {
+    if let Some((file, running, _)) = running.newer_config_version(node, conf) {
         problems.push(Problem::OldVersion { file, running });
     }
 
-    let file = protocol(|key| setting(conf, key));
+    let file = protocol_from_settings(|key| setting(conf, key));
     if let Some(running) = differing_value(&file, &running.protocols).cloned() {
         problems.push(Problem::OtherProtocol { file, running });
     }
@@ -628,7 +648,7 @@ fn check_settings(node: &NodeName, conf: &CorosyncConf, running: &Running<'_>) -
         .iter()
         .any(|link| link.other.contains_key("mcastaddr"));
     if setting(conf, "totem.transport") == Some("udp") && !has_group {
-        problems.extend(running.other_setting(conf, CLUSTER_NAME));
+        problems.extend(running.changed_setting(conf, CLUSTER_NAME));
     }
 
     // Without explicit ids, corosync derives them from the addresses.
@@ -647,7 +667,7 @@ struct LinkCheck<'a> {
     conf: &'a CorosyncConf,
     /// The node's own entry in `conf`.
     own: &'a ConfNode,
-    running: &'a Running<'a>,
+    running: &'a RunningConfig<'a>,
 }
 
 impl LinkCheck<'_> {
@@ -678,9 +698,9 @@ impl LinkCheck<'_> {
     fn usable_links(&self, entry: &ConfNode, problems: &mut Vec<Problem>) -> BTreeSet<LinkNumber> {
         let mut usable = BTreeSet::new();
         for (link, address) in &entry.addresses {
-            let mut problem = self.wrong_address(entry, *link, address);
+            let mut problem = self.address_problem(entry, *link, address);
             if problem.is_none() && entry == self.own {
-                problem = self.running.other_endpoint(self.conf, *link);
+                problem = self.running.changed_transport_or_port(self.conf, *link);
             }
 
             if let Some(problem) = problem {
@@ -692,8 +712,14 @@ impl LinkCheck<'_> {
         usable
     }
 
-    /// `address` can be a host name.
-    fn wrong_address(&self, entry: &ConfNode, link: LinkNumber, address: &str) -> Option<Problem> {
+    /// Returns a problem if a ring address in the file differs from the running one, or is the
+    /// node's own and on no interface. `address` can be a host name.
+    fn address_problem(
+        &self,
+        entry: &ConfNode,
+        link: LinkNumber,
+        address: &str,
+    ) -> Option<Problem> {
         let file = match address.parse::<IpAddr>() {
             Ok(literal) => literal,
             Err(_) => (*next_start(self.node)?.ring_names.get(address)?)?,
@@ -704,7 +730,7 @@ impl LinkCheck<'_> {
             && let Some(running) = differing_value(&file, reports)
         {
             return Some(Problem::Moved {
-                node: name_of(entry).cloned().unwrap_or_default(),
+                node: nodelist_name(entry).cloned().unwrap_or_default(),
                 link,
                 file,
                 running: *running,
@@ -718,9 +744,9 @@ impl LinkCheck<'_> {
 
 /// Whether the node would boot with the cluster's file. The last reports of silent nodes count, so
 /// that the answer stays the same while nodes go down and return.
-fn has_cluster_file(scene: &Scene<'_>, name: &NodeName) -> bool {
+fn boots_with_cluster_conf(scene: &Scene<'_>, name: &NodeName) -> bool {
     let nodes = &scene.cluster.nodes;
-    let Some(own) = nodes.get(name).and_then(|node| last_files(node)) else {
+    let Some(own) = nodes.get(name).and_then(|node| last_known_conf_files(node)) else {
         return false;
     };
     if own
@@ -734,7 +760,7 @@ fn has_cluster_file(scene: &Scene<'_>, name: &NodeName) -> bool {
     nodes
         .values()
         .filter(|node| node.name != *name)
-        .filter_map(|node| last_files(node)?.at_boot())
+        .filter_map(|node| last_known_conf_files(node)?.at_boot())
         .any(|conf| Some(conf) == own.at_boot())
 }
 
@@ -746,13 +772,13 @@ pub(crate) fn may_persist(
     nodes: &BTreeSet<NodeName>,
 ) -> bool {
     let fresh = Vec::from_iter(scene.nodes());
-    let running = Running::new(&fresh);
+    let running = RunningConfig::new(&fresh);
 
     for node in fresh.iter().filter(|node| nodes.contains(node.name())) {
         if is_partly_unchecked(node, &running) {
             return true;
         }
-        let Some(outlook) = outlook(node, &running) else {
+        let Some(outlook) = rejoin_risk(node, &running) else {
             continue;
         };
 
@@ -769,7 +795,9 @@ pub(crate) fn may_persist(
     false
 }
 
-fn is_partly_unchecked(node: &FreshNode<'_>, running: &Running<'_>) -> bool {
+/// Whether the check of the node can have missed a problem: a file was unreadable, or its nodelist
+/// lacks a node that corosync knows.
+fn is_partly_unchecked(node: &FreshNode<'_>, running: &RunningConfig<'_>) -> bool {
     let Some(files) = node.corosync_conf() else {
         return false;
     };
@@ -786,15 +814,15 @@ fn is_partly_unchecked(node: &FreshNode<'_>, running: &Running<'_>) -> bool {
 
 /// Returns one finding for the problems in the cluster's file, and one for each other node.
 pub(crate) fn findings(scene: &Scene<'_>, is_certain: bool, headline: &str) -> Vec<Finding> {
-    let mut all = outlooks(scene);
+    let mut all = rejoin_risks(scene);
     all.retain(|outlook| outlook.is_certain == is_certain);
 
     let (mut shared, mut found) = (Vec::new(), Vec::new());
     for outlook in &all {
-        if outlook.has_cluster_problem() && has_cluster_file(scene, outlook.node) {
+        if outlook.has_cluster_problem() && boots_with_cluster_conf(scene, outlook.node) {
             shared.push(outlook);
         } else {
-            found.push(finding(
+            found.push(rejoin_finding(
                 Element::Node(outlook.node.clone()),
                 &[outlook],
                 headline,
@@ -803,12 +831,12 @@ pub(crate) fn findings(scene: &Scene<'_>, is_certain: bool, headline: &str) -> V
     }
 
     if !shared.is_empty() {
-        found.insert(0, finding(Element::Cluster, &shared, headline));
+        found.insert(0, rejoin_finding(Element::Cluster, &shared, headline));
     }
     found
 }
 
-fn finding(subject: Element, group: &[&Outlook<'_>], headline: &str) -> Finding {
+fn rejoin_finding(subject: Element, group: &[&RejoinRisk<'_>], headline: &str) -> Finding {
     let mut named: Vec<&Problem> = Vec::new();
     for problem in group.iter().flat_map(|outlook| &outlook.problems) {
         if named.len() < MAX_NAMED && !named.contains(&problem) {
@@ -819,7 +847,7 @@ fn finding(subject: Element, group: &[&Outlook<'_>], headline: &str) -> Finding 
     let nodes = Vec::from_iter(group.iter().map(|outlook| outlook.node));
     let mut text = Text::from(format!("{} {headline}", listed(&nodes)));
     for problem in &named {
-        text = text.and(&describe(problem, group));
+        text = text.and(&describe_problem(problem, group));
     }
 
     // No outage explains a bad file, and a maintenance is when it matters most.
@@ -828,7 +856,7 @@ fn finding(subject: Element, group: &[&Outlook<'_>], headline: &str) -> Finding 
         .affects(nodes)
         // A changed file has to reach all nodes, and corosync has to reload it.
         .delay(Delay::SPREAD)
-        .remedy_in_steps(remedy(&named))
+        .remedy_in_steps(remedy_steps(&named))
         .undo("Keep a copy of each file before you change it.");
     for outlook in group {
         let (node, family) = outlook.source;
@@ -839,7 +867,7 @@ fn finding(subject: Element, group: &[&Outlook<'_>], headline: &str) -> Finding 
 }
 
 /// Describes a problem, and names its nodes unless the whole group has it.
-fn describe(problem: &Problem, group: &[&Outlook<'_>]) -> String {
+fn describe_problem(problem: &Problem, group: &[&RejoinRisk<'_>]) -> String {
     let nodes: Vec<&NodeName> = group
         .iter()
         .filter(|outlook| outlook.problems.contains(problem))
@@ -853,7 +881,7 @@ fn describe(problem: &Problem, group: &[&Outlook<'_>]) -> String {
     }
 }
 
-fn remedy(problems: &[&Problem]) -> Vec<String> {
+fn remedy_steps(problems: &[&Problem]) -> Vec<String> {
     let mut steps: Vec<String> = Vec::new();
     if !matches!(problems, [Problem::MissedVersion { .. }]) {
         let step =

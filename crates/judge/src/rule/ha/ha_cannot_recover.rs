@@ -40,15 +40,17 @@ struct Survey {
 }
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    Vec::from_iter(survey(scene).and_then(|survey| survey.finding))
+    Vec::from_iter(cached_crash_survey(scene).and_then(|survey| survey.finding))
 }
 
+/// Whether the fault may still be there, because the simulation could not run or was inconclusive.
 pub(crate) fn may_persist(scene: &Scene<'_>) -> bool {
-    survey(scene).is_none_or(|survey| !survey.is_conclusive)
+    cached_crash_survey(scene).is_none_or(|survey| !survey.is_conclusive)
 }
 
-/// Returns `None` while a node or vote is missing. A crash would then show that, and not the setup.
-fn survey(scene: &Scene<'_>) -> Option<Survey> {
+/// Returns the result of simulating each node's crash, renewed every [`PERIOD_MS`]. `None` while a
+/// node or vote is missing, because that would distort it.
+fn cached_crash_survey(scene: &Scene<'_>) -> Option<Survey> {
     let nodes = Vec::from_iter(scene.nodes());
     let (_, ha) = majority_view(&nodes)?;
     if !ha.has_services() {
@@ -73,10 +75,10 @@ fn survey(scene: &Scene<'_>) -> Option<Survey> {
     scene
         .cluster
         .cache
-        .memo(RULE.name, key, || simulate(scene, &nodes))
+        .memo(RULE.name, key, || simulate_each_crash(scene, &nodes))
 }
 
-fn simulate(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Survey> {
+fn simulate_each_crash(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Survey> {
     let mut what_if = scene.what_if().ok()?;
     let mut forecaster = Forecaster::new(scene, nodes);
 
@@ -103,12 +105,13 @@ fn simulate(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Survey> {
     }
 
     Some(Survey {
-        finding: finding(&found),
+        finding: unrecoverable_guests_finding(&found),
         is_conclusive,
     })
 }
 
-/// Returns `None` for a fault or a missing reading. Other rules report those.
+/// Whether the cluster's setup is why HA would not recover the guest. `None` for a fault or a
+/// missing reading, which other rules report.
 fn is_due_to_setup(scene: &Scene<'_>, effect: &Effect) -> Option<bool> {
     let Some(obstacle) = effect.obstacle() else {
         return Some(*effect == Effect::StaysDown(Hindrance::NoQuorum));
@@ -128,7 +131,7 @@ fn is_due_to_setup(scene: &Scene<'_>, effect: &Effect) -> Option<bool> {
     }
 }
 
-fn finding(guests: &[GuestForecast]) -> Option<Finding> {
+fn unrecoverable_guests_finding(guests: &[GuestForecast]) -> Option<Finding> {
     let first = guests.first()?;
     let is_certain = guests
         .iter()

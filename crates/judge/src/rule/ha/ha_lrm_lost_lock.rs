@@ -3,7 +3,7 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::outage::{after_lrm_resumed, with_countdown};
+use crate::rule::outage::{delay_after_recent_outage, with_reset_countdown};
 use crate::rule_spec::*;
 use facts::ha::LrmState;
 use facts::report::{Facts as _, Family};
@@ -44,8 +44,8 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
     let reset = (node.node.past.lost_lock_unix_ms, 60);
     let detail = "its HA manager must get its lock back before that";
-    let found = with_countdown(found, node, reset, detail);
-    vec![after_lrm_resumed(found, node)]
+    let found = with_reset_countdown(found, node, reset, detail);
+    vec![delay_after_recent_outage(found, node)]
 }
 
 #[cfg(test)]

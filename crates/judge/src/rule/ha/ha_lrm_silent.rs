@@ -3,7 +3,9 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::outage::{after_lrm_resumed, armed, as_fencing, with_countdown};
+use crate::rule::outage::{
+    delay_after_recent_outage, mark_as_fencing, watchdog_armed, with_reset_countdown,
+};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::Armed;
@@ -46,7 +48,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     }
 
-    let is_disarmed = armed(ha, node) == Armed::No;
+    let is_disarmed = watchdog_armed(ha, node) == Armed::No;
     let detail = if is_disarmed {
         "its guests are not watched"
     } else {
@@ -61,7 +63,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             "On {name}: `systemctl status pve-ha-lrm pve-cluster` and `journalctl -u pve-ha-lrm -u watchdog-mux`. Do not \
              kill the LRM while it is armed: that lets its watchdog run out."
         ));
-    let found = after_lrm_resumed(found, node);
+    let found = delay_after_recent_outage(found, node);
     if is_disarmed {
         return vec![found];
     }
@@ -69,7 +71,10 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     let written = ha.lrm.get(name).and_then(|lrm| lrm.timestamp);
     let reset = (written.map(jiff::Timestamp::as_millisecond), 60);
     let detail = "its HA manager has stopped, and the watchdog is armed";
-    vec![as_fencing(with_countdown(found, node, reset, detail), node)]
+    vec![mark_as_fencing(
+        with_reset_countdown(found, node, reset, detail),
+        node,
+    )]
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let Some(witness) = witness(scene) else {
+    let Some(witness) = ha_witness(scene) else {
         return Vec::new();
     };
 
@@ -33,40 +33,40 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if let Some(since_ms) = witness.past.disarmed_since_ms
         && let Some(minutes) = minutes_if_too_long(scene, since_ms)
     {
-        found.push(disarmed(scene, &witness.name, minutes));
+        found.push(disarmed_finding(scene, &witness.name, minutes));
     }
     for (name, since_ms) in &witness.past.maintenance_since_ms {
         if let Some(minutes) = minutes_if_too_long(scene, *since_ms) {
-            found.push(in_maintenance(name, &witness.name, minutes));
+            found.push(ha_maintenance_finding(name, &witness.name, minutes));
         }
     }
     found
 }
 
-/// Whether the state is still there. Its duration starts again when the collector restarts, or when
-/// another node becomes the witness.
+/// Whether HA is still disarmed, or the node still in HA maintenance. The finding can vanish
+/// earlier, because its timer restarts with the collector or another witness.
 pub(crate) fn may_persist(scene: &Scene<'_>, subject: &Element) -> bool {
-    witness(scene).is_some_and(|node| match subject {
+    ha_witness(scene).is_some_and(|node| match subject {
         Element::Node(name) => node.past.maintenance_since_ms.contains_key(name),
         _ => node.past.disarmed_since_ms.is_some(),
     })
 }
 
 /// Returns the node whose report of HA counts.
-fn witness<'a>(scene: &Scene<'a>) -> Option<&'a Node> {
+fn ha_witness<'a>(scene: &Scene<'a>) -> Option<&'a Node> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let (name, _) = majority_view(&nodes)?;
     Some(scene.node(name)?.node)
 }
 
-/// If the collector did not see the state begin, `since_ms` is when it first saw it.
+/// Returns the minutes since `since_ms`, if they exceed the limit for maintenance without a lease.
 fn minutes_if_too_long(scene: &Scene<'_>, since_ms: u64) -> Option<u64> {
     let limit_ms = u64::from(scene.thresholds.maintenance_without_lease_s) * 1_000;
     let duration_ms = scene.now.mono_ms.saturating_sub(since_ms);
     (duration_ms > limit_ms).then_some(duration_ms / 60_000)
 }
 
-fn disarmed(scene: &Scene<'_>, witness: &NodeName, minutes: u64) -> Finding {
+fn disarmed_finding(scene: &Scene<'_>, witness: &NodeName, minutes: u64) -> Finding {
     let text = Text::new(
         format!("HA has been disarmed in the whole cluster for {minutes} min"),
         "no guest is recovered if its node dies",
@@ -79,7 +79,7 @@ fn disarmed(scene: &Scene<'_>, witness: &NodeName, minutes: u64) -> Finding {
         .undo("`ha-manager crm-command disarm-ha freeze`")
 }
 
-fn in_maintenance(name: &NodeName, witness: &NodeName, minutes: u64) -> Finding {
+fn ha_maintenance_finding(name: &NodeName, witness: &NodeName, minutes: u64) -> Finding {
     let text = Text::new(
         format!("{name} has been in HA maintenance for {minutes} min"),
         "it takes no HA services",

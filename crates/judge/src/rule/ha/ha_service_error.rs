@@ -27,6 +27,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the HA error is gone",
 });
 
+/// Returns a finding for each HA service in the error state, unless enough witnesses deny it.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let mut witnesses = witnesses(&nodes);
@@ -48,13 +49,13 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for (id, (reader, service, count)) in in_error {
         if witness::is_fault(count, witnesses.len() - count) {
-            found.push(finding(reader, id, service));
+            found.push(service_error_finding(reader, id, service));
         }
     }
     found
 }
 
-fn finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
+fn service_error_finding(reader: &NodeName, id: &str, service: &HaService) -> Finding {
     let on = match &service.node {
         Some(node) => format!(" on {node}"),
         None => String::new(),

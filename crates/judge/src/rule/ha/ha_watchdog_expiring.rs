@@ -3,7 +3,9 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::outage::{after_lrm_resumed, is_armed, lacks_corosync, with_countdown};
+use crate::rule::outage::{
+    delay_after_recent_outage, is_watchdog_armed, lacks_corosync, with_reset_countdown,
+};
 use crate::rule_spec::*;
 use facts::journal::{JournalEvent, Meaning};
 use facts::report::{Facts as _, Family};
@@ -38,7 +40,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
     // Another finding already reports why and when the watchdog expires.
     let has_lost_quorum = node.corosync().is_some() && node.node.past.lost_quorum_ms.is_some();
-    let has_lost_corosync = lacks_corosync(node) && is_armed(node);
+    let has_lost_corosync = lacks_corosync(node) && is_watchdog_armed(node);
     if has_lost_quorum || has_lost_corosync || pmxcfs_failure(node).is_some() {
         return Vec::new();
     }
@@ -54,18 +56,18 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     }
 
     let since_ms = last.time.map(jiff::Timestamp::as_millisecond);
-    let found = finding(node, last);
+    let found = late_watchdog_finding(node, last);
     if last.meaning == Some(Meaning::WatchdogNear) {
         let detail = "its HA manager must answer the watchdog before that";
-        let found = with_countdown(found, node, (since_ms, 20), detail);
-        return vec![after_lrm_resumed(found, node)];
+        let found = with_reset_countdown(found, node, (since_ms, 20), detail);
+        return vec![delay_after_recent_outage(found, node)];
     }
 
     let detail = "its watchdog has expired";
-    vec![with_countdown(found, node, (since_ms, 10), detail)]
+    vec![with_reset_countdown(found, node, (since_ms, 10), detail)]
 }
 
-fn finding(node: &FreshNode<'_>, last: &JournalEvent) -> Finding {
+fn late_watchdog_finding(node: &FreshNode<'_>, last: &JournalEvent) -> Finding {
     let name = node.name();
     let text = format!("the HA manager on {name} was late for its watchdog");
     Finding::new(Severity::Critical, Element::Node(name.clone()), text)

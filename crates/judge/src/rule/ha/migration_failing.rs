@@ -33,14 +33,14 @@ const MIN_ATTEMPTS_BY_HAND: u32 = 3;
 const HA_ROUND_MS: i64 = 10_000;
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    Vec::from_iter(failing_tasks(node).or_else(|| rejected_moves(node)))
+    Vec::from_iter(failed_migrations_finding(node).or_else(|| rejected_moves_finding(node)))
 }
 
-fn failing_tasks(node: &FreshNode<'_>) -> Option<Finding> {
+fn failed_migrations_finding(node: &FreshNode<'_>) -> Option<Finding> {
     let name = node.name();
     let mut failing = Vec::new();
     for guest in &node.guests()?.here {
-        if let Some(failed) = keeps_failing(node, guest) {
+        if let Some(failed) = repeated_migration_failure(node, guest) {
             failing.push((state::Guest::new(name, guest), &failed.error.text));
         }
     }
@@ -73,7 +73,7 @@ fn failing_tasks(node: &FreshNode<'_>) -> Option<Finding> {
 
 /// Finds guests that HA is moving without any task. Proxmox VE rejects some migrations before it
 /// starts one, such as that to a node without the guest's storage.
-fn rejected_moves(node: &FreshNode<'_>) -> Option<Finding> {
+fn rejected_moves_finding(node: &FreshNode<'_>) -> Option<Finding> {
     let (name, ha, tasks) = (node.name(), node.ha()?, node.tasks()?);
     if !is_quorate(node) || ha.lrm.get(name)?.is_old == Some(true) {
         return None;
@@ -147,7 +147,11 @@ fn has_task_to_wait_for(node: &FreshNode<'_>, tasks: &Tasks, moving: &[state::Gu
     })
 }
 
-fn keeps_failing<'a>(node: &'a FreshNode<'_>, guest: &Guest) -> Option<&'a FailedMigration> {
+/// Returns the guest's failed migration if it is still being retried, by HA or repeatedly by hand.
+fn repeated_migration_failure<'a>(
+    node: &'a FreshNode<'_>,
+    guest: &Guest,
+) -> Option<&'a FailedMigration> {
     let failed = node.tasks()?.failed_migrations.get(&guest.id)?;
     if failed.attempts < MIN_ATTEMPTS_BY_HAND && !is_ha_guest(node, guest) {
         return None;

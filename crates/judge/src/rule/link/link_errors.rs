@@ -32,11 +32,15 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 pub(crate) fn evaluate(node: &FreshNode<'_>, thresholds: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().into_iter().flatten();
     let nics = links.filter(|link| is_nic(link));
-    nics.filter_map(|link| finding(node, link, &thresholds.interface(&link.name)))
+    nics.filter_map(|link| frame_loss_finding(node, link, &thresholds.interface(&link.name)))
         .collect()
 }
 
-fn finding(node: &FreshNode<'_>, link: &Link, thresholds: &NodeThresholds<'_>) -> Option<Finding> {
+fn frame_loss_finding(
+    node: &FreshNode<'_>,
+    link: &Link,
+    thresholds: &NodeThresholds<'_>,
+) -> Option<Finding> {
     // A flapping link also loses frames, and has its own rule.
     if port::flaps(node, &link.name, thresholds).is_some() {
         return None;
@@ -44,7 +48,7 @@ fn finding(node: &FreshNode<'_>, link: &Link, thresholds: &NodeThresholds<'_>) -
 
     let (name, port) = (node.name(), &link.name);
     let (text, remedy, undo) = match port::frame_loss(node, link, thresholds)? {
-        FrameLoss::HalfDuplex if differs_in_its_bond(node, port) => return None,
+        FrameLoss::HalfDuplex if is_slower_bond_port(node, port) => return None,
         FrameLoss::HalfDuplex => (
             Text::new(
                 format!("{port} of {name} runs at half duplex"),
@@ -95,7 +99,7 @@ fn finding(node: &FreshNode<'_>, link: &Link, thresholds: &NodeThresholds<'_>) -
 }
 
 /// Whether `bond-speeds-differ` reports the port.
-fn differs_in_its_bond(node: &FreshNode<'_>, port: &IfaceName) -> bool {
+fn is_slower_bond_port(node: &FreshNode<'_>, port: &IfaceName) -> bool {
     let mut slower_ports = node
         .bonds()
         .into_iter()

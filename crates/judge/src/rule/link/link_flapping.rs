@@ -33,11 +33,15 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 pub(crate) fn evaluate(node: &FreshNode<'_>, thresholds: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().into_iter().flatten();
     let nics = links.filter(|link| is_nic(link));
-    nics.filter_map(|link| finding(node, link, &thresholds.interface(&link.name)))
+    nics.filter_map(|link| flapping_port_finding(node, link, &thresholds.interface(&link.name)))
         .collect()
 }
 
-fn finding(node: &FreshNode<'_>, link: &Link, thresholds: &NodeThresholds<'_>) -> Option<Finding> {
+fn flapping_port_finding(
+    node: &FreshNode<'_>,
+    link: &Link,
+    thresholds: &NodeThresholds<'_>,
+) -> Option<Finding> {
     let flaps = port::flaps(node, &link.name, thresholds)?;
     let times = flaps.changes;
 

@@ -35,11 +35,11 @@ const RETURNS_MS: i64 = 60_000;
 pub(crate) fn evaluate(node: &FreshNode<'_>, thresholds: &NodeThresholds<'_>) -> Vec<Finding> {
     port::hangs(node, thresholds)
         .into_iter()
-        .map(|(iface, hang)| finding_for(node, iface, &hang, thresholds))
+        .map(|(iface, hang)| hung_nic_finding(node, iface, &hang, thresholds))
         .collect()
 }
 
-fn finding_for(
+fn hung_nic_finding(
     node: &FreshNode<'_>,
     iface: &IfaceName,
     hang: &port::Hang<'_>,

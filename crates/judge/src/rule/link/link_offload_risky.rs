@@ -30,11 +30,11 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         .flatten()
         .filter(|link| link.can_hang_with_tso() && link.tso == Some(true))
         .filter(|link| carries_all_of_corosync(node, link))
-        .map(|link| finding(node, link))
+        .map(|link| risky_offload_finding(node, link))
         .collect()
 }
 
-fn finding(node: &FreshNode<'_>, link: &Link) -> Finding {
+fn risky_offload_finding(node: &FreshNode<'_>, link: &Link) -> Finding {
     let (name, port) = (node.name(), &link.name);
     let text = Text::new(
         format!("corosync on {name} depends on {port}, a card that can hang"),
@@ -62,6 +62,7 @@ fn finding(node: &FreshNode<'_>, link: &Link) -> Finding {
     ))
 }
 
+/// Whether a hang of this NIC would take down every corosync link of the node.
 fn carries_all_of_corosync(node: &FreshNode<'_>, card: &Link) -> bool {
     let graph = node.cluster.graph(node.now);
     let Some(traced) = graph.nodes.get(node.name()) else {
@@ -73,13 +74,14 @@ fn carries_all_of_corosync(node: &FreshNode<'_>, card: &Link) -> bool {
     if node.cluster.nodes.len() < 2 || rings.is_empty() {
         return false;
     }
-    rings
-        .iter()
-        .all(|ring| ring.stacks().any(|stack| hangs_with(node, stack, card)))
+    rings.iter().all(|ring| {
+        ring.stacks()
+            .any(|stack| fails_if_card_hangs(node, stack, card))
+    })
 }
 
 /// Whether the stack stops working if this card hangs.
-fn hangs_with(node: &FreshNode<'_>, stack: &Stack, card: &Link) -> bool {
+fn fails_if_card_hangs(node: &FreshNode<'_>, stack: &Stack, card: &Link) -> bool {
     // A bond that watches only the carrier keeps using a hung card.
     let is_probed = node
         .bonds()

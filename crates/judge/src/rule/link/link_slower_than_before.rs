@@ -31,10 +31,12 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let links = node.links().into_iter().flatten();
-    links.filter_map(|link| finding(node, link)).collect()
+    links
+        .filter_map(|link| slowed_port_finding(node, link))
+        .collect()
 }
 
-fn finding(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
+fn slowed_port_finding(node: &FreshNode<'_>, link: &Link) -> Option<Finding> {
     let (mbps, best_mbps) = slowdown(node, link)?;
 
     let (name, port) = (node.name(), &link.name);

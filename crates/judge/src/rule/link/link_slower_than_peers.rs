@@ -50,6 +50,8 @@ struct Port<'a> {
     is_live: bool,
 }
 
+/// Reports each port that is slower than a majority of its peers, or runs at 100 Mbps or less while
+/// half of them have gigabit.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     // A node whose ports are unknown could be as slow.
     let nodes = scene.cluster.nodes.values();
@@ -79,8 +81,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let total = ports.len() + unknown;
         for port in ports.iter().filter(|port| port.is_live) {
             let is_outvoted = port.best_mbps < usual && agree >= MIN_AGREE && agree * 2 > total;
-            if is_outvoted || (is_fallback(port.best_mbps, usual) && agree * 2 >= total) {
-                found.push(finding(name, port, usual, agree, &ports));
+            if is_outvoted || (is_fallback_speed(port.best_mbps, usual) && agree * 2 >= total) {
+                found.push(slow_port_finding(name, port, usual, agree, &ports));
             }
         }
     }
@@ -88,10 +90,11 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 /// Returns whether the slow speed is what a gigabit link falls back to with a damaged cable.
-fn is_fallback(slow_mbps: u32, fast_mbps: u32) -> bool {
+fn is_fallback_speed(slow_mbps: u32, fast_mbps: u32) -> bool {
     slow_mbps <= 100 && fast_mbps >= 1_000
 }
 
+/// Groups the NICs in use on all nodes by name, driver and master, each with its best known speed.
 fn comparable_ports<'a>(scene: &Scene<'a>) -> BTreeMap<PortKey<'a>, Vec<Port<'a>>> {
     let mut groups: BTreeMap<PortKey<'a>, Vec<Port<'a>>> = BTreeMap::new();
     for (name, node) in &scene.cluster.nodes {
@@ -135,7 +138,8 @@ fn is_in_use(port: &Link, links: &[Link]) -> bool {
             .any(|link| link.link.as_ref() == Some(&port.name))
 }
 
-fn finding(
+/// Reports the port `slow`. `agree` of the comparable `ports` run at `usual` Mbps.
+fn slow_port_finding(
     name: &IfaceName,
     slow: &Port<'_>,
     usual: u32,

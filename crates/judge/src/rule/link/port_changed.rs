@@ -30,7 +30,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the configuration matches its cards again",
 });
 
-struct Changed<'a> {
+struct ChangedCard<'a> {
     card: &'a WorkingCard,
     /// `None` if the card is gone.
     new_name: Option<&'a IfaceName>,
@@ -46,20 +46,20 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     for card in &agent.last_working {
         if interfaces
             .iter()
-            .any(|interface| depends_on(interface, card.name.as_str()))
+            .any(|interface| depends_on_card(interface, card.name.as_str()))
         {
-            changed.extend(change(node, links, card));
+            changed.extend(detect_card_change(node, links, card));
         }
     }
 
     if changed.is_empty() {
         return Vec::new();
     }
-    vec![finding(node, links, &changed)]
+    vec![changed_cards_finding(node, links, &changed)]
 }
 
 /// Returns the ports that a bridge or bond lists.
-fn ports(interface: &Interface) -> Vec<&str> {
+fn member_ports(interface: &Interface) -> Vec<&str> {
     let of_bridge = interface.bridge.iter().flat_map(|bridge| &bridge.ports);
     let of_bond = interface.bond.iter().flat_map(|bond| &bond.slaves);
     let of_ovs = interface
@@ -71,14 +71,14 @@ fn ports(interface: &Interface) -> Vec<&str> {
 }
 
 /// Whether the stanza depends on a card of this name. A leftover `iface NAME inet manual` does not.
-fn depends_on(interface: &Interface, card: &str) -> bool {
+fn depends_on_card(interface: &Interface, card: &str) -> bool {
     let details = interface.details.as_deref();
     let has_master = interface.bond_master.is_some()
         || details.is_some_and(|details| details.ovs.bridge.is_some());
     let is_needed = has_master || (interface.auto && !interface.addresses.is_empty());
 
     (is_needed && is_card_or_its_vlan(&interface.name, card))
-        || ports(interface)
+        || member_ports(interface)
             .into_iter()
             .any(|port| is_card_or_its_vlan(port, card))
         || details.is_some_and(|details| details.vlan_raw_device.as_deref() == Some(card))
@@ -88,11 +88,13 @@ fn is_card_or_its_vlan(name: &str, card: &str) -> bool {
     name.split('.').next() == Some(card)
 }
 
-fn change<'a>(
+/// Returns the change if a NIC that once worked, identified by its MAC address, was renamed or is
+/// gone.
+fn detect_card_change<'a>(
     node: &FreshNode<'_>,
     links: &'a [Link],
     card: &'a WorkingCard,
-) -> Option<Changed<'a>> {
+) -> Option<ChangedCard<'a>> {
     let has_mac = |link: &Link| own_mac(link, links, node.boot()).map(|mac| *mac == card.mac);
     let new_name = physical(links)
         .find(|link| has_mac(link) == Some(true))
@@ -107,20 +109,20 @@ fn change<'a>(
         }
         None => new_name.is_some() || physical(links).all(|link| has_mac(link).is_some()),
     };
-    is_changed.then_some(Changed { card, new_name })
+    is_changed.then_some(ChangedCard { card, new_name })
 }
 
-fn is_lost(changed: &[Changed<'_>], name: &str) -> bool {
+fn is_renamed_or_gone(changed: &[ChangedCard<'_>], name: &str) -> bool {
     changed
         .iter()
         .any(|change| change.card.name.as_str() == name)
 }
 
 /// Returns the bridges and bonds that have lost all their ports.
-fn emptied<'a>(
+fn emptied_masters<'a>(
     node: &FreshNode<'_>,
     links: &'a [Link],
-    changed: &[Changed<'_>],
+    changed: &[ChangedCard<'_>],
 ) -> Vec<&'a IfaceName> {
     let mut masters = Vec::new();
     for interface in configured::interfaces(node) {
@@ -128,27 +130,34 @@ fn emptied<'a>(
             continue;
         };
 
-        let ports = ports(interface);
+        let ports = member_ports(interface);
         let has_card = physical(links).any(|card| card.master.as_ref() == Some(&master.name));
-        if !has_card && !ports.is_empty() && ports.iter().all(|port| is_lost(changed, port)) {
+        if !has_card
+            && !ports.is_empty()
+            && ports.iter().all(|port| is_renamed_or_gone(changed, port))
+        {
             masters.push(&master.name);
         }
     }
     masters
 }
 
-fn finding(node: &FreshNode<'_>, links: &[Link], changed: &[Changed<'_>]) -> Finding {
+fn changed_cards_finding(
+    node: &FreshNode<'_>,
+    links: &[Link],
+    changed: &[ChangedCard<'_>],
+) -> Finding {
     let name = node.name();
     let lost = Vec::from_iter(changed.iter().map(|change| &change.card.name));
-    let emptied = emptied(node, links, changed);
+    let emptied = emptied_masters(node, links, changed);
     let impact = impact::of_interfaces(node, lost.iter().chain(&emptied).copied());
 
     let loses_need = impact
         .iter()
         .any(|element| matches!(element, Element::Need(..)));
-    let loses_address = configured::interfaces(node)
-        .iter()
-        .any(|interface| is_lost(changed, &interface.name) && !interface.addresses.is_empty());
+    let loses_address = configured::interfaces(node).iter().any(|interface| {
+        is_renamed_or_gone(changed, &interface.name) && !interface.addresses.is_empty()
+    });
     let severity = if loses_need || loses_address || !emptied.is_empty() {
         Severity::Critical
     } else {
@@ -163,7 +172,7 @@ fn finding(node: &FreshNode<'_>, links: &[Link], changed: &[Changed<'_>]) -> Fin
         text = text.and(&change.describe());
     }
 
-    let mut steps = Vec::from_iter(changed.iter().map(Changed::remedy));
+    let mut steps = Vec::from_iter(changed.iter().map(ChangedCard::remedy));
     steps.push(format!(
         "Check with `ifreload -a -s` on {name}, then run `ifreload -a`. \
          `pve-network-interface-pinning` keeps names from changing again."
@@ -177,14 +186,14 @@ fn finding(node: &FreshNode<'_>, links: &[Link], changed: &[Changed<'_>]) -> Fin
         .impact(impact)
         .remedy_in_steps(steps)
         .undo("Restore the old names in /etc/network/interfaces.");
-    for Changed { card, .. } in changed {
+    for ChangedCard { card, .. } in changed {
         let words = format!("{} last worked with the address {}", card.name, card.mac);
         found = found.with_evidence(name, Family::Links, words);
     }
     found
 }
 
-impl Changed<'_> {
+impl ChangedCard<'_> {
     fn describe(&self) -> String {
         let old = &self.card.name;
         match (self.new_name, &self.card.driver) {

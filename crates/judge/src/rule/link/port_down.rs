@@ -56,7 +56,7 @@ enum Peer<'a> {
 }
 
 impl Peer<'_> {
-    fn can_be(self, name: &NodeName) -> bool {
+    fn can_be_node(self, name: &NodeName) -> bool {
         match self {
             Self::NotANode => false,
             Self::Unknown => true,
@@ -68,8 +68,8 @@ impl Peer<'_> {
 impl DownPort<'_> {
     fn can_share_cable_with(&self, other: &DownPort<'_>) -> bool {
         self.node.name() != other.node.name()
-            && self.peer.can_be(other.node.name())
-            && other.peer.can_be(self.node.name())
+            && self.peer.can_be_node(other.node.name())
+            && other.peer.can_be_node(self.node.name())
     }
 
     fn was_seen_losing_link(&self) -> bool {
@@ -78,6 +78,8 @@ impl DownPort<'_> {
     }
 }
 
+/// Returns a finding for each port in use that is down, and only one for both ends of a cable
+/// between two nodes.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
@@ -87,12 +89,12 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     while !ports.is_empty() {
         let port = ports.remove(0);
         if port.peer == Peer::NotANode {
-            found.push(finding(&graph, &port, None));
+            found.push(port_down_finding(&graph, &port, None));
             continue;
         }
 
         if let Some(silent) = silent_peer(&graph, port.peer) {
-            let symptom = finding(&graph, &port, None)
+            let symptom = port_down_finding(&graph, &port, None)
                 .with_symptoms([Element::Node(silent.clone())])
                 .delay(Delay::timer(SLOW_MS).after_timer(reforming_ms(&nodes)));
             found.push(symptom);
@@ -109,7 +111,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         } else {
             Delay::timer(SLOW_MS)
         };
-        found.push(finding(&graph, &port, other_end.as_ref()).delay(delay));
+        found.push(port_down_finding(&graph, &port, other_end.as_ref()).delay(delay));
     }
     found
 }
@@ -117,7 +119,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 /// Returns a silent node that can be this peer.
 fn silent_peer<'a>(graph: &'a Graph, peer: Peer<'_>) -> Option<&'a NodeName> {
     for (name, node) in &graph.nodes {
-        if !node.is_current && peer.can_be(name) {
+        if !node.is_current && peer.can_be_node(name) {
             return Some(name);
         }
     }
@@ -144,7 +146,10 @@ fn down_ports<'a>(graph: &'a Graph, node: &'a FreshNode<'a>) -> Vec<DownPort<'a>
         let is_in_mesh =
             (was_routed(node, name) || bypassed.is_some()) && link.admin_up != Some(false);
         let is_direct_cable = peer != Peer::NotANode && carries_a_need(traced, name);
-        if is_in_mesh || is_direct_cable || (is_needed(traced, name) && !is_in_bond(node, link)) {
+        if is_in_mesh
+            || is_direct_cable
+            || (is_port_needed(traced, name) && !is_in_bond(node, link))
+        {
             ports.push(DownPort {
                 node: *node,
                 link,
@@ -172,8 +177,9 @@ fn is_in_bond(node: &FreshNode<'_>, port: &Link) -> bool {
     })
 }
 
-/// Whether a need that is in use misses this port.
-fn is_needed(node: &GraphNode, name: &IfaceName) -> bool {
+/// Whether something in use on the node, such as a corosync link or a storage, depends on this
+/// port.
+fn is_port_needed(node: &GraphNode, name: &IfaceName) -> bool {
     for need in node.needs_on(name) {
         if is_idle_storage(node, need) {
             continue;
@@ -209,10 +215,10 @@ fn bypassed_peer<'a>(graph: &'a Graph, node: &GraphNode, link: &Link) -> Option<
         return None;
     }
 
-    let third = relay(node)?;
+    let third = relay_node(node)?;
     for (name, other) in graph.current() {
         let has_idle_port = down_port_names(other).any(|port| !carries_a_need(other, port));
-        if !std::ptr::eq(other, node) && relay(other) == Some(third) && has_idle_port {
+        if !std::ptr::eq(other, node) && relay_node(other) == Some(third) && has_idle_port {
             return Some(name);
         }
     }
@@ -220,7 +226,7 @@ fn bypassed_peer<'a>(graph: &'a Graph, node: &GraphNode, link: &Link) -> Option<
 }
 
 /// Returns a node that forwards this node's traffic now.
-fn relay(node: &GraphNode) -> Option<&NodeName> {
+fn relay_node(node: &GraphNode) -> Option<&NodeName> {
     node.needs
         .iter()
         .flat_map(|need| &need.paths)
@@ -228,6 +234,7 @@ fn relay(node: &GraphNode) -> Option<&NodeName> {
         .find_map(|path| path.relays.first())
 }
 
+/// Whether a routing daemon has used this port before, as in a routed mesh.
 fn was_routed(node: &FreshNode<'_>, port: &IfaceName) -> bool {
     let past = node.node.past.ports.get(port);
     past.is_some_and(|past| past.routed_ms.is_some())
@@ -262,7 +269,8 @@ fn cable_peer<'a>(traced: &'a GraphNode, node: &FreshNode<'_>, name: &'a IfaceNa
     }
 }
 
-/// Whether this rule reports the port although it is in a bond.
+/// Whether the port is down, in use, and cabled straight to another node. `port-down` then reports
+/// it instead of the bond rules.
 pub(crate) fn is_direct_cable(node: &FreshNode<'_>, port: &IfaceName) -> bool {
     let graph = node.cluster.graph(node.now);
     let Some(traced) = graph.nodes.get(node.name()) else {
@@ -273,7 +281,11 @@ pub(crate) fn is_direct_cable(node: &FreshNode<'_>, port: &IfaceName) -> bool {
     is_down && cable_peer(traced, node, port) != Peer::NotANode && carries_a_need(traced, port)
 }
 
-fn finding(graph: &Graph, port: &DownPort<'_>, other_end: Option<&DownPort<'_>>) -> Finding {
+fn port_down_finding(
+    graph: &Graph,
+    port: &DownPort<'_>,
+    other_end: Option<&DownPort<'_>>,
+) -> Finding {
     let (name, iface) = (port.node.name(), &port.link.name);
     let damage = Damage::of_ports(graph, name, &[iface]);
 
@@ -286,9 +298,9 @@ fn finding(graph: &Graph, port: &DownPort<'_>, other_end: Option<&DownPort<'_>>)
     let subject = Element::Iface(name.clone(), iface.clone());
     let mut found = Finding::new(damage.severity(), subject, Text::new(headline, detail))
         .remedy(remedy)
-        .delay(delay(port, &damage));
+        .delay(report_delay(port, &damage));
     for end in [Some(port), other_end].into_iter().flatten() {
-        found = with_end(found, graph, end, other_end.is_some());
+        found = with_cable_end(found, graph, end, other_end.is_some());
     }
 
     // Whatever takes the port down, such as flapping, must be able to explain this finding.
@@ -331,7 +343,9 @@ fn headline_and_remedy(port: &DownPort<'_>, other_end: Option<&DownPort<'_>>) ->
     )
 }
 
-fn delay(port: &DownPort<'_>, damage: &Damage<'_>) -> Delay {
+/// Returns how long the port must stay down before it is reported. One that was never seen up may
+/// still be negotiating.
+fn report_delay(port: &DownPort<'_>, damage: &Damage<'_>) -> Delay {
     let has_lost_link = port.was_seen_losing_link();
     let carries_corosync = damage
         .0
@@ -349,7 +363,12 @@ fn delay(port: &DownPort<'_>, damage: &Damage<'_>) -> Delay {
 }
 
 /// Adds the evidence and the losses of one end of the cable.
-fn with_end(found: Finding, graph: &Graph, end: &DownPort<'_>, has_both_ends: bool) -> Finding {
+fn with_cable_end(
+    found: Finding,
+    graph: &Graph,
+    end: &DownPort<'_>,
+    has_both_ends: bool,
+) -> Finding {
     let (name, iface) = (end.node.name(), &end.link.name);
     let mut found = found
         .with_evidence(name, Family::Links, format!("{iface}: no link"))

@@ -41,11 +41,17 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .nodes
         .iter()
         .filter(|(name, _)| scene.node(name).is_none())
-        .filter_map(|(name, node)| finding(name, node, &peers))
+        .filter_map(|(name, node)| unreachable_port_finding(name, node, &peers))
         .collect()
 }
 
-fn finding(name: &NodeName, node: &GraphNode, peers: &[FreshNode<'_>]) -> Option<Finding> {
+/// Blames the NIC of a silent agent if the peers have lost the node on that NIC, but still reach it
+/// on another corosync link.
+fn unreachable_port_finding(
+    name: &NodeName,
+    node: &GraphNode,
+    peers: &[FreshNode<'_>],
+) -> Option<Finding> {
     let id = id_of(nodelist(peers)?.1, name)?;
     let agent = node.need(&Purpose::Collector)?.only_stack()?;
     let card = agent.card()?;
@@ -54,9 +60,9 @@ fn finding(name: &NodeName, node: &GraphNode, peers: &[FreshNode<'_>]) -> Option
     let mut failed = Vec::new();
     let mut is_alive = false;
     for need in &node.needs {
-        let contacts = contacts(need, id, peers);
+        let contacts = peer_contacts(need, id, peers);
         let is_reached = contacts.iter().any(|contact| contact.is_reached);
-        if !is_only_on(need, agent) {
+        if !uses_only_ports_of(need, agent) {
             is_alive |= is_reached && matches!(need.purpose, Purpose::Corosync(_));
         } else if is_reached {
             // The card works, so the agent is silent for another reason.
@@ -111,7 +117,7 @@ fn finding(name: &NodeName, node: &GraphNode, peers: &[FreshNode<'_>]) -> Option
     Some(found)
 }
 
-fn is_only_on(need: &Need, card: &Stack) -> bool {
+fn uses_only_ports_of(need: &Need, card: &Stack) -> bool {
     let mut stacks = need.stacks().peekable();
     stacks.peek().is_some() && stacks.all(|own| !own.ports.is_empty() && own.ports == card.ports)
 }
@@ -123,13 +129,14 @@ struct Contact<'a> {
     is_reached: bool,
 }
 
-/// Returns what the peers know about a need of the node with this id.
-fn contacts<'a>(need: &'a Need, id: u32, peers: &'a [FreshNode<'_>]) -> Vec<Contact<'a>> {
+/// Returns, for each peer that can tell, whether it reaches the node with this corosync id in the
+/// network of `need`.
+fn peer_contacts<'a>(need: &'a Need, id: u32, peers: &'a [FreshNode<'_>]) -> Vec<Contact<'a>> {
     let mut contacts = Vec::new();
     for peer in peers {
         let is_reached = match need.purpose {
             Purpose::Corosync(link) => is_connected(peer, id, link),
-            _ => echo_to(peer, need).map(|echo| echo.delivery != Some(Delivery::Lost)),
+            _ => echo_test_to(peer, need).map(|echo| echo.delivery != Some(Delivery::Lost)),
         };
         contacts.extend(is_reached.map(|is_reached| Contact {
             peer: peer.name(),
@@ -147,7 +154,7 @@ fn contacts<'a>(need: &'a Need, id: u32, peers: &'a [FreshNode<'_>]) -> Vec<Cont
     contacts
 }
 
-fn echo_to<'a>(peer: &'a FreshNode<'_>, need: &Need) -> Option<&'a Echo> {
+fn echo_test_to<'a>(peer: &'a FreshNode<'_>, need: &Need) -> Option<&'a Echo> {
     let mut echoes = peer.tests()?.echoes.iter();
     echoes.find(|echo| Some(echo.destination) == need.address)
 }

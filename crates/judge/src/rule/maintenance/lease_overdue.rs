@@ -3,7 +3,7 @@
 use crate::finding::{Finding, Severity};
 use crate::lease::LeaseState;
 use crate::rule::Scene;
-use crate::rule::outage::corosync_links;
+use crate::rule::outage::corosync_links_of;
 use crate::rule_spec::*;
 use health::element::Element;
 
@@ -37,7 +37,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes = lease.grant.nodes.iter().cloned().map(Element::Node);
     let found = Finding::new(Severity::Warning, Element::Cluster, text).affects(&lease.grant.nodes)
         .with_symptoms([])
-        .impact(corosync_links(scene, &lease.grant.nodes))
+        .impact(corosync_links_of(scene, &lease.grant.nodes))
         .impact(nodes)
         .delay(Delay::AT_ONCE)
         .remedy(format!(

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, Severity};
 use crate::lease::Lease;
 use crate::rule::Scene;
-use crate::rule::outage::corosync_links;
+use crate::rule::outage::corosync_links_of;
 use crate::rule_spec::*;
 use facts::name::NodeName;
 use health::element::Element;
@@ -30,12 +30,14 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     };
 
     let nodes = lease.grant.nodes.iter();
-    nodes.map(|node| finding(scene, lease, node)).collect()
+    nodes
+        .map(|node| maintenance_finding(scene, lease, node))
+        .collect()
 }
 
-fn finding(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
+fn maintenance_finding(scene: &Scene<'_>, lease: &Lease, node: &NodeName) -> Finding {
     let text = lease.describe(format!("{node} is in maintenance"), "");
-    let links = corosync_links(scene, &BTreeSet::from([node.clone()]));
+    let links = corosync_links_of(scene, &BTreeSet::from([node.clone()]));
 
     Finding::new(Severity::Info, Element::Node(node.clone()), text)
         .with_symptoms([])

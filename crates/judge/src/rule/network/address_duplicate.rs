@@ -45,6 +45,8 @@ struct Claims<'a> {
     witnesses: BTreeSet<&'a NodeName>,
 }
 
+/// Returns the conflicts of IP addresses in the nodes' neighbour tables, and those of MAC
+/// addresses.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
     let mut claims: BTreeMap<IpAddr, Claims<'_>> = BTreeMap::new();
@@ -62,8 +64,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     let mut by_subject = BTreeMap::new();
     for (address, claims) in &claims {
-        let found = node_conflict(scene, *address, claims)
-            .or_else(|| server_conflict(scene, *address, claims));
+        let found = node_address_conflict(scene, *address, claims)
+            .or_else(|| server_address_conflict(scene, *address, claims));
         let Some(mut found) = found else {
             continue;
         };
@@ -75,14 +77,14 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         by_subject.insert(found.subject.clone(), found);
     }
 
-    for finding in shared_macs(scene) {
+    for finding in duplicate_mac_findings(scene) {
         by_subject.insert(finding.subject.clone(), finding);
     }
     by_subject.into_values().collect()
 }
 
 /// Reports each set of machines once. A cloned node shares all its addresses with the original.
-fn shared_macs(scene: &Scene<'_>) -> Vec<Finding> {
+fn duplicate_mac_findings(scene: &Scene<'_>) -> Vec<Finding> {
     let mut by_owners: BTreeMap<_, (Vec<HardwareAddress>, MacConflict)> = BTreeMap::new();
     for (mac, conflict) in scene.health().mac_conflicts() {
         let nodes = BTreeSet::from_iter(conflict.interfaces.iter().map(|(node, _)| node.clone()));
@@ -96,11 +98,11 @@ fn shared_macs(scene: &Scene<'_>) -> Vec<Finding> {
 
     by_owners
         .values()
-        .filter_map(|(macs, conflict)| shared_mac(scene, macs, conflict))
+        .filter_map(|(macs, conflict)| duplicate_mac_finding(scene, macs, conflict))
         .collect()
 }
 
-fn shared_mac(
+fn duplicate_mac_finding(
     scene: &Scene<'_>,
     macs: &[HardwareAddress],
     conflict: &MacConflict,
@@ -212,15 +214,22 @@ fn last_known_links(node: &Node) -> &[Link] {
     }
 }
 
-fn guest_with(scene: &Scene<'_>, mac: &HardwareAddress) -> Option<u32> {
+fn guest_with_mac(scene: &Scene<'_>, mac: &HardwareAddress) -> Option<u32> {
     let graph = scene.cluster.graph(scene.now);
     graph.guests_by_mac.get(mac).copied()
 }
 
 /// Finds one guest that competes with a machine outside the cluster. A server can answer from
 /// several cards, and guests can share a floating address, so neither counts.
-fn server_conflict(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Finding> {
-    let guests = claims.macs.iter().filter_map(|mac| guest_with(scene, mac));
+fn server_address_conflict(
+    scene: &Scene<'_>,
+    address: IpAddr,
+    claims: &Claims<'_>,
+) -> Option<Finding> {
+    let guests = claims
+        .macs
+        .iter()
+        .filter_map(|mac| guest_with_mac(scene, mac));
     let guests = Vec::from_iter(guests);
     let ([guest], 2..) = (guests.as_slice(), claims.macs.len()) else {
         return None;
@@ -239,7 +248,7 @@ fn server_conflict(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> O
     Some(found.ends_with(Element::Cluster).remedy(remedy))
 }
 
-fn link_with(node: &Node, address: IpAddr) -> Option<&Link> {
+fn link_with_address(node: &Node, address: IpAddr) -> Option<&Link> {
     last_known_links(node).iter().find(|link| {
         link.addresses
             .iter()
@@ -255,11 +264,15 @@ fn has_mac(node: &Node, mac: &HardwareAddress) -> bool {
 }
 
 /// Finds another machine that answers for a node's address.
-fn node_conflict(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Option<Finding> {
+fn node_address_conflict(
+    scene: &Scene<'_>,
+    address: IpAddr,
+    claims: &Claims<'_>,
+) -> Option<Finding> {
     let nodes = &scene.cluster.nodes;
     let mut owners = nodes
         .values()
-        .filter_map(|node| Some((node, link_with(node, address)?)));
+        .filter_map(|node| Some((node, link_with_address(node, address)?)));
     let (node, home) = owners.next()?;
     let is_only_owner = owners.next().is_none();
 
@@ -275,7 +288,7 @@ fn node_conflict(scene: &Scene<'_>, address: IpAddr, claims: &Claims<'_>) -> Opt
     }
 
     let first = *foreign.first()?;
-    let who = match (guest_with(scene, first), is_only_owner) {
+    let who = match (guest_with_mac(scene, first), is_only_owner) {
         (Some(guest), _) => format!("guest {guest}"),
         (None, true) => "another machine".to_owned(),
         (None, false) => "another node".to_owned(),

@@ -59,10 +59,10 @@ struct Sighting<'a> {
 }
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let mut found = Vec::from_iter(of_floods(scene).or_else(|| of_uplinks(scene)));
+    let mut found = Vec::from_iter(flood_finding(scene).or_else(|| uplink_loop_finding(scene)));
     for node in scene.nodes() {
         for (port, line) in current_loops(&node) {
-            found.extend(of_guest(&node, &port, line));
+            found.extend(guest_loop_finding(&node, &port, line));
         }
     }
     found
@@ -76,7 +76,9 @@ fn current_loops(node: &FreshNode<'_>) -> Vec<(IfaceName, String)> {
 
     let mut loops = Vec::new();
     for (port, lines) in journal.loops() {
-        let newest = lines.into_iter().rfind(|line| is_of_node(line, links));
+        let newest = lines
+            .into_iter()
+            .rfind(|line| is_own_returned_frame(line, links));
         if let Some(line) = newest
             && node
                 .age_of_line_ms(line)
@@ -88,11 +90,15 @@ fn current_loops(node: &FreshNode<'_>) -> Vec<(IfaceName, String)> {
     loops
 }
 
-fn is_of_node(line: &JournalEvent, links: &[Link]) -> bool {
+/// Whether the kernel's line says that a frame with one of the node's MAC addresses came back to
+/// one of its bridges.
+fn is_own_returned_frame(line: &JournalEvent, links: &[Link]) -> bool {
     ReturnedFrame::parse(&line.message).is_some_and(|frame| frame.belongs_to(links))
 }
 
-fn of_guest(node: &FreshNode<'_>, port: &IfaceName, line: String) -> Option<Finding> {
+/// Reports a guest whose interface sends frames with the node's MAC address. `None` for other
+/// ports.
+fn guest_loop_finding(node: &FreshNode<'_>, port: &IfaceName, line: String) -> Option<Finding> {
     let guest = guest_of_interface(port.as_str())?;
     let name = node.name();
     let text = Text::new(
@@ -153,28 +159,32 @@ fn loses_packets(scene: &Scene<'_>, flood: &Finding) -> bool {
     false
 }
 
-fn of_floods(scene: &Scene<'_>) -> Option<Finding> {
+/// Reports a probable loop if several nodes receive a flood of frames and lose packets between
+/// them.
+fn flood_finding(scene: &Scene<'_>) -> Option<Finding> {
     let floods = port::floods(&Vec::from_iter(scene.nodes()));
     let frames_per_s = floods.values().min()?;
 
     let mut seen = Vec::new();
     for node in scene.nodes() {
-        seen.extend(Sighting::of_flood(node, &floods));
+        seen.extend(Sighting::from_flood(node, &floods));
     }
 
     let symptom = format!("each receive a flood of {frames_per_s} small frames a second");
-    let found = of_several_nodes(scene, &seen, "probable network loop", &symptom);
+    let found = shared_loop_finding(scene, &seen, "probable network loop", &symptom);
     let mut found = with_sightings(found, &seen);
     found.severity = Severity::Critical;
     loses_packets(scene, &found).then_some(found)
 }
 
-fn of_uplinks(scene: &Scene<'_>) -> Option<Finding> {
-    let seen: Vec<Sighting<'_>> = scene.nodes().filter_map(Sighting::of).collect();
+/// Reports a loop if nodes receive their own frames on an uplink. It is critical if corosync
+/// suffers.
+fn uplink_loop_finding(scene: &Scene<'_>) -> Option<Finding> {
+    let seen: Vec<Sighting<'_>> = scene.nodes().filter_map(Sighting::from_journal).collect();
     let found = match seen.as_slice() {
         [] => return None,
-        [only] => of_one_node(only)?,
-        several => of_several_nodes(
+        [only] => one_node_loop_finding(only)?,
+        several => shared_loop_finding(
             scene,
             several,
             "network loop",
@@ -191,9 +201,10 @@ fn of_uplinks(scene: &Scene<'_>) -> Option<Finding> {
     Some(found)
 }
 
+/// Adds the remedy for a loop, and the looped ports and evidence of each node that sees it.
 fn with_sightings(found: Finding, seen: &[Sighting<'_>]) -> Finding {
     let mut found = found
-        .with_symptoms(seen.iter().flat_map(Sighting::elements))
+        .with_symptoms(seen.iter().flat_map(Sighting::port_elements))
         .remedy(
             "Undo the last change of cables, switch ports or bridges. Look for two cables between the same switches, \
              a bridge with two uplinks, a guest that bridges two interfaces, or a bond mode that the switch does not match.",
@@ -206,19 +217,20 @@ fn with_sightings(found: Finding, seen: &[Sighting<'_>]) -> Finding {
     found
 }
 
-fn of_one_node(sighting: &Sighting<'_>) -> Option<Finding> {
+fn one_node_loop_finding(sighting: &Sighting<'_>) -> Option<Finding> {
     let ports = listed(&sighting.ports);
     let text = Text::new(
         format!("network loop at {ports} of {}", sighting.node.name()),
         "the node keeps receiving its own frames",
     );
 
-    let found = Finding::new(Severity::Warning, sighting.elements().next()?, text);
+    let found = Finding::new(Severity::Warning, sighting.port_elements().next()?, text);
     // The other nodes may be about to report the same loop.
     Some(found.delay(Delay::timer(JOURNAL_REPORTS_MS)))
 }
 
-fn of_several_nodes(
+/// Reports a loop that several nodes see, at the switch or corosync network that they share.
+fn shared_loop_finding(
     scene: &Scene<'_>,
     seen: &[Sighting<'_>],
     diagnosis: &str,
@@ -258,7 +270,7 @@ fn shared_switch(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Option<String> {
     for (name, ports) in scene.health().switches() {
         if seen
             .iter()
-            .all(|sighting| ports.iter().any(|port| sighting.uses(port)))
+            .all(|sighting| ports.iter().any(|port| sighting.is_on_nic(port)))
         {
             shared.extend(name);
         }
@@ -272,7 +284,8 @@ fn shared_switch(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Option<String> {
 }
 
 impl<'a> Sighting<'a> {
-    fn of(node: FreshNode<'a>) -> Option<Self> {
+    /// Returns the loop that the node's kernel log shows on ports other than those of guests.
+    fn from_journal(node: FreshNode<'a>) -> Option<Self> {
         let mut loops = current_loops(&node);
         loops.retain(|(port, _)| !is_guest_interface(port.as_str()));
         let (ports, lines): (Vec<IfaceName>, Vec<String>) = loops.into_iter().unzip();
@@ -292,7 +305,8 @@ impl<'a> Sighting<'a> {
         })
     }
 
-    fn of_flood(node: FreshNode<'a>, floods: &BTreeMap<PortId, u64>) -> Option<Self> {
+    /// Returns the node's flooded ports, if any. `floods` has the frames per second of each port.
+    fn from_flood(node: FreshNode<'a>, floods: &BTreeMap<PortId, u64>) -> Option<Self> {
         let graph = node.cluster.graph(node.now);
         let traced = graph.nodes.get(node.name())?;
 
@@ -321,7 +335,7 @@ impl<'a> Sighting<'a> {
         })
     }
 
-    fn elements(&self) -> impl Iterator<Item = Element> {
+    fn port_elements(&self) -> impl Iterator<Item = Element> {
         let ports = self.ports.iter();
         ports.map(|port| Element::Iface(self.node.name().clone(), port.clone()))
     }
@@ -335,7 +349,7 @@ impl<'a> Sighting<'a> {
     }
 
     /// Returns whether a looped port is this NIC, its bond, or a VLAN on one of the two.
-    fn uses(&self, nic: &SwitchPort<'_>) -> bool {
+    fn is_on_nic(&self, nic: &SwitchPort<'_>) -> bool {
         if nic.node != self.node.name() {
             return false;
         }

@@ -30,7 +30,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     configured::missing_interfaces(node, is_bridge)
         .iter()
-        .map(|bridge| finding(node.name(), bridge))
+        .map(|bridge| missing_bridge_finding(node.name(), bridge))
         .collect()
 }
 
@@ -39,7 +39,7 @@ fn is_bridge(interface: &Interface) -> bool {
     interface.bridge.is_some() || (interface.is_ovs && interface.name.starts_with("vmbr"))
 }
 
-fn finding(node: &NodeName, bridge: &IfaceName) -> Finding {
+fn missing_bridge_finding(node: &NodeName, bridge: &IfaceName) -> Finding {
     let text = Text::new(
         format!("{bridge} is configured on {node} but missing"),
         "guests that need it cannot start",

@@ -37,11 +37,13 @@ const MAX_SPARE: usize = 6;
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
     let bridges = node.bridges().into_iter().flatten();
-    bridges.filter_map(|bridge| finding(node, bridge)).collect()
+    bridges
+        .filter_map(|bridge| missing_port_finding(node, bridge))
+        .collect()
 }
 
 /// Returns the bridge's entry in the node's network configuration, if there is one.
-fn conf_of<'a>(node: &'a FreshNode<'_>, bridge: &IfaceName) -> Option<&'a ConfBridge> {
+fn bridge_config<'a>(node: &'a FreshNode<'_>, bridge: &IfaceName) -> Option<&'a ConfBridge> {
     let mut interfaces = configured::interfaces(node).iter();
     interfaces
         .find(|interface| interface.name == bridge.as_str() && !interface.is_ovs)?
@@ -58,9 +60,9 @@ fn has_port(bridge: &Bridge, links: &[Link], name: &str) -> bool {
         .any(|port| port.name.as_str() == name || link.is_some_and(|link| link.name == port.name))
 }
 
-fn finding(node: &FreshNode<'_>, bridge: &Bridge) -> Option<Finding> {
+fn missing_port_finding(node: &FreshNode<'_>, bridge: &Bridge) -> Option<Finding> {
     let (owner, name) = (node.name(), bridge.name.as_ref()?);
-    let (conf, links) = (conf_of(node, name)?, node.links()?);
+    let (conf, links) = (bridge_config(node, name)?, node.links()?);
 
     let mut missing = Vec::from_iter(conf.ports.iter().map(String::as_str));
     missing.retain(|port| !has_port(bridge, links, port));
@@ -95,7 +97,7 @@ fn finding(node: &FreshNode<'_>, bridge: &Bridge) -> Option<Finding> {
         .with_evidence(owner, Family::Bridges, format!("{name}: {state}"))
         .with_evidence(owner, Family::Links, "the interfaces that are there")
         .with_evidence(owner, Family::Interfaces, setting)
-        .remedy(remedy(node, links))
+        .remedy(missing_port_remedy(node, links))
         .undo("Restore the old `bridge-ports` line.");
     if !has_uplink {
         found = found.impact(impact::of_interface(node, name));
@@ -103,7 +105,7 @@ fn finding(node: &FreshNode<'_>, bridge: &Bridge) -> Option<Finding> {
     Some(found)
 }
 
-fn remedy(node: &FreshNode<'_>, links: &[Link]) -> String {
+fn missing_port_remedy(node: &FreshNode<'_>, links: &[Link]) -> String {
     let name = node.name();
     let unused: Vec<&str> = links
         .iter()

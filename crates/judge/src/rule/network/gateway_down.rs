@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::symptom;
+use crate::rule::network::stack::unreachable_server_symptom;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
@@ -58,7 +58,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     }
 
     dead.iter()
-        .map(|(gateway, witnesses)| finding(scene, *gateway, witnesses))
+        .map(|(gateway, witnesses)| gateway_down_finding(scene, *gateway, witnesses))
         .collect()
 }
 
@@ -71,7 +71,7 @@ fn failed_gateway<'a>(need: &'a Need, routes: &Routes) -> Option<(IpAddr, &'a If
         .find_map(|path| path.gateway.zip(path.stack.top()))
 }
 
-fn finding(scene: &Scene<'_>, gateway: IpAddr, witnesses: &[Witness<'_>]) -> Finding {
+fn gateway_down_finding(scene: &Scene<'_>, gateway: IpAddr, witnesses: &[Witness<'_>]) -> Finding {
     let names = listed(witnesses.iter().map(|witness| witness.name));
 
     // The kernel tries again several times. One node's warning is sent later anyway.
@@ -99,7 +99,7 @@ fn finding(scene: &Scene<'_>, gateway: IpAddr, witnesses: &[Witness<'_>]) -> Fin
     );
     let symptoms = witnesses
         .iter()
-        .map(|witness| symptom(scene, witness.name, witness.need));
+        .map(|witness| unreachable_server_symptom(scene, witness.name, witness.need));
     let mut found = found.with_symptoms(symptoms).remedy(remedy);
 
     for witness in witnesses {

@@ -39,7 +39,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     settings::check_stacks(scene, &mut faults);
     settings::check_peers(scene, &graph, &mut faults);
     settings::check_guests(&graph, &mut faults);
-    measured::check(scene, &graph, &mut faults);
+    measured::check_measurements(scene, &graph, &mut faults);
     faults.0
 }
 

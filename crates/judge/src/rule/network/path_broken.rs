@@ -30,6 +30,8 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the path works again, or is no longer needed",
 });
 
+/// Returns a finding for each interface or node whose settings break a needed path, with all needs
+/// that it breaks.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let (health, graph) = (scene.health(), scene.cluster.graph(scene.now));
     let mut found = Vec::new();
@@ -37,7 +39,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let mut broken: BTreeMap<Element, (&Defect, Vec<&Need>)> = BTreeMap::new();
         for need in needs_of(&graph, node.name()) {
             if let Some(defect) = health.harmful_defect(need)
-                && let Some(subject) = subject(node.name(), need, defect)
+                && let Some(subject) = defect_subject(node.name(), need, defect)
             {
                 let (_, needs) = broken.entry(subject).or_insert((defect, Vec::new()));
                 needs.push(need);
@@ -45,14 +47,15 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         }
 
         for (subject, (defect, needs)) in broken {
-            found.push(finding(&node, subject, defect, &Damage(needs)));
+            found.push(broken_path_finding(&node, subject, defect, &Damage(needs)));
         }
     }
     found
 }
 
-/// Returns `None` for the defects of VLANs and bonds, which have their own rules.
-fn subject(node: &NodeName, need: &Need, defect: &Defect) -> Option<Element> {
+/// Returns the interface or node to blame for a defect. `None` for the defects of VLANs and bonds,
+/// which have their own rules.
+fn defect_subject(node: &NodeName, need: &Need, defect: &Defect) -> Option<Element> {
     match defect {
         Defect::VlanNotCarried { .. } | Defect::VlanTaken { .. } => None,
         Defect::NoUplink(_) if need.stacks().any(|stack| stack.bond().is_some()) => None,
@@ -63,7 +66,7 @@ fn subject(node: &NodeName, need: &Need, defect: &Defect) -> Option<Element> {
     }
 }
 
-fn finding(
+fn broken_path_finding(
     node: &FreshNode<'_>,
     subject: Element,
     defect: &Defect,

@@ -38,7 +38,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     faults(scene, true)
 }
 
-/// Returns the faults that harm a need, or else those in VLANs that only other nodes use.
+/// Returns the findings for failed tests: those that harm a need if `is_needed`, or else those in
+/// VLANs that only other nodes use.
 pub(crate) fn faults(scene: &Scene<'_>, is_needed: bool) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     let selection = Selection {
@@ -46,12 +47,18 @@ pub(crate) fn faults(scene: &Scene<'_>, is_needed: bool) -> Vec<Finding> {
         is_needed,
     };
 
-    let mut places = test_places::find(scene, selection);
+    let mut places = test_places::find_lossy_places(scene, selection);
     places.retain(|place| !place.loses_only_vlans(&graph));
-    Vec::from_iter(places.iter().map(|place| finding(scene, &graph, place)))
+    Vec::from_iter(
+        places
+            .iter()
+            .map(|place| failed_test_finding(scene, &graph, place)),
+    )
 }
 
-fn finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
+/// Picks the finding that fits the loss at this place: a wrong route, partial loss, VXLAN, a
+/// server, or else the switch.
+fn failed_test_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     let losses = place.losses();
     let port = place.ports.keys().next().filter(|_| place.is_at_ports);
 
@@ -59,13 +66,15 @@ fn finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
         && let Some(detour) = graph.tested.detours.get(port)
         && losses.iter().all(|(.., scope)| *scope == Scope::Own)
     {
-        return of_detour(scene, graph, place, (port, detour));
+        return detour_finding(scene, graph, place, (port, detour));
     }
-    if losses.iter().all(|(loss, ..)| *loss == Loss::Some) || place.blind_bond(graph).is_some() {
-        return of_partial_loss(scene, graph, place);
+    if losses.iter().all(|(loss, ..)| *loss == Loss::Some)
+        || place.carrier_only_bond(graph).is_some()
+    {
+        return partial_loss_finding(scene, graph, place);
     }
     if losses.iter().all(|(.., scope)| *scope == Scope::Overlay) {
-        return of_overlay(scene, graph, place);
+        return vxlan_loss_finding(scene, graph, place);
     }
     if let Some(server) = place.server {
         let text = Text::new(
@@ -73,15 +82,17 @@ fn finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
             &place.detail,
         );
         let found = Finding::new(Severity::Warning, place.subject.clone(), text);
-        return place.complete(
+        return place.complete_finding(
             found,
             &format!("Check {server}, its cable and its switch port."),
         );
     }
-    of_switch(scene, graph, place)
+    switch_loss_finding(scene, graph, place)
 }
 
-fn of_detour(
+/// Reports test packets that leave by the wrong interface, because of a route or a duplicate
+/// subnet.
+fn detour_finding(
     scene: &Scene<'_>,
     graph: &Graph,
     place: &Place,
@@ -115,22 +126,22 @@ fn of_detour(
         format!("its packets leave by {used}, and get lost"),
     );
     let mut found = place
-        .total_loss(graph, text)
+        .total_loss_finding(graph, text)
         .about(Element::Iface(node.clone(), used.clone()));
     // The port can differ from those of the other nodes, but only because it is the wrong one.
     found
         .impact
         .insert(Element::Iface(node.clone(), port.clone()));
-    place.complete(found.impact(place.impact(scene, graph)), &remedy)
+    place.complete_finding(found.impact(place.impact(scene, graph)), &remedy)
 }
 
-fn of_overlay(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
+fn vxlan_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     let headline = match place.ports.keys().next().filter(|_| place.is_at_ports) {
         Some((node, _)) => format!("the VXLAN tunnels of {node} pass no packets"),
         None => "VXLAN tunnels between nodes pass no packets".to_owned(),
     };
 
-    let mut found = place.total_loss(graph, Text::new(headline, &place.detail));
+    let mut found = place.total_loss_finding(graph, Text::new(headline, &place.detail));
 
     // The ports and switches below the tunnels work.
     let needs = place.needs(graph);
@@ -145,19 +156,19 @@ fn of_overlay(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
 
     let remedy = "Check that no firewall drops VXLAN, usually UDP port 4789, and compare the zone's \
                   peers on all nodes.";
-    place.complete(found.impact(place.impact(scene, graph)), remedy)
+    place.complete_finding(found.impact(place.impact(scene, graph)), remedy)
 }
 
-fn of_partial_loss(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
+fn partial_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     let needs = place.needs(graph);
     let purposes = BTreeSet::from_iter(needs.iter().map(|(_, need)| &need.purpose));
-    let permille = place.figures(graph).loss_permille.min(1_000);
+    let permille = place.test_figures(graph).loss_permille.min(1_000);
     let share = match permille {
         0 => "the packets of some nodes".to_owned(),
         _ => format!("about {} % of the test packets", permille.div_ceil(10)),
     };
 
-    let (name, remedy) = match place.blind_bond(graph) {
+    let (name, remedy) = match place.carrier_only_bond(graph) {
         Some((node, bond)) => (
             format!("{bond} of {node}"),
             "This bond does not negotiate with the switch. Check that its mode fits the switch \
@@ -183,18 +194,18 @@ fn of_partial_loss(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     let mut found =
         Finding::new(severity, place.subject.clone(), text).impact(place.impact(scene, graph));
     if place.is_at_ports {
-        found = found.impact(all_traffic(scene, graph, place));
+        found = found.impact(impact_of_dead_ports(scene, graph, place));
     }
 
     // A port's own errors or flaps are the cause, if it has any.
-    let troubled = troubled_ports(scene, &needs);
+    let troubled = degraded_ports(scene, &needs);
     if place.is_at_ports && !troubled.is_empty() {
         found = found.with_symptoms(troubled);
     }
-    place.complete(found, remedy)
+    place.complete_finding(found, remedy)
 }
 
-fn troubled_ports(scene: &Scene<'_>, needs: &[(&PortId, &Need)]) -> BTreeSet<Element> {
+fn degraded_ports(scene: &Scene<'_>, needs: &[(&PortId, &Need)]) -> BTreeSet<Element> {
     let mut ports = BTreeSet::new();
     for ((node, _), need) in needs {
         for port in need.stacks().flat_map(|stack| &stack.ports) {
@@ -207,11 +218,12 @@ fn troubled_ports(scene: &Scene<'_>, needs: &[(&PortId, &Need)]) -> BTreeSet<Ele
     ports
 }
 
-fn of_switch(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
-    let (name, (traffic, count)) = (&place.name, place.traffic());
+/// Reports a switch or switch port that passes no test packets, or no untagged ones.
+fn switch_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
+    let (name, (traffic, count)) = (&place.name, place.describe_failed_vlans());
     let mut impact = place.impact(scene, graph);
 
-    if !place.is_silent(graph) {
+    if !place.passes_no_test(graph) {
         let mut text = Text::new(
             format!("{name} does not carry untagged traffic"),
             &place.detail,
@@ -225,11 +237,12 @@ fn of_switch(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
                 "Check the VLANs of these switch ports, and of the links between the switches."
             }
         };
-        return place.complete(place.total_loss(graph, text).impact(impact), remedy);
+        return place
+            .complete_finding(place.total_loss_finding(graph, text).impact(impact), remedy);
     }
 
     // The failure of a single VLAN does not show that a switch hangs.
-    impact.extend(all_traffic(scene, graph, place));
+    impact.extend(impact_of_dead_ports(scene, graph, place));
     let is_one_vlan = count == 1 && place.losses().iter().all(|(_, vlan, _)| vlan.is_some());
     if !is_one_vlan && place.ports.len() > 1 {
         impact.extend(nodes_behind_switch(scene, place));
@@ -241,11 +254,11 @@ fn of_switch(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     }
     let remedy = "Check that the cable is in the right switch port. Is that port blocked, in another \
                   VLAN, or limited to known MAC addresses?";
-    place.complete(place.total_loss(graph, text).impact(impact), remedy)
+    place.complete_finding(place.total_loss_finding(graph, text).impact(impact), remedy)
 }
 
 /// Returns what fails if the ports in use pass nothing at all, in untested VLANs either.
-fn all_traffic(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Vec<Element> {
+fn impact_of_dead_ports(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Vec<Element> {
     let mut elements = Vec::new();
     for id in place.ports.keys().filter(|id| !graph.is_standby_port(id)) {
         let (name, port) = id;
@@ -255,7 +268,7 @@ fn all_traffic(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Vec<Element> 
 
         for need in &node.needs {
             if need.stacks().any(|stack| stack.uses(port)) {
-                elements.extend(test_places::impact_of(scene, name, need));
+                elements.extend(test_places::impact_of_need(scene, name, need));
             }
         }
     }

@@ -17,7 +17,11 @@ pub(crate) fn needs_of<'a>(graph: &'a Graph, name: &NodeName) -> &'a [Need] {
 
 /// Returns what a finding about an unreachable server reports as lost: the silent node that runs
 /// the server, or else the need.
-pub(crate) fn symptom(scene: &Scene<'_>, name: &NodeName, need: &Need) -> Element {
+pub(crate) fn unreachable_server_symptom(
+    scene: &Scene<'_>,
+    name: &NodeName,
+    need: &Need,
+) -> Element {
     let mut hosts = need.paths.iter().flat_map(|path| &path.hosts);
     match hosts.find(|host| scene.node(&host.node).is_none()) {
         Some(host) => Element::Node(host.node.clone()),
@@ -30,7 +34,8 @@ pub(crate) fn symptom(scene: &Scene<'_>, name: &NodeName, need: &Need) -> Elemen
 pub(crate) struct Damage<'a>(pub(crate) Vec<&'a Need>);
 
 impl<'a> Damage<'a> {
-    /// Returns the needs that these ports are the last path for, to their server or to some peer.
+    /// Returns the node's needs that lose their last path, to a server or a peer, if these ports
+    /// fail.
     pub(crate) fn of_ports(graph: &'a Graph, name: &NodeName, ports: &[&IfaceName]) -> Self {
         let effects = graph.evaluate(&Failures::down(name, ports.iter().copied()));
 
@@ -81,7 +86,7 @@ impl<'a> Damage<'a> {
 
 /// Returns the interface to blame if these corosync links of a node are faulty: their card, or their
 /// VLAN interface if another link works over the same card. Returns the node if neither is known.
-pub(crate) fn culprit<'a>(
+pub(crate) fn blamed_interface_or_node<'a>(
     scene: &Scene<'_>,
     name: &NodeName,
     links: impl IntoIterator<Item = &'a LinkNumber>,
@@ -99,6 +104,8 @@ pub(crate) fn culprit<'a>(
     }
 }
 
+/// Returns the NIC or bond that all `faulty` corosync links share, or the top interface of the only
+/// one if another link works over the same ports.
 fn faulty_interface(node: &GraphNode, faulty: &[Purpose]) -> Option<IfaceName> {
     let mut stacks: Vec<&Stack> = Vec::new();
     for purpose in faulty {

@@ -37,11 +37,11 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     by_switch
         .iter()
-        .map(|(switch, conflicts)| finding(switch, conflicts))
+        .map(|(switch, conflicts)| cabling_conflict_finding(switch, conflicts))
         .collect()
 }
 
-fn finding(switch: &str, conflicts: &[Contradiction]) -> Finding {
+fn cabling_conflict_finding(switch: &str, conflicts: &[Contradiction]) -> Finding {
     let headline = format!("the cabling of switch {switch} contradicts collector.toml");
     let sentences = Vec::from_iter(conflicts.iter().map(|conflict| conflict.sentence.as_str()));
     let text = Text::new(headline, sentences.join("; "));

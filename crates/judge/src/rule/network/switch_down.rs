@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::network::stack;
-use crate::rule::outage::{Resets, predicting};
+use crate::rule::outage::{Resets, with_reset_prediction};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{IfaceName, LinkNumber, NodeName};
@@ -54,6 +54,7 @@ const MANY: usize = 3;
 /// The time in which all agents reach a collector that has just started.
 const CONNECT_MS: u64 = 10_000;
 
+/// Diagnoses each known switch, and then the ports of an unknown switch that lost carrier together.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let health = scene.health();
     if health.are_all_ports_up() {
@@ -79,8 +80,13 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     }
 
     // Silence cannot tell which of several switches is at fault.
-    if found.iter().filter(|fault| rests_on_silence(fault)).count() > 1 {
-        found.retain(|fault| !rests_on_silence(fault));
+    if found
+        .iter()
+        .filter(|fault| has_only_silence_as_evidence(fault))
+        .count()
+        > 1
+    {
+        found.retain(|fault| !has_only_silence_as_evidence(fault));
     }
 
     if node_count(&unassigned) >= MANY {
@@ -88,7 +94,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             format!("{} lost link together", counted(unassigned.len(), "port")),
             format!("{}; their switch is unknown", list_ports(&unassigned)),
         );
-        found.push(finding(
+        found.push(switch_finding(
             scene,
             UNKNOWN,
             Severity::Critical,
@@ -99,7 +105,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found
 }
 
-fn rests_on_silence(finding: &Finding) -> bool {
+fn has_only_silence_as_evidence(finding: &Finding) -> bool {
     finding
         .evidence
         .iter()
@@ -151,6 +157,8 @@ impl<'a> Switch<'a> {
         !self.up.is_empty() || !self.without_lacp.is_empty()
     }
 
+    /// Reports the switch as down if at least two nodes lost carrier to it and none has a link.
+    /// Takes the `unassigned` ports too if they lost carrier at the same time.
     fn all_links_lost(
         &self,
         scene: &Scene<'_>,
@@ -185,14 +193,17 @@ impl<'a> Switch<'a> {
             lost.push(port.clone());
         }
 
-        let found = finding(scene, &self.name, Severity::Critical, text, &lost);
+        let found = switch_finding(scene, &self.name, Severity::Critical, text, &lost);
         Some(found.with_symptoms(symptoms).delay(Delay::AT_ONCE))
     }
 
+    /// Reports the switch as probably down if several nodes lost carrier at once, and too few still
+    /// report a link to rule that out.
     fn nearly_all_links_lost(&self, scene: &Scene<'_>) -> Option<Finding> {
         let lost = &self.without_carrier;
         let with_link = [self.up.as_slice(), self.without_lacp.as_slice()].concat();
-        if !is_one_event(lost) || !witness::is_fault(node_count(lost), node_count(&with_link)) {
+        if !were_lost_together(lost) || !witness::is_fault(node_count(lost), node_count(&with_link))
+        {
             return None;
         }
 
@@ -201,9 +212,16 @@ impl<'a> Switch<'a> {
             format!("switch {} seems to be down", self.name),
             format!("{} lost link; only {rest} reports one", list_ports(lost)),
         );
-        Some(finding(scene, &self.name, Severity::Critical, text, lost))
+        Some(switch_finding(
+            scene,
+            &self.name,
+            Severity::Critical,
+            text,
+            lost,
+        ))
     }
 
+    /// Reports the switch as hung if its links are up but several nodes get no LACP answer from it.
     fn lacp_unanswered(&self, scene: &Scene<'_>) -> Option<Finding> {
         let mut lost = self.without_lacp.clone();
         let mut denying = self.without_carrier.clone();
@@ -228,9 +246,10 @@ impl<'a> Switch<'a> {
                 list_ports(&self.without_lacp)
             ),
         );
-        Some(finding(scene, name, Severity::Critical, text, &lost))
+        Some(switch_finding(scene, name, Severity::Critical, text, &lost))
     }
 
+    /// Reports the switch or its rack as down if exactly the nodes on it went silent together.
     fn all_nodes_silent(&self, scene: &Scene<'_>) -> Option<Finding> {
         let names = node_names(&self.silent);
         if names.len() < 2
@@ -244,7 +263,7 @@ impl<'a> Switch<'a> {
             format!("switch {} or its rack is down", self.name),
             format!("{} went silent together", listed(names)),
         );
-        Some(finding(
+        Some(switch_finding(
             scene,
             &self.name,
             Severity::Critical,
@@ -264,7 +283,7 @@ impl<'a> Switch<'a> {
             format!("switch {} loses its links again and again", self.name),
             format!("{} of {all} ({})", flapping.len(), list_ports(&flapping)),
         );
-        Some(finding(
+        Some(switch_finding(
             scene,
             &self.name,
             Severity::Critical,
@@ -284,7 +303,13 @@ impl<'a> Switch<'a> {
             format!("switch {} lost {} of {all} at once", self.name, lost.len()),
             list_ports(&lost),
         );
-        Some(finding(scene, &self.name, Severity::Warning, text, &lost))
+        Some(switch_finding(
+            scene,
+            &self.name,
+            Severity::Warning,
+            text,
+            &lost,
+        ))
     }
 }
 
@@ -302,7 +327,7 @@ fn lacks_first_reports(scene: &Scene<'_>, ports: &[SwitchPort<'_>]) -> bool {
 
 /// Returns whether several nodes lost these ports at once, unlike cables that fail over time. After
 /// a restart of the collector the times are unknown.
-fn is_one_event(lost: &[SwitchPort<'_>]) -> bool {
+fn were_lost_together(lost: &[SwitchPort<'_>]) -> bool {
     let is_undated = lost
         .iter()
         .all(|port| port.signal == PortSignal::NoCarrier(None));
@@ -402,7 +427,8 @@ fn went_silent_together(scene: &Scene<'_>, names: &BTreeSet<&NodeName>) -> bool 
     enrolled > names.len() && last_ms - first_ms <= SILENT_TOGETHER_MS
 }
 
-fn finding(
+/// Builds the finding for a switch whose `lost` ports fail, with the effects on quorum and fencing.
+fn switch_finding(
     scene: &Scene<'_>,
     switch: &str,
     severity: Severity,
@@ -435,7 +461,7 @@ fn finding(
     }
 
     let subject = Element::Switch(switch.to_owned());
-    let mut found = predicting(Finding::new(severity, subject.clone(), text), resets)
+    let mut found = with_reset_prediction(Finding::new(severity, subject.clone(), text), resets)
         .impact([subject])
         .impact(impact)
         .identified_by(u32::try_from(lost.len()))
@@ -448,7 +474,7 @@ fn finding(
     } else {
         found.recovers_as(format!("switch {switch} is back"))
     };
-    with_evidence(found, lost)
+    with_port_evidence(found, lost)
 }
 
 /// Adds the vital needs and the corosync links that are lost to the text's detail.
@@ -474,7 +500,7 @@ fn with_consequences(mut text: Text, scene: &Scene<'_>, impact: &BTreeSet<Elemen
     }
 }
 
-fn with_evidence(mut found: Finding, lost: &[SwitchPort<'_>]) -> Finding {
+fn with_port_evidence(mut found: Finding, lost: &[SwitchPort<'_>]) -> Finding {
     for port in lost {
         let (family, state) = match port.signal {
             PortSignal::NoCarrier(_) => (Family::Links, "no carrier"),

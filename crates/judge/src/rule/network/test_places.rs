@@ -50,7 +50,7 @@ pub(super) struct Place {
 }
 
 impl Selection {
-    fn has_size(self, loss: Loss) -> bool {
+    fn matches_frame_size(self, loss: Loss) -> bool {
         matches!(loss, Loss::Large(_)) == self.is_large
     }
 }
@@ -61,7 +61,7 @@ impl Place {
     }
 
     /// Names the VLANs in which tests fail, and counts them.
-    pub(super) fn traffic(&self) -> (String, usize) {
+    pub(super) fn describe_failed_vlans(&self) -> (String, usize) {
         let mut tagged = VlanSet::EMPTY;
         let mut words = Vec::new();
         for (_, vlan, _) in self.losses() {
@@ -84,7 +84,7 @@ impl Place {
     }
 
     /// Whether the ports pass no test of any kind.
-    pub(super) fn is_silent(&self, graph: &Graph) -> bool {
+    pub(super) fn passes_no_test(&self, graph: &Graph) -> bool {
         self.is_at_ports && !self.ports.keys().any(|port| graph.tested.works(port))
     }
 
@@ -95,12 +95,13 @@ impl Place {
         });
         is_vlan_loss
             && self.server.is_none()
-            && !self.is_silent(graph)
-            && self.blind_bond(graph).is_none()
+            && !self.passes_no_test(graph)
+            && self.carrier_only_bond(graph).is_none()
     }
 
-    /// Returns the bond, if the place is one that spreads its traffic without asking the switch.
-    pub(super) fn blind_bond(&self, graph: &Graph) -> Option<&PortId> {
+    /// Returns the bond at this place if it checks only the carrier, and so cannot notice a switch
+    /// port that drops its traffic.
+    pub(super) fn carrier_only_bond(&self, graph: &Graph) -> Option<&PortId> {
         if !self.is_at_ports || self.ports.len() != 1 {
             return None;
         }
@@ -113,8 +114,8 @@ impl Place {
         self.ports.keys().next().filter(|_| is_blind)
     }
 
-    /// Returns the ends, each with what it loses.
-    fn ends(&self) -> Vec<(&PortId, End, Loss)> {
+    /// Returns each endpoint (one VLAN on one port) that fails tests, with the kind of its loss.
+    fn lossy_endpoints(&self) -> Vec<(&PortId, End, Loss)> {
         let mut ends = Vec::new();
         for (id, losses) in &self.ports {
             for (loss, vlan, scope) in losses {
@@ -128,13 +129,14 @@ impl Place {
         ends
     }
 
-    pub(super) fn figures(&self, graph: &Graph) -> Figures {
+    /// Returns the measured loss and frame sizes of the tests that fail at this place.
+    pub(super) fn test_figures(&self, graph: &Graph) -> Figures {
         if let Some(server) = self.server {
             return graph.tested.figures_of(server);
         }
 
         let mut figures = Figures::default();
-        for (_, end, _) in self.ends() {
+        for (_, end, _) in self.lossy_endpoints() {
             figures.merge(graph.tested.figures_at(&end));
         }
         figures
@@ -148,7 +150,7 @@ impl Place {
     }
 
     /// Returns the finding for the loss of frames of any size, with the needs that it breaks.
-    pub(super) fn total_loss(&self, graph: &Graph, text: Text) -> Finding {
+    pub(super) fn total_loss_finding(&self, graph: &Graph, text: Text) -> Finding {
         // The other members of an LACP bond still carry their share.
         let mut broken = Vec::new();
         for ((_, port), need) in self.needs(graph) {
@@ -174,7 +176,7 @@ impl Place {
     /// Returns the needs whose frames are lost now, each with the port that it uses.
     pub(super) fn needs<'a>(&'a self, graph: &'a Graph) -> Vec<(&'a PortId, &'a Need)> {
         let mut needs = Vec::new();
-        for (id, end, loss) in self.ends() {
+        for (id, end, loss) in self.lossy_endpoints() {
             if graph.is_standby_port(id) {
                 continue;
             }
@@ -196,21 +198,21 @@ impl Place {
         let mut elements = Vec::new();
         for ((node, _), need) in self.needs(graph) {
             if self.is_at_ports || graph.tested.breaks_all(node, need, &need.paths) {
-                elements.extend(impact_of(scene, node, need));
+                elements.extend(impact_of_need(scene, node, need));
             }
         }
 
         for (port, losses) in self.ports.iter().filter(|_| self.is_at_ports) {
-            elements.extend(vlans_at(port, losses));
+            elements.extend(affected_vlans(port, losses));
             for member in graph.tested.members(port) {
-                elements.extend(vlans_at(&member, losses));
+                elements.extend(affected_vlans(&member, losses));
             }
         }
         elements
     }
 
     /// Adds the evidence, the values and the steps that all findings from tests have.
-    pub(super) fn complete(&self, mut found: Finding, remedy: &str) -> Finding {
+    pub(super) fn complete_finding(&self, mut found: Finding, remedy: &str) -> Finding {
         for (node, port) in self.ports.keys() {
             let words = format!("{port}: test packets are lost");
             found = found.with_evidence(node, Family::Tests, words);
@@ -242,15 +244,18 @@ impl Place {
 }
 
 /// Returns the places at which the selected tests fail.
-pub(super) fn find(scene: &Scene<'_>, selection: Selection) -> Vec<Place> {
+pub(super) fn find_lossy_places(scene: &Scene<'_>, selection: Selection) -> Vec<Place> {
     let graph = scene.cluster.graph(scene.now);
-    let (ports, splits) = (bad_ports(&graph, selection), splits(&graph, selection));
+    let (ports, splits) = (
+        lossy_ports(&graph, selection),
+        selected_splits(&graph, selection),
+    );
 
     let mut places = Vec::new();
     for (address, fault) in &graph.tested.server_faults {
-        if selection.is_needed && selection.has_size(fault.loss) {
-            let place = at_server(&graph, *address, fault);
-            places.extend(place.or_else(|| at_gateway(&graph, *address, fault)));
+        if selection.is_needed && selection.matches_frame_size(fault.loss) {
+            let place = place_at_server(&graph, *address, fault);
+            places.extend(place.or_else(|| place_at_gateway(&graph, *address, fault)));
         }
     }
     if ports.is_empty() && splits.is_empty() {
@@ -261,37 +266,39 @@ pub(super) fn find(scene: &Scene<'_>, selection: Selection) -> Vec<Place> {
 
     let mut by_subject: BTreeMap<Element, BTreeMap<PortId, Losses>> = BTreeMap::new();
     for (port, losses) in &ports {
-        let group = by_subject.entry(subject(&topology, &ports, port, losses));
+        let group = by_subject.entry(blamed_port_or_switch(&topology, &ports, port, losses));
         group.or_default().insert(port.clone(), losses.clone());
     }
 
-    let between = between_ports(&topology, &splits);
+    let between = place_between_ports(&topology, &splits);
     let between = between.filter(|place| !by_subject.contains_key(&place.subject));
 
     for (subject, ports) in by_subject {
-        places.extend(at_ports(scene, &topology, subject, ports));
+        places.extend(place_at_ports(scene, &topology, subject, ports));
     }
     places.extend(between);
     places
 }
 
-pub(super) fn impact_of(scene: &Scene<'_>, name: &NodeName, need: &Need) -> Vec<Element> {
+pub(super) fn impact_of_need(scene: &Scene<'_>, name: &NodeName, need: &Need) -> Vec<Element> {
     match scene.node(name) {
         Some(node) => impact::of_need(&node, name, need),
         None => Vec::new(),
     }
 }
 
-fn bad_ports(graph: &Graph, selection: Selection) -> BTreeMap<PortId, Losses> {
+/// Returns the ports that lose the selected test packets. A bond that loses them stands for its
+/// ports.
+fn lossy_ports(graph: &Graph, selection: Selection) -> BTreeMap<PortId, Losses> {
     let mut ports: BTreeMap<PortId, Losses> = BTreeMap::new();
     for (end, loss) in &graph.tested.drops {
         let bond = graph.tested.receiver(end);
         let is_bond_blamed = bond != *end && graph.tested.drops.contains_key(&bond);
-        if is_bond_blamed || !selection.has_size(*loss) {
+        if is_bond_blamed || !selection.matches_frame_size(*loss) {
             continue;
         }
 
-        if has_need(graph, end, *loss) == selection.is_needed {
+        if loss_affects_a_need(graph, end, *loss) == selection.is_needed {
             let losses = ports.entry(end.port_id()).or_default();
             losses.insert((*loss, end.vlan, end.scope));
         }
@@ -299,24 +306,28 @@ fn bad_ports(graph: &Graph, selection: Selection) -> BTreeMap<PortId, Losses> {
     ports
 }
 
-fn splits(graph: &Graph, selection: Selection) -> Vec<&Split> {
+/// Returns the selected failures between two groups of ports, for which no single port is to blame.
+fn selected_splits(graph: &Graph, selection: Selection) -> Vec<&Split> {
     let mut splits = Vec::new();
     for split in &graph.tested.splits {
         let mut sides = split.sides.iter();
-        let is_needed = sides.all(|side| side.iter().any(|end| has_need(graph, end, split.loss)));
-        if selection.has_size(split.loss) && is_needed == selection.is_needed {
+        let is_needed = sides.all(|side| {
+            side.iter()
+                .any(|end| loss_affects_a_need(graph, end, split.loss))
+        });
+        if selection.matches_frame_size(split.loss) && is_needed == selection.is_needed {
             splits.push(split);
         }
     }
     splits
 }
 
-fn has_need(graph: &Graph, end: &End, loss: Loss) -> bool {
+fn loss_affects_a_need(graph: &Graph, end: &End, loss: Loss) -> bool {
     !graph.needs_at(end, loss).is_empty()
 }
 
-/// Several ports of one switch with the same fault are one fault of that switch.
-fn subject(
+/// Returns the switch if several of its ports have the same losses, or else the port.
+fn blamed_port_or_switch(
     topology: &Topology,
     all: &BTreeMap<PortId, Losses>,
     port: &PortId,
@@ -350,7 +361,7 @@ fn subject(
     Element::Iface(node.clone(), name.clone())
 }
 
-fn at_ports(
+fn place_at_ports(
     scene: &Scene<'_>,
     topology: &Topology,
     subject: Element,
@@ -358,7 +369,7 @@ fn at_ports(
 ) -> Option<Place> {
     let first = ports.keys().next()?;
     let (name, detail) = if ports.len() == 1 {
-        (port_name(scene, topology, first), String::new())
+        (describe_port(scene, topology, first), String::new())
     } else {
         let name = match switch_of(topology, first) {
             Some(switch) => format!("switch {}", switch_label(topology, switch)),
@@ -377,8 +388,9 @@ fn at_ports(
     })
 }
 
-/// Returns `None` if nothing needs the server now, or if its storages are down altogether.
-fn at_server(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Option<Place> {
+/// Returns the place for failed tests to a storage server. `None` if nothing needs the server now,
+/// or if its storages are down altogether.
+fn place_at_server(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Option<Place> {
     let mut ports: BTreeMap<PortId, Losses> = BTreeMap::new();
     let mut storages = BTreeSet::new();
     for end in &fault.ends {
@@ -413,7 +425,7 @@ fn at_server(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Option<Plac
 
 /// Returns the place of loss between one node and its gateway. A bad member of an LACP bond can show
 /// only there. Loss on all nodes does not count, because a router may drop its answers.
-fn at_gateway(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Option<Place> {
+fn place_at_gateway(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Option<Place> {
     if fault.loss != Loss::Some || fault.is_certain || fault.ends.len() > 1 {
         return None;
     }
@@ -436,6 +448,7 @@ fn at_gateway(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Option<Pla
     })
 }
 
+/// Whether the tests fail for one server of this storage, but pass for another.
 fn has_other_server(graph: &Graph, end: &End, need: &Need) -> bool {
     let mut paths = need.paths.iter();
     paths.any(|path| graph.tested.is_failed_server(&end.node, need, path))
@@ -453,7 +466,7 @@ fn has_gateway(need: &Need, gateway: IpAddr) -> bool {
 }
 
 /// Returns one place for all splits: one link between two switches usually explains them.
-fn between_ports(topology: &Topology, splits: &[&Split]) -> Option<Place> {
+fn place_between_ports(topology: &Topology, splits: &[&Split]) -> Option<Place> {
     let [from, to] = splits.first()?.sides.each_ref().map(ports_of);
 
     let mut ports: BTreeMap<PortId, Losses> = BTreeMap::new();
@@ -530,7 +543,7 @@ fn switch_label<'a>(topology: &'a Topology, id: &'a SwitchId) -> &'a str {
 }
 
 /// Returns `sw-b port 7 (pve-03 eno2, standby)`, as far as it is known.
-fn port_name(scene: &Scene<'_>, topology: &Topology, id: &PortId) -> String {
+fn describe_port(scene: &Scene<'_>, topology: &Topology, id: &PortId) -> String {
     let (node, port) = id;
     let is_standby = topology.graph.is_standby_port(id);
     let Some(switch) = switch_of(topology, id) else {
@@ -540,14 +553,14 @@ fn port_name(scene: &Scene<'_>, topology: &Topology, id: &PortId) -> String {
 
     let switch = switch_label(topology, switch);
     let role = if is_standby { ", standby" } else { "" };
-    match switch_port(scene, id) {
+    match switch_port_name(scene, id) {
         Some(switch_port) => format!("{switch} port {switch_port} ({node} {port}{role})"),
         None => format!("{switch} ({node} {port}{role})"),
     }
 }
 
 /// Returns the switch's own name for the other end of a port's cable.
-fn switch_port(scene: &Scene<'_>, (node, port): &PortId) -> Option<String> {
+fn switch_port_name(scene: &Scene<'_>, (node, port): &PortId) -> Option<String> {
     let node = scene.node(node)?;
     for neighbour in node.lldp()? {
         if neighbour.chassis.is_switch && neighbour.interface.as_ref() == Some(port) {
@@ -571,7 +584,7 @@ fn list_ports<'a>(ports: impl ExactSizeIterator<Item = &'a PortId>) -> String {
 }
 
 /// Returns the VLANs to which the fault of a port is limited. None if it also loses untagged traffic.
-fn vlans_at((node, port): &PortId, losses: &Losses) -> Vec<Element> {
+fn affected_vlans((node, port): &PortId, losses: &Losses) -> Vec<Element> {
     let mut vlans = Vec::new();
     for (_, vlan, _) in losses {
         let Some(vlan) = vlan else {

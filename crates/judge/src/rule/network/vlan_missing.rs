@@ -37,20 +37,22 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 /// The maximum number of VLANs in the headline of a failed test.
 const MAX_NAMED: usize = 3;
 
+/// Reports VLANs that are missing: configured interfaces first, then failed tests, then the
+/// evidence of bridges and LLDP.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let (health, graph) = (scene.health(), scene.cluster.graph(scene.now));
     let mut found = Vec::new();
     for node in scene.nodes() {
-        found.extend(missing_interfaces(&node));
+        found.extend(missing_interface_findings(&node));
     }
 
     let mut tested = BTreeSet::new();
-    for place in failed_tests(scene, true) {
+    for place in failed_test_places(scene, true) {
         for ((node, _), losses) in place.ports.iter().filter(|_| place.is_at_ports) {
             tested.extend(losses.iter().map(|(_, vlan, _)| (node.clone(), *vlan)));
         }
         if place.loses_only_vlans(&graph) {
-            found.push(from_tests(scene, &graph, &place));
+            found.push(failed_test_finding(scene, &graph, &place));
         }
     }
 
@@ -66,21 +68,27 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 /// Returns the failed tests in VLANs that only other nodes use.
 pub(crate) fn faults_in_unused_vlans(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
-    let mut places = failed_tests(scene, false);
+    let mut places = failed_test_places(scene, false);
     places.retain(|place| place.loses_only_vlans(&graph));
-    Vec::from_iter(places.iter().map(|place| from_tests(scene, &graph, place)))
+    Vec::from_iter(
+        places
+            .iter()
+            .map(|place| failed_test_finding(scene, &graph, place)),
+    )
 }
 
-fn failed_tests(scene: &Scene<'_>, is_needed: bool) -> Vec<Place> {
+/// Returns the places that lose test packets of any size: those that harm a need if `is_needed`, or
+/// else those in unused VLANs.
+fn failed_test_places(scene: &Scene<'_>, is_needed: bool) -> Vec<Place> {
     let selection = Selection {
         is_large: false,
         is_needed,
     };
-    test_places::find(scene, selection)
+    test_places::find_lossy_places(scene, selection)
 }
 
-fn from_tests(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
-    let (name, (vlans, count)) = (&place.name, place.traffic());
+fn failed_test_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
+    let (name, (vlans, count)) = (&place.name, place.describe_failed_vlans());
     let text = match count {
         1 => Text::new(format!("{vlans} is missing on {name}"), &place.detail),
         ..=MAX_NAMED => Text::new(format!("{vlans} are missing on {name}"), &place.detail),
@@ -95,12 +103,12 @@ fn from_tests(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
         true => "On the switch, compare the port's VLANs with those of another node's port.",
         false => "Check the VLANs of these switch ports, and of the links between the switches.",
     };
-    let found = place.total_loss(graph, text);
-    place.complete(found.impact(place.impact(scene, graph)), remedy)
+    let found = place.total_loss_finding(graph, text);
+    place.complete_finding(found.impact(place.impact(scene, graph)), remedy)
 }
 
 /// Reports the VLAN interfaces that the node's configuration lists, but that do not exist.
-fn missing_interfaces(node: &FreshNode<'_>) -> Vec<Finding> {
+fn missing_interface_findings(node: &FreshNode<'_>) -> Vec<Finding> {
     let name = node.name();
     let mut found = Vec::new();
     let missing =
@@ -125,7 +133,7 @@ fn missing_interfaces(node: &FreshNode<'_>) -> Vec<Finding> {
 }
 
 /// The VLANs that one bridge or port lacks, by one kind of evidence.
-struct Group<'a> {
+struct MissingVlanGroup<'a> {
     node: FreshNode<'a>,
     subject: Element,
     first: MissingVlan,
@@ -155,8 +163,10 @@ fn strongest_evidence(
     kept
 }
 
-fn group_by_subject<'a>(scene: &Scene<'a>, all: &[MissingVlan]) -> Vec<Group<'a>> {
-    let mut groups: Vec<Group<'a>> = Vec::new();
+/// Groups the missing VLANs by the interface to blame. A group keeps only evidence as strong as its
+/// first.
+fn group_by_subject<'a>(scene: &Scene<'a>, all: &[MissingVlan]) -> Vec<MissingVlanGroup<'a>> {
+    let mut groups: Vec<MissingVlanGroup<'a>> = Vec::new();
     for missing in all {
         let Some(node) = scene.node(&missing.node) else {
             continue;
@@ -168,7 +178,7 @@ fn group_by_subject<'a>(scene: &Scene<'a>, all: &[MissingVlan]) -> Vec<Group<'a>
                 group.all.push(missing.clone());
             }
             Some(_) => {}
-            None => groups.push(Group {
+            None => groups.push(MissingVlanGroup {
                 node,
                 subject,
                 first: missing.clone(),
@@ -206,30 +216,30 @@ fn blamed_interface(node: &FreshNode<'_>, missing: &MissingVlan, all: &[MissingV
     }
 }
 
-impl Group<'_> {
+impl MissingVlanGroup<'_> {
     fn finding(&self, health: &Health<'_>, graph: &Graph) -> Finding {
         let found = match &self.first.evidence {
             VlanEvidence::NotOnBridge { bridge, kind } => self
-                .on_bridge(health, graph, bridge, "")
+                .bridge_finding(health, graph, bridge, "")
                 .remedy(self.bridge_remedy(bridge, *kind)),
             VlanEvidence::Taken { bridge, by } => self
-                .on_bridge(health, graph, bridge, &format!("{by} takes its frames"))
+                .bridge_finding(health, graph, bridge, &format!("{by} takes its frames"))
                 .remedy(format!(
                     "On {}, replace {by} with a VLAN interface on {bridge}.",
                     self.node.name()
                 )),
             VlanEvidence::NotAnnounced { announced, nodes } => {
-                self.not_announced(*announced, *nodes)
+                self.lldp_finding(*announced, *nodes)
             }
             VlanEvidence::Silent {
                 bridge,
                 peers,
                 wait_ms,
-            } => self.silent(bridge, peers, *wait_ms),
+            } => self.no_traffic_finding(bridge, peers, *wait_ms),
         };
 
         let found = found.identified_by(self.vlans().bounds());
-        match self.elements() {
+        match self.vlan_elements() {
             Some(vlans) => found.with_symptoms(vlans),
             None => found,
         }
@@ -252,8 +262,8 @@ impl Group<'_> {
         }
     }
 
-    /// Returns `None` if untagged frames are lost too. The whole interface is in doubt then.
-    fn elements(&self) -> Option<Vec<Element>> {
+    /// Returns an element for each missing VLAN, or `None` if untagged frames are lost too.
+    fn vlan_elements(&self) -> Option<Vec<Element>> {
         let mut elements = Vec::new();
         for missing in &self.all {
             let (node, interface) = (missing.node.clone(), missing.interface.clone());
@@ -274,7 +284,9 @@ impl Group<'_> {
             .any(|missing| missing.interface == *interface && missing.vlan == Some(vlan))
     }
 
-    fn on_bridge(
+    /// Reports VLANs that the node's own bridge does not carry. `why` begins the detail, and can be
+    /// empty.
+    fn bridge_finding(
         &self,
         health: &Health<'_>,
         graph: &Graph,
@@ -294,7 +306,7 @@ impl Group<'_> {
         // Interfaces come and go for a moment while guests start and `ifreload` runs.
         let mut found = Finding::new(damage.severity(), self.subject.clone(), text)
             .delay(Delay::SPREAD)
-            .impact(self.elements().unwrap_or_default())
+            .impact(self.vlan_elements().unwrap_or_default())
             .undo("Restore the old lines of /etc/network/interfaces.");
         for need in &damage.0 {
             found = found.impact(impact::of_need(&self.node, name, need));
@@ -340,7 +352,8 @@ impl Group<'_> {
         }
     }
 
-    fn not_announced(&self, announced: usize, nodes: usize) -> Finding {
+    /// Reports VLANs that LLDP announces to `announced` of `nodes` nodes, but not on this port.
+    fn lldp_finding(&self, announced: usize, nodes: usize) -> Finding {
         let (name, port) = (self.node.name(), &self.first.interface);
         let mut neighbours = self.node.lldp().into_iter().flatten();
         let neighbour = neighbours.find(|neighbour| neighbour.interface.as_ref() == Some(port));
@@ -369,7 +382,9 @@ impl Group<'_> {
             .undo("Take the VLAN off the switch port again.")
     }
 
-    fn silent(&self, bridge: &IfaceName, peers: &[NodeName], wait_ms: u64) -> Finding {
+    /// Reports VLANs in which the bridge learns no MAC address on this port, while those of `peers`
+    /// do.
+    fn no_traffic_finding(&self, bridge: &IfaceName, peers: &[NodeName], wait_ms: u64) -> Finding {
         let (name, port) = (self.node.name(), &self.first.interface);
         let headline = match self.vlans().is_empty() {
             true => format!("{name} receives no untagged traffic on {port}"),

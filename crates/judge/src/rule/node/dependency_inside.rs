@@ -29,10 +29,10 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     let mut found = Vec::new();
     if has_device && let Some(node) = hosting_node(scene, SharedService::Qdevice) {
-        found.push(qdevice_inside(&node));
+        found.push(qdevice_inside_finding(&node));
     }
     if let Some(node) = hosting_node(scene, SharedService::Collector) {
-        found.push(collector_inside(&node));
+        found.push(collector_inside_finding(&node));
     }
     found
 }
@@ -45,7 +45,7 @@ fn hosting_node(scene: &Scene<'_>, service: SharedService) -> Option<NodeName> {
     }
 }
 
-fn qdevice_inside(node: &NodeName) -> Finding {
+fn qdevice_inside_finding(node: &NodeName) -> Finding {
     let text = Text::new(
         format!("the qdevice runs inside the cluster, on {node}"),
         format!("if {node} fails, the qdevice's votes are lost too"),
@@ -57,7 +57,7 @@ fn qdevice_inside(node: &NodeName) -> Finding {
         .undo("`pvecm qdevice remove`, then `pvecm qdevice setup` with the former address.")
 }
 
-fn collector_inside(node: &NodeName) -> Finding {
+fn collector_inside_finding(node: &NodeName) -> Finding {
     let text = Text::new(
         format!("the collector runs on {node}, a node of this cluster"),
         format!("if {node} fails, monitoring stops"),

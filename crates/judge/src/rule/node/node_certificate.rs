@@ -42,12 +42,16 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
                 own.push(expiry);
             } else if !is_authority_reported {
                 is_authority_reported = true;
-                found.push(finding(&node, Element::Cluster, &[expiry]));
+                found.push(expiry_finding(&node, Element::Cluster, &[expiry]));
             }
         }
 
         if !own.is_empty() {
-            found.push(finding(&node, Element::Node(node.name().clone()), &own));
+            found.push(expiry_finding(
+                &node,
+                Element::Node(node.name().clone()),
+                &own,
+            ));
         }
     }
     found
@@ -68,7 +72,7 @@ fn describe_expiry(scene: &Scene<'_>, certificate: &Certificate, limit_s: i64) -
     Some(format!("{name} expires in {days}"))
 }
 
-fn finding(node: &FreshNode<'_>, subject: Element, expiries: &[String]) -> Finding {
+fn expiry_finding(node: &FreshNode<'_>, subject: Element, expiries: &[String]) -> Finding {
     let name = node.name();
     let whose = if subject == Element::Cluster {
         "the cluster".to_owned()

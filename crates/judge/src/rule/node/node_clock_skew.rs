@@ -40,25 +40,25 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     for &(skew_ms, name) in &skews {
         let offset_ms = skew_ms - reference_ms;
         if offset_ms.unsigned_abs() > u64::from(scene.thresholds_for(name).clock_skew_ms()) {
-            found.push(skewed_node(name, offset_ms, reference));
+            found.push(node_skew_finding(name, offset_ms, reference));
         }
     }
 
     if let Some(&(median_ms, name)) = median
         && median_ms.unsigned_abs() > u64::from(scene.thresholds.clock_skew_ms)
     {
-        found.push(skewed_collector(name, median_ms, skews.len()));
+        found.push(collector_skew_finding(name, median_ms, skews.len()));
     }
     found
 }
 
-/// `witness` is the node that has the median skew.
-fn skewed_collector(witness: &NodeName, skew_ms: i64, node_count: usize) -> Finding {
+/// Reports that the collector's clock differs from the nodes'. `witness` has the median skew.
+fn collector_skew_finding(witness: &NodeName, skew_ms: i64, node_count: usize) -> Finding {
     let direction = if skew_ms > 0 { "behind" } else { "ahead of" };
     let text = Text::new(
         format!(
             "the collector's clock is {} s {direction} the clocks of its {node_count} nodes",
-            seconds(skew_ms)
+            format_abs_seconds(skew_ms)
         ),
         "they agree among themselves",
     );
@@ -68,12 +68,12 @@ fn skewed_collector(witness: &NodeName, skew_ms: i64, node_count: usize) -> Find
         .remedy("Check the collector's own clock: `timedatectl`, `chronyc tracking`.")
 }
 
-/// `reference` names the clocks that the node's is compared with.
-fn skewed_node(name: &NodeName, skew_ms: i64, reference: &str) -> Finding {
+/// Reports a node whose clock is off. `reference` names the clocks that it is compared with.
+fn node_skew_finding(name: &NodeName, skew_ms: i64, reference: &str) -> Finding {
     let direction = if skew_ms > 0 { "ahead of" } else { "behind" };
     let text = format!(
         "the clock of {name} is {} s {direction} {reference}",
-        seconds(skew_ms)
+        format_abs_seconds(skew_ms)
     );
 
     Finding::new(Severity::Warning, Element::Node(name.clone()), text)
@@ -84,7 +84,7 @@ fn skewed_node(name: &NodeName, skew_ms: i64, reference: &str) -> Finding {
         ))
 }
 
-fn seconds(ms: i64) -> String {
+fn format_abs_seconds(ms: i64) -> String {
     format!(
         "{}.{}",
         ms.unsigned_abs() / 1_000,

@@ -47,7 +47,7 @@ pub(super) fn symptom_finding(
     let text = Text::new(host::describe(name, first), first.quote.as_str());
     let mut finding = Finding::new(severity, Element::Node(name.clone()), text)
         .identified_by([first.kind as u32])
-        .remedy(format!("On {name}, {}", remedy(first)));
+        .remedy(format!("On {name}, {}", symptom_remedy(first)));
 
     for symptom in host::symptoms(node) {
         finding = finding.with_evidence(name, Family::Journal, &symptom.quote);
@@ -55,7 +55,7 @@ pub(super) fn symptom_finding(
     finding
 }
 
-fn remedy(symptom: &Symptom) -> String {
+fn symptom_remedy(symptom: &Symptom) -> String {
     let advice = match (symptom.kind, symptom.daemon) {
         (SymptomKind::DaemonDead, Some(daemon)) => {
             let unit = daemon.unit();

@@ -31,11 +31,11 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .identities
         .cloned
         .iter()
-        .map(finding)
+        .map(copied_key_finding)
         .collect()
 }
 
-fn finding(node: &NodeName) -> Finding {
+fn copied_key_finding(node: &NodeName) -> Finding {
     let sign = "two agents with its certificate keep disconnecting each other";
     let text = Text::new(format!("the key of {node} was copied or stolen"), sign)
         .and("its reports can be forged");

@@ -42,8 +42,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     let mut found = Vec::new();
     for node in scene.nodes() {
-        if let Some(detail) = shortage(scene, &node, is_backup_running) {
-            found.push(finding(&node, &detail));
+        if let Some(detail) = describe_shortage(scene, &node, is_backup_running) {
+            found.push(overload_finding(&node, &detail));
         }
     }
     found
@@ -53,7 +53,7 @@ fn runs_backup(node: &FreshNode<'_>) -> bool {
     running_tasks(node).any(|task| task.kind == TaskKind::Backup)
 }
 
-fn finding(node: &FreshNode<'_>, detail: &str) -> Finding {
+fn overload_finding(node: &FreshNode<'_>, detail: &str) -> Finding {
     let name = node.name();
     let text = Text::new(format!("{name} is overloaded"), detail);
 
@@ -67,8 +67,13 @@ fn finding(node: &FreshNode<'_>, detail: &str) -> Finding {
         ))
 }
 
-/// Describes what the node is short of.
-fn shortage(scene: &Scene<'_>, node: &FreshNode<'_>, is_backup_running: bool) -> Option<String> {
+/// Describes the node's lack of memory, CPU or I/O, if any. Slow I/O does not count during a
+/// backup.
+fn describe_shortage(
+    scene: &Scene<'_>,
+    node: &FreshNode<'_>,
+    is_backup_running: bool,
+) -> Option<String> {
     let (host, thresholds) = (node.host()?, scene.thresholds_for(node.name()));
     let (pressure, load) = (host.pressure.as_ref()?, host.load.over_5_min);
 

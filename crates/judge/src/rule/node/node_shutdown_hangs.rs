@@ -35,14 +35,14 @@ const MIGRATION_MS: i64 = 7_200_000;
 const WORKS_AFTER_MS: i64 = 30_000;
 
 pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    Vec::from_iter(finding(node))
+    Vec::from_iter(hung_shutdown_finding(node))
 }
 
-fn finding(node: &FreshNode<'_>) -> Option<Finding> {
+fn hung_shutdown_finding(node: &FreshNode<'_>) -> Option<Finding> {
     let power = node.power()?;
     let since_unix_ms = node.node.past.shutdown_progress?.at_unix_ms;
     let pause_ms = node.now.unix_ms.saturating_sub(since_unix_ms);
-    if power.state != PowerState::ShuttingDown || pause_ms < longest_pause_ms(node) {
+    if power.state != PowerState::ShuttingDown || pause_ms < allowed_pause_ms(node) {
         return None;
     }
 
@@ -72,7 +72,8 @@ fn finding(node: &FreshNode<'_>) -> Option<Finding> {
     Some(found)
 }
 
-fn longest_pause_ms(node: &FreshNode<'_>) -> i64 {
+/// Returns how long a shutdown may make no progress, which depends on the node's running tasks.
+fn allowed_pause_ms(node: &FreshNode<'_>) -> i64 {
     let mut longest_ms = PAUSE_MS;
     for task in running_tasks(node) {
         if !task.kind.is_harmed_by_reboot() || node.age_ms(task.started) < WORKS_AFTER_MS {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, Severity};
 use crate::lease::{Lease, clock};
 use crate::rule::Scene;
-use crate::rule::outage::{corosync_links, votes_left};
+use crate::rule::outage::{corosync_links_of, describe_votes_left};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -40,14 +40,14 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .nodes
         .values()
         .filter(|node| node.seen.connection != ConnectionState::Revoked)
-        .filter_map(|node| finding(scene, node))
+        .filter_map(|node| shutdown_finding(scene, node))
         .collect()
 }
 
-fn finding(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
+fn shutdown_finding(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
     // For a node that is off, use its last report, or the shutdown that was persisted before the
     // collector restarted.
-    let state = match last_power(node) {
+    let state = match last_known_power(node) {
         Some(power) => power.state,
         None => node.going_down().map(|_| PowerState::ShuttingDown)?,
     };
@@ -73,7 +73,7 @@ fn finding(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
 
 fn scheduled_shutdown(node: &Node) -> Finding {
     let name = &node.name;
-    let at = match last_power(node).and_then(|power| power.scheduled.as_ref()?.at) {
+    let at = match last_known_power(node).and_then(|power| power.scheduled.as_ref()?.at) {
         Some(at) => format!(" for {at:.0}"),
         None => String::new(),
     };
@@ -82,17 +82,18 @@ fn scheduled_shutdown(node: &Node) -> Finding {
     Finding::new(Severity::Info, Element::Node(name.clone()), text)
 }
 
+/// Reports a shutdown that has begun. It is critical if another node is still down.
 fn shutdown_in_progress(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
     let name = &node.name;
-    let ordinary = describe(scene, node)?;
+    let ordinary = describe_shutdown(scene, node)?;
 
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let down = already_down(scene, &reporting, node);
+    let down = nodes_already_down(scene, &reporting, node);
     let (severity, text) = if down.is_empty() {
         (Severity::Info, ordinary)
     } else {
         let headline = format!("{name} shuts down while {} is still down", listed(down));
-        let votes = votes_left(&reporting).unwrap_or_else(|| "no quorum".to_owned());
+        let votes = describe_votes_left(&reporting).unwrap_or_else(|| "no quorum".to_owned());
         (Severity::Critical, Text::new(headline, votes))
     };
 
@@ -100,7 +101,7 @@ fn shutdown_in_progress(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
         // Report without delay: the shutdown is certain, and the node will soon stop reporting.
         .delay(Delay::AT_ONCE)
         // The shutdown explains that the node leaves its peers and goes silent.
-        .impact(corosync_links(scene, &BTreeSet::from([name.clone()])))
+        .impact(corosync_links_of(scene, &BTreeSet::from([name.clone()])))
         .impact([Element::Node(name.clone())]);
 
     // With a lease, the shutdown is a symptom of the maintenance. Otherwise it is a root cause.
@@ -111,7 +112,11 @@ fn shutdown_in_progress(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
 }
 
 /// Returns the nodes that the quorate partition had already lost before this shutdown.
-fn already_down(scene: &Scene<'_>, reporting: &[FreshNode<'_>], node: &Node) -> Vec<NodeName> {
+fn nodes_already_down(
+    scene: &Scene<'_>,
+    reporting: &[FreshNode<'_>],
+    node: &Node,
+) -> Vec<NodeName> {
     let Some((_, conf)) = nodelist(reporting) else {
         return Vec::new();
     };
@@ -133,7 +138,7 @@ fn shutdown_unix_ms(node: &Node) -> Option<i64> {
 
 /// Describes the node's shutdown. Returns `None` once the node has been away longer than a shutdown
 /// and a boot take.
-fn describe(scene: &Scene<'_>, node: &Node) -> Option<Text> {
+fn describe_shutdown(scene: &Scene<'_>, node: &Node) -> Option<Text> {
     let (name, down) = (&node.name, node.going_down());
     let since_ms = down.map_or(scene.now.unix_ms, |down| down.since_unix_ms);
     let kind = down.map_or(ShutdownKind::Unknown, |down| down.kind);
@@ -177,7 +182,7 @@ fn lease_of<'a>(scene: &Scene<'a>, node: &Node) -> Option<&'a Lease> {
     scene.leases?.lease_of(&node.name)
 }
 
-fn last_power(node: &Node) -> Option<&Power> {
+fn last_known_power(node: &Node) -> Option<&Power> {
     match &*node.held(Family::Power)?.fact {
         Fact::Power(power) => power.known(),
         _ => None,

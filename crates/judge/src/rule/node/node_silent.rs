@@ -41,10 +41,12 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         .nodes
         .values()
         .filter(|node| is_silent(scene, node))
-        .filter_map(|node| finding(scene, node, &fresh))
+        .filter_map(|node| silent_agent_finding(scene, node, &fresh))
         .collect()
 }
 
+/// Whether the agent has stopped reporting, or has not connected within [`START_MS`] of the
+/// collector's start.
 pub(crate) fn is_silent(scene: &Scene<'_>, node: &Node) -> bool {
     match node.seen.connection {
         ConnectionState::Silent => true,
@@ -53,7 +55,12 @@ pub(crate) fn is_silent(scene: &Scene<'_>, node: &Node) -> bool {
     }
 }
 
-fn finding(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Finding> {
+/// Reports a silent agent if its node is still a corosync member, or is the only node.
+fn silent_agent_finding(
+    scene: &Scene<'_>,
+    node: &Node,
+    fresh: &[FreshNode<'_>],
+) -> Option<Finding> {
     let name = &node.name;
     let is_alone = scene.cluster.nodes.len() == 1;
     let (severity, text) = if is_alone {
@@ -67,7 +74,7 @@ fn finding(scene: &Scene<'_>, node: &Node, fresh: &[FreshNode<'_>]) -> Option<Fi
             format!("the agent on {name} stopped reporting"),
             "the node itself runs",
         );
-        if let Some(card) = unwatched_card(scene, name) {
+        if let Some(card) = agent_card_without_corosync(scene, name) {
             text = text.and(&format!(
                 "either the agent or its path over {card} has failed"
             ));
@@ -111,7 +118,7 @@ fn is_still_member(node: &Node, fresh: &[FreshNode<'_>]) -> Option<bool> {
 
 /// Returns the card over which the agent last reported, if it carries no corosync link. Only the
 /// peers' echo tests can then show its failure.
-fn unwatched_card(scene: &Scene<'_>, name: &NodeName) -> Option<IfaceName> {
+fn agent_card_without_corosync(scene: &Scene<'_>, name: &NodeName) -> Option<IfaceName> {
     let graph = scene.cluster.graph(scene.now);
     let node = graph.nodes.get(name)?;
     let agent = node.need(&Purpose::Collector)?.only_stack()?;

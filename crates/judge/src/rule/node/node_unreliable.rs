@@ -33,16 +33,19 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let health = scene.health();
     let mut found = Vec::new();
     for node in scene.nodes() {
-        found.extend(finding_for(node.name(), &health.repeated_mishaps(&node)));
+        found.extend(repeated_mishaps_finding(
+            node.name(),
+            &health.repeated_mishaps(&node),
+        ));
     }
     found
 }
 
-fn finding_for(name: &NodeName, entries: &[&RecordEntry]) -> Option<Finding> {
+fn repeated_mishaps_finding(name: &NodeName, entries: &[&RecordEntry]) -> Option<Finding> {
     let last = entries.last()?;
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     for entry in entries {
-        *counts.entry(noun(&entry.mishap)).or_default() += 1;
+        *counts.entry(mishap_name(&entry.mishap)).or_default() += 1;
     }
 
     let mut parts = Vec::new();
@@ -57,7 +60,7 @@ fn finding_for(name: &NodeName, entries: &[&RecordEntry]) -> Option<Finding> {
             "{name} failed {} times in {RECORD_DAYS} days",
             entries.len()
         ),
-        format!("{}; last on {}", parts.join(", "), time(last)),
+        format!("{}; last on {}", parts.join(", "), format_entry_time(last)),
     );
 
     // An acceptance covers the past, and ends with the next mishap.
@@ -67,15 +70,19 @@ fn finding_for(name: &NodeName, entries: &[&RecordEntry]) -> Option<Finding> {
         .remedy("Find the cause before you rely on this node: `quorate why` shows what preceded each outage.");
     for entry in entries.iter().rev().take(MAX_QUOTED) {
         let words = match entry.quote.as_str() {
-            "" => format!("{}: {}", time(entry), noun(&entry.mishap)),
-            quote => format!("{}: {quote}", time(entry)),
+            "" => format!(
+                "{}: {}",
+                format_entry_time(entry),
+                mishap_name(&entry.mishap)
+            ),
+            quote => format!("{}: {quote}", format_entry_time(entry)),
         };
         finding = finding.with_evidence(name, Family::Journal, words);
     }
     Some(finding)
 }
 
-fn noun(mishap: &Mishap) -> String {
+fn mishap_name(mishap: &Mishap) -> String {
     match mishap {
         Mishap::Fenced => "watchdog reset".to_owned(),
         Mishap::KernelCrash => "kernel failure".to_owned(),
@@ -87,7 +94,7 @@ fn noun(mishap: &Mishap) -> String {
     }
 }
 
-fn time(entry: &RecordEntry) -> String {
+fn format_entry_time(entry: &RecordEntry) -> String {
     entry.at.strftime("%Y-%m-%d %H:%M UTC").to_string()
 }
 

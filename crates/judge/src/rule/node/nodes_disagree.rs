@@ -24,6 +24,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "the reports agree again",
 });
 
+/// Returns one finding for the disputes with the same dissenting node, or for those without one.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
 
@@ -36,12 +37,12 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     let dissenter = disputes.iter().find_map(|(_, dispute)| dispute.dissenter());
     disputes.retain(|(_, dispute)| dispute.dissenter() == dissenter);
-    Vec::from_iter(finding(&disputes))
+    Vec::from_iter(dispute_finding(&disputes))
 }
 
-/// The subject is always the cluster, so that the incident stays open when a majority turns into a
-/// tie.
-fn finding(disputes: &[(Topic, Dispute<'_>)]) -> Option<Finding> {
+/// Reports the topics on which nodes disagree. The subject is always the cluster, so that the
+/// incident stays open when a majority turns into a tie.
+fn dispute_finding(disputes: &[(Topic, Dispute<'_>)]) -> Option<Finding> {
     let (_, first) = disputes.first()?;
     let headline = match first.dissenter() {
         Some(node) => format!("{node} contradicts the other nodes"),

@@ -64,9 +64,10 @@ struct Complaint<'a> {
     persists: bool,
 }
 
+/// Returns one finding for the worst journal complaint of corosync, pmxcfs or HA on any node.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let all = Vec::from_iter(nodes.iter().filter_map(complaint));
+    let all = Vec::from_iter(nodes.iter().filter_map(worst_complaint));
     let Some(worst) = all.iter().min_by_key(|complaint| !complaint.persists) else {
         return Vec::new();
     };
@@ -102,7 +103,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 /// Returns the node's most serious complaint.
-fn complaint<'a>(node: &'a FreshNode<'_>) -> Option<Complaint<'a>> {
+fn worst_complaint<'a>(node: &'a FreshNode<'_>) -> Option<Complaint<'a>> {
     let journal = node.journal()?;
     // `pmxcfs-failed` reports the cause.
     if journal.failure(&Meaning::PmxcfsFailed).is_some() {

@@ -31,7 +31,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let mut steps = Vec::new();
         for fault in monitoring.faults_of(node) {
             text = text.and(&format!("it {}", fault.words));
-            steps.push(remedy(node, fault.kind));
+            steps.push(agent_fault_remedy(node, fault.kind));
         }
 
         if !steps.is_empty() {
@@ -42,7 +42,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found
 }
 
-fn remedy(node: &NodeName, kind: AgentFaultKind) -> String {
+fn agent_fault_remedy(node: &NodeName, kind: AgentFaultKind) -> String {
     match kind {
         AgentFaultKind::Departed => format!(
             "If {node} was removed, stop its agent. If not, put it back into /etc/pve/corosync.conf."

@@ -25,7 +25,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     let mut found = Vec::new();
     if collector.has_reload_failed {
-        found.push(failed_reload());
+        found.push(failed_reload_finding());
     }
     for pattern in &collector.unmatched_routes {
         found.push(unmatched_route(pattern));
@@ -33,8 +33,9 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found
 }
 
-/// The error itself is left out, because it can quote a secret from the file.
-fn failed_reload() -> Finding {
+/// Reports a failed reload. The error itself is left out, because it can quote a secret from the
+/// file.
+fn failed_reload_finding() -> Finding {
     let text = Text::new(
         "the collector could not reload its configuration",
         "the old settings stay in use, and a restart would fail",

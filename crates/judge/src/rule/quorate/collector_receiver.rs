@@ -24,10 +24,10 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     };
 
     let receivers = collector.failing_receivers.iter();
-    Vec::from_iter(receivers.map(|(name, failure)| finding(name, failure)))
+    Vec::from_iter(receivers.map(|(name, failure)| failing_receiver_finding(name, failure)))
 }
 
-fn finding(name: &str, failure: &FailingReceiver) -> Finding {
+fn failing_receiver_finding(name: &str, failure: &FailingReceiver) -> Finding {
     let severity = if failure.blocks_critical_alert {
         Severity::Critical
     } else {

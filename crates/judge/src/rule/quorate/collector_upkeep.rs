@@ -22,10 +22,15 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let monitoring = &scene.cluster.monitoring;
-    Vec::from_iter(upgrade(monitoring).into_iter().chain(renewals(monitoring)))
+    Vec::from_iter(
+        upgrade_finding(monitoring)
+            .into_iter()
+            .chain(renewals_finding(monitoring)),
+    )
 }
 
-fn upgrade(monitoring: &Monitoring) -> Option<Finding> {
+/// Reports that agents have a later version than the collector.
+fn upgrade_finding(monitoring: &Monitoring) -> Option<Finding> {
     let newer = monitoring.newer_agents();
     if newer.is_empty() {
         return None;
@@ -49,8 +54,9 @@ fn upgrade(monitoring: &Monitoring) -> Option<Finding> {
     Some(found)
 }
 
-/// The reminders are the remedy, because a finding's text must not name people.
-fn renewals(monitoring: &Monitoring) -> Option<Finding> {
+/// Reports that renewals are due. The reminders go into the remedy, because a finding's text must
+/// not name people.
+fn renewals_finding(monitoring: &Monitoring) -> Option<Finding> {
     if monitoring.reminders.is_empty() {
         return None;
     }

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::storage::ceph_view::{
-    RESTARTS_MS, RETURNS_MS, daemon_host, has_returned, report_of, symptom,
+    RESTARTS_MS, RETURNS_MS, ceph_report_of, daemon_host, daemon_symptom, has_recently_returned,
 };
 use crate::rule_spec::*;
 use crate::scene::{CephDaemons, CephQuestion};
@@ -34,7 +34,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 /// The daemons of one host that are down.
 #[derive(Default)]
-struct Down<'a> {
+struct DownDaemons<'a> {
     monitors: BTreeSet<String>,
     osds: BTreeSet<String>,
     witnesses: BTreeSet<&'a NodeName>,
@@ -43,16 +43,26 @@ struct Down<'a> {
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
 
-    let mut hosts: BTreeMap<Element, Down<'_>> = BTreeMap::new();
+    let mut hosts: BTreeMap<Element, DownDaemons<'_>> = BTreeMap::new();
     for (id, witnesses) in faults(&nodes, Ceph::monitors_down) {
-        let host = daemon_host(scene, report_of(&nodes, &witnesses), &DaemonKind::Mon, &id);
+        let host = daemon_host(
+            scene,
+            ceph_report_of(&nodes, &witnesses),
+            &DaemonKind::Mon,
+            &id,
+        );
         let down = hosts.entry(host).or_default();
         down.monitors.insert(id);
         down.witnesses.extend(witnesses);
     }
     for (id, witnesses) in faults(&nodes, osds_down) {
         let id = id.to_string();
-        let host = daemon_host(scene, report_of(&nodes, &witnesses), &DaemonKind::Osd, &id);
+        let host = daemon_host(
+            scene,
+            ceph_report_of(&nodes, &witnesses),
+            &DaemonKind::Osd,
+            &id,
+        );
         let down = hosts.entry(host).or_default();
         down.osds.insert(id);
         down.witnesses.extend(witnesses);
@@ -60,11 +70,13 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     hosts
         .iter()
-        .map(|(host, down)| finding(scene, host, down, report_of(&nodes, &down.witnesses)))
+        .map(|(host, down)| {
+            daemons_down_finding(scene, host, down, ceph_report_of(&nodes, &down.witnesses))
+        })
         .collect()
 }
 
-impl Down<'_> {
+impl DownDaemons<'_> {
     fn names(&self) -> String {
         let mut kinds = Vec::new();
         for (what, ids) in [
@@ -89,7 +101,12 @@ impl Down<'_> {
     }
 }
 
-fn finding(scene: &Scene<'_>, host: &Element, down: &Down<'_>, ceph: Option<&Ceph>) -> Finding {
+fn daemons_down_finding(
+    scene: &Scene<'_>,
+    host: &Element,
+    down: &DownDaemons<'_>,
+    ceph: Option<&Ceph>,
+) -> Finding {
     let names = down.names();
     let mut text = Text::new(down.headline(host), format!("{names} down"));
     if ceph.is_some_and(|ceph| down.osds.iter().any(|id| is_marked_out(ceph, id))) {
@@ -99,7 +116,7 @@ fn finding(scene: &Scene<'_>, host: &Element, down: &Down<'_>, ceph: Option<&Cep
     let is_returning = host
         .nodes()
         .iter()
-        .any(|node| has_returned(scene, node, RETURNS_MS));
+        .any(|node| has_recently_returned(scene, node, RETURNS_MS));
     let found = if is_returning {
         let text = text.and("the node or its network has just come back");
         Finding::new(Severity::Info, host.clone(), text)
@@ -119,7 +136,7 @@ fn finding(scene: &Scene<'_>, host: &Element, down: &Down<'_>, ceph: Option<&Cep
         false => Purpose::CephPublic,
     };
     let mut found = found
-        .with_symptoms([symptom(host, network)])
+        .with_symptoms([daemon_symptom(host, network)])
         .closes_on_any_evidence()
         .remedy(format!(
             "On {host}, `systemctl status 'ceph-mon@*' 'ceph-osd@*'` says why a daemon stopped. If they run, check Ceph's network. \

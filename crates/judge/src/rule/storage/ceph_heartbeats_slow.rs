@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::storage::ceph_view::{daemon_host, has_returned, report_of, symptom};
+use crate::rule::storage::ceph_view::{
+    ceph_report_of, daemon_host, daemon_symptom, has_recently_returned,
+};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ceph::DaemonKind;
@@ -47,14 +49,14 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     let mut slow = SlowHeartbeats::default();
     for (heartbeat, witnesses) in faults(&nodes, |ceph| ceph.slow_heartbeats.clone()) {
-        let ceph = report_of(&nodes, &witnesses);
+        let ceph = ceph_report_of(&nodes, &witnesses);
         let hosts = heartbeat
             .osds
             .map(|id| daemon_host(scene, ceph, &DaemonKind::Osd, &id.to_string()));
         let is_aftermath = hosts
             .iter()
             .flat_map(Element::nodes)
-            .any(|node| has_returned(scene, node, AFTERMATH_MS));
+            .any(|node| has_recently_returned(scene, node, AFTERMATH_MS));
         if is_aftermath {
             continue;
         }
@@ -70,10 +72,11 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if slow.pairs.is_empty() {
         return Vec::new();
     }
-    vec![finding(scene, &slow)]
+    vec![slow_heartbeats_finding(scene, &slow)]
 }
 
-fn finding(scene: &Scene<'_>, slow: &SlowHeartbeats<'_>) -> Finding {
+/// Reports slow OSD heartbeats, and blames the host that is in all slow pairs if there is one.
+fn slow_heartbeats_finding(scene: &Scene<'_>, slow: &SlowHeartbeats<'_>) -> Finding {
     let hosts: BTreeSet<&Element> = slow.pairs.iter().flatten().collect();
     let mut common = Vec::from_iter(hosts.iter().copied());
     common.retain(|&host| slow.pairs.iter().all(|pair| pair.contains(host)));
@@ -98,7 +101,7 @@ fn finding(scene: &Scene<'_>, slow: &SlowHeartbeats<'_>) -> Finding {
     for host in &suspects {
         for network in &slow.networks {
             let card = card_in_network(scene, host, network);
-            symptoms.push(card.unwrap_or_else(|| symptom(host, network.clone())));
+            symptoms.push(card.unwrap_or_else(|| daemon_symptom(host, network.clone())));
         }
     }
 

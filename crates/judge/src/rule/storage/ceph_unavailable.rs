@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::storage::ceph_view::{
-    RESTARTS_MS, RETURNS_MS, daemon_host, has_returned, report_of, symptom,
+    RESTARTS_MS, RETURNS_MS, ceph_report_of, daemon_host, daemon_symptom, has_recently_returned,
 };
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -36,11 +36,13 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 /// so that a lost quorum is critical from the first message.
 const TURN_MS: u64 = 35_000;
 
+/// Reports blocked I/O, or else monitors that do not answer. It is only informational if all
+/// affected nodes have just come back.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let (mut found, timer_ms) = if let Some(found) = blocked_io(scene, &nodes) {
+    let (mut found, timer_ms) = if let Some(found) = blocked_io_finding(scene, &nodes) {
         (found, RESTARTS_MS)
-    } else if let Some(found) = silent_monitors(scene, &nodes) {
+    } else if let Some(found) = silent_monitors_finding(scene, &nodes) {
         (found, TURN_MS)
     } else {
         return Vec::new();
@@ -50,7 +52,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let affected = Vec::from_iter(found.symptoms.iter().flat_map(Element::nodes).cloned());
     let have_all_returned = affected
         .iter()
-        .all(|name| has_returned(scene, name, RETURNS_MS));
+        .all(|name| has_recently_returned(scene, name, RETURNS_MS));
     if !affected.is_empty() && have_all_returned {
         found.severity = Severity::Info;
         found.text = found
@@ -71,13 +73,13 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 /// Reports placement groups that have lost too many OSDs.
-fn blocked_io(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
+fn blocked_io_finding(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
     // This fault has no id, so its key is `()`.
     let reports = faults(nodes, |ceph| {
         Some(Vec::from_iter((ceph.blocked_pgs()? > 0).then_some(())))
     });
     let witnesses = reports.into_values().next()?;
-    let ceph = report_of(nodes, &witnesses)?;
+    let ceph = ceph_report_of(nodes, &witnesses)?;
 
     let mut hosts = BTreeSet::new();
     for id in osds_down(ceph).unwrap_or_default() {
@@ -92,7 +94,7 @@ fn blocked_io(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
     }
 
     let mut found = Finding::new(Severity::Critical, Element::Cluster, text)
-        .with_symptoms(hosts.iter().map(|host| symptom(host, Purpose::CephCluster)))
+        .with_symptoms(hosts.iter().map(|host| daemon_symptom(host, Purpose::CephCluster)))
         .remedy("Bring back the OSDs that `ceph osd tree down` lists, or their nodes or network. Do not lower `min_size`: that risks the data.");
     for node in witnesses {
         found = found.with_evidence(node, Family::Ceph, "placement groups are inactive");
@@ -101,7 +103,7 @@ fn blocked_io(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
 }
 
 /// Reports monitors that do not answer. Without a quorum they cannot report that themselves.
-fn silent_monitors(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
+fn silent_monitors_finding(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding> {
     let timed_out = Vec::from_iter(nodes.iter().filter(|node| waits_for_ceph(node)));
     let answered = nodes.iter().filter(|node| node.ceph().is_some()).count();
     if !witness::is_fault(timed_out.len(), answered) {
@@ -131,8 +133,8 @@ fn silent_monitors(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding
     };
 
     let mut found = Finding::new(severity, Element::Cluster, text)
-        .with_symptoms(causes.iter().copied().map(public_network))
-        .impact(names.iter().copied().map(public_network))
+        .with_symptoms(causes.iter().copied().map(ceph_public_need))
+        .impact(names.iter().copied().map(ceph_public_need))
         .remedy("Check Ceph's public network, and `systemctl status 'ceph-mon@*'` on each node. More than half of the monitors must run.");
     for name in names {
         found = found.with_evidence(name, Family::Ceph, "the query timed out");
@@ -140,7 +142,7 @@ fn silent_monitors(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Finding
     Some(found)
 }
 
-fn public_network(name: &NodeName) -> Element {
+fn ceph_public_need(name: &NodeName) -> Element {
     Element::Need(name.clone(), Purpose::CephPublic)
 }
 

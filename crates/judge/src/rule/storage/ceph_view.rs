@@ -38,7 +38,7 @@ pub(crate) fn daemon_host(
 }
 
 /// Returns the report of the first of these witnesses that lists Ceph's daemons.
-pub(crate) fn report_of<'a>(
+pub(crate) fn ceph_report_of<'a>(
     nodes: &'a [FreshNode<'_>],
     witnesses: &BTreeSet<&NodeName>,
 ) -> Option<&'a Ceph> {
@@ -49,9 +49,9 @@ pub(crate) fn report_of<'a>(
         .find(|ceph| ceph.daemons.is_some())
 }
 
-/// Returns what a finding about a daemon reports as lost, so that a fault of its node or of this
-/// network explains it.
-pub(crate) fn symptom(host: &Element, network: Purpose) -> Element {
+/// Returns the host's need for this Ceph network, so that a fault of the node or the network
+/// explains the daemon's failure. A host outside the cluster stands for itself.
+pub(crate) fn daemon_symptom(host: &Element, network: Purpose) -> Element {
     match host {
         Element::Node(node) => Element::Need(node.clone(), network),
         other => other.clone(),
@@ -60,7 +60,7 @@ pub(crate) fn symptom(host: &Element, network: Purpose) -> Element {
 
 /// Whether the node has booted, or got its quorum or a port of Ceph back, within `window_ms`. Ceph
 /// recovers more slowly than that outage's incident ends.
-pub(crate) fn has_returned(scene: &Scene<'_>, name: &NodeName, window_ms: u64) -> bool {
+pub(crate) fn has_recently_returned(scene: &Scene<'_>, name: &NodeName, window_ms: u64) -> bool {
     let Some(node) = scene.cluster.nodes.get(name) else {
         return false;
     };

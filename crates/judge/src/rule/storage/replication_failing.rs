@@ -44,10 +44,10 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
             failing.push((Guest::new(node.name(), guest), job));
         }
     }
-    Vec::from_iter(finding(node, &failing))
+    Vec::from_iter(replication_finding(node, &failing))
 }
 
-/// A run that hangs, or a scheduler that is dead, records no failure.
+/// Whether an enabled job is overdue. A run that hangs, or a dead scheduler, records no failure.
 fn has_stalled(node: &FreshNode<'_>, job: &ReplicationJob) -> bool {
     job.is_enabled()
         && job
@@ -62,7 +62,10 @@ pub(crate) fn may_persist(scene: &Scene<'_>, subject: &Element) -> bool {
     node.is_some_and(|node| Gap::of(&node, Family::Storage).is_some())
 }
 
-fn finding(node: &FreshNode<'_>, failing: &[(Guest, &ReplicationJob)]) -> Option<Finding> {
+fn replication_finding(
+    node: &FreshNode<'_>,
+    failing: &[(Guest, &ReplicationJob)],
+) -> Option<Finding> {
     let (_, oldest) = failing.iter().min_by_key(|(_, job)| job.state.last_sync)?;
     let guests = BTreeSet::from_iter(failing.iter().map(|(guest, _)| guest));
     let targets = BTreeSet::from_iter(failing.iter().filter_map(|(_, job)| job.target.as_ref()));

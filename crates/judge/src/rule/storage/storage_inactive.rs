@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::{needs_of, symptom};
+use crate::rule::network::stack::{needs_of, unreachable_server_symptom};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -36,7 +36,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 });
 
 /// One node's loss of a storage.
-struct Loss<'a> {
+struct StorageLoss<'a> {
     node: &'a NodeName,
     /// The path to the server. `None` for a local storage.
     need: Option<&'a Need>,
@@ -47,7 +47,9 @@ struct Loss<'a> {
     lacks_neighbour: bool,
 }
 
-impl Loss<'_> {
+impl StorageLoss<'_> {
+    /// Returns the element whose failure would explain this loss: the gateway, the node that runs
+    /// the server, or the node's need for the storage.
     fn symptom(&self, scene: &Scene<'_>, id: &str) -> Element {
         let Some(need) = self.need else {
             return Element::Need(self.node.clone(), Purpose::Storage(id.to_owned()));
@@ -57,16 +59,18 @@ impl Loss<'_> {
         if self.lacks_neighbour && is_behind_router {
             Element::Need(self.node.clone(), Purpose::Gateway)
         } else {
-            symptom(scene, self.node, need)
+            unreachable_server_symptom(scene, self.node, need)
         }
     }
 }
 
+/// Returns one finding for each needed storage that is down on any node. The first storage of a
+/// server is the cause of the others.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let (health, graph) = (scene.health(), scene.cluster.graph(scene.now));
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
 
-    let mut by_storage: BTreeMap<&str, Vec<Loss<'_>>> = BTreeMap::new();
+    let mut by_storage: BTreeMap<&str, Vec<StorageLoss<'_>>> = BTreeMap::new();
     for node in &nodes {
         for id in failing_storages(&health, &graph, node) {
             if let Some(loss) = loss_if_needed(&health, &graph, node, id) {
@@ -80,7 +84,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         let server = losses
             .iter()
             .find_map(|loss| loss.need?.paths.first()?.destination);
-        let mut next = finding(scene, id, losses);
+        let mut next = storage_down_finding(scene, id, losses);
 
         // Storages on one server fail together. The first one stands for the others.
         if server.is_some()
@@ -115,13 +119,13 @@ fn failing_storages<'a>(
     ids
 }
 
-/// Returns `None` if nothing on the node needs the storage.
+/// Describes the node's loss of the storage `id`, or returns `None` if nothing there needs it.
 fn loss_if_needed<'a>(
     health: &Health<'_>,
     graph: &'a Graph,
     node: &FreshNode<'a>,
     id: &str,
-) -> Option<Loss<'a>> {
+) -> Option<StorageLoss<'a>> {
     let name = node.name();
     let traced = graph.nodes.get(name)?;
     let own = traced.storage(id).filter(|need| need.is_in_use())?;
@@ -129,7 +133,7 @@ fn loss_if_needed<'a>(
         .need(&Purpose::CephPublic)
         .filter(|need| own.guests.iter().any(|guest| need.guests.contains(guest)));
 
-    Some(Loss {
+    Some(StorageLoss {
         node: name,
         need: traced.need(&own.purpose).or(ceph),
         has_running_guests: !own.guests.is_empty(),
@@ -138,7 +142,7 @@ fn loss_if_needed<'a>(
     })
 }
 
-fn finding(scene: &Scene<'_>, id: &str, losses: &[Loss<'_>]) -> Finding {
+fn storage_down_finding(scene: &Scene<'_>, id: &str, losses: &[StorageLoss<'_>]) -> Finding {
     let names = listed(losses.iter().map(|loss| loss.node));
     let (severity, delay, detail) = if losses.iter().any(|loss| loss.has_running_guests) {
         (Severity::Critical, Delay::SPREAD, "")
@@ -178,7 +182,7 @@ fn finding(scene: &Scene<'_>, id: &str, losses: &[Loss<'_>]) -> Finding {
 }
 
 /// Names the router or server that does not answer ARP, for the first node that lacks one.
-fn describe_silent_hop(losses: &[Loss<'_>]) -> Option<String> {
+fn describe_silent_hop(losses: &[StorageLoss<'_>]) -> Option<String> {
     let path = losses
         .iter()
         .filter(|loss| loss.lacks_neighbour)

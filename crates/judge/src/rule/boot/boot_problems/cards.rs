@@ -1,7 +1,7 @@
 //! Checks that each card in use keeps its driver and its name.
 
 use super::Outlook::{self, MightFail};
-use super::{Problem, next_network};
+use super::{Problem, next_boot_network_config};
 use facts::interfaces::Configuration;
 use facts::kernel::{Card, Kernels, Naming, NextDriver, is_same_series};
 use facts::name::IfaceName;
@@ -15,36 +15,39 @@ use health::topology::{GraphNode, Need};
 const PIN_NAMES: &str =
     "Have a console ready, or pin the names with link files: see `quorate explain boot-at-risk`.";
 
-pub(super) fn problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Problem> {
+/// Returns the problems of the NICs in use at the next boot: a lost driver or a changed name.
+pub(super) fn card_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Problem> {
     let graph = node.cluster.graph(node.now);
     let own = graph.nodes.get(node.name());
     let mut cards = Vec::from_iter(&kernels.cards);
-    cards.retain(|card| is_in_use(node, own, &card.name));
+    cards.retain(|card| is_card_in_use(node, own, &card.name));
 
     let lost: Vec<&IfaceName> = cards
         .iter()
-        .filter(|card| is_driverless(card) || new_name(node, card).is_some())
+        .filter(|card| loses_driver_at_boot(card) || unconfigured_new_name(node, card).is_some())
         .map(|card| &card.name)
         .collect();
     // A bond that keeps a port, or a second corosync link, brings the node back all the same.
-    let if_lost = Outlook::fails_if(own.is_some_and(|own| is_cut_off(own, &lost)));
+    let if_lost = Outlook::fails_if(own.is_some_and(|own| is_cut_off_without(own, &lost)));
 
     let mut problems = Vec::new();
     for card in &cards {
         problems.extend(driver_problem(kernels, card, if_lost));
-        if let Some(new) = new_name(node, card) {
-            problems.push(if_lost.because(
+        if let Some(new) = unconfigured_new_name(node, card) {
+            problems.push(if_lost.problem(
                 format!("a link file renames {} to {new}, but the network configuration uses the old name", card.name),
                 "Use the new name in /etc/network/interfaces.new, or remove the link file.",
             ));
         }
     }
-    problems.extend(orphaned_names(kernels, &cards));
-    problems.extend(unpinned_names(kernels, &cards));
+    problems.extend(orphaned_names_problem(kernels, &cards));
+    problems.extend(unpinned_names_problem(kernels, &cards));
     problems
 }
 
-fn is_in_use(node: &FreshNode<'_>, own: Option<&GraphNode>, name: &IfaceName) -> bool {
+/// Whether the NIC or a VLAN on it has a master or an address, or a traced path uses it. True if
+/// the node's interfaces are unknown.
+fn is_card_in_use(node: &FreshNode<'_>, own: Option<&GraphNode>, name: &IfaceName) -> bool {
     let Some(links) = node.links() else {
         return true;
     };
@@ -59,7 +62,7 @@ fn is_in_use(node: &FreshNode<'_>, own: Option<&GraphNode>, name: &IfaceName) ->
 }
 
 /// Whether the node loses corosync, its management network or a vital need with these ports.
-fn is_cut_off(node: &GraphNode, lost: &[&IfaceName]) -> bool {
+fn is_cut_off_without(node: &GraphNode, lost: &[&IfaceName]) -> bool {
     let mut rings = Vec::new();
     for need in &node.needs {
         if matches!(need.purpose, Purpose::Corosync(_)) {
@@ -79,7 +82,7 @@ fn loses_all_ports(need: &Need, lost: &[&IfaceName]) -> bool {
     ports.peek().is_some() && ports.all(|port| lost.contains(&&port.name))
 }
 
-fn is_driverless(card: &Card) -> bool {
+fn loses_driver_at_boot(card: &Card) -> bool {
     match card.next_driver {
         Some(NextDriver::Missing | NextDriver::Refused | NextDriver::Unsigned) => true,
         // Only the out-of-tree version knows this card.
@@ -88,12 +91,14 @@ fn is_driverless(card: &Card) -> bool {
     }
 }
 
-fn remove_from_modprobe(what: &str) -> String {
+fn modprobe_remedy(what: &str) -> String {
     format!(
         "Remove {what} from /etc/modprobe.d and the kernel's command line. Then run `update-initramfs -u -k all` and `update-grub`."
     )
 }
 
+/// Checks the card's driver in the next kernel. `if_lost` is the outlook of a boot without the
+/// card.
 fn driver_problem(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<Problem> {
     let (name, module) = (&card.name, &card.module);
     let version = &kernels.next.as_ref()?.version;
@@ -107,22 +112,24 @@ fn driver_problem(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<Pr
                 MightFail
             };
             let text = format!("{module}, the driver of {name}, is blacklisted");
-            return Some(outlook.because(text, remove_from_modprobe(module)));
+            return Some(outlook.problem(text, modprobe_remedy(module)));
         }
         // The driver that loads first gets the card.
         NextDriver::Claimed => {
             let text = format!("vfio-pci or pci-stub is set to take {name} from {module}");
-            return Some(MightFail.because(text, remove_from_modprobe("the card's id")));
+            return Some(MightFail.problem(text, modprobe_remedy("the card's id")));
         }
         NextDriver::Unsigned => {
-            return Some(if_lost.because(
+            return Some(if_lost.problem(
                 format!(
                     "Secure Boot refuses the unsigned {module} of {version}, the driver of {name}"
                 ),
                 "Let DKMS sign the module with a key that `mokutil --list-enrolled` shows.",
             ));
         }
-        _ if is_driverless(card) => (if_lost, format!("has no driver for {name} ({module})")),
+        _ if loses_driver_at_boot(card) => {
+            (if_lost, format!("has no driver for {name} ({module})"))
+        }
         NextDriver::InTree => (
             MightFail,
             format!("has its own {module} for {name}, not the separately built one"),
@@ -150,25 +157,26 @@ fn driver_problem(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<Pr
             shell!("proxmox-boot-tool kernel pin {}", kernels.running)
         ),
     };
-    Some(outlook.because(format!("the next kernel, {version}, {text}"), remedy))
+    Some(outlook.problem(format!("the next kernel, {version}, {text}"), remedy))
 }
 
 /// Returns the name that the card gets at the next boot, if the configuration has only the old one.
-fn new_name<'a>(node: &FreshNode<'_>, card: &'a Card) -> Option<&'a str> {
-    let (Naming::LinkFile(new), Some(network)) = (&card.naming, next_network(node)) else {
+fn unconfigured_new_name<'a>(node: &FreshNode<'_>, card: &'a Card) -> Option<&'a str> {
+    let (Naming::LinkFile(new), Some(network)) = (&card.naming, next_boot_network_config(node))
+    else {
         return None;
     };
-    let is_ignored = mentions(network, card.name.as_str()) && !mentions(network, new);
+    let is_ignored = mentions_card(network, card.name.as_str()) && !mentions_card(network, new);
     is_ignored.then_some(new.as_str())
 }
 
 /// Whether the network configuration of the next boot uses a card of this name.
 pub(crate) fn is_configured(node: &FreshNode<'_>, card: &str) -> bool {
-    next_network(node).is_some_and(|network| mentions(network, card))
+    next_boot_network_config(node).is_some_and(|network| mentions_card(network, card))
 }
 
 /// Whether the files use this card. A port or the parent of a VLAN needs no stanza of its own.
-fn mentions(network: &Configuration, card: &str) -> bool {
+fn mentions_card(network: &Configuration, card: &str) -> bool {
     network.interfaces.iter().any(|interface| {
         let slaves = interface.bond.iter().flat_map(|bond| &bond.slaves);
         let ports = interface.bridge.iter().flat_map(|bridge| &bridge.ports);
@@ -183,12 +191,12 @@ fn mentions(network: &Configuration, card: &str) -> bool {
 }
 
 /// Finds cards with a custom name that nothing assigns any more.
-fn orphaned_names(kernels: &Kernels, cards: &[&Card]) -> Option<Problem> {
+fn orphaned_names_problem(kernels: &Kernels, cards: &[&Card]) -> Option<Problem> {
     let mut names = Vec::new();
     for card in cards {
         let name = card.name.as_str();
         if card.naming == Naming::Automatic
-            && !is_from_udev(name)
+            && !is_default_interface_name(name)
             && !is_virtual_function(kernels, name)
         {
             names.push(name);
@@ -202,11 +210,11 @@ fn orphaned_names(kernels: &Kernels, cards: &[&Card]) -> Option<Problem> {
         "no link file or udev rule gives {} this name any more",
         listed(names)
     );
-    Some(MightFail.because(text, PIN_NAMES))
+    Some(MightFail.problem(text, PIN_NAMES))
 }
 
 /// Finds cards that a kernel of another series can rename.
-fn unpinned_names(kernels: &Kernels, cards: &[&Card]) -> Option<Problem> {
+fn unpinned_names_problem(kernels: &Kernels, cards: &[&Card]) -> Option<Problem> {
     let next = &kernels.next.as_ref()?.version;
     let unpinned = cards.iter().filter(|card| can_be_renamed(kernels, card));
     let names = listed(unpinned.map(|card| &card.name));
@@ -215,9 +223,10 @@ fn unpinned_names(kernels: &Kernels, cards: &[&Card]) -> Option<Problem> {
     }
 
     let text = format!("the next kernel, {next}, is of another series and can rename {names}");
-    Some(MightFail.because(text, PIN_NAMES))
+    Some(MightFail.problem(text, PIN_NAMES))
 }
 
+/// Whether a new kernel can give the card another name, because nothing pins the current one.
 fn can_be_renamed(kernels: &Kernels, card: &Card) -> bool {
     let name = card.name.as_str();
     match card.naming {
@@ -228,17 +237,17 @@ fn can_be_renamed(kernels: &Kernels, card: &Card) -> bool {
             let is_fixed = name.starts_with("enx")
                 || name == "idrac"
                 || (name == "eth0" && kernels.cards.len() == 1);
-            is_from_udev(name) && !is_fixed
+            is_default_interface_name(name) && !is_fixed
         }
     }
 }
 
-fn is_from_udev(name: &str) -> bool {
+fn is_default_interface_name(name: &str) -> bool {
     let prefixes = ["en", "eth", "ib", "idrac", "thunderbolt", "usb", "wl", "ww"];
     prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
-/// Proxmox VE names a virtual function after its card: nic0v1.
+/// Whether the name is that of an SR-IOV virtual function, such as `nic0v1` of the card `nic0`.
 fn is_virtual_function(kernels: &Kernels, name: &str) -> bool {
     name.rsplit_once('v').is_some_and(|(parent, _)| {
         kernels

@@ -1,13 +1,15 @@
 //! Checks that the Ceph daemons that run on this node would start again.
 
 use super::Outlook::MightFail;
-use super::{Problem, next_network};
+use super::{Problem, next_boot_network_config};
 use facts::ceph::DaemonKind;
 use facts::name::enumerated;
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
 
-pub(super) fn problems(node: &FreshNode<'_>) -> Vec<Problem> {
+/// Checks that Ceph's daemons would find ceph.conf after a boot, and OSDs an address in Ceph's
+/// networks.
+pub(super) fn ceph_problems(node: &FreshNode<'_>) -> Vec<Problem> {
     let mut problems = Vec::new();
     let Some(local) = node
         .storage()
@@ -18,7 +20,7 @@ pub(super) fn problems(node: &FreshNode<'_>) -> Vec<Problem> {
 
     let has_osds = local.runs(&DaemonKind::Osd);
     if local.lacks_conf && (has_osds || local.runs(&DaemonKind::Mon)) {
-        problems.push(MightFail.because(
+        problems.push(MightFail.problem(
             "/etc/ceph/ceph.conf is missing, and Ceph's daemons need it to start",
             "Run `ln -s /etc/pve/ceph.conf /etc/ceph/ceph.conf`.",
         ));
@@ -34,7 +36,7 @@ pub(super) fn problems(node: &FreshNode<'_>) -> Vec<Problem> {
         .iter()
         .flat_map(|link| link.addresses.iter().flatten());
     let mut addresses = Vec::from_iter(running.map(|own| own.address));
-    let configured = next_network(node)
+    let configured = next_boot_network_config(node)
         .into_iter()
         .flat_map(|network| &network.interfaces);
     for interface in configured.filter(|interface| interface.auto) {
@@ -49,7 +51,7 @@ pub(super) fn problems(node: &FreshNode<'_>) -> Vec<Problem> {
             .iter()
             .any(|network| addresses.iter().any(|address| network.contains(address)));
         if !networks.is_empty() && !has_address {
-            problems.push(MightFail.because(
+            problems.push(MightFail.problem(
                 format!(
                     "its OSDs need an address in Ceph's {key}, {}",
                     enumerated(networks)

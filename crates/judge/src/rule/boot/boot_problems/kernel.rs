@@ -9,28 +9,28 @@ use facts::shell;
 /// An initrd is suspect if that of the running kernel is this many times larger.
 const MAX_SHRINKAGE: u64 = 3;
 
-pub(super) fn problems(boot: &Boot, kernels: &Kernels) -> Vec<Problem> {
+pub(super) fn kernel_problems(boot: &Boot, kernels: &Kernels) -> Vec<Problem> {
     let Some(next) = &kernels.next else {
         let remedy = match kernels.loader.kind {
             LoaderKind::Grub => "Check the kernels in /boot, and run `update-grub`.",
             _ => "Install a kernel, and run `proxmox-boot-tool refresh`.",
         };
         return vec![match kernels.loader.is_menu_empty {
-            true => Fails.because("/boot/grub/grub.cfg is empty", remedy),
-            false => MightFail.because("the boot loader starts no kernel from /boot", remedy),
+            true => Fails.problem("/boot/grub/grub.cfg is empty", remedy),
+            false => MightFail.problem("the boot loader starts no kernel from /boot", remedy),
         }];
     };
 
     let version = &next.version;
     let mut problems = Vec::new();
     if let Some(pinned) = kernels.pinned.as_ref().filter(|pinned| *pinned != version) {
-        problems.push(MightFail.because(
+        problems.push(MightFail.problem(
             format!("kernel {pinned} is pinned, but {version} boots"),
             "Pin an installed kernel with `proxmox-boot-tool kernel pin`, or run `proxmox-boot-tool kernel unpin`.",
         ));
     }
     if kernels.loader.has_unapplied_pin {
-        problems.push(MightFail.because(
+        problems.push(MightFail.problem(
             "a kernel was pinned after the last refresh of the boot partitions, so another one can boot",
             "Run `proxmox-boot-tool refresh`.",
         ));
@@ -48,16 +48,20 @@ pub(super) fn problems(boot: &Boot, kernels: &Kernels) -> Vec<Problem> {
         None
     };
     match lack {
-        Some(lack) => problems.push(Fails.because(
+        Some(lack) => problems.push(Fails.problem(
             format!("the next kernel, {version}, {lack}"),
             "Install that kernel again, or choose another with `proxmox-boot-tool kernel pin`.",
         )),
-        None => problems.extend(initrd(kernels, next, root)),
+        None => problems.extend(initrd_problem(kernels, next, root)),
     }
     problems
 }
 
-fn initrd(kernels: &Kernels, next: &NextKernel, root: Option<&FileSystem>) -> Option<Problem> {
+fn initrd_problem(
+    kernels: &Kernels,
+    next: &NextKernel,
+    root: Option<&FileSystem>,
+) -> Option<Problem> {
     let running = kernels.running_initrd_bytes;
     let is_root_plain =
         root.is_some_and(|root| root.kind != "zfs" && !root.device.contains("/mapper/"));
@@ -79,7 +83,7 @@ fn initrd(kernels: &Kernels, next: &NextKernel, root: Option<&FileSystem>) -> Op
     };
 
     let version = &next.version;
-    Some(outlook.because(
+    Some(outlook.problem(
         format!("the next kernel, {version}, {lack}"),
         format!(
             "Check `df -h /boot`, then run `{}` and `update-grub`.",

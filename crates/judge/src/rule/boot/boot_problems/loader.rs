@@ -10,15 +10,15 @@ use health::cluster::FreshNode;
 /// From this version on, in Proxmox VE 9, the package systemd-boot installs itself as the loader.
 const SELF_INSTALLING: u64 = 257;
 
-pub(super) fn problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Problem> {
+pub(super) fn loader_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Problem> {
     let loader = &kernels.loader;
-    let mut problems = Vec::from_iter(missing_esps(loader));
+    let mut problems = Vec::from_iter(missing_esp_problem(loader));
     if !loader.is_uefi || loader.kind == LoaderKind::Other {
         return problems;
     }
 
     if loader.starts_empty_systemd_boot {
-        problems.push(Fails.because(
+        problems.push(Fails.problem(
             "the firmware starts systemd-boot, which has no kernel",
             "Run `bootctl remove` and `apt install --reinstall grub-efi-amd64`. Check that `efibootmgr` lists GRUB first.",
         ));
@@ -31,7 +31,7 @@ pub(super) fn problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Problem> 
         _ => MightFail,
     };
     if loader.has_stale_fallback {
-        problems.push(grub_outlook.because(
+        problems.push(grub_outlook.problem(
             "upgrades of GRUB do not replace /boot/efi/EFI/BOOT/BOOTX64.EFI",
             "Run `echo 'grub-efi-amd64 grub2/force_efi_extra_removable boolean true' | debconf-set-selections` \
              and `apt install --reinstall grub-efi-amd64`.",
@@ -39,7 +39,7 @@ pub(super) fn problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Problem> 
     }
 
     let Some(packages) = node.packages() else {
-        problems.push(MightFail.because(
+        problems.push(MightFail.problem(
             "the boot loader's packages are unknown",
             "`quorate-agent snapshot` shows what the agent cannot read, and why.",
         ));
@@ -50,7 +50,7 @@ pub(super) fn problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Problem> 
         .into_iter()
         .any(|name| packages.versions.contains_key(name));
     if loader.kind == LoaderKind::Grub && !has_efi_grub {
-        problems.push(grub_outlook.because(
+        problems.push(grub_outlook.problem(
             "it boots by UEFI without grub-efi-amd64, so upgrades of GRUB do not reach the EFI partition",
             "Run `apt install grub-efi-amd64`.",
         ));
@@ -60,25 +60,26 @@ pub(super) fn problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Problem> 
         let remedy = "See https://pve.proxmox.com/wiki/Upgrade_from_8_to_9#sd-boot-warning, then run `apt remove systemd-boot`.";
         if version_numbers(version).next() >= Some(SELF_INSTALLING) {
             let text = "the package systemd-boot is installed, and can replace the boot loader";
-            problems.push(MightFail.because(text, remedy));
+            problems.push(MightFail.problem(text, remedy));
         } else if loader.booted_by_grub {
             let text =
                 "the unused package systemd-boot can replace GRUB in the upgrade to Proxmox VE 9";
-            problems.push(WeakPoint.because(text, remedy));
+            problems.push(WeakPoint.problem(text, remedy));
         }
     }
     problems
 }
 
-fn missing_esps(loader: &Loader) -> Option<Problem> {
+/// Reports the EFI system partitions that proxmox-boot-tool lists but cannot find.
+fn missing_esp_problem(loader: &Loader) -> Option<Problem> {
     let missing = loader.esps.iter().filter(|esp| esp.exists == Some(false));
     let missing = Vec::from_iter(missing.map(|esp| &esp.uuid));
     let remedy = "Run `proxmox-boot-tool status`. Set up new disks with its `format` and `init`, then run its `clean`.";
     if loader.kind == LoaderKind::BootTool && missing.len() == loader.esps.len() {
         let text = "none of the boot partitions of proxmox-boot-tool exists";
-        return Some(MightFail.because(text, remedy));
+        return Some(MightFail.problem(text, remedy));
     }
 
     let text = format!("proxmox-boot-tool cannot find {}", enumerated(&missing));
-    (!missing.is_empty()).then(|| WeakPoint.because(text, remedy))
+    (!missing.is_empty()).then(|| WeakPoint.problem(text, remedy))
 }

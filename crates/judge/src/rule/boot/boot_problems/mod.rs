@@ -45,7 +45,7 @@ impl Outlook {
         }
     }
 
-    fn because(self, text: impl Into<String>, remedy: impl Into<String>) -> Problem {
+    fn problem(self, text: impl Into<String>, remedy: impl Into<String>) -> Problem {
         Problem {
             outlook: self,
             text: text.into(),
@@ -55,15 +55,19 @@ impl Outlook {
 }
 
 /// Returns one finding for the node's problems with this outlook. `news` follows the node's name.
-pub(crate) fn finding(node: &FreshNode<'_>, outlook: Outlook, news: &str) -> Option<Finding> {
-    let mut problems = all_problems(node);
+pub(crate) fn boot_problems_finding(
+    node: &FreshNode<'_>,
+    outlook: Outlook,
+    news: &str,
+) -> Option<Finding> {
+    let mut problems = all_boot_problems(node);
     problems.retain(|problem| problem.outlook == outlook);
     if problems.is_empty() {
         return None;
     }
 
     // An acceptance covers exactly these problems. The next kernel series must warn again.
-    let checksum = checksum(&problems);
+    let checksum = checksum_of_problems(&problems);
     let more = problems.len().saturating_sub(MAX_NAMED);
     problems.truncate(MAX_NAMED);
 
@@ -92,26 +96,26 @@ pub(crate) fn finding(node: &FreshNode<'_>, outlook: Outlook, news: &str) -> Opt
     Some(found)
 }
 
-fn all_problems(node: &FreshNode<'_>) -> Vec<Problem> {
+fn all_boot_problems(node: &FreshNode<'_>) -> Vec<Problem> {
     let Some(boot) = node.boot() else {
         return Vec::new();
     };
 
     let mut problems = Vec::new();
     if let Some(kernels) = &boot.kernels {
-        problems.extend(loader::problems(node, kernels));
-        problems.extend(kernel::problems(boot, kernels));
-        problems.extend(cards::problems(node, kernels));
+        problems.extend(loader::loader_problems(node, kernels));
+        problems.extend(kernel::kernel_problems(boot, kernels));
+        problems.extend(cards::card_problems(node, kernels));
     }
     if let Some(units) = &boot.units {
-        problems.extend(units::problems(node, units));
+        problems.extend(units::unit_problems(node, units));
     }
-    problems.extend(ceph::problems(node));
+    problems.extend(ceph::ceph_problems(node));
 
     for mount in &boot.deviceless_mounts {
         let (place, device) = (&mount.mount_point, &mount.device);
         // The kernel's command line names the root device, but `/` can stay read-only.
-        problems.push(Outlook::fails_if(place != "/").because(
+        problems.push(Outlook::fails_if(place != "/").problem(
             format!("/etc/fstab needs /dev/{device} for {place}, and there is no such device"),
             "Correct or remove the line in /etc/fstab, or add `nofail`. `findmnt --verify` checks the file.",
         ));
@@ -119,7 +123,7 @@ fn all_problems(node: &FreshNode<'_>) -> Vec<Problem> {
     problems
 }
 
-fn checksum(problems: &[Problem]) -> u32 {
+fn checksum_of_problems(problems: &[Problem]) -> u32 {
     problems
         .iter()
         .flat_map(|problem| problem.text.bytes())
@@ -133,7 +137,7 @@ fn is_upgrading(node: &FreshNode<'_>) -> bool {
 }
 
 /// Returns the network configuration that the next boot applies.
-fn next_network<'a>(node: &'a FreshNode<'_>) -> Option<&'a Configuration> {
+fn next_boot_network_config<'a>(node: &'a FreshNode<'_>) -> Option<&'a Configuration> {
     let files = node.interfaces()?;
     files.pending.as_ref().or(files.current.as_ref())
 }

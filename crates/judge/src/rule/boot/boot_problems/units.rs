@@ -1,7 +1,7 @@
 //! Checks that the next boot starts the units that this node needs.
 
 use super::Outlook::{self, Fails, MightFail, WeakPoint};
-use super::{Problem, next_network};
+use super::{Problem, next_boot_network_config};
 use facts::ceph::DaemonKind;
 use facts::kernel::version_numbers;
 use facts::name::enumerated;
@@ -14,10 +14,11 @@ use health::cluster::FreshNode;
 /// This version skips a unit that requires a masked or missing one. Version 252 still queues it.
 const STRICT_SYSTEMD: u64 = 257;
 
-pub(super) fn problems(node: &FreshNode<'_>, units: &Units) -> Vec<Problem> {
+/// Returns the needed units that the next boot skips, an ordering cycle, and the unreadable units.
+pub(super) fn unit_problems(node: &FreshNode<'_>, units: &Units) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (name, start) in &units.at_boot {
-        problems.extend(skipped(node, units, name, start));
+        problems.extend(skipped_unit_problem(node, units, name, start));
     }
 
     // The other cycles usually have the same cause, and show once this one is gone.
@@ -27,14 +28,14 @@ pub(super) fn problems(node: &FreshNode<'_>, units: &Units) -> Vec<Problem> {
         .find(|cycle| cycle.iter().any(|unit| is_essential(unit)));
     if let Some(cycle) = harmful.or(units.cycles.first()) {
         let outlook = harmful.map_or(WeakPoint, |_| MightFail);
-        problems.push(outlook.because(
+        problems.push(outlook.problem(
             format!("{} wait for each other, so systemd skips one of them", enumerated(cycle)),
             "Remove one `After=` or `Before=` of the ordering cycle. `systemd-analyze verify --generators=yes --man=no default.target` checks the result.",
         ));
     }
 
     problems.extend(units.unread.iter().map(|unit| {
-        WeakPoint.because(
+        WeakPoint.problem(
             format!("the agent cannot read {unit}, so it was not checked"),
             "Move the unit's files to /etc/systemd/system, and let everyone read them.",
         )
@@ -42,7 +43,13 @@ pub(super) fn problems(node: &FreshNode<'_>, units: &Units) -> Vec<Problem> {
     problems
 }
 
-fn skipped(node: &FreshNode<'_>, units: &Units, name: &str, start: &UnitStart) -> Option<Problem> {
+/// Returns the problem if the next boot does not start this systemd unit, and the node needs it.
+fn skipped_unit_problem(
+    node: &FreshNode<'_>,
+    units: &Units,
+    name: &str,
+    start: &UnitStart,
+) -> Option<Problem> {
     let is_basic = matches!(name, "networking.service" | "corosync.service");
     let (state, remedy) = match start {
         UnitStart::Starts => return None,
@@ -90,13 +97,14 @@ fn skipped(node: &FreshNode<'_>, units: &Units, name: &str, start: &UnitStart) -
         }
         _ => true,
     };
-    let outlook = Outlook::fails_if(outlook_without(node, units, name)? == Fails && is_certain);
-    Some(outlook.because(format!("{name} {state}"), remedy))
+    let outlook =
+        Outlook::fails_if(outlook_without_unit(node, units, name)? == Fails && is_certain);
+    Some(outlook.problem(format!("{name} {state}"), remedy))
 }
 
 /// Returns the outlook of a boot without this unit, or `None` if the node does not need it.
-fn outlook_without(node: &FreshNode<'_>, units: &Units, name: &str) -> Option<Outlook> {
-    let mut interfaces = next_network(node)
+fn outlook_without_unit(node: &FreshNode<'_>, units: &Units, name: &str) -> Option<Outlook> {
+    let mut interfaces = next_boot_network_config(node)
         .into_iter()
         .flat_map(|network| &network.interfaces)
         .filter(|interface| interface.auto && interface.name != "lo");
@@ -107,8 +115,8 @@ fn outlook_without(node: &FreshNode<'_>, units: &Units, name: &str) -> Option<Ou
 
     let is_needed = match name.trim_end_matches(".service") {
         "networking" => {
-            let has_other = starts(units, "systemd-networkd.service")
-                || starts(units, "NetworkManager.service");
+            let has_other = starts_at_boot(units, "systemd-networkd.service")
+                || starts_at_boot(units, "NetworkManager.service");
             return interfaces.next().map(|_| Outlook::fails_if(!has_other));
         }
         "corosync" => return corosync.map(|_| Fails),
@@ -122,7 +130,7 @@ fn outlook_without(node: &FreshNode<'_>, units: &Units, name: &str) -> Option<Ou
         "corosync-qdevice" => corosync?.quorum.device.is_some(),
         "openvswitch-switch" => interfaces.any(|interface| interface.is_ovs),
         // Proxmox VE 9 comes with a disabled FRR.
-        "frr" if starts(units, "bird.service") => false,
+        "frr" if starts_at_boot(units, "bird.service") => false,
         "frr" => {
             let routes = &node.routes()?.table;
             routes
@@ -143,7 +151,7 @@ fn outlook_without(node: &FreshNode<'_>, units: &Units, name: &str) -> Option<Ou
     is_needed.then_some(MightFail)
 }
 
-fn starts(units: &Units, name: &str) -> bool {
+fn starts_at_boot(units: &Units, name: &str) -> bool {
     units.at_boot.get(name) == Some(&UnitStart::Starts)
 }
 

@@ -38,11 +38,13 @@ struct NarrowPath<'a> {
     allowed: u32,
 }
 
-pub(super) fn check(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults) {
+/// Adds the MTU faults that failed tests and corosync's path MTU show. A narrow corosync path
+/// behind a failed test joins that test's finding.
+pub(super) fn check_measurements(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults) {
     let mut narrow = narrow_paths(scene, graph);
 
-    for place in places(scene, true) {
-        faults.add(from_tests(scene, graph, &place));
+    for place in large_frame_loss_places(scene, true) {
+        faults.add(failed_test_finding(scene, graph, &place));
 
         let needs = place.needs(graph);
         for (link, paths) in &mut narrow {
@@ -56,14 +58,14 @@ pub(super) fn check(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults) {
             let explained = Vec::from_iter(paths.extract_if(.., |path| {
                 behind.contains(path.from) || path.to.is_some_and(|to| behind.contains(to))
             }));
-            if let Some(found) = from_path_mtu(place.subject.clone(), *link, &explained) {
+            if let Some(found) = path_mtu_finding(place.subject.clone(), *link, &explained) {
                 faults.add(found);
             }
         }
     }
 
     for (link, paths) in narrow {
-        if let Some(found) = from_path_mtu(Element::Network(link), link, &paths) {
+        if let Some(found) = path_mtu_finding(Element::Network(link), link, &paths) {
             faults.add(found);
         }
     }
@@ -72,28 +74,34 @@ pub(super) fn check(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults) {
 /// Returns the failed tests in VLANs that only other nodes use.
 pub(crate) fn faults_in_unused_vlans(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
-    let places = places(scene, false);
-    Vec::from_iter(places.iter().map(|place| from_tests(scene, &graph, place)))
+    let places = large_frame_loss_places(scene, false);
+    Vec::from_iter(
+        places
+            .iter()
+            .map(|place| failed_test_finding(scene, &graph, place)),
+    )
 }
 
-fn places(scene: &Scene<'_>, is_needed: bool) -> Vec<Place> {
+/// Returns the places that lose only large test frames: those that harm a need if `is_needed`, or
+/// else those in unused VLANs.
+fn large_frame_loss_places(scene: &Scene<'_>, is_needed: bool) -> Vec<Place> {
     let selection = Selection {
         is_large: true,
         is_needed,
     };
-    test_places::find(scene, selection)
+    test_places::find_lossy_places(scene, selection)
 }
 
-fn from_tests(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
+fn failed_test_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     let bytes = match place.losses().first() {
         Some((Loss::Large(bytes), ..)) => *bytes,
         _ => 0,
     };
     let traffic = match place.losses().first() {
         Some((.., Scope::Overlay)) => "VXLAN tunnels".to_owned(),
-        _ => place.traffic().0,
+        _ => place.describe_failed_vlans().0,
     };
-    let small = match place.figures(graph).largest_bytes {
+    let small = match place.test_figures(graph).largest_bytes {
         Some(largest) => format!("up to {largest} bytes"),
         None => "small frames".to_owned(),
     };
@@ -113,9 +121,11 @@ fn from_tests(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
         "Check the frame size of these switch ports, and of the links between the switches."
     };
     let found = Finding::new(place.severity(graph), place.subject.clone(), text);
-    place.complete(found.impact(place.impact(scene, graph)), remedy)
+    place.complete_finding(found.impact(place.impact(scene, graph)), remedy)
 }
 
+/// Returns, for each corosync link, the paths on which knet measures a smaller MTU than the
+/// interfaces at both ends allow.
 fn narrow_paths<'a>(scene: &Scene<'a>, graph: &Graph) -> BTreeMap<LinkNumber, Vec<NarrowPath<'a>>> {
     let mut names = BTreeMap::new();
     for (name, node) in &scene.cluster.nodes {
@@ -129,7 +139,7 @@ fn narrow_paths<'a>(scene: &Scene<'a>, graph: &Graph) -> BTreeMap<LinkNumber, Ve
         let from = node.name();
         let links = node.corosync().and_then(|corosync| corosync.links.as_ref());
         for link in links.into_iter().flatten() {
-            let Some(here) = link_mtu(graph, from, link.link) else {
+            let Some(here) = link_mtu_bytes(graph, from, link.link) else {
                 continue;
             };
 
@@ -147,7 +157,7 @@ fn narrow_paths<'a>(scene: &Scene<'a>, graph: &Graph) -> BTreeMap<LinkNumber, Ve
                     continue;
                 }
 
-                let there = to.and_then(|to| link_mtu(graph, to, link.link));
+                let there = to.and_then(|to| link_mtu_bytes(graph, to, link.link));
                 let allowed = there.map_or(here, |there| there.min(here));
                 if with_headers < allowed {
                     let path = NarrowPath {
@@ -176,12 +186,16 @@ fn measures_path_mtu(node: &FreshNode<'_>) -> bool {
 }
 
 /// Returns the smallest MTU on the node's paths for a link. The address itself can be on `lo`.
-fn link_mtu(graph: &Graph, node: &NodeName, link: LinkNumber) -> Option<u32> {
+fn link_mtu_bytes(graph: &Graph, node: &NodeName, link: LinkNumber) -> Option<u32> {
     let need = graph.need(node, &Purpose::Corosync(link))?;
     need.stacks().filter_map(Stack::mtu_bytes).min()
 }
 
-fn from_path_mtu(subject: Element, link: LinkNumber, paths: &[NarrowPath<'_>]) -> Option<Finding> {
+fn path_mtu_finding(
+    subject: Element,
+    link: LinkNumber,
+    paths: &[NarrowPath<'_>],
+) -> Option<Finding> {
     let &NarrowPath {
         passes, allowed, ..
     } = paths.iter().min_by_key(|path| path.passes)?;

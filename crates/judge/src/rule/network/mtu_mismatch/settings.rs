@@ -63,6 +63,8 @@ fn stacked_pairs<'a>(node: &'a FreshNode<'_>, link: &'a Link) -> Vec<(&'a Link, 
     pairs
 }
 
+/// Reports `lower` if its MTU is smaller than that of the bond, bridge or VLAN `upper` on top of
+/// it.
 fn narrower_than_above(node: &NodeName, upper: &Link, lower: &Link) -> Option<Finding> {
     let (wanted, mtu) = (upper.mtu_bytes?, lower.mtu_bytes?);
     if mtu >= wanted || upper.admin_up == Some(false) || lower.admin_up == Some(false) {
@@ -71,7 +73,7 @@ fn narrower_than_above(node: &NodeName, upper: &Link, lower: &Link) -> Option<Fi
 
     let (upper, lower) = (&upper.name, &lower.name);
     let detail = format!("MTU {mtu}, but {upper} above it has {wanted}");
-    let found = too_narrow(node, lower, [mtu, wanted], detail)
+    let found = small_mtu_finding(node, lower, [mtu, wanted], detail)
         .with_evidence(node, Family::Links, format!("{upper}: mtu {wanted}"))
         .remedy(format!(
             "In /etc/network/interfaces give {lower} and {upper} the same `mtu`; the switch must pass it too. \
@@ -81,7 +83,13 @@ fn narrower_than_above(node: &NodeName, upper: &Link, lower: &Link) -> Option<Fi
     Some(found)
 }
 
-fn too_narrow(node: &NodeName, name: &IfaceName, values: [u32; 2], detail: String) -> Finding {
+/// Reports an interface whose MTU is too small. `values` are its MTU and the one that it needs.
+fn small_mtu_finding(
+    node: &NodeName,
+    name: &IfaceName,
+    values: [u32; 2],
+    detail: String,
+) -> Finding {
     let [mtu, wanted] = values;
     let text = Text::new(drops_headline(&format!("{node} {name}"), wanted), detail);
     let subject = Element::Iface(node.clone(), name.clone());
@@ -114,6 +122,7 @@ pub(super) fn check_guests(graph: &Graph, faults: &mut Faults) {
     }
 }
 
+/// Reports the interface with the stack's smallest MTU, if a guest's card has a larger one.
 fn narrower_than_guest(node: &NodeName, need: &Need, stack: &Stack) -> Option<Finding> {
     let (wanted, guest) = need.guest_mtu?;
     let (name, mtu) = stack.narrowest.as_ref().filter(|(_, mtu)| *mtu < wanted)?;
@@ -125,7 +134,7 @@ fn narrower_than_guest(node: &NodeName, need: &Need, stack: &Stack) -> Option<Fi
     };
     let detail = format!("MTU {mtu}, but {whose} sends {wanted} in {}", need.purpose);
 
-    let found = too_narrow(node, name, [*mtu, wanted], detail)
+    let found = small_mtu_finding(node, name, [*mtu, wanted], detail)
         .delay(Delay::SPREAD)
         .remedy(format!(
             "Give {name} and its switch ports an MTU of {wanted}, or lower the MTU of the guest's card."
@@ -151,9 +160,9 @@ struct Peer<'a> {
 ///
 /// If more than half of them agree, the others are at fault. Otherwise nobody is blamed.
 pub(super) fn check_peers(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults) {
-    let awaited = awaited_nodes(scene, graph);
+    let awaited = count_awaited_nodes(scene, graph);
 
-    for segment in segments(scene, graph) {
+    for segment in layer2_segments(scene, graph) {
         let live = segment.peers.values().filter(|peer| peer.is_live);
         if BTreeSet::from_iter(live.map(|peer| peer.mtu)).len() < 2 {
             continue;
@@ -168,20 +177,19 @@ pub(super) fn check_peers(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults)
         if agreeing.len() > half {
             for ((node, top), peer) in &segment.peers {
                 if peer.is_live && peer.mtu != usual {
-                    let found =
-                        differs_from_peers(scene, (node, top), peer, segment.purpose, usual);
-                    let found = segment.complete(found);
+                    let found = odd_mtu_finding(scene, (node, top), peer, segment.purpose, usual);
+                    let found = segment.with_peer_evidence(found);
                     faults.add_or_merge(found, |known| is_on_stack(known, node, peer.stack));
                 }
             }
         } else if agreeing.len() + awaited <= half {
-            faults.add(segment.complete(without_majority(&segment)));
+            faults.add(segment.with_peer_evidence(no_majority_finding(&segment)));
         }
     }
 }
 
 /// Counts the nodes whose first report of their interfaces is still expected.
-fn awaited_nodes(scene: &Scene<'_>, graph: &Graph) -> usize {
+fn count_awaited_nodes(scene: &Scene<'_>, graph: &Graph) -> usize {
     let mut count = 0;
     for (name, node) in &scene.cluster.nodes {
         let is_starting =
@@ -195,7 +203,7 @@ fn awaited_nodes(scene: &Scene<'_>, graph: &Graph) -> usize {
 
 /// Returns the networks between nodes, and the groups of nodes that have the same server or router as
 /// their first hop. One that is part of another is left out.
-fn segments<'a>(scene: &Scene<'_>, graph: &'a Graph) -> Vec<Segment<'a>> {
+fn layer2_segments<'a>(scene: &Scene<'_>, graph: &'a Graph) -> Vec<Segment<'a>> {
     let mut all = Vec::new();
     for members in graph.peer_networks() {
         let Some((_, first)) = members.first() else {
@@ -240,7 +248,8 @@ fn paths_in_use(need: &Need) -> impl Iterator<Item = &Path> {
     paths.filter(|path| !path.is_backup && !path.is_diverted && !path.stack.ports.is_empty())
 }
 
-/// Unrelated networks can have the same link-local router, such as `fe80::1`.
+/// Returns the path's gateway, or else its destination. `None` for a link-local address, such as
+/// `fe80::1`, which unrelated networks can share.
 fn first_hop(path: &Path) -> Option<IpAddr> {
     match path.gateway.or(path.destination)? {
         IpAddr::V4(address) if address.is_link_local() => None,
@@ -262,6 +271,7 @@ impl<'a> Segment<'a> {
         }
     }
 
+    /// Adds the top interface of the node's stack, if its MTU is known.
     fn add(&mut self, scene: &Scene<'_>, graph: &Graph, node: &'a NodeName, stack: &'a Stack) {
         let Some(top) = stack.top() else {
             return;
@@ -297,7 +307,7 @@ impl<'a> Segment<'a> {
     }
 
     /// Adds the evidence. The fault counts for any action, because the nodes' own traffic is hit.
-    fn complete(&self, mut found: Finding) -> Finding {
+    fn with_peer_evidence(&self, mut found: Finding) -> Finding {
         for ((node, top), peer) in &self.peers {
             let words = format!("{top}: mtu {}", peer.mtu);
             let is_new = !found
@@ -312,7 +322,8 @@ impl<'a> Segment<'a> {
     }
 }
 
-fn differs_from_peers(
+/// Reports an interface whose MTU differs from `usual`, that of most nodes in its segment.
+fn odd_mtu_finding(
     scene: &Scene<'_>,
     (node, top): (&NodeName, &IfaceName),
     peer: &Peer<'_>,
@@ -330,7 +341,7 @@ fn differs_from_peers(
             .into_iter()
             .chain(peer.stack.through.iter().rev());
         let lowest = upwards.find(|name| last_known_mtu(scene, node, name) == Some(mtu));
-        too_narrow(node, lowest.unwrap_or(top), [mtu, usual], detail)
+        small_mtu_finding(node, lowest.unwrap_or(top), [mtu, usual], detail)
     } else {
         let text = Text::new(
             format!("{node} {top} sends frames that the others drop"),
@@ -354,8 +365,9 @@ fn differs_from_peers(
         .undo(format!("Restore `mtu {mtu}`."))
 }
 
-/// The subject is the cluster, because it must not depend on which nodes differ.
-fn without_majority(segment: &Segment<'_>) -> Finding {
+/// Reports a segment in which no MTU has a majority. The subject is the cluster, because it must
+/// not depend on which nodes differ.
+fn no_majority_finding(segment: &Segment<'_>) -> Finding {
     let mut sides = Vec::new();
     for (mtu, nodes) in segment.nodes_by_mtu() {
         sides.push(format!("{mtu} on {}", listed(nodes)));
