@@ -36,24 +36,24 @@ impl<'a> Causes<'a> {
     /// that cause.
     pub fn cause_of(&self, finding: &Finding) -> Option<&'a Finding> {
         // Planned maintenance counts as the cause only of findings that it explains directly.
-        self.root(finding)
+        self.find_root_cause(finding)
             .filter(|root| !root.is_plan() || root.explains(finding))
     }
 
-    fn root(&self, finding: &Finding) -> Option<&'a Finding> {
+    fn find_root_cause(&self, finding: &Finding) -> Option<&'a Finding> {
         let mut effect = finding;
         // The loop is bounded because causes can explain each other in a cycle, which has no root.
         for _ in 0..=MAX_STEPS {
-            if let Some(root) = strongest(&self.roots, effect) {
+            if let Some(root) = cause_with_largest_impact(&self.roots, effect) {
                 return Some(root);
             }
-            effect = strongest(&self.hidden, effect)?;
+            effect = cause_with_largest_impact(&self.hidden, effect)?;
         }
         None
     }
 }
 
-fn strongest<'a>(among: &[&'a Finding], finding: &Finding) -> Option<&'a Finding> {
+fn cause_with_largest_impact<'a>(among: &[&'a Finding], finding: &Finding) -> Option<&'a Finding> {
     let explaining = among.iter().filter(|cause| cause.explains(finding));
     explaining.max_by_key(|cause| cause.impact.len()).copied()
 }

@@ -111,19 +111,19 @@ impl Diagnosis {
 
         let mut not_checked = NEVER_CHECKED.map(str::to_owned).to_vec();
         not_checked.extend(background.not_checked);
-        not_checked.extend(partly_read(&nodes));
+        not_checked.extend(describe_partly_read_sources(&nodes));
         not_checked.extend(NewerVersion::find(scene).map(|newer| newer.not_checked()));
         not_checked.extend(review.not_checked);
 
         let mut entries = entries_by_cause(&found);
-        entries.extend(background.unread.iter().map(unread_node));
-        entries.extend(nodes.iter().filter_map(unread_sources));
+        entries.extend(background.unread.iter().map(unread_node_entry));
+        entries.extend(nodes.iter().filter_map(unread_sources_entry));
         if let Some(conf) = conf {
             // Without the others' cabling, every link would look like the last one.
             let points = if background.is_local && conf.nodes.len() > 1 {
                 Err("only this node was read".to_owned())
             } else {
-                single_points(scene, &nodes, &mut not_checked)
+                single_points_of_failure(scene, &nodes, &mut not_checked)
             };
             match points {
                 Ok(groups) => {
@@ -143,12 +143,12 @@ impl Diagnosis {
         let mut others = cluster_members(&nodes, conf);
         others.retain(|name| !asked.contains(name));
         if !background.is_local {
-            entries.extend(others.iter().map(missing_node));
+            entries.extend(others.iter().map(missing_capture_entry));
         } else if !others.is_empty() {
             not_checked.push(format!("the state of {}", listed(&others)));
         }
 
-        let mut entries = merge_nodes(entries);
+        let mut entries = merge_across_nodes(entries);
         entries.sort_by_key(|entry| (entry.section, Reverse(entry.severity())));
         let cluster = conf.and_then(|conf| conf.totem.cluster_name.clone());
         Self {
@@ -276,7 +276,7 @@ fn entries_by_cause(found: &[Finding]) -> Vec<Entry> {
 }
 
 /// Makes one entry of the same fault on several nodes.
-fn merge_nodes(entries: Vec<Entry>) -> Vec<Entry> {
+fn merge_across_nodes(entries: Vec<Entry>) -> Vec<Entry> {
     let groups = merge::group(entries, |first, other| {
         first.section == other.section && first.finding.shares_line_with(&other.finding)
     });
@@ -302,6 +302,7 @@ fn merge_nodes(entries: Vec<Entry>) -> Vec<Entry> {
     merged
 }
 
+/// Returns the section of the diagnosis in which a finding is listed.
 fn section_of(finding: &Finding) -> Section {
     match finding.rule.gate {
         _ if finding.rule.urgency == Urgency::WeakPoint => Section::WeakPoint,
@@ -311,24 +312,25 @@ fn section_of(finding: &Finding) -> Section {
     }
 }
 
+/// Builds a warning for the section that lists what could not be read.
 fn unread_entry(name: &NodeName, text: Text, remedy: &str) -> Entry {
     let finding = Finding::new(Severity::Warning, Element::Node(name.clone()), text);
     Entry::new(Section::Unread, finding.affects([name]).remedy(remedy))
 }
 
-fn unread_node(node: &UnreadNode) -> Entry {
+fn unread_node_entry(node: &UnreadNode) -> Entry {
     let text = Text::new(format!("cannot read {}", node.name), &node.why);
     unread_entry(&node.name, text, &node.remedy)
 }
 
-fn missing_node(name: &NodeName) -> Entry {
+fn missing_capture_entry(name: &NodeName) -> Entry {
     let remedy = format!("Run `quorate-agent capture` on {name}, and add its tree to --root.");
     unread_entry(name, format!("no capture of {name}").into(), &remedy)
 }
 
 /// Returns an entry if sources of the node are stale, or if they or whole files of them could not be
 /// read. The rules find nothing in them.
-fn unread_sources(node: &FreshNode<'_>) -> Option<Entry> {
+fn unread_sources_entry(node: &FreshNode<'_>) -> Option<Entry> {
     let (mut sources, mut reasons) = (Vec::new(), Vec::new());
     for &family in Family::ALL {
         reasons.push(match Gap::of(node, family) {
@@ -353,7 +355,7 @@ fn unread_sources(node: &FreshNode<'_>) -> Option<Entry> {
 }
 
 /// Names the sources of which only a part could be read.
-fn partly_read(nodes: &[FreshNode<'_>]) -> Vec<String> {
+fn describe_partly_read_sources(nodes: &[FreshNode<'_>]) -> Vec<String> {
     let mut phrases = Vec::new();
     for &family in Family::ALL {
         let mut names = Vec::new();
@@ -375,7 +377,7 @@ fn partly_read(nodes: &[FreshNode<'_>]) -> Vec<String> {
 }
 
 /// Simulates every single failure. Returns those that can cost a network or quorum, grouped by weakness.
-fn single_points(
+fn single_points_of_failure(
     scene: &Scene<'_>,
     nodes: &[FreshNode<'_>],
     not_checked: &mut Vec<String>,
@@ -394,12 +396,13 @@ fn single_points(
 
     let outcomes = Vec::from_iter(ranked.into_iter().map(|forecast| forecast.outcome));
     Ok(merge::group(outcomes, |first, other| {
-        weakness(first) == weakness(other)
+        weakness_key(first) == weakness_key(other)
     }))
 }
 
-/// Failures show the same weakness if the same kind of part takes the same networks with it.
-fn weakness(risk: &Outcome) -> impl PartialEq + '_ {
+/// Returns a key that is equal for failures in which the same kind of part takes down the same
+/// networks.
+fn weakness_key(risk: &Outcome) -> impl PartialEq + '_ {
     let part = risk
         .failures
         .first()
@@ -421,7 +424,7 @@ fn add_single_point(entries: &mut Vec<Entry>, group: &[Outcome]) {
     let Some((risk, similar)) = group.split_first() else {
         return;
     };
-    let Some(point) = single_point(risk, similar) else {
+    let Some(point) = single_point_entry(risk, similar) else {
         return;
     };
 
@@ -446,7 +449,9 @@ fn add_single_point(entries: &mut Vec<Entry>, group: &[Outcome]) {
     }
 }
 
-fn single_point(risk: &Outcome, similar: &[Outcome]) -> Option<Entry> {
+/// Builds the entry for a single point of failure, such as `quorum depends on one switch`. The
+/// `similar` failures are only counted.
+fn single_point_entry(risk: &Outcome, similar: &[Outcome]) -> Option<Entry> {
     let add_vote =
         "Add a node or a QDevice outside the cluster, and let no node depend on another one.";
     let add_card = "Give this network a second card: a bond, or another corosync link.";

@@ -150,13 +150,14 @@ impl Finding {
         self
     }
 
-    /// Sets [`Self::policy_elsewhere`].
+    /// Overrides how much this finding counts in verdicts about other nodes.
     #[must_use]
     pub fn counts_elsewhere(mut self, policy: GatePolicy) -> Self {
         self.policy_elsewhere = Some(policy);
         self
     }
 
+    /// Records that the rule compared the node's present state with a remembered value.
     #[must_use]
     pub fn recalls(mut self, node: &NodeName, recall: RememberedValue) -> Self {
         self.recalls.insert((node.clone(), recall));
@@ -198,6 +199,7 @@ impl Finding {
         self
     }
 
+    /// Adds elements that are lost as a result of this fault.
     #[must_use]
     pub fn impact(mut self, elements: impl IntoIterator<Item = Element>) -> Self {
         self.impact.extend(elements);
@@ -222,6 +224,7 @@ impl Finding {
         self
     }
 
+    /// Sets the text that is sent when the problem is over.
     #[must_use]
     pub fn recovers_as(mut self, words: impl Into<String>) -> Self {
         self.recovery = words.into();
@@ -288,13 +291,14 @@ impl Finding {
         self.evidence.iter().map(|seen| &seen.node).collect()
     }
 
-    /// Whether this finding is a cause of `other`: it takes everything that `other` reports as lost, and more.
+    /// Whether this finding is a cause of `other`: its impact covers everything that `other`
+    /// reports as lost, and more.
     pub fn explains(&self, other: &Self) -> bool {
         !other.symptoms.is_empty()
             && other.symptoms.iter().all(|element| self.is_taken(element))
             && self.key() != other.key()
-            && !other.takes_all_of(self)
-            && (!self.is_plan() || self.predicts(other))
+            && !other.impact_covers_symptoms_of(self)
+            && (!self.is_plan() || self.plan_predicts(other))
     }
 
     /// Whether this finding announces planned work.
@@ -302,7 +306,8 @@ impl Finding {
         self.rule.maintenance == InMaintenance::Plan
     }
 
-    fn predicts(&self, other: &Self) -> bool {
+    /// Whether `other` is an expected effect of the planned work that this finding announces.
+    fn plan_predicts(&self, other: &Self) -> bool {
         match other.rule.maintenance {
             InMaintenance::Plan | InMaintenance::Expected => true,
             InMaintenance::ExpectedOnTarget => self.is_taken(&other.subject),
@@ -310,13 +315,14 @@ impl Finding {
         }
     }
 
+    /// Whether this fault takes the element down, that is, whether `impact` covers it.
     pub(crate) fn is_taken(&self, element: &Element) -> bool {
         self.impact.iter().any(|taken| taken.holds(element))
     }
 
     /// Whether one entry of `self.impact` covers all symptoms of `other`. `false` if `other` has no
     /// symptoms, as with a deliberate shutdown.
-    fn takes_all_of(&self, other: &Self) -> bool {
+    fn impact_covers_symptoms_of(&self, other: &Self) -> bool {
         let holds_all = |taken: &Element| other.symptoms.iter().all(|element| taken.holds(element));
         !other.symptoms.is_empty() && self.impact.iter().any(holds_all)
     }
@@ -377,6 +383,7 @@ impl Finding {
         Some(merged)
     }
 
+    /// Appends the texts of `others` to this finding's detail, each as an `also …` clause.
     fn with_texts_of(mut self, others: &[&Self]) -> Self {
         for other in others {
             let fault = Text::new(&other.text.headline, &other.text.detail);

@@ -20,7 +20,7 @@ pub(crate) enum Dependence {
     /// It can be a reason to refuse. The loss of a part only warns.
     Refusal,
     /// Like `Refusal`, but its loss only warns: the action can be the cure, or the evidence is optional.
-    Doubt,
+    WarnIfMissing,
     /// It can only warn. Or other nodes report the same, and a check refuses if too few of them do.
     Advice,
     /// It never changes an answer.
@@ -44,9 +44,10 @@ pub(crate) struct Input {
 }
 
 impl Input {
+    /// Returns how much verdicts depend on this family of facts, on a target and on other nodes.
     #[rustfmt::skip]
     pub(crate) fn of(family: Family) -> Self {
-        use Dependence::{Advice, Doubt, ForShutdown, Refusal, Required, Unused};
+        use Dependence::{Advice, WarnIfMissing, ForShutdown, Refusal, Required, Unused};
 
         match family {
             Family::Links => Self::new("network ports", Required, Refusal),
@@ -56,8 +57,8 @@ impl Input {
             Family::Routes => Self::new("routes", Refusal, Refusal).with_lasting_problems(),
             Family::Interfaces => Self::new("network configuration", Required, Refusal),
             Family::Lldp => Self::new("LLDP neighbours", Advice, Advice),
-            Family::Tests => Self::new("network tests", Doubt, Doubt).sent_late(),
-            Family::Corosync => Self::new("corosync state", Doubt, Refusal),
+            Family::Tests => Self::new("network tests", WarnIfMissing, WarnIfMissing).sent_late(),
+            Family::Corosync => Self::new("corosync state", WarnIfMissing, Refusal),
             Family::CorosyncConf => Self::new("corosync.conf", Refusal, Refusal),
             Family::Cmap => Self::new("running corosync settings", Refusal, Refusal).part_of(Family::Corosync),
             Family::Quorumtool => Self::new("quorumtool output", Advice, Advice).part_of(Family::Corosync),
@@ -118,9 +119,14 @@ pub(crate) enum Gap<'a> {
 }
 
 impl<'a> Gap<'a> {
+    /// Returns how the node's reading of this family is missing or incomplete. `None` if it is
+    /// complete, or if its parent family is missing too.
     pub(crate) fn of(node: &'a FreshNode<'_>, family: Family) -> Option<Self> {
         let input = Input::of(family);
-        if input.parent.is_some_and(|parent| !is_known(node, parent)) {
+        if input
+            .parent
+            .is_some_and(|parent| !has_known_fact(node, parent))
+        {
             return None;
         }
 
@@ -150,7 +156,7 @@ impl<'a> Gap<'a> {
 }
 
 /// Explains why a reading is no evidence: `pve-03 does not report its tasks`.
-pub(crate) fn describe(node: &NodeName, family: Family, gap: Option<Gap<'_>>) -> Text {
+pub(crate) fn describe_gap(node: &NodeName, family: Family, gap: Option<Gap<'_>>) -> Text {
     let what = Input::of(family).name;
     match gap {
         Some(Gap::Failed(error)) => Text::new(
@@ -163,7 +169,7 @@ pub(crate) fn describe(node: &NodeName, family: Family, gap: Option<Gap<'_>>) ->
     }
 }
 
-fn is_known(node: &FreshNode<'_>, family: Family) -> bool {
+fn has_known_fact(node: &FreshNode<'_>, family: Family) -> bool {
     node.fact(family)
         .is_some_and(|fact| fact.read_state().known)
 }

@@ -23,7 +23,7 @@ pub fn check_part(scene: &Scene<'_>, part: &Element) -> Result<(), UnknownName> 
         _ if lease.is_some_and(|lease| lease.is_of(part)) => Ok(()),
         Element::Node(node) => check_node(scene, node),
         Element::Switch(name) => check_switch(scene, name),
-        Element::Network(_) => check_simulated(scene, part),
+        Element::Network(_) => check_known_to_simulator(scene, part),
         _ => Ok(()),
     }
 }
@@ -72,7 +72,7 @@ fn check_switch(scene: &Scene<'_>, name: &str) -> Result<(), UnknownName> {
 
 /// Checks that the simulator knows the part. While nothing can be simulated, every part is accepted,
 /// and the verdict says what is missing.
-fn check_simulated(scene: &Scene<'_>, part: &Element) -> Result<(), UnknownName> {
+fn check_known_to_simulator(scene: &Scene<'_>, part: &Element) -> Result<(), UnknownName> {
     match scene.what_if() {
         Ok(mut what_if) => what_if.failed(&Hypothesis::down([part.clone()])).map(drop),
         Err(_) => Ok(()),

@@ -46,9 +46,12 @@ pub fn texts(parts: &[(&NodeName, &Text)]) -> Text {
         .map(|(node, text)| (*node, text.headline.as_str()));
 
     let mut merged = Text::default();
-    for variant in variants(headlines) {
+    for variant in group_into_variants(headlines) {
         let members = variant.positions.iter().filter_map(|at| parts.get(*at));
-        let text = Text::new(variant.to_sentence(), details(&Vec::from_iter(members)));
+        let text = Text::new(
+            variant.to_sentence(),
+            merge_details(&Vec::from_iter(members)),
+        );
         if merged.headline.is_empty() {
             merged = text;
         } else {
@@ -68,7 +71,7 @@ pub fn texts(parts: &[(&NodeName, &Text)]) -> Text {
 
 /// Merges single sentences, such as those for a recovery.
 pub fn sentences(parts: &[(&NodeName, &str)]) -> String {
-    let variants = variants(parts.iter().copied());
+    let variants = group_into_variants(parts.iter().copied());
     Vec::from_iter(variants.iter().map(Variant::to_sentence)).join("; ")
 }
 
@@ -78,17 +81,20 @@ pub fn steps(parts: &[(&NodeName, &[String])]) -> Vec<String> {
     for (node, steps) in parts {
         all.extend(steps.iter().map(|step| (*node, step.as_str())));
     }
-    variants(all).iter().map(Variant::to_sentence).collect()
+    group_into_variants(all)
+        .iter()
+        .map(Variant::to_sentence)
+        .collect()
 }
 
 /// Merges the details of texts with one headline. One that is not true of all names its nodes.
-fn details(parts: &[&(&NodeName, &Text)]) -> String {
+fn merge_details(parts: &[&(&NodeName, &Text)]) -> String {
     let details = parts
         .iter()
         .map(|(node, text)| (*node, text.detail.as_str()));
 
     let mut clauses = Vec::new();
-    for variant in variants(details) {
+    for variant in group_into_variants(details) {
         let sentence = variant.to_sentence();
         let is_of_all = variant.similar.is_empty() && variant.positions.len() == parts.len();
         if is_of_all || variant.wording.names_node() {
@@ -131,8 +137,7 @@ impl<'a> Wording<'a> {
         self.pieces == other.pieces || self.sentence == other.sentence
     }
 
-    /// Whether the two differ at most in numbers.
-    fn is_similar(&self, other: &Self) -> bool {
+    fn differs_only_in_numbers(&self, other: &Self) -> bool {
         self.pieces.len() == other.pieces.len() && self.without_digits().eq(other.without_digits())
     }
 
@@ -142,7 +147,7 @@ impl<'a> Wording<'a> {
     }
 
     /// Fills the gaps with a list of nodes.
-    fn fill(&self, nodes: &str) -> String {
+    fn fill_with_nodes(&self, nodes: &str) -> String {
         let mut pieces = self.pieces.iter();
         let mut filled = String::from(pieces.next().copied().unwrap_or_default());
         let mut has_placeholder = false;
@@ -181,6 +186,7 @@ fn can_be_plural(before: &str, after: &str) -> bool {
         || next.contains(|letter: char| letter.is_ascii_digit())
 }
 
+/// Appends a remark in brackets, before the sentence's full stop.
 fn with_remark(sentence: &str, remark: &str) -> String {
     match sentence.strip_suffix('.') {
         Some(sentence) => format!("{sentence} ({remark})."),
@@ -204,7 +210,7 @@ struct Variant<'a> {
 
 impl<'a> Variant<'a> {
     /// Adds the sentence of a node, and returns whether it fits.
-    fn add(&mut self, node: &'a NodeName, wording: &Wording<'_>) -> bool {
+    fn try_add(&mut self, node: &'a NodeName, wording: &Wording<'_>) -> bool {
         if self.wording.pieces == wording.pieces && !self.is_literal {
             self.same.insert(node);
             return true;
@@ -216,14 +222,18 @@ impl<'a> Variant<'a> {
         }
 
         // Two sentences of one node are about two things, such as `eno1` and `eno2`.
-        self.wording.is_similar(wording) && !self.same.contains(node) && self.similar.insert(node)
+        self.wording.differs_only_in_numbers(wording)
+            && !self.same.contains(node)
+            && self.similar.insert(node)
     }
 
+    /// Returns the sentence for all nodes that share it, and names those for which only numbers
+    /// differ.
     fn to_sentence(&self) -> String {
         let sentence = if self.same.len() == 1 || self.is_literal {
             self.wording.sentence.to_owned()
         } else {
-            self.wording.fill(&listed(&self.same))
+            self.wording.fill_with_nodes(&listed(&self.same))
         };
 
         if self.similar.is_empty() {
@@ -234,7 +244,9 @@ impl<'a> Variant<'a> {
 }
 
 /// Sorts sentences into variants, and drops empty ones.
-fn variants<'a>(parts: impl IntoIterator<Item = (&'a NodeName, &'a str)>) -> Vec<Variant<'a>> {
+fn group_into_variants<'a>(
+    parts: impl IntoIterator<Item = (&'a NodeName, &'a str)>,
+) -> Vec<Variant<'a>> {
     let mut variants: Vec<Variant<'a>> = Vec::new();
     'parts: for (position, (node, sentence)) in parts.into_iter().enumerate() {
         if sentence.is_empty() {
@@ -243,7 +255,7 @@ fn variants<'a>(parts: impl IntoIterator<Item = (&'a NodeName, &'a str)>) -> Vec
 
         let wording = Wording::new(node, sentence);
         for variant in &mut variants {
-            if variant.add(node, &wording) {
+            if variant.try_add(node, &wording) {
                 variant.positions.push(position);
                 continue 'parts;
             }

@@ -63,7 +63,8 @@ pub struct Summary {
     pub not_tested: Vec<String>,
 }
 
-fn frame_tests(scene: &Scene<'_>) -> Vec<(NodeName, FrameTests)> {
+/// Returns the settings of each node that has frame tests enabled, without their results.
+fn frame_test_settings(scene: &Scene<'_>) -> Vec<(NodeName, FrameTests)> {
     let mut enabled = Vec::new();
     for node in scene.nodes() {
         let Some(frames) = node.tests().and_then(|tests| tests.frames.as_ref()) else {
@@ -86,7 +87,7 @@ fn frame_tests(scene: &Scene<'_>) -> Vec<(NodeName, FrameTests)> {
 /// allows them.
 pub fn period_s(scene: &Scene<'_>) -> Option<u32> {
     let mut longest = None;
-    for (_, frames) in frame_tests(scene) {
+    for (_, frames) in frame_test_settings(scene) {
         longest = longest.max(Some(frames.every_s?));
     }
     longest
@@ -118,7 +119,7 @@ pub fn can_prove_a_move(scene: &Scene<'_>) -> bool {
 /// Lists the ports of the nodes that have frame tests. Standby ports come first, so that they are the
 /// ones that meet port security.
 pub fn plan(scene: &Scene<'_>) -> Vec<PlannedPort> {
-    let nodes = frame_tests(scene);
+    let nodes = frame_test_settings(scene);
     if nodes.is_empty() {
         return Vec::new();
     }
@@ -162,6 +163,7 @@ pub fn plan(scene: &Scene<'_>) -> Vec<PlannedPort> {
     planned
 }
 
+/// Returns a copy of the cluster without the results of its network tests.
 fn without_tests(cluster: &Cluster) -> Cluster {
     let mut cluster = cluster.clone();
     for node in cluster.nodes.values_mut() {
@@ -180,6 +182,7 @@ impl Simulator {
         Self(WhatIf::new(cluster, scene.now, scene.site, warning_ms).ok())
     }
 
+    /// Whether the port can fail without costing quorum, a storage or a vital network.
     fn can_spare(&mut self, (node, port): &PortId) -> bool {
         let Some(what_if) = &mut self.0 else {
             return false;
@@ -196,11 +199,11 @@ impl Simulator {
             .any(|loss| loss.is_vital || matches!(loss.purpose, Purpose::Storage(_)));
         !is_harmful
             && after.fencing.is_empty()
-            && quorate_nodes(&after) >= quorate_nodes(&before).max(1)
+            && count_quorate_nodes(&after) >= count_quorate_nodes(&before).max(1)
     }
 }
 
-fn quorate_nodes(outcome: &Outcome) -> usize {
+fn count_quorate_nodes(outcome: &Outcome) -> usize {
     let quorate = outcome
         .partitions
         .iter()
@@ -208,6 +211,7 @@ fn quorate_nodes(outcome: &Outcome) -> usize {
     quorate.map(|partition| partition.nodes.len()).sum()
 }
 
+/// Sums up the current results of the echo and frame tests on all nodes.
 pub fn summary(scene: &Scene<'_>) -> Summary {
     let mut faults = rule::findings_of(path_test_failed::RULE, scene);
     faults.extend(rule::findings_of(vlan_missing::RULE, scene));
@@ -224,12 +228,12 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
     unneeded.extend(mtu_mismatch::faults_in_unused_vlans(scene));
 
     let mut summary = Summary {
-        not_tested: not_tested(scene, !faults.is_empty()),
+        not_tested: describe_test_gaps(scene, !faults.is_empty()),
         faults,
         unneeded,
         stops: rule::findings_of(frame_tests_stopped::RULE, scene),
         ports: plan(scene),
-        unproven: unproven(scene),
+        unproven: describe_unproven_needs(scene),
         ..Summary::default()
     };
     for node in scene.nodes() {
@@ -251,8 +255,9 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
     summary
 }
 
-/// Describes the gaps in the tests. A deaf port is no gap if a fault can explain it.
-fn not_tested(scene: &Scene<'_>, has_faults: bool) -> Vec<String> {
+/// Describes which nodes are not tested fully, and why. A port that receives no frames is no gap if
+/// a fault can explain it.
+fn describe_test_gaps(scene: &Scene<'_>, has_faults: bool) -> Vec<String> {
     let (mut no_echoes, mut unanswered, mut no_frames) = (Vec::new(), Vec::new(), Vec::new());
     let mut deaf = Vec::new();
     for node in scene.nodes() {
@@ -267,7 +272,9 @@ fn not_tested(scene: &Scene<'_>, has_faults: bool) -> Vec<String> {
 
         match node.tests().and_then(|tests| tests.frames.as_ref()) {
             None => no_frames.push(node.name().clone()),
-            Some(frames) if !has_faults && has_deaf_port(frames) => deaf.push(node.name().clone()),
+            Some(frames) if !has_faults && has_port_without_arrivals(frames) => {
+                deaf.push(node.name().clone())
+            }
             Some(_) => {}
         }
     }
@@ -302,7 +309,7 @@ fn not_tested(scene: &Scene<'_>, has_faults: bool) -> Vec<String> {
 }
 
 /// Describes what speaks against a pass: needs that are only assumed, and echo tests that have not passed.
-fn unproven(scene: &Scene<'_>) -> Vec<String> {
+fn describe_unproven_needs(scene: &Scene<'_>) -> Vec<String> {
     let (health, graph) = (scene.health(), scene.cluster.graph(scene.now));
     let mut nodes: BTreeMap<String, BTreeSet<&NodeName>> = BTreeMap::new();
     for (name, traced) in graph.current() {
@@ -332,7 +339,7 @@ fn unproven(scene: &Scene<'_>) -> Vec<String> {
 }
 
 /// Whether frames were sent to one of the ports, and none has arrived.
-fn has_deaf_port(frames: &FrameTests) -> bool {
+fn has_port_without_arrivals(frames: &FrameTests) -> bool {
     frames.ports.iter().any(|port| {
         let own = frames
             .arrivals

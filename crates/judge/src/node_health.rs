@@ -24,26 +24,27 @@ pub struct NodeHealth {
 pub struct NodeFaults<'a>(BTreeMap<&'a NodeName, Vec<(State, &'a Finding)>>);
 
 impl<'a> NodeFaults<'a> {
+    /// Assigns each current fault to the nodes that it makes degraded or broken.
     pub fn new(found: &'a [Finding]) -> Self {
         let causes = Causes::among(found);
 
         let mut faults = Self::default();
         for fault in found.iter().filter(|finding| is_fault(finding)) {
             for hurt in &fault.text.hurt {
-                faults.mark(&hurt.guest.node, State::Broken, fault);
+                faults.add_fault(&hurt.guest.node, State::Broken, fault);
             }
 
             match fault.subject.node() {
                 Some(node) if fault.severity == Severity::Critical => {
-                    faults.mark(node, State::Broken, fault);
+                    faults.add_fault(node, State::Broken, fault);
                 }
-                Some(node) => faults.mark(node, State::Degraded, fault),
+                Some(node) => faults.add_fault(node, State::Degraded, fault),
                 // A dead node costs its peers a vote and a link, but nothing is wrong with them.
                 None if fault.subject == Element::Margin || causes.cause_of(fault).is_some() => {}
                 // Even a dead switch may cost a node only its redundancy.
                 None => {
                     for node in &fault.nodes {
-                        faults.mark(node, State::Degraded, fault);
+                        faults.add_fault(node, State::Degraded, fault);
                     }
                 }
             }
@@ -54,13 +55,13 @@ impl<'a> NodeFaults<'a> {
             if finding.rule == node_unreliable::RULE
                 && let Some(node) = finding.subject.node()
             {
-                faults.mark(node, State::Degraded, finding);
+                faults.add_fault(node, State::Degraded, finding);
             }
         }
         faults
     }
 
-    fn mark(&mut self, node: &'a NodeName, state: State, fault: &'a Finding) {
+    fn add_fault(&mut self, node: &'a NodeName, state: State, fault: &'a Finding) {
         self.0.entry(node).or_default().push((state, fault));
     }
 
@@ -76,28 +77,31 @@ impl<'a> NodeFaults<'a> {
             problems: Vec::new(),
         };
         for part in [Element::Node, Element::Membership, Element::Pmxcfs] {
-            node.include(&health.status(&part(name.clone())));
+            node.merge_status(&health.status(&part(name.clone())));
         }
 
         for status in health.unread_for_guests(name) {
-            node.include(&status);
+            node.merge_status(&status);
         }
 
         match traced.filter(|traced| traced.is_current) {
             Some(traced) => node.include_guest_needs(health, name, traced),
-            None if node.state.is_usable() => node.add(State::Unknown, "its network is unknown"),
+            None if node.state.is_usable() => {
+                node.add_problem(State::Unknown, "its network is unknown")
+            }
             None => {}
         }
 
         for (state, fault) in self.0.get(name).into_iter().flatten() {
-            node.add(*state, &fault.text.headline);
+            node.add_problem(*state, &fault.text.headline);
         }
         node
     }
 }
 
 impl NodeHealth {
-    /// Less redundancy can be intended, so it counts only if a rule finds it.
+    /// Adds the guests' networks and storages that do not work. Less redundancy can be intended, so
+    /// it counts only if a rule finds it.
     fn include_guest_needs(&mut self, health: &Health<'_>, name: &NodeName, traced: &GraphNode) {
         for need in traced.needs_and_storages() {
             if need.guests.is_empty() {
@@ -106,23 +110,24 @@ impl NodeHealth {
 
             let status = health.traced_need_status(name, need);
             if !status.state.is_usable() {
-                self.include(&status);
+                self.merge_status(&status);
             }
         }
     }
 
-    fn include(&mut self, status: &Status) {
+    /// Adopts the state and the problems of a part, unless it is absent or works.
+    fn merge_status(&mut self, status: &Status) {
         if status.is_absent || status.state <= State::Assumed {
             return;
         }
 
         self.state = self.state.max(status.state);
         for problem in status.problems() {
-            self.add(status.state, problem);
+            self.add_problem(status.state, problem);
         }
     }
 
-    fn add(&mut self, state: State, problem: &str) {
+    fn add_problem(&mut self, state: State, problem: &str) {
         self.state = self.state.max(state);
         if !self.problems.iter().any(|known| known == problem) {
             self.problems.push(problem.to_owned());

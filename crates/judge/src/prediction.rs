@@ -95,7 +95,7 @@ pub(crate) fn is_overdue(due_unix_ms: i64, now_unix_ms: i64) -> bool {
     now_unix_ms >= due_unix_ms.saturating_add(TOLERANCE_MS)
 }
 
-/// `03:13:05 UTC`
+/// Formats a Unix time in milliseconds as `03:13:05 UTC`.
 pub(crate) fn time_of_day(unix_ms: i64) -> String {
     let at = Timestamp::from_millisecond(unix_ms).unwrap_or_default();
     at.strftime("%H:%M:%S UTC").to_string()

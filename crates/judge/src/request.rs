@@ -68,6 +68,7 @@ impl Request {
         }
     }
 
+    /// Names all targets: `pve-02 and pve-03`, `switch sw-a`.
     pub(crate) fn names(&self) -> String {
         let nodes = self.nodes.iter().map(ToString::to_string);
         enumerated(nodes.chain(self.elements.iter().map(ToString::to_string)))

@@ -70,6 +70,7 @@ impl Text {
         self
     }
 
+    /// Adds the people who are responsible, such as the owner of a lease.
     #[must_use]
     pub fn by(mut self, people: impl IntoIterator<Item = Attribution>) -> Self {
         self.people.extend(people);
@@ -110,8 +111,8 @@ impl Text {
 
     /// The consequence, then the headline: `VM 402 "db" has no network: vmbr0 of pve-04 is down`.
     pub fn title(&self) -> String {
-        match self.by_harm().next() {
-            Some(worst) => format!("{}: {}", consequence(worst), self.headline),
+        match self.hurt_guests_by_harm().next() {
+            Some(worst) => format!("{}: {}", describe_harm(worst), self.headline),
             None => self.headline.clone(),
         }
     }
@@ -119,13 +120,13 @@ impl Text {
     /// The detail, then the guests that the title only counts or leaves out.
     pub fn details(&self) -> String {
         let mut clauses = vec![self.detail.clone()];
-        for (index, group) in self.by_harm().enumerate() {
+        for (index, group) in self.hurt_guests_by_harm().enumerate() {
             let names = Guest::name_some(group.iter().map(|hurt| &hurt.guest), group.len());
             match (index, group.len()) {
                 (0, 1) => {}
                 (0, _) => clauses.push(format!("affects {names}")),
-                (_, 1) => clauses.push(consequence(group)),
-                (_, _) => clauses.push(format!("{} ({names})", consequence(group))),
+                (_, 1) => clauses.push(describe_harm(group)),
+                (_, _) => clauses.push(format!("{} ({names})", describe_harm(group))),
             }
         }
         join_clauses(clauses)
@@ -143,7 +144,7 @@ impl Text {
         join_clauses(clauses)
     }
 
-    fn by_harm(&self) -> impl Iterator<Item = &[HurtGuest]> {
+    fn hurt_guests_by_harm(&self) -> impl Iterator<Item = &[HurtGuest]> {
         self.hurt.chunk_by(|first, next| first.harm == next.harm)
     }
 }
@@ -154,7 +155,7 @@ fn join_clauses(mut clauses: Vec<String>) -> String {
 }
 
 /// Describes guests with the same harm: `VM 402 "db" has no network`, `3 guests are stopped`.
-fn consequence(group: &[HurtGuest]) -> String {
+fn describe_harm(group: &[HurtGuest]) -> String {
     let Some(first) = group.first() else {
         return String::new();
     };
@@ -206,7 +207,7 @@ impl fmt::Display for Attribution {
     }
 }
 
-/// `42 s`, `7 min`, `3 h 5 min`, `2 d 4 h`
+/// Formats milliseconds as `42 s`, `7 min`, `3 h 5 min` or `2 d 4 h`.
 pub fn format_duration(ms: i64) -> String {
     let seconds = ms.max(0) / 1_000;
     let (minutes, hours, days) = (seconds / 60, seconds / 3_600, seconds / 86_400);

@@ -115,7 +115,8 @@ impl NamedItem {
         id.into_iter().chain([&self.name]).chain(&self.aliases)
     }
 
-    fn exact_fit(&self, typed: &str) -> Option<Fit> {
+    /// Matches the typed name against `kind:id`, and then against the item's names.
+    fn exact_match(&self, typed: &str) -> Option<Fit> {
         let bare = self.kind.strip(typed);
         if bare != typed && bare == self.id {
             return Some(Fit::Spelling);
@@ -123,9 +124,10 @@ impl NamedItem {
         (!bare.is_empty() && self.names().any(|name| name == bare)).then_some(Fit::Exact)
     }
 
-    fn loose_fit(&self, lowercase: &str) -> Option<Fit> {
+    /// Matches a lowercase name regardless of case, or else as a part of a name.
+    fn loose_match(&self, lowercase: &str) -> Option<Fit> {
         // People write `VLAN 20` and `VM 102`.
-        if self.exact_fit(&lowercase.replacen(' ', ":", 1)).is_some()
+        if self.exact_match(&lowercase.replacen(' ', ":", 1)).is_some()
             || self
                 .names()
                 .any(|name| name.eq_ignore_ascii_case(lowercase))
@@ -195,7 +197,7 @@ impl NameIndex {
             }
         }
         for name in nodes {
-            let item = index.add(Kind::Node, &name, Element::Node(name.clone()));
+            let item = index.get_or_add(Kind::Node, &name, Element::Node(name.clone()));
             item.label = format!("node {name}");
         }
 
@@ -211,7 +213,7 @@ impl NameIndex {
         if let Some((_, conf)) = nodelist(&Vec::from_iter(scene.nodes()))
             && conf.quorum.device.is_some()
         {
-            index.add(Kind::Qdevice, "qdevice", Element::Qdevice);
+            index.get_or_add(Kind::Qdevice, "qdevice", Element::Qdevice);
         }
         for (name, node) in &topology.graph.nodes {
             for need in node.needs.iter() {
@@ -223,7 +225,7 @@ impl NameIndex {
 
     /// Adds an incident. `former` are the numbers of those that became part of it.
     pub fn add_incident(&mut self, number: u64, former: &[u64], headline: &str) {
-        let item = self.add(Kind::Incident, &number, Element::Cluster);
+        let item = self.get_or_add(Kind::Incident, &number, Element::Cluster);
         item.elements.clear();
         item.label = format!("incident #{number} ({headline})");
         for number in former.iter().chain([&number]) {
@@ -238,12 +240,14 @@ impl NameIndex {
         typed: &str,
         is_wanted: &dyn Fn(Kind) -> bool,
     ) -> Result<NamedItem, LookupError> {
-        let mut choices = self.best_matches(|item| item.exact_fit(typed));
+        let mut choices = self.best_matches(|item| item.exact_match(typed));
         if choices.is_empty() {
-            choices.extend(self.switch_link(typed));
+            choices.extend(self.parse_switch_link(typed));
         }
         let Some(label) = choices.first().map(|item| item.label.clone()) else {
-            return Err(LookupError::Unknown(self.unknown(typed, is_wanted)));
+            return Err(LookupError::Unknown(
+                self.unknown_name_error(typed, is_wanted),
+            ));
         };
 
         choices.retain(|item| is_wanted(item.kind));
@@ -258,9 +262,13 @@ impl NameIndex {
     pub fn search(&self, typed: &str) -> Vec<NamedItem> {
         let typed = typed.trim();
         let lowercase = typed.to_lowercase();
-        self.best_matches(|item| item.exact_fit(typed).or_else(|| item.loose_fit(&lowercase)))
+        self.best_matches(|item| {
+            item.exact_match(typed)
+                .or_else(|| item.loose_match(&lowercase))
+        })
     }
 
+    /// Returns the items that share the best rating from `fit_of`.
     fn best_matches(&self, fit_of: impl Fn(&NamedItem) -> Option<Fit>) -> Vec<NamedItem> {
         let mut by_fit: BTreeMap<Fit, Vec<&NamedItem>> = BTreeMap::new();
         for item in self.0.values() {
@@ -272,12 +280,12 @@ impl NameIndex {
     }
 
     /// Reads `sw-a/sw-b`. No node sees how switches are linked, so any pair can be meant.
-    fn switch_link(&self, typed: &str) -> Option<NamedItem> {
+    fn parse_switch_link(&self, typed: &str) -> Option<NamedItem> {
         let pair = Kind::SwitchLink.strip(typed);
         let (first, second) = pair.split_once('/')?;
         for name in [first, second] {
             let switches = self
-                .best_matches(|item| item.exact_fit(name).filter(|_| item.kind == Kind::Switch));
+                .best_matches(|item| item.exact_match(name).filter(|_| item.kind == Kind::Switch));
             if switches.len() != 1 {
                 return None;
             }
@@ -287,7 +295,8 @@ impl NameIndex {
         Some(NamedItem::new(Kind::SwitchLink, pair, element))
     }
 
-    fn unknown(&self, typed: &str, is_wanted: &dyn Fn(Kind) -> bool) -> UnknownName {
+    /// Builds the error for a name that matches nothing, with the names to suggest.
+    fn unknown_name_error(&self, typed: &str, is_wanted: &dyn Fn(Kind) -> bool) -> UnknownName {
         let node = Kind::Port
             .strip(typed)
             .split_once('/')
@@ -312,7 +321,7 @@ impl NameIndex {
         )
     }
 
-    fn add(
+    fn get_or_add(
         &mut self,
         kind: Kind,
         id: &(impl ToString + ?Sized),
@@ -323,7 +332,7 @@ impl NameIndex {
     }
 
     fn add_switch(&mut self, id: &str, name: &str) -> &mut NamedItem {
-        let item = self.add(Kind::Switch, id, Element::Switch(id.to_owned()));
+        let item = self.get_or_add(Kind::Switch, id, Element::Switch(id.to_owned()));
         item.aliases
             .push(std::mem::replace(&mut item.name, name.to_owned()));
         item.label = format!("switch {name}");
@@ -351,7 +360,7 @@ impl NameIndex {
                 continue;
             }
             let port = Element::Iface(node.name.clone(), link.name.clone());
-            self.add(Kind::Port, &port, port.clone());
+            self.get_or_add(Kind::Port, &port, port.clone());
             if let Some(vlan) = link.vlan {
                 self.add_vlan(vlan).elements.push(port);
             }
@@ -366,7 +375,7 @@ impl NameIndex {
         for storage in storages.into_iter().flatten() {
             let id = &storage.id;
             let need = Element::Need(node.name.clone(), Purpose::Storage(id.clone()));
-            let item = self.add(Kind::Storage, id, Element::Storage(id.clone()));
+            let item = self.get_or_add(Kind::Storage, id, Element::Storage(id.clone()));
             item.elements.push(need);
         }
     }
@@ -378,7 +387,7 @@ impl NameIndex {
 
         for reported in &guests.here {
             let guest = Guest::new(&node.name, reported);
-            let item = self.add(Kind::Guest, &guest.id, Element::Guest(guest.id));
+            let item = self.get_or_add(Kind::Guest, &guest.id, Element::Guest(guest.id));
             item.label = format!("{guest} on {}", node.name);
             item.name = guest.name.unwrap_or_else(|| guest.id.to_string());
             item.elements.push(Element::Service(reported.service_id()));
@@ -392,16 +401,18 @@ impl NameIndex {
     }
 
     fn add_vlan(&mut self, vlan: VlanId) -> &mut NamedItem {
-        self.add(Kind::Vlan, &vlan, Element::SiteVlan(vlan))
+        self.get_or_add(Kind::Vlan, &vlan, Element::SiteVlan(vlan))
     }
 
     fn add_link(&mut self, link: u8) -> &mut NamedItem {
-        let item = self.add(Kind::Link, &link, Element::Network(link));
+        let item = self.get_or_add(Kind::Link, &link, Element::Network(link));
         item.name = format!("link{link}");
         item.label = format!("corosync link {link}");
         item
     }
 
+    /// Attaches a node's need to the VLANs, corosync link or qdevice that it uses, so that its
+    /// faults concern them.
     fn add_need(&mut self, need: &Need, element: &Element) {
         for vlan in need.stacks().flat_map(|stack| &stack.vlans) {
             self.add_vlan(*vlan).elements.push(element.clone());
@@ -409,7 +420,7 @@ impl NameIndex {
 
         let item = match &need.purpose {
             Purpose::Corosync(link) => self.add_link(*link),
-            Purpose::Qdevice => self.add(Kind::Qdevice, "qdevice", Element::Qdevice),
+            Purpose::Qdevice => self.get_or_add(Kind::Qdevice, "qdevice", Element::Qdevice),
             Purpose::Guests {
                 vlan: Some(tag), ..
             } => match VlanId::new((*tag).into()) {
@@ -433,7 +444,9 @@ mod tests {
     /// A healthy cluster with names that collide.
     fn index() -> NameIndex {
         let mut index = NameIndex::of(&ClusterFixture::healthy().scene());
-        index.add(Kind::Guest, &777, Element::Guest(777)).name = "pve-02".to_owned();
+        index
+            .get_or_add(Kind::Guest, &777, Element::Guest(777))
+            .name = "pve-02".to_owned();
         index.add_vlan(VlanId::new(777).unwrap());
         index.add_incident(777, &[776], "Cable is cut");
         index.add_switch("evil", "node:pve-01");

@@ -20,7 +20,7 @@ impl NewerVersion {
     pub fn find(scene: &Scene<'_>) -> Option<Self> {
         let mut nodes = Vec::new();
         for node in scene.nodes() {
-            if release(&node).is_some_and(|release| release > NEWEST_KNOWN) {
+            if pve_release(&node).is_some_and(|release| release > NEWEST_KNOWN) {
                 nodes.push(node.name().clone());
             }
         }
@@ -42,7 +42,8 @@ impl NewerVersion {
     }
 }
 
-fn release(node: &FreshNode<'_>) -> Option<(u32, u32)> {
+/// Returns the major and minor version of Proxmox VE on the node.
+fn pve_release(node: &FreshNode<'_>) -> Option<(u32, u32)> {
     let version = node.packages()?.manager_version.as_deref()?;
     let mut numbers = version.split(|letter: char| !letter.is_ascii_digit());
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))

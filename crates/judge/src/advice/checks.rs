@@ -46,17 +46,19 @@ impl Setup<'_> {
         (is_known || !failing.is_empty()).then_some(failing)
     }
 
-    /// Returns the needs of a node, if all of them are known.
-    fn paths(&self, node: &FreshNode<'_>) -> Option<&GraphNode> {
+    /// Returns the node's part of the network graph, if that is current and complete.
+    fn complete_graph_node(&self, node: &FreshNode<'_>) -> Option<&GraphNode> {
         let paths = self.graph.nodes.get(node.name())?;
         (paths.is_current && paths.is_complete).then_some(paths)
     }
 
     /// Returns the corosync links of a node, if the ports of each are known.
-    fn links(&self, node: &FreshNode<'_>) -> Option<Vec<&Need>> {
+    fn corosync_links(&self, node: &FreshNode<'_>) -> Option<Vec<&Need>> {
         let mut links = Vec::new();
         for number in self.conf.nodes.first()?.addresses.keys() {
-            let link = self.paths(node)?.need(&Purpose::Corosync(*number))?;
+            let link = self
+                .complete_graph_node(node)?
+                .need(&Purpose::Corosync(*number))?;
             if !link.is_traced() || link.stacks().all(|stack| stack.ports.is_empty()) {
                 return None;
             }
@@ -67,13 +69,13 @@ impl Setup<'_> {
 
     fn preferred_link(&self, node: &FreshNode<'_>) -> Option<&Need> {
         let purpose = Purpose::Corosync(preferred_link(self.conf)?);
-        let links = self.links(node)?;
+        let links = self.corosync_links(node)?;
         links.into_iter().find(|link| link.purpose == purpose)
     }
 
     /// Whether neither guests nor storages use the ports of a link.
-    fn is_quiet(&self, node: &FreshNode<'_>, link: &Need) -> Option<bool> {
-        let needs = self.paths(node)?.needs.iter();
+    fn has_dedicated_ports(&self, node: &FreshNode<'_>, link: &Need) -> Option<bool> {
+        let needs = self.complete_graph_node(node)?.needs.iter();
         let heavy = needs.filter(|need| is_heavy_traffic(&need.purpose));
         all_yes(heavy.map(|need| avoids_ports_of(need, link)))
     }
@@ -116,8 +118,8 @@ fn avoids_ports_of(need: &Need, link: &Need) -> Option<bool> {
     need.is_traced().then_some(true)
 }
 
-/// Passes unless there are failing nodes.
-fn advise(failing: &[NodeName], headline: &str, why: &str, remedy: &'static str) -> Outcome {
+/// Fails the recommendation and names the `failing` nodes, or passes it if there are none.
+fn fail_on_nodes(failing: &[NodeName], headline: &str, why: &str, remedy: &'static str) -> Outcome {
     if failing.is_empty() {
         return Outcome::Passed;
     }
@@ -126,26 +128,26 @@ fn advise(failing: &[NodeName], headline: &str, why: &str, remedy: &'static str)
     Outcome::Failed(Text::new(headline, detail), remedy)
 }
 
-/// For a recommendation whose deviations a rule reports.
-fn pass_if(is_followed: bool) -> Option<Outcome> {
+/// Passes a recommendation that is followed. Skips it otherwise, because a rule reports that.
+fn pass_or_skip(is_followed: bool) -> Option<Outcome> {
     Some(match is_followed {
         true => Outcome::Passed,
         false => Outcome::Skipped,
     })
 }
 
-pub(super) fn three_votes(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn has_three_votes(setup: &Setup<'_>) -> Option<Outcome> {
     let conf = setup.conf;
     let voters = conf.nodes.iter().filter(|node| node.votes != Some(0));
-    pass_if(voters.count() + usize::from(conf.quorum.device.is_some()) >= 3)
+    pass_or_skip(voters.count() + usize::from(conf.quorum.device.is_some()) >= 3)
 }
 
-pub(super) fn tie_breaker(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn qdevice_breaks_ties(setup: &Setup<'_>) -> Option<Outcome> {
     let conf = setup.conf;
-    pass_if(conf.quorum.device.is_some() && conf.nodes.len().is_multiple_of(2))
+    pass_or_skip(conf.quorum.device.is_some() && conf.nodes.len().is_multiple_of(2))
 }
 
-pub(super) fn qdevice_fits(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn qdevice_only_with_even_nodes(setup: &Setup<'_>) -> Option<Outcome> {
     let nodes = setup.conf.nodes.len();
     if setup.conf.quorum.device.is_none() {
         return Some(Outcome::Skipped);
@@ -162,7 +164,7 @@ pub(super) fn qdevice_fits(setup: &Setup<'_>) -> Option<Outcome> {
     Some(Outcome::Failed(text, remedy))
 }
 
-pub(super) fn knet(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn uses_knet_transport(setup: &Setup<'_>) -> Option<Outcome> {
     let transport = setup.conf.totem.transport.as_deref().unwrap_or("knet");
     if transport == "knet" {
         return Some(Outcome::Passed);
@@ -177,7 +179,7 @@ pub(super) fn knet(setup: &Setup<'_>) -> Option<Outcome> {
     Some(Outcome::Failed(text, remedy))
 }
 
-pub(super) fn ring_addresses(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn ring_addresses_are_ips(setup: &Setup<'_>) -> Option<Outcome> {
     let nodes = setup.conf.nodes.iter();
     let mut addresses = nodes.flat_map(|node| node.addresses.values());
     let Some(name) = addresses.find(|address| address.parse::<IpAddr>().is_err()) else {
@@ -193,26 +195,31 @@ pub(super) fn ring_addresses(setup: &Setup<'_>) -> Option<Outcome> {
     Some(Outcome::Failed(text, remedy))
 }
 
-pub(super) fn second_link(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn has_second_link(setup: &Setup<'_>) -> Option<Outcome> {
     let mut nodes = setup.conf.nodes.iter();
-    pass_if(nodes.all(|node| node.addresses.len() > 1))
+    pass_or_skip(nodes.all(|node| node.addresses.len() > 1))
 }
 
-pub(super) fn separate_ports(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn links_use_separate_ports(setup: &Setup<'_>) -> Option<Outcome> {
     let failing = setup.nodes_failing(|node| {
-        let links = setup.links(node)?;
+        let links = setup.corosync_links(node)?;
         let (first, others) = links.split_first()?;
         any_yes(others.iter().map(|other| avoids_ports_of(other, first)))
     })?;
-    pass_if(failing.is_empty())
+    pass_or_skip(failing.is_empty())
 }
 
-pub(super) fn quiet_link(setup: &Setup<'_>) -> Option<Outcome> {
+/// Checks that each node has a corosync link whose ports carry no guest or storage traffic.
+pub(super) fn has_dedicated_link(setup: &Setup<'_>) -> Option<Outcome> {
     let failing = setup.nodes_failing(|node| {
-        let links = setup.links(node)?;
-        any_yes(links.iter().map(|link| setup.is_quiet(node, link)))
+        let links = setup.corosync_links(node)?;
+        any_yes(
+            links
+                .iter()
+                .map(|link| setup.has_dedicated_ports(node, link)),
+        )
     })?;
-    Some(advise(
+    Some(fail_on_nodes(
         &failing,
         "every corosync link shares its ports with guests or storage",
         "a full port delays corosync, and the node can drop out",
@@ -222,18 +229,19 @@ pub(super) fn quiet_link(setup: &Setup<'_>) -> Option<Outcome> {
 }
 
 /// Returns the nodes on which the preferred link shares its ports with guests or storage.
-fn with_busy_preferred_link(setup: &Setup<'_>) -> Option<Vec<NodeName>> {
-    setup.nodes_failing(|node| setup.is_quiet(node, setup.preferred_link(node)?))
+fn nodes_with_shared_preferred_link(setup: &Setup<'_>) -> Option<Vec<NodeName>> {
+    setup.nodes_failing(|node| setup.has_dedicated_ports(node, setup.preferred_link(node)?))
 }
 
-pub(super) fn link_priority(setup: &Setup<'_>) -> Option<Outcome> {
-    if !matches!(quiet_link(setup)?, Outcome::Passed) {
+/// Checks that the corosync link with the highest priority carries no guest or storage traffic.
+pub(super) fn prefers_dedicated_link(setup: &Setup<'_>) -> Option<Outcome> {
+    if !matches!(has_dedicated_link(setup)?, Outcome::Passed) {
         return Some(Outcome::Skipped);
     }
 
     let link = preferred_link(setup.conf)?;
-    Some(advise(
-        &with_busy_preferred_link(setup)?,
+    Some(fail_on_nodes(
+        &nodes_with_shared_preferred_link(setup)?,
         &format!("corosync prefers link {link}, which guests or storage also use"),
         "a link without that traffic is only a fallback",
         "In /etc/pve/corosync.conf, give the `interface` section of the quiet link the highest \
@@ -241,18 +249,18 @@ pub(super) fn link_priority(setup: &Setup<'_>) -> Option<Outcome> {
     ))
 }
 
-pub(super) fn migration_network(setup: &Setup<'_>) -> Option<Outcome> {
-    if with_busy_preferred_link(setup).is_some_and(|nodes| !nodes.is_empty()) {
+pub(super) fn migration_avoids_preferred_link(setup: &Setup<'_>) -> Option<Outcome> {
+    if nodes_with_shared_preferred_link(setup).is_some_and(|nodes| !nodes.is_empty()) {
         return Some(Outcome::Skipped);
     }
 
     let failing = setup.nodes_failing(|node| {
-        let paths = setup.paths(node)?;
+        let paths = setup.complete_graph_node(node)?;
         let own_network = paths.need(&Purpose::Migration);
         let migration = own_network.or_else(|| paths.need(&Purpose::Management))?;
         avoids_ports_of(migration, setup.preferred_link(node)?)
     })?;
-    Some(advise(
+    Some(fail_on_nodes(
         &failing,
         "migrations use the ports of the link that corosync prefers",
         "a migration can fill them and delay corosync",
@@ -261,13 +269,13 @@ pub(super) fn migration_network(setup: &Setup<'_>) -> Option<Outcome> {
     ))
 }
 
-pub(super) fn fast_lacp(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn switches_use_fast_lacp(setup: &Setup<'_>) -> Option<Outcome> {
     let failing = setup.nodes_failing(|node| {
-        let links = setup.links(node)?;
+        let links = setup.corosync_links(node)?;
         let stacks = links.iter().flat_map(|link| link.stacks());
-        all_yes(stacks.map(|stack| has_fast_switch(node, stack)))
+        all_yes(stacks.map(|stack| has_fast_lacp_partner(node, stack)))
     })?;
-    Some(advise(
+    Some(fail_on_nodes(
         &failing,
         "a switch uses slow LACP on a bond that carries corosync",
         "it needs 90 s to notice a dead port, and HA resets nodes after 60 s",
@@ -277,7 +285,7 @@ pub(super) fn fast_lacp(setup: &Setup<'_>) -> Option<Outcome> {
 
 /// Whether the switch asks for fast LACP, or there is no LACP. The node's own settings are left to
 /// the rule.
-fn has_fast_switch(node: &FreshNode<'_>, stack: &Stack) -> Option<bool> {
+fn has_fast_lacp_partner(node: &FreshNode<'_>, stack: &Stack) -> Option<bool> {
     let Some(used) = stack.bond() else {
         return Some(true);
     };
@@ -291,16 +299,16 @@ fn has_fast_switch(node: &FreshNode<'_>, stack: &Stack) -> Option<bool> {
     all_yes(bond.slaves.iter().map(lacp::has_fast_partner))
 }
 
-pub(super) fn active_backup(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn has_link_without_active_backup(setup: &Setup<'_>) -> Option<Outcome> {
     let failing = setup.nodes_failing(|node| {
-        let links = setup.links(node)?;
+        let links = setup.corosync_links(node)?;
         let mut stacks = links.iter().flat_map(|link| link.stacks());
         Some(stacks.any(|stack| {
             let bond = stack.bond();
             bond.is_none_or(|bond| bond.failover != Failover::ActiveBackup)
         }))
     })?;
-    Some(advise(
+    Some(fail_on_nodes(
         &failing,
         "corosync runs only over active-backup bonds",
         "such a bond can stay on a port that has a link but passes nothing",
@@ -308,7 +316,9 @@ pub(super) fn active_backup(setup: &Setup<'_>) -> Option<Outcome> {
     ))
 }
 
-pub(super) fn timeouts_known(setup: &Setup<'_>) -> Option<Outcome> {
+/// Passes if every node reports corosync's token and consensus timeouts. A rule judges their
+/// values.
+pub(super) fn totem_timeouts_are_known(setup: &Setup<'_>) -> Option<Outcome> {
     for node in setup.nodes {
         let cmap = node.cmap()?;
         cmap.count("runtime.config.totem.token")?;
@@ -317,8 +327,8 @@ pub(super) fn timeouts_known(setup: &Setup<'_>) -> Option<Outcome> {
     Some(Outcome::Passed)
 }
 
-pub(super) fn static_addresses(setup: &Setup<'_>) -> Option<Outcome> {
-    Some(advise(
+pub(super) fn node_addresses_are_static(setup: &Setup<'_>) -> Option<Outcome> {
+    Some(fail_on_nodes(
         &setup.nodes_failing(has_static_address)?,
         "a node gets its own address dynamically",
         "the other nodes lose it if the address changes",
@@ -326,6 +336,7 @@ pub(super) fn static_addresses(setup: &Setup<'_>) -> Option<Outcome> {
     ))
 }
 
+/// Whether the node's cluster address is static in its network files. `None` if they do not tell.
 fn has_static_address(node: &FreshNode<'_>) -> Option<bool> {
     let mut members = node.members()?.nodes.iter();
     let address = members.find(|member| member.name == *node.name())?.ip?;
@@ -348,7 +359,7 @@ fn has_static_address(node: &FreshNode<'_>) -> Option<bool> {
     is_dynamic.then_some(false)
 }
 
-pub(super) fn ssh(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn ssh_logins_work(setup: &Setup<'_>) -> Option<Outcome> {
     let failing = setup.nodes_failing(|node| {
         let logins = node.logins()?;
         let peers = setup.nodes.iter().filter(|peer| peer.name() != node.name());
@@ -357,7 +368,7 @@ pub(super) fn ssh(setup: &Setup<'_>) -> Option<Outcome> {
             Login::Fails(failure) => (failure.kind != FailureKind::Inconclusive).then_some(false),
         }))
     })?;
-    Some(advise(
+    Some(fail_on_nodes(
         &failing,
         "root's ssh login to another node fails",
         "migration and replication need it",
@@ -365,7 +376,7 @@ pub(super) fn ssh(setup: &Setup<'_>) -> Option<Outcome> {
     ))
 }
 
-pub(super) fn same_version(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn pve_versions_match(setup: &Setup<'_>) -> Option<Outcome> {
     let mut versions: BTreeMap<&str, Vec<&NodeName>> = BTreeMap::new();
     for node in setup.nodes {
         let version = node.packages()?.manager_version.as_deref()?;
@@ -387,7 +398,7 @@ pub(super) fn same_version(setup: &Setup<'_>) -> Option<Outcome> {
     ))
 }
 
-pub(super) fn three_monitors(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn has_three_ceph_monitors(setup: &Setup<'_>) -> Option<Outcome> {
     if !setup.has_ceph() {
         return Some(Outcome::Skipped);
     }
@@ -407,18 +418,22 @@ pub(super) fn three_monitors(setup: &Setup<'_>) -> Option<Outcome> {
     Some(Outcome::Failed(text, remedy))
 }
 
-pub(super) fn ceph_speed(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn ceph_network_is_fast(setup: &Setup<'_>) -> Option<Outcome> {
     if !setup.has_ceph() {
         return Some(Outcome::Skipped);
     }
 
     let failing = setup.nodes_failing(|node| {
-        let paths = setup.paths(node)?;
+        let paths = setup.complete_graph_node(node)?;
         let mut networks = vec![paths.need(&Purpose::CephPublic)?];
         networks.extend(paths.need(&Purpose::CephCluster));
-        all_yes(networks.into_iter().map(|need| has_fast_port(node, need)))
+        all_yes(
+            networks
+                .into_iter()
+                .map(|need| has_port_fast_enough_for_ceph(node, need)),
+        )
     })?;
-    Some(advise(
+    Some(fail_on_nodes(
         &failing,
         "Ceph's network is slower than 10 Gbit/s",
         "a recovery can fill it, and the disks of guests then stall",
@@ -426,7 +441,7 @@ pub(super) fn ceph_speed(setup: &Setup<'_>) -> Option<Outcome> {
     ))
 }
 
-fn has_fast_port(node: &FreshNode<'_>, need: &Need) -> Option<bool> {
+fn has_port_fast_enough_for_ceph(node: &FreshNode<'_>, need: &Need) -> Option<bool> {
     let ports = Vec::from_iter(need.stacks().flat_map(|stack| &stack.ports));
     if ports.is_empty() {
         return None;
@@ -436,7 +451,7 @@ fn has_fast_port(node: &FreshNode<'_>, need: &Need) -> Option<bool> {
     any_yes(speeds.map(|speed| speed.map(|mbps| mbps >= MIN_CEPH_MBPS)))
 }
 
-pub(super) fn min_size(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn pool_min_size_is_safe(setup: &Setup<'_>) -> Option<Outcome> {
     if !setup.has_ceph() {
         return Some(Outcome::Skipped);
     }

@@ -71,133 +71,133 @@ const RECOMMENDATIONS: &[Recommendation] = &[
         section: REQUIREMENTS,
         rule: Some(corosync_margin::RULE),
         inputs: CONF,
-        check: checks::three_votes,
+        check: checks::has_three_votes,
     },
     Recommendation {
         title: "there is a QDevice only if the number of nodes is even",
         section: "chapter-pvecm.html#_corosync_external_vote_support",
         rule: None,
         inputs: CONF,
-        check: checks::qdevice_fits,
+        check: checks::qdevice_only_with_even_nodes,
     },
     Recommendation {
         title: "a QDevice decides an even split",
         section: "chapter-pvecm.html#_corosync_external_vote_support",
         rule: Some(corosync_even_votes::RULE),
         inputs: CONF,
-        check: checks::tie_breaker,
+        check: checks::qdevice_breaks_ties,
     },
     Recommendation {
         title: "corosync uses the knet transport",
         section: "chapter-pvecm.html#pvecm_cluster_network_requirements",
         rule: None,
         inputs: CONF,
-        check: checks::knet,
+        check: checks::uses_knet_transport,
     },
     Recommendation {
         title: "corosync.conf names the nodes by address",
         section: "chapter-pvecm.html#pvecm_corosync_addresses",
         rule: None,
         inputs: CONF,
-        check: checks::ring_addresses,
+        check: checks::ring_addresses_are_ips,
     },
     Recommendation {
         title: "corosync has a second link",
         section: REDUNDANCY,
         rule: Some(corosync_single_link::RULE),
         inputs: CONF,
-        check: checks::second_link,
+        check: checks::has_second_link,
     },
     Recommendation {
         title: "corosync's links use different ports",
         section: REQUIREMENTS,
         rule: Some(corosync_links_together::RULE),
         inputs: PATHS,
-        check: checks::separate_ports,
+        check: checks::links_use_separate_ports,
     },
     Recommendation {
         title: "corosync has a link without guest or storage traffic",
         section: REQUIREMENTS,
         rule: Some(corosync_shared_path::RULE),
         inputs: PATHS,
-        check: checks::quiet_link,
+        check: checks::has_dedicated_link,
     },
     Recommendation {
         title: "corosync prefers a link without guest or storage traffic",
         section: REDUNDANCY,
         rule: None,
         inputs: PATHS,
-        check: checks::link_priority,
+        check: checks::prefers_dedicated_link,
     },
     Recommendation {
         title: "migrations avoid the link that corosync prefers",
         section: "chapter-pvecm.html#pvecm_migration_network",
         rule: Some(corosync_shared_path::RULE),
         inputs: PATHS,
-        check: checks::migration_network,
+        check: checks::migration_avoids_preferred_link,
     },
     Recommendation {
         title: "corosync uses no bond in a balance mode or with slow LACP",
         section: BONDS,
         rule: Some(corosync_over_bond::RULE),
         inputs: PATHS,
-        check: checks::fast_lacp,
+        check: checks::switches_use_fast_lacp,
     },
     Recommendation {
         title: "corosync does not depend on active-backup bonds alone",
         section: BONDS,
         rule: None,
         inputs: PATHS,
-        check: checks::active_backup,
+        check: checks::has_link_without_active_backup,
     },
     Recommendation {
         title: "corosync regroups fast enough after a crash",
         section: "chapter-pvecm.html#_changing_the_token_coefficient",
         rule: Some(corosync_slow_reforming::RULE),
         inputs: &[Family::Cmap],
-        check: checks::timeouts_known,
+        check: checks::totem_timeouts_are_known,
     },
     Recommendation {
         title: "each node has a static address",
         section: "chapter-pvecm.html#_preparing_nodes",
         rule: None,
         inputs: &[Family::Members, Family::Interfaces],
-        check: checks::static_addresses,
+        check: checks::node_addresses_are_static,
     },
     Recommendation {
         title: "each node can log in to the others with ssh",
         section: REQUIREMENTS,
         rule: None,
         inputs: &[Family::Logins],
-        check: checks::ssh,
+        check: checks::ssh_logins_work,
     },
     Recommendation {
         title: "all nodes have the same version of Proxmox VE",
         section: REQUIREMENTS,
         rule: Some(node_versions_differ::RULE),
         inputs: &[Family::Packages],
-        check: checks::same_version,
+        check: checks::pve_versions_match,
     },
     Recommendation {
         title: "Ceph has at least three monitors",
         section: "chapter-pveceph.html#pve_ceph_monitors",
         rule: None,
         inputs: CEPH,
-        check: checks::three_monitors,
+        check: checks::has_three_ceph_monitors,
     },
     Recommendation {
         title: "Ceph's networks have ports of at least 10 Gbit/s",
         section: "chapter-pveceph.html#pve_ceph_recommendation_network",
         rule: None,
         inputs: &[Family::Ceph, Family::Links],
-        check: checks::ceph_speed,
+        check: checks::ceph_network_is_fast,
     },
     Recommendation {
         title: "Ceph's pools have a min_size above 1",
         section: "chapter-pveceph.html#pve_ceph_pools",
         rule: None,
         inputs: CEPH,
-        check: checks::min_size,
+        check: checks::pool_min_size_is_safe,
     },
 ];
 
@@ -251,7 +251,7 @@ impl Review {
                 Some(Outcome::Failed(text, remedy)) => review.advice.push(Advice {
                     text,
                     remedy,
-                    source: row.source(),
+                    source: row.manual_url(),
                 }),
                 _ if !has_all_nodes => {}
                 Some(Outcome::Passed) if is_read => review.passed.push(row.title),
@@ -269,10 +269,11 @@ impl Review {
 }
 
 impl Recommendation {
-    fn source(&self) -> String {
+    fn manual_url(&self) -> String {
         format!("{MANUAL}{}", self.section)
     }
 
+    /// Whether the node has completely reported all facts that this recommendation needs.
     fn has_inputs(&self, node: &FreshNode<'_>) -> bool {
         let mut inputs = self.inputs.iter();
         inputs.all(|family| Gap::of(node, *family).is_none())
@@ -282,5 +283,5 @@ impl Recommendation {
 /// Returns the address of the manual's section that a rule is based on.
 pub fn source_of(rule: RuleId) -> Option<String> {
     let row = RECOMMENDATIONS.iter().find(|row| row.rule == Some(rule))?;
-    Some(row.source())
+    Some(row.manual_url())
 }

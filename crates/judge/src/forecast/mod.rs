@@ -153,8 +153,9 @@ impl<'a> Forecaster<'a> {
         all
     }
 
+    /// Adds the effects on guests to the outcome of a simulated failure.
     pub fn forecast(&mut self, mut outcome: Outcome) -> Forecast {
-        let mut affected = self.on_running_nodes(&outcome);
+        let mut affected = self.guests_affected_on_running_nodes(&outcome);
         if let Some(crash) = Crash::of(&outcome) {
             affected.extend(self.after(&crash));
         }
@@ -183,7 +184,7 @@ impl<'a> Forecaster<'a> {
     }
 
     /// Returns the guests that lose a need or might be fenced.
-    fn on_running_nodes(&self, outcome: &Outcome) -> Vec<GuestForecast> {
+    fn guests_affected_on_running_nodes(&self, outcome: &Outcome) -> Vec<GuestForecast> {
         let mut losses: BTreeMap<u32, bool> = BTreeMap::new();
         for loss in &outcome.needs {
             for id in &loss.guests {
@@ -221,11 +222,11 @@ impl<'a> Forecaster<'a> {
         let outcomes = placement.crash(&crash.nodes, crash.lost.clone(), |name| {
             !crash.survivors.contains(name)
         });
-        let doubt = self.doubt_about_ha(crash);
+        let ha_hindrance = self.general_recovery_hindrance(crash);
 
         let mut forecasts = Vec::new();
         for outcome in outcomes {
-            let effect = self.effect(&outcome, crash, doubt.as_ref());
+            let effect = self.crash_effect_on_guest(&outcome, crash, ha_hindrance.as_ref());
             let can_start = !matches!(effect, Effect::StaysDown(_));
             forecasts.push(GuestForecast {
                 replica_age_ms: self.replica_age_ms(&outcome).filter(|_| can_start),
@@ -236,11 +237,13 @@ impl<'a> Forecaster<'a> {
         forecasts
     }
 
-    fn effect(
+    /// Predicts whether HA restarts a guest of a crashed node, and otherwise why not.
+    /// `ha_hindrance` is a reason not to rely on any recovery.
+    fn crash_effect_on_guest(
         &self,
         outcome: &GuestOutcome,
         crash: &Crash<'_>,
-        doubt: Option<&Hindrance>,
+        ha_hindrance: Option<&Hindrance>,
     ) -> Effect {
         if !outcome.has_ha && !self.is_ha_read() {
             return Effect::MightStayDown(Hindrance::HaUnknown);
@@ -263,7 +266,7 @@ impl<'a> Forecaster<'a> {
             return Effect::StaysDown(Hindrance::NoNodeFound);
         }
 
-        if let Some(hindrance) = obstacle.or_else(|| doubt.cloned()) {
+        if let Some(hindrance) = obstacle.or_else(|| ha_hindrance.cloned()) {
             return Effect::MightStayDown(hindrance);
         }
         if outcome
@@ -282,8 +285,9 @@ impl<'a> Forecaster<'a> {
         }
     }
 
-    /// Returns a reason not to rely on any recovery.
-    fn doubt_about_ha(&self, crash: &Crash<'_>) -> Option<Hindrance> {
+    /// Returns a reason why HA might recover no guest at all: quorum is uncertain, or HA is unread
+    /// or stalled.
+    fn general_recovery_hindrance(&self, crash: &Crash<'_>) -> Option<Hindrance> {
         let ha = self.ha()?;
         if crash.quorum != Certainty::Yes {
             return Some(Hindrance::NoQuorum);

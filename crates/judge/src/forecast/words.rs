@@ -36,7 +36,7 @@ pub(crate) fn clauses(guests: &[GuestForecast]) -> Vec<String> {
     let mut clauses = Vec::new();
     for group in groups.iter().take(MAX_CLAUSES) {
         let names = Guest::name_some(group.iter().map(|forecast| &forecast.guest), group.len());
-        clauses.extend(describe(&names, group));
+        clauses.extend(describe_shared_fate(&names, group));
     }
 
     let more: usize = groups.iter().skip(MAX_CLAUSES).map(Vec::len).sum();
@@ -49,18 +49,19 @@ pub(crate) fn clauses(guests: &[GuestForecast]) -> Vec<String> {
 /// Names every guest that stops, with one sentence for those that share a fate.
 pub(super) fn sentences(guests: &[GuestForecast]) -> Vec<String> {
     let groups = merge::group(stopping_guests(guests), |first, other| {
-        first.effect == other.effect && first.lost_data() == other.lost_data()
+        first.effect == other.effect && first.lost_data_duration() == other.lost_data_duration()
     });
 
     let mut sentences = Vec::new();
     for group in &groups {
         let names = enumerated(group.iter().map(|forecast| &forecast.guest));
-        sentences.extend(describe(&names, group).map(|clause| clause + "."));
+        sentences.extend(describe_shared_fate(&names, group).map(|clause| clause + "."));
     }
     sentences
 }
 
-/// The guests that are only cut off are left out, because the clause about their loss names them.
+/// Returns the guests that stop or might stop, the worst first. Those that are only cut off are
+/// left out, because the clause about their loss names them.
 fn stopping_guests(guests: &[GuestForecast]) -> Vec<&GuestForecast> {
     let mut stopping = Vec::from_iter(guests);
     stopping.retain(|guest| !matches!(guest.effect, Effect::CutOff { .. }));
@@ -73,7 +74,8 @@ fn stopping_guests(guests: &[GuestForecast]) -> Vec<&GuestForecast> {
     stopping
 }
 
-fn describe(names: &str, group: &[&GuestForecast]) -> Option<String> {
+/// Describes guests with the same forecast in one clause. `None` for guests that are only cut off.
+fn describe_shared_fate(names: &str, group: &[&GuestForecast]) -> Option<String> {
     let (first, others) = group.split_first()?;
     let (s, elsewhere) = if others.is_empty() {
         ("s", "another node")
@@ -106,7 +108,7 @@ fn describe(names: &str, group: &[&GuestForecast]) -> Option<String> {
     let oldest = group
         .iter()
         .max_by_key(|forecast| forecast.replica_age_ms)?;
-    Some(match oldest.lost_data() {
+    Some(match oldest.lost_data_duration() {
         Some(span) => format!("{names} {fate}, and lose{s} up to {span} of data"),
         None => format!("{names} {fate}"),
     })
@@ -118,7 +120,7 @@ impl GuestForecast {
     }
 
     /// The age of the replica, rounded up to minutes.
-    fn lost_data(&self) -> Option<String> {
+    fn lost_data_duration(&self) -> Option<String> {
         Some(format_duration(
             self.replica_age_ms?.max(1).saturating_add(MINUTE_MS - 1),
         ))

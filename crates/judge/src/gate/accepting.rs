@@ -71,11 +71,11 @@ pub fn accept(
     asked: &AcceptRequest,
 ) -> Result<Acceptance, RequestOutcome> {
     let now_unix_ms = scene.now.unix_ms;
-    let kind = acceptable_kind(&asked.kind)?;
+    let kind = parse_acceptable_kind(&asked.kind)?;
     let problems = current_problems(scene, found, kind);
     let named = problems
         .iter()
-        .find(|(subject, _)| is_called(subject, &asked.subject));
+        .find(|(subject, _)| subject_has_name(subject, &asked.subject));
     let Some((subject, findings)) = named else {
         let problem = format!(
             "nothing to accept: {:?} has no {} now",
@@ -125,7 +125,7 @@ pub fn acceptable(
         let kind = if finding.rule == rule::corosync::corosync_node_left::RULE {
             Some(ReasonKind::NodeDown)
         } else {
-            acceptable_as(finding.rule)
+            acceptable_kind_of_rule(finding.rule)
         };
 
         if let Some(kind) = kind
@@ -160,12 +160,12 @@ pub fn revoke_acceptance<'a>(
     subject: &str,
     now_unix_ms: i64,
 ) -> Result<&'a Acceptance, RequestOutcome> {
-    let kind = acceptable_kind(kind_named)?;
+    let kind = parse_acceptable_kind(kind_named)?;
     let mut candidates = Vec::from_iter(leases.accepted().at(now_unix_ms));
     candidates.retain(|acceptance| acceptance.kind == kind);
     if let Some(&acceptance) = candidates
         .iter()
-        .find(|acceptance| is_called(&acceptance.subject, subject))
+        .find(|acceptance| subject_has_name(&acceptance.subject, subject))
     {
         return Ok(acceptance);
     }
@@ -180,8 +180,12 @@ pub fn revoke_acceptance<'a>(
     )))
 }
 
-fn acceptable_kind(named: &str) -> Result<ReasonKind, RequestOutcome> {
-    let of_rules = rule::ALL.iter().copied().filter_map(acceptable_as);
+/// Parses the name of a reason kind, and refuses it unless operators can accept that kind.
+fn parse_acceptable_kind(named: &str) -> Result<ReasonKind, RequestOutcome> {
+    let of_rules = rule::ALL
+        .iter()
+        .copied()
+        .filter_map(acceptable_kind_of_rule);
     let kinds: BTreeSet<ReasonKind> = of_rules.chain(CONDITIONS).collect();
     if let Some(&kind) = kinds.iter().find(|kind| kind.name() == named) {
         return Ok(kind);
@@ -196,12 +200,12 @@ fn acceptable_kind(named: &str) -> Result<ReasonKind, RequestOutcome> {
 
 /// Returns the reason kind under which an operator can accept this rule's findings, or `None` if
 /// they cannot be accepted.
-fn acceptable_as(rule: RuleId) -> Option<ReasonKind> {
+fn acceptable_kind_of_rule(rule: RuleId) -> Option<ReasonKind> {
     rule.gate.counts_as().filter(|_| rule.acceptable)
 }
 
 /// Whether `name` names the subject. A guest also matches its bare number.
-fn is_called(subject: &Element, name: &str) -> bool {
+fn subject_has_name(subject: &Element, name: &str) -> bool {
     let is_number = matches!(subject, Element::Guest(number) if number.to_string() == name);
     is_number || subject.to_string() == name
 }
@@ -261,6 +265,7 @@ fn current_problems(
         .collect()
 }
 
+/// Groups the acceptable findings of this kind by subject, each with the findings that it causes.
 fn problems_found_by_rules(
     found: &[Finding],
     kind: ReasonKind,
@@ -270,7 +275,7 @@ fn problems_found_by_rules(
 
     let mut problems: BTreeMap<Element, Vec<AcceptedFinding>> = BTreeMap::new();
     for &finding in &acceptable {
-        if acceptable_as(finding.rule) != Some(kind) {
+        if acceptable_kind_of_rule(finding.rule) != Some(kind) {
             continue;
         }
 

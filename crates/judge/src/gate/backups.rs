@@ -40,12 +40,12 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
             }
         }
         if !without.is_empty() {
-            reasons.push(no_backups(case, node, &without));
+            reasons.push(missing_backups_warning(case, node, &without));
         }
     }
 }
 
-fn no_backups(case: &Case<'_>, node: &FreshNode<'_>, ids: &[String]) -> Reason {
+fn missing_backups_warning(case: &Case<'_>, node: &FreshNode<'_>, ids: &[String]) -> Reason {
     let name = node.name();
     let guests = if ids.len() == 1 {
         "one guest"
@@ -81,7 +81,8 @@ fn accepted_without_backup(node: &NodeName, id: u32) -> Reason {
     Reason::warning(kind, subject, text)
 }
 
-/// A backup is a task of the node on which the guest ran then.
+/// Whether any node has made a recent backup of the guest, and no guest with this id was destroyed
+/// since.
 fn has_recent_backup(case: &Case<'_>, id: u32) -> bool {
     let (mut newest, mut destroyed) = (None, None);
     for node in &case.fresh_nodes {

@@ -7,7 +7,7 @@ use super::verdict::Reason;
 use crate::kind::ReasonKind;
 use crate::lease::CardState;
 use crate::lease::canary::{Damage, Regression, is_kernel};
-use crate::recovery::{cards, is_unbooted, kernels};
+use crate::recovery::{cards, is_installed_since_boot, kernels};
 use crate::request::Action;
 use crate::rule::boot::boot_problems::is_configured;
 use crate::text::Text;
@@ -35,7 +35,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     for regression in leases.regressions() {
         for node in case.targets() {
             if let Some(damage) = repeatable_damage(case, regression, node) {
-                reasons.push(refusal(case, regression, damage, node));
+                reasons.push(regression_blocker(case, regression, damage, node));
                 break;
             }
         }
@@ -51,12 +51,13 @@ fn repeatable_damage<'a>(
     let gets_kernel = regression
         .kernel
         .iter()
-        .any(|kernel| gets_kernel(case, node, kernel));
+        .any(|kernel| would_get_kernel(case, node, kernel));
     let mut damages = regression.damages.iter();
     damages.find(|damage| {
         let mut suspects = regression.suspects(damage);
-        (gets_kernel || suspects.any(|package| gets_package(case, regression, node, package)))
-            && cards(node).is_some_and(|cards| is_exposed(regression, damage, node, &cards))
+        (gets_kernel || suspects.any(|package| would_get_package(case, regression, node, package)))
+            && cards(node)
+                .is_some_and(|cards| is_exposed_to_damage(regression, damage, node, &cards))
     })
 }
 
@@ -70,26 +71,27 @@ fn can_install(case: &Case<'_>, node: &FreshNode<'_>, matches: impl Fn(&str) -> 
         || updates.is_none_or(|all| all.keys().any(|name| matches(name)))
 }
 
-fn is_older(version: &str, other: &str) -> bool {
+fn is_older_version(version: &str, other: &str) -> bool {
     version_numbers(version).lt(version_numbers(other))
 }
 
 /// Whether the node is about to move to this kernel or past it. It is if that cannot be told.
-fn gets_kernel(case: &Case<'_>, node: &FreshNode<'_>, kernel: &str) -> bool {
+fn would_get_kernel(case: &Case<'_>, node: &FreshNode<'_>, kernel: &str) -> bool {
     let Some(kernels) = kernels(node) else {
         return true;
     };
     let next = kernels.next.as_ref().map(|next| next.version.as_str());
-    if !is_older(&kernels.running, kernel) {
+    if !is_older_version(&kernels.running, kernel) {
         return kernels.running != kernel && next == Some(kernel);
     }
 
     let is_waiting = can_install(case, node, is_kernel);
-    next.is_none_or(|next| !is_older(next, kernel)) || (is_waiting && kernels.pinned.is_none())
+    next.is_none_or(|next| !is_older_version(next, kernel))
+        || (is_waiting && kernels.pinned.is_none())
 }
 
 /// Whether the node is about to install this version or a later one, or has not booted with it yet.
-fn gets_package(
+fn would_get_package(
     case: &Case<'_>,
     regression: &Regression,
     node: &FreshNode<'_>,
@@ -101,7 +103,7 @@ fn gets_package(
     let Some(installed) = packages.versions.get(name) else {
         return false;
     };
-    if is_older(installed, version) {
+    if is_older_version(installed, version) {
         return !packages.on_hold.contains(name)
             && can_install(case, node, |package| package == name);
     }
@@ -111,7 +113,7 @@ fn gets_package(
 
     let booted_at = node.power().and_then(|power| power.booted_at);
     let is_old_boot = booted_at.is_none_or(|at| at.as_millisecond() < regression.since_unix_ms);
-    match is_unbooted(node, name) {
+    match is_installed_since_boot(node, name) {
         // A node that has a later version can have booted this one already.
         Some(true) => installed == version || is_old_boot,
         Some(false) => false,
@@ -120,7 +122,7 @@ fn gets_package(
 }
 
 /// Whether the node has the hardware and the need that were damaged, and is not prepared.
-fn is_exposed(
+fn is_exposed_to_damage(
     regression: &Regression,
     damage: &Damage,
     node: &FreshNode<'_>,
@@ -129,18 +131,18 @@ fn is_exposed(
     match damage {
         Damage::Renamed { card: old, to } => cards.iter().any(|card| {
             let has_new_name = card.name == *old && is_configured(node, to.as_str());
-            is_like_damaged(regression, old, card) && !card.is_pinned && !has_new_name
+            matches_damaged_card(regression, old, card) && !card.is_pinned && !has_new_name
         }),
         Damage::CardLost(lost) => cards
             .iter()
-            .any(|card| is_like_damaged(regression, lost, card)),
+            .any(|card| matches_damaged_card(regression, lost, card)),
         Damage::Broken(purpose) => has_same_drivers(regression, cards) && has_need(node, purpose),
         Damage::StayedDown => has_same_drivers(regression, cards),
     }
 }
 
 /// Whether a card is in use, and corresponds to the canary's damaged one.
-fn is_like_damaged(regression: &Regression, damaged: &IfaceName, card: &CardState) -> bool {
+fn matches_damaged_card(regression: &Regression, damaged: &IfaceName, card: &CardState) -> bool {
     // The canary's other cards have shown that they are not affected.
     let is_other_slot = card.driver.is_some() && !regression.drivers.contains_key(&card.name);
     card.is_used
@@ -148,6 +150,8 @@ fn is_like_damaged(regression: &Regression, damaged: &IfaceName, card: &CardStat
         && (card.name == *damaged || is_other_slot)
 }
 
+/// Whether the node's cards in service use the same drivers as the canary's, or one set of drivers
+/// contains the other.
 fn has_same_drivers(regression: &Regression, cards: &[CardState]) -> bool {
     let in_service = cards.iter().filter(|card| card.is_in_service());
     let own = BTreeSet::from_iter(in_service.map(|card| &card.driver));
@@ -163,6 +167,7 @@ fn has_same_drivers(regression: &Regression, cards: &[CardState]) -> bool {
     own.is_subset(&of_canary) || of_canary.is_subset(&own)
 }
 
+/// Whether the node uses this network or storage. `true` if its needs are not all known.
 fn has_need(node: &FreshNode<'_>, purpose: &Purpose) -> bool {
     let graph = node.cluster.graph(node.now);
     let Some(own) = graph.nodes.get(node.name()).filter(|own| own.is_complete) else {
@@ -175,7 +180,8 @@ fn has_need(node: &FreshNode<'_>, purpose: &Purpose) -> bool {
     }
 }
 
-fn refusal(
+/// Builds the NO-GO reason for a target whose update would repeat the damage to the canary.
+fn regression_blocker(
     case: &Case<'_>,
     regression: &Regression,
     damage: &Damage,
@@ -234,14 +240,14 @@ fn steps_to_avoid_update(
 ) -> Vec<String> {
     let (mut waiting, mut installed) = (Vec::new(), Vec::new());
     for (name, version) in regression.suspects(damage) {
-        if !gets_package(case, regression, target, (name, version)) {
+        if !would_get_package(case, regression, target, (name, version)) {
             continue;
         }
 
         let own = target
             .packages()
             .and_then(|packages| packages.versions.get(name));
-        if own.is_none_or(|own| is_older(own, version)) {
+        if own.is_none_or(|own| is_older_version(own, version)) {
             waiting.push(name.as_str());
         } else {
             installed.push(name.as_str());

@@ -120,6 +120,8 @@ impl<'a> Case<'a> {
             .find(|finding| finding.nodes.contains(name))
     }
 
+    /// Builds evidence from a node's fact of this family, with its age. `None` if there is no such
+    /// fact.
     pub(super) fn evidence(
         &self,
         node: &FreshNode<'_>,
@@ -137,7 +139,7 @@ impl<'a> Case<'a> {
 
     /// Copies a finding's rule, evidence and remedy into a reason, so that the web page, chat
     /// alerts and the terminal show the same.
-    pub(super) fn reason_from(&self, reason: Reason, found: &Finding) -> Reason {
+    pub(super) fn with_finding_details(&self, reason: Reason, found: &Finding) -> Reason {
         let mut seen = Vec::new();
         for evidence in &found.evidence {
             if let Some(node) = self.node(&evidence.node) {
@@ -153,13 +155,13 @@ impl<'a> Case<'a> {
     }
 
     /// Explains why a node's fact is unusable as evidence: `pve-03 does not report its tasks`.
-    pub(super) fn gap(&self, node: &FreshNode<'_>, family: Family) -> Text {
-        input::describe(node.name(), family, Gap::of(node, family))
+    pub(super) fn describe_missing_fact(&self, node: &FreshNode<'_>, family: Family) -> Text {
+        input::describe_gap(node.name(), family, Gap::of(node, family))
     }
 
     /// Whether the node's data of this kind is known, fresh and completely read. An unread file
     /// could hide a reason to refuse.
-    pub(super) fn is_whole(&self, node: &FreshNode<'_>, family: Family) -> bool {
+    pub(super) fn is_fully_read(&self, node: &FreshNode<'_>, family: Family) -> bool {
         node.fact(family).is_some_and(|fact| {
             let read_state = fact.read_state();
             read_state.known && read_state.problems.is_empty()

@@ -68,12 +68,14 @@ impl Claims {
         if all_report && proven.next_boot {
             claims.next_boot = next_boot_claim(case);
         }
-        claims.unknowable = unknowable(case, reasons);
+        claims.unknowable = uncheckable_after_restart(case, reasons);
         claims
     }
 }
 
-fn unknowable(case: &Case<'_>, reasons: &[Reason]) -> Option<String> {
+/// Lists what no agent can check about the return of the targets and their guests, such as
+/// firmware.
+fn uncheckable_after_restart(case: &Case<'_>, reasons: &[Reason]) -> Option<String> {
     let request = case.request;
     if !request.elements.is_empty() {
         return Some(format!("the return of {}", enumerated(&request.elements)));
@@ -90,11 +92,11 @@ fn unknowable(case: &Case<'_>, reasons: &[Reason]) -> Option<String> {
     if uses_boot_tool {
         unread += "; what proxmox-boot-tool last wrote to the boot partitions";
     }
-    Some(unread + unread_of_guests(reasons))
+    Some(unread + uncheckable_for_guests(reasons))
 }
 
 /// Sums up the limits in `docs/reference/guests.md`, if a guest is meant to move or start.
-fn unread_of_guests(reasons: &[Reason]) -> &'static str {
+fn uncheckable_for_guests(reasons: &[Reason]) -> &'static str {
     use ReasonKind::{
         FitsNowhere, GuestStranded, GuestsFrozen, GuestsMove, GuestsRelocate, GuestsRestart,
     };
@@ -114,6 +116,7 @@ fn unread_of_guests(reasons: &[Reason]) -> &'static str {
     unread
 }
 
+/// Decides whether the verdict can claim that the remaining nodes keep their networks and storage.
 fn network_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     let has = |kind: ReasonKind| reasons.iter().any(|reason| reason.kind == kind);
     let graph = case.scene.cluster.graph(case.scene.now);
@@ -132,13 +135,13 @@ fn network_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     if has(ReasonKind::CephOk)
         && let Some(asked) = ceph_questions(case.scene, case.request)
     {
-        let daemons = enumerated(asked.questions.iter().map(count_daemons));
+        let daemons = enumerated(asked.questions.iter().map(describe_daemon_count));
         return Claim::Checked(Some(format!("Ceph can spare {daemons}")));
     }
     Claim::Checked(None)
 }
 
-fn count_daemons(question: &CephQuestion) -> String {
+fn describe_daemon_count(question: &CephQuestion) -> String {
     let noun = match question.what {
         CephDaemons::Mon => "monitor",
         CephDaemons::Osd => "OSD",
@@ -147,6 +150,7 @@ fn count_daemons(question: &CephQuestion) -> String {
     counted(question.ids.len(), noun)
 }
 
+/// Decides whether the verdict can claim to know what happens to the targets' guests.
 fn guests_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     let request = case.request;
     let is_lost =
@@ -178,6 +182,8 @@ fn guests_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     })
 }
 
+/// Decides whether the verdict can claim that the targets will come back, and names the parts that
+/// were checked.
 fn next_boot_claim(case: &Case<'_>) -> Claim {
     if case.request.nodes.is_empty() {
         return Claim::Checked(Some("no node restarts".to_owned()));
@@ -185,7 +191,7 @@ fn next_boot_claim(case: &Case<'_>) -> Claim {
 
     let (mut read, mut unread) = (Vec::new(), Vec::new());
     for node in case.targets() {
-        for (part, is_read) in inputs::return_parts(case, node) {
+        for (part, is_read) in inputs::next_boot_inputs(case, node) {
             let list = if is_read { &mut read } else { &mut unread };
             if !list.contains(&part) {
                 list.push(part);

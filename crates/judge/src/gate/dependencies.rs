@@ -11,13 +11,13 @@ use health::purpose::Purpose;
 use health::topology::{ServicePlace, SharedService, claims, place};
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
-    reasons.extend(collector_on_target(case));
+    reasons.extend(collector_location_reason(case));
     evaluate_local(case, reasons);
 }
 
 /// The check for a node that judges itself without a collector: only whether it hosts the qdevice.
 pub(super) fn evaluate_local(case: &Case<'_>, reasons: &mut Vec<Reason>) {
-    let (place, claims) = locate(case, SharedService::Qdevice);
+    let (place, claims) = locate_service(case, SharedService::Qdevice);
     if let Some(name) = first_target_among(case, &claims) {
         let subject = Element::Qdevice;
         let runs = if place.is_some() { "runs" } else { "may run" };
@@ -48,8 +48,9 @@ fn is_qnetd_only_inferred(case: &Case<'_>) -> bool {
         && paths.any(|path| !path.is_backup && path.gateway.is_some())
 }
 
-fn collector_on_target(case: &Case<'_>) -> Option<Reason> {
-    let (place, claims) = locate(case, SharedService::Collector);
+/// Blocks the request if the collector runs on a target, or reports that its location is unknown.
+fn collector_location_reason(case: &Case<'_>) -> Option<Reason> {
+    let (place, claims) = locate_service(case, SharedService::Collector);
     let declare = "To have this checked, add to collector.toml: `[[dependency]]`, `service = \"collector\"`, and \
                    `on = \"external\"` (or `\"guest ID\"`, or a node's name).";
     match (first_target_among(case, &claims), place) {
@@ -91,7 +92,10 @@ fn collector_on_target(case: &Case<'_>) -> Option<Reason> {
 }
 
 /// The service's location, and every node that claims to run it.
-fn locate(case: &Case<'_>, service: SharedService) -> (Option<ServicePlace>, Vec<NodeName>) {
+fn locate_service(
+    case: &Case<'_>,
+    service: SharedService,
+) -> (Option<ServicePlace>, Vec<NodeName>) {
     let scene = case.scene;
     (
         place(scene.cluster, scene.now, scene.site, service),

@@ -25,7 +25,7 @@ struct WeighedFinding<'a> {
 }
 
 pub(super) fn evaluate(case: &Case<'_>, found: &[Finding], reasons: &mut Vec<Reason>) {
-    let reliance = Reliance::on_doubted_nodes(case, found);
+    let reliance = Reliance::on_suspect_nodes(case, found);
     let weighed: Vec<_> = found
         .iter()
         .filter_map(|finding| weigh(case, finding, &reliance))
@@ -44,9 +44,9 @@ pub(super) fn evaluate(case: &Case<'_>, found: &[Finding], reasons: &mut Vec<Rea
         }
 
         let subject = entry.finding.subject.clone();
-        let text = reliance.explained(entry.finding);
+        let text = reliance.text_with_reliance(entry.finding);
         let reason = Reason::new(entry.answer, entry.kind, subject, text);
-        let mut reason = case.reason_from(reason, entry.finding);
+        let mut reason = case.with_finding_details(reason, entry.finding);
         if let Some(acceptance) = entry.acceptance {
             super::accepting::apply(acceptance, &mut reason);
         }
@@ -77,7 +77,7 @@ fn weigh<'a>(
         answer: Answer::Go,
         acceptance: None,
     };
-    if answer > Answer::Go && applies(case, when, reliance.includes(finding)) {
+    if answer > Answer::Go && policy_applies(case, when, reliance.relies_on_node_of(finding)) {
         if let Some(leases) = case.scene.leases {
             weighed.acceptance = leases
                 .accepted()
@@ -118,7 +118,8 @@ fn policy_for(case: &Case<'_>, finding: &Finding) -> Option<(ReasonKind, GatePol
     }
 }
 
-fn applies(case: &Case<'_>, when: When, is_node_needed: bool) -> bool {
+/// Whether the request is of the kind for which a finding's policy counts.
+fn policy_applies(case: &Case<'_>, when: When, is_node_needed: bool) -> bool {
     let request = case.request;
     let is_done_to_nodes = !request.nodes.is_empty();
     let restarts = is_done_to_nodes && request.action.stops_guests();
@@ -146,7 +147,7 @@ fn may_run_guests(case: &Case<'_>, name: &NodeName) -> bool {
     };
 
     guests.here.iter().any(|guest| guest.running != Some(false))
-        || !case.is_whole(node, Family::Guests)
+        || !case.is_fully_read(node, Family::Guests)
 }
 
 /// Whether the finding only reports that nodes outside the membership are unreachable.
@@ -158,10 +159,12 @@ fn is_absence_of_nodes(case: &Case<'_>, finding: &Finding) -> bool {
         && finding
             .symptoms
             .iter()
-            .all(|element| is_of_absent_node(case, element))
+            .all(|element| belongs_to_absent_node(case, element))
 }
 
-fn is_of_absent_node(case: &Case<'_>, element: &Element) -> bool {
+/// Whether the element belongs to a silent node outside the membership, or is a corosync connection
+/// of any node outside it.
+fn belongs_to_absent_node(case: &Case<'_>, element: &Element) -> bool {
     let is_connection = matches!(element, Element::Knet { .. });
     let mut nodes = element.nodes().into_iter();
     nodes.any(|node| (is_connection || case.node(node).is_none()) && case.is_out(node))

@@ -5,7 +5,7 @@ use std::mem::discriminant;
 
 use super::case::Case;
 use super::verdict::Reason;
-use super::witnesses::worst;
+use super::witnesses::merge_witness_reasons;
 use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::placement::{
@@ -34,7 +34,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     // Witnesses with the same report give the same result, so each report is simulated once.
     let accounts = witness::accounts(witness::quorate(&case.fresh_nodes), |node| {
         let storages = node.storage().map(|storage| &storage.configured);
-        let is_whole = [Family::Ha, Family::Storage].map(|family| case.is_whole(node, family));
+        let is_whole = [Family::Ha, Family::Storage].map(|family| case.is_fully_read(node, family));
         Some((witness::ha_content(node.ha()?), storages, is_whole))
     });
     let mut groups = Vec::from_iter(accounts.into_iter().map(|account| account.witnesses));
@@ -51,32 +51,32 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         let outcomes = placement.evacuate(case.request, |node| case.is_out(node));
         if rank == 0 {
             reasons.extend(fate_notes(case, &outcomes));
-            reasons.extend(unmovable_guests(case, &placement));
+            reasons.extend(unmovable_guests_note(case, &placement));
         }
 
-        let mut found = problems(case, &outcomes);
-        found.extend(super::unproven::reasons(case, &outcomes));
-        found.extend(not_understood(case, witness));
+        let mut found = obstacle_reasons(case, &outcomes);
+        found.extend(super::unproven::unproven_path_reasons(case, &outcomes));
+        found.extend(unknown_ha_settings_warning(case, witness));
         // The gaps in an incomplete report are no cause for a warning.
-        if witness.ha().is_some() && !case.is_whole(witness, Family::Ha) {
+        if witness.ha().is_some() && !case.is_fully_read(witness, Family::Ha) {
             found.retain(|reason| reason.answer == Answer::NoGo);
         }
         results.extend(group.iter().map(|node| (node.name(), found.clone())));
     }
-    reasons.extend(worst(results));
+    reasons.extend(merge_witness_reasons(results));
 }
 
 /// Warns if HA's configuration for a target's guest has a setting that the simulation ignores.
-fn not_understood(case: &Case<'_>, witness: &FreshNode<'_>) -> Option<Reason> {
+fn unknown_ha_settings_warning(case: &Case<'_>, witness: &FreshNode<'_>) -> Option<Reason> {
     let settings = unknown_settings(witness.ha()?, &case.request.nodes);
     if settings.is_empty() {
         return None;
     }
 
     let services = BTreeSet::from_iter(settings.values().flatten().copied());
-    let services = listed(services.into_iter(), MAX_IN_HEADLINE);
+    let services = join_at_most(services.into_iter(), MAX_IN_HEADLINE);
     let quotes = Vec::from_iter(settings.keys().map(ToString::to_string));
-    let quotes = listed(quotes.iter().map(String::as_str), MAX_LISTED);
+    let quotes = join_at_most(quotes.iter().map(String::as_str), MAX_LISTED);
 
     let text = Text::new(
         format!("HA might treat {services} differently"),
@@ -90,7 +90,8 @@ fn not_understood(case: &Case<'_>, witness: &FreshNode<'_>) -> Option<Reason> {
     Some(reason)
 }
 
-fn listed<'a>(ids: impl ExactSizeIterator<Item = &'a str>, max: usize) -> String {
+/// Joins up to `max` ids with commas, and counts the rest: `a, b and 3 more`.
+fn join_at_most<'a>(ids: impl ExactSizeIterator<Item = &'a str>, max: usize) -> String {
     let more = ids.len().saturating_sub(max);
     let list = Vec::from_iter(ids.take(max)).join(", ");
     match more {
@@ -100,7 +101,7 @@ fn listed<'a>(ids: impl ExactSizeIterator<Item = &'a str>, max: usize) -> String
 }
 
 /// Returns the kind of a fate's note, and its words for one guest and for several.
-fn wording(fate: Fate, action: Action) -> Option<(ReasonKind, &'static str, &'static str)> {
+fn fate_wording(fate: Fate, action: Action) -> Option<(ReasonKind, &'static str, &'static str)> {
     use ReasonKind::{GuestsFrozen, GuestsMove, GuestsRelocate, GuestsRestart, GuestsStop};
     Some(match fate {
         Fate::Moves(Transfer::Live) => (GuestsMove, "moves by HA", "move by HA"),
@@ -142,7 +143,7 @@ fn wording(fate: Fate, action: Action) -> Option<(ReasonKind, &'static str, &'st
 fn fate_notes(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
     let mut groups: BTreeMap<_, BTreeMap<Option<&NodeName>, Vec<&str>>> = BTreeMap::new();
     for outcome in outcomes.iter().filter(|outcome| outcome.obstacle.is_none()) {
-        let Some(words) = wording(outcome.fate, case.request.action) else {
+        let Some(words) = fate_wording(outcome.fate, case.request.action) else {
             continue;
         };
         let by_node = groups.entry(words).or_default();
@@ -166,7 +167,7 @@ fn fate_note(
 ) -> Reason {
     let mut lists = Vec::new();
     for (destination, ids) in by_node {
-        let ids = listed(ids.iter().copied(), MAX_LISTED);
+        let ids = join_at_most(ids.iter().copied(), MAX_LISTED);
         lists.push(match destination {
             Some(to) => format!("{ids} to {to}"),
             None => ids,
@@ -181,7 +182,11 @@ fn fate_note(
         ReasonKind::GuestsMove => what.into(),
         // Somebody has to start each of these.
         ReasonKind::GuestsStop if all.len() > MAX_IN_HEADLINE => Text::new(what, lists.as_str()),
-        _ => format!("{what} ({})", listed(all.into_iter(), MAX_IN_HEADLINE)).into(),
+        _ => format!(
+            "{what} ({})",
+            join_at_most(all.into_iter(), MAX_IN_HEADLINE)
+        )
+        .into(),
     };
 
     let seen = case
@@ -197,7 +202,7 @@ fn fate_note(
 }
 
 /// Before a node is switched off, names the guests without HA that no migration can move.
-fn unmovable_guests<'a>(case: &'a Case<'_>, placement: &Placement<'a>) -> Option<Reason> {
+fn unmovable_guests_note<'a>(case: &'a Case<'_>, placement: &Placement<'a>) -> Option<Reason> {
     if case.request.action != Action::Shutdown {
         return None;
     }
@@ -216,7 +221,7 @@ fn unmovable_guests<'a>(case: &'a Case<'_>, placement: &Placement<'a>) -> Option
         format!("{} cannot migrate to any other node", tied.len()),
         format!("{id}, because {obstacle}"),
     );
-    let text = with_others(text, others.iter().map(|(id, _)| id.as_str()));
+    let text = append_other_guests(text, others.iter().map(|(id, _)| id.as_str()));
     Some(Reason::note(ReasonKind::GuestsTied, case.subject(), text))
 }
 
@@ -238,15 +243,15 @@ fn obstacle_on_all_others(
     first
 }
 
-fn with_others<'a>(text: Text, others: impl ExactSizeIterator<Item = &'a str>) -> Text {
+fn append_other_guests<'a>(text: Text, others: impl ExactSizeIterator<Item = &'a str>) -> Text {
     match others.len() {
         0 => text,
-        _ => text.and(&format!("likewise {}", listed(others, MAX_LISTED))),
+        _ => text.and(&format!("likewise {}", join_at_most(others, MAX_LISTED))),
     }
 }
 
 /// Returns one reason for all guests with the same fate and the same kind of obstacle.
-fn problems(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
+fn obstacle_reasons(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
     let mut groups: Vec<(_, Reason, Vec<String>)> = Vec::new();
     for outcome in outcomes {
         let Some(obstacle) = &outcome.obstacle else {
@@ -257,13 +262,13 @@ fn problems(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
         let key = (outcome.fate, discriminant(cause), need);
         match groups.iter_mut().find(|(known, ..)| *known == key) {
             Some((_, _, others)) => others.push(outcome.guest.to_string()),
-            None => groups.push((key, problem(case, outcome, obstacle), Vec::new())),
+            None => groups.push((key, obstacle_reason(case, outcome, obstacle), Vec::new())),
         }
     }
 
     let mut reasons = Vec::new();
     for (_, mut reason, others) in groups {
-        reason.text = with_others(reason.text, others.iter().map(String::as_str));
+        reason.text = append_other_guests(reason.text, others.iter().map(String::as_str));
         reasons.push(reason);
     }
     reasons
@@ -302,7 +307,8 @@ fn judge_obstacle(action: Action, outcome: &GuestOutcome, obstacle: &Obstacle) -
     }
 }
 
-fn problem(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reason {
+/// Builds the reason, with its remedy, for a guest that an obstacle keeps from moving or starting.
+fn obstacle_reason(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reason {
     let GuestOutcome {
         id, guest, fate, ..
     } = outcome;

@@ -3,7 +3,7 @@
 
 use super::case::Case;
 use super::verdict::Reason;
-use super::witnesses::worst;
+use super::witnesses::merge_witness_reasons;
 use crate::answer::Answer;
 use crate::finding::{Finding, Severity};
 use crate::kind::ReasonKind;
@@ -40,7 +40,7 @@ pub(super) fn evaluate(
 ) -> Option<NothingStuck> {
     let mut witnesses = witnesses(&case.fresh_nodes);
     witnesses.sort_by_key(|(witness, _)| !case.is_target(witness.name()));
-    let mut results = worst(witnesses.iter().map(|&(witness, ha)| {
+    let mut results = merge_witness_reasons(witnesses.iter().map(|&(witness, ha)| {
         let report = HaReport { witness, ha };
         (witness.name(), check_report(case, report, found))
     }));
@@ -48,11 +48,11 @@ pub(super) fn evaluate(
     for node in case.targets() {
         // For a node outside the membership, the report of a quorate member is enough.
         let is_reported = witnesses.iter().any(|&(witness, _)| {
-            case.is_whole(witness, Family::Ha)
+            case.is_fully_read(witness, Family::Ha)
                 && (witness.name() == node.name() || case.is_out(node.name()))
         });
         if !is_reported && !case.is_absent(node, Family::Ha) {
-            results.push(unknown_state(case, node));
+            results.push(unknown_ha_state_reason(case, node));
         }
     }
 
@@ -92,14 +92,14 @@ fn disarm_note(case: &Case<'_>) -> Option<Reason> {
     Some(Reason::note(ReasonKind::WatchdogArmed, Element::Ha, text))
 }
 
-fn unknown_state(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
+fn unknown_ha_state_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
     let name = node.name();
     let text = if !is_quorate(node) {
         format!("{name} reports no quorum, so its HA state can be outdated").into()
-    } else if case.is_whole(node, Family::Ha) {
+    } else if case.is_fully_read(node, Family::Ha) {
         format!("no other node confirms the quorum and the HA state of {name}").into()
     } else {
-        case.gap(node, Family::Ha)
+        case.describe_missing_fact(node, Family::Ha)
     };
     Reason::missing(ReasonKind::HaUnknown, Element::Node(name.clone()), text)
         .remedy_for_unread(name)
@@ -111,12 +111,12 @@ fn check_report(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec
     for node in case.targets() {
         check_services(case, node.name(), report, &mut reasons);
     }
-    reasons.extend(others_in_maintenance(case, report));
+    reasons.extend(ha_maintenance_warnings(case, report));
     for name in case.remaining_members() {
-        reasons.extend(stalled_lrm(case, name, report, found));
+        reasons.extend(stalled_lrm_blocker(case, name, report, found));
     }
 
-    if !case.is_whole(report.witness, Family::Ha) {
+    if !case.is_fully_read(report.witness, Family::Ha) {
         reasons.retain(|reason| reason.answer == Answer::NoGo);
     }
     reasons
@@ -124,7 +124,7 @@ fn check_report(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec
 
 /// Blocks while another member's LRM has stopped or lost its lock. The rules find that only in the
 /// member's own report.
-fn stalled_lrm(
+fn stalled_lrm_blocker(
     case: &Case<'_>,
     name: &NodeName,
     HaReport { witness, ha }: HaReport<'_>,
@@ -165,32 +165,32 @@ fn check_services(
     reasons: &mut Vec<Reason>,
 ) {
     if case.request.action == Action::Network {
-        reasons.extend(armed_watchdog(case, name, report));
+        reasons.extend(armed_watchdog_warning(case, name, report));
         return;
     }
 
     let mut here: Vec<(&String, &HaService)> = report.ha.services().collect();
-    here.retain(|(_, service)| counts_on(service, name));
+    here.retain(|(_, service)| is_service_on_node(service, name));
 
-    reasons.extend(would_hang(case, name, report));
-    reasons.extend(queued_command(case, name, report, &here));
+    reasons.extend(hanging_shutdown_blocker(case, name, report));
+    reasons.extend(queued_command_blocker(case, name, report, &here));
     for (id, service) in here {
         if is_in_transit(service) {
-            reasons.push(moving_service(case, report.witness, id, service));
+            reasons.push(moving_service_blocker(case, report.witness, id, service));
         } else {
-            reasons.extend(unmoved_service(case, name, report, id, service));
+            reasons.extend(unmoved_service_reason(case, name, report, id, service));
         }
     }
 }
 
-/// A service whose node is unknown counts as being on every node. A migrating one counts on its
-/// source and its destination.
-fn counts_on(service: &HaService, name: &NodeName) -> bool {
+/// Whether an HA service counts as being on this node. One whose node is unknown counts on every
+/// node, and a migrating one on both of its nodes.
+fn is_service_on_node(service: &HaService, name: &NodeName) -> bool {
     let is_arriving = is_in_transit(service) && service.target.as_ref() == Some(name);
     is_arriving || service.node.as_ref().is_none_or(|node| node == name)
 }
 
-fn moving_service(
+fn moving_service_blocker(
     case: &Case<'_>,
     witness: &FreshNode<'_>,
     id: &str,
@@ -212,7 +212,7 @@ fn moving_service(
 }
 
 /// Returns a reason if HA does nothing for this service when its node goes down.
-fn unmoved_service(
+fn unmoved_service_reason(
     case: &Case<'_>,
     name: &NodeName,
     HaReport { witness, ha }: HaReport<'_>,
@@ -239,7 +239,7 @@ fn unmoved_service(
 }
 
 /// Warns of other nodes in HA maintenance. Somebody could take them down at any moment.
-fn others_in_maintenance(case: &Case<'_>, HaReport { witness, ha }: HaReport<'_>) -> Vec<Reason> {
+fn ha_maintenance_warnings(case: &Case<'_>, HaReport { witness, ha }: HaReport<'_>) -> Vec<Reason> {
     let mut reasons = Vec::new();
     for (node, state) in ha.manager.iter().flat_map(|manager| &manager.node_status) {
         if *state != HaNodeState::Maintenance || case.is_target(node) {
@@ -275,7 +275,7 @@ fn is_in_transit(service: &HaService) -> bool {
 
 /// Blocks a shutdown that would hang. The node's LRM waits until a master has frozen or moved its
 /// services. If HA is disarmed with `freeze`, that has happened; with `ignore`, it never will.
-fn would_hang(
+fn hanging_shutdown_blocker(
     case: &Case<'_>,
     name: &NodeName,
     HaReport { witness, ha }: HaReport<'_>,
@@ -310,7 +310,7 @@ fn would_hang(
 }
 
 /// Blocks while an HA command is queued that affects the node or its services.
-fn queued_command(
+fn queued_command_blocker(
     case: &Case<'_>,
     name: &NodeName,
     HaReport { witness, ha }: HaReport<'_>,
@@ -319,7 +319,7 @@ fn queued_command(
     let command = ha
         .commands
         .iter()
-        .find(|command| affects(command, name, here))?;
+        .find(|command| command_affects_node(command, name, here))?;
 
     let text = Text::new(
         format!("HA was just asked to `{command}` and has not begun"),
@@ -333,7 +333,7 @@ fn queued_command(
 }
 
 /// Whether an HA command affects this node, or one of the services on it.
-fn affects(command: &str, name: &NodeName, here: &[(&String, &HaService)]) -> bool {
+fn command_affects_node(command: &str, name: &NodeName, here: &[(&String, &HaService)]) -> bool {
     let mut words = command.split_whitespace();
     let arms_or_disarms = words.next().is_some_and(|verb| verb.ends_with("arm-ha"));
     if arms_or_disarms && !here.is_empty() {
@@ -344,7 +344,7 @@ fn affects(command: &str, name: &NodeName, here: &[(&String, &HaService)]) -> bo
 }
 
 /// Warns of an armed watchdog. A network change moves no service, and can cut the node off.
-fn armed_watchdog(
+fn armed_watchdog_warning(
     case: &Case<'_>,
     name: &NodeName,
     HaReport { witness, ha }: HaReport<'_>,
@@ -373,11 +373,12 @@ fn armed_watchdog(
 /// Whether HA migrates this running virtual machine before its node goes down. A container restarts
 /// when it moves.
 pub(super) fn is_migrated_first(case: &Case<'_>, guest: u32) -> bool {
-    moves_first(case, |id, _| id == format!("vm:{guest}"))
+    ha_moves_before_shutdown(case, |id, _| id == format!("vm:{guest}"))
 }
 
-/// Whether HA moves one of the services that `counts` accepts before its node goes down.
-pub(super) fn moves_first(
+/// Whether all witnesses agree that HA moves a matching service before its node goes down. `counts`
+/// selects the services by id and node.
+pub(super) fn ha_moves_before_shutdown(
     case: &Case<'_>,
     counts: impl Fn(&str, Option<&NodeName>) -> bool,
 ) -> bool {

@@ -22,18 +22,18 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     let mut found = Vec::new();
     for node in case.targets() {
         for &family in Family::ALL {
-            found.extend(missing_on_target(case, node, family));
+            found.extend(missing_target_fact_reason(case, node, family));
         }
-        found.extend(guests_left_out(node));
+        found.extend(truncated_guest_list_reason(node));
         if case.request.action.stops_guests() {
-            found.extend(corosync_start_unknown(case, node));
+            found.extend(unchecked_corosync_start_reason(case, node));
         }
     }
     for node in case.others() {
-        found.extend(missing_on_other(case, node));
+        found.extend(missing_peer_facts_reason(case, node));
     }
     for &family in Family::ALL {
-        found.extend(not_checked(case, family));
+        found.extend(not_checked_note(case, family));
     }
     if let Some(newer) = NewerVersion::find(case.scene) {
         let text = Text::new("not checked", newer.not_checked());
@@ -45,30 +45,40 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     is_clear.then_some(AllRead(()))
 }
 
-fn missing_on_target(case: &Case<'_>, node: &FreshNode<'_>, family: Family) -> Option<Reason> {
-    use Dependence::{Advice, Doubt, ForShutdown, Refusal, Required, Unused};
+/// Returns a reason if a target lacks this family of facts and the verdict depends on it.
+fn missing_target_fact_reason(
+    case: &Case<'_>,
+    node: &FreshNode<'_>,
+    family: Family,
+) -> Option<Reason> {
+    use Dependence::{Advice, ForShutdown, Refusal, Required, Unused, WarnIfMissing};
 
     let (answer, kind) = match (Input::of(family).on_target, Gap::of(node, family)) {
-        (Required, _) if !case.is_whole(node, family) => {
+        (Required, _) if !case.is_fully_read(node, family) => {
             (Answer::Unknown, ReasonKind::ReturnUnknown)
         }
         (Required | Advice | Unused, _) | (_, None) => return None,
         (ForShutdown, Some(_)) => (Answer::Unknown, ReasonKind::TasksUnknown),
-        (Refusal, Some(Gap::Partial(_))) | (Doubt, Some(_)) => {
+        (Refusal, Some(Gap::Partial(_))) | (WarnIfMissing, Some(_)) => {
             (Answer::Warn, ReasonKind::ReadingMissing)
         }
         (Refusal, Some(_)) => (Answer::Unknown, ReasonKind::ReturnUnknown),
     };
-    Some(unread(node, answer, kind, case.gap(node, family)))
+    Some(unread_fact_reason(
+        node,
+        answer,
+        kind,
+        case.describe_missing_fact(node, family),
+    ))
 }
 
-fn guests_left_out(node: &FreshNode<'_>) -> Option<Reason> {
+fn truncated_guest_list_reason(node: &FreshNode<'_>) -> Option<Reason> {
     if node.guests()?.left_out == 0 {
         return None;
     }
 
     let text = format!("{} reports only a part of its guests", node.name());
-    Some(unread(
+    Some(unread_fact_reason(
         node,
         Answer::Unknown,
         ReasonKind::TasksUnknown,
@@ -77,7 +87,7 @@ fn guests_left_out(node: &FreshNode<'_>) -> Option<Reason> {
 }
 
 /// Returns a reason if the agent failed to check corosync's next start.
-fn corosync_start_unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+fn unchecked_corosync_start_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let why = if case.is_absent(node, Family::CorosyncConf) {
         "it has no corosync.conf".to_owned()
     } else {
@@ -89,7 +99,7 @@ fn corosync_start_unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reaso
 
     let headline = format!("{} cannot check if corosync would start", node.name());
     let text = Text::new(headline, why);
-    Some(unread(
+    Some(unread_fact_reason(
         node,
         Answer::Unknown,
         ReasonKind::ReturnUnknown,
@@ -97,8 +107,9 @@ fn corosync_start_unknown(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reaso
     ))
 }
 
-/// Returns one reason for all gaps of a node that stays.
-fn missing_on_other(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+/// Returns one reason that lists all missing or partial facts of a node that stays up. It is
+/// UNKNOWN if they could hide a blocker and quorum needs the node, and otherwise a warning.
+fn missing_peer_facts_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let (mut lost, mut partial) = (Vec::new(), Vec::new());
     let mut could_refuse = false;
     for &family in Family::ALL {
@@ -110,7 +121,7 @@ fn missing_on_other(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
             Some(gap) if gap.is_partial() => partial.push(input.name),
             Some(_) => {
                 lost.push(input.name);
-                could_refuse |= input.elsewhere != Dependence::Doubt;
+                could_refuse |= input.elsewhere != Dependence::WarnIfMissing;
             }
             None => {}
         }
@@ -140,7 +151,12 @@ fn missing_on_other(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     };
     let headline = format!("{} cannot be checked fully", node.name());
     let text = Text::new(headline, clauses.join("; "));
-    Some(unread(node, answer, ReasonKind::ReadingMissing, text))
+    Some(unread_fact_reason(
+        node,
+        answer,
+        ReasonKind::ReadingMissing,
+        text,
+    ))
 }
 
 /// Whether the cluster keeps its quorum if this node goes down during the action.
@@ -153,7 +169,7 @@ fn has_quorum_without(case: &Case<'_>, node: &FreshNode<'_>) -> bool {
 }
 
 /// Names the nodes that lack a reading which could only have warned.
-fn not_checked(case: &Case<'_>, family: Family) -> Option<Reason> {
+fn not_checked_note(case: &Case<'_>, family: Family) -> Option<Reason> {
     let input = Input::of(family);
     let mut nodes = Vec::new();
     for node in &case.fresh_nodes {
@@ -174,14 +190,19 @@ fn not_checked(case: &Case<'_>, family: Family) -> Option<Reason> {
     Some(Reason::note(ReasonKind::NotChecked, Element::Cluster, text))
 }
 
-fn unread(node: &FreshNode<'_>, answer: Answer, kind: ReasonKind, text: Text) -> Reason {
+fn unread_fact_reason(
+    node: &FreshNode<'_>,
+    answer: Answer,
+    kind: ReasonKind,
+    text: Text,
+) -> Reason {
     let name = node.name();
     Reason::new(answer, kind, Element::Node(name.clone()), text).remedy_for_unread(name)
 }
 
-/// Returns each part of a target's return that the action depends on, and whether the node has it.
-/// A healthy reading can lack one, as that of a container has no kernel.
-pub(super) fn return_parts(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<(&'static str, bool)> {
+/// Lists the parts that a target needs to come back, such as its kernel, each with whether it was
+/// read. A healthy reading can lack one: a container has no kernel.
+pub(super) fn next_boot_inputs(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<(&'static str, bool)> {
     let graph = case.scene.cluster.graph(case.scene.now);
     let own = graph.nodes.get(node.name());
     let network = ("network files", own.is_some_and(|own| own.change.is_some()));

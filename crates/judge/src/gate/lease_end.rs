@@ -29,12 +29,12 @@ pub fn end(
 ) -> RequestOutcome {
     let lease = match held_lease(scene, leases, part) {
         Ok(Some(lease)) => lease,
-        Ok(None) => return RequestOutcome::done(not_in_maintenance(part)),
+        Ok(None) => return RequestOutcome::done(not_in_maintenance_message(part)),
         Err(refused) => return refused,
     };
 
     let mut reasons = reasons_not_to_end(scene, lease, ending.reboot, ending.well_for_ms);
-    reasons.splice(0..0, not_its_owner(lease, ending.by));
+    reasons.splice(0..0, wrong_owner_blocker(lease, ending.by));
 
     let names = lease.names();
     if reasons.is_empty() {
@@ -50,7 +50,7 @@ pub fn break_lease(scene: &Scene<'_>, leases: &Leases, part: &Element) -> Reques
             "the maintenance of {} was ended by force; run `quorate check` before any reboot",
             lease.names()
         )),
-        Ok(None) => RequestOutcome::done(not_in_maintenance(part)),
+        Ok(None) => RequestOutcome::done(not_in_maintenance_message(part)),
         Err(refused) => refused,
     }
 }
@@ -62,19 +62,19 @@ pub fn add_note(scene: &Scene<'_>, leases: &Leases, node: &NodeName, by: &str) -
         Ok(Some(lease)) if lease.notes >= MAX_NOTES => {
             RequestOutcome::refused(format!("a maintenance can have {MAX_NOTES} notes at most"))
         }
-        Ok(Some(lease)) => match not_its_owner(lease, by) {
+        Ok(Some(lease)) => match wrong_owner_blocker(lease, by) {
             None => RequestOutcome::done(format!("note added to maintenance {}", lease.number)),
             Some(reason) => {
                 let summary = format!("cannot add a note to maintenance {}", lease.number);
                 RequestOutcome::refused(summary).because(vec![reason])
             }
         },
-        Ok(None) => RequestOutcome::refused(not_in_maintenance(&part)),
+        Ok(None) => RequestOutcome::refused(not_in_maintenance_message(&part)),
         Err(refused) => refused,
     }
 }
 
-fn not_in_maintenance(part: &Element) -> String {
+fn not_in_maintenance_message(part: &Element) -> String {
     match part {
         Element::Node(node) => format!("{node} is not in maintenance"),
         part => format!("{part} is not in maintenance"),
@@ -99,14 +99,14 @@ fn held_lease<'a>(
         Some(lease) if !lease.is_of(part) => {
             let text = lease.describe(format!("the open maintenance is for {}", lease.names()), "");
             let reason = Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), text);
-            Err(RequestOutcome::refused(not_in_maintenance(part)).because(vec![reason]))
+            Err(RequestOutcome::refused(not_in_maintenance_message(part)).because(vec![reason]))
         }
         held => Ok(held),
     }
 }
 
 /// Returns a reason to refuse if `by` is not the lease's owner, who could still be working.
-fn not_its_owner(lease: &Lease, by: &str) -> Option<Reason> {
+fn wrong_owner_blocker(lease: &Lease, by: &str) -> Option<Reason> {
     let owner = &lease.grant.owner;
     if owner == by {
         return None;
@@ -134,7 +134,10 @@ fn reasons_not_to_end(
 
     let mut reasons = Vec::new();
     for pending in missing(scene, lease, reboot) {
-        reasons.push(not_back(Element::Node(pending.node), pending.sentence));
+        reasons.push(not_recovered_blocker(
+            Element::Node(pending.node),
+            pending.sentence,
+        ));
     }
 
     match reboot {
@@ -142,7 +145,7 @@ fn reasons_not_to_end(
             for node in &lease.grant.nodes {
                 if has_rebooted(scene, lease, node) {
                     let sentence = format!("{node} has rebooted since the maintenance began");
-                    let reason = not_back(Element::Node(node.clone()), sentence);
+                    let reason = not_recovered_blocker(Element::Node(node.clone()), sentence);
                     reasons.push(reason.remedy("Leave `--not-rebooted` out."));
                 }
             }
@@ -155,7 +158,7 @@ fn reasons_not_to_end(
                     well_ms / 1_000,
                     lease.settles_ms() / 1_000
                 );
-                reasons.push(not_back(lease.subject(), sentence));
+                reasons.push(not_recovered_blocker(lease.subject(), sentence));
             }
         }
         Reboot::AsPlanned => {
@@ -173,6 +176,6 @@ fn reasons_not_to_end(
     reasons
 }
 
-fn not_back(subject: Element, sentence: String) -> Reason {
+fn not_recovered_blocker(subject: Element, sentence: String) -> Reason {
     Reason::blocker(ReasonKind::NotBack, subject, sentence)
 }

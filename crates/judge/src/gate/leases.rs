@@ -25,27 +25,26 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Nob
     match leases.current() {
         None => Some(NobodyElse(())),
         Some(lease) if lease.state == LeaseState::Withdrawn => {
-            reasons.push(withdrawn(lease));
+            reasons.push(withdrawn_lease_blocker(lease));
             None
         }
-        Some(lease) if case.is_holder && is_own(case, lease) => {
+        Some(lease) if case.is_holder && covers_request_and_is_unused(case, lease) => {
             let text = lease.describe("this is your own maintenance".to_owned(), "");
             reasons.push(Reason::note(ReasonKind::LeaseOwn, Element::Cluster, text));
             Some(NobodyElse(()))
         }
         Some(lease) => {
-            reasons.push(held(lease));
+            reasons.push(held_lease_blocker(lease));
             None
         }
     }
 }
 
-/// Whether the lease covers all targets of the request and is still unused.
-fn is_own(case: &Case<'_>, lease: &Lease) -> bool {
+fn covers_request_and_is_unused(case: &Case<'_>, lease: &Lease) -> bool {
     lease.is_of_all(case.request) && is_unused(case.scene, lease)
 }
 
-fn held(lease: &Lease) -> Reason {
+fn held_lease_blocker(lease: &Lease) -> Reason {
     let text = lease.describe(
         format!("the maintenance of {} is not finished", lease.names()),
         "",
@@ -57,7 +56,7 @@ fn held(lease: &Lease) -> Reason {
     ))
 }
 
-fn withdrawn(lease: &Lease) -> Reason {
+fn withdrawn_lease_blocker(lease: &Lease) -> Reason {
     let text = lease.describe(
         format!("the maintenance of {} is no longer safe", lease.names()),
         &lease.withdrawn_because,

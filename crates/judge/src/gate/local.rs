@@ -9,7 +9,7 @@ use super::verdict::{Reason, Verdict, WarnProof};
 use super::{
     Action, Request, backups, ceph, dependencies, findings, guests, ha, members, next_boot,
 };
-use super::{inputs, tasks, unknown_nodes, votes};
+use super::{inputs, tasks, unknown_node_reasons, votes};
 use crate::finding::Finding;
 use crate::kind::ReasonKind;
 use crate::scene::Scene;
@@ -28,7 +28,7 @@ pub fn check_local(
     let request = Request::of_nodes([node.clone()], action);
     let case = Case::new(scene, &request, false);
 
-    let mut reasons = unknown_nodes(&request, scene);
+    let mut reasons = unknown_node_reasons(&request, scene);
     let votes = votes::evaluate_local(&case, &mut reasons);
     let members = members::evaluate_local(&case, &mut reasons);
     let returns = next_boot::evaluate(&case, &mut reasons);
@@ -57,12 +57,12 @@ pub fn check_local(
         &request,
         evidence().as_ref(),
         &claims,
-        caveat(node),
+        local_only_warning(node),
         reasons,
     )
 }
 
-fn caveat(node: &NodeName) -> Reason {
+fn local_only_warning(node: &NodeName) -> Reason {
     let text = Text::new(
         format!("only {node} itself was asked"),
         "it does not know if somebody works on another node",

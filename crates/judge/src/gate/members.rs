@@ -2,7 +2,7 @@
 
 use super::case::Case;
 use super::verdict::{Reason, ReasonEvidence};
-use super::witnesses::disputed;
+use super::witnesses::with_dispute;
 use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::text::Text;
@@ -32,8 +32,8 @@ pub(super) fn evaluate_local(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Opti
     for (id, name) in names.iter().filter(|(_, name)| !case.is_target(name)) {
         match case.is_member(*id) {
             Some(true) => {}
-            Some(false) => reasons.push(down(case, name)),
-            None => reasons.push(uncertain(name)),
+            Some(false) => reasons.push(node_down_reason(case, name)),
+            None => reasons.push(uncertain_membership_reason(name)),
         }
     }
     let is_all = !names.is_empty() && reasons.len() == before;
@@ -46,7 +46,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
         // Add no reason here: the `votes` check already reports the missing nodelist.
         return None;
     }
-    reasons.extend(other_nodelist(case));
+    reasons.extend(nodelist_mismatch_reason(case));
 
     let mut is_known = true;
     let mut silent = Vec::new();
@@ -54,50 +54,52 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
         match case.is_member(*id) {
             // Corosync takes several seconds to remove an unreachable node.
             Some(true) if is_cut_off(&case.fresh_nodes, *id, name) => {
-                reasons.push(unreachable(case, name))
+                reasons.push(unreachable_node_blocker(case, name))
             }
-            Some(true) if has_lost_corosync(case, name) => reasons.push(leaving(case, name)),
+            Some(true) if has_lost_corosync(case, name) => {
+                reasons.push(leaving_node_blocker(case, name))
+            }
             Some(true) if case.node(name).is_none() && !has_shut_down(case, name) => {
                 silent.push(name)
             }
             Some(true) => {}
-            Some(false) => reasons.push(down(case, name)),
+            Some(false) => reasons.push(node_down_reason(case, name)),
             None => {
                 is_known = false;
-                reasons.push(uncertain(name));
+                reasons.push(uncertain_membership_reason(name));
             }
         }
         // A node outside the membership is already reported as down.
         if case.is_member(*id) != Some(false) && has_shut_down(case, name) {
-            reasons.push(gone(case, name));
+            reasons.push(shut_down_node_blocker(case, name));
         }
     }
 
     for node in case.others() {
-        reasons.extend(not_running(case, node));
+        reasons.extend(peer_power_state_reason(case, node));
     }
-    reasons.extend(silent_agents(case, &silent));
+    reasons.extend(silent_agents_reason(case, &silent));
     (is_known && silent.len() < 2).then_some(AllThere(()))
 }
 
 /// One silent agent on a member is a warning. Several leave too much unknown.
-fn silent_agents(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason> {
+fn silent_agents_reason(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason> {
     let port = silent.iter().find_map(|name| case.cause_of_silence(name));
     let (reason, remedy) = match silent {
         [] => return None,
         [name] => (
-            one_silent_agent(name),
+            silent_agent_warning(name),
             format!("Run `systemctl restart quorate-agent` on {name}, then check again."),
         ),
         several => (
-            several_silent_agents(several, port.as_ref().map(|port| &port.subject)),
+            several_silent_agents_reason(several, port.as_ref().map(|port| &port.subject)),
             "Run `systemctl status quorate-agent` on each of them.".to_owned(),
         ),
     };
     Some(reason.remedy(port.map_or(remedy, |port| port.remedy.join(" "))))
 }
 
-fn one_silent_agent(name: &NodeName) -> Reason {
+fn silent_agent_warning(name: &NodeName) -> Reason {
     let text = Text::new(
         format!("the agent on {name} does not report"),
         format!("{name} is up, but Quorate cannot check its health"),
@@ -105,8 +107,9 @@ fn one_silent_agent(name: &NodeName) -> Reason {
     Reason::warning(ReasonKind::AgentSilent, Element::Node(name.clone()), text)
 }
 
-/// This reason outweighs the warning about a failed port, so it names the port itself.
-fn several_silent_agents(silent: &[&NodeName], port: Option<&Element>) -> Reason {
+/// Builds the UNKNOWN reason for several silent agents. It outweighs the warning about a failed
+/// port, so it names that port itself.
+fn several_silent_agents_reason(silent: &[&NodeName], port: Option<&Element>) -> Reason {
     let count = silent.len();
     let headline = match port {
         Some(port) => format!("{port} is unreachable, and {count} agents are silent"),
@@ -119,7 +122,7 @@ fn several_silent_agents(silent: &[&NodeName], port: Option<&Element>) -> Reason
 }
 
 /// A reason if no two witnesses agree on the nodelist, or if one of them lists an additional node.
-fn other_nodelist(case: &Case<'_>) -> Option<Reason> {
+fn nodelist_mismatch_reason(case: &Case<'_>) -> Option<Reason> {
     let dispute = Topic::Nodelist.dispute(&case.fresh_nodes)?;
     let lists_more = |name: &NodeName| {
         let conf = case.node(name).and_then(witness::local_conf);
@@ -133,10 +136,10 @@ fn other_nodelist(case: &Case<'_>) -> Option<Reason> {
     let text = "the nodes have different nodelists".to_owned();
     let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Element::Cluster, text)
         .remedy("If corosync.conf was just changed, wait a few seconds and try again.");
-    Some(disputed(reason, &dispute))
+    Some(with_dispute(reason, &dispute))
 }
 
-fn unreachable(case: &Case<'_>, name: &NodeName) -> Reason {
+fn unreachable_node_blocker(case: &Case<'_>, name: &NodeName) -> Reason {
     let text = match case.node(name) {
         Some(_) => Text::new(
             format!("no node reaches {name} over corosync's links"),
@@ -162,7 +165,7 @@ fn has_lost_corosync(case: &Case<'_>, name: &NodeName) -> bool {
         && case.health.state(&Element::Membership(name.clone())) == State::Broken
 }
 
-fn leaving(case: &Case<'_>, name: &NodeName) -> Reason {
+fn leaving_node_blocker(case: &Case<'_>, name: &NodeName) -> Reason {
     let status = case.health.status(&Element::Membership(name.clone()));
     let text = Text::new(
         status.problems().join(", "),
@@ -181,7 +184,7 @@ fn has_shut_down(case: &Case<'_>, name: &NodeName) -> bool {
     case.node(name).is_none() && known.is_some_and(|node| node.going_down().is_some())
 }
 
-fn gone(case: &Case<'_>, name: &NodeName) -> Reason {
+fn shut_down_node_blocker(case: &Case<'_>, name: &NodeName) -> Reason {
     let text = Text::new(
         format!("{name} shut down and is not back yet"),
         "this would be the second node down",
@@ -199,13 +202,15 @@ fn gone(case: &Case<'_>, name: &NodeName) -> Reason {
         .remedy(format!("Wait until {name} is back and healthy."))
 }
 
-fn uncertain(name: &NodeName) -> Reason {
+fn uncertain_membership_reason(name: &NodeName) -> Reason {
     let text = format!("the nodes do not confirm that {name} is in the cluster");
     Reason::missing(ReasonKind::NodeDown, Element::Node(name.clone()), text)
         .remedy("Wait a few seconds for corosync to settle, and try again.")
 }
 
-fn down(case: &Case<'_>, name: &NodeName) -> Reason {
+/// Builds the reason for a node that is already out of the membership. It blocks, except for work
+/// on a switch that cannot hurt that node's guests unseen.
+fn node_down_reason(case: &Case<'_>, name: &NodeName) -> Reason {
     let (answer, detail) = match (case.request.nodes.is_empty(), case.node(name)) {
         (false, _) => (Answer::NoGo, "this would be the second node down"),
         // The simulation covers its guests, and the switch can be what needs the repair.
@@ -309,7 +314,7 @@ fn spared_switches<'a>(case: &Case<'_>, topology: &'a Topology) -> Option<Vec<&'
 }
 
 /// Objects to a remaining node that boots or shuts down, or does not report whether it does.
-fn not_running(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+fn peer_power_state_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let name = node.name();
     let subject = Element::Node(name.clone());
     let Some(power) = node.power() else {

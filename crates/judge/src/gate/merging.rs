@@ -31,8 +31,8 @@ impl Reason {
     }
 }
 
-/// Lets the first reason of each group stand for the others.
-pub(super) fn merge_nodes(reasons: &mut [Reason]) {
+/// Merges reasons that are the same on several nodes into the first of them, and hides the others.
+pub(super) fn merge_across_nodes(reasons: &mut [Reason]) {
     let visible = reasons
         .iter_mut()
         .filter(|reason| reason.visibility != Visibility::Covered);
@@ -42,7 +42,7 @@ pub(super) fn merge_nodes(reasons: &mut [Reason]) {
             continue;
         }
 
-        let mut merged = merged(&group).map(Box::new);
+        let mut merged = merge_reasons(&group).map(Box::new);
         for reason in &mut group {
             match merged.take() {
                 Some(merged) => reason.merged = Some(merged),
@@ -52,7 +52,8 @@ pub(super) fn merge_nodes(reasons: &mut [Reason]) {
     }
 }
 
-fn merged(group: &[&mut Reason]) -> Option<Reason> {
+/// Combines the same reason on several nodes into one. `None` if a subject belongs to no node.
+fn merge_reasons(group: &[&mut Reason]) -> Option<Reason> {
     let first: &Reason = group.first()?;
     let (mut texts, mut remedies, mut undos) = (Vec::new(), Vec::new(), Vec::new());
     let mut evidence = Vec::new();

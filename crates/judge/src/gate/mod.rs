@@ -64,13 +64,13 @@ pub use verdict::{Reason, ReasonEvidence, Unavailable, VALID_MS, Verdict};
 /// because some rules need history that a snapshot of the cluster lacks.
 pub fn check(scene: &Scene<'_>, found: &[Finding], request: &Request) -> Verdict {
     let request = with_switch_names(scene, request);
-    judge(&Case::new(scene, &request, false), found)
+    run_all_checks(&Case::new(scene, &request, false), found)
 }
 
 /// Like `check`, for the holder of the lease on these nodes. The holder's own lease does not block.
 pub fn check_as_holder(scene: &Scene<'_>, found: &[Finding], request: &Request) -> Verdict {
     let request = with_switch_names(scene, request);
-    judge(&Case::new(scene, &request, true), found)
+    run_all_checks(&Case::new(scene, &request, true), found)
 }
 
 /// Replaces each switch's id by its name, if that means the same switch to the topology and to the
@@ -92,6 +92,8 @@ fn with_switch_names(scene: &Scene<'_>, request: &Request) -> Request {
     }
 }
 
+/// Returns the switch under its name instead of its id, if the name is unique and matches the same
+/// lease.
 fn switch_by_name(scene: &Scene<'_>, topology: &Topology, element: &Element) -> Option<Element> {
     let Element::Switch(asked) = element else {
         return None;
@@ -109,9 +111,9 @@ fn switch_by_name(scene: &Scene<'_>, topology: &Topology, element: &Element) -> 
     (namesakes.count() == 1 && is_same_lease).then_some(named)
 }
 
-fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {
+fn run_all_checks(case: &Case<'_>, found: &[Finding]) -> Verdict {
     let (scene, request) = (case.scene, case.request);
-    let mut reasons = unknown_nodes(request, scene);
+    let mut reasons = unknown_node_reasons(request, scene);
     let leases = leases::evaluate(case, &mut reasons);
     let votes = votes::evaluate(case, &mut reasons);
     let members = members::evaluate(case, &mut reasons);
@@ -144,7 +146,7 @@ fn judge(case: &Case<'_>, found: &[Finding]) -> Verdict {
 
 /// Returns a reason for each requested node name that is unknown. It is probably a typo, and must
 /// not pass as a harmless node.
-fn unknown_nodes(request: &Request, scene: &Scene<'_>) -> Vec<Reason> {
+fn unknown_node_reasons(request: &Request, scene: &Scene<'_>) -> Vec<Reason> {
     let known: Vec<&str> = scene.cluster.nodes.keys().map(NodeName::as_str).collect();
     let mut reasons = Vec::new();
     for name in &request.nodes {

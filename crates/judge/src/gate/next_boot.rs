@@ -19,7 +19,7 @@ use health::element::Element;
 use health::topology::Change;
 
 /// The maximum number of changed options that a reason quotes.
-const MAX_DOUBTS: usize = 5;
+const MAX_QUOTED_OPTIONS: usize = 5;
 
 /// Proof that every target node reports and is running.
 #[derive(Debug)]
@@ -30,22 +30,24 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     let (out, silent): (Vec<&NodeName>, Vec<&NodeName>) =
         case.silent_targets().partition(|name| case.is_out(name));
     for name in &out {
-        reasons.push(already_out(name));
+        reasons.push(already_out_warning(name));
     }
 
     let before = reasons.len();
     for name in silent {
-        reasons.push(silent_target(case, name));
+        reasons.push(silent_target_reason(case, name));
     }
     for node in case.targets() {
-        reasons.extend(not_running(case, node));
+        reasons.extend(target_power_state_reason(case, node));
     }
     let is_clear = reasons.len() == before;
 
     for node in case.targets() {
-        reasons.extend(early_reload(case, node).or_else(|| network_changes(case, node)));
-        reasons.extend(unseen_edits(node));
-        reasons.extend(stopped_firewall(case, node));
+        reasons.extend(
+            premature_reload_reason(case, node).or_else(|| network_change_reason(case, node)),
+        );
+        reasons.extend(unchecked_edits_note(node));
+        reasons.extend(stopped_firewall_warning(case, node));
     }
 
     // A request for a switch or a network passes this check, because Quorate cannot know whether it
@@ -55,7 +57,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     (has_target && is_clear).then_some(ComesBack(()))
 }
 
-fn already_out(name: &NodeName) -> Reason {
+fn already_out_warning(name: &NodeName) -> Reason {
     let text = Text::new(
         format!("{name} is already out of the cluster"),
         "it does not report if it would come back",
@@ -63,7 +65,7 @@ fn already_out(name: &NodeName) -> Reason {
     Reason::warning(ReasonKind::TargetSilent, Element::Node(name.clone()), text)
 }
 
-fn silent_target(case: &Case<'_>, name: &NodeName) -> Reason {
+fn silent_target_reason(case: &Case<'_>, name: &NodeName) -> Reason {
     let (text, remedy) = match case.cause_of_silence(name) {
         Some(port) => (port.text, port.remedy.join(" ")),
         None => (
@@ -74,7 +76,8 @@ fn silent_target(case: &Case<'_>, name: &NodeName) -> Reason {
     Reason::missing(ReasonKind::TargetSilent, Element::Node(name.clone()), text).remedy(remedy)
 }
 
-fn not_running(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+/// Objects to a target that is booting or shutting down, or does not report whether it is.
+fn target_power_state_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let (name, power) = (node.name(), node.power()?);
     let (answer, kind, text) = match power.state {
         PowerState::Running => return None,
@@ -104,8 +107,9 @@ fn not_running(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     Some(Reason::new(answer, kind, Element::Node(name.clone()), text).seen(seen))
 }
 
-/// Warns of rules that the boot puts in force. A firewall is often stopped because they do harm.
-fn stopped_firewall(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+/// Warns if the node's firewall is stopped now but starts at boot. It is often stopped because its
+/// rules do harm.
+fn stopped_firewall_warning(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let (name, boot) = (node.name(), node.boot()?);
     let unit = boot.stopped_firewall.as_ref()?;
     let start = boot.units.as_ref().and_then(|all| all.at_boot.get(unit));
@@ -128,8 +132,8 @@ fn stopped_firewall(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     Some(reason)
 }
 
-/// Objects to a reload of files that use the names which the cards get only at the next boot.
-fn early_reload(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+/// Objects to reloading network files that use card names which exist only after the next boot.
+fn premature_reload_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let name = node.name();
     let graph = case.scene.cluster.graph(case.scene.now);
     let own = graph.nodes.get(name)?;
@@ -156,7 +160,7 @@ fn early_reload(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
 }
 
 /// Describes what applying the node's network files does. Fatal harm is a separate, blocking finding.
-fn network_changes(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+fn network_change_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let (name, files) = (node.name(), node.interfaces()?);
     let graph = case.scene.cluster.graph(case.scene.now);
     let change = graph.nodes.get(name)?.change.as_ref();
@@ -168,7 +172,7 @@ fn network_changes(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let is_edited = files.current.as_ref().is_some_and(Configuration::is_edited);
     let is_reload = case.request.action == Action::Network;
     let (answer, detail) = match change {
-        Some(change) => match risks(change, is_pending) {
+        Some(change) => match describe_change_risks(change, is_pending) {
             Some(risks) if is_reload && change.cuts_off_running_guests() => (Answer::NoGo, risks),
             Some(risks) => (Answer::Warn, risks),
             None if is_pending => (Answer::Go, "no path that is in use changes".to_owned()),
@@ -191,11 +195,13 @@ fn network_changes(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
         Family::Interfaces,
         file,
     ));
-    Some(with_remedy(reason, name, is_pending, is_reload))
+    Some(with_network_change_remedy(
+        reason, name, is_pending, is_reload,
+    ))
 }
 
 /// Describes the harms that are not fatal, and the options whose effect is in doubt.
-fn risks(change: &Change, is_pending: bool) -> Option<String> {
+fn describe_change_risks(change: &Change, is_pending: bool) -> Option<String> {
     let mut risks = change.describe(false);
     if is_pending {
         for (owner, port) in &change.missing_ports {
@@ -203,17 +209,22 @@ fn risks(change: &Change, is_pending: bool) -> Option<String> {
         }
     }
 
-    let doubts = change.doubts.iter().take(MAX_DOUBTS);
+    let doubts = change.doubts.iter().take(MAX_QUOTED_OPTIONS);
     risks.extend(doubts.map(ToString::to_string));
-    if change.doubts.len() > MAX_DOUBTS {
-        let more = counted(change.doubts.len() - MAX_DOUBTS, "more option");
+    if change.doubts.len() > MAX_QUOTED_OPTIONS {
+        let more = counted(change.doubts.len() - MAX_QUOTED_OPTIONS, "more option");
         risks.push(format!("likewise {more}"));
     }
 
     (!risks.is_empty()).then(|| risks.join("; "))
 }
 
-fn with_remedy(reason: Reason, name: &NodeName, is_pending: bool, is_reload: bool) -> Reason {
+fn with_network_change_remedy(
+    reason: Reason,
+    name: &NodeName,
+    is_pending: bool,
+    is_reload: bool,
+) -> Reason {
     if !is_pending {
         return reason.remedy(format!(
             "`ifquery -a -c` on {name} shows how the file differs from the running network."
@@ -235,7 +246,7 @@ fn with_remedy(reason: Reason, name: &NodeName, is_pending: bool, is_reload: boo
 }
 
 /// Notes that an edit may have changed options that are not judged, and nobody knows which.
-fn unseen_edits(node: &FreshNode<'_>) -> Option<Reason> {
+fn unchecked_edits_note(node: &FreshNode<'_>) -> Option<Reason> {
     let current = node.interfaces()?.current.as_ref()?;
     if current.last_applied != LastApplied::Unknown || !current.has_unjudged_options() {
         return None;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::case::Case;
-use super::ha::{is_migrated_first, moves_first};
+use super::ha::{ha_moves_before_shutdown, is_migrated_first};
 use super::verdict::Reason;
 use crate::answer::Answer;
 use crate::kind::ReasonKind;
@@ -40,9 +40,9 @@ pub(super) fn evaluate(
             .map(|group| loss_reason(case, what_if, group, when_down)),
     );
 
-    let unread = unread_needs(case, what_if);
+    let unread = unknown_needs_reason(case, what_if);
     if unread.is_none() && when_down.unplaced.is_none() {
-        reasons.extend(kept_note(case, &groups));
+        reasons.extend(network_kept_note(case, &groups));
     }
     if !when_down.not_checked.is_empty() {
         let text = Text::new("not checked", when_down.not_checked.join("; "));
@@ -52,22 +52,23 @@ pub(super) fn evaluate(
     if case.request.elements.is_empty() {
         let graph = &what_if.topology().graph;
         let targets = case.request.nodes.iter();
-        reasons.extend(targets.filter_map(|name| blocked_migration(case, graph, name)));
-        reasons.extend(insecure_migration(case));
+        reasons.extend(targets.filter_map(|name| blocked_migration_reason(case, graph, name)));
+        reasons.extend(insecure_migration_note(case));
         return;
     }
 
     reasons.extend(unread);
-    reasons.extend(unplaced_servers(case, what_if, when_down));
-    reasons.extend(when_down.networks.iter().map(corosync_link));
-    reasons.extend(untested_standbys(case, what_if, when_down));
+    reasons.extend(unplaced_server_warnings(case, what_if, when_down));
+    reasons.extend(when_down.networks.iter().map(corosync_link_down_note));
+    reasons.extend(untested_failover_warnings(case, what_if, when_down));
     if when_down.is_quorum_kept() == Certainty::Yes {
-        reasons.extend(silent_switch(case, what_if));
+        reasons.extend(blackholing_switch_warning(case, what_if));
     }
 }
 
-/// Returns the note that the network promise rests on, unless a loss counts against the request.
-fn kept_note(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
+/// Returns the note that the remaining nodes keep their networks and storage, unless a loss counts
+/// against the request.
+fn network_kept_note(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
     let is_harmless = |group: &LossGroup<'_>| answer_for_loss(case, group.first) == Answer::Go;
     let text = match losses {
         [] if case.request.elements.is_empty() => {
@@ -84,13 +85,14 @@ fn kept_note(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
     ))
 }
 
-/// Nothing listens on the ports of an insecure migration until it runs, so they cannot be tested.
-fn insecure_migration(case: &Case<'_>) -> Option<Reason> {
+/// Notes that the ports for insecure migration were not checked. Nothing listens on them until a
+/// migration runs.
+fn insecure_migration_note(case: &Case<'_>) -> Option<Reason> {
     let datacenter = case
         .targets()
         .find_map(|node| node.ha()?.config.datacenter.as_ref())?;
     if !datacenter.is_migration_insecure
-        || !moves_first(case, |_, node| {
+        || !ha_moves_before_shutdown(case, |_, node| {
             node.is_some_and(|node| case.is_target(node))
         })
     {
@@ -103,8 +105,8 @@ fn insecure_migration(case: &Case<'_>) -> Option<Reason> {
 
 /// Blocks if HA must migrate guests away from `target`, and cannot reach any other node. A migration
 /// logs in at the node's own address, and sends its data over the migration network.
-fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Option<Reason> {
-    if !moves_first(case, |_, node| node == Some(target)) {
+fn blocked_migration_reason(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Option<Reason> {
+    if !ha_moves_before_shutdown(case, |_, node| node == Some(target)) {
         return None;
     }
 
@@ -142,6 +144,7 @@ fn blocked_migration(case: &Case<'_>, graph: &Graph, target: &NodeName) -> Optio
     Some(reason)
 }
 
+/// Returns the node's migration or management network if it is broken. A migration needs both.
 fn broken_migration_need(case: &Case<'_>, name: &NodeName) -> Option<Purpose> {
     [Purpose::Migration, Purpose::Management]
         .into_iter()
@@ -151,6 +154,7 @@ fn broken_migration_need(case: &Case<'_>, name: &NodeName) -> Option<Purpose> {
         })
 }
 
+/// Decides how much the loss of a network or a storage counts against the request.
 fn answer_for_loss(case: &Case<'_>, loss: &NeedLoss) -> Answer {
     let is_of_nodes = case.request.elements.is_empty();
     let guest = loss.host.as_ref().and_then(|host| host.guest.as_ref());
@@ -182,7 +186,7 @@ fn loss_text(what_if: &WhatIf, group: &LossGroup<'_>, losses: &[NeedLoss]) -> Te
     );
 
     let names = what_if.guest_names(group);
-    let harm = harm(group, losses);
+    let harm = describe_guest_loss(group, losses);
     match (group.guests.len(), group.purposes.len()) {
         (0, 1) => Text::from(all),
         (0, count) => {
@@ -198,7 +202,7 @@ fn loss_text(what_if: &WhatIf, group: &LossGroup<'_>, losses: &[NeedLoss]) -> Te
 }
 
 /// Says what each guest of the group loses.
-fn harm(group: &LossGroup<'_>, losses: &[NeedLoss]) -> &'static str {
+fn describe_guest_loss(group: &LossGroup<'_>, losses: &[NeedLoss]) -> &'static str {
     let (mut without_storage, mut without_network) = (BTreeSet::new(), BTreeSet::new());
     for loss in losses {
         if !group.purposes.contains(&&loss.purpose) {
@@ -292,7 +296,7 @@ fn cause_and_remedy(
 }
 
 /// Warns of each storage in use, and of the gateway, that might be plugged only into a requested switch.
-fn unplaced_servers(case: &Case<'_>, what_if: &WhatIf, when_down: &Outcome) -> Vec<Reason> {
+fn unplaced_server_warnings(case: &Case<'_>, what_if: &WhatIf, when_down: &Outcome) -> Vec<Reason> {
     let Some(unplaced) = &when_down.unplaced else {
         return Vec::new();
     };
@@ -315,7 +319,7 @@ fn unplaced_servers(case: &Case<'_>, what_if: &WhatIf, when_down: &Outcome) -> V
 }
 
 /// Returns a reason if some member's needs are not all known. Any of them can use the switch.
-fn unread_needs(case: &Case<'_>, what_if: &WhatIf) -> Option<Reason> {
+fn unknown_needs_reason(case: &Case<'_>, what_if: &WhatIf) -> Option<Reason> {
     let nodes = &what_if.topology().graph.nodes;
     let mut unread = Vec::from_iter(case.remaining_members());
     unread.retain(|name| {
@@ -333,7 +337,7 @@ fn unread_needs(case: &Case<'_>, what_if: &WhatIf) -> Option<Reason> {
     Some(reason.remedy_for_unread(first))
 }
 
-fn corosync_link(loss: &NetworkLoss) -> Reason {
+fn corosync_link_down_note(loss: &NetworkLoss) -> Reason {
     let all: Vec<_> = loss.nodes.iter().chain(&loss.perhaps).collect();
     let text = format!(
         "corosync link {} is down meanwhile on {}",
@@ -344,7 +348,11 @@ fn corosync_link(loss: &NetworkLoss) -> Reason {
 }
 
 /// Warns of each port that would take over traffic that it was never seen carrying.
-fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, when_down: &Outcome) -> Vec<Reason> {
+fn untested_failover_warnings(
+    case: &Case<'_>,
+    what_if: &mut WhatIf,
+    when_down: &Outcome,
+) -> Vec<Reason> {
     let Ok(failed) = what_if.failed(&Hypothesis::down(case.request.parts())) else {
         return Vec::new();
     };
@@ -354,14 +362,15 @@ fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, when_down: &Outcome)
 
     let mut by_port: BTreeMap<(&NodeName, &IfaceName), Vec<Takeover<'_>>> = BTreeMap::new();
     for &takeover in &takeovers {
-        if is_proven(case, graph, &failures, takeover) {
+        if is_takeover_proven(case, graph, &failures, takeover) {
             continue;
         }
 
         let (node, need) = (takeover.node, takeover.need);
         let is_corosync = matches!(need.purpose, Purpose::Corosync(_));
         if need.is_vital()
-            || (is_corosync && !keeps_a_link(case, graph, when_down, &takeovers, node))
+            || (is_corosync
+                && !keeps_unaffected_corosync_link(case, graph, when_down, &takeovers, node))
         {
             by_port
                 .entry((node, takeover.port))
@@ -377,15 +386,15 @@ fn untested_standbys(case: &Case<'_>, what_if: &mut WhatIf, when_down: &Outcome)
             TakeoverKind::Standby | TakeoverKind::BackupRoute => None,
         });
         reasons.push(match hashing_bond {
-            Some(bond) => untested_member(node, port, bond),
-            None => untested_standby(node, port, &untested),
+            Some(bond) => untested_bond_member_warning(node, port, bond),
+            None => untested_standby_warning(node, port, &untested),
         });
     }
     reasons
 }
 
 /// Whether one of the node's corosync links is left alone. Corosync then needs no standby port.
-fn keeps_a_link(
+fn keeps_unaffected_corosync_link(
     case: &Case<'_>,
     graph: &Graph,
     outcome: &Outcome,
@@ -411,7 +420,11 @@ fn keeps_a_link(
     })
 }
 
-fn untested_standby(node: &NodeName, port: &IfaceName, takeovers: &[Takeover<'_>]) -> Reason {
+fn untested_standby_warning(
+    node: &NodeName,
+    port: &IfaceName,
+    takeovers: &[Takeover<'_>],
+) -> Reason {
     let vlans: BTreeSet<_> = takeovers
         .iter()
         .map(|takeover| takeover.stack.vlans.first())
@@ -440,7 +453,7 @@ fn untested_standby(node: &NodeName, port: &IfaceName, takeovers: &[Takeover<'_>
         .undo("The same command with the former port.")
 }
 
-fn untested_member(node: &NodeName, port: &IfaceName, bond: &IfaceName) -> Reason {
+fn untested_bond_member_warning(node: &NodeName, port: &IfaceName, bond: &IfaceName) -> Reason {
     let text = Text::new(
         format!("{node} would move traffic to {port}, which is untested"),
         format!("{bond} chooses its port by address, so the echo tests may all take another one"),
@@ -454,7 +467,12 @@ fn untested_member(node: &NodeName, port: &IfaceName, bond: &IfaceName) -> Reaso
 
 /// Whether a port is known to carry the stack: from a frame test with ports that survive the failures,
 /// or else from its time as the active port. A test says nothing about a backup route.
-fn is_proven(case: &Case<'_>, graph: &Graph, failures: &Failures, takeover: Takeover<'_>) -> bool {
+fn is_takeover_proven(
+    case: &Case<'_>,
+    graph: &Graph,
+    failures: &Failures,
+    takeover: Takeover<'_>,
+) -> bool {
     let (node, port, stack) = (takeover.node, takeover.port, takeover.stack);
     let survives = |end: &End| {
         let failed = failures.interfaces.get(&end.node);
@@ -478,7 +496,7 @@ fn is_proven(case: &Case<'_>, graph: &Graph, failures: &Failures, takeover: Take
 
 /// Warns if quorum or a node is at risk when the requested switches keep their links up but drop
 /// all traffic. Everything else in the request is simulated as down.
-fn silent_switch(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
+fn blackholing_switch_warning(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
     let mut switches = BTreeSet::new();
     let mut failures = Vec::new();
     for part in case.request.parts() {

@@ -83,18 +83,19 @@ impl Reason {
 
     /// Whether this is a note that becomes a part of its promise's line. A line never names people.
     pub(super) fn is_for_line(&self) -> bool {
-        self.is_note_of(NoteStyle::Line) && self.text.people.is_empty()
+        self.is_note_with_style(NoteStyle::Line) && self.text.people.is_empty()
     }
 
-    /// The visibility of a note whose text is in a line. A line has no room for advice.
-    fn beside_line(&self) -> Visibility {
+    /// Returns the visibility of a note whose text is already in a summary line. It stays available
+    /// as a detail if it has a remedy.
+    fn visibility_beside_line(&self) -> Visibility {
         match self.remedy.is_empty() {
             true => Visibility::Covered,
             false => Visibility::Detail,
         }
     }
 
-    fn is_note_of(&self, style: NoteStyle) -> bool {
+    fn is_note_with_style(&self, style: NoteStyle) -> bool {
         self.answer == Answer::Go && self.kind.note_style() == style
     }
 
@@ -144,11 +145,12 @@ fn promise_of_subject(subject: &Element) -> Option<Promise> {
 pub(super) fn summarize(claims: &Claims, reasons: &mut [Reason]) -> Vec<PromiseLine> {
     let mut earlier: Vec<&Reason> = Vec::new();
     for reason in &mut *reasons {
-        let is_left_out = reason.is_note_of(NoteStyle::Detail) && reason.text.people.is_empty();
+        let is_left_out =
+            reason.is_note_with_style(NoteStyle::Detail) && reason.text.people.is_empty();
         reason.visibility = if earlier.iter().any(|other| reason.repeats(other)) {
             Visibility::Covered
-        } else if reason.is_note_of(NoteStyle::NotChecked) {
-            reason.beside_line()
+        } else if reason.is_note_with_style(NoteStyle::NotChecked) {
+            reason.visibility_beside_line()
         } else if is_left_out {
             Visibility::Detail
         } else {
@@ -156,7 +158,7 @@ pub(super) fn summarize(claims: &Claims, reasons: &mut [Reason]) -> Vec<PromiseL
         };
         earlier.push(reason);
     }
-    super::merging::merge_nodes(reasons);
+    super::merging::merge_across_nodes(reasons);
 
     vec![
         promise_line(Promise::Quorum, &claims.quorum, reasons),
@@ -166,6 +168,7 @@ pub(super) fn summarize(claims: &Claims, reasons: &mut [Reason]) -> Vec<PromiseL
     ]
 }
 
+/// Builds the summary line of one promise, and sets the visibility of the notes that belong to it.
 fn promise_line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> PromiseLine {
     let is_own = |reason: &Reason| {
         reason.promise() == Some(promise) && reason.visibility == Visibility::Shown
@@ -189,7 +192,7 @@ fn promise_line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> Prom
 
     for note in notes {
         note.visibility = match (answer, claim) {
-            (Some(Answer::Go), _) => note.beside_line(),
+            (Some(Answer::Go), _) => note.visibility_beside_line(),
             // Somebody who goes ahead still needs to know the votes, and what the guests do.
             (Some(Answer::Warn), Claim::Checked(_)) => Visibility::Shown,
             // A reassuring note would contradict the line.
@@ -207,7 +210,9 @@ fn promise_line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> Prom
 pub(super) fn not_checked(claims: &Claims, reasons: &[Reason]) -> String {
     let mut parts: Vec<&str> = Vec::from_iter(claims.unknowable.as_deref());
     for reason in reasons {
-        if reason.is_note_of(NoteStyle::NotChecked) && reason.visibility != Visibility::Merged {
+        if reason.is_note_with_style(NoteStyle::NotChecked)
+            && reason.visibility != Visibility::Merged
+        {
             parts.push(&reason.as_shown().text.detail);
         }
     }

@@ -10,8 +10,9 @@ use health::state::qdevice;
 use health::topology::{SharedService, claims};
 use health::whatif::{Certainty, Hypothesis, Outcome, WhatIf};
 
-/// Returns a certain outcome in place of an open one, if there is one that the verdict can rest on.
-pub(super) fn decide(
+/// Simulates again if quorum is uncertain only because of the qdevice. Returns the certain outcome
+/// if there is one, and otherwise the given one.
+pub(super) fn resolve_uncertain_quorum(
     case: &Case<'_>,
     what_if: &mut WhatIf,
     outcome: Outcome,
@@ -33,20 +34,20 @@ pub(super) fn decide(
         };
     }
 
-    if is_nowhere_to_be_found(case, what_if)
+    if is_qnetd_location_unknown(case, what_if)
         && let Ok(hoped) = what_if
             .with_qdevice_outside()
             .simulate(&Hypothesis::down(case.request.parts()))
         && hoped.is_quorum_kept() == Certainty::Yes
     {
-        reasons.push(place_unknown(case));
+        reasons.push(unknown_location_warning(case));
         return hoped;
     }
     outcome
 }
 
 /// Whether the nodes report all that could locate qnetd, and nothing points to one of them.
-fn is_nowhere_to_be_found(case: &Case<'_>, what_if: &WhatIf) -> bool {
+fn is_qnetd_location_unknown(case: &Case<'_>, what_if: &WhatIf) -> bool {
     let (scene, service) = (case.scene, SharedService::Qdevice);
     let is_complete = |node: &FreshNode<'_>| {
         let traced = what_if.topology().graph.nodes.get(node.name());
@@ -58,7 +59,7 @@ fn is_nowhere_to_be_found(case: &Case<'_>, what_if: &WhatIf) -> bool {
         && case.fresh_nodes.iter().all(is_complete)
 }
 
-fn place_unknown(case: &Case<'_>) -> Reason {
+fn unknown_location_warning(case: &Case<'_>) -> Reason {
     let text = Text::new(
         "quorum depends on the qdevice, and its place is unknown",
         format!(

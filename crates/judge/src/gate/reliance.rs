@@ -12,50 +12,53 @@ use health::cluster::witness;
 use health::element::Element;
 use health::whatif::{Certainty, Hypothesis};
 
-/// The doubted nodes that the action relies on, each with the reason.
+/// The suspect nodes that the action relies on, each with the reason.
 #[derive(Debug, Default)]
 pub(super) struct Reliance(BTreeMap<NodeName, &'static str>);
 
 impl Reliance {
-    pub(super) fn on_doubted_nodes(case: &Case<'_>, found: &[Finding]) -> Self {
-        let mut doubted: Vec<&NodeName> = found.iter().filter_map(doubted_node).collect();
-        doubted.retain(|name| !case.is_target(name));
+    /// Finds out whether the action needs the votes of nodes with warning signs, and to which nodes
+    /// it moves guests.
+    pub(super) fn on_suspect_nodes(case: &Case<'_>, found: &[Finding]) -> Self {
+        let mut suspects: Vec<&NodeName> = found.iter().filter_map(suspect_node).collect();
+        suspects.retain(|name| !case.is_target(name));
 
         let mut reliance = Self::default();
-        if doubted.is_empty() {
+        if suspects.is_empty() {
             return reliance;
         }
 
-        for name in receivers(case) {
+        for name in guest_destinations(case) {
             reliance.0.insert(name, "guests move to it");
         }
-        if !keeps_quorum_without(case, &doubted) {
-            for name in doubted {
+        if !keeps_quorum_without(case, &suspects) {
+            for name in suspects {
                 reliance.0.insert(name.clone(), "its vote is needed");
             }
         }
         reliance
     }
 
-    fn reason(&self, finding: &Finding) -> Option<&'static str> {
-        self.0.get(doubted_node(finding)?).copied()
+    fn why_node_is_needed(&self, finding: &Finding) -> Option<&'static str> {
+        self.0.get(suspect_node(finding)?).copied()
     }
 
-    pub(super) fn includes(&self, finding: &Finding) -> bool {
-        self.reason(finding).is_some()
+    pub(super) fn relies_on_node_of(&self, finding: &Finding) -> bool {
+        self.why_node_is_needed(finding).is_some()
     }
 
     /// Returns the finding's text, with the reason why its node matters.
-    pub(super) fn explained(&self, finding: &Finding) -> Text {
+    pub(super) fn text_with_reliance(&self, finding: &Finding) -> Text {
         let mut text = finding.text.clone();
-        if let Some(reason) = self.reason(finding) {
+        if let Some(reason) = self.why_node_is_needed(finding) {
             text.headline = format!("{}, and {reason}", text.headline);
         }
         text
     }
 }
 
-fn doubted_node(finding: &Finding) -> Option<&NodeName> {
+/// Returns the finding's node if the finding warns only when an action needs that node.
+fn suspect_node(finding: &Finding) -> Option<&NodeName> {
     let GateEffect::Counts { elsewhere, .. } = finding.rule.gate else {
         return None;
     };
@@ -65,19 +68,19 @@ fn doubted_node(finding: &Finding) -> Option<&NodeName> {
     node.filter(|_| policy == GatePolicy::Warn(When::NodeIsNeeded))
 }
 
-/// Whether the sound nodes alone keep quorum during the action.
-fn keeps_quorum_without(case: &Case<'_>, doubted: &[&NodeName]) -> bool {
+/// Whether quorum survives the action even if the suspect nodes fail too.
+fn keeps_quorum_without(case: &Case<'_>, suspects: &[&NodeName]) -> bool {
     let Ok(mut what_if) = case.scene.what_if() else {
         return false;
     };
 
-    let nodes = doubted.iter().map(|name| Element::Node((*name).clone()));
+    let nodes = suspects.iter().map(|name| Element::Node((*name).clone()));
     let outcome = what_if.simulate(&Hypothesis::down(case.request.parts().chain(nodes)));
     outcome.is_ok_and(|outcome| outcome.is_quorum_kept() == Certainty::Yes)
 }
 
 /// Returns the nodes to which HA moves guests. Where its choice is unknown, all candidates count.
-fn receivers(case: &Case<'_>) -> Vec<NodeName> {
+fn guest_destinations(case: &Case<'_>) -> Vec<NodeName> {
     let mut receivers = Vec::new();
     let witness = witness::quorate(&case.fresh_nodes).into_iter().next();
     let Some(witness) = witness.filter(|_| case.request.action.stops_guests()) else {

@@ -19,11 +19,11 @@ pub(super) struct NothingRuns(());
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<NothingRuns> {
     let before = reasons.len();
     for node in case.targets() {
-        running_tasks(case, node, reasons);
-        locked_guests(case, node, reasons);
+        check_running_tasks(case, node, reasons);
+        check_locked_guests(case, node, reasons);
     }
     let is_clear = reasons.len() == before;
-    incoming_migrations(case, reasons);
+    check_incoming_migrations(case, reasons);
     is_clear.then_some(NothingRuns(()))
 }
 
@@ -33,7 +33,7 @@ fn is_interrupted_by_reboot(task: &&RunningTask) -> bool {
     task.alive != Some(false) && task.task.kind.is_harmed_by_reboot()
 }
 
-fn running_tasks(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
+fn check_running_tasks(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     let name = node.name();
     let tasks = node.tasks().into_iter().flat_map(|tasks| &tasks.running);
     for task in tasks.filter(is_interrupted_by_reboot) {
@@ -56,7 +56,7 @@ fn running_tasks(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason
     }
 }
 
-fn locked_guests(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
+fn check_locked_guests(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason>) {
     let name = node.name();
     for guest in node.guests().into_iter().flat_map(|guests| &guests.here) {
         let Some(lock) = guest
@@ -87,24 +87,29 @@ fn locked_guests(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<Reason
 
 /// Finds migrations to a target. A migration is a task on the source node, and matters only if its
 /// destination is a target or unknown.
-fn incoming_migrations(case: &Case<'_>, reasons: &mut Vec<Reason>) {
+fn check_incoming_migrations(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     for node in case.others() {
         let tasks = node.tasks().into_iter().flat_map(|tasks| &tasks.running);
         let mut migrations = tasks
             .filter(is_interrupted_by_reboot)
             .filter(|task| task.task.kind.is_migration());
-        reasons.extend(migrations.find_map(|task| incoming_migration(case, node, task)));
+        reasons.extend(migrations.find_map(|task| incoming_migration_reason(case, node, task)));
     }
 }
 
-fn incoming_migration(case: &Case<'_>, node: &FreshNode<'_>, task: &RunningTask) -> Option<Reason> {
+/// Blocks for a migration to a target, and warns of one whose destination is unknown.
+fn incoming_migration_reason(
+    case: &Case<'_>,
+    node: &FreshNode<'_>,
+    task: &RunningTask,
+) -> Option<Reason> {
     let name = node.name();
     let about = match &task.task.id {
         Some(id) => format!("guest {id}"),
         None => "a guest".to_owned(),
     };
     let subject = Element::Node(name.clone());
-    let reason = match task.to.as_ref().or_else(|| ha_target(node, task)) {
+    let reason = match task.to.as_ref().or_else(|| ha_migration_target(node, task)) {
         Some(to) if !case.is_target(to) => return None,
         Some(to) => {
             let text = Text::new(
@@ -126,7 +131,7 @@ fn incoming_migration(case: &Case<'_>, node: &FreshNode<'_>, task: &RunningTask)
 }
 
 /// The node to which HA moves this task's guest.
-fn ha_target<'a>(node: &'a FreshNode<'_>, task: &RunningTask) -> Option<&'a NodeName> {
+fn ha_migration_target<'a>(node: &'a FreshNode<'_>, task: &RunningTask) -> Option<&'a NodeName> {
     let guest = task.task.guest()?;
     let of_guest = |id: &str| {
         id.split_once(':')

@@ -21,8 +21,9 @@ use health::topology::Stack;
 /// The maximum number of further guests that a reason names.
 const MAX_NAMED: usize = 8;
 
-/// Returns one reason for each card or bond, because its switch ports are the place to look at.
-pub(super) fn reasons(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
+/// Warns of networks that were never seen working where HA can move a guest. There is one warning
+/// for each card or bond, because its switch ports are the place to look at.
+pub(super) fn unproven_path_reasons(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
     let mut by_card: BTreeMap<(&NodeName, &IfaceName), Vec<&Unproven>> = BTreeMap::new();
     let mut quiet = Vec::new();
     for path in outcomes.iter().flat_map(|outcome| &outcome.unproven) {
@@ -35,13 +36,15 @@ pub(super) fn reasons(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason>
 
     by_card
         .into_iter()
-        .filter_map(|((node, card), paths)| reason(case, case.node(node)?, card, &paths))
-        .chain(not_checked(&quiet))
+        .filter_map(|((node, card), paths)| {
+            unproven_card_warning(case, case.node(node)?, card, &paths)
+        })
+        .chain(quiet_networks_note(&quiet))
         .collect()
 }
 
 /// Names the networks that have worked, and are too quiet to show a later change on a switch.
-fn not_checked(quiet: &[&Unproven]) -> Option<Reason> {
+fn quiet_networks_note(quiet: &[&Unproven]) -> Option<Reason> {
     quiet.first()?;
     let nodes = listed(BTreeSet::from_iter(quiet.iter().map(|path| &path.node)));
     let networks = purpose::listed(BTreeSet::from_iter(quiet.iter().map(|path| &path.purpose)));
@@ -56,7 +59,9 @@ fn not_checked(quiet: &[&Unproven]) -> Option<Reason> {
     )
 }
 
-fn reason(
+/// Builds the warning for one card or bond that is not known to carry the networks which moved
+/// guests would need.
+fn unproven_card_warning(
     case: &Case<'_>,
     node: &FreshNode<'_>,
     card: &IfaceName,
@@ -90,10 +95,12 @@ fn reason(
     }
 
     let others = paths.iter().map(|path| &path.guest);
-    let text = text.and(&likewise(others.filter(|other| *other != guest).collect()));
+    let text = text.and(&other_guests_clause(
+        others.filter(|other| *other != guest).collect(),
+    ));
 
     let mut steps = Vec::new();
-    for step in paths.iter().map(|path| remedy(node, path)) {
+    for step in paths.iter().map(|path| step_to_test_path(node, path)) {
         if !steps.contains(&step) {
             steps.push(step);
         }
@@ -104,7 +111,8 @@ fn reason(
     Some(reason.seen(evidence).remedy_in_steps(steps))
 }
 
-fn likewise(guests: BTreeSet<&Guest>) -> String {
+/// Names further affected guests as `likewise A, B and 3 more`. Empty if there are none.
+fn other_guests_clause(guests: BTreeSet<&Guest>) -> String {
     if guests.is_empty() {
         return String::new();
     }
@@ -118,7 +126,7 @@ fn likewise(guests: BTreeSet<&Guest>) -> String {
 }
 
 /// Returns the step after which the path is either proven or known to be broken.
-fn remedy(node: &FreshNode<'_>, path: &Unproven) -> String {
+fn step_to_test_path(node: &FreshNode<'_>, path: &Unproven) -> String {
     let name = node.name();
     if let Proof::SizeUntested(_) = path.proof {
         return "Allow UDP port 9 to the storage server, or UDP ports 7460 to 7468 between the nodes. Then \
@@ -159,7 +167,8 @@ fn remedy(node: &FreshNode<'_>, path: &Unproven) -> String {
     }
 }
 
-/// Frame tests skip a port without a partner, unless root names it.
+/// Returns the stack's port if it has exactly one. Frame tests skip such a port unless root names
+/// it.
 fn only_port(stack: &Stack) -> Option<&IfaceName> {
     match stack.ports.as_slice() {
         [port] => Some(&port.name),

@@ -76,6 +76,7 @@ impl Reason {
         Self::new(Answer::Warn, kind, subject, text)
     }
 
+    /// Creates a reason with the answer UNKNOWN, for evidence that is missing.
     pub(super) fn missing(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
         Self::new(Answer::Unknown, kind, subject, text)
     }
@@ -135,6 +136,7 @@ impl Reason {
         self
     }
 
+    /// Adds the evidence that the reason is based on.
     pub(super) fn seen(mut self, seen: impl IntoIterator<Item = ReasonEvidence>) -> Self {
         self.evidence.extend(seen);
         self
@@ -238,7 +240,7 @@ impl Verdict {
         claims: &Claims,
         reasons: Vec<Reason>,
     ) -> Self {
-        Self::weighed(request, evidence.map(|proof| &proof.votes), claims, reasons)
+        Self::from_reasons(request, evidence.map(|proof| &proof.votes), claims, reasons)
     }
 
     /// Builds a verdict from one node's own report. `caveat` is the reason that states this
@@ -254,12 +256,12 @@ impl Verdict {
             answer: Answer::Warn,
             ..caveat
         });
-        Self::weighed(request, evidence.map(|proof| &proof.votes), claims, reasons)
+        Self::from_reasons(request, evidence.map(|proof| &proof.votes), claims, reasons)
     }
 
     /// Builds the verdict whose answer follows from the heaviest reason. `votes` is `Some` only if
     /// the proof is complete; without it the answer is UNKNOWN at best.
-    fn weighed(
+    fn from_reasons(
         request: &Request,
         votes: Option<&votes::EnoughVotes>,
         claims: &Claims,
@@ -268,7 +270,7 @@ impl Verdict {
         reasons.sort_by_key(|reason| {
             (
                 std::cmp::Reverse(reason.answer),
-                breadth(reason),
+                subject_breadth(reason),
                 reason.kind,
             )
         });
@@ -302,7 +304,7 @@ impl Verdict {
             Reason::missing(why.kind, Element::Cluster, why.sentence).remedy_in_steps(remedy);
         Self {
             valid_ms: 0,
-            ..Self::weighed(request, None, &Claims::default(), vec![reason])
+            ..Self::from_reasons(request, None, &Claims::default(), vec![reason])
         }
     }
 
@@ -328,7 +330,7 @@ impl Verdict {
 
 /// Ranks warnings by how much their subject covers. A named port says what to look at, so it comes
 /// before its node, and that before the whole cluster.
-fn breadth(reason: &Reason) -> u8 {
+fn subject_breadth(reason: &Reason) -> u8 {
     match (reason.answer, &reason.subject) {
         (Answer::Warn, Element::Cluster | Element::Margin) => 2,
         (Answer::Warn, Element::Node(_)) => 1,

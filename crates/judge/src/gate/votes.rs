@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::case::Case;
 use super::verdict::{Reason, ReasonEvidence};
-use super::witnesses::disputed;
+use super::witnesses::with_dispute;
 use super::{paths, qdevice};
 use crate::kind::ReasonKind;
 use crate::text::Text;
@@ -34,16 +34,16 @@ impl fmt::Display for EnoughVotes {
 }
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<EnoughVotes> {
-    if nobody_stays(case, reasons) {
+    if block_if_no_node_remains(case, reasons) {
         return None;
     }
-    let confirmed = confirmed_total(case, reasons);
-    simulate(case, confirmed, reasons)
+    let confirmed = confirmed_total_votes(case, reasons);
+    simulate_request(case, confirmed, reasons)
 }
 
 /// Like `evaluate`, for a local check in which only the target reports.
 pub(super) fn evaluate_local(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<EnoughVotes> {
-    if nobody_stays(case, reasons) {
+    if block_if_no_node_remains(case, reasons) {
         return None;
     }
     let own = case.targets().find_map(|node| {
@@ -55,12 +55,13 @@ pub(super) fn evaluate_local(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Opti
             "{} does not report quorum, and cannot tell if other nodes have it",
             case.request.names()
         );
-        reasons.push(unknown(text));
+        reasons.push(unknown_votes_reason(text));
     }
-    simulate(case, own, reasons)
+    simulate_request(case, own, reasons)
 }
 
-fn nobody_stays(case: &Case<'_>, reasons: &mut Vec<Reason>) -> bool {
+/// Adds a blocker and returns `true` if the request takes down every node.
+fn block_if_no_node_remains(case: &Case<'_>, reasons: &mut Vec<Reason>) -> bool {
     let names = &case.names;
     let is_nobody_left = !names.is_empty() && names.iter().all(|(_, name)| case.is_target(name));
     if is_nobody_left {
@@ -74,8 +75,9 @@ fn nobody_stays(case: &Case<'_>, reasons: &mut Vec<Reason>) -> bool {
     is_nobody_left
 }
 
-/// Simulates the request. `before` is the current number of votes, if confirmed.
-fn simulate(
+/// Simulates the request, and adds reasons about votes and network paths. `before` is the current
+/// number of votes, if confirmed.
+fn simulate_request(
     case: &Case<'_>,
     before: Option<u32>,
     reasons: &mut Vec<Reason>,
@@ -83,22 +85,22 @@ fn simulate(
     let mut what_if = match case.scene.what_if() {
         Ok(what_if) => what_if,
         Err(why) => {
-            reasons.push(unknown(unpredictable(&why)));
+            reasons.push(unknown_votes_reason(unpredictable_votes_text(&why)));
             return None;
         }
     };
     let outcome = match what_if.simulate(&Hypothesis::down(case.request.parts())) {
         Ok(outcome) => outcome,
         Err(no_such) => {
-            reasons.push(unknown(unpredictable(&no_such)));
+            reasons.push(unknown_votes_reason(unpredictable_votes_text(&no_such)));
             return None;
         }
     };
 
-    let outcome = qdevice::decide(case, &mut what_if, outcome, reasons);
-    reasons.extend(one_more_failure(case, &mut what_if));
+    let outcome = qdevice::resolve_uncertain_quorum(case, &mut what_if, outcome, reasons);
+    reasons.extend(one_more_failure_note(case, &mut what_if));
     paths::evaluate(case, &mut what_if, &outcome, reasons);
-    reasons.extend(slow_regrouping(&outcome));
+    reasons.extend(slow_regrouping_warning(&outcome));
 
     let kept = remaining_partition(case, before, &outcome, reasons)?;
     let before = before?;
@@ -111,7 +113,7 @@ fn simulate(
     // Quorum can survive with fewer votes than needed if `auto_tie_breaker` favours the remaining
     // nodes.
     if kept.votes <= kept.needed {
-        reasons.push(no_margin(case, &enough, kept.expected));
+        reasons.push(no_spare_vote_reason(case, &enough, kept.expected));
     }
     let note = Reason::note(ReasonKind::Votes, Element::Cluster, enough.to_string());
     reasons.push(note);
@@ -120,7 +122,7 @@ fn simulate(
 
 /// Builds the reason for a request that leaves no spare vote. It is only a note if a small,
 /// complete cluster loses one node, because that is by design.
-fn no_margin(case: &Case<'_>, enough: &EnoughVotes, expected: u32) -> Reason {
+fn no_spare_vote_reason(case: &Case<'_>, enough: &EnoughVotes, expected: u32) -> Reason {
     let is_one = case.request.nodes.len() == 1 && case.request.elements.is_empty();
     let is_usual = is_one && enough.before >= expected && enough.after == enough.needed;
     let text = "if another node fails meanwhile, quorum is lost".to_owned();
@@ -135,11 +137,11 @@ fn no_margin(case: &Case<'_>, enough: &EnoughVotes, expected: u32) -> Reason {
     }
 }
 
-fn unpredictable(why: &impl fmt::Display) -> Text {
+fn unpredictable_votes_text(why: &impl fmt::Display) -> Text {
     Text::new("the votes cannot be predicted", why.to_string())
 }
 
-fn unknown(why: impl Into<Text>) -> Reason {
+fn unknown_votes_reason(why: impl Into<Text>) -> Reason {
     Reason::missing(ReasonKind::VotesUnknown, Element::Cluster, why).remedy(
         "`quorate status` shows which agents report. To count the votes yourself, run `pvecm status` on a node.",
     )
@@ -183,10 +185,10 @@ impl<'a> VoteView<'a> {
 
 /// The total votes, if at least two quorate nodes report and all agree on votes and members. One of
 /// them must not be a target.
-fn confirmed_total(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
+fn confirmed_total_votes(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
     let views: Vec<VoteView<'_>> = case.fresh_nodes.iter().filter_map(VoteView::of).collect();
     let Some(view) = views.iter().find(|view| !case.is_target(view.node.name())) else {
-        reasons.push(unknown(Text::new(
+        reasons.push(unknown_votes_reason(Text::new(
             "the votes are unknown",
             "no other node reports that it is quorate",
         )));
@@ -197,7 +199,7 @@ fn confirmed_total(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
     if let Some(other) = views.iter().find(|other| !other.agrees_with(view)) {
         let name = other.node.name();
         let text = format!("{first} and {name} disagree about votes and members");
-        let reason = unconfirmed(case, text.into()).seen(view.evidence(case));
+        let reason = unconfirmed_votes_reason(case, text.into()).seen(view.evidence(case));
         reasons.push(reason.seen(other.evidence(case)));
         return None;
     }
@@ -209,7 +211,11 @@ fn confirmed_total(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
             format!("{first} lists it as a quorate member"),
         );
         let own = case.evidence(other, Family::Corosync, "it is not quorate");
-        reasons.push(unconfirmed(case, text).seen(view.evidence(case)).seen(own));
+        reasons.push(
+            unconfirmed_votes_reason(case, text)
+                .seen(view.evidence(case))
+                .seen(own),
+        );
         return None;
     }
 
@@ -229,7 +235,7 @@ fn qdevice_votes(node: &FreshNode<'_>) -> u32 {
     health::state::qdevice::votes(node).unwrap_or(0)
 }
 
-fn unconfirmed(case: &Case<'_>, text: Text) -> Reason {
+fn unconfirmed_votes_reason(case: &Case<'_>, text: Text) -> Reason {
     let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Element::Cluster, text);
     let remedy = "Wait a few seconds for corosync to settle, and try again.";
     with_dissenter(case, reason.remedy(remedy))
@@ -243,7 +249,7 @@ fn with_dissenter(case: &Case<'_>, reason: Reason) -> Reason {
         .filter(|node| !case.is_out(node.name()));
     let dispute = Dispute::among(witness::accounts(members, votes::content));
     match dispute.filter(|dispute| dispute.dissenter().is_some()) {
-        Some(dispute) => disputed(reason, &dispute),
+        Some(dispute) => with_dispute(reason, &dispute),
         None => reason,
     }
 }
@@ -281,7 +287,7 @@ fn remaining_partition<'a>(
             let why = outcome.unknown.first().unwrap_or(&largest.reason);
             reasons.push(with_dissenter(
                 case,
-                unknown(Text::new("quorum might be lost", why)),
+                unknown_votes_reason(Text::new("quorum might be lost", why)),
             ));
             return None;
         }
@@ -307,17 +313,17 @@ fn remaining_partition<'a>(
             && nodes.any(|name| case.node(name).is_some_and(is_quorate))
         {
             is_kept = false;
-            reasons.push(partition_loses_quorum(case, partition));
+            reasons.push(partition_quorum_loss_reason(case, partition));
         }
     }
     is_kept.then_some(*largest)
 }
 
-fn partition_loses_quorum(case: &Case<'_>, partition: &Partition) -> Reason {
+fn partition_quorum_loss_reason(case: &Case<'_>, partition: &Partition) -> Reason {
     let names: Vec<&str> = partition.nodes.iter().map(NodeName::as_str).collect();
     let names = names.join(", ");
     if partition.quorate != Certainty::No {
-        return unknown(Text::new(
+        return unknown_votes_reason(Text::new(
             format!("{names} might lose quorum"),
             &partition.reason,
         ));
@@ -351,7 +357,7 @@ fn remedy_for_few_votes(case: &Case<'_>, are_all_there: bool) -> &'static str {
 }
 
 /// Returns a note if quorum would not survive the failure of one more node.
-fn one_more_failure(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
+fn one_more_failure_note(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
     let others: Vec<NodeName> = case.others().map(|node| node.name().clone()).collect();
     let mut lost = Vec::new();
     for other in &others {
@@ -376,7 +382,8 @@ fn one_more_failure(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
     Some(Reason::note(ReasonKind::OneMore, Element::Margin, text))
 }
 
-fn slow_regrouping(outcome: &Outcome) -> Option<Reason> {
+/// Warns if corosync would take so long to form a new membership that HA's watchdogs could expire.
+fn slow_regrouping_warning(outcome: &Outcome) -> Option<Reason> {
     let reforming = outcome
         .reforming
         .filter(|reforming| reforming.is_dangerous)?;

@@ -10,7 +10,7 @@ use health::cluster::witness::Dispute;
 
 /// Returns the reasons of all witnesses, each once. A refusal that only one of several witnesses
 /// supports names that node.
-pub(super) fn worst<'a>(
+pub(super) fn merge_witness_reasons<'a>(
     results: impl IntoIterator<Item = (&'a NodeName, Vec<Reason>)>,
 ) -> Vec<Reason> {
     let mut witnesses = Vec::new();
@@ -35,7 +35,7 @@ pub(super) fn worst<'a>(
             let mut others = witnesses.clone();
             others.retain(|node| !supporters.contains(node));
             let sides = vec![others, supporters];
-            reason = disputed(reason, &Dispute { sides });
+            reason = with_dispute(reason, &Dispute { sides });
         }
         reasons.push(reason);
     }
@@ -43,7 +43,7 @@ pub(super) fn worst<'a>(
 }
 
 /// Adds to a refusal which nodes contradict each other, and how to end that.
-pub(super) fn disputed(mut reason: Reason, dispute: &Dispute<'_>) -> Reason {
+pub(super) fn with_dispute(mut reason: Reason, dispute: &Dispute<'_>) -> Reason {
     let clause = match dispute.dissenter() {
         Some(node) => format!("the other nodes contradict {node}"),
         None => {

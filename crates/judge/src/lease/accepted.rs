@@ -68,6 +68,7 @@ impl From<&Finding> for AcceptedFinding {
 }
 
 impl AcceptedFinding {
+    /// Whether `finding` is the accepted one, and has not become worse or spread since.
     pub fn covers(&self, finding: &Finding) -> bool {
         finding.rule.acceptable
             && finding.key() == (self.rule, &self.subject)

@@ -243,11 +243,13 @@ pub struct Lease {
 }
 
 impl Lease {
+    /// Returns the planned end of the maintenance.
     pub fn until_unix_ms(&self) -> i64 {
         let planned_ms = i64::from(self.grant.planned_s).saturating_mul(1_000);
         self.began_unix_ms.saturating_add(planned_ms)
     }
 
+    /// Whether the node is one of the leased nodes.
     pub fn holds(&self, node: &NodeName) -> bool {
         self.grant.nodes.contains(node)
     }
@@ -353,7 +355,7 @@ impl Lease {
             .words("--reason TEXT")
     }
 
-    /// Appends `pve-02` or `sw-b`.
+    /// Appends the leased switch, or the first leased node, to a command.
     fn with_target(&self, command: ShellCommand) -> ShellCommand {
         match &self.grant.switch {
             Some(switch) => command.arg(&switch.name),
@@ -370,7 +372,7 @@ impl Lease {
         )
     }
 
-    /// `pve-02 and pve-03`, `switch sw-b`
+    /// Names the leased nodes or switch: `pve-02 and pve-03`, `switch sw-b`.
     pub fn names(&self) -> String {
         match &self.grant.switch {
             Some(switch) => Element::Switch(switch.name.clone()).to_string(),
@@ -408,7 +410,7 @@ impl Lease {
     /// Builds a text about this lease. Its detail is `cause`, which can be empty, followed by the
     /// planned action and period.
     pub(crate) fn describe(&self, headline: String, cause: &str) -> Text {
-        let text = Text::new(headline, cause).and(&self.plan());
+        let text = Text::new(headline, cause).and(&self.describe_plan());
         text.by([self.owner()]).by(self.broken_by.clone())
     }
 
@@ -422,7 +424,7 @@ impl Lease {
 
     /// Describes the planned action and period:
     /// `reserved for a reboot, planned 2026-11-21 14:02 to 15:02 UTC`.
-    fn plan(&self) -> String {
+    fn describe_plan(&self) -> String {
         let answer = self.grant.overrode.as_ref().map(|verdict| verdict.answer);
         let despite = answer.map_or_else(String::new, |answer| format!(" despite {answer}"));
         let work = match self.grant.action {
@@ -434,13 +436,13 @@ impl Lease {
         };
         format!(
             "reserved{work}{despite}, planned {}",
-            period(self.began_unix_ms, self.until_unix_ms()),
+            format_period(self.began_unix_ms, self.until_unix_ms()),
         )
     }
 }
 
 /// Formats a period as `2026-11-21 14:02 to 15:02 UTC`. The second date appears only if it differs.
-fn period(from_unix_ms: i64, to_unix_ms: i64) -> String {
+fn format_period(from_unix_ms: i64, to_unix_ms: i64) -> String {
     let [Ok(from), Ok(to)] = [from_unix_ms, to_unix_ms].map(Timestamp::from_millisecond) else {
         return "for an unknown time".to_owned();
     };
@@ -497,6 +499,7 @@ impl Leases {
         &self.accepted
     }
 
+    /// Returns the current or a finished lease with this number.
     pub fn numbered(&self, number: Number) -> Option<&Lease> {
         let mut all = self.current.iter().chain(self.over.iter().rev());
         all.find(|lease| lease.number == number)
@@ -567,6 +570,8 @@ impl Leases {
         });
     }
 
+    /// Records damage by an update in place of the earlier record for that lease and node, and
+    /// revokes its acceptance.
     fn add_regression(&mut self, new: &Regression) {
         let is_other = |old: &Regression| old.lease != new.lease || old.node != new.node;
         self.regressions.retain(is_other);

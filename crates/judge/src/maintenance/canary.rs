@@ -25,16 +25,18 @@ pub(super) struct CanaryWatch {
 #[derive(Debug, Clone, Default)]
 struct Timers {
     /// The time since which each damage has been seen.
-    seen_ms: BTreeMap<(NodeName, Damage), u64>,
+    seen_since_ms: BTreeMap<(NodeName, Damage), u64>,
     /// The time since which all nodes of the lease have been running.
-    running_ms: Option<u64>,
+    running_since_ms: Option<u64>,
 }
 
 impl CanaryWatch {
+    /// Returns the transitions that record new damage by updates, and the final comparison of
+    /// leases that are over.
     pub(super) fn update(&mut self, leases: &Leases, scene: &Scene<'_>) -> Vec<LeaseTransition> {
         if !self.has_started {
             for lease in leases.over() {
-                if is_uncompared(leases, lease, scene) {
+                if awaits_comparison(leases, lease, scene) {
                     self.leases.entry(lease.number).or_default();
                 }
             }
@@ -50,9 +52,9 @@ impl CanaryWatch {
                 return false;
             };
 
-            let mut steps = timers.regressions(leases, lease, scene);
+            let mut steps = timers.confirm_regressions(leases, lease, scene);
             let is_final = lease.state.is_over()
-                && (is_superseded(leases, lease) || timers.is_final(lease, scene));
+                && (is_superseded(leases, lease) || timers.is_ready_to_compare(lease, scene));
             if is_final {
                 let found = differences(scene, lease);
                 if !found.is_empty() {
@@ -76,23 +78,30 @@ impl CanaryWatch {
 impl Timers {
     /// Whether a lease that is over can be compared. After an end by force its nodes can still be
     /// down, and what they come back with matters most.
-    fn is_final(&mut self, lease: &Lease, scene: &Scene<'_>) -> bool {
+    fn is_ready_to_compare(&mut self, lease: &Lease, scene: &Scene<'_>) -> bool {
         let now_ms = scene.now.mono_ms;
         let are_running = lease
             .grant
             .nodes
             .iter()
             .all(|name| reports_running(scene, name));
-        self.running_ms = are_running.then(|| self.running_ms.unwrap_or(now_ms));
+        self.running_since_ms = are_running.then(|| self.running_since_ms.unwrap_or(now_ms));
 
         lease.state == LeaseState::Ended
             || self
-                .running_ms
+                .running_since_ms
                 .is_some_and(|since| now_ms.saturating_sub(since) >= LASTS_MS)
     }
 
-    fn regressions(&mut self, leases: &Leases, lease: &Lease, scene: &Scene<'_>) -> Vec<LeaseStep> {
-        let (now_ms, earlier) = (scene.now.mono_ms, std::mem::take(&mut self.seen_ms));
+    /// Updates the timers of the damages on the leased nodes. Returns a step for each node with a
+    /// new damage that has lasted or is certain.
+    fn confirm_regressions(
+        &mut self,
+        leases: &Leases,
+        lease: &Lease,
+        scene: &Scene<'_>,
+    ) -> Vec<LeaseStep> {
+        let (now_ms, earlier) = (scene.now.mono_ms, std::mem::take(&mut self.seen_since_ms));
 
         let mut steps = Vec::new();
         for name in &lease.grant.nodes {
@@ -112,10 +121,10 @@ impl Timers {
                 if counts {
                     let key = (name.clone(), damage.clone());
                     let since = earlier.get(&key).copied().unwrap_or(now_ms);
-                    self.seen_ms.insert(key, since);
+                    self.seen_since_ms.insert(key, since);
                     has_lasted = now_ms.saturating_sub(since) >= lasts_ms;
                 }
-                if has_lasted || is_certain(scene, &found, &damage) {
+                if has_lasted || counts_immediately(scene, &found, &damage) {
                     confirmed.insert(damage);
                 }
             }
@@ -163,9 +172,9 @@ fn with_new_damages(
     Some(found)
 }
 
-/// Whether the damage counts at once. A card that still answers to its old name, or whose new name is
-/// accepted, may only be waiting for its link.
-fn is_certain(scene: &Scene<'_>, found: &Regression, damage: &Damage) -> bool {
+/// Whether the damage counts without the usual delay. A card that still answers to its old name, or
+/// whose new name is accepted, may only be waiting for its link.
+fn counts_immediately(scene: &Scene<'_>, found: &Regression, damage: &Damage) -> bool {
     let Damage::Renamed { card, .. } = damage else {
         return false;
     };
@@ -181,7 +190,7 @@ fn longest_absence_ms(lease: &Lease) -> u64 {
 }
 
 /// Whether the lease was ended by force, and its nodes may not have returned since.
-fn is_uncompared(leases: &Leases, lease: &Lease, scene: &Scene<'_>) -> bool {
+fn awaits_comparison(leases: &Leases, lease: &Lease, scene: &Scene<'_>) -> bool {
     let is_recent = scene.now.unix_ms.saturating_sub(lease.since_unix_ms) < RESUMES_MS;
     let is_open = lease.state == LeaseState::Broken && lease.differences.is_empty();
     is_open && is_recent && !is_superseded(leases, lease)

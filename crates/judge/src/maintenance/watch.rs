@@ -28,11 +28,11 @@ pub struct LeaseWatch {
     /// The lease that the timers below belong to.
     lease: Number,
     /// The time since which everything has been as healthy as before the lease.
-    well_ms: Option<u64>,
+    healthy_since_ms: Option<u64>,
     /// The time since which a reason has blocked the lease, while its nodes are still up.
-    against_ms: Option<u64>,
+    blocked_since_ms: Option<u64>,
     /// The time of the last check for blocking reasons.
-    judged_ms: Option<u64>,
+    checked_at_ms: Option<u64>,
     /// The time since which each accepted finding has been absent.
     absent_since_ms: BTreeMap<(ReasonKind, Element), u64>,
     canary: CanaryWatch,
@@ -88,7 +88,11 @@ impl LeaseWatch {
     /// Resets the timers of the current lease.
     fn reset_timers(&mut self) {
         self.lease = 0;
-        (self.well_ms, self.against_ms, self.judged_ms) = (None, None, None);
+        (
+            self.healthy_since_ms,
+            self.blocked_since_ms,
+            self.checked_at_ms,
+        ) = (None, None, None);
     }
 
     /// Revokes the acceptances whose problem has ended, so that a recurrence warns again.
@@ -129,9 +133,12 @@ impl LeaseWatch {
 
     /// Returns how long everything has been as healthy as before the lease.
     pub fn well_for_ms(&self, now_ms: u64) -> Option<u64> {
-        self.well_ms.map(|since| now_ms.saturating_sub(since))
+        self.healthy_since_ms
+            .map(|since| now_ms.saturating_sub(since))
     }
 
+    /// Returns the lease's next state changes, from whether its targets have left, are back and
+    /// have stayed healthy.
     fn next_steps(
         &mut self,
         lease: &Lease,
@@ -146,7 +153,7 @@ impl LeaseWatch {
 
         let is_well = missing(scene, lease, Reboot::AsPlanned).is_empty();
         let now_ms = scene.now.mono_ms;
-        self.well_ms = is_well.then(|| self.well_ms.unwrap_or(now_ms));
+        self.healthy_since_ms = is_well.then(|| self.healthy_since_ms.unwrap_or(now_ms));
         let has_settled = self
             .well_for_ms(now_ms)
             .is_some_and(|ms| ms >= lease.settles_ms());
@@ -158,8 +165,8 @@ impl LeaseWatch {
             is_done,
         } = TargetState::from_lease(lease, scene);
         if has_left || !is_unused(scene, lease) {
-            self.against_ms = None;
-        } else if let Some(withdrawn) = self.recheck(lease, found, scene) {
+            self.blocked_since_ms = None;
+        } else if let Some(withdrawn) = self.withdraw_if_objection_lasts(lease, found, scene) {
             return vec![withdrawn];
         }
 
@@ -181,19 +188,19 @@ impl LeaseWatch {
 
     /// Withdraws the lease once a new objection about other nodes has lasted `RECHECK_MS`. Ignores
     /// objections about the leased nodes and their guests, and those already known at the grant.
-    fn recheck(
+    fn withdraw_if_objection_lasts(
         &mut self,
         lease: &Lease,
         found: &[Finding],
         scene: &Scene<'_>,
     ) -> Option<LeaseStep> {
         let now_ms = scene.now.mono_ms;
-        if let Some(judged_ms) = self.judged_ms
-            && now_ms < judged_ms.saturating_add(RECHECK_EVERY_MS)
+        if let Some(checked_at_ms) = self.checked_at_ms
+            && now_ms < checked_at_ms.saturating_add(RECHECK_EVERY_MS)
         {
             return None;
         }
-        self.judged_ms = Some(now_ms);
+        self.checked_at_ms = Some(now_ms);
 
         let request = lease.request();
         let verdict = gate::check_as_holder(scene, found, &request);
@@ -202,11 +209,11 @@ impl LeaseWatch {
                 && !lease.grant.known_objections.contains(&reason.key())
         });
         let Some(why) = objection.map(|reason| reason.text.to_string()) else {
-            self.against_ms = None;
+            self.blocked_since_ms = None;
             return None;
         };
 
-        let since = *self.against_ms.get_or_insert(now_ms);
+        let since = *self.blocked_since_ms.get_or_insert(now_ms);
         let has_lasted = now_ms.saturating_sub(since) >= RECHECK_MS;
         has_lasted.then_some(LeaseStep::Withdrawn { why })
     }
@@ -226,7 +233,7 @@ struct TargetState {
 impl TargetState {
     fn from_lease(lease: &Lease, scene: &Scene<'_>) -> Self {
         if let Some(switch) = &lease.grant.switch {
-            let (up, down) = switch.links(scene);
+            let (up, down) = switch.count_links_up_and_down(scene);
             let is_away = up == 0 && down > 0;
             return Self {
                 is_away,

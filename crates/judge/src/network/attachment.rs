@@ -57,6 +57,7 @@ impl Attachment {
         }
     }
 
+    /// Whether the interface is one of this attachment's ports, or lies above them.
     pub(super) fn uses(&self, name: &IfaceName) -> bool {
         self.interfaces
             .iter()
@@ -118,7 +119,7 @@ impl<'a> Survey<'a> {
         need: &Need,
         peer: Option<&NodeName>,
     ) -> Attachment {
-        let mut attachment = self.describe(node, need, &shown_paths(need, peer));
+        let mut attachment = self.attachment_from_paths(node, need, &shown_paths(need, peer));
         let status = self.health.traced_need_status(node.name(), need);
         attachment.state = status.state_if_present();
 
@@ -131,7 +132,7 @@ impl<'a> Survey<'a> {
         // The evidence of a broken need says it all.
         if !status.is_absent && status.state != State::Broken {
             for fault in &self.faults {
-                if findings::concerns(fault, node.name(), &need.purpose, &attachment) {
+                if findings::concerns_attachment(fault, node.name(), &need.purpose, &attachment) {
                     attachment
                         .findings
                         .push((fault.rule, fault.text.headline.clone()));
@@ -142,7 +143,13 @@ impl<'a> Survey<'a> {
         attachment
     }
 
-    fn describe(&self, node: &Reporter<'_>, need: &Need, paths: &[&Path]) -> Attachment {
+    /// Collects the interfaces, ports, VLANs and address of these paths, without their state.
+    fn attachment_from_paths(
+        &self,
+        node: &Reporter<'_>,
+        need: &Need,
+        paths: &[&Path],
+    ) -> Attachment {
         let mut attachment = Attachment::default();
         for path in paths {
             self.add_path(&mut attachment, node, path);
@@ -163,7 +170,7 @@ impl<'a> Survey<'a> {
             attachment.allowed_vlans = allowed_vlans(node, &attachment);
         } else {
             let top = stacks.iter().find_map(|stack| stack.top());
-            attachment.address = need.address.or_else(|| address(node, top?));
+            attachment.address = need.address.or_else(|| global_address(node, top?));
             attachment.subnet = attachment.address.and_then(|own| subnet_of(node, own));
         }
 
@@ -208,7 +215,7 @@ fn shown_paths<'a>(need: &'a Need, peer: Option<&NodeName>) -> Vec<&'a Path> {
     paths
 }
 
-fn address(node: &Reporter<'_>, interface: &IfaceName) -> Option<IpAddr> {
+fn global_address(node: &Reporter<'_>, interface: &IfaceName) -> Option<IpAddr> {
     let mut all = link(node, interface)?.addresses.iter().flatten();
     let global = all.find(|address| !matches!(address.scope.as_deref(), Some("link" | "host")))?;
     Some(global.address)

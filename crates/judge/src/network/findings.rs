@@ -17,7 +17,7 @@ pub(crate) fn is_fault(found: &Finding) -> bool {
 }
 
 /// Whether the finding is about this attachment, and says more than the states of its ports do.
-pub(super) fn concerns(
+pub(super) fn concerns_attachment(
     found: &Finding,
     name: &NodeName,
     purpose: &Purpose,
@@ -78,6 +78,8 @@ fn names_need(
     is_named
 }
 
+/// Whether all symptoms of the finding are ports that the attachment already shows as degraded or
+/// broken.
 fn is_shown_by_ports(found: &Finding, name: &NodeName, attachment: &Attachment) -> bool {
     if found.symptoms.is_empty() {
         return false;

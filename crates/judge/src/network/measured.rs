@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use ipnet::IpNet;
 
 use super::attachment::{Survey, add_once};
-use super::overview::{name, rank};
+use super::overview::{display_rank, network_name};
 use super::port::link;
 use crate::scene::Scene;
 use facts::name::{IfaceName, NodeName};
@@ -35,7 +35,8 @@ impl MeasuredNetwork {
         Self::collect(&Survey::new(scene, &[]), None)
     }
 
-    /// With `only`, returns just the tests from and to that node.
+    /// Groups the echo tests by subnet or overlay. With `only`, it keeps just the tests from and to
+    /// that node.
     pub(super) fn collect(survey: &Survey<'_>, only: Option<&NodeName>) -> Vec<Self> {
         let mut networks: BTreeMap<(Option<IfaceName>, Option<IpNet>), Self> = BTreeMap::new();
         for node in &survey.nodes {
@@ -53,7 +54,7 @@ impl MeasuredNetwork {
                 let subnet = tested_subnet(node, echo);
                 let network = networks.entry((echo.overlay.clone(), subnet)).or_default();
                 network.subnet = subnet;
-                network.add(survey, node, echo);
+                network.add_echo(survey, node, echo);
             }
         }
 
@@ -61,11 +62,11 @@ impl MeasuredNetwork {
         for network in &mut networks {
             network
                 .purposes
-                .sort_by_key(|purpose| (rank(purpose), purpose.clone()));
+                .sort_by_key(|purpose| (display_rank(purpose), purpose.clone()));
         }
         networks.sort_by_key(|network| {
             let first = network.purposes.first();
-            (first.map_or(u8::MAX, rank), first.cloned())
+            (first.map_or(u8::MAX, display_rank), first.cloned())
         });
         networks
     }
@@ -74,10 +75,10 @@ impl MeasuredNetwork {
         if self.purposes.is_empty() {
             return "other addresses".to_owned();
         }
-        name(&self.purposes, std::iter::empty())
+        network_name(&self.purposes, std::iter::empty())
     }
 
-    fn add(&mut self, survey: &Survey<'_>, node: &Reporter<'_>, echo: &Echo) {
+    fn add_echo(&mut self, survey: &Survey<'_>, node: &Reporter<'_>, echo: &Echo) {
         self.echoes.push((node.name().clone(), echo.clone()));
 
         if let Some(bridge) = &echo.overlay {
@@ -106,6 +107,8 @@ pub(super) fn subnet_of(node: &Reporter<'_>, own: IpAddr) -> Option<IpNet> {
     (subnet.prefix_len() < subnet.max_prefix_len()).then(|| subnet.trunc())
 }
 
+/// Returns the subnet that an echo test measures. `None` for an overlay, or for a node in another
+/// subnet.
 fn tested_subnet(node: &Reporter<'_>, echo: &Echo) -> Option<IpNet> {
     if echo.overlay.is_some() {
         return None;

@@ -79,11 +79,11 @@ impl Overview {
         let wanted = Vec::from_iter(wanted.into_iter().take(MAX_GUEST_VLANS));
 
         let mut networks = node_networks(survey, nodes);
-        for bridge in guest_vlans(survey, nodes, &untagged_networks(survey, &wanted)) {
+        for bridge in trace_guest_vlans(survey, nodes, &untagged_networks(survey, &wanted)) {
             // An SDN vnet gets no table if it only repeats the ports of another network.
             let is_new = bridge.nodes.iter().any(|(node, (attachment, _))| {
                 let mut ports = attachment.ports.iter();
-                ports.any(|port| !shows_port(&networks, node, &port.name))
+                ports.any(|port| !is_port_in_networks(&networks, node, &port.name))
             });
             if is_new || is_numbered_bridge(&bridge.bridge) {
                 networks.push(bridge.into_network());
@@ -93,7 +93,7 @@ impl Overview {
         let node = |node: &Reporter<'_>| overview_node(scene, survey, node, &networks);
         Self {
             nodes: nodes.iter().map(node).collect(),
-            guest_vlans: guest_vlans(survey, nodes, &wanted),
+            guest_vlans: trace_guest_vlans(survey, nodes, &wanted),
             guest_vlans_omitted,
             measured: MeasuredNetwork::collect(survey, only.map(Reporter::name)),
             networks,
@@ -103,11 +103,11 @@ impl Overview {
 
 impl Network {
     pub fn name(&self) -> String {
-        name(&self.purposes, self.attachments.values())
+        network_name(&self.purposes, self.attachments.values())
     }
 
     /// Whether these attachments are the same as this network's, on all nodes that have both.
-    fn has_same_ways(&self, attachments: &BTreeMap<NodeName, Attachment>) -> bool {
+    fn has_same_attachments(&self, attachments: &BTreeMap<NodeName, Attachment>) -> bool {
         let mut has_common_node = false;
         for (node, attachment) in attachments {
             match self.attachments.get(node) {
@@ -141,7 +141,7 @@ impl GuestVlan {
 }
 
 /// Names all purposes: `corosync link 0, management (vmbr0) and storages nas, pbs`.
-pub(super) fn name<'a>(
+pub(super) fn network_name<'a>(
     purposes: &[Purpose],
     attachments: impl Iterator<Item = &'a Attachment>,
 ) -> String {
@@ -171,7 +171,7 @@ pub(super) fn name<'a>(
 }
 
 /// The place of a purpose in a list of networks.
-pub(super) fn rank(purpose: &Purpose) -> u8 {
+pub(super) fn display_rank(purpose: &Purpose) -> u8 {
     match purpose {
         Purpose::Corosync(_) => 0,
         Purpose::Management | Purpose::Migration => 1,
@@ -191,7 +191,7 @@ fn node_networks(survey: &Survey<'_>, nodes: &[Reporter<'_>]) -> Vec<Network> {
         let runs = needs.chunk_by(|need, next| need.purpose == next.purpose);
         for (number, need) in runs.flat_map(|run| run.iter().enumerate()) {
             if !matches!(need.purpose, Purpose::Guests { .. }) {
-                let key = (rank(&need.purpose), &need.purpose, number);
+                let key = (display_rank(&need.purpose), &need.purpose, number);
                 let attachment = survey.attachment(node, need, None);
                 let attachments = all.entry(key).or_default();
                 attachments.insert(node.name().clone(), attachment);
@@ -202,7 +202,7 @@ fn node_networks(survey: &Survey<'_>, nodes: &[Reporter<'_>]) -> Vec<Network> {
     let mut networks: Vec<Network> = Vec::new();
     for ((_, purpose, _), attachments) in all {
         let mut known = networks.iter_mut();
-        match known.find(|network| network.has_same_ways(&attachments)) {
+        match known.find(|network| network.has_same_attachments(&attachments)) {
             Some(network) => {
                 network.purposes.push(purpose.clone());
                 network.attachments.extend(attachments);
@@ -221,6 +221,7 @@ fn node_networks(survey: &Survey<'_>, nodes: &[Reporter<'_>]) -> Vec<Network> {
     networks
 }
 
+/// Returns the worst state among the attachments of nodes that report, or unknown if none reports.
 fn worst_state<'a>(
     survey: &Survey<'_>,
     attachments: impl Iterator<Item = (&'a NodeName, &'a Attachment)>,
@@ -281,7 +282,11 @@ fn is_numbered_bridge(name: &IfaceName) -> bool {
 }
 
 /// Traces these guest networks on each node, whether or not a guest uses them there.
-fn guest_vlans(survey: &Survey<'_>, nodes: &[Reporter<'_>], wanted: &[Purpose]) -> Vec<GuestVlan> {
+fn trace_guest_vlans(
+    survey: &Survey<'_>,
+    nodes: &[Reporter<'_>],
+    wanted: &[Purpose],
+) -> Vec<GuestVlan> {
     let traced: Vec<Vec<Need>> = nodes.iter().map(|node| node.guest_needs(wanted)).collect();
 
     // A silent node's last report still lists the guests that HA has since moved away.
@@ -333,7 +338,7 @@ fn guest_vlans(survey: &Survey<'_>, nodes: &[Reporter<'_>], wanted: &[Purpose]) 
     rows
 }
 
-fn shows_port(networks: &[Network], node: &NodeName, port: &IfaceName) -> bool {
+fn is_port_in_networks(networks: &[Network], node: &NodeName, port: &IfaceName) -> bool {
     let mut attachments = networks
         .iter()
         .filter_map(|network| network.attachments.get(node));
@@ -368,6 +373,7 @@ fn overview_node(
     }
 }
 
+/// Returns the node's ports that none of the networks uses.
 fn unused_ports(survey: &Survey<'_>, node: &Reporter<'_>, networks: &[Network]) -> Vec<Port> {
     let mut ports = Vec::new();
     let Some(traced) = survey.topology.graph.nodes.get(node.name()) else {
@@ -376,7 +382,7 @@ fn unused_ports(survey: &Survey<'_>, node: &Reporter<'_>, networks: &[Network]) 
 
     let elements = survey.health.interfaces_of(node.name());
     for name in traced.ports.keys() {
-        if shows_port(networks, node.name(), name) {
+        if is_port_in_networks(networks, node.name(), name) {
             continue;
         }
 

@@ -65,7 +65,7 @@ impl Port {
             switch: switch.map(|id| switch_label(topology, id)),
             errors: link
                 .and_then(|link| link.statistics.as_ref())
-                .map(errors)
+                .map(nonzero_error_counters)
                 .unwrap_or_default(),
         }
     }
@@ -79,7 +79,7 @@ impl Port {
     }
 }
 
-fn errors(statistics: &Statistics) -> Vec<(&'static str, u64)> {
+fn nonzero_error_counters(statistics: &Statistics) -> Vec<(&'static str, u64)> {
     let counters = [
         ("rx_errors", statistics.rx_errors),
         ("rx_crc_errors", statistics.rx_crc_errors),

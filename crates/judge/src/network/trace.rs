@@ -4,7 +4,7 @@ use core::net::IpAddr;
 use std::collections::BTreeSet;
 
 use super::attachment::{Survey, add_once};
-use super::overview::{name, rank};
+use super::overview::{display_rank, network_name};
 use super::{Attachment, Port};
 use crate::finding::Finding;
 use crate::scene::Scene;
@@ -67,7 +67,7 @@ impl Trace {
         if let Some(peer) = peer.and_then(|name| survey.node(name)) {
             return Ok(Self {
                 title: format!("{} to {}", node.name(), peer.name()),
-                routes: between_nodes(&survey, node, peer),
+                routes: routes_between_nodes(&survey, node, peer),
             });
         }
 
@@ -104,7 +104,7 @@ impl Trace {
             let storage = configured.iter().find(|storage| storage.id == id);
             routes.push(Route {
                 purposes: vec![Purpose::Storage(id.to_owned())],
-                ..to_storage(&survey, node, id, storage)
+                ..route_to_storage(&survey, node, id, storage)
             });
         }
 
@@ -112,7 +112,7 @@ impl Trace {
             (Some(id), _) => format!("storage {id}"),
             (None, None) => "its storages".to_owned(),
             (None, Some(guest)) => {
-                routes.extend(guest_networks(&survey, node, guest));
+                routes.extend(guest_network_routes(&survey, node, guest));
                 "its storages and networks".to_owned()
             }
         };
@@ -127,7 +127,7 @@ impl Trace {
 
 impl Route {
     pub fn name(&self) -> String {
-        name(&self.purposes, self.ends.iter().map(|(_, end)| end))
+        network_name(&self.purposes, self.ends.iter().map(|(_, end)| end))
     }
 
     fn without_path(state: State, problem: &str) -> Self {
@@ -138,8 +138,8 @@ impl Route {
         }
     }
 
-    /// Takes over a state that is worse, and the reasons that no end lists.
-    fn include(&mut self, status: &Status) {
+    /// Adopts the status's state if it is worse, and adds the problems that neither end lists.
+    fn merge_status(&mut self, status: &Status) {
         self.state = self.state.max(status.state);
 
         for reason in status.reasons().into_iter().map(str::to_owned) {
@@ -153,7 +153,7 @@ impl Route {
         }
     }
 
-    fn record_narrowest(&mut self, node: &NodeName, narrowest: Option<&(IfaceName, u32)>) {
+    fn record_smallest_mtu(&mut self, node: &NodeName, narrowest: Option<&(IfaceName, u32)>) {
         if let Some((interface, mtu)) = narrowest
             && self.narrowest.as_ref().is_none_or(|(_, known)| mtu < known)
         {
@@ -190,10 +190,12 @@ fn find_source<'s, 'a>(
     found.ok_or_else(|| UnknownName::new("guest", typed, std::iter::empty::<&str>()))
 }
 
-fn between_nodes(survey: &Survey<'_>, from: &Reporter<'_>, to: &Reporter<'_>) -> Vec<Route> {
+/// Returns a route for each network that joins two nodes. Purposes that take the same route share
+/// one.
+fn routes_between_nodes(survey: &Survey<'_>, from: &Reporter<'_>, to: &Reporter<'_>) -> Vec<Route> {
     let mut needs = Vec::from_iter(survey.needs(from.name()));
     needs.retain(|need| need.purpose.is_between_nodes());
-    needs.sort_by_key(|need| rank(&need.purpose));
+    needs.sort_by_key(|need| display_rank(&need.purpose));
 
     let mut routes: Vec<(Route, Vec<Purpose>)> = Vec::new();
     for need in needs {
@@ -202,7 +204,7 @@ fn between_nodes(survey: &Survey<'_>, from: &Reporter<'_>, to: &Reporter<'_>) ->
             .iter()
             .filter(|theirs| theirs.purpose == need.purpose)
             .find_map(|theirs| {
-                let way = Way {
+                let way = RouteEnds {
                     survey,
                     source: (from, need),
                     peer: Some((to, theirs)),
@@ -223,7 +225,7 @@ fn between_nodes(survey: &Survey<'_>, from: &Reporter<'_>, to: &Reporter<'_>) ->
 }
 
 /// Traces the network of each card that is plugged in, whether or not the guest runs.
-fn guest_networks(survey: &Survey<'_>, node: &Reporter<'_>, guest: &Guest) -> Vec<Route> {
+fn guest_network_routes(survey: &Survey<'_>, node: &Reporter<'_>, guest: &Guest) -> Vec<Route> {
     let mut purposes = Vec::new();
     for card in guest.config.iter().flat_map(|config| &config.nets) {
         if !card.is_unplugged
@@ -238,7 +240,7 @@ fn guest_networks(survey: &Survey<'_>, node: &Reporter<'_>, guest: &Guest) -> Ve
     for (index, purpose) in purposes.into_iter().enumerate() {
         // The graph's need knows its guests, but a stopped guest may have none there.
         let known = survey.topology.graph.need(node.name(), &purpose);
-        let way = known.or(traced.get(index)).map(|need| Way {
+        let way = known.or(traced.get(index)).map(|need| RouteEnds {
             survey,
             source: (node, need),
             peer: None,
@@ -253,7 +255,7 @@ fn guest_networks(survey: &Survey<'_>, node: &Reporter<'_>, guest: &Guest) -> Ve
     routes
 }
 
-fn to_storage(
+fn route_to_storage(
     survey: &Survey<'_>,
     node: &Reporter<'_>,
     id: &str,
@@ -274,7 +276,7 @@ fn to_storage(
         .need(node.name(), &Purpose::CephPublic)
         .filter(|_| is_ceph);
 
-    let way = own.or(ceph).map(|need| Way {
+    let way = own.or(ceph).map(|need| RouteEnds {
         survey,
         source: (node, need),
         peer: None,
@@ -286,7 +288,7 @@ fn to_storage(
         }
         route
     });
-    route.include(
+    route.merge_status(
         &survey
             .health
             .status(&Element::Need(node.name().clone(), purpose)),
@@ -296,7 +298,7 @@ fn to_storage(
     for name in graph.nodes.keys().filter(|_| is_ceph) {
         let need = graph.need(name, &Purpose::CephPublic);
         for stack in need.into_iter().flat_map(Need::stacks) {
-            route.record_narrowest(name, stack.narrowest.as_ref());
+            route.record_smallest_mtu(name, stack.narrowest.as_ref());
         }
     }
 
@@ -304,13 +306,13 @@ fn to_storage(
 }
 
 /// The needs at the ends of a route. A server has none.
-struct Way<'a> {
+struct RouteEnds<'a> {
     survey: &'a Survey<'a>,
     source: (&'a Reporter<'a>, &'a Need),
     peer: Option<(&'a Reporter<'a>, &'a Need)>,
 }
 
-impl Way<'_> {
+impl RouteEnds<'_> {
     /// Returns the state after these failures. `None` if the ends are in different networks.
     fn state(&self, failures: &Failures) -> Option<PathState> {
         let (graph, (node, need)) = (&self.survey.topology.graph, self.source);
@@ -320,7 +322,8 @@ impl Way<'_> {
         }
     }
 
-    /// Returns `None` if the ends are in different networks.
+    /// Builds the route with its state, hops and redundancy. `None` if the ends are in different
+    /// networks.
     fn route(&self) -> Option<Route> {
         let (survey, (node, need)) = (self.survey, self.source);
         let own = survey.attachment(node, need, self.peer.map(|(peer, _)| peer.name()));
@@ -342,9 +345,9 @@ impl Way<'_> {
             ends: ends.clone(),
             ..Route::default()
         };
-        route.include(&status);
+        route.merge_status(&status);
         for (name, attachment) in &ends {
-            route.record_narrowest(name, attachment.narrowest.as_ref());
+            route.record_smallest_mtu(name, attachment.narrowest.as_ref());
         }
 
         let present = self.state(&Failures::default())?;
@@ -384,7 +387,7 @@ impl Way<'_> {
             if forwards
                 && state == PathState::Up
                 && ends.iter().all(|(end, _)| end != name)
-                && self.state(&node_down(name)) == Some(PathState::Down)
+                && self.state(&failure_of_node(name)) == Some(PathState::Down)
             {
                 via.push(Element::Node(name.clone()));
             }
@@ -435,13 +438,14 @@ impl Way<'_> {
         }
         for hop in &route.via {
             if let Element::Node(name) = hop {
-                cases.push((hop.clone(), node_down(name)));
+                cases.push((hop.clone(), failure_of_node(name)));
             }
         }
         cases
     }
 
-    /// Lets each port, switch and node on the way fail. An uncertain outcome goes into neither list.
+    /// Simulates the failure of each port, switch and node on the route, and lists it as redundant
+    /// or as a single point of failure. An uncertain outcome goes into neither list.
     fn add_redundancy(&self, route: &mut Route, ends: &[(NodeName, Attachment)]) {
         for (element, mut failures) in self.failure_cases(route, ends) {
             // The graph counts on a port that has a link, also if it hangs.
@@ -482,7 +486,7 @@ fn usable_ports(attachment: &Attachment) -> impl Iterator<Item = &Port> {
     ports.filter(|port| !port.is_broken())
 }
 
-fn node_down(name: &NodeName) -> Failures {
+fn failure_of_node(name: &NodeName) -> Failures {
     Failures {
         nodes: BTreeSet::from([name.clone()]),
         ..Failures::default()

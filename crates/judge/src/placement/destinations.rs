@@ -78,6 +78,8 @@ impl<'a> Placement<'a> {
         all
     }
 
+    /// Returns those of `others` that can take the guest, judged by HA's rules, obstacles, unproven
+    /// paths and free memory.
     fn destinations_of(
         &self,
         from: &FreshNode<'_>,
@@ -112,7 +114,7 @@ impl<'a> Placement<'a> {
                 return other;
             }
 
-            let mut paths = self.unproven(from, guest, to, Transfer::of(guest));
+            let mut paths = self.unproven_paths(from, guest, to, Transfer::of(guest));
             paths.retain(|path| !path.proof.is_proven());
             let unproven = paths
                 .pop()

@@ -84,6 +84,7 @@ enum Policy {
 }
 
 impl Policy {
+    /// Returns what HA's shutdown policy does with the services of this node for this action.
     fn of(ha: &Ha, node: &NodeName, action: Action) -> Self {
         let datacenter = ha.config.datacenter.as_ref();
         match datacenter.and_then(|datacenter| datacenter.shutdown_policy.as_ref()) {
@@ -138,7 +139,8 @@ enum Treatment {
 }
 
 impl Treatment {
-    /// Returns `None` for a service that does not run and stays, or that HA is moving already.
+    /// Decides what HA does with one service when its node goes down. `None` for a service that
+    /// does not run and stays, or that HA is moving already.
     fn of(
         ha: &Ha,
         id: &str,
@@ -197,7 +199,7 @@ impl<'a> Placement<'a> {
         }
 
         let mut outcomes =
-            self.simulate(&request.nodes, Departure::Shutdown(request.action), &is_out);
+            self.simulate_departure(&request.nodes, Departure::Shutdown(request.action), &is_out);
         for outcome in &mut outcomes {
             // A node that reboots can be back before HA takes its services over.
             if outcome.fate == Fate::Moves(Transfer::Recovery) && request.action != Action::Shutdown
@@ -212,7 +214,7 @@ impl<'a> Placement<'a> {
     /// Returns the outcome for each HA guest if the node enters HA's maintenance mode.
     pub fn drain(&self, node: &NodeName, is_out: impl Fn(&NodeName) -> bool) -> Vec<GuestOutcome> {
         let nodes = BTreeSet::from([node.clone()]);
-        let mut outcomes = self.simulate(&nodes, Departure::Maintenance, &is_out);
+        let mut outcomes = self.simulate_departure(&nodes, Departure::Maintenance, &is_out);
 
         outcomes.retain(|outcome| outcome.has_ha);
         for outcome in &mut outcomes {
@@ -230,10 +232,12 @@ impl<'a> Placement<'a> {
         is_out: impl Fn(&NodeName) -> bool,
     ) -> Vec<GuestOutcome> {
         self.lost = lost;
-        self.simulate(nodes, Departure::Crash, &is_out)
+        self.simulate_departure(nodes, Departure::Crash, &is_out)
     }
 
-    fn simulate(
+    /// Returns the outcome for each running guest when these nodes go down in the given way,
+    /// ordered by id.
+    fn simulate_departure(
         &self,
         nodes: &BTreeSet<NodeName>,
         departure: Departure,
@@ -241,7 +245,10 @@ impl<'a> Placement<'a> {
     ) -> Vec<GuestOutcome> {
         let (mut outcomes, mut leaving) = (Vec::new(), Vec::new());
         for node in nodes.iter().filter_map(|name| self.node(name)) {
-            outcomes.extend(self.unmanaged(node).map(|guest| without_ha(node, guest)));
+            outcomes.extend(
+                self.unmanaged(node)
+                    .map(|guest| outcome_without_ha(node, guest)),
+            );
             self.add_services(node, departure, &mut outcomes, &mut leaving);
         }
 
@@ -329,7 +336,7 @@ impl<'a> Placement<'a> {
             for to in &outcome.candidates {
                 outcome
                     .unproven
-                    .extend(self.unproven(node, guest, to, transfer));
+                    .extend(self.unproven_paths(node, guest, to, transfer));
             }
         } else if matches!(outcome.fate, Fate::StartsAtBoot | Fate::Frozen)
             && let Some(obstacle) = self.obstacle_at_boot(node, guest)
@@ -369,7 +376,7 @@ impl<'a> Placement<'a> {
     }
 }
 
-fn without_ha(node: &FreshNode<'_>, guest: &Guest) -> GuestOutcome {
+fn outcome_without_ha(node: &FreshNode<'_>, guest: &Guest) -> GuestOutcome {
     let fate = match &guest.config {
         Some(config) if config.onboot => Fate::StartsAtBoot,
         Some(_) => Fate::StaysOff,

@@ -65,9 +65,9 @@ impl Placement<'_> {
         let found = [
             fit.check_migration(),
             fit.check_arrival(),
-            self.check_way(from, guest, to, transfer),
+            self.check_migration_route(from, guest, to, transfer),
         ];
-        worst(found).map(|(cause, impact)| cause.on(to, impact))
+        worst_obstacle(found).map(|(cause, impact)| cause.on(to, impact))
     }
 
     /// Returns what a running guest lacks to start again on its own node. Like a recovery, that is
@@ -101,7 +101,7 @@ impl Placement<'_> {
 }
 
 /// Returns the first of the obstacles with the highest impact.
-fn worst(found: impl IntoIterator<Item = Found>) -> Found {
+fn worst_obstacle(found: impl IntoIterator<Item = Found>) -> Found {
     let found = found.into_iter().flatten();
     found.min_by_key(|(_, impact)| Reverse(*impact))
 }
@@ -140,11 +140,11 @@ impl Fit<'_> {
         let current = self.current;
         let mut found = vec![self.check_clipboard()];
         for device in &current.passthrough {
-            found.push(only_if_refused(self.check_device(device)));
+            found.push(only_if_refused(self.check_passthrough_device(device)));
         }
         for disk in &current.disks {
             found.push(self.check_disk(current, disk));
-            found.push(self.check_copy(current, disk));
+            found.push(self.check_local_volume_copy(current, disk));
         }
         for disk in &current.snapshot_disks {
             found.push(self.check_snapshot(disk));
@@ -152,16 +152,16 @@ impl Fit<'_> {
         if let Some(pending) = &current.pending {
             for disk in &pending.disks {
                 found.push(only_if_refused(self.check_disk(pending, disk)));
-                found.push(self.check_copy(pending, disk));
+                found.push(self.check_local_volume_copy(pending, disk));
             }
         }
-        worst(found)
+        worst_obstacle(found)
     }
 
     /// Checks the start on the destination, and tells whether a pending change is at fault.
     fn check_arrival(&self) -> Found {
         let config = self.transfer.config(self.current);
-        let found = worst(self.check_start(config));
+        let found = worst_obstacle(self.check_start(config));
         if std::ptr::eq(config, self.current) || self.check_start(self.current).contains(&found) {
             return found;
         }
@@ -172,7 +172,7 @@ impl Fit<'_> {
     fn check_start(&self, config: &GuestConfig) -> Vec<Found> {
         let mut found = Vec::new();
         for device in &config.passthrough {
-            found.push(self.check_device(device));
+            found.push(self.check_passthrough_device(device));
         }
         for disk in config.disks.iter().filter(|disk| disk.is_attached()) {
             found.push(self.check_disk(config, disk));
@@ -188,7 +188,7 @@ impl Fit<'_> {
     }
 
     /// Whether the guest starts on its own node, after a boot.
-    fn stays(&self) -> bool {
+    fn stays_on_own_node(&self) -> bool {
         self.from.name() == self.to
     }
 
@@ -212,11 +212,13 @@ impl Fit<'_> {
         }
     }
 
-    fn check_device(&self, device: &Passthrough) -> Found {
+    /// Checks whether a device that is passed through from the host keeps the guest from moving or
+    /// starting.
+    fn check_passthrough_device(&self, device: &Passthrough) -> Found {
         let (kind, is_live) = (device.kind(), self.transfer == Transfer::Live);
         let tied = Cause::HostDevice(device.slot.clone());
         let Some(id) = &device.mapping else {
-            if self.stays() {
+            if self.stays_on_own_node() {
                 return None;
             }
 
@@ -256,14 +258,14 @@ impl Fit<'_> {
 
     fn check_disk(&self, config: &GuestConfig, disk: &GuestDisk) -> Found {
         let content = self.check_content_type(config, disk);
-        if self.stays() {
-            return worst([self.check_storage_after_boot(disk), content]);
+        if self.stays_on_own_node() {
+            return worst_obstacle([self.check_storage_after_boot(disk), content]);
         }
-        worst([self.check_volume(disk), self.check_storage(disk), content])
+        worst_obstacle([self.check_volume(disk), self.check_storage(disk), content])
     }
 
-    /// A boot can bring back an inactive storage. One with ISO images is often gone for good,
-    /// because no running guest misses it.
+    /// Checks that the disk's storage exists on the guest's own node after a boot. An inactive one
+    /// usually returns, but one with ISO images is often gone for good.
     fn check_storage_after_boot(&self, disk: &GuestDisk) -> Found {
         let id = disk.storage.as_ref()?;
         let purpose = Purpose::Storage(id.clone());
@@ -272,10 +274,11 @@ impl Fit<'_> {
         }
 
         let is_iso = disk.cdrom && disk.origin.is_none();
-        (is_iso && self.is_inactive_at_home(id)).then_some((Cause::Broken(purpose), Possible))
+        (is_iso && self.is_storage_inactive_on_source(id))
+            .then_some((Cause::Broken(purpose), Possible))
     }
 
-    fn is_inactive_at_home(&self, id: &str) -> bool {
+    fn is_storage_inactive_on_source(&self, id: &str) -> bool {
         let inactive = self.from.storage().and_then(|all| all.inactive.as_ref());
         inactive.is_some_and(|all| all.iter().any(|storage| storage == id))
     }
@@ -306,7 +309,7 @@ impl Fit<'_> {
     }
 
     /// Checks that a migration can copy a local volume.
-    fn check_copy(&self, config: &GuestConfig, disk: &GuestDisk) -> Found {
+    fn check_local_volume_copy(&self, config: &GuestConfig, disk: &GuestDisk) -> Found {
         if disk.cdrom || self.local_storage(disk).is_none() {
             return None;
         }
@@ -346,20 +349,21 @@ impl Fit<'_> {
             }
             (_, Some(job)) => self.check_replica(job).map(|cause| (cause, Possible)),
             (_, None) if !is_recovery => None,
-            (_, None) if !self.are_jobs_known() => {
+            (_, None) if !self.are_replication_jobs_known() => {
                 Some((Cause::Unknown(Family::Storage), Possible))
             }
             (_, None) => Some((Cause::LocalDisk(slot), Refused)),
         }
     }
 
-    fn are_jobs_known(&self) -> bool {
+    fn are_replication_jobs_known(&self) -> bool {
         self.from
             .storage()
             .is_some_and(|storage| storage.replication.is_some())
     }
 
-    /// A migration runs the job once more. A recovery starts from whatever it last copied.
+    /// Checks that the replication job is enabled and works. A migration runs the job once more,
+    /// but a recovery starts from whatever it last copied.
     fn check_replica(&self, job: &ReplicationJob) -> Option<Cause> {
         let is_recovery = self.transfer == Transfer::Recovery;
         if job.removed || (is_recovery && job.disabled) {
@@ -390,7 +394,7 @@ impl Fit<'_> {
         let can_return = is_device
             || file
                 .volume()
-                .is_none_or(|(id, _)| self.is_inactive_at_home(id));
+                .is_none_or(|(id, _)| self.is_storage_inactive_on_source(id));
         let cause = Cause::MissingFile {
             slot: file.slot.clone(),
             name: file.name.clone(),
@@ -398,6 +402,7 @@ impl Fit<'_> {
         Some((cause, if can_return { Possible } else { NoStart }))
     }
 
+    /// Checks that a file which the guest needs for its start exists on the destination.
     fn check_file(&self, file: &StartFile) -> Found {
         // A live migration reuses the cloud-init image.
         if self.transfer == Transfer::Live && file.is_for_cloud_init() {
@@ -407,13 +412,13 @@ impl Fit<'_> {
 
         // On other storage, the destination can have its own copy.
         let is_shared = self.storage_of(file).and_then(StorageConfig::is_shared) == Some(true);
-        let is_same_file = is_shared || self.stays();
+        let is_same_file = is_shared || self.stays_on_own_node();
         Some((cause, if is_same_file { impact } else { Possible }))
     }
 
     /// Checks a path that LXC binds. A container loses nothing if it already runs without it.
     fn check_bound_path(&self, file: &StartFile) -> Found {
-        if file.slot != StartFile::MOUNT_ENTRY || file.is_missing || self.stays() {
+        if file.slot != StartFile::MOUNT_ENTRY || file.is_missing || self.stays_on_own_node() {
             return None;
         }
 
@@ -432,6 +437,7 @@ impl Fit<'_> {
         Some((Cause::BoundPath(file.name.clone()), Possible))
     }
 
+    /// Checks that a migration can take along a disk that belongs to a snapshot.
     fn check_snapshot(&self, disk: &GuestDisk) -> Found {
         let is_generated = disk.origin == Some(DiskOrigin::CloudInit);
         if self.transfer == Transfer::Recovery || is_generated {
@@ -486,7 +492,7 @@ impl Fit<'_> {
         let inactive = self
             .destination()
             .and_then(|node| node.storage()?.inactive.as_ref());
-        if inactive.is_some_and(|all| all.contains(id)) || self.is_down(self.to, &purpose) {
+        if inactive.is_some_and(|all| all.contains(id)) || self.is_path_down(self.to, &purpose) {
             return Some((
                 Cause::Broken(purpose),
                 if is_local { Refused } else { NoStart },
@@ -495,7 +501,7 @@ impl Fit<'_> {
 
         let need = self.placement.graph.need(self.to, &purpose);
         if !disk.cdrom
-            && (self.is_lost(&purpose)
+            && (self.is_lost_on_destination(&purpose)
                 || need.is_some_and(|need| self.placement.is_broken(self.to, need)))
         {
             return Some((Cause::Broken(purpose), CutOff));
@@ -518,13 +524,14 @@ impl Fit<'_> {
         seen.any(|entry| entry.node == *self.to && entry.storage == id)
     }
 
-    fn is_down(&self, node: &NodeName, purpose: &Purpose) -> bool {
+    fn is_path_down(&self, node: &NodeName, purpose: &Purpose) -> bool {
         let graph = &self.placement.graph;
         let need = graph.need(node, purpose);
         need.is_some_and(|need| graph.state(node, need) == PathState::Down)
     }
 
-    fn is_lost(&self, purpose: &Purpose) -> bool {
+    /// Whether the destination loses this network or storage when the simulated nodes go down.
+    fn is_lost_on_destination(&self, purpose: &Purpose) -> bool {
         self.placement
             .lost
             .contains(&(self.to.clone(), purpose.clone()))

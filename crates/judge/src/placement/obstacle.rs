@@ -110,6 +110,7 @@ pub enum Cause {
 }
 
 impl Cause {
+    /// Turns the cause into an obstacle on this node.
     pub(super) fn on(self, node: &NodeName, impact: Impact) -> Obstacle {
         Obstacle {
             node: node.clone(),
@@ -130,7 +131,7 @@ impl Cause {
     }
 }
 
-fn describe(conflict: OptionConflict) -> &'static str {
+fn describe_conflict(conflict: OptionConflict) -> &'static str {
     match conflict {
         OptionConflict::MoreVcpusThanCores => "it has more vCPUs than cores",
         OptionConflict::HugepagesWithoutNuma => "it has hugepages without NUMA",
@@ -152,7 +153,7 @@ impl fmt::Display for Obstacle {
                 let obstacle = cause.clone().on(node, self.impact);
                 write!(f, "with its pending changes, {obstacle}")
             }
-            Cause::Conflict(conflict) => f.write_str(describe(*conflict)),
+            Cause::Conflict(conflict) => f.write_str(describe_conflict(*conflict)),
             Cause::ContentType { storage, content } => {
                 write!(f, "storage {storage} lacks content type {content}")
             }

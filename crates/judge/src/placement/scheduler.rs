@@ -155,6 +155,8 @@ impl<'p, 'a> Scheduler<'p, 'a> {
         scheduler
     }
 
+    /// Counts the active guests on each node as HA's `basic` scheduler does. `None` if HA's choice
+    /// cannot be predicted.
     fn count_loads(&self, ha: &Ha) -> Option<BTreeMap<&'a NodeName, usize>> {
         let datacenter = ha.config.datacenter.as_ref();
         let mode = datacenter.and_then(|datacenter| datacenter.scheduler.as_deref());
@@ -200,11 +202,11 @@ impl<'p, 'a> Scheduler<'p, 'a> {
             let (mut again, mut failed) = (Vec::new(), Vec::new());
             for &leaving in &waiting {
                 if leaving.is_stopped {
-                    drop(self.predict(leaving));
+                    drop(self.assign_to_least_loaded(leaving));
                     continue;
                 }
 
-                let outcome = self.place(leaving, is_retry);
+                let outcome = self.place_service(leaving, is_retry);
                 if matches!(outcome.fate, Fate::Stuck | Fate::Frozen) {
                     again.push(leaving);
                     failed.push(outcome);
@@ -219,13 +221,15 @@ impl<'p, 'a> Scheduler<'p, 'a> {
 
             let stopped = waiting.iter().filter(|leaving| leaving.is_stopped);
             for leaving in stopped.chain(&again) {
-                self.release(leaving.id);
+                self.undo_assignment(leaving.id);
             }
             (waiting, is_retry) = (again, true);
         }
     }
 
-    fn place(&mut self, leaving: Leaving<'a>, is_retry: bool) -> GuestOutcome {
+    /// Chooses a node for one leaving service, and returns the guest's fate with its worst
+    /// obstacle.
+    fn place_service(&mut self, leaving: Leaving<'a>, is_retry: bool) -> GuestOutcome {
         let fate = match leaving.transfer {
             Transfer::Recovery => Fate::Frozen,
             Transfer::Live | Transfer::Offline => Fate::Stuck,
@@ -258,8 +262,8 @@ impl<'p, 'a> Scheduler<'p, 'a> {
         let mut risks = Vec::from_iter(choices.iter().filter_map(|choice| choice.obstacle.clone()));
         risks.extend(self.obstacle_from_rivals(leaving, &nodes));
         risks.extend(match predicted {
-            Some(_) => self.take_memory(leaving, &[chosen.node]),
-            None => self.take_memory(leaving, &nodes),
+            Some(_) => self.reserve_memory(leaving, &[chosen.node]),
+            None => self.reserve_memory(leaving, &nodes),
         });
         let worst = risks.into_iter().min_by_key(|risk| Reverse(risk.impact));
         outcome.obstacle = worst.map(|risk| risk.cause.on(&risk.node, Impact::Possible));
@@ -279,7 +283,7 @@ impl<'p, 'a> Scheduler<'p, 'a> {
         leaving: Leaving<'a>,
     ) -> Result<(Vec<Choice<'a>>, Option<&'a NodeName>), Cause> {
         let mut nodes = self.candidates(leaving, &self.certain)?;
-        let predicted = self.predict(leaving)?;
+        let predicted = self.assign_to_least_loaded(leaving)?;
         if let Some(node) = predicted
             && !nodes.contains(&node)
         {
@@ -318,7 +322,10 @@ impl<'p, 'a> Scheduler<'p, 'a> {
     }
 
     /// Assigns the service to the candidate with the fewest guests, if the loads are known.
-    fn predict(&mut self, leaving: Leaving<'a>) -> Result<Option<&'a NodeName>, Cause> {
+    fn assign_to_least_loaded(
+        &mut self,
+        leaving: Leaving<'a>,
+    ) -> Result<Option<&'a NodeName>, Cause> {
         let nodes = self.candidates(leaving, &self.expected)?;
         let idlest = nodes.into_iter().min_by_key(|node| self.load(node));
         let (Some(node), Some(loads)) = (idlest, &mut self.loads) else {
@@ -331,7 +338,7 @@ impl<'p, 'a> Scheduler<'p, 'a> {
     }
 
     /// Takes back the assignment of a service that does not run on the chosen node.
-    fn release(&mut self, id: &str) {
+    fn undo_assignment(&mut self, id: &str) {
         if let Some(node) = self.expected.remove(id)
             && let Some(loads) = &mut self.loads
             && let Some(load) = loads.get_mut(node)
@@ -359,7 +366,8 @@ impl<'p, 'a> Scheduler<'p, 'a> {
         obstacle
     }
 
-    /// Returns an obstacle if rivals that leave earlier can occupy all of these nodes.
+    /// Returns an obstacle if services that leave earlier, and that a negative affinity rule keeps
+    /// apart from this one, can occupy all of these nodes.
     fn obstacle_from_rivals(
         &self,
         leaving: Leaving<'a>,
@@ -382,9 +390,10 @@ impl<'p, 'a> Scheduler<'p, 'a> {
         Some(Cause::KeptApart(rule.to_owned()).on(nodes.first()?, Impact::Possible))
     }
 
-    /// The guest must fit on each of these nodes, and takes an equal share from each. Memory can be
-    /// overcommitted, so a lack of it is never a certain failure.
-    fn take_memory(&mut self, leaving: Leaving<'a>, nodes: &[&'a NodeName]) -> Option<Obstacle> {
+    /// Reserves an equal share of the guest's memory on each of these nodes, and returns an
+    /// obstacle if one lacks room for all of it. Memory can be overcommitted, so that is never
+    /// certain.
+    fn reserve_memory(&mut self, leaving: Leaving<'a>, nodes: &[&'a NodeName]) -> Option<Obstacle> {
         let guest = leaving.guest?;
         let config = leaving.transfer.config(guest.config.as_ref()?);
         let configured_mib = config.memory_mib.unwrap_or(DEFAULT_MEMORY_MIB);

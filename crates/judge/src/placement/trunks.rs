@@ -21,7 +21,7 @@ pub(super) struct Trunked {
 
 impl Placement<'_> {
     /// Returns the trunked VLANs of a card whose guest runs on `node`.
-    pub(super) fn trunked(&self, node: &FreshNode<'_>, card: &GuestNet) -> Vec<Trunked> {
+    pub(super) fn trunked_vlans(&self, node: &FreshNode<'_>, card: &GuestNet) -> Vec<Trunked> {
         if card.trunks.is_empty() || card.is_unplugged {
             return Vec::new();
         }

@@ -26,7 +26,7 @@ pub struct Unproven {
 
 impl Placement<'_> {
     /// Returns the unproven paths that a guest of `from` needs to get to `to`, and to run there.
-    pub(super) fn unproven(
+    pub(super) fn unproven_paths(
         &self,
         from: &FreshNode<'_>,
         guest: &facts::guests::Guest,
@@ -40,7 +40,7 @@ impl Placement<'_> {
                 needs.extend(network_of(card).map(|purpose| (to, purpose)));
             }
             // A trunk often lists VLANs that carry nothing, so only those that work now count.
-            for trunked in self.trunked(from, card) {
+            for trunked in self.trunked_vlans(from, card) {
                 if self.is_proven(from, &trunked.purpose) {
                     needs.insert((to, trunked.purpose));
                 }
@@ -56,7 +56,7 @@ impl Placement<'_> {
         let guest = Guest::new(from.name(), guest);
         needs
             .into_iter()
-            .filter_map(|(node, purpose)| self.lacks_proof(&guest, self.node(node)?, purpose))
+            .filter_map(|(node, purpose)| self.unproven_path(&guest, self.node(node)?, purpose))
             .collect()
     }
 
@@ -78,7 +78,9 @@ impl Placement<'_> {
         }
     }
 
-    fn lacks_proof(
+    /// Returns the guest's path for this purpose on a node, if it is neither known to be broken nor
+    /// was seen working lately.
+    fn unproven_path(
         &self,
         guest: &Guest,
         node: &FreshNode<'_>,

@@ -11,10 +11,12 @@ use health::cluster::FreshNode;
 use health::purpose::Purpose;
 
 /// How long failed migrations cast doubt on the next one. Nothing shows that their cause is gone.
-const DOUBT_MS: i64 = 3_600_000;
+const RECENT_FAILURE_MS: i64 = 3_600_000;
 
 impl Placement<'_> {
-    pub(super) fn check_way(
+    /// Checks the migration network, the ssh login to the destination, and the guest's recent
+    /// failed migrations.
+    pub(super) fn check_migration_route(
         &self,
         from: &FreshNode<'_>,
         guest: &Guest,
@@ -37,7 +39,7 @@ impl Placement<'_> {
                 Cause::Login(failure.clone()),
                 login_impact(failure, transfer),
             )),
-            Some(Login::Works) => earlier_failures(from, guest),
+            Some(Login::Works) => check_recent_migration_failure(from, guest),
         }
     }
 }
@@ -51,10 +53,11 @@ fn login_impact(failure: &LoginFailure, transfer: Transfer) -> Impact {
     }
 }
 
-/// Failures at the login do not count, because that works now.
-fn earlier_failures(from: &FreshNode<'_>, guest: &Guest) -> Option<(Cause, Impact)> {
+/// Returns a possible obstacle if the guest's migrations failed within the last hour. Failures at
+/// the login do not count, because that works now.
+fn check_recent_migration_failure(from: &FreshNode<'_>, guest: &Guest) -> Option<(Cause, Impact)> {
     let failed = from.tasks()?.failed_migrations.get(&guest.id)?;
-    if failed.error.is_at_login || from.age_ms(failed.ended) > DOUBT_MS {
+    if failed.error.is_at_login || from.age_ms(failed.ended) > RECENT_FAILURE_MS {
         return None;
     }
     Some((Cause::MigrationFails(failed.error.text.clone()), Possible))

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::elements::Recovery;
-use super::inventory::{altname_of, cards, inventory, last_versions, matched};
+use super::inventory::{altname_of, cards, inventory, last_versions, match_cards};
 use super::{has_rebooted, is_member};
 use crate::kind::ReasonKind;
 use crate::lease::canary::{Damage, Regression};
@@ -40,7 +40,7 @@ pub fn differences(scene: &Scene<'_>, lease: &Lease) -> Vec<Difference> {
 pub(crate) fn regression(scene: &Scene<'_>, lease: &Lease, name: &NodeName) -> Option<Regression> {
     if scene.node(name).is_some() {
         let comparison = Comparison::new(scene, lease, name)?;
-        return blame(
+        return attribute_to_update(
             scene,
             lease,
             name,
@@ -56,13 +56,13 @@ pub(crate) fn regression(scene: &Scene<'_>, lease: &Lease, name: &NodeName) -> O
     }
     let old = lease.grant.before.get(name)?.inventory.as_ref()?;
     let last = last_versions(scene.cluster.nodes.get(name)?, old);
-    blame(scene, lease, name, &last, true, || {
+    attribute_to_update(scene, lease, name, &last, true, || {
         [Damage::StayedDown].into()
     })
 }
 
 /// Attributes the damages to the update that led to `now`, if there was one.
-fn blame(
+fn attribute_to_update(
     scene: &Scene<'_>,
     lease: &Lease,
     name: &NodeName,
@@ -74,7 +74,8 @@ fn blame(
     let kernel = changed_kernel(old, now).map(|(_, new)| new.clone());
 
     let mut packages = BTreeMap::new();
-    for (package, _, new) in upgraded(old_versions(scene, lease, name, has_rebooted)?, now) {
+    for (package, _, new) in upgraded_packages(old_versions(scene, lease, name, has_rebooted)?, now)
+    {
         packages.insert(package.clone(), new.clone());
     }
     // The reboot also brings what was installed outside a maintenance.
@@ -117,7 +118,7 @@ fn spare_cards(old: &Inventory, now: &Inventory) -> BTreeSet<IfaceName> {
     let cards = now.cards.iter().chain(&old.cards);
     let mut spare: BTreeSet<IfaceName> = cards.map(|card| card.name.clone()).collect();
 
-    let found = matched(&old.cards, &now.cards);
+    let found = match_cards(&old.cards, &now.cards);
     for card in old.cards.iter().filter(|card| card.is_in_service()) {
         spare.remove(&card.name);
         if let Some(new) = found.get(&card.name) {
@@ -157,7 +158,7 @@ pub(super) fn has_upgraded(lease: &Lease, node: &FreshNode<'_>) -> bool {
         return false;
     };
 
-    inventory(node).is_some_and(|now| upgraded(&old.versions, &now).next().is_some())
+    inventory(node).is_some_and(|now| upgraded_packages(&old.versions, &now).next().is_some())
 }
 
 /// The old and the new kernel, if they differ.
@@ -167,7 +168,7 @@ fn changed_kernel<'a>(old: &'a Inventory, now: &'a Inventory) -> Option<(&'a Str
 }
 
 /// Each upgraded package, with its old and its new version.
-fn upgraded<'a>(
+fn upgraded_packages<'a>(
     old_versions: &'a BTreeMap<String, String>,
     now: &'a Inventory,
 ) -> impl Iterator<Item = (&'a String, &'a String, &'a String)> {
@@ -210,7 +211,7 @@ impl<'a> Comparison<'a> {
         };
 
         let recovery = Recovery::new(self.scene, &self.node, before, Action::Reboot);
-        for element in recovery.lost() {
+        for element in recovery.lost_elements() {
             let status = recovery.health.status(&element);
             match element {
                 Element::Need(_, Purpose::Gateway) if status.is_absent => {
@@ -233,9 +234,10 @@ impl<'a> Comparison<'a> {
         broken
     }
 
-    /// Returns the causes only, so that a node that is prepared for them is not held back by effects.
+    /// Returns the damage to the node's cards, or else its broken needs. Effects are left out, so
+    /// that they do not hold back a node that is prepared for the cause.
     fn damages(&self) -> BTreeSet<Damage> {
-        let found = matched(&self.old.cards, &self.now.cards);
+        let found = match_cards(&self.old.cards, &self.now.cards);
         let (mut damages, mut impaired) = (BTreeSet::new(), BTreeSet::new());
         for old in self.old.cards.iter().filter(|card| !card.is_in_service()) {
             if let Some(damage) = self.damage_to_spare(old, found.get(&old.name).copied()) {
@@ -254,17 +256,17 @@ impl<'a> Comparison<'a> {
                 }
                 // A rename counts even if all works: the files may have been repaired at the console.
                 Some(new) if new.name != old.name => {
-                    is_explained |= !serves(old, new);
+                    is_explained |= !card_still_serves(old, new);
                     let to = new.name.clone();
                     let rename = Damage::Renamed { card, to };
                     let is_expected =
                         self.uses_altname(old, new) || is_accepted(self.scene, &rename);
-                    let is_harmless = new.is_pinned || (is_expected && serves(old, new));
+                    let is_harmless = new.is_pinned || (is_expected && card_still_serves(old, new));
                     if !is_harmless {
                         damages.insert(rename);
                     }
                 }
-                Some(new) if !serves(old, new) => {
+                Some(new) if !card_still_serves(old, new) => {
                     impaired.insert(Damage::CardLost(card));
                 }
                 Some(_) => {}
@@ -345,16 +347,17 @@ impl<'a> Comparison<'a> {
             && (resolves == Some(true) || !is_configured(&self.node, new.name.as_str()))
     }
 
+    /// Describes what has changed on the node during its maintenance, losses first.
     fn differences(&self) -> Vec<Difference> {
         let (mut losses, mut notes): (Vec<String>, Vec<String>) = (Vec::new(), Vec::new());
         if let Some((old, new)) = changed_kernel(self.old, &self.now) {
             notes.push(format!("kernel {old} is now {new}"));
         }
 
-        let found = matched(&self.old.cards, &self.now.cards);
+        let found = match_cards(&self.old.cards, &self.now.cards);
         for old in &self.old.cards {
             let new = found.get(&old.name).copied();
-            if old.is_in_service() && new.is_none_or(|new| !serves(old, new)) {
+            if old.is_in_service() && new.is_none_or(|new| !card_still_serves(old, new)) {
                 losses.extend(self.card_changes(old, new));
             } else {
                 notes.extend(self.card_changes(old, new));
@@ -394,7 +397,7 @@ impl<'a> Comparison<'a> {
     /// Names one upgraded package, if possible `pve-manager`, and counts the others.
     fn upgrade_note(&self) -> Option<String> {
         let versions = old_versions(self.scene, self.lease, self.node.name(), self.has_rebooted)?;
-        let upgraded = Vec::from_iter(upgraded(versions, &self.now));
+        let upgraded = Vec::from_iter(upgraded_packages(versions, &self.now));
         let manager = upgraded
             .iter()
             .find(|(package, ..)| *package == "pve-manager");
@@ -464,7 +467,7 @@ pub(crate) fn is_accepted(scene: &Scene<'_>, damage: &Damage) -> bool {
 }
 
 /// Whether a card still does its old job.
-fn serves(old: &CardState, new: &CardState) -> bool {
+fn card_still_serves(old: &CardState, new: &CardState) -> bool {
     new.is_up && (old.master.is_none() || new.master.is_some())
 }
 

@@ -10,7 +10,7 @@ use health::element::Element;
 use health::purpose::Purpose;
 use health::state::{CephCounts, Health};
 
-use super::inventory::{cards, matched};
+use super::inventory::{cards, match_cards};
 use super::{guests, is_member};
 use crate::lease::HealthBefore;
 use crate::request::Action;
@@ -42,13 +42,13 @@ impl<'a> Recovery<'a> {
     }
 
     /// Returns the elements that served before, are still wanted, and do not serve now.
-    pub(super) fn lost(&self) -> Vec<Element> {
+    pub(super) fn lost_elements(&self) -> Vec<Element> {
         let renamed = self.renamed_cards();
 
         let mut lost = Vec::new();
         for element in &self.before.serving {
             let element = with_present_name(element, &renamed);
-            if !self.health.serves(&element) && self.is_wanted(&element) {
+            if !self.health.serves(&element) && self.must_return(&element) {
                 lost.push(element);
             }
         }
@@ -63,7 +63,7 @@ impl<'a> Recovery<'a> {
         };
 
         let present = cards(self.node).unwrap_or_default();
-        matched(&inventory.cards, &present)
+        match_cards(&inventory.cards, &present)
             .into_iter()
             .map(|(old, new)| (old.to_string(), new.name.clone()))
             .collect()
@@ -71,7 +71,7 @@ impl<'a> Recovery<'a> {
 
     /// Whether an element that does not serve has to return. It need not if it was removed on purpose,
     /// or if the fault is another node's.
-    fn is_wanted(&self, element: &Element) -> bool {
+    fn must_return(&self, element: &Element) -> bool {
         let name = self.node.name();
         match element {
             Element::Iface(..) => self.action != Action::Network,
@@ -85,15 +85,17 @@ impl<'a> Recovery<'a> {
                     && !self.is_absent(element)
             }
             Element::Guest(id) => {
-                self.action.stops_guests() && guests::is_missing(self.scene, name, *id)
+                self.action.stops_guests() && guests::should_be_running(self.scene, name, *id)
             }
-            Element::Need(_, purpose) => self.is_needed(element, purpose),
+            Element::Need(_, purpose) => self.must_need_return(element, purpose),
             Element::Clock(_) | Element::Lrm(_) => true,
             _ => !self.is_absent(element),
         }
     }
 
-    fn is_needed(&self, need: &Element, purpose: &Purpose) -> bool {
+    /// Whether a network or storage that served the node before must work again before the lease
+    /// can end.
+    fn must_need_return(&self, need: &Element, purpose: &Purpose) -> bool {
         let name = self.node.name();
         match purpose {
             Purpose::Gateway => true,
@@ -120,7 +122,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// Returns a sentence for each lost element, but only one for each corosync link.
-    pub(super) fn describe(&self, lost: &[Element]) -> Vec<String> {
+    pub(super) fn describe_lost(&self, lost: &[Element]) -> Vec<String> {
         let name = self.node.name();
         let mut sentences = Vec::new();
         let mut links: BTreeMap<LinkNumber, BTreeSet<&NodeName>> = BTreeMap::new();
@@ -130,7 +132,7 @@ impl<'a> Recovery<'a> {
                 let peer = if from == name { to } else { from };
                 links.entry(*link).or_default().insert(peer);
             } else {
-                sentences.push(self.sentence(element));
+                sentences.push(self.describe_lost_element(element));
             }
         }
 
@@ -143,7 +145,7 @@ impl<'a> Recovery<'a> {
         sentences
     }
 
-    fn sentence(&self, element: &Element) -> String {
+    fn describe_lost_element(&self, element: &Element) -> String {
         let name = self.node.name();
         if let Element::Guest(id) = element {
             let guest = self.health.guest(*id);
@@ -163,7 +165,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// Describes the cards that have a link, but no longer belong to their bond.
-    pub(super) fn outside_their_bonds(&self) -> Vec<String> {
+    pub(super) fn describe_cards_outside_bonds(&self) -> Vec<String> {
         let mut sentences = Vec::new();
         let Some(old) = self.before.inventory.as_ref() else {
             return sentences;
@@ -173,7 +175,7 @@ impl<'a> Recovery<'a> {
         }
 
         let present = cards(self.node).unwrap_or_default();
-        let matched = matched(&old.cards, &present);
+        let matched = match_cards(&old.cards, &present);
         for card in old.cards.iter().filter(|card| card.is_up) {
             if let (Some(bond), Some(now)) = (&card.master, matched.get(&card.name))
                 && old.bond_modes.contains_key(bond)
@@ -188,7 +190,7 @@ impl<'a> Recovery<'a> {
     }
 
     /// Describes how Ceph's counters are worse than before.
-    pub(super) fn ceph_not_recovered(&self) -> Vec<String> {
+    pub(super) fn describe_ceph_recovery(&self) -> Vec<String> {
         let name = self.node.name();
         let CephCounts {
             osds_up,
@@ -221,13 +223,14 @@ impl<'a> Recovery<'a> {
 }
 
 /// Whether the loss of a switch can take this element down.
-pub(super) fn rests_on_network(element: &Element) -> bool {
+pub(super) fn depends_on_network(element: &Element) -> bool {
     matches!(
         element,
         Element::Iface(..) | Element::Need(..) | Element::Knet { .. } | Element::Ceph(_)
     )
 }
 
+/// Returns the element with the new name of its interface, if the card was renamed.
 fn with_present_name(element: &Element, renamed: &BTreeMap<String, IfaceName>) -> Element {
     let Element::Iface(node, interface) = element else {
         return element.clone();

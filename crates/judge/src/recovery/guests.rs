@@ -14,7 +14,7 @@ fn guests<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a Guest> {
     node.guests().into_iter().flat_map(|guests| &guests.here)
 }
 
-fn service<'a>(node: &'a FreshNode<'_>, id: &str) -> Option<&'a HaService> {
+fn ha_service<'a>(node: &'a FreshNode<'_>, id: &str) -> Option<&'a HaService> {
     node.ha()?
         .manager
         .as_ref()?
@@ -31,7 +31,7 @@ fn is_kept_running(service: &HaService) -> bool {
 
 /// Whether the guest starts by itself.
 fn is_meant_to_run(node: &FreshNode<'_>, guest: &Guest) -> bool {
-    match service(node, &guest.service_id()) {
+    match ha_service(node, &guest.service_id()) {
         Some(service) => is_kept_running(service),
         None => guest.config.as_ref().is_some_and(|config| config.onboot),
     }
@@ -73,13 +73,13 @@ pub(super) fn is_storage_wanted(scene: &Scene<'_>, name: &NodeName, id: &str) ->
 }
 
 /// Whether a guest that ran on the node, and that no node reports as running, should run now.
-pub(super) fn is_missing(scene: &Scene<'_>, name: &NodeName, id: u32) -> bool {
+pub(super) fn should_be_running(scene: &Scene<'_>, name: &NodeName, id: u32) -> bool {
     let Some(home) = scene.node(name).filter(|node| node.guests().is_some()) else {
         return true;
     };
 
     let mut services = ["vm", "ct"].into_iter();
-    match services.find_map(|kind| service(&home, &format!("{kind}:{id}"))) {
+    match services.find_map(|kind| ha_service(&home, &format!("{kind}:{id}"))) {
         Some(service) => {
             // Only HA can tell about a guest on a node whose agent is silent.
             let is_unseen = service

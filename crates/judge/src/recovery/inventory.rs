@@ -22,17 +22,18 @@ pub(crate) fn altname_of<'a>(node: &'a FreshNode<'_>, name: &IfaceName) -> Optio
 }
 
 /// Whether the package was installed after the boot. `None` if unknown.
-pub(crate) fn is_unbooted(node: &FreshNode<'_>, package: &str) -> Option<bool> {
+pub(crate) fn is_installed_since_boot(node: &FreshNode<'_>, package: &str) -> Option<bool> {
     Some(*node.packages()?.installed_at.get(package)? > node.power()?.booted_at?)
 }
 
-/// Returns `None` unless the node reports its interfaces.
+/// Collects the node's kernel, package versions, cards and bond modes. `None` unless it reports its
+/// interfaces.
 pub(super) fn inventory(node: &FreshNode<'_>) -> Option<Inventory> {
     let bonds = node.bonds().into_iter().flatten();
     let modes = bonds.filter_map(|bond| Some((bond.name.clone(), bond.mode.clone()?)));
     let versions = node.packages().map(|packages| packages.versions.clone());
     let names = versions.iter().flat_map(BTreeMap::keys);
-    let unbooted = names.filter(|name| is_unbooted(node, name) == Some(true));
+    let unbooted = names.filter(|name| is_installed_since_boot(node, name) == Some(true));
     Some(Inventory {
         unbooted: unbooted.cloned().collect(),
         kernel: kernels(node).map(|kernels| kernels.running.clone()),
@@ -58,6 +59,8 @@ pub(super) fn last_versions(node: &Node, old: &Inventory) -> Inventory {
     }
 }
 
+/// Returns the state of each physical network card of the node. `None` if its interfaces are
+/// unknown.
 pub(crate) fn cards(node: &FreshNode<'_>) -> Option<Vec<CardState>> {
     let graph = node.cluster.graph(node.now);
     let own = graph.nodes.get(node.name())?;
@@ -91,7 +94,7 @@ pub(crate) fn cards(node: &FreshNode<'_>) -> Option<Vec<CardState>> {
 }
 
 /// Finds each card of `before` among those of `now`, by the old name. A card that is gone has no entry.
-pub(super) fn matched<'a>(
+pub(super) fn match_cards<'a>(
     before: &'a [CardState],
     now: &'a [CardState],
 ) -> BTreeMap<&'a IfaceName, &'a CardState> {

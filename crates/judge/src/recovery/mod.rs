@@ -23,7 +23,7 @@ use health::state::membership::{agreed_membership, id_of, is_quorate};
 
 pub use compare::differences;
 pub(crate) use compare::{is_accepted, regression};
-pub(crate) use inventory::{altname_of, cards, is_unbooted, kernels};
+pub(crate) use inventory::{altname_of, cards, is_installed_since_boot, kernels};
 
 /// A condition that still prevents a lease from ending.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -99,7 +99,7 @@ pub enum Reboot {
 /// All conditions that still prevent the lease from ending.
 pub fn missing(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<Pending> {
     if lease.grant.switch.is_some() {
-        return missing_for_switch(scene, lease, reboot);
+        return pending_for_switch(scene, lease, reboot);
     }
 
     let mut pending = Vec::new();
@@ -107,7 +107,7 @@ pub fn missing(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<Pending>
         if is_removed(scene, name) {
             continue;
         }
-        for sentence in missing_on_node(scene, lease, name, reboot) {
+        for sentence in pending_on_node(scene, lease, name, reboot) {
             let node = name.clone();
             pending.push(Pending { node, sentence });
         }
@@ -115,7 +115,9 @@ pub fn missing(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<Pending>
     pending
 }
 
-fn missing_on_node(
+/// Describes what still keeps one node from counting as recovered, such as a missing reboot or
+/// membership.
+fn pending_on_node(
     scene: &Scene<'_>,
     lease: &Lease,
     name: &NodeName,
@@ -173,7 +175,7 @@ fn missing_on_node(
 
 /// Returns what prevents a switch lease from ending: the network of all its nodes must be as
 /// healthy as before.
-fn missing_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<Pending> {
+fn pending_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<Pending> {
     let has_left = !matches!(lease.state, LeaseState::Granted | LeaseState::Withdrawn);
     if reboot == Reboot::NotDone && !has_left {
         return Vec::new();
@@ -186,9 +188,13 @@ fn missing_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<P
             None => vec![format!("the agent on {name} does not report")],
             Some(node) => {
                 let recovery = Recovery::new(scene, &node, before, lease.grant.action);
-                let mut lost = recovery.lost();
-                lost.retain(elements::rests_on_network);
-                [recovery.describe(&lost), recovery.ceph_not_recovered()].concat()
+                let mut lost = recovery.lost_elements();
+                lost.retain(elements::depends_on_network);
+                [
+                    recovery.describe_lost(&lost),
+                    recovery.describe_ceph_recovery(),
+                ]
+                .concat()
             }
         };
         for sentence in sentences {
@@ -202,6 +208,7 @@ fn missing_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<P
     all
 }
 
+/// Describes what worked on the node before the maintenance, and does not work yet.
 fn worse_than_before(
     scene: &Scene<'_>,
     lease: &Lease,
@@ -222,13 +229,13 @@ fn worse_than_before(
         return sentences;
     };
     let recovery = Recovery::new(scene, node, before, lease.grant.action);
-    sentences.extend(recovery.describe(&recovery.lost()));
-    sentences.extend(recovery.outside_their_bonds());
+    sentences.extend(recovery.describe_lost(&recovery.lost_elements()));
+    sentences.extend(recovery.describe_cards_outside_bonds());
 
     // Ceph's counters are cluster-wide. A fault elsewhere withdrew the lease, so do not wait for them.
     let is_given_up = reboot == Reboot::NotDone && lease.state == LeaseState::Withdrawn;
     if !is_given_up {
-        sentences.extend(recovery.ceph_not_recovered());
+        sentences.extend(recovery.describe_ceph_recovery());
     }
     sentences
 }

@@ -20,7 +20,7 @@ impl LeasedSwitch {
     }
 
     /// Counts the switch's ports on reporting nodes, as (with link, without link).
-    pub(crate) fn links(&self, scene: &Scene<'_>) -> (usize, usize) {
+    pub(crate) fn count_links_up_and_down(&self, scene: &Scene<'_>) -> (usize, usize) {
         let (mut up, mut down) = (0, 0);
         for (name, port) in &self.ports {
             if let Some(node) = scene.node(name)

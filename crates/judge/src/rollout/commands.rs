@@ -46,6 +46,8 @@ impl PlannedGuest {
         self.move_obstacle.as_ref()
     }
 
+    /// Finds what speaks against moving the guest unattended. An earlier failed migration does not
+    /// count.
     fn find_move_obstacle(&self) -> Option<Obstacle> {
         let Some(drained) = &self.drained else {
             let obstacle = self.destinations.obstacle.clone();
@@ -68,7 +70,8 @@ impl PlannedGuest {
         })
     }
 
-    /// `stops and starts again at boot; fits on pve-02..08`
+    /// Describes the guest's fate and where it fits: `stops and starts again at boot; fits on
+    /// pve-02..08`.
     pub fn sentence(&self) -> String {
         let to = self.outcome.destination_name();
         let mut fate = match &self.outcome.fate {
@@ -153,7 +156,7 @@ impl Command {
         }
     }
 
-    fn on(self, node: &NodeName) -> Self {
+    fn on_node(self, node: &NodeName) -> Self {
         let node = Some(node.clone());
         Self { node, ..self }
     }
@@ -182,7 +185,7 @@ pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
         ));
     }
     if next.status == Status::Waiting {
-        all.extend(accept_collector(scene, next));
+        all.extend(accept_collector_command(scene, next));
         all.push(Command::new(
             "Reserve the node",
             shell!(
@@ -196,10 +199,14 @@ pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
     // These stay in the list after the guests have left, so that their ends are not forgotten.
     let settings = temporary_settings(&node);
     all.extend(settings.iter().map(|(command, _)| command.clone()));
-    all.extend(guests(scene, progress, name).iter().filter_map(migration));
-    all.extend(upgrade(next, &node));
+    all.extend(
+        guests(scene, progress, name)
+            .iter()
+            .filter_map(migration_command),
+    );
+    all.extend(upgrade_commands(next, &node));
     for (setting, purpose) in settings.into_iter().rev() {
-        all.push(Command::new(purpose, setting.undo, setting.command).on(name));
+        all.push(Command::new(purpose, setting.undo, setting.command).on_node(name));
     }
     all
 }
@@ -211,21 +218,22 @@ fn temporary_settings(node: &FreshNode<'_>) -> Vec<(Command, &'static str)> {
     if node.ha().is_some_and(|ha| ha.has_services()) {
         let ha = |verb: &str| shell!("ha-manager crm-command node-maintenance {} {}", verb, name);
         let command = Command::new("Move the HA guests away", ha("enable"), ha("disable"));
-        settings.push((command.on(name), "Let the HA guests return"));
+        settings.push((command.on_node(name), "Let the HA guests return"));
     }
     if has_osds(node) {
         let (set, unset) = (shell!("ceph osd set noout"), shell!("ceph osd unset noout"));
         let command = Command::new("Keep Ceph from moving data", set, unset);
         settings.push((
-            command.on(name),
+            command.on_node(name),
             "When the OSDs are up, let Ceph repair again",
         ));
     }
     settings
 }
 
-/// Returns the command without which the collector's node gets NO-GO, unless it was already run.
-fn accept_collector(scene: &Scene<'_>, next: &NodeProgress) -> Option<Command> {
+/// Returns the command that accepts the collector's downtime, if the next node hosts it and that is
+/// not accepted yet.
+fn accept_collector_command(scene: &Scene<'_>, next: &NodeProgress) -> Option<Command> {
     let (kind, name) = (ReasonKind::CollectorHere, &next.name);
     let is_accepted = scene.is_accepted(kind, Element::Node(name.clone()));
     if !next.hosts_collector || is_accepted {
@@ -241,7 +249,7 @@ fn accept_collector(scene: &Scene<'_>, next: &NodeProgress) -> Option<Command> {
 }
 
 /// Returns the command that moves a guest without HA to a node where it certainly fits.
-fn migration(guest: &PlannedGuest) -> Option<Command> {
+fn migration_command(guest: &PlannedGuest) -> Option<Command> {
     let Destinations { nodes, obstacle } = &guest.destinations;
     if guest.outcome.has_ha || obstacle.is_some() {
         return None;
@@ -274,10 +282,10 @@ fn migration(guest: &PlannedGuest) -> Option<Command> {
             .arg(from)
             .words(options),
     );
-    Some(command.on(from))
+    Some(command.on_node(from))
 }
 
-fn upgrade(next: &NodeProgress, node: &FreshNode<'_>) -> Vec<Command> {
+fn upgrade_commands(next: &NodeProgress, node: &FreshNode<'_>) -> Vec<Command> {
     let name = &next.name;
     let mut all = Vec::new();
     if next.work.updates != Some(0) {
@@ -286,13 +294,13 @@ fn upgrade(next: &NodeProgress, node: &FreshNode<'_>) -> Vec<Command> {
             shell!("apt update && apt dist-upgrade"),
             ShellCommand::default(),
         );
-        all.push(command.on(name));
+        all.push(command.on_node(name));
     }
 
     let undo = kernels(node)
         .map(|kernels| shell!("proxmox-boot-tool kernel pin {} && reboot", kernels.running));
     let check = shell!("quorate check {} --action upgrade", name);
     all.push(Command::new("Check again", check, ShellCommand::default()));
-    all.push(Command::new("Reboot", shell!("reboot"), undo.unwrap_or_default()).on(name));
+    all.push(Command::new("Reboot", shell!("reboot"), undo.unwrap_or_default()).on_node(name));
     all
 }

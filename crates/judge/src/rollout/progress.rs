@@ -55,20 +55,20 @@ impl<'a> Progress<'a> {
             .map(|rollout| rollout.nodes.as_slice())
             .unwrap_or_default();
         let mut names = Vec::from_iter(members.iter().map(|member| member.name.clone()));
-        for name in order(scene) {
+        for name in rollout_order(scene) {
             if !names.contains(&name) {
                 names.push(name);
             }
         }
 
-        let collector = hosts(scene, SharedService::Collector);
+        let collector = nodes_hosting(scene, SharedService::Collector);
         let mut nodes = Vec::new();
         for name in names {
             let node = scene.node(&name);
             let work = node.as_ref().map(Work::of).unwrap_or_default();
             let member = members.iter().find(|member| member.name == name);
             let (status, detail) = match member {
-                Some(member) => status(scene, found, leases, member),
+                Some(member) => node_status(scene, found, leases, member),
                 None if work.is_known() && !work.is_left() => (Status::UpToDate, String::new()),
                 None if rollout.is_some() => (Status::UpToDate, "not in this rollout".to_owned()),
                 None if node.is_none() => (Status::Waiting, SILENT.to_owned()),
@@ -141,7 +141,7 @@ pub(super) fn lacks_only_ceph(verdict: &Verdict) -> bool {
         && missing.all(|reason| reason.kind == ReasonKind::CephNotAsked)
 }
 
-/// `3 of 8 done, pve-02 skipped`
+/// Counts the finished nodes: `3 of 8 done, pve-02 skipped`.
 fn describe_count(rollout: &Rollout) -> String {
     let (mut done, mut skipped) = (0_usize, BTreeSet::new());
     for node in &rollout.nodes {
@@ -170,15 +170,15 @@ pub fn ending(rollout: &Rollout) -> String {
     format!("{how}, {}", describe_count(rollout))
 }
 
-fn hosts(scene: &Scene<'_>, service: SharedService) -> Vec<NodeName> {
+fn nodes_hosting(scene: &Scene<'_>, service: SharedService) -> Vec<NodeName> {
     claims(scene.cluster, scene.now, scene.site, service)
 }
 
 /// Orders all nodes for a new rollout. The first is the canary, so it has the fewest guests. The HA
 /// master comes late, so that its role moves only once, and the hosts of shared services come last.
-fn order(scene: &Scene<'_>) -> Vec<NodeName> {
-    let shared =
-        [SharedService::Collector, SharedService::Qdevice].map(|service| hosts(scene, service));
+fn rollout_order(scene: &Scene<'_>) -> Vec<NodeName> {
+    let shared = [SharedService::Collector, SharedService::Qdevice]
+        .map(|service| nodes_hosting(scene, service));
     let mut names = Vec::from_iter(scene.cluster.nodes.keys().cloned());
     names.sort_by_cached_key(|name| {
         let node = scene.node(name);
@@ -199,7 +199,8 @@ fn count_running_guests(node: &FreshNode<'_>) -> usize {
     guests.filter(|guest| guest.running != Some(false)).count()
 }
 
-fn status(
+/// Returns the status of a node in the open rollout, and what it waits for.
+fn node_status(
     scene: &Scene<'_>,
     found: &[Finding],
     leases: &Leases,
@@ -213,7 +214,7 @@ fn status(
         None => {}
     }
 
-    let unfinished = unfinished(scene, found, leases, member);
+    let unfinished = why_unfinished(scene, found, leases, member);
     if leases.lease_of(&member.name).is_some() {
         let detail = unfinished.map(|(_, detail)| detail);
         return (Status::InMaintenance, detail.unwrap_or_default());
@@ -223,7 +224,7 @@ fn status(
 }
 
 /// Returns why a node is not healthy on the new versions, or `None` if it is.
-pub(super) fn unfinished(
+pub(super) fn why_unfinished(
     scene: &Scene<'_>,
     found: &[Finding],
     leases: &Leases,
@@ -262,6 +263,8 @@ pub(super) fn unfinished(
     recovering(&health_problem(scene, found, leases, &node)?)
 }
 
+/// Whether the finding says that the node would not come back, or names a boot risk that neither a
+/// reboot nor an operator has cleared.
 fn endangers_boot(
     scene: &Scene<'_>,
     leases: &Leases,
@@ -284,6 +287,7 @@ fn endangers_boot(
     }
 }
 
+/// Returns the first reason why an updated node does not count as healthy yet.
 fn health_problem(
     scene: &Scene<'_>,
     found: &[Finding],

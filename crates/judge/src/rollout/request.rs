@@ -37,7 +37,7 @@ pub fn decide(
 ) -> (RequestOutcome, Option<RolloutStep>) {
     let progress = Progress::new(scene, found, leases);
     let decided = match (request.change, progress.rollout) {
-        (RolloutChange::Start, None) => start(scene, leases, &progress, request),
+        (RolloutChange::Start, None) => decide_start(scene, leases, &progress, request),
         (RolloutChange::Start, Some(_)) if request.must_reboot && request.nodes.is_empty() => Ok((
             "the open rollout now waits for a reboot of each remaining node".to_owned(),
             RolloutStep::RebootsRequired,
@@ -48,7 +48,7 @@ pub fn decide(
             clock(open.began_unix_ms)
         )),
         (_, None) => Err("no rollout is open".to_owned()),
-        (RolloutChange::Skip, Some(open)) => skip(open, request),
+        (RolloutChange::Skip, Some(open)) => decide_skip(open, request),
         (RolloutChange::Cancel, Some(_)) => Ok((
             "the rollout is cancelled".to_owned(),
             RolloutStep::Cancelled(request.decision.clone()),
@@ -60,7 +60,9 @@ pub fn decide(
     }
 }
 
-fn start(
+/// Builds a new rollout from the requested nodes, or from all that need an update. Returns its
+/// summary and step, or a refusal.
+fn decide_start(
     scene: &Scene<'_>,
     leases: &Leases,
     plan: &Progress<'_>,
@@ -110,7 +112,7 @@ fn start(
     Ok((summary, RolloutStep::Started(Box::new(rollout))))
 }
 
-fn skip(open: &Rollout, request: &RolloutRequest) -> Result<(String, RolloutStep), String> {
+fn decide_skip(open: &Rollout, request: &RolloutRequest) -> Result<(String, RolloutStep), String> {
     let left = open.nodes.iter().filter(|node| node.finish.is_none());
     let left = Vec::from_iter(left.map(|node| &node.name));
     if request.nodes.is_empty() || request.nodes.iter().any(|name| !left.contains(&name)) {

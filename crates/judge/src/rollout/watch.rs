@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::progress::{Progress, Status, ending, lacks_only_ceph, unfinished};
+use super::progress::{Progress, Status, ending, lacks_only_ceph, why_unfinished};
 use crate::finding::Finding;
 use crate::gate::{self, Action, Answer, Request};
 use crate::lease::Leases;
@@ -19,17 +19,19 @@ const SETTLES_MS: u64 = 30_000;
 /// The timers of the open rollout. Losing them in a restart only delays its progress.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RolloutWatch {
-    ready_ms: BTreeMap<NodeName, u64>,
+    ready_since_ms: BTreeMap<NodeName, u64>,
 }
 
 impl RolloutWatch {
+    /// Returns the rollout's next step: nodes that have stayed healthy are finished, or else a
+    /// pending message is written.
     pub(crate) fn update(
         &mut self,
         leases: &Leases,
         found: &[Finding],
         scene: &Scene<'_>,
     ) -> Option<RolloutStep> {
-        let (now_ms, earlier) = (scene.now.mono_ms, std::mem::take(&mut self.ready_ms));
+        let (now_ms, earlier) = (scene.now.mono_ms, std::mem::take(&mut self.ready_since_ms));
         let rollout = leases.rollout()?;
 
         let mut nodes = Vec::new();
@@ -39,13 +41,13 @@ impl RolloutWatch {
             let is_early = lease.is_some_and(|lease| !has_rebooted(scene, lease, &member.name));
             if member.finish.is_some()
                 || is_early
-                || unfinished(scene, found, leases, member).is_some()
+                || why_unfinished(scene, found, leases, member).is_some()
             {
                 continue;
             }
 
             let since = earlier.get(&member.name).copied().unwrap_or(now_ms);
-            self.ready_ms.insert(member.name.clone(), since);
+            self.ready_since_ms.insert(member.name.clone(), since);
             let has_settled = now_ms.saturating_sub(since) >= SETTLES_MS;
             if has_settled && lease.is_none() {
                 nodes.push(member.name.clone());
@@ -59,11 +61,19 @@ impl RolloutWatch {
         if rollout.news.is_some() {
             return None;
         }
-        Some(RolloutStep::Announced(news(scene, found, leases, rollout)))
+        Some(RolloutStep::Announced(progress_message(
+            scene, found, leases, rollout,
+        )))
     }
 }
 
-fn news(scene: &Scene<'_>, found: &[Finding], leases: &Leases, rollout: &Rollout) -> Text {
+/// Builds the chat message about a rollout: its progress, and the verdict for the next node.
+fn progress_message(
+    scene: &Scene<'_>,
+    found: &[Finding],
+    leases: &Leases,
+    rollout: &Rollout,
+) -> Text {
     if !rollout.is_open() {
         return ending(rollout).into();
     }

@@ -18,6 +18,7 @@ pub struct Work {
 }
 
 impl Work {
+    /// Reads from the node's facts which updates wait, and whether it needs a reboot.
     pub(super) fn of(node: &FreshNode<'_>) -> Self {
         let updates = node
             .packages()
@@ -62,6 +63,7 @@ impl Work {
         }
     }
 
+    /// Whether updates, a reboot or an interrupted dpkg run are known to remain.
     pub(super) fn is_left(&self) -> bool {
         self.updates.is_some_and(|count| count > 0)
             || self.needs_reboot == Some(true)

@@ -49,7 +49,7 @@ impl fmt::Display for CephQuestion {
             CephDaemons::Mds => ("MDS", "MDS"),
         };
 
-        let mut names = sorted(&self.ids);
+        let mut names = sorted_ids(&self.ids);
         let more = names.len().saturating_sub(FEW);
         names.truncate(FEW);
         let mut names: Vec<String> = names.into_iter().map(str::to_owned).collect();
@@ -78,7 +78,7 @@ pub struct CephAnswer {
 }
 
 /// Sorts numeric ids by value: 2 before 10.
-fn sorted(ids: &BTreeSet<String>) -> Vec<&str> {
+fn sorted_ids(ids: &BTreeSet<String>) -> Vec<&str> {
     let mut sorted: Vec<&str> = ids.iter().map(String::as_str).collect();
     if sorted.iter().all(|id| id.parse::<u64>().is_ok()) {
         sorted.sort_by_key(|id| id.len());

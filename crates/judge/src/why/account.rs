@@ -38,45 +38,46 @@ impl Writer<'_> {
         let (analysis, outage) = (self.analysis, self.outage);
         let parts = if outage.is_planned() {
             sections([
-                ("What became of the nodes", self.fates()),
-                ("Unusual lines", self.quotes()),
-                ("What had changed", self.changes()),
+                ("What became of the nodes", self.fate_lines()),
+                ("Unusual lines", self.unusual_journal_lines()),
+                ("What had changed", self.recent_change_lines()),
             ])
         } else {
             let cause = Cause::of(&analysis.past, &analysis.timeline, outage);
             sections([
-                ("What failed first", self.first_failure()),
-                ("What the journals show", self.steps()),
-                ("What became of the nodes", self.fates()),
-                ("Unusual lines", self.quotes()),
-                ("Inferred, not seen", self.inferences(&cause)),
-                ("Unknown", self.unknowns(&cause)),
-                ("What had changed", self.changes()),
-                ("Has it happened before?", self.earlier_outages()),
+                ("What failed first", self.first_failure_lines()),
+                ("What the journals show", self.timeline_lines()),
+                ("What became of the nodes", self.fate_lines()),
+                ("Unusual lines", self.unusual_journal_lines()),
+                ("Inferred, not seen", self.inference_lines(&cause)),
+                ("Unknown", self.open_question_lines(&cause)),
+                ("What had changed", self.recent_change_lines()),
+                ("Has it happened before?", self.earlier_outage_lines()),
                 ("What to do", self.remedy(&cause)),
             ])
         };
         Account {
             at: timestamp(outage.at),
-            label: analysis.format(outage.at, DATE),
+            label: analysis.format_local_time(outage.at, DATE),
             headline: words::headline(&analysis.timeline, outage),
             is_planned: outage.is_planned(),
             sections: parts,
         }
     }
 
-    /// Leaves out the date if it is that of the outage.
-    fn time(&self, at: Ms) -> String {
+    /// Formats a time, without the date if it is that of the outage.
+    fn format_time(&self, at: Ms) -> String {
         let analysis = self.analysis;
-        let is_same_day = analysis.format(at, "%F") == analysis.format(self.outage.at, "%F");
-        analysis.format(at, if is_same_day { "%T" } else { "%a %d %b %T" })
+        let is_same_day = analysis.format_local_time(at, "%F")
+            == analysis.format_local_time(self.outage.at, "%F");
+        analysis.format_local_time(at, if is_same_day { "%T" } else { "%a %d %b %T" })
     }
 
-    fn timed(&self, at: Ms, text: impl Into<String>) -> Line {
-        Line::timed(timestamp(at), self.time(at), text)
+    fn timed_line(&self, at: Ms, text: impl Into<String>) -> Line {
+        Line::timed(timestamp(at), self.format_time(at), text)
     }
 
-    fn quote(&self, node: &NodeName, line: &JournalEvent, count: usize) -> Line {
+    fn quote_journal_line(&self, node: &NodeName, line: &JournalEvent, count: usize) -> Line {
         let sender = line.identifier.as_deref().unwrap_or_default();
         let text = line.message.lines().next().unwrap_or_default();
         let repeats = match count {
@@ -88,12 +89,12 @@ impl Writer<'_> {
             .time
             .map_or(self.outage.at, |time| time.as_millisecond());
 
-        let mut quote = self.timed(at, format!("{node} {sender}: {text}{repeats}"));
+        let mut quote = self.timed_line(at, format!("{node} {sender}: {text}{repeats}"));
         quote.is_quote = true;
         quote.foreign()
     }
 
-    fn first_failure(&self) -> Vec<Line> {
+    fn first_failure_lines(&self) -> Vec<Line> {
         let timeline = &self.analysis.timeline;
         let Some(first) = cause::first_failure(timeline, self.outage) else {
             return vec![Line::new(
@@ -102,11 +103,16 @@ impl Writer<'_> {
         };
 
         let same = timeline.between(first.at, first.at + 3 * SECOND);
-        let steps = words::steps(same.filter(|moment| moment.what == first.what));
-        Vec::from_iter(steps.into_iter().map(|(at, text)| self.timed(at, text)))
+        let steps = words::describe_steps(same.filter(|moment| moment.what == first.what));
+        Vec::from_iter(
+            steps
+                .into_iter()
+                .map(|(at, text)| self.timed_line(at, text)),
+        )
     }
 
-    fn steps(&self) -> Vec<Line> {
+    /// Lists the events of the outage in order of time, followed by what the collector recorded.
+    fn timeline_lines(&self) -> Vec<Line> {
         let (analysis, outage) = (self.analysis, self.outage);
         let first = cause::first_failure(&analysis.timeline, outage);
         let from = first.map_or(outage.at, |first| first.at.min(outage.at));
@@ -121,7 +127,7 @@ impl Writer<'_> {
             }
         }
 
-        let mut steps = words::steps(shown.into_iter());
+        let mut steps = words::describe_steps(shown.into_iter());
         for case in &outage.cases {
             if let Some(end) = &case.end {
                 steps.push((
@@ -142,7 +148,7 @@ impl Writer<'_> {
         for (at, text) in analysis.recorded {
             let at = at.as_millisecond();
             if outage.shows_record_at(at) {
-                lines.push(self.timed(at, format!("collector: {text}")).foreign());
+                lines.push(self.timed_line(at, format!("collector: {text}")).foreign());
             }
         }
         lines
@@ -158,10 +164,10 @@ impl Writer<'_> {
         let mut lines = Vec::new();
         for (at, text) in steps {
             match times.get(&text).map_or(&[][..], Vec::as_slice) {
-                [_] | [_, _] => lines.push(self.timed(at, text)),
+                [_] | [_, _] => lines.push(self.timed_line(at, text)),
                 all @ [first, .., last] if *first == at => {
-                    let (count, last) = (all.len(), self.time(*last));
-                    lines.push(self.timed(at, format!("{text} ({count} times until {last})")));
+                    let (count, last) = (all.len(), self.format_time(*last));
+                    lines.push(self.timed_line(at, format!("{text} ({count} times until {last})")));
                 }
                 _ => {}
             }
@@ -169,7 +175,8 @@ impl Writer<'_> {
         lines
     }
 
-    fn fates(&self) -> Vec<Line> {
+    /// Says what became of each node. Nodes with the same fate at the same time share a line.
+    fn fate_lines(&self) -> Vec<Line> {
         let mut lines = Vec::new();
         let fates = self.outage.fates();
         let mut by_fate = Vec::from_iter(fates.chunk_by(|case, next| case.fate == next.fate));
@@ -205,12 +212,14 @@ impl Writer<'_> {
         nodes
     }
 
+    /// Describes one fate of a group of nodes and when they were back, with the journal line that
+    /// shows it.
     fn describe_fate(&self, group: &[&Case]) -> Vec<Line> {
         let Some(first) = group.first() else {
             return Vec::new();
         };
         let nodes = BTreeSet::from_iter(group.iter().map(|case| &case.node));
-        let mut text = words::fate(&nodes, first.fate);
+        let mut text = words::describe_fate(&nodes, first.fate);
         if nodes.len() > 1 && first.end.is_some() {
             text.push_str(", at the same time");
         }
@@ -220,22 +229,24 @@ impl Writer<'_> {
             .map(|case| self.outage.final_end_of(case))
             .collect();
         let outcome = match (first.fate, ends.and_then(|ends| ends.into_iter().max())) {
-            (Fate::Troubled, Some(until)) => format!("Last logged at {}", self.time(until)),
+            (Fate::LoggedFault, Some(until)) => {
+                format!("Last logged at {}", self.format_time(until))
+            }
             (fate, Some(until)) => {
                 let back = if fate.is_restart() { "Booted" } else { "Back" };
                 let later = format_duration(until - first.at);
-                format!("{back} at {}, {later} later", self.time(until))
+                format!("{back} at {}, {later} later", self.format_time(until))
             }
             (_, None) => "No journal shows a return".to_owned(),
         };
 
         let mut lines = vec![Line::new(format!("{text}. {outcome}."))];
         let evidence = first.end.as_ref().and_then(|end| end.evidence.as_ref());
-        lines.extend(evidence.map(|line| self.quote(&first.node, line, 1)));
+        lines.extend(evidence.map(|line| self.quote_journal_line(&first.node, line, 1)));
         lines
     }
 
-    fn quotes(&self) -> Vec<Line> {
+    fn unusual_journal_lines(&self) -> Vec<Line> {
         let (analysis, affected) = (self.analysis, self.outage.nodes());
         let share = (MAX_QUOTES / affected.len().max(1)).max(MIN_QUOTES);
 
@@ -247,7 +258,7 @@ impl Writer<'_> {
                 // The fault of a bystander counts only if it is new.
                 let is_new = quote.at >= self.outage.at - PAUSE && !self.outage.is_planned();
                 if is_affected || (quote.line.is_fault() && is_new) {
-                    lines.push(self.quote(name, quote.line, quote.count));
+                    lines.push(self.quote_journal_line(name, quote.line, quote.count));
                 }
             }
         }
@@ -270,8 +281,10 @@ impl Writer<'_> {
             .any(|boot| boot.first < began)
     }
 
-    fn inferences(&self, cause: &Cause) -> Vec<Line> {
-        let is_obvious = self.outage.is_only_trouble() && matches!(cause, Cause::Symptom(_));
+    /// Lists the conclusions that no journal line states, such as the probable cause or a probable
+    /// fence.
+    fn inference_lines(&self, cause: &Cause) -> Vec<Line> {
+        let is_obvious = self.outage.has_only_logged_faults() && matches!(cause, Cause::Symptom(_));
         let mut found = Vec::from_iter(cause.inference().filter(|_| !is_obvious));
 
         let mut fenced = BTreeSet::new();
@@ -292,7 +305,8 @@ impl Writer<'_> {
         found.into_iter().map(Line::new).collect()
     }
 
-    /// The peers can show that a node ran on after the end of its journal.
+    /// Notes that the peers lost their links to a node one after another, which rules out a power
+    /// cut.
     fn staggered_link_losses(&self, case: &Case) -> Option<String> {
         let mut first_loss = BTreeMap::new();
         for moment in self.analysis.timeline.between(case.at - PAUSE, case.at) {
@@ -317,9 +331,9 @@ impl Writer<'_> {
         })
     }
 
-    fn unknowns(&self, cause: &Cause) -> Vec<Line> {
+    fn open_question_lines(&self, cause: &Cause) -> Vec<Line> {
         let outage = self.outage;
-        let mut found = self.unknowns_of_silent_ends();
+        let mut found = self.open_questions_of_traceless_ends();
 
         if let Cause::HaStuck(nodes) = cause {
             let nodes = listed(nodes);
@@ -340,7 +354,7 @@ impl Writer<'_> {
     }
 
     /// Says what stays unknown about the nodes that ended without a trace.
-    fn unknowns_of_silent_ends(&self) -> Vec<String> {
+    fn open_questions_of_traceless_ends(&self) -> Vec<String> {
         let silent = self.outage.with_fate(Fate::Ended(Ending::NoTrace));
         if silent.is_empty() {
             return Vec::new();
@@ -373,10 +387,14 @@ impl Writer<'_> {
         unknowns
     }
 
-    fn changes(&self) -> Vec<Line> {
+    fn recent_change_lines(&self) -> Vec<Line> {
         let (past, outage) = (&self.analysis.past, self.outage);
-        let changes = changes::before(past, &self.analysis.timeline, outage);
-        let mut lines = Vec::from_iter(changes.into_iter().map(|(at, text)| self.timed(at, text)));
+        let changes = changes::changes_before(past, &self.analysis.timeline, outage);
+        let mut lines = Vec::from_iter(
+            changes
+                .into_iter()
+                .map(|(at, text)| self.timed_line(at, text)),
+        );
         if outage.is_planned() {
             return lines;
         }
@@ -399,7 +417,7 @@ impl Writer<'_> {
         lines
     }
 
-    fn earlier_outages(&self) -> Vec<Line> {
+    fn earlier_outage_lines(&self) -> Vec<Line> {
         let (analysis, outage) = (self.analysis, self.outage);
         let mut fates = outage.fates();
         let has_restart = fates.first().is_some_and(|case| case.fate.is_restart());
@@ -409,13 +427,13 @@ impl Writer<'_> {
         let mut earlier = Vec::from_iter(&analysis.outages);
         earlier.retain(|other| {
             other.at < outage.at
-                && other.is_only_trouble() == outage.is_only_trouble()
+                && other.has_only_logged_faults() == outage.has_only_logged_faults()
                 && other.has_failure_of(&nodes)
         });
 
         let who = listed(&nodes);
         let known_since = analysis.known_since(&nodes);
-        let since = analysis.format(known_since, DATE);
+        let since = analysis.format_local_time(known_since, DATE);
         let answer = if !earlier.is_empty() {
             let failures = counted(earlier.len(), "earlier failure");
             format!("{failures} involved {who} since {since}:")
@@ -428,7 +446,7 @@ impl Writer<'_> {
         let mut lines = vec![Line::new(answer)];
         let left_out = earlier.len().saturating_sub(MAX_EARLIER);
         for other in earlier.into_iter().skip(left_out) {
-            lines.push(analysis.brief(other));
+            lines.push(analysis.headline_line(other));
         }
         lines
     }
@@ -437,7 +455,7 @@ impl Writer<'_> {
         let outage = self.outage;
         let mut steps = Vec::from_iter(cause.remedy());
 
-        if cause.is_of_the_network() && self.analysis.timeline.count_links() == 1 {
+        if cause.is_network_fault() && self.analysis.timeline.count_links() == 1 {
             let step = "The journals show only one corosync link. Add one on another switch.";
             steps.push(step.to_owned());
         }

@@ -23,7 +23,7 @@ pub(super) enum Cause {
     /// A node logged this fault before anything else failed.
     Symptom(Moment),
     /// Cards of these nodes lost their links first.
-    Cards(Nodes),
+    CarrierLost(Nodes),
     /// These nodes left on purpose, and the rest had too few votes.
     TooFewVotes(Nodes),
     CorosyncStopped(Nodes),
@@ -37,7 +37,7 @@ pub(super) enum Cause {
     SharedNetwork,
     KernelCrash,
     /// These nodes ended without a trace at the same time.
-    Together(Nodes),
+    DiedTogether(Nodes),
     Unknown,
 }
 
@@ -56,6 +56,7 @@ pub(super) fn first_failure<'a>(timeline: &'a Timeline, outage: &Outage) -> Opti
 }
 
 impl Cause {
+    /// Infers the most likely cause of an outage from what failed first and how the nodes ended.
     pub(super) fn of(past: &Past, timeline: &Timeline, outage: &Outage) -> Self {
         let stopped = fenced_nodes(outage, FenceCause::CorosyncStopped);
         if !stopped.is_empty() {
@@ -70,7 +71,7 @@ impl Cause {
         if !outage.with_fate(Fate::Ended(Ending::Crashed)).is_empty() {
             return Self::KernelCrash;
         }
-        if let Some(cause) = Self::of_split(past, timeline, outage) {
+        if let Some(cause) = Self::from_network_split(past, timeline, outage) {
             return cause;
         }
 
@@ -79,13 +80,14 @@ impl Cause {
             return Self::HaStuck(stuck);
         }
 
-        let together = went_together(outage);
+        let together = nodes_that_died_together(outage);
         if together.len() > 1 {
-            return Self::Together(together);
+            return Self::DiedTogether(together);
         }
         Self::Unknown
     }
 
+    /// Returns the cause that the first failure of an outage points to, if it points to one.
     fn of_first_failure(timeline: &Timeline, first: &Moment) -> Option<Self> {
         match &first.what {
             What::Symptom(Meaning::WatchdogNear | Meaning::HaLoopSlow, _) => {
@@ -94,16 +96,16 @@ impl Cause {
             What::Symptom(Meaning::PmxcfsRetries, _) => None,
             What::Symptom(..) => Some(Self::Symptom(first.clone())),
             What::CorosyncPaused => Some(Self::Stalled(Nodes::from([first.node.clone()]))),
-            What::CardDown(_) => Self::of_lost_cards(timeline, first.at),
+            What::CardDown(_) => Self::from_carrier_loss(timeline, first.at),
             What::Left | What::ShutdownAsked | What::PowerButton => {
-                Self::of_planned_stop(timeline, first.at)
+                Self::from_planned_stop(timeline, first.at)
             }
             _ => None,
         }
     }
 
-    /// Blames the cards that went down at about this time, if corosync noticed it.
-    fn of_lost_cards(timeline: &Timeline, at: Ms) -> Option<Self> {
+    /// Blames the network cards that lost their carrier at about this time, if corosync noticed it.
+    fn from_carrier_loss(timeline: &Timeline, at: Ms) -> Option<Self> {
         let (mut nodes, mut is_noticed) = (Nodes::new(), false);
         for moment in timeline.between(at, at + LEAVING) {
             match moment.what {
@@ -114,11 +116,11 @@ impl Cause {
                 _ => {}
             }
         }
-        is_noticed.then_some(Self::Cards(nodes))
+        is_noticed.then_some(Self::CarrierLost(nodes))
     }
 
     /// Blames the nodes that left on purpose just before quorum was lost.
-    fn of_planned_stop(timeline: &Timeline, at: Ms) -> Option<Self> {
+    fn from_planned_stop(timeline: &Timeline, at: Ms) -> Option<Self> {
         let mut later = timeline.between(at, at + 10 * MINUTE);
         let loss = later.find(|moment| moment.what == What::QuorumLost)?;
 
@@ -131,7 +133,7 @@ impl Cause {
     }
 
     /// Explains the loss of nodes that kept running.
-    fn of_split(past: &Past, timeline: &Timeline, outage: &Outage) -> Option<Self> {
+    fn from_network_split(past: &Past, timeline: &Timeline, outage: &Outage) -> Option<Self> {
         let mut moments = timeline.between(outage.at - MINUTE, outage.last_case_at() + MINUTE);
 
         let (mut cut_off, mut is_split) = (Nodes::new(), false);
@@ -164,18 +166,19 @@ impl Cause {
         }
     }
 
+    /// Explains the inferred cause in a sentence. `None` if there is nothing to infer.
     pub(super) fn inference(&self) -> Option<String> {
         Some(match self {
             Self::Symptom(first) => format!(
                 "The probable cause is what came first: {}.",
-                words::moment(first)
+                words::describe_moment(first)
             ),
-            Self::Cards(nodes) if nodes.len() == 1 => format!(
+            Self::CarrierLost(nodes) if nodes.len() == 1 => format!(
                 "Corosync lost contact right after the card's link went down. So the cause is \
                  probably that card of {}, its cable or its switch port.",
                 listed(nodes)
             ),
-            Self::Cards(nodes) => format!(
+            Self::CarrierLost(nodes) => format!(
                 "Cards of {} lost their links together, so a switch probably failed or restarted.",
                 listed(nodes)
             ),
@@ -205,7 +208,7 @@ impl Cause {
             Self::SharedNetwork => "Running nodes lost each other, and no majority remained. So \
                 the network between them probably failed, or was saturated."
                 .to_owned(),
-            Self::Together(nodes) => format!(
+            Self::DiedTogether(nodes) => format!(
                 "{} went together, so the cause is probably something that they share, such as a \
                  power feed or a UPS.",
                 listed(nodes)
@@ -217,7 +220,7 @@ impl Cause {
     pub(super) fn remedy(&self) -> Option<String> {
         Some(match self {
             Self::Symptom(first) => return symptom_remedy(first),
-            Self::Cards(nodes) | Self::CutOff(nodes) => format!(
+            Self::CarrierLost(nodes) | Self::CutOff(nodes) => format!(
                 "Check the corosync cable of {}, and the switch's log for that time.",
                 listed(nodes)
             ),
@@ -240,13 +243,18 @@ impl Cause {
                 on its network at that time."
                 .to_owned(),
             Self::KernelCrash => KERNEL_REMEDY.to_owned(),
-            Self::Together(_) => "Read the log of the UPS or the power distribution.".to_owned(),
+            Self::DiedTogether(_) => {
+                "Read the log of the UPS or the power distribution.".to_owned()
+            }
             Self::Unknown => return None,
         })
     }
 
-    pub(super) fn is_of_the_network(&self) -> bool {
-        matches!(self, Self::Cards(_) | Self::CutOff(_) | Self::SharedNetwork)
+    pub(super) fn is_network_fault(&self) -> bool {
+        matches!(
+            self,
+            Self::CarrierLost(_) | Self::CutOff(_) | Self::SharedNetwork
+        )
     }
 }
 
@@ -287,7 +295,7 @@ fn fenced_nodes(outage: &Outage, cause: FenceCause) -> Nodes {
 }
 
 /// Returns the largest group of nodes that ended without a trace at the same time.
-fn went_together(outage: &Outage) -> Nodes {
+fn nodes_that_died_together(outage: &Outage) -> Nodes {
     let cases = outage.cases.iter();
     let silent = Vec::from_iter(cases.filter(|case| case.fate == Fate::Ended(Ending::NoTrace)));
     let largest = simultaneous_groups(&silent).max_by_key(|group| group.len());

@@ -33,8 +33,13 @@ const MAX_NAMED_PACKAGES: usize = 3;
 /// The most runs of dpkg that are shown for a node.
 const MAX_RUNS: usize = 2;
 
-/// Returns each change with its time, oldest first.
-pub(super) fn before(past: &Past, timeline: &Timeline, outage: &Outage) -> Vec<(Ms, String)> {
+/// Returns what had changed before the outage, such as packages or the kernel, each with its time,
+/// oldest first.
+pub(super) fn changes_before(
+    past: &Past,
+    timeline: &Timeline,
+    outage: &Outage,
+) -> Vec<(Ms, String)> {
     let affected = outage.nodes();
     let mut by_text: BTreeMap<String, (Ms, Vec<&NodeName>)> = BTreeMap::new();
     for (name, node) in &past.nodes {
@@ -59,7 +64,7 @@ pub(super) fn before(past: &Past, timeline: &Timeline, outage: &Outage) -> Vec<(
         }
     }
 
-    let mut changes = links_down(timeline, outage);
+    let mut changes = links_already_down(timeline, outage);
     for (text, (at, nodes)) in by_text {
         changes.push((at, format!("{}: {text}", listed(nodes))));
     }
@@ -67,6 +72,7 @@ pub(super) fn before(past: &Past, timeline: &Timeline, outage: &Outage) -> Vec<(
     changes
 }
 
+/// Describes the node's latest runs of dpkg in this period, each with its time.
 fn package_changes(node: &NodePast, from: Ms, to: Ms) -> Vec<(Ms, String)> {
     let mut recent = Vec::from_iter(&node.packages);
     recent.retain(|change| (from..=to).contains(&change.at.as_millisecond()));
@@ -76,13 +82,13 @@ fn package_changes(node: &NodePast, from: Ms, to: Ms) -> Vec<(Ms, String)> {
     let runs = recent.chunk_by(|change, next| next.at.duration_since(change.at).as_mins() < 30);
     for run in runs.rev().take(MAX_RUNS) {
         let at = run.first().map_or(to, |change| change.at.as_millisecond());
-        found.push((at, describe_run(run)));
+        found.push((at, describe_dpkg_run(run)));
     }
     found
 }
 
 /// Names the most important packages of one run of dpkg, and counts the others.
-fn describe_run(run: &[&PackageChange]) -> String {
+fn describe_dpkg_run(run: &[&PackageChange]) -> String {
     let mut changes = run.to_vec();
     changes.sort_by_key(|change| {
         let mut vital = VITAL_PACKAGES.iter();
@@ -109,6 +115,7 @@ fn describe_package(change: &PackageChange) -> String {
     }
 }
 
+/// Describes the boots into another kernel in the days before the outage, or during it.
 fn kernel_changes(node: &NodePast, outage: &Outage) -> Vec<(Ms, String)> {
     let mut found = Vec::new();
     for (boot, next) in node.boots.iter().zip(node.boots.iter().skip(1)) {
@@ -134,6 +141,7 @@ fn kernel_release(boot: &Boot) -> Option<&str> {
     })
 }
 
+/// Describes the backups and migrations that ran on the node when the outage began.
 fn running_tasks(node: &NodePast, outage: &Outage) -> Vec<(Ms, String)> {
     let mut found = Vec::new();
     for entry in &node.tasks {
@@ -164,7 +172,7 @@ fn running_tasks(node: &NodePast, outage: &Outage) -> Vec<(Ms, String)> {
 }
 
 /// Finds links that had failed earlier, while another one kept the nodes in contact.
-fn links_down(timeline: &Timeline, outage: &Outage) -> Vec<(Ms, String)> {
+fn links_already_down(timeline: &Timeline, outage: &Outage) -> Vec<(Ms, String)> {
     let mut down = BTreeMap::new();
     for moment in timeline.between(Ms::MIN, outage.at - 2 * MINUTE) {
         let (node, peer) = (&moment.node, moment.peer.as_ref());

@@ -50,7 +50,7 @@ impl Clocks {
         let mut all = BTreeMap::new();
         for (name, node) in &mut past.nodes {
             if *name != reference {
-                let offsets = correct_node(node, &rings, reference_skew);
+                let offsets = correct_node_times(node, &rings, reference_skew);
                 all.insert(name.clone(), offsets);
             }
         }
@@ -61,7 +61,7 @@ impl Clocks {
     }
 
     /// Returns how far the node's clock was ahead at this corrected time.
-    pub(super) fn ahead(&self, node: &NodeName, at: Ms) -> Ms {
+    pub(super) fn ahead_ms(&self, node: &NodeName, at: Ms) -> Ms {
         let offsets = self.offsets.get(node).into_iter().flatten();
         let nearest = offsets.min_by_key(|offset| (offset.at - offset.ahead).abs_diff(at));
         nearest.map_or(0, |offset| offset.ahead)
@@ -70,34 +70,34 @@ impl Clocks {
 
 /// Corrects all times of a node, and returns its offsets, oldest first. `rings` has the time of each
 /// membership by the reference clock.
-fn correct_node(
+fn correct_node_times(
     node: &mut NodePast,
     rings: &BTreeMap<String, Ms>,
     reference_skew: Ms,
 ) -> Vec<Offset> {
     let mut all = Vec::new();
     for boot in &mut node.boots {
-        let offsets = offsets_of(boot, rings, node.skew_ms - reference_skew);
+        let offsets = clock_offsets(boot, rings, node.skew_ms - reference_skew);
         for time in boot.lines.iter_mut().filter_map(|line| line.time.as_mut()) {
-            correct(time, &offsets);
+            correct_timestamp(time, &offsets);
         }
-        correct(&mut boot.first, &offsets);
-        correct(&mut boot.last, &offsets);
+        correct_timestamp(&mut boot.first, &offsets);
+        correct_timestamp(&mut boot.last, &offsets);
         all.extend(offsets);
     }
     all.sort_by_key(|offset| offset.at);
 
     for change in &mut node.packages {
-        correct(&mut change.at, &all);
+        correct_timestamp(&mut change.at, &all);
     }
     for entry in &mut node.tasks {
-        correct(&mut entry.task.started, &all);
+        correct_timestamp(&mut entry.task.started, &all);
         if let Some(time) = &mut entry.ended {
-            correct(time, &all);
+            correct_timestamp(time, &all);
         }
     }
     if let Some(time) = &mut node.volatile_since {
-        correct(time, &all);
+        correct_timestamp(time, &all);
     }
     all
 }
@@ -128,7 +128,9 @@ fn memberships(boot: &Boot) -> Vec<(String, Ms)> {
     found
 }
 
-fn offsets_of(boot: &Boot, rings: &BTreeMap<String, Ms>, present: Ms) -> Vec<Offset> {
+/// Measures how far a node's clock was ahead during one boot, from the memberships that the
+/// reference node also logged. Without any, it assumes the `present` difference.
+fn clock_offsets(boot: &Boot, rings: &BTreeMap<String, Ms>, present: Ms) -> Vec<Offset> {
     let mut offsets = Vec::new();
     for (ring, at) in memberships(boot) {
         // Ring ids start again if corosync's state is deleted.
@@ -152,7 +154,7 @@ fn offsets_of(boot: &Boot, rings: &BTreeMap<String, Ms>, present: Ms) -> Vec<Off
 }
 
 /// Subtracts the nearest of the sorted offsets.
-fn correct(time: &mut Timestamp, offsets: &[Offset]) {
+fn correct_timestamp(time: &mut Timestamp, offsets: &[Offset]) {
     let at = time.as_millisecond();
     let next = offsets.partition_point(|offset| offset.at < at);
     let around = offsets.iter().skip(next.saturating_sub(1)).take(2);

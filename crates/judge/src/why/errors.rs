@@ -40,6 +40,7 @@ impl Analysis<'_> {
     }
 }
 
+/// Returns the symptoms in one boot's journal, without the lines around the explained outages.
 fn symptoms_outside_outages(name: &NodeName, boot: &Boot, explained: &[&Outage]) -> Vec<Symptom> {
     let mut periods = Vec::new();
     for outage in explained {

@@ -93,7 +93,7 @@ impl<'a> Analysis<'a> {
     ) -> Self {
         let clocks = Clocks::align(&mut past);
         let mut timeline = Timeline::new(&past);
-        let mut outages = outage::find(&past, &mut timeline);
+        let mut outages = outage::find_outages(&past, &mut timeline);
         outages.retain(|outage| outage.until() >= question.read_since().as_millisecond());
         Self {
             question,
@@ -108,8 +108,8 @@ impl<'a> Analysis<'a> {
     /// Returns the times for which more of this node's journal should be read.
     pub fn windows(&self, node: &NodeName) -> Vec<Window> {
         let mut windows = Vec::new();
-        for outage in self.explained() {
-            let ahead = self.clocks.ahead(node, outage.at);
+        for outage in self.outages_to_explain() {
+            let ahead = self.clocks.ahead_ms(node, outage.at);
             let end = outage.until().min(outage.last_case_at() + DAY);
             windows.push(Window {
                 from: timestamp(outage.at + ahead - unusual::LEAD),
@@ -120,9 +120,9 @@ impl<'a> Analysis<'a> {
         windows
     }
 
-    /// `notes` are added to those about the sources.
+    /// Builds the post-mortem. `notes` are added to those about the sources.
     pub fn report(&self, notes: Vec<Line>) -> PostMortem {
-        let explained = self.explained();
+        let explained = self.outages_to_explain();
         let mut accounts = Vec::new();
         for &outage in &explained {
             let writer = Writer {
@@ -156,7 +156,7 @@ impl<'a> Analysis<'a> {
         for (at, text) in self.recorded {
             let at = at.as_millisecond();
             if !explained.iter().any(|outage| outage.shows_record_at(at)) {
-                lines.push(self.dated(at, text.clone()).foreign());
+                lines.push(self.dated_line(at, text.clone()).foreign());
             }
         }
         lines
@@ -167,7 +167,7 @@ impl<'a> Analysis<'a> {
         let mut lines = Vec::new();
         for outage in self.outages_of_node() {
             if explained.iter().all(|other| other.at != outage.at) {
-                lines.push(self.brief(outage));
+                lines.push(self.headline_line(outage));
             }
         }
 
@@ -178,7 +178,8 @@ impl<'a> Analysis<'a> {
         lines
     }
 
-    /// Returns all outages if the question names no node.
+    /// Returns the outages that affected the node in question, or all if the question names no
+    /// node.
     fn outages_of_node(&self) -> Vec<&Outage> {
         let mut outages = Vec::from_iter(&self.outages);
         if let Some(node) = &self.question.node {
@@ -198,15 +199,22 @@ impl<'a> Analysis<'a> {
         outages
     }
 
-    /// Prefers failures to planned work, and recent ones to old ones.
-    fn explained(&self) -> Vec<&Outage> {
+    /// Chooses the outages that get a full account: failures before planned work, and recent ones
+    /// before old ones.
+    fn outages_to_explain(&self) -> Vec<&Outage> {
         let mut outages = self.outages_in_period();
         if outages.is_empty() && self.recorded.is_empty() && self.question.since.is_none() {
             let mut all = self.outages_of_node().into_iter();
             return Vec::from_iter(all.rfind(|outage| !outage.is_planned()));
         }
 
-        outages.sort_by_key(|outage| (outage.is_planned(), outage.is_only_trouble(), -outage.at));
+        outages.sort_by_key(|outage| {
+            (
+                outage.is_planned(),
+                outage.has_only_logged_faults(),
+                -outage.at,
+            )
+        });
         outages.truncate(MAX_ACCOUNTS);
         outages.sort_by_key(|outage| outage.at);
         outages
@@ -217,7 +225,7 @@ impl<'a> Analysis<'a> {
         for outage in self.outages_in_period() {
             let noun = if outage.is_planned() {
                 "planned stop"
-            } else if outage.is_only_trouble() {
+            } else if outage.has_only_logged_faults() {
                 "fault"
             } else {
                 "outage"
@@ -226,7 +234,7 @@ impl<'a> Analysis<'a> {
         }
         let found = Vec::from_iter(counts.iter().map(|(noun, count)| counted(*count, noun)));
 
-        let since = self.format(self.question.begins().as_millisecond(), DATE);
+        let since = self.format_local_time(self.question.begins().as_millisecond(), DATE);
         let period = match &self.question.node {
             Some(node) => format!(" of {node} since {since}"),
             None => format!(" since {since}"),
@@ -238,7 +246,7 @@ impl<'a> Analysis<'a> {
             format!("The collector recorded this{period}.")
         } else if self.past.nodes.is_empty() {
             format!("The collector recorded nothing{period}.")
-        } else if self.explained().is_empty() {
+        } else if self.outages_to_explain().is_empty() {
             format!("The journals show no outage{period}.")
         } else {
             format!("The journals show no outage{period}. This was the last one.")
@@ -264,7 +272,7 @@ impl<'a> Analysis<'a> {
                 )));
             } else if node.is_read && known_since > self.question.begins().as_millisecond() {
                 short
-                    .entry(self.format(known_since, DATE))
+                    .entry(self.format_local_time(known_since, DATE))
                     .or_default()
                     .push(name);
             }
@@ -282,7 +290,7 @@ impl<'a> Analysis<'a> {
     }
 
     fn sources_note(&self) -> Line {
-        let zone = self.format(self.question.now.as_millisecond(), "%Z");
+        let zone = self.format_local_time(self.question.now.as_millisecond(), "%Z");
         let read = self.past.nodes.iter().filter(|(_, node)| node.is_read);
         let nodes = listed(read.map(|(name, _)| name));
 
@@ -297,7 +305,7 @@ impl<'a> Analysis<'a> {
         let reference = self.clocks.reference.as_ref()?;
         let ahead = explained
             .iter()
-            .map(|outage| self.clocks.ahead(name, outage.at))
+            .map(|outage| self.clocks.ahead_ms(name, outage.at))
             .max_by_key(|ahead| ahead.abs())?;
         if ahead == 0 {
             return None;
@@ -348,15 +356,16 @@ impl<'a> Analysis<'a> {
         None
     }
 
-    fn brief(&self, outage: &Outage) -> Line {
-        self.dated(outage.at, words::headline(&self.timeline, outage))
+    /// Returns one line with the date and the headline of an outage.
+    fn headline_line(&self, outage: &Outage) -> Line {
+        self.dated_line(outage.at, words::headline(&self.timeline, outage))
     }
 
-    fn dated(&self, at: Ms, text: String) -> Line {
-        Line::timed(timestamp(at), self.format(at, DATE), text)
+    fn dated_line(&self, at: Ms, text: String) -> Line {
+        Line::timed(timestamp(at), self.format_local_time(at, DATE), text)
     }
 
-    fn format(&self, at: Ms, format: &str) -> String {
+    fn format_local_time(&self, at: Ms, format: &str) -> String {
         let zoned = timestamp(at).to_zoned(self.question.zone.clone());
         zoned.strftime(format).to_string()
     }

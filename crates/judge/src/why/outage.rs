@@ -31,7 +31,7 @@ pub(super) enum Fate {
     /// The node stopped corosync in an orderly way.
     Left,
     /// The node logged a fault, but stayed up and in the cluster.
-    Troubled,
+    LoggedFault,
 }
 
 impl Fate {
@@ -81,13 +81,14 @@ impl Case {
     fn lasts_at(&self, at: Ms) -> bool {
         match (self.fate, self.until) {
             // A fault that has gone on for days does not explain what happens today.
-            (Fate::Troubled, Some(until)) => at <= (until + AFTER_A_SYMPTOM).min(self.at + DAY),
+            (Fate::LoggedFault, Some(until)) => at <= (until + AFTER_A_SYMPTOM).min(self.at + DAY),
             (Fate::Left, _) => false,
             (_, Some(until)) => at <= until + 2 * MINUTE,
             (_, None) => true,
         }
     }
 
+    /// Whether this case is about `node`, and the node was down at this time.
     fn is_down(&self, node: &NodeName, at: Ms) -> bool {
         let until = self.until.unwrap_or(Ms::MAX);
         self.node == *node && (self.at - 2 * SECOND..until).contains(&at)
@@ -118,7 +119,8 @@ pub(super) struct Outage {
 }
 
 impl Outage {
-    /// If a whole cluster is shut down, the last nodes lose quorum first.
+    /// Whether the outage consists of orderly stops. A loss of quorum counts as one if that node is
+    /// shut down too, as happens when a whole cluster is.
     pub(super) fn is_planned(&self) -> bool {
         let first = self.cases.first();
         let begins_as_planned = first.is_some_and(|case| case.fate.is_planned());
@@ -129,17 +131,19 @@ impl Outage {
         let shutdowns = self.with_fate(Fate::Ended(Ending::ShutDown));
         self.cases.iter().all(|case| match case.fate {
             Fate::LostQuorum => shutdowns.contains(&case.node),
-            fate => fate.is_planned() || fate == Fate::Troubled,
+            fate => fate.is_planned() || fate == Fate::LoggedFault,
         })
     }
 
+    /// Returns the nodes that had this fate.
     pub(super) fn with_fate(&self, fate: Fate) -> BTreeSet<&NodeName> {
         let cases = self.cases.iter().filter(|case| case.fate == fate);
         cases.map(|case| &case.node).collect()
     }
 
-    pub(super) fn is_only_trouble(&self) -> bool {
-        self.cases.iter().all(|case| case.fate == Fate::Troubled)
+    /// Whether nodes only logged faults, and all of them stayed up and in the cluster.
+    pub(super) fn has_only_logged_faults(&self) -> bool {
+        self.cases.iter().all(|case| case.fate == Fate::LoggedFault)
     }
 
     pub(super) fn nodes(&self) -> BTreeSet<&NodeName> {
@@ -201,18 +205,18 @@ impl Outage {
 
 /// Finds the outages, oldest first. Adds the boots to the timeline, and removes from it the losses
 /// that are only part of an orderly shutdown.
-pub(super) fn find(past: &Past, timeline: &mut Timeline) -> Vec<Outage> {
+pub(super) fn find_outages(past: &Past, timeline: &mut Timeline) -> Vec<Outage> {
     let mut cases = Vec::new();
     for (name, node) in &past.nodes {
         cases.extend(find_restarts(name, node, timeline));
     }
-    timeline.remove(|timeline, moment| is_orderly(timeline, moment, &cases));
-    timeline.extend(cases.iter().flat_map(moments_of));
+    timeline.remove(|timeline, moment| follows_from_orderly_stop(timeline, moment, &cases));
+    timeline.extend(cases.iter().flat_map(restart_moments));
     date_unseen_ends(&mut cases);
 
     let mut all = Vec::new();
     for moment in timeline.all() {
-        all.extend(case_of(past, timeline, &cases, moment));
+        all.extend(case_opened_by(past, timeline, &cases, moment));
     }
     all.extend(cases);
     all.sort_by_key(|case| case.at);
@@ -234,6 +238,7 @@ fn group_into_outages(oldest_first: Vec<Case>) -> Vec<Outage> {
     outages
 }
 
+/// Whether a case is part of the outage: it follows shortly after, or its node was still affected.
 fn belongs_to(case: &Case, outage: &Outage) -> bool {
     if case.at - outage.last_case_at() <= PAUSE {
         return true;
@@ -248,6 +253,7 @@ fn belongs_to(case: &Case, outage: &Outage) -> bool {
     false
 }
 
+/// Returns a case for each boot of the node that has ended.
 fn find_restarts(name: &NodeName, node: &NodePast, timeline: &Timeline) -> Vec<Case> {
     let mut cases = Vec::new();
     for (index, boot) in node.boots.iter().enumerate() {
@@ -296,6 +302,8 @@ struct Absence {
 }
 
 impl Absence {
+    /// Reads from the timeline when the other nodes lost a node, between its last line and its next
+    /// boot.
     fn find(name: &NodeName, last_line_at: Ms, up_at: Option<Ms>, timeline: &Timeline) -> Self {
         let until = up_at.map_or(Ms::MAX, |up_at| up_at + LEAVING);
 
@@ -341,7 +349,7 @@ fn end_of_boot(
         return None;
     }
 
-    let was_armed = is_taken_over || is_armed(boot);
+    let was_armed = is_taken_over || was_watchdog_armed(boot);
     if ending == Ending::NoTrace && was_armed && cut_off_at.is_some() {
         ending = Ending::ProbablyFenced(FenceCause::NoQuorum);
     }
@@ -361,7 +369,8 @@ fn end_of_boot(
     })
 }
 
-/// The watchdog logs several lines as it runs out, and the first is the clearest.
+/// Returns the first line with the same meaning shortly before `line`. The watchdog logs several
+/// lines as it runs out, and the first is the clearest.
 fn first_of_its_kind<'a>(boot: &'a Boot, line: &'a JournalEvent) -> &'a JournalEvent {
     let near = line
         .time
@@ -371,7 +380,8 @@ fn first_of_its_kind<'a>(boot: &'a Boot, line: &'a JournalEvent) -> &'a JournalE
     first.unwrap_or(line)
 }
 
-fn is_armed(boot: &Boot) -> bool {
+/// Whether an HA daemon had its watchdog armed at the end of this boot's journal.
+fn was_watchdog_armed(boot: &Boot) -> bool {
     let mut by_daemon = BTreeMap::new();
     for line in &boot.lines {
         if let Some(Detail::Armed(is_armed)) = detail(line) {
@@ -382,7 +392,7 @@ fn is_armed(boot: &Boot) -> bool {
 }
 
 /// Whether the moment only follows from a shutdown, or from a corosync that was stopped.
-fn is_orderly(timeline: &Timeline, moment: &Moment, restarts: &[Case]) -> bool {
+fn follows_from_orderly_stop(timeline: &Timeline, moment: &Moment, restarts: &[Case]) -> bool {
     let subject = match (&moment.what, &moment.peer) {
         (What::Lost | What::LinkDown(_), Some(peer)) => peer,
         (What::QuorumLost | What::CardDown(_) | What::HaLockLost, _) => &moment.node,
@@ -394,7 +404,8 @@ fn is_orderly(timeline: &Timeline, moment: &Moment, restarts: &[Case]) -> bool {
         || shutdowns.any(|case| case.is_down(subject, moment.at))
 }
 
-fn moments_of(restart: &Case) -> Vec<Moment> {
+/// Returns the shutdown request and the next boot of a restart, as moments for the timeline.
+fn restart_moments(restart: &Case) -> Vec<Moment> {
     let mut moments = Vec::new();
     if restart.fate == Fate::Ended(Ending::ShutDown) {
         moments.push(Moment::new(restart.at, &restart.node, What::ShutdownAsked));
@@ -405,8 +416,8 @@ fn moments_of(restart: &Case) -> Vec<Moment> {
     moments
 }
 
-/// A journal can be quiet for an hour. If nodes were down at the same time and nobody saw them go,
-/// then none outlived the others, and the latest of their last lines is the best time for all.
+/// Dates the ends of nodes that were down together, unseen by any peer, at the latest of their last
+/// lines. A journal can be quiet for an hour, and none of them outlived the others.
 fn date_unseen_ends(restarts: &mut [Case]) {
     let unseen = restarts.iter().filter(|case| case.is_unseen_end());
     let times = Vec::from_iter(unseen.map(|case| case.at));
@@ -419,18 +430,23 @@ fn date_unseen_ends(restarts: &mut [Case]) {
 }
 
 /// Returns the case that a moment opens, unless a restart already covers it.
-fn case_of(past: &Past, timeline: &Timeline, restarts: &[Case], moment: &Moment) -> Option<Case> {
+fn case_opened_by(
+    past: &Past,
+    timeline: &Timeline,
+    restarts: &[Case],
+    moment: &Moment,
+) -> Option<Case> {
     let (node, fate) = match (&moment.what, &moment.peer) {
         // Many errors of a card are harmless, so they count only if an outage follows.
         (What::Symptom(Meaning::CardError, _), _) => return None,
-        (What::Symptom(..), _) => (&moment.node, Fate::Troubled),
+        (What::Symptom(..), _) => (&moment.node, Fate::LoggedFault),
         (What::QuorumLost, _) => (&moment.node, Fate::LostQuorum),
         (What::Left, _) => (&moment.node, Fate::Left),
-        (What::Lost, Some(peer)) => (peer, fate_of_lost(past, timeline, moment, peer)?),
+        (What::Lost, Some(peer)) => (peer, fate_of_lost_peer(past, timeline, moment, peer)?),
         _ => return None,
     };
 
-    if fate == Fate::Troubled {
+    if fate == Fate::LoggedFault {
         return Some(Case::new(node, fate, moment.at, Some(moment.until)));
     }
     if restarts
@@ -441,12 +457,12 @@ fn case_of(past: &Past, timeline: &Timeline, restarts: &[Case], moment: &Moment)
     }
 
     let mut later = timeline.between(moment.at + 1, Ms::MAX);
-    let back = later.find(|later| is_return(later, node, fate));
+    let back = later.find(|later| ends_fate(later, node, fate));
     Some(Case::new(node, fate, moment.at, back.map(|back| back.at)))
 }
 
 /// Whether the moment ends this fate of the node.
-fn is_return(moment: &Moment, node: &NodeName, fate: Fate) -> bool {
+fn ends_fate(moment: &Moment, node: &NodeName, fate: Fate) -> bool {
     if moment.is(node, &What::Booted) {
         return true;
     }
@@ -457,8 +473,14 @@ fn is_return(moment: &Moment, node: &NodeName, fate: Fate) -> bool {
     }
 }
 
-/// A node that is cut off loses all others, but they have not dropped out.
-fn fate_of_lost(past: &Past, timeline: &Timeline, loss: &Moment, peer: &NodeName) -> Option<Fate> {
+/// Decides the fate of a peer that a node lost contact with. `None` if that node was itself cut
+/// off: it loses all others, but they have not dropped out.
+fn fate_of_lost_peer(
+    past: &Past,
+    timeline: &Timeline,
+    loss: &Moment,
+    peer: &NodeName,
+) -> Option<Fate> {
     let is_by_majority = timeline.keeps_quorum(&loss.node, loss.at);
     if was_running(past, peer, loss.at) {
         return is_by_majority.then_some(Fate::DroppedOut);

@@ -59,6 +59,7 @@ impl Line {
         }
     }
 
+    /// Marks the line as text that can name guests, storages or other machines.
     pub fn foreign(self) -> Self {
         Self {
             is_foreign: true,

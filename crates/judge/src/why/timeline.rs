@@ -129,7 +129,7 @@ impl Timeline {
         self.moments.iter()
     }
 
-    /// Includes both ends.
+    /// Returns the moments from `from` to `to`, both included.
     pub(super) fn between(&self, from: Ms, to: Ms) -> std::slice::Iter<'_, Moment> {
         let start = self.moments.partition_point(|moment| moment.at < from);
         let end = self.moments.partition_point(|moment| moment.at <= to);
@@ -158,6 +158,7 @@ impl Timeline {
         links.len()
     }
 
+    /// Whether the node stopped corosync in an orderly way shortly before this time.
     pub(super) fn has_just_left(&self, node: &NodeName, at: Ms) -> bool {
         let mut near = self.between(at - LEAVING, at + 2 * SECOND);
         near.any(|moment| moment.is(node, &What::Left))
@@ -169,6 +170,7 @@ pub(super) fn is_in_timeline(line: &JournalEvent) -> bool {
     plain_event(line).is_some()
 }
 
+/// Turns a journal line into moments, one for each peer that it names.
 fn moments_of_line(past: &Past, node: &NodeName, line: &JournalEvent) -> Vec<Moment> {
     let Some(at) = line.time.map(|time| time.as_millisecond()) else {
         return Vec::new();
@@ -204,7 +206,8 @@ fn moments_of_line(past: &Past, node: &NodeName, line: &JournalEvent) -> Vec<Mom
     moments.collect()
 }
 
-/// A node that has been removed from the cluster has only its id.
+/// Returns the name of a corosync node id, or `nodeid-N` for a node that was removed from the
+/// cluster.
 fn node_name(past: &Past, id: u32) -> Option<NodeName> {
     let known = past.ids.get(&id).cloned();
     known.or_else(|| NodeName::new(format!("nodeid-{id}")).ok())
@@ -229,7 +232,8 @@ fn plain_event(line: &JournalEvent) -> Option<What> {
     })
 }
 
-fn symptom(line: &JournalEvent) -> Option<What> {
+/// Returns the fault that a journal line shows, such as a hung card or a crashed cluster daemon.
+fn symptom_of_line(line: &JournalEvent) -> Option<What> {
     let meaning = line.meaning.clone()?;
     Some(match meaning {
         Meaning::DaemonCrashed | Meaning::DaemonFailed => {
@@ -263,7 +267,7 @@ fn symptom(line: &JournalEvent) -> Option<What> {
 fn symptom_series(node: &NodeName, boot: &Boot) -> Vec<Moment> {
     let mut series: Vec<(Moment, usize)> = Vec::new();
     for line in &boot.lines {
-        let (Some(what), Some(time)) = (symptom(line), line.time) else {
+        let (Some(what), Some(time)) = (symptom_of_line(line), line.time) else {
             continue;
         };
         let at = time.as_millisecond();
@@ -285,7 +289,8 @@ fn symptom_series(node: &NodeName, boot: &Boot) -> Vec<Moment> {
     series.into_iter().map(|(moment, _)| moment).collect()
 }
 
-/// Healthy machines also log a few errors: at a boot, while a disk spins up, or when a stick is pulled.
+/// Whether a series of error lines is one that healthy machines also log: at a boot, while a disk
+/// spins up, or when a USB stick is pulled.
 fn is_harmless(boot: &Boot, series: &Moment, count: usize) -> bool {
     let is_boot_noise = series.until < boot.first.as_millisecond() + BOOTING;
     match series.what {

@@ -29,7 +29,8 @@ pub(super) struct Quote<'a> {
 
 type Shape<'a> = (Option<&'a str>, Option<&'a str>, Vec<&'a str>);
 
-fn shape(line: &JournalEvent) -> Shape<'_> {
+/// Returns a key that is equal for journal lines which differ only in their numbers.
+fn line_shape(line: &JournalEvent) -> Shape<'_> {
     let (sender, device) = (line.identifier.as_deref(), line.device.as_deref());
     (sender, device, line.shape().collect())
 }
@@ -56,34 +57,34 @@ pub(super) fn quotes<'a>(
             let is_after_reboot = is_next && is_at_boot;
             // A boot's complaints matter only if the node failed right then.
             let is_boot_noise = is_at_boot && (is_next || booted + BOOTING < outage.at);
-            let is_wanted = if is_grave(line) {
+            let is_wanted = if is_serious(line) {
                 is_after_reboot || (outage.at - DAY..=faults_until).contains(&at)
             } else if is_planned {
                 line.is_from_kernel() && (outage.at - LEAD..outage.at).contains(&at)
             } else {
-                is_near(outage, at)
+                is_near_outage(outage, at)
                     && !is_boot_noise
                     && !is_routine_complaint(line, at, booted, all)
             };
 
             if is_wanted {
                 let first = Quote { at, line, count: 0 };
-                by_shape.entry(shape(line)).or_insert(first).count += 1;
-            } else if is_boot_noise || !all.iter().any(|other| is_near(other, at)) {
-                ordinary.insert(shape(line));
+                by_shape.entry(line_shape(line)).or_insert(first).count += 1;
+            } else if is_boot_noise || !all.iter().any(|other| is_near_outage(other, at)) {
+                ordinary.insert(line_shape(line));
             }
         }
     }
 
-    by_shape.retain(|shape, quote| is_grave(quote.line) || !ordinary.contains(shape));
+    by_shape.retain(|shape, quote| is_serious(quote.line) || !ordinary.contains(shape));
     most_relevant(by_shape.into_values().collect(), outage, limit)
 }
 
-fn is_near(outage: &Outage, at: Ms) -> bool {
+fn is_near_outage(outage: &Outage, at: Ms) -> bool {
     (outage.at - LEAD..=outage.last_case_at() + MINUTE).contains(&at)
 }
 
-fn is_grave(line: &JournalEvent) -> bool {
+fn is_serious(line: &JournalEvent) -> bool {
     let others = [
         Meaning::CrashDump,
         Meaning::PmxcfsFailed,
@@ -92,8 +93,9 @@ fn is_grave(line: &JournalEvent) -> bool {
     line.is_fault() || others.iter().any(|meaning| line.means(meaning))
 }
 
+/// Whether a journal line is a fault, or a warning that the timeline does not show already.
 fn is_quotable(line: &JournalEvent) -> bool {
-    if is_grave(line) {
+    if is_serious(line) {
         return true;
     }
     if let Some(detail) = detail(line) {
@@ -105,7 +107,8 @@ fn is_quotable(line: &JournalEvent) -> bool {
     (is_warning || is_notable) && !is_in_timeline(line)
 }
 
-/// The cluster's daemons complain whenever they start, and throughout every outage.
+/// Whether the line is one that the cluster's daemons log whenever they start, and throughout every
+/// outage.
 fn is_routine_complaint(line: &JournalEvent, at: Ms, booted: Ms, all: &[Outage]) -> bool {
     let sender = line.identifier.as_deref().unwrap_or_default();
     if !CLUSTER_DAEMONS.contains(&sender) || detail(line).is_some() {
@@ -118,12 +121,13 @@ fn is_routine_complaint(line: &JournalEvent, at: Ms, booted: Ms, all: &[Outage])
     at < booted + BOOTING || line.meaning.is_some() || is_during_outage
 }
 
-/// Prefers faults, then the kernel's errors, then what is nearest to the outage.
+/// Keeps the `limit` most relevant quotes, oldest first: faults, then the kernel's errors, then
+/// those nearest to the outage.
 fn most_relevant<'a>(mut quotes: Vec<Quote<'a>>, outage: &Outage, limit: usize) -> Vec<Quote<'a>> {
     quotes.sort_by_key(|quote| {
         let line = quote.line;
         let distance = (quote.at - outage.at).abs() / PAUSE;
-        let rank = (!is_grave(line), !line.is_from_kernel(), !line.is_error());
+        let rank = (!is_serious(line), !line.is_from_kernel(), !line.is_error());
         (rank, distance, quote.at)
     });
 

@@ -17,15 +17,17 @@ type Nodes<'a> = BTreeSet<&'a NodeName>;
 
 /// Says how a boot of these nodes ended: `pve-01..03 were fenced after losing quorum`.
 pub fn ending<'a>(nodes: impl IntoIterator<Item = &'a NodeName>, ending: Ending) -> String {
-    fate(&nodes.into_iter().collect(), Fate::Ended(ending))
+    describe_fate(&nodes.into_iter().collect(), Fate::Ended(ending))
 }
 
-pub(super) fn fate(nodes: &Nodes<'_>, fate: Fate) -> String {
+pub(super) fn describe_fate(nodes: &Nodes<'_>, fate: Fate) -> String {
     let was = if nodes.len() == 1 { "was" } else { "were" };
     let what = match fate {
-        Fate::Ended(Ending::Fenced(cause)) => &format!("{was} fenced {}", fence_words(cause)),
+        Fate::Ended(Ending::Fenced(cause)) => {
+            &format!("{was} fenced {}", describe_fence_cause(cause))
+        }
         Fate::Ended(Ending::ProbablyFenced(cause)) => {
-            &format!("{was} probably fenced {}", fence_words(cause))
+            &format!("{was} probably fenced {}", describe_fence_cause(cause))
         }
         Fate::Ended(Ending::Crashed) => "crashed",
         Fate::Ended(Ending::ShutDown) => &format!("{was} shut down on purpose"),
@@ -35,12 +37,12 @@ pub(super) fn fate(nodes: &Nodes<'_>, fate: Fate) -> String {
         Fate::DroppedOut => "dropped out of the cluster",
         Fate::Unknown => "went out of reach",
         Fate::Left => "left the cluster on purpose",
-        Fate::Troubled => "logged a fault",
+        Fate::LoggedFault => "logged a fault",
     };
     format!("{} {what}", listed(nodes))
 }
 
-fn fence_words(cause: FenceCause) -> &'static str {
+fn describe_fence_cause(cause: FenceCause) -> &'static str {
     match cause {
         FenceCause::NoQuorum => "after losing quorum",
         FenceCause::CorosyncCrashed => "after corosync died",
@@ -61,23 +63,24 @@ pub(super) fn headline(timeline: &Timeline, outage: &Outage) -> String {
             continue;
         };
         let nodes = cases.iter().map(|case| &case.node).collect();
-        clauses.push(match symptom_of(timeline, first) {
-            Some(symptom) => moment(symptom),
-            None => fate(&nodes, first.fate),
+        clauses.push(match logged_fault_of(timeline, first) {
+            Some(symptom) => describe_moment(symptom),
+            None => describe_fate(&nodes, first.fate),
         });
     }
 
     if clauses.len() == 1
-        && !outage.is_only_trouble()
+        && !outage.has_only_logged_faults()
         && let Some(first) = outage.cases.first()
-        && let Some(symptom) = symptom_of(timeline, first)
+        && let Some(symptom) = logged_fault_of(timeline, first)
         && !is_implied_by_fate(symptom)
     {
-        clauses.insert(0, moment(symptom));
+        clauses.insert(0, describe_moment(symptom));
     }
     clauses.join("; ")
 }
 
+/// Whether the node's fate already implies this symptom, so that a headline need not name it.
 fn is_implied_by_fate(symptom: &Moment) -> bool {
     matches!(
         symptom.what,
@@ -88,8 +91,10 @@ fn is_implied_by_fate(symptom: &Moment) -> bool {
     )
 }
 
-fn symptom_of<'a>(timeline: &'a Timeline, case: &Case) -> Option<&'a Moment> {
-    if case.fate != Fate::Troubled {
+/// Returns the moment of the fault that a case stands for, if its node only logged a fault and
+/// stayed up.
+fn logged_fault_of<'a>(timeline: &'a Timeline, case: &Case) -> Option<&'a Moment> {
+    if case.fate != Fate::LoggedFault {
         return None;
     }
 
@@ -97,12 +102,12 @@ fn symptom_of<'a>(timeline: &'a Timeline, case: &Case) -> Option<&'a Moment> {
     moments.find(|moment| matches!(moment.what, What::Symptom(..)))
 }
 
-pub(super) fn moment(moment: &Moment) -> String {
+pub(super) fn describe_moment(moment: &Moment) -> String {
     let peers = listed(&moment.peer);
-    sentence(&moment.what, moment.node.as_str(), &peers)
+    event_sentence(&moment.what, moment.node.as_str(), &peers)
 }
 
-fn sentence(what: &What, who: &str, peers: &str) -> String {
+fn event_sentence(what: &What, who: &str, peers: &str) -> String {
     match what {
         What::CardDown(card) => format!("{card} of {who} lost its link"),
         What::LinkDown(link) => format!("{who} lost corosync link {link} to {peers}"),
@@ -147,7 +152,7 @@ fn symptom_sentence(meaning: &Meaning, subject: Option<&str>, who: &str) -> Stri
 }
 
 /// Describes moments, oldest first. What several nodes saw at once is said once.
-pub(super) fn steps<'a>(moments: impl Iterator<Item = &'a Moment>) -> Vec<(Ms, String)> {
+pub(super) fn describe_steps<'a>(moments: impl Iterator<Item = &'a Moment>) -> Vec<(Ms, String)> {
     let mut groups: Vec<(&Moment, Vec<&Moment>)> = Vec::new();
     for moment in moments {
         let same_step = groups
@@ -170,6 +175,7 @@ pub(super) fn steps<'a>(moments: impl Iterator<Item = &'a Moment>) -> Vec<(Ms, S
     steps
 }
 
+/// Whether two moments are the same event, so that one sentence can describe both.
 fn is_same_step(first: &Moment, other: &Moment) -> bool {
     match (&first.what, &other.what) {
         (What::Recovered(_), What::Recovered(_)) => first.peer == other.peer,
@@ -195,11 +201,11 @@ fn describe_step(first: &Moment, group: &[&Moment]) -> Vec<String> {
     let mut seen = peers_by_node.values();
     let is_mutual = seen.len() == all.len() && seen.all(|peers| peers.len() + 1 == all.len());
     if first.what == What::Joined || (is_mutual && first.peer.is_some()) {
-        return vec![sentence(&first.what, &listed(all), "each other")];
+        return vec![event_sentence(&first.what, &listed(all), "each other")];
     }
     if !services.is_empty() {
         let what = What::Recovered(services.join(", "));
-        return vec![sentence(&what, "", &listed(&first.peer))];
+        return vec![event_sentence(&what, "", &listed(&first.peer))];
     }
 
     let mut nodes_by_peers: BTreeMap<Nodes<'_>, Nodes<'_>> = BTreeMap::new();
@@ -208,6 +214,6 @@ fn describe_step(first: &Moment, group: &[&Moment]) -> Vec<String> {
     }
     nodes_by_peers
         .into_iter()
-        .map(|(peers, nodes)| sentence(&first.what, &listed(nodes), &listed(peers)))
+        .map(|(peers, nodes)| event_sentence(&first.what, &listed(nodes), &listed(peers)))
         .collect()
 }

@@ -32,11 +32,11 @@ pub fn ceph_questions(scene: &Scene<'_>, request: &Request) -> Option<CephQuesti
     let case = Case::new(scene, request, false);
     let mut questions = DaemonList::from_case(&case).questions(&request.nodes);
     questions.retain(|question| question.ids.len() <= MAX_DAEMONS);
-    let of: Vec<NodeName> = askable(&case).cloned().collect();
+    let of: Vec<NodeName> = nodes_with_ceph(&case).cloned().collect();
     (!questions.is_empty() && !of.is_empty()).then_some(CephQuestions { questions, of })
 }
 
-pub(super) fn askable<'a>(case: &'a Case<'_>) -> impl Iterator<Item = &'a NodeName> {
+pub(super) fn nodes_with_ceph<'a>(case: &'a Case<'_>) -> impl Iterator<Item = &'a NodeName> {
     let ceph_nodes = case.fresh_nodes.iter().filter(|node| node.ceph().is_some());
     ceph_nodes.map(|node| node.name())
 }
@@ -71,7 +71,9 @@ pub(super) fn latest_answers<'a>(
     by_node.into_values().collect()
 }
 
-pub(super) fn state<'a>(scene: &Scene<'_>, answer: &'a CephAnswer) -> AnswerState<'a> {
+/// Reads a node's `ok-to-stop` answer as yes or no. An answer that is too old, unclear or about
+/// other daemons is unusable.
+pub(super) fn interpret_answer<'a>(scene: &Scene<'_>, answer: &'a CephAnswer) -> AnswerState<'a> {
     let question = &answer.question;
     let node = &answer.node;
     let age_ms = scene.now.mono_ms.checked_sub(answer.asked_at_ms);

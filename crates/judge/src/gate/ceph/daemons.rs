@@ -29,8 +29,8 @@ impl<'a> DaemonList<'a> {
             let Some(ceph) = node.ceph() else { continue };
             listing.daemons.extend(ceph.daemons.iter().flatten());
 
-            let gap = if case.is_whole(node, Family::Ceph) {
-                gap_in_list(ceph)
+            let gap = if case.is_fully_read(node, Family::Ceph) {
+                why_list_is_incomplete(ceph)
             } else {
                 Some("a part of Ceph's state could not be read".to_owned())
             };
@@ -46,7 +46,7 @@ impl<'a> DaemonList<'a> {
             }
         }
 
-        if let Some(gap) = listing.gap_in_union(case) {
+        if let Some(gap) = listing.why_union_is_incomplete(case) {
             listing.is_whole = false;
             listing.gap = Some(gap);
         }
@@ -61,15 +61,15 @@ impl<'a> DaemonList<'a> {
         }
     }
 
-    /// Finds a gap in the union of all lists. An older list can look complete although another
-    /// node's maps count more daemons. A daemon on an unknown host could be on a target that lists
-    /// none.
-    fn gap_in_union(&self, case: &Case<'_>) -> Option<String> {
+    /// Explains why the union of all nodes' daemon lists is incomplete, if it is. Another node's
+    /// maps can count more daemons, and a daemon on an unknown host could be on a target.
+    fn why_union_is_incomplete(&self, case: &Case<'_>) -> Option<String> {
         let ids = |kind| self.of_kind(kind).map(|daemon| daemon.id.as_str());
         let reports = || case.fresh_nodes.iter().filter_map(|node| node.ceph());
 
         let osds = reports().filter_map(|ceph| ceph.osdmap.as_ref()?.num_osds);
-        let short = too_few(ids(DaemonKind::Osd), osds.max().unwrap_or(0), "OSDs");
+        let short =
+            describe_unlisted_daemons(ids(DaemonKind::Osd), osds.max().unwrap_or(0), "OSDs");
         if short.is_some() {
             return short;
         }
@@ -78,11 +78,11 @@ impl<'a> DaemonList<'a> {
         let maps = reports().filter_map(|ceph| ceph.monmap.as_ref()?.mons.as_ref());
         let mut names = maps.flatten().map(|mon| mon.name.as_str());
         if let Some(name) = names.find(|name| !mons.contains(name)) {
-            return Some(unplaced_monitor(name));
+            return Some(describe_unlisted_monitor(name));
         }
 
         let mds = reports().filter_map(|ceph| ceph.fsmap.as_ref()?.num_daemons());
-        let short = too_few(ids(DaemonKind::Mds), mds.max().unwrap_or(0), "MDS");
+        let short = describe_unlisted_daemons(ids(DaemonKind::Mds), mds.max().unwrap_or(0), "MDS");
         if short.is_some() {
             return short;
         }
@@ -122,7 +122,7 @@ impl<'a> DaemonList<'a> {
     }
 
     /// Whether there are managers and all of them are on `nodes`.
-    pub(super) fn takes_all_managers(&self, nodes: &BTreeSet<NodeName>) -> bool {
+    pub(super) fn are_all_managers_on(&self, nodes: &BTreeSet<NodeName>) -> bool {
         let stays = |daemon: &Daemon| !nodes.iter().any(|node| daemon.is_on(node));
         let mut managers = self.of_kind(DaemonKind::Mgr).peekable();
         managers.peek().is_some() && !managers.any(stays)
@@ -135,7 +135,7 @@ impl<'a> DaemonList<'a> {
 }
 
 /// Why one node's list is incomplete: a daemon is in Ceph's maps but not in the list, or a map is missing.
-fn gap_in_list(ceph: &Ceph) -> Option<String> {
+fn why_list_is_incomplete(ceph: &Ceph) -> Option<String> {
     let Some(daemons) = &ceph.daemons else {
         return Some("Ceph's list of daemons is missing".to_owned());
     };
@@ -147,7 +147,7 @@ fn gap_in_list(ceph: &Ceph) -> Option<String> {
     let Some(total) = ceph.osdmap.as_ref().and_then(|osds| osds.num_osds) else {
         return Some("the number of OSDs is unknown".to_owned());
     };
-    let short = too_few(of_kind(DaemonKind::Osd), total, "OSDs");
+    let short = describe_unlisted_daemons(of_kind(DaemonKind::Osd), total, "OSDs");
     if short.is_some() {
         return short;
     }
@@ -158,7 +158,7 @@ fn gap_in_list(ceph: &Ceph) -> Option<String> {
     let listed: BTreeSet<&str> = of_kind(DaemonKind::Mon).collect();
     let mut names = mons.iter().map(|mon| mon.name.as_str());
     if let Some(name) = names.find(|name| !listed.contains(name)) {
-        return Some(unplaced_monitor(name));
+        return Some(describe_unlisted_monitor(name));
     }
 
     let Some(total) = ceph.fsmap.as_ref().and_then(FsMap::num_daemons) else {
@@ -169,16 +169,20 @@ fn gap_in_list(ceph: &Ceph) -> Option<String> {
     if has_manager != Some(false) && of_kind(DaemonKind::Mgr).next().is_none() {
         return Some("the node of the manager is unknown".to_owned());
     }
-    too_few(of_kind(DaemonKind::Mds), total, "MDS")
+    describe_unlisted_daemons(of_kind(DaemonKind::Mds), total, "MDS")
 }
 
 /// Returns an explanation if fewer daemons of a kind are listed than the `total` that exist.
-fn too_few<'a>(listed: impl Iterator<Item = &'a str>, total: u64, kind: &str) -> Option<String> {
+fn describe_unlisted_daemons<'a>(
+    listed: impl Iterator<Item = &'a str>,
+    total: u64,
+    kind: &str,
+) -> Option<String> {
     let listed = listed.collect::<BTreeSet<&str>>().len();
     let is_few = u64::try_from(listed).is_ok_and(|listed| listed < total);
     is_few.then(|| format!("the monitors know the nodes of only {listed} of {total} {kind}"))
 }
 
-fn unplaced_monitor(monitor: &str) -> String {
+fn describe_unlisted_monitor(monitor: &str) -> String {
     format!("the node of monitor {monitor} is unknown")
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::gate::case::Case;
 use crate::gate::verdict::Reason;
-use crate::gate::witnesses::worst;
+use crate::gate::witnesses::merge_witness_reasons;
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::ceph::HealthCheck;
@@ -23,10 +23,10 @@ pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
         let reason = Reason::warning(ReasonKind::CephHealth, Element::Cluster, text.to_owned());
         return vec![reason.remedy("Run `ceph health detail` on another node.")];
     }
-    worst(
+    merge_witness_reasons(
         witnesses
             .iter()
-            .map(|node| (node.name(), complaints(case, node))),
+            .map(|node| (node.name(), health_check_reasons(case, node))),
     )
 }
 
@@ -50,7 +50,8 @@ pub(in crate::gate) fn acceptable_checks(case: &Case<'_>) -> BTreeSet<Element> {
     &warnings - &errors
 }
 
-fn complaints(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
+/// Returns a reason for each Ceph health check that is raised in this node's report.
+fn health_check_reasons(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
     let Some(complaints) = node.ceph().and_then(Complaints::of) else {
         return Vec::new();
     };
@@ -58,7 +59,7 @@ fn complaints(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
     let mut reasons = Vec::new();
     for (name, check, state) in &complaints.checks {
         let evidence = case.evidence(node, Family::Ceph, *name);
-        reasons.push(complaint(name, check, *state).seen(evidence));
+        reasons.push(health_check_reason(name, check, *state).seen(evidence));
     }
 
     if reasons.is_empty() && complaints.state() != State::Working {
@@ -73,7 +74,8 @@ fn complaints(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
     reasons
 }
 
-fn complaint(name: &str, check: &HealthCheck, state: State) -> Reason {
+/// Turns one raised Ceph health check into a warning, or into a note if it is harmless.
+fn health_check_reason(name: &str, check: &HealthCheck, state: State) -> Reason {
     let subject = Element::Ceph(name.to_owned());
     let mut text = Text::new(
         format!("Ceph says {}", check.severity),

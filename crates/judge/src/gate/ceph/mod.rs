@@ -15,13 +15,13 @@ use std::collections::BTreeSet;
 pub(super) use self::health::acceptable_checks;
 use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
 use crate::text::Text;
-use answers::{AnswerState, FAMILY, age_ms, askable, latest_answers, state};
+use answers::{AnswerState, FAMILY, age_ms, interpret_answer, latest_answers, nodes_with_ceph};
 pub use answers::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_questions};
 use daemons::DaemonList;
 
 use super::case::Case;
 use super::verdict::{Reason, ReasonEvidence};
-use super::witnesses::{disputed, worst};
+use super::witnesses::{merge_witness_reasons, with_dispute};
 use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use ::health::cluster::witness::{self, Topic};
@@ -49,8 +49,8 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
 
     let listing = DaemonList::from_case(case);
     let questions = listing.questions(&case.request.nodes);
-    let mut found = unread_targets(case, &listing);
-    found.extend(incomplete_list(case, &listing));
+    let mut found = unread_target_reasons(case, &listing);
+    found.extend(incomplete_list_reason(case, &listing));
     for question in &questions {
         found.extend(judge_question(case, question));
     }
@@ -62,14 +62,14 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
         if reason.answer == Answer::Unknown
             && let Some(dispute) = Topic::CephDaemons.dispute(&case.fresh_nodes)
         {
-            reason = disputed(reason, &dispute);
+            reason = with_dispute(reason, &dispute);
         }
         reasons.push(reason);
     }
 
     let witnesses = witness::of_ceph(&case.fresh_nodes, |ceph| ceph.daemons.is_some());
-    reasons.extend(worst(witnesses.iter().filter_map(|node| {
-        let reason = last_manager(case, &DaemonList::of(node.ceph()?));
+    reasons.extend(merge_witness_reasons(witnesses.iter().filter_map(|node| {
+        let reason = last_manager_warning(case, &DaemonList::of(node.ceph()?));
         Some((node.name(), Vec::from_iter(reason)))
     })));
     if !questions.is_empty() {
@@ -80,7 +80,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
 
 /// Reasons for reporting targets whose Ceph state is neither known nor known to be absent.
 /// Two complete lists from other nodes make up for that.
-fn unread_targets(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason> {
+fn unread_target_reasons(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason> {
     if listing.is_whole && listing.whole_lists >= witness::NEEDED {
         return Vec::new();
     }
@@ -89,7 +89,11 @@ fn unread_targets(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason> {
     for node in case.targets() {
         if node.ceph().is_none() && !case.is_absent(node, FAMILY) {
             let subject = Element::Node(node.name().clone());
-            let reason = Reason::missing(ReasonKind::CephNotAsked, subject, case.gap(node, FAMILY));
+            let reason = Reason::missing(
+                ReasonKind::CephNotAsked,
+                subject,
+                case.describe_missing_fact(node, FAMILY),
+            );
             reasons.push(reason.remedy_for_unread(node.name()));
         }
     }
@@ -101,7 +105,7 @@ fn unread_targets(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reason> {
 ///
 /// A node that reports no Ceph has no daemons unless the monitors list some. For a silent node the
 /// other nodes must supply the list, unless they have no Ceph either.
-fn incomplete_list(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
+fn incomplete_list_reason(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     if listing.is_whole {
         return None;
     }
@@ -144,14 +148,19 @@ fn judge_question(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
     let answers = latest_answers(case.scene, question);
     if answers.is_empty() {
         let why = "it was not asked yet (ok-to-stop)".to_owned();
-        return vec![unconfirmed(case, question, ReasonKind::CephNotAsked, why)];
+        return vec![unconfirmed_stop_reason(
+            case,
+            question,
+            ReasonKind::CephNotAsked,
+            why,
+        )];
     }
 
     let replies: Vec<_> = answers
         .iter()
         .filter(|answer| answer.said.is_ok())
         .collect();
-    let mut reasons = worst(
+    let mut reasons = merge_witness_reasons(
         replies
             .iter()
             .map(|reply| (&reply.node, vec![judge_answer(case, reply)])),
@@ -163,13 +172,15 @@ fn judge_question(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
 
     let alone = replies.first().filter(|_| replies.len() < witness::NEEDED);
     let alone = alone.map(|answer| &answer.node);
-    if replies.is_empty() || alone.is_some_and(|node| askable(case).any(|other| other != node)) {
+    if replies.is_empty()
+        || alone.is_some_and(|node| nodes_with_ceph(case).any(|other| other != node))
+    {
         let failures = answers
             .iter()
             .filter_map(|answer| answer.said.clone().err());
         let only = alone.map(|node| format!("only {node} answered"));
         let why: Vec<String> = only.into_iter().chain(failures).collect();
-        return vec![unconfirmed(
+        return vec![unconfirmed_stop_reason(
             case,
             question,
             ReasonKind::CephNoAnswer,
@@ -184,13 +195,19 @@ fn judge_question(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
         let why = format!("only {alone} reaches Ceph, so no second node confirms its yes");
         reasons.push(Reason {
             answer: Answer::Warn,
-            ..unconfirmed(case, question, ReasonKind::CephNoAnswer, why)
+            ..unconfirmed_stop_reason(case, question, ReasonKind::CephNoAnswer, why)
         });
     }
     reasons
 }
 
-fn unconfirmed(case: &Case<'_>, question: &CephQuestion, kind: ReasonKind, why: String) -> Reason {
+/// Builds the UNKNOWN reason for daemons that Ceph has not confirmed as safe to stop.
+fn unconfirmed_stop_reason(
+    case: &Case<'_>,
+    question: &CephQuestion,
+    kind: ReasonKind,
+    why: String,
+) -> Reason {
     let text = Text::new(
         format!("Ceph has not confirmed that {question} can stop"),
         why,
@@ -210,16 +227,18 @@ fn judge_answer(case: &Case<'_>, answer: &CephAnswer) -> Reason {
         format!("{question} on {names}")
     };
 
-    match state(case.scene, answer) {
-        AnswerState::None(why) => unconfirmed(case, question, ReasonKind::CephNoAnswer, why),
+    match interpret_answer(case.scene, answer) {
+        AnswerState::None(why) => {
+            unconfirmed_stop_reason(case, question, ReasonKind::CephNoAnswer, why)
+        }
         AnswerState::No(reply) => {
             let sentence = Text::new(
                 format!("Ceph says that {daemons} cannot stop now"),
-                explanation(reply),
+                describe_refusal(reply),
             );
             let (remedy, undo) = remedy_for_refusal(question.what);
             let reason = Reason::blocker(ReasonKind::CephNotOk, case.subject(), sentence);
-            let reason = reason.seen([evidence(case, answer, "not ok to stop")]);
+            let reason = reason.seen([answer_evidence(case, answer, "not ok to stop")]);
             reason.remedy(remedy).undo(undo)
         }
         AnswerState::Yes => {
@@ -232,12 +251,12 @@ fn judge_answer(case: &Case<'_>, answer: &CephAnswer) -> Reason {
                 CephDaemons::Mds => format!("CephFS stays available without {daemons}").into(),
             };
             let reason = Reason::note(ReasonKind::CephOk, case.subject(), sentence);
-            reason.seen([evidence(case, answer, "ok to stop")])
+            reason.seen([answer_evidence(case, answer, "ok to stop")])
         }
     }
 }
 
-fn evidence(case: &Case<'_>, answer: &CephAnswer, words: &str) -> ReasonEvidence {
+fn answer_evidence(case: &Case<'_>, answer: &CephAnswer, words: &str) -> ReasonEvidence {
     ReasonEvidence {
         node: answer.node.clone(),
         family: FAMILY,
@@ -247,7 +266,7 @@ fn evidence(case: &Case<'_>, answer: &CephAnswer, words: &str) -> ReasonEvidence
 }
 
 /// Formats Ceph's explanation of its reply, with the placement groups that would block I/O.
-fn explanation(reply: &OkToStop) -> String {
+fn describe_refusal(reply: &OkToStop) -> String {
     let mut clauses = Vec::new();
     if !reply.text.trim().is_empty() {
         clauses.push(reply.text.trim().to_owned());
@@ -309,9 +328,9 @@ fn remedy_for_refusal(what: CephDaemons) -> (&'static str, &'static str) {
 
 /// Warns if no manager would be left. A manager holds no data, and a standby takes over by itself.
 /// Without any, Ceph has no statistics and cannot answer ok-to-stop.
-fn last_manager(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
+fn last_manager_warning(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
     let nodes = &case.request.nodes;
-    if !listing.takes_all_managers(nodes) {
+    if !listing.are_all_managers_on(nodes) {
         return None;
     }
     let sentence = Text::new(

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::answers::{AnswerState, latest_answers, state};
+use super::answers::{AnswerState, interpret_answer, latest_answers};
 use super::daemons::DaemonList;
 use crate::gate::case::Case;
 use crate::gate::verdict::Reason;
@@ -38,22 +38,27 @@ pub(super) fn evaluate(
             }
         }
 
-        let lost = lost_quorum(case, &reports, question, &stopped);
-        reasons
-            .extend(lost.or_else(|| unnoticed_loss(case, &reports, question, &stopped, &cut_off)));
+        let lost = monitor_quorum_blocker(case, &reports, question, &stopped);
+        reasons.extend(
+            lost.or_else(|| unnoticed_loss_reason(case, &reports, question, &stopped, &cut_off)),
+        );
     }
     reasons
 }
 
 /// Returns a blocker if too few monitors would remain. With one down, Ceph often answers too late.
-fn lost_quorum(
+fn monitor_quorum_blocker(
     case: &Case<'_>,
     reports: &[&Ceph],
     question: &CephQuestion,
     stopped: &BTreeSet<String>,
 ) -> Option<Reason> {
     let answers = latest_answers(case.scene, question);
-    let states = Vec::from_iter(answers.iter().map(|answer| state(case.scene, answer)));
+    let states = Vec::from_iter(
+        answers
+            .iter()
+            .map(|answer| interpret_answer(case.scene, answer)),
+    );
     let is_refused = states
         .iter()
         .any(|state| matches!(state, AnswerState::No(_)));
@@ -94,7 +99,7 @@ fn lost_quorum(
 
 /// Returns a reason if Ceph still counts on a daemon of a remaining node that is stopped or cut off.
 /// Ceph takes up to half a minute to notice that, and its yes means nothing until then.
-fn unnoticed_loss(
+fn unnoticed_loss_reason(
     case: &Case<'_>,
     reports: &[&Ceph],
     question: &CephQuestion,
@@ -127,7 +132,7 @@ fn unnoticed_loss(
     Some(reason.remedy("Check `ceph -s` and `quorate status`, and try again in a minute."))
 }
 
-/// Whether Ceph takes one of the stopped or cut-off daemons for working.
+/// Whether Ceph still considers one of the stopped or cut-off daemons to be working.
 fn still_counts_on(
     ceph: &Ceph,
     kind: CephDaemons,

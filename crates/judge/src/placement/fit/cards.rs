@@ -1,6 +1,6 @@
 //! Checks the bridges, VLANs and MTUs of a guest's network cards.
 
-use super::{Fit, Found, worst};
+use super::{Fit, Found, worst_obstacle};
 use crate::placement::Cause;
 use crate::placement::Impact::{CutOff, NoStart, Possible};
 use crate::placement::trunks::Trunked;
@@ -14,14 +14,14 @@ use health::topology::{Defect, Stack, network_of};
 
 impl Fit<'_> {
     pub(super) fn check_card(&self, card: &GuestNet) -> Found {
-        if self.stays() {
+        if self.stays_on_own_node() {
             return self.check_card_after_boot(card);
         }
-        worst([self.check_attachment(card), self.check_trunks(card)])
+        worst_obstacle([self.check_attachment(card), self.check_trunks(card)])
     }
 
-    /// What the boot does to the networks in use has its own check. That leaves a bridge that is
-    /// gone for good, and the networks of pending cards.
+    /// Checks that the card's bridge exists on the guest's own node after a boot, and that a
+    /// pending card's network works. Another check covers what the boot does to networks in use.
     fn check_card_after_boot(&self, card: &GuestNet) -> Found {
         let bridge = card.bridge.as_deref()?;
         let files = self.from.interfaces()?;
@@ -72,7 +72,7 @@ impl Fit<'_> {
         if card.is_unplugged {
             return None;
         }
-        if self.is_lost(&purpose) || self.placement.is_broken(self.to, &need) {
+        if self.is_lost_on_destination(&purpose) || self.placement.is_broken(self.to, &need) {
             return Some((Cause::Broken(purpose), CutOff));
         }
 
@@ -94,7 +94,7 @@ impl Fit<'_> {
         let destination = self.destination()?;
 
         let mut found = Vec::new();
-        for Trunked { purpose, is_named } in self.placement.trunked(self.from, card) {
+        for Trunked { purpose, is_named } in self.placement.trunked_vlans(self.from, card) {
             if self.drops_tagged_frames(destination, &bridge, &purpose)
                 && !self.drops_tagged_frames(self.from, &bridge, &purpose)
             {
@@ -102,7 +102,7 @@ impl Fit<'_> {
                 found.push(Some((Cause::Broken(purpose), impact)));
             }
         }
-        worst(found)
+        worst_obstacle(found)
     }
 
     /// Whether a node loses the frames that a guest has tagged itself.

@@ -1,6 +1,6 @@
 //! Checks what a VM needs of a node's processor, memory and QEMU.
 
-use super::{Fit, Found, worst};
+use super::{Fit, Found, worst_obstacle};
 use crate::placement::Impact::{NoStart, Possible, Refused};
 use crate::placement::{Cause, Transfer};
 use facts::guests::{GuestConfig, GuestKind, QemuVersion};
@@ -23,7 +23,7 @@ impl Fit<'_> {
             return Some((Cause::Conflict(conflict), NoStart));
         }
 
-        worst([
+        worst_obstacle([
             self.check_threads(config),
             self.check_processor(config),
             self.check_kvm(config),
@@ -32,11 +32,13 @@ impl Fit<'_> {
         ])
     }
 
+    /// Checks that the destination has enough CPU threads for the VM, and one of the CPUs that it
+    /// is pinned to.
     fn check_threads(&self, config: &GuestConfig) -> Found {
         let (wanted, pinned) = (config.total_cores(), config.first_pinned_cpu);
         let there = self.destination().and_then(|node| node.host());
         let Some(available) = there.and_then(|host| host.cpu_threads) else {
-            let proven = if self.stays() {
+            let proven = if self.stays_on_own_node() {
                 self.current.total_cores()
             } else {
                 1
@@ -51,6 +53,7 @@ impl Fit<'_> {
         (pinned? >= available).then_some((Cause::PinnedCpus, NoStart))
     }
 
+    /// Checks that a VM with CPU type `host` migrates live only to the same processor generation.
     fn check_processor(&self, config: &GuestConfig) -> Found {
         if !config.has_host_cpu || self.transfer != Transfer::Live {
             return None;
@@ -75,12 +78,12 @@ impl Fit<'_> {
         is_reliable.then_some((Cause::NoKvm, NoStart))
     }
 
-    /// Without a pin, the version is that of the QEMU which first started the VM. The installed one
-    /// says nothing about it: in a rolling upgrade it is newer.
+    /// Checks that the destination's QEMU supports the VM's pinned machine version. Without a pin,
+    /// the version is that of the QEMU which first started the VM, and is unknown.
     fn check_qemu(&self, config: &GuestConfig) -> Found {
         let wanted = config.machine_version?;
         let node = self.destination()?;
-        if node.packages().is_none() && !self.stays() {
+        if node.packages().is_none() && !self.stays_on_own_node() {
             return Some((Cause::Unknown(Family::Packages), Possible));
         }
 
@@ -95,7 +98,7 @@ impl Fit<'_> {
 
         let memory = self.destination()?.host()?.memory.as_ref()?;
         let mut free_mib = memory.available_bytes >> 20;
-        if self.stays() {
+        if self.stays_on_own_node() {
             free_mib = free_mib
                 .saturating_add(current_mib)
                 .min(memory.total_bytes >> 20);
@@ -111,6 +114,7 @@ impl Fit<'_> {
         ))
     }
 
+    /// Checks that a VM with the VNC clipboard has a machine version that can migrate live.
     pub(super) fn check_clipboard(&self) -> Found {
         if !self.current.has_vnc_clipboard || self.transfer != Transfer::Live {
             return None;
