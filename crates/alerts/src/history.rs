@@ -35,7 +35,7 @@ struct ChangeJson {
 }
 
 #[derive(Deserialize)]
-struct Gap {
+struct JournalGapJson {
     from: Option<Timestamp>,
     to: Option<Timestamp>,
     count: Option<u64>,
@@ -50,7 +50,7 @@ impl HistoryLine {
     pub fn from_journal(json: &str) -> Self {
         let entry: JournalJson = match serde_json::from_str(json) {
             Ok(entry) => entry,
-            Err(error) => return Self::unreadable(JOURNAL, &error),
+            Err(error) => return Self::for_unparsable_event(JOURNAL, &error),
         };
         Self {
             at: entry.time,
@@ -67,15 +67,15 @@ impl HistoryLine {
                 source: change.family,
                 sentence: change.sentence,
             },
-            Err(error) => Self::unreadable(AGENT, &error),
+            Err(error) => Self::for_unparsable_event(AGENT, &error),
         }
     }
 
     /// Parses the agent's JSON notice that some journal entries were not read.
     pub fn of_journal_gap(json: &str) -> Self {
-        let gap: Gap = match serde_json::from_str(json) {
+        let gap: JournalGapJson = match serde_json::from_str(json) {
             Ok(gap) => gap,
-            Err(error) => return Self::unreadable(JOURNAL, &error),
+            Err(error) => return Self::for_unparsable_event(JOURNAL, &error),
         };
 
         let count = match gap.count {
@@ -111,7 +111,7 @@ impl HistoryLine {
         }
     }
 
-    fn unreadable(source: &str, error: &serde_json::Error) -> Self {
+    fn for_unparsable_event(source: &str, error: &serde_json::Error) -> Self {
         Self {
             at: None,
             source: source.to_owned(),
@@ -125,14 +125,17 @@ impl HistoryLine {
         Self {
             at: Timestamp::from_millisecond(step.at_unix_ms).ok(),
             source: INCIDENT.to_owned(),
-            sentence: sentence(step, opening),
+            sentence: describe_transition(step, opening),
         }
     }
 }
 
 /// Describes a change of an incident:
 /// `#7 opened, warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down`.
-fn sentence(transition: &IncidentTransition, opening: Option<&IncidentDetails>) -> String {
+fn describe_transition(
+    transition: &IncidentTransition,
+    opening: Option<&IncidentDetails>,
+) -> String {
     let (number, place) = (transition.place.incident, transition.place);
     let is_first = place.role == Role::First;
     let about = opening.map_or_else(String::new, |details| {

@@ -98,9 +98,9 @@ pub fn outages(
     changes: &[StoredChange],
     skews_ms: &BTreeMap<NodeName, i64>,
 ) -> Vec<(Timestamp, String)> {
-    let single = single_outages(changes, skews_ms);
-    let by_loss = merge(single, |earlier, later| earlier.losses == later.losses);
-    let merged = merge(by_loss, |earlier, later| {
+    let single = unmerged_outages(changes, skews_ms);
+    let by_loss = merge_simultaneous(single, |earlier, later| earlier.losses == later.losses);
+    let merged = merge_simultaneous(by_loss, |earlier, later| {
         earlier.nodes == later.nodes && !earlier.is_quorum_loss() && !later.is_quorum_loss()
     });
 
@@ -113,7 +113,7 @@ pub fn outages(
 }
 
 /// Pairs each loss with its end, and keeps those that the collector did not see. Oldest first.
-fn single_outages<'a>(
+fn unmerged_outages<'a>(
     changes: &'a [StoredChange],
     skews_ms: &BTreeMap<NodeName, i64>,
 ) -> Vec<Outage<'a>> {
@@ -152,7 +152,7 @@ fn single_outages<'a>(
 }
 
 /// Merges simultaneous outages that are alike.
-fn merge<'a>(
+fn merge_simultaneous<'a>(
     outages: Vec<Outage<'a>>,
     is_alike: impl Fn(&Outage<'_>, &Outage<'_>) -> bool,
 ) -> Vec<Outage<'a>> {
@@ -162,7 +162,7 @@ fn merge<'a>(
         let mut near = earlier
             .take_while(|other| other.from_unix_ms.abs_diff(outage.from_unix_ms) <= TOGETHER_MS);
 
-        match near.find(|other| other.ends_with(&outage) && is_alike(other, &outage)) {
+        match near.find(|other| other.ends_together_with(&outage) && is_alike(other, &outage)) {
             Some(other) => {
                 other.nodes.extend(outage.nodes);
                 other.losses.extend(outage.losses);
@@ -180,7 +180,7 @@ impl Outage<'_> {
     }
 
     /// Whether a later outage overlaps this one, and ends at about the same time.
-    fn ends_with(&self, later: &Self) -> bool {
+    fn ends_together_with(&self, later: &Self) -> bool {
         match (self.to_unix_ms, later.to_unix_ms) {
             (Some(own), Some(other)) => {
                 later.from_unix_ms <= own && own.abs_diff(other) <= TOGETHER_MS

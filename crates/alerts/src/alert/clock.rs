@@ -12,17 +12,20 @@ impl Alerts {
     /// Whether the time must be recorded: the clock was set back, or a mute has expired that a jump
     /// could otherwise bring back.
     pub(super) fn must_record_time(&self, now: i64) -> bool {
-        self.set_back_ms(now).is_some() || self.mutes.iter().any(|mute| mute.until_unix_ms <= now)
+        self.backward_jump_ms(now).is_some()
+            || self.mutes.iter().any(|mute| mute.until_unix_ms <= now)
     }
 
-    fn set_back_ms(&self, now: i64) -> Option<i64> {
+    /// Returns how far the wall clock was set back since the last transition, if beyond the
+    /// tolerance.
+    fn backward_jump_ms(&self, now: i64) -> Option<i64> {
         let back_ms = self.clock_unix_ms.saturating_sub(now);
         (back_ms > CLOCK_TOLERANCE_MS).then_some(back_ms)
     }
 
     /// Records the time. Drops expired mutes, or moves the stored times back with the clock.
-    pub(super) fn follow_clock(&mut self, now: i64) {
-        let Some(back_ms) = self.set_back_ms(now) else {
+    pub(super) fn record_time(&mut self, now: i64) {
+        let Some(back_ms) = self.backward_jump_ms(now) else {
             self.clock_unix_ms = self.clock_unix_ms.max(now);
             self.mutes.retain(|mute| now < mute.until_unix_ms);
             return;
@@ -30,7 +33,7 @@ impl Alerts {
 
         self.clock_unix_ms = now;
         for thread in self.threads.values_mut() {
-            thread.called_unix_ms = thread.called_unix_ms.saturating_sub(back_ms);
+            thread.notified_unix_ms = thread.notified_unix_ms.saturating_sub(back_ms);
         }
         for mute in &mut self.mutes {
             mute.until_unix_ms = mute.until_unix_ms.saturating_sub(back_ms);

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::Thread;
 use super::lead::Lead;
 use super::message::{
-    Alarm, MAX_OTHERS, Message, MessageKind, evidence_lines, one_line, printable, quorum_line,
-    with_limit,
+    Alarm, MAX_OTHERS, Message, MessageKind, evidence_lines, quorum_line, sanitize_line,
+    sanitize_text, truncate_with_count,
 };
 use super::planner::AlertInput;
 use crate::incident::{CloseReason, Fault};
@@ -45,20 +45,20 @@ impl Composer<'_> {
             fault: fault.id,
             severity: fault.said.severity,
             rule: fault.rule.name.to_owned(),
-            subject: one_line(&fault.subject.to_string()),
+            subject: sanitize_line(&fault.subject.to_string()),
             text: Text::default(),
             began_unix_ms: fault.since_unix_ms(),
             at_unix_ms: input.unix_ms,
             quorum: quorum_line(input.votes),
             evidence: Vec::new(),
             explains: top.effects,
-            alarms: alarms(leads),
+            alarms: alarms_of(leads),
             cause: top.cause.map(|cause| cause.id),
-            others: self.others(top, leads),
+            others: self.other_fault_sentences(top, leads),
             remedy: Vec::new(),
             link,
         };
-        message.describe(fault, input);
+        message.update_from_fault(fault, input);
         message
     }
 
@@ -70,21 +70,22 @@ impl Composer<'_> {
             || last.incident != top.fault.place.incident
             || last.cause != top.cause.map(|cause| cause.id)
             || last.explains < top.effects
-            || last.alarms != alarms(leads)
-            || last.others != self.others(top, leads)
-            || (last.text != self.text(top.fault, &[])
-                && last.text != self.text(top.fault, self.input.findings))
+            || last.alarms != alarms_of(leads)
+            || last.others != self.other_fault_sentences(top, leads)
+            || (last.text != self.fault_text(top.fault, &[])
+                && last.text != self.fault_text(top.fault, self.input.findings))
     }
 
-    fn text(&self, fault: &Fault, findings: &[Finding]) -> Text {
+    /// Returns the sanitized text of a message that has `fault` in its headline.
+    fn fault_text(&self, fault: &Fault, findings: &[Finding]) -> Text {
         match self.input.incidents.incident(fault.place.incident) {
-            Some(incident) => printable(&incident.describe(fault, findings).0),
-            None => printable(&fault.said.text),
+            Some(incident) => sanitize_text(&incident.describe(fault, findings).0),
+            None => sanitize_text(&fault.said.text),
         }
     }
 
     /// Describes what a message lists besides its headline: the other leads, and urgent effects.
-    fn others(&self, top: &Lead<'_>, leads: &[&Lead<'_>]) -> Vec<String> {
+    fn other_fault_sentences(&self, top: &Lead<'_>, leads: &[&Lead<'_>]) -> Vec<String> {
         let mut faults = Vec::from_iter(leads.iter().map(|lead| lead.fault));
         let alarms = leads.iter().flat_map(|lead| &lead.alarms);
         faults.extend(alarms.filter(|alarm| alarm.place.under.is_some()));
@@ -92,22 +93,25 @@ impl Composer<'_> {
         let mut listed = vec![top.fault];
         let mut sentences = Vec::new();
         for fault in faults {
-            if listed.iter().any(|known| known.is_twin_of(fault)) {
+            if listed
+                .iter()
+                .any(|known| known.is_same_or_counterpart(fault))
+            {
                 continue;
             }
             listed.push(fault);
 
             if let Some(incident) = self.input.incidents.incident(fault.place.incident) {
                 let text = incident.line_of(fault).text(&[]);
-                sentences.push(one_line(&text.attributed()));
+                sentences.push(sanitize_line(&text.attributed()));
             }
         }
-        with_limit(sentences, MAX_OTHERS)
+        truncate_with_count(sentences, MAX_OTHERS)
     }
 
     /// Builds the message that the faults of a thread are over:
     /// `pve-02 is back in the cluster after 5 min: pve-02 was reset`.
-    pub(super) fn resolved(&self, thread: &Thread, members: &[&Fault]) -> Message {
+    pub(super) fn resolved_message(&self, thread: &Thread, members: &[&Fault]) -> Message {
         let last = &thread.last;
         let kind = if thread.ends_quietly {
             MessageKind::Closed
@@ -126,7 +130,7 @@ impl Composer<'_> {
         let incident = fault.and_then(|fault| incidents.incident(fault.place.incident));
         let Some((fault, incident)) = fault.zip(incident) else {
             // The fault is forgotten, so its duration is unknown.
-            return self.ending(kind, &last.text.under("ended"), thread);
+            return self.closing_message(kind, &last.text.under("ended"), thread);
         };
 
         let began_ms = if fault.id == last.fault {
@@ -136,10 +140,10 @@ impl Composer<'_> {
         };
         let impact = incident.impact_since(fault, began_ms);
 
-        // A twin whose node was removed, or that is still degraded, has not recovered.
+        // A counterpart whose node was removed, or that is still degraded, has not recovered.
         let mut line = incident.line_of(fault);
         line.faults
-            .retain(|twin| twin.close_reason == fault.close_reason);
+            .retain(|counterpart| counterpart.close_reason == fault.close_reason);
         let recovery = line.recovery();
 
         let text = match fault.close_reason {
@@ -147,20 +151,25 @@ impl Composer<'_> {
             _ if fault.rule.input == RuleInput::LateEvents => last.text.clone(),
             // The element does not work, so this is no good news.
             Some(why @ CloseReason::StillDegraded) => {
-                return self.ending(MessageKind::Joined, &why.describe(&impact), thread);
+                return self.closing_message(MessageKind::Joined, &why.describe(&impact), thread);
             }
             Some(why @ CloseReason::NodeGone) => last.text.under(why.describe(&impact).headline),
             _ if fault.said.recovery.is_empty() => last.text.under("ended"),
             _ => impact.describe(&recovery),
         };
-        self.ending(kind, &text, thread)
+        self.closing_message(kind, &text, thread)
     }
 
     /// Builds the last message of a thread.
-    pub(super) fn ending(&self, kind: MessageKind, text: &Text, thread: &Thread) -> Message {
+    pub(super) fn closing_message(
+        &self,
+        kind: MessageKind,
+        text: &Text,
+        thread: &Thread,
+    ) -> Message {
         Message {
             kind,
-            text: printable(text),
+            text: sanitize_text(text),
             at_unix_ms: self.input.unix_ms,
             quorum: quorum_line(self.input.votes),
             ..Message::clone(&thread.last)
@@ -200,20 +209,21 @@ impl Message {
     }
 
     /// Takes the text, the evidence and the remedy from the present state of a fault.
-    pub(super) fn describe(&mut self, fault: &Fault, input: &AlertInput<'_>) {
+    pub(super) fn update_from_fault(&mut self, fault: &Fault, input: &AlertInput<'_>) {
         let Some(incident) = input.incidents.incident(fault.place.incident) else {
             return;
         };
 
         let (text, remedy) = incident.describe(fault, input.findings);
         let found = incident.line_of(fault).finding(input.findings);
-        self.text = printable(&text);
+        self.text = sanitize_text(&text);
         self.remedy = remedy;
         self.evidence = found.as_ref().map(evidence_lines).unwrap_or_default();
     }
 }
 
-fn alarms(leads: &[&Lead<'_>]) -> BTreeSet<Alarm> {
+/// Collects the urgent faults of all leads.
+fn alarms_of(leads: &[&Lead<'_>]) -> BTreeSet<Alarm> {
     let faults = leads.iter().flat_map(|lead| &lead.alarms);
     faults.map(|fault| Alarm::of(fault)).collect()
 }

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use super::due::give_up_overdue;
-use super::planner::{AlertInput, Update, updates};
+use super::planner::{AlertInput, Update, plan_updates};
 use super::policy::Policy;
-use super::progress::progress;
-use super::weekly::weekly;
+use super::progress::due_rollout_message;
+use super::weekly::due_weekly_message;
 use super::{AlertStep, AlertTransition, Alerts, PendingMessage};
 use crate::incident::FaultId;
 
@@ -33,11 +33,11 @@ pub fn decide_with_muted(
     let mut steps = Vec::new();
     let mut messages = incident_messages(muted, alerts, policy, input);
     if alerts.week.is_some() {
-        messages.extend(weekly(alerts, policy, input));
+        messages.extend(due_weekly_message(alerts, policy, input));
     } else if policy.weekly.is_some() {
         steps.push(AlertStep::WeekBegins);
     }
-    messages.extend(progress(alerts, policy, input));
+    messages.extend(due_rollout_message(alerts, policy, input));
 
     steps.extend(give_up_overdue(alerts, input.incidents, input.unix_ms));
     for (message, id) in messages.into_iter().zip(alerts.next_message()..) {
@@ -65,8 +65,8 @@ fn incident_messages(
     let page = &policy.page;
 
     let mut messages = Vec::new();
-    for (receiver, routes) in policy.by_receiver() {
-        for update in updates(alerts, receiver, &routes, input, page, &groups, muted) {
+    for (receiver, routes) in policy.routes_by_receiver() {
+        for update in plan_updates(alerts, receiver, &routes, input, page, &groups, muted) {
             add_update(&mut messages, receiver, update);
         }
     }

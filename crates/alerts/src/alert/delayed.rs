@@ -1,6 +1,8 @@
 //! Brings a message up to date that had to wait for its receiver.
 
-use super::message::{Message, MessageKind, evidence_lines, one_line, printable, quorum_line};
+use super::message::{
+    Message, MessageKind, evidence_lines, quorum_line, sanitize_line, sanitize_text,
+};
 use super::planner::AlertInput;
 use judge::text::format_duration;
 
@@ -25,16 +27,17 @@ impl Message {
 
         // The incident itself is missing while the ledger cannot be written.
         let found = input.findings.iter().find(|found| {
-            found.rule.name == self.rule && one_line(&found.subject.to_string()) == self.subject
+            found.rule.name == self.rule
+                && sanitize_line(&found.subject.to_string()) == self.subject
         });
         let Some(found) = found else {
-            return self.state_age(input.unix_ms);
+            return self.add_age_if_outdated(input.unix_ms);
         };
 
         match input.incidents.get(self.fault) {
-            Some(fault) if fault.is_open() => self.describe(fault, input),
+            Some(fault) if fault.is_open() => self.update_from_fault(fault, input),
             _ => {
-                self.text = printable(&found.text);
+                self.text = sanitize_text(&found.text);
                 self.remedy.clone_from(&found.remedy);
                 self.evidence = evidence_lines(found);
             }
@@ -42,7 +45,7 @@ impl Message {
     }
 
     /// Adds the age to an old message that no finding confirms.
-    pub fn state_age(&mut self, unix_ms: i64) {
+    pub fn add_age_if_outdated(&mut self, unix_ms: i64) {
         let age_ms = unix_ms.saturating_sub(self.at_unix_ms);
         if age_ms >= OUTDATED_MS && !self.kind.is_end() {
             self.mark_as_past(&format!("{} ago", format_duration(age_ms)));
@@ -56,6 +59,7 @@ impl Message {
         self.quorum.clear();
     }
 
+    /// Adds a label such as `5 min ago` to the text, and drops predictions that are out of date.
     fn mark_as_past(&mut self, label: &str) {
         self.text = self.text.labelled(label);
 

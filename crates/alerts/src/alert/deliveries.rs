@@ -26,6 +26,7 @@ pub struct AlertDelivery {
 pub(super) struct Deliveries(BTreeMap<FaultId, Vec<AlertDelivery>>);
 
 impl Deliveries {
+    /// Appends the delivery to the history of each fault that the message is about.
     pub(super) fn add(&mut self, pending: &PendingMessage, delivery: &AlertDelivery) {
         for fault in &pending.members {
             let all = self.0.entry(*fault).or_default();
@@ -40,7 +41,7 @@ impl Deliveries {
         }
     }
 
-    pub(super) fn of(&self, fault: FaultId) -> &[AlertDelivery] {
+    pub(super) fn for_fault(&self, fault: FaultId) -> &[AlertDelivery] {
         self.0.get(&fault).map_or(&[], Vec::as_slice)
     }
 }

@@ -16,7 +16,7 @@ const HURTS_MS: i64 = 10_000;
 const WARNING_LASTS_MS: i64 = 60_000;
 
 /// Whether the fault has been open long enough for an alert to be sent.
-pub(super) fn has_lasted(
+pub(super) fn has_outlasted_delay(
     open: &Fault,
     findings: &[Finding],
     incidents: &Incidents,
@@ -65,6 +65,8 @@ fn is_continuation(open: &Fault, earlier: &Fault) -> bool {
         && has_wider_subject(open, earlier)
 }
 
+/// Whether `fault` is about the whole cluster where `other` is about nodes, or about one node of
+/// the pair that `other` is about.
 fn has_wider_subject(fault: &Fault, other: &Fault) -> bool {
     match (&fault.subject.nodes()[..], &other.subject.nodes()[..]) {
         ([], [_, ..]) => true,

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use super::due::has_lasted;
+use super::due::has_outlasted_delay;
 use super::policy::Route;
 use crate::incident::{Fault, FaultGroup, FaultId, Incidents, Number};
 use judge::finding::Finding;
@@ -45,8 +45,8 @@ impl<'a> LeadSelector<'a> {
             .collect()
     }
 
-    /// Returns the incidents with cluster-wide faults that are all muted, or on no route.
-    pub(super) fn suppressed_storms(&self) -> BTreeSet<Number> {
+    /// Returns the incidents whose cluster-wide faults are all muted or match no route.
+    pub(super) fn suppressed_cluster_wide(&self) -> BTreeSet<Number> {
         let (mut all, mut routed) = (BTreeSet::new(), BTreeSet::new());
         for fault in self.incidents.open() {
             if !fault.is_cluster_wide() {
@@ -61,6 +61,8 @@ impl<'a> LeadSelector<'a> {
         all.difference(&routed).copied().collect()
     }
 
+    /// Returns the group's worst fault that is unmuted, routed and due, or `None` if no fault needs
+    /// a message.
     fn lead_of(&self, group: &FaultGroup<'a>) -> Option<Lead<'a>> {
         let cause = group.cause;
         let mut unmuted = Vec::from_iter(group.members());
@@ -75,7 +77,7 @@ impl<'a> LeadSelector<'a> {
         // If a message is sent anyway, it can be about a cause that is too recent to trigger one.
         if unmuted.iter().any(|fault| fault.id == cause.id)
             && self.route_for(cause).is_some()
-            && self.is_present(cause)
+            && self.is_still_found(cause)
             && cause.rule.urgency > Urgency::WeakPoint
         {
             due.push(cause);
@@ -92,15 +94,16 @@ impl<'a> LeadSelector<'a> {
         })
     }
 
+    /// Whether the fault already has a message thread, or has lasted long enough to start one.
     fn is_due(&self, fault: &Fault) -> bool {
         self.in_threads.contains(&fault.id)
-            || (has_lasted(fault, self.findings, self.incidents, self.unix_ms)
-                && self.is_present(fault))
+            || (has_outlasted_delay(fault, self.findings, self.incidents, self.unix_ms)
+                && self.is_still_found(fault))
     }
 
-    /// A fault stays open for a while after its problem has disappeared. It must not trigger an alert
-    /// during that time.
-    fn is_present(&self, fault: &Fault) -> bool {
+    /// Whether a rule still finds the fault. It stays open for a while after its problem has
+    /// disappeared, and must not trigger an alert then.
+    fn is_still_found(&self, fault: &Fault) -> bool {
         fault.rule.input == RuleInput::LateEvents || fault.finding(self.findings).is_some()
     }
 

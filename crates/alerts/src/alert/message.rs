@@ -168,15 +168,16 @@ impl Message {
     /// Formats the title, for chats that show one above the body:
     /// `CRITICAL pve: switch sw-b is down`.
     pub fn title(&self) -> String {
-        self.labelled(&self.text.title())
+        self.with_title_prefix(&self.text.title())
     }
 
     /// Formats the title, the detail and the people involved as one line.
     pub fn summary(&self) -> String {
-        self.labelled(&self.text.attributed())
+        self.with_title_prefix(&self.text.attributed())
     }
 
-    fn labelled(&self, words: &str) -> String {
+    /// Puts the keyword and the cluster's name before `words`: `CRITICAL pve: still: …`.
+    fn with_title_prefix(&self, words: &str) -> String {
         let prefix = match self.kind {
             MessageKind::Again => "again: ",
             MessageKind::Reminder => "still: ",
@@ -226,7 +227,10 @@ impl Message {
             lines.push(MessageLine::new("seen", seen.clone()));
         }
         if self.explains > 0 {
-            lines.push(MessageLine::new("effects", more_findings(self.explains)));
+            lines.push(MessageLine::new(
+                "effects",
+                format_more_findings(self.explains),
+            ));
         }
         lines.push(MessageLine::new("do", numbered(&self.remedy).join("\n")));
         lines
@@ -250,7 +254,7 @@ pub(super) fn evidence_lines(found: &Finding) -> Vec<String> {
     let groups = group_by_words(&found.evidence, |seen| (seen.node.as_str(), &seen.words));
     let lines = groups
         .iter()
-        .map(|seen| one_line(&format!("{}: {}", seen.nodes, seen.words)));
+        .map(|seen| sanitize_line(&format!("{}: {}", seen.nodes, seen.words)));
     lines.take(MAX_EVIDENCE).collect()
 }
 
@@ -260,7 +264,7 @@ pub(super) fn quorum_line(votes: &[PartitionVotes]) -> String {
     partitions.join("; ")
 }
 
-fn more_findings(count: usize) -> String {
+fn format_more_findings(count: usize) -> String {
     match count {
         1 => "1 more finding".to_owned(),
         more => format!("{more} more findings"),
@@ -286,7 +290,7 @@ pub fn cut(text: &str, letters: usize) -> String {
 }
 
 /// Keeps the first `limit` items and appends a count of the rest.
-pub(super) fn with_limit(mut others: Vec<String>, limit: usize) -> Vec<String> {
+pub(super) fn truncate_with_count(mut others: Vec<String>, limit: usize) -> Vec<String> {
     let more = others.len().saturating_sub(limit);
     others.truncate(limit);
     if more > 0 {
@@ -297,18 +301,18 @@ pub(super) fn with_limit(mut others: Vec<String>, limit: usize) -> Vec<String> {
 
 /// Replaces unprintable characters. Names from nodes and switches can contain anything, and must
 /// not add lines to a message.
-pub(super) fn one_line(text: &str) -> String {
+pub(super) fn sanitize_line(text: &str) -> String {
     text.replace(is_unprintable, " ")
 }
 
-/// Replaces unprintable characters in every field of `text`, using [`one_line`].
-pub(super) fn printable(text: &Text) -> Text {
+/// Replaces unprintable characters in every field of `text`, using [`sanitize_line`].
+pub(super) fn sanitize_text(text: &Text) -> Text {
     let mut text = text.clone();
-    text.headline = one_line(&text.headline);
-    text.detail = one_line(&text.detail);
+    text.headline = sanitize_line(&text.headline);
+    text.detail = sanitize_line(&text.detail);
     for person in &mut text.people {
-        person.name = one_line(&person.name);
-        person.reason = one_line(&person.reason);
+        person.name = sanitize_line(&person.name);
+        person.reason = sanitize_line(&person.reason);
     }
     text
 }

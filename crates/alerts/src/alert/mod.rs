@@ -154,7 +154,7 @@ pub struct Thread {
     /// The last message.
     pub last: Arc<Message>,
     /// The time of the last notification. Editing a message notifies nobody.
-    pub called_unix_ms: i64,
+    pub notified_unix_ms: i64,
     pub is_over: bool,
     /// The number of `Worse` messages.
     pub worsenings: u32,
@@ -252,6 +252,7 @@ impl Alerts {
             .filter(move |pending| self.is_superseded(pending, receiver))
     }
 
+    /// Whether this is an edit or a reminder, and a newer message of its thread is pending too.
     fn is_superseded(&self, pending: &PendingMessage, receiver: &str) -> bool {
         let kind = pending.message.kind;
         if !matches!(kind, MessageKind::Changed | MessageKind::Reminder) {
@@ -265,7 +266,7 @@ impl Alerts {
 
     /// The deliveries about a fault, oldest first.
     pub fn deliveries(&self, fault: FaultId) -> &[AlertDelivery] {
-        self.deliveries.of(fault)
+        self.deliveries.for_fault(fault)
     }
 
     /// Returns the receiver's message thread that was started by the fault `head`.
@@ -288,7 +289,7 @@ impl Alerts {
     /// Applies one transition. An invalid one, such as for an unknown message, changes nothing.
     pub fn apply(&mut self, transition: &AlertTransition) {
         let at = transition.at_unix_ms;
-        self.follow_clock(at);
+        self.record_time(at);
 
         match &transition.step {
             AlertStep::Pending(pending) => self.add_pending(pending, at),
@@ -313,6 +314,7 @@ impl Alerts {
         }
     }
 
+    /// Queues a new message, and updates its receivers' threads and the weekly summary.
     fn add_pending(&mut self, pending: &PendingMessage, at: i64) {
         self.last_message = self.last_message.max(pending.id);
         self.pending.insert(pending.id, Arc::new(pending.clone()));
@@ -364,6 +366,7 @@ impl Alerts {
         });
     }
 
+    /// Makes `message` the last one of the receiver's thread, and creates the thread if it is new.
     fn update_thread(
         &mut self,
         receiver: &str,
@@ -380,7 +383,7 @@ impl Alerts {
             ends_quietly: pending.ends_quietly,
             severity: message.severity,
             last: Arc::clone(message),
-            called_unix_ms: at,
+            notified_unix_ms: at,
             is_over: message.kind.is_end(),
             worsenings: (message.kind == MessageKind::Worse).into(),
             receipt: None,
@@ -394,7 +397,7 @@ impl Alerts {
                 thread.alarms.extend(before.alarms);
             }
             if matches!(message.kind, MessageKind::Changed | MessageKind::Joined) {
-                thread.called_unix_ms = before.called_unix_ms;
+                thread.notified_unix_ms = before.notified_unix_ms;
                 thread.notified = before.notified;
             }
         }
@@ -405,6 +408,8 @@ impl Alerts {
         self.threads.insert(key, thread);
     }
 
+    /// Records a delivery. The receipt of a thread's first message is kept for later edits and
+    /// replies.
     fn mark_delivered(&mut self, id: MessageId, receiver: &str, receipt: Option<&String>, at: i64) {
         let Some(pending) = self.remove_pending(id, receiver) else {
             return;

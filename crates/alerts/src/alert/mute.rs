@@ -30,12 +30,12 @@ pub struct Mute {
     pub reason: String,
     /// The acceptances to revoke if somebody ends or replaces the mute.
     pub accepted: BTreeSet<(ReasonKind, Element)>,
-    faults: Vec<Extent>,
+    faults: Vec<FaultExtent>,
 }
 
 /// How bad a fault is, by its stored details and its current finding together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Extent {
+struct FaultExtent {
     rule: RuleId,
     subject: Element,
     severity: Severity,
@@ -45,7 +45,8 @@ struct Extent {
     values: Vec<u32>,
 }
 
-impl Extent {
+impl FaultExtent {
+    /// Measures a fault by the worse of its stored details and its current finding.
     fn of(fault: &Fault, findings: &[Finding]) -> Self {
         let mut extent = Self {
             rule: fault.rule,
@@ -72,12 +73,13 @@ impl Extent {
     }
 
     /// Whether the guest suffers at least this much. The worst harm sorts first.
-    fn hurts(&self, guest: u32, harm: Harm) -> bool {
+    fn harms_at_least(&self, guest: u32, harm: Harm) -> bool {
         let as_bad = self.hurt.range(..=(guest, harm)).next_back();
         as_bad.is_some_and(|(id, _)| *id == guest)
     }
 }
 
+/// Whether the fault says that a watchdog is about to reset a node.
 fn predicts_reset(fault: &Fault, findings: &[Finding]) -> bool {
     let found = fault.finding(findings);
     fault.rule == ha_watchdog_expiring::RULE
@@ -86,12 +88,12 @@ fn predicts_reset(fault: &Fault, findings: &[Finding]) -> bool {
 }
 
 impl Mute {
-    fn extent_of(&self, rule: RuleId, subject: &Element) -> Option<&Extent> {
+    fn extent_of(&self, rule: RuleId, subject: &Element) -> Option<&FaultExtent> {
         let mut faults = self.faults.iter();
         faults.find(|known| known.rule == rule && known.subject == *subject)
     }
 
-    fn includes(&self, fault: &Fault) -> bool {
+    fn has_fault(&self, fault: &Fault) -> bool {
         self.extent_of(fault.rule, &fault.subject).is_some()
     }
 
@@ -108,15 +110,19 @@ impl Mute {
             return false;
         }
 
-        let now = Extent::of(fault, findings);
+        let now = FaultExtent::of(fault, findings);
         for (guest, harm) in &now.hurt {
-            if !self.faults.iter().any(|known| known.hurts(*guest, *harm)) {
+            if !self
+                .faults
+                .iter()
+                .any(|known| known.harms_at_least(*guest, *harm))
+            {
                 return false;
             }
         }
 
         let Some(known) = self.extent_of(fault.rule, &fault.subject) else {
-            return self.covers_new(fault, &now, incident);
+            return self.covers_new_fault(fault, &now, incident);
         };
 
         // A fault that is about to close has no finding, and so no values to compare.
@@ -129,7 +135,7 @@ impl Mute {
     }
 
     /// Whether a fault that came later is only a mild effect or cause of a muted one.
-    fn covers_new(&self, fault: &Fault, now: &Extent, incident: &Incident<'_>) -> bool {
+    fn covers_new_fault(&self, fault: &Fault, now: &FaultExtent, incident: &Incident<'_>) -> bool {
         if fault.rule.urgency == Urgency::AtOnce {
             return false;
         }
@@ -165,7 +171,7 @@ impl Alerts {
         now_unix_ms: i64,
     ) -> Option<&Mute> {
         let mut related = Vec::from_iter(self.mutes(now_unix_ms));
-        related.retain(|mute| incident.open_faults().any(|fault| mute.includes(fault)));
+        related.retain(|mute| incident.open_faults().any(|fault| mute.has_fault(fault)));
 
         let mut needed = Vec::new();
         for fault in incident.open_faults() {
@@ -195,7 +201,7 @@ impl Alerts {
         let faults = incident.map(|incident| incident.faults).unwrap_or_default();
 
         let mut mutes = Vec::from_iter(self.mutes(now_unix_ms));
-        mutes.retain(|mute| faults.iter().any(|fault| mute.includes(fault)));
+        mutes.retain(|mute| faults.iter().any(|fault| mute.has_fault(fault)));
         mutes
     }
 
@@ -296,6 +302,8 @@ impl NewMute {
         Ok(incident)
     }
 
+    /// Builds the step that mutes the incident's open faults as they are now, or refuses the
+    /// request.
     fn step(
         &self,
         alerts: &Alerts,
@@ -320,7 +328,7 @@ impl NewMute {
             if predicts_reset(fault, findings) {
                 return Err(MuteRefusal::ResetPending(self.incident));
             }
-            mute.faults.push(Extent::of(fault, findings));
+            mute.faults.push(FaultExtent::of(fault, findings));
         }
 
         let others = alerts

@@ -19,11 +19,11 @@ use judge::rule::{InMaintenance, RuleInput};
 
 /// How long a fault that has reopened before must stay closed until it is announced as resolved. A
 /// fault that comes and goes every few minutes thus causes one message, not many.
-const HELD_BACK_MS: i64 = 300_000;
+const RESOLVE_DELAY_MS: i64 = 300_000;
 /// The minimum interval between two edits of a message.
 const CHANGES_EVERY_MS: i64 = 30_000;
 /// During a cluster-wide fault, news that is not worse notifies at most once in this time.
-const STORM_QUIET_MS: i64 = 1_800_000;
+const CLUSTER_WIDE_QUIET_MS: i64 = 1_800_000;
 
 /// The cluster state from which alert messages are computed.
 #[derive(Debug, Clone, Copy)]
@@ -61,7 +61,7 @@ impl Update {
 }
 
 /// The next messages for one receiver, at most one for each thread.
-pub(super) fn updates(
+pub(super) fn plan_updates(
     alerts: &Alerts,
     receiver: &str,
     routes: &[&Route],
@@ -72,7 +72,9 @@ pub(super) fn updates(
 ) -> Vec<Update> {
     let mut pending = Vec::from_iter(alerts.pending());
     pending.retain(|queued| queued.to.contains(receiver));
-    let critical = pending.iter().filter(|queued| is_critical(&queued.message));
+    let critical = pending
+        .iter()
+        .filter(|queued| is_critical_notification(&queued.message));
     if critical.count() >= MAX_PENDING {
         return Vec::new();
     }
@@ -102,19 +104,20 @@ pub(super) fn updates(
     let planner = Planner {
         muted,
         threads,
-        suppressed_storms: selector.suppressed_storms(),
+        suppressed_cluster_wide: selector.suppressed_cluster_wide(),
         input,
         composer: Composer { input, page },
     };
 
     let mut updates = planner.plan(&selector.select(groups));
     if pending.len() >= MAX_PENDING {
-        updates.retain(|update| is_critical(&update.message));
+        updates.retain(|update| is_critical_notification(&update.message));
     }
     updates
 }
 
-fn is_critical(message: &Message) -> bool {
+/// Whether the message is critical and notifies people, which an edit does not.
+fn is_critical_notification(message: &Message) -> bool {
     message.severity == Severity::Critical && message.kind != MessageKind::Changed
 }
 
@@ -146,19 +149,20 @@ impl<'a> ThreadView<'a> {
         }
     }
 
-    fn covers(&self, incident: Number) -> bool {
+    /// Whether the thread is open and has a fault of this incident.
+    fn is_open_for(&self, incident: Number) -> bool {
         let mut members = self.members.iter();
         !self.sent.is_over && members.any(|fault| fault.place.incident == incident)
     }
 
-    fn contains(&self, lead: &Lead<'_>) -> bool {
+    fn has_lead(&self, lead: &Lead<'_>) -> bool {
         self.sent.members.contains(&lead.fault.id)
     }
 
     /// Whether the lead is new here, and is the cause of what was sent so far.
     fn is_explained_by(&self, lead: &Lead<'_>) -> bool {
         let mut members = self.members.iter();
-        !self.contains(lead) && members.any(|fault| fault.place.under == Some(lead.fault.id))
+        !self.has_lead(lead) && members.any(|fault| fault.place.under == Some(lead.fault.id))
     }
 }
 
@@ -172,21 +176,23 @@ struct Planner<'a> {
     muted: &'a BTreeSet<FaultId>,
     threads: BTreeMap<FaultId, ThreadView<'a>>,
     /// The incidents whose cluster-wide faults this receiver does not get.
-    suppressed_storms: BTreeSet<Number>,
+    suppressed_cluster_wide: BTreeSet<Number>,
     input: &'a AlertInput<'a>,
     composer: Composer<'a>,
 }
 
 /// The leads that belong in one thread.
 #[derive(Default)]
-struct Target<'a> {
+struct ThreadTarget<'a> {
     leads: Vec<&'a Lead<'a>>,
     group: String,
 }
 
 impl Planner<'_> {
+    /// Returns the messages that open, continue or end this receiver's threads, given the current
+    /// leads.
     fn plan(&self, leads: &[Lead<'_>]) -> Vec<Update> {
-        let targets = self.targets(leads);
+        let targets = self.assign_threads(leads);
 
         let mut updates = Vec::new();
         for (head, target) in &targets {
@@ -194,9 +200,9 @@ impl Planner<'_> {
                 continue;
             };
             updates.extend(match self.threads.get(head) {
-                None => Some(self.open(*head, target, top)),
+                None => Some(self.open_thread(*head, target, top)),
                 Some(thread) if thread.sent.is_over => {
-                    Some(self.reopen(thread, &target.leads, top))
+                    Some(self.reopen_thread(thread, &target.leads, top))
                 }
                 Some(thread) => self.next_update(thread, &target.leads, top),
             });
@@ -204,29 +210,29 @@ impl Planner<'_> {
 
         for thread in self.threads.values() {
             if !thread.sent.is_over && !targets.contains_key(&thread.head) {
-                updates.extend(self.end(thread, leads));
+                updates.extend(self.end_thread(thread, leads));
             }
         }
         updates
     }
 
-    /// Chooses the thread of each incident, by its head.
-    fn targets<'a>(&self, leads: &'a [Lead<'a>]) -> BTreeMap<FaultId, Target<'a>> {
+    /// Assigns each incident's leads to a thread. The key is the fault that started the thread.
+    fn assign_threads<'a>(&self, leads: &'a [Lead<'a>]) -> BTreeMap<FaultId, ThreadTarget<'a>> {
         let mut by_incident: BTreeMap<Number, Vec<&Lead<'_>>> = BTreeMap::new();
         for lead in leads {
             let incident = lead.fault.place.incident;
             by_incident.entry(incident).or_default().push(lead);
         }
 
-        let mut targets: BTreeMap<FaultId, Target<'_>> = BTreeMap::new();
+        let mut targets: BTreeMap<FaultId, ThreadTarget<'_>> = BTreeMap::new();
         for (incident, leads) in by_incident {
             let Some(top) = top_lead(leads.iter().copied()) else {
                 continue;
             };
-            let group = top.route.group_of(top.fault);
+            let group = top.route.group_key(top.fault);
             let head = self
-                .thread_for(incident, &leads, &group)
-                .or_else(|| self.new_thread_for(&group, &targets))
+                .existing_thread_for(incident, &leads, &group)
+                .or_else(|| self.planned_thread_of_group(&group, &targets))
                 .unwrap_or(top.fault.id);
 
             let target = targets.entry(head).or_default();
@@ -237,10 +243,10 @@ impl Planner<'_> {
     }
 
     /// Returns the thread of this group that is about to be opened for another incident.
-    fn new_thread_for(
+    fn planned_thread_of_group(
         &self,
         group: &str,
-        targets: &BTreeMap<FaultId, Target<'_>>,
+        targets: &BTreeMap<FaultId, ThreadTarget<'_>>,
     ) -> Option<FaultId> {
         if group.is_empty() {
             return None;
@@ -256,13 +262,22 @@ impl Planner<'_> {
 
     /// Returns the existing thread that an incident belongs in: its open one, else its last ended
     /// one, else the open one of its group.
-    fn thread_for(&self, incident: Number, leads: &[&Lead<'_>], group: &str) -> Option<FaultId> {
-        if let Some(open) = self.threads.values().find(|thread| thread.covers(incident)) {
+    fn existing_thread_for(
+        &self,
+        incident: Number,
+        leads: &[&Lead<'_>],
+        group: &str,
+    ) -> Option<FaultId> {
+        if let Some(open) = self
+            .threads
+            .values()
+            .find(|thread| thread.is_open_for(incident))
+        {
             return Some(open.head);
         }
 
         for thread in self.threads.values().rev() {
-            if thread.sent.is_over && leads.iter().any(|lead| thread.contains(lead)) {
+            if thread.sent.is_over && leads.iter().any(|lead| thread.has_lead(lead)) {
                 return Some(thread.head);
             }
         }
@@ -276,7 +291,8 @@ impl Planner<'_> {
             .map(|thread| thread.head)
     }
 
-    fn open(&self, head: FaultId, target: &Target<'_>, top: &Lead<'_>) -> Update {
+    /// Builds the first message of a new thread.
+    fn open_thread(&self, head: FaultId, target: &ThreadTarget<'_>, top: &Lead<'_>) -> Update {
         Update {
             head,
             members: target.leads.iter().map(|lead| lead.fault.id).collect(),
@@ -289,9 +305,15 @@ impl Planner<'_> {
         }
     }
 
-    fn reopen(&self, thread: &ThreadView<'_>, leads: &[&Lead<'_>], top: &Lead<'_>) -> Update {
+    /// Builds the message that an ended thread's problem has come back.
+    fn reopen_thread(
+        &self,
+        thread: &ThreadView<'_>,
+        leads: &[&Lead<'_>],
+        top: &Lead<'_>,
+    ) -> Update {
         // The end of a cluster-wide fault was announced, so its return is news again.
-        let mut update = self.update(MessageKind::Again, thread, top, leads);
+        let mut update = self.build_update(MessageKind::Again, thread, top, leads);
         for fault in &thread.members {
             if fault.is_cluster_wide() && !fault.is_open() {
                 update.members.remove(&fault.id);
@@ -300,7 +322,8 @@ impl Planner<'_> {
         update
     }
 
-    /// Returns the next update, if any, of an open thread.
+    /// Returns the next message of an open thread, if one is due. In order of priority: worse news,
+    /// the end, another problem, an edit, a reminder.
     fn next_update(
         &self,
         thread: &ThreadView<'_>,
@@ -313,45 +336,47 @@ impl Planner<'_> {
         if let Some(news) = top_lead(worse.copied()) {
             let is_milder = news.fault.said.severity < top.fault.said.severity;
             let headline = if is_milder { top } else { news };
-            return Some(self.update(MessageKind::Worse, thread, headline, leads));
+            return Some(self.build_update(MessageKind::Worse, thread, headline, leads));
         }
 
         if let Some(last) = thread.last
             && !last.is_open()
             && sent.group.is_empty()
         {
-            if self.waits_for(top, last) {
+            if self.waits_for_lead_to_close(top, last) {
                 return None;
             }
-            if self.has_ended(last, top, thread) {
-                return self.resolve(thread);
+            if self.is_end_worth_announcing(last, top, thread) {
+                return self.resolve_thread(thread);
             }
         }
         if leads
             .iter()
             .any(|lead| self.needs_notification(lead, thread))
         {
-            return Some(self.update(MessageKind::More, thread, top, leads));
+            return Some(self.build_update(MessageKind::More, thread, top, leads));
         }
 
         let can_edit = !is_recent(sent.last.at_unix_ms, CHANGES_EVERY_MS, now);
         if thread.is_explained_by(top) || (can_edit && self.has_changed(thread, leads, top)) {
-            return Some(self.update(MessageKind::Changed, thread, top, leads));
+            return Some(self.build_update(MessageKind::Changed, thread, top, leads));
         }
 
-        let repeat_at_ms = sent.called_unix_ms.saturating_add(top.route.repeat_ms?);
+        let repeat_at_ms = sent.notified_unix_ms.saturating_add(top.route.repeat_ms?);
         if now < repeat_at_ms {
             return None;
         }
-        Some(self.update(MessageKind::Reminder, thread, top, leads))
+        Some(self.build_update(MessageKind::Reminder, thread, top, leads))
     }
 
     /// Whether the thread has a new lead, or its last message is out of date.
     fn has_changed(&self, thread: &ThreadView<'_>, leads: &[&Lead<'_>], top: &Lead<'_>) -> bool {
-        leads.iter().any(|lead| !thread.contains(lead))
+        leads.iter().any(|lead| !thread.has_lead(lead))
             || self.composer.has_changed(&thread.sent.last, top, leads)
     }
 
+    /// Whether the lead is more severe than what the thread has reported, or brings a new urgent
+    /// fault.
     fn is_worse_news(&self, lead: &Lead<'_>, thread: &ThreadView<'_>) -> bool {
         let mut alarms = lead.alarms.iter();
         if alarms.any(|alarm| self.is_new_alarm(alarm, thread)) {
@@ -359,7 +384,7 @@ impl Planner<'_> {
         }
 
         let severity = lead.fault.said.severity;
-        if thread.contains(lead) {
+        if thread.has_lead(lead) {
             return severity > thread.sent.severity;
         }
         severity > thread.sent.last.severity
@@ -379,12 +404,13 @@ impl Planner<'_> {
 
         let last = &thread.sent.last.alarms;
         let is_listed = last.iter().any(|alarm| alarm.fault == fault.id);
-        let is_storm = self.is_storm(fault.place.incident);
+        let is_cluster_wide = self.has_cluster_wide_fault(fault.place.incident);
         let is_of_node = matches!(fault.subject, Element::Node(_));
 
         // Whichever rule predicts it, only the first reset is news.
-        if is_of_node && Alarm::of(fault).is_countdown && (is_storm || !is_listed) {
-            return !self.has_similar_alarm(fault, thread, is_storm, |alarm| alarm.is_countdown);
+        if is_of_node && Alarm::of(fault).is_countdown && (is_cluster_wide || !is_listed) {
+            return !self
+                .has_similar_alarm(fault, thread, is_cluster_wide, |alarm| alarm.is_countdown);
         }
 
         // The cause of an alarm that was already sent is no news, unless it is a loss of quorum.
@@ -395,7 +421,9 @@ impl Planner<'_> {
             return false;
         }
         !(is_of_node
-            && self.has_similar_alarm(fault, thread, is_storm, |alarm| alarm.rule == fault.rule))
+            && self.has_similar_alarm(fault, thread, is_cluster_wide, |alarm| {
+                alarm.rule == fault.rule
+            }))
     }
 
     /// Whether the thread had such an alarm about the same event. One event can affect several nodes
@@ -404,11 +432,11 @@ impl Planner<'_> {
         &self,
         fault: &Fault,
         thread: &ThreadView<'_>,
-        is_storm: bool,
+        is_cluster_wide: bool,
         is_similar: impl Fn(&Alarm) -> bool,
     ) -> bool {
-        let window_ms = if is_storm {
-            STORM_QUIET_MS
+        let window_ms = if is_cluster_wide {
+            CLUSTER_WIDE_QUIET_MS
         } else {
             CHANGES_EVERY_MS
         };
@@ -417,12 +445,12 @@ impl Planner<'_> {
             let Some(sent) = self.input.incidents.get(alarm.fault) else {
                 continue;
             };
-            if !fault.is_attached() && fault.is_twin_of(sent) {
+            if !fault.is_attached() && fault.is_same_or_counterpart(sent) {
                 return true;
             }
 
             let apart_ms = fault.since_unix_ms().abs_diff(sent.since_unix_ms());
-            if apart_ms < window_ms.unsigned_abs() && (is_storm || sent.id != fault.id) {
+            if apart_ms < window_ms.unsigned_abs() && (is_cluster_wide || sent.id != fault.id) {
                 return true;
             }
         }
@@ -430,7 +458,7 @@ impl Planner<'_> {
     }
 
     /// Whether the incident has an open critical fault of the whole cluster.
-    fn is_storm(&self, incident: Number) -> bool {
+    fn has_cluster_wide_fault(&self, incident: Number) -> bool {
         let mut open = self.input.incidents.open();
         open.any(|fault| fault.place.incident == incident && fault.is_cluster_wide())
     }
@@ -454,16 +482,20 @@ impl Planner<'_> {
         if !root.is_attached() || fault.finding(self.input.findings).is_none() {
             return false;
         }
-        if self.suppressed_storms.contains(&incident)
-            && !notified.any(|known| known.id == root.id || known.is_twin_of(fault))
+        if self.suppressed_cluster_wide.contains(&incident)
+            && !notified.any(|known| known.id == root.id || known.is_same_or_counterpart(fault))
         {
             return true;
         }
-        !is_recent(sent.called_unix_ms, STORM_QUIET_MS, self.input.unix_ms)
+        !is_recent(
+            sent.notified_unix_ms,
+            CLUSTER_WIDE_QUIET_MS,
+            self.input.unix_ms,
+        )
     }
 
     /// Whether the thread waits for `top`, which has vanished too and is likely to close after `last`.
-    fn waits_for(&self, top: &Lead<'_>, last: &Fault) -> bool {
+    fn waits_for_lead_to_close(&self, top: &Lead<'_>, last: &Fault) -> bool {
         let closed_ms = last.closed_unix_ms.unwrap_or_default();
         top.fault.finding(self.input.findings).is_none()
             && !top.fault.was_effect
@@ -471,13 +503,19 @@ impl Planner<'_> {
             && is_recent(closed_ms, OUTLIVES_MS.cast_signed(), self.input.unix_ms)
     }
 
-    /// Whether the end of `last` is news, although `top` remains.
-    fn has_ended(&self, last: &Fault, top: &Lead<'_>, thread: &ThreadView<'_>) -> bool {
+    /// Whether the closing of `last`, the previous headline fault, gets a RESOLVED message although
+    /// `top` is still open.
+    fn is_end_worth_announcing(
+        &self,
+        last: &Fault,
+        top: &Lead<'_>,
+        thread: &ThreadView<'_>,
+    ) -> bool {
         let is_milder = top.fault.rank() < last.rank();
-        if self.is_storm(top.fault.place.incident) {
+        if self.has_cluster_wide_fault(top.fault.place.incident) {
             return last.is_cluster_wide() && is_milder;
         }
-        if last.is_twin_of(top.fault) || thread.is_explained_by(top) {
+        if last.is_same_or_counterpart(top.fault) || thread.is_explained_by(top) {
             return false;
         }
 
@@ -490,25 +528,25 @@ impl Planner<'_> {
     }
 
     /// Ends a thread that no lead needs: its faults are over, or are now part of another incident.
-    fn end(&self, thread: &ThreadView<'_>, leads: &[Lead<'_>]) -> Option<Update> {
+    fn end_thread(&self, thread: &ThreadView<'_>, leads: &[Lead<'_>]) -> Option<Update> {
         let mut open = thread.members.iter().filter(|fault| fault.is_open());
         let Some(first) = open.clone().next() else {
-            return self.resolve(thread);
+            return self.resolve_thread(thread);
         };
 
         if open.clone().all(|fault| self.muted.contains(&fault.id)) {
             // Worse news that came through the mute must also be resolved.
             let last = thread.last.filter(|last| !last.is_open())?;
-            if open.any(|fault| fault.is_twin_of(last)) {
+            if open.any(|fault| fault.is_same_or_counterpart(last)) {
                 return None;
             }
-            return self.resolve(thread);
+            return self.resolve_thread(thread);
         }
 
         // Without its ledger, a collector sends a fault again. Both alerts must be resolved.
         let is_duplicate = self.threads.values().any(|other| {
             other.head != thread.head
-                && other.covers(first.place.incident)
+                && other.is_open_for(first.place.incident)
                 && other.sent.last.fault == thread.sent.last.fault
         });
         if is_duplicate {
@@ -532,28 +570,29 @@ impl Planner<'_> {
             .under(format!("part of #{}", incident.number));
         let message = self
             .composer
-            .ending(MessageKind::Joined, &text, thread.sent);
-        Some(self.append(thread, &[], message))
+            .closing_message(MessageKind::Joined, &text, thread.sent);
+        Some(self.append_to_thread(thread, &[], message))
     }
 
     /// Announces the end of a thread, unless one of its faults is likely to come back once more.
-    fn resolve(&self, thread: &ThreadView<'_>) -> Option<Update> {
+    fn resolve_thread(&self, thread: &ThreadView<'_>) -> Option<Update> {
         let now = self.input.unix_ms;
         let is_held_back = thread.members.iter().any(|fault| {
             fault.returns_within(RETURN_MS, now) > 0
                 && fault
                     .closed_unix_ms
-                    .is_some_and(|closed_ms| is_recent(closed_ms, HELD_BACK_MS, now))
+                    .is_some_and(|closed_ms| is_recent(closed_ms, RESOLVE_DELAY_MS, now))
         });
         if is_held_back {
             return None;
         }
 
-        let message = self.composer.resolved(thread.sent, &thread.members);
-        Some(self.append(thread, &[], message))
+        let message = self.composer.resolved_message(thread.sent, &thread.members);
+        Some(self.append_to_thread(thread, &[], message))
     }
 
-    fn update(
+    /// Composes a message of this kind about `leads`, as the next one of an existing thread.
+    fn build_update(
         &self,
         kind: MessageKind,
         thread: &ThreadView<'_>,
@@ -562,14 +601,23 @@ impl Planner<'_> {
     ) -> Update {
         let mut message = self.composer.message(kind, top, leads);
         // Outages that the receiver sees as one begin with the first of them.
-        if !thread.sent.is_over && thread.last.is_some_and(|last| last.is_twin_of(top.fault)) {
+        if !thread.sent.is_over
+            && thread
+                .last
+                .is_some_and(|last| last.is_same_or_counterpart(top.fault))
+        {
             message.began_unix_ms = thread.sent.last.began_unix_ms;
         }
-        self.append(thread, leads, message)
+        self.append_to_thread(thread, leads, message)
     }
 
     /// Adds a message and its leads to a thread. Drops the faults that can no longer reopen.
-    fn append(&self, thread: &ThreadView<'_>, leads: &[&Lead<'_>], message: Message) -> Update {
+    fn append_to_thread(
+        &self,
+        thread: &ThreadView<'_>,
+        leads: &[&Lead<'_>],
+        message: Message,
+    ) -> Update {
         let now = self.input.unix_ms;
         let mut members = BTreeSet::from_iter(leads.iter().map(|lead| lead.fault.id));
         for fault in &thread.members {

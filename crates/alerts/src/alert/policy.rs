@@ -92,12 +92,13 @@ impl Route {
     /// Whether the route matches this fault of this cluster at `unix_ms`.
     pub fn matches(&self, fault: &Fault, cluster: [&str; 2], unix_ms: i64) -> bool {
         let nodes: Vec<&str> = fault.said.nodes.iter().map(NodeName::as_str).collect();
-        self.fits_rule(fault.rule.name, fault.said.severity, unix_ms)
+        self.matches_rule_and_time(fault.rule.name, fault.said.severity, unix_ms)
             && filter_matches(&self.nodes, &nodes)
             && filter_matches(&self.clusters, &cluster)
     }
 
-    fn fits_rule(&self, rule: &str, severity: Severity, unix_ms: i64) -> bool {
+    /// Whether the route accepts this rule and severity, and applies at this time.
+    fn matches_rule_and_time(&self, rule: &str, severity: Severity, unix_ms: i64) -> bool {
         severity >= self.severity
             && filter_matches(&self.rules, &[rule])
             && self
@@ -108,7 +109,7 @@ impl Route {
 
     /// Returns the key by which this route groups the fault with others. Empty if it does not
     /// group.
-    pub fn group_of(&self, fault: &Fault) -> String {
+    pub fn group_key(&self, fault: &Fault) -> String {
         match self.grouping {
             Grouping::Incident => String::new(),
             Grouping::Rule => format!("rule {}", fault.rule),
@@ -132,7 +133,7 @@ fn matches_any(pattern: &Pattern, names: &[&str]) -> bool {
 
 impl Policy {
     /// Whether any route sends a loss of quorum in this cluster, given by name and id, at any hour.
-    pub fn covers(&self, cluster: [&str; 2]) -> bool {
+    pub fn routes_quorum_loss(&self, cluster: [&str; 2]) -> bool {
         let rule = judge::rule::corosync::corosync_quorum_lost::RULE.name;
         self.routes.iter().any(|route| {
             !route.to.is_empty()
@@ -172,7 +173,7 @@ impl Policy {
     }
 
     /// Maps each receiver's name to the routes that send to it.
-    pub fn by_receiver(&self) -> BTreeMap<&str, Vec<&Route>> {
+    pub fn routes_by_receiver(&self) -> BTreeMap<&str, Vec<&Route>> {
         let mut by_receiver = BTreeMap::new();
         for receiver in &self.receivers {
             let routes = self

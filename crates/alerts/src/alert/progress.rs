@@ -1,6 +1,6 @@
 //! The messages about a rollout. They form one thread, and go to the receivers of the weekly message.
 
-use super::message::{Message, MessageKind, printable};
+use super::message::{Message, MessageKind, sanitize_text};
 use super::{AlertInput, Alerts, PendingMessage, Policy};
 use crate::incident::{FaultId, is_recent};
 
@@ -10,7 +10,7 @@ const FIRST_THREAD: FaultId = 1 << 60;
 const NEWS_MS: i64 = 3_600_000;
 
 /// Returns the latest news of the rollout, for the receivers that lack it.
-pub(super) fn progress(
+pub(super) fn due_rollout_message(
     alerts: &Alerts,
     policy: &Policy,
     input: &AlertInput<'_>,
@@ -22,7 +22,7 @@ pub(super) fn progress(
     }
 
     let head = FIRST_THREAD.saturating_add(rollout.number);
-    let text = printable(&news.text);
+    let text = sanitize_text(&news.text);
     let mut to = policy.weekly_receivers([input.cluster_name, input.cluster_id]);
     to.retain(|receiver| {
         let thread = alerts.thread(receiver, head);

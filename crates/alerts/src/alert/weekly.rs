@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan as _};
 
-use super::message::{Message, MessageKind, one_line, with_limit};
+use super::message::{Message, MessageKind, sanitize_line, truncate_with_count};
 use super::{AlertInput, Alerts, PendingMessage, Policy};
 use crate::incident::{FaultId, Incident};
 use judge::rule::quorate::collector_upkeep;
@@ -31,13 +31,13 @@ pub(super) struct Week {
 }
 
 /// The weekly message, if it is due.
-pub(super) fn weekly(
+pub(super) fn due_weekly_message(
     alerts: &Alerts,
     policy: &Policy,
     input: &AlertInput<'_>,
 ) -> Option<PendingMessage> {
     let week = alerts.week.as_ref()?;
-    let monday = last_monday(policy.weekly.as_ref()?, input.unix_ms)?;
+    let monday = weekly_due_unix_ms(policy.weekly.as_ref()?, input.unix_ms)?;
     let to = policy.weekly_receivers([input.cluster_name, input.cluster_id]);
 
     // Right after the collector starts, it has no data to say that all is well.
@@ -49,13 +49,13 @@ pub(super) fn weekly(
     Some(PendingMessage::without_faults(
         to,
         0,
-        message(week, &policy.page, input),
+        weekly_message(week, &policy.page, input),
     ))
 }
 
 /// Returns the Unix time in milliseconds at which this week's summary is due. Returns `None` on
 /// Monday before `HOUR`.
-fn last_monday(zone: &TimeZone, unix_ms: i64) -> Option<i64> {
+fn weekly_due_unix_ms(zone: &TimeZone, unix_ms: i64) -> Option<i64> {
     let now = Timestamp::from_millisecond(unix_ms).ok()?;
     let today = now.to_zoned(zone.clone()).date();
     let since_monday = today.weekday().to_monday_zero_offset();
@@ -66,7 +66,9 @@ fn last_monday(zone: &TimeZone, unix_ms: i64) -> Option<i64> {
     (monday_ms <= unix_ms).then_some(monday_ms)
 }
 
-fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
+/// Builds the weekly summary: counts in the headline, then upkeep, new weak points and short
+/// faults.
+fn weekly_message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
     let mut still_open = 0;
     let mut weak_points = Vec::new();
     let mut short_faults = Vec::new();
@@ -83,17 +85,20 @@ fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
         } else if incident.opened_unix_ms() >= week.since_unix_ms
             && incident.lead.rule != collector_upkeep::RULE
         {
-            weak_points.push(format!("weak point: {}", sentence(&incident)));
+            weak_points.push(format!("weak point: {}", cause_sentence(&incident)));
         }
     }
 
     let days = input.unix_ms.saturating_sub(week.since_unix_ms) / DAY_MS;
     let text = summary_text(days, week.heads.len(), short_faults.len(), still_open);
-    let lines = [reminders(input), weak_points, short_faults].concat();
+    let lines = [upkeep_reminders(input), weak_points, short_faults].concat();
 
     let mut message = Message::about_cluster(MessageKind::Weekly, "weekly", text, input);
     message.began_unix_ms = week.since_unix_ms;
-    message.others = with_limit(lines.iter().map(|line| one_line(line)).collect(), MAX_LINES);
+    message.others = truncate_with_count(
+        lines.iter().map(|line| sanitize_line(line)).collect(),
+        MAX_LINES,
+    );
     if !page.is_empty() {
         message.link = format!("{page}/?cluster={}", input.cluster_id);
     }
@@ -101,7 +106,7 @@ fn message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
 }
 
 /// Returns the work on the collector that is due. It is repeated each week until it is done.
-fn reminders(input: &AlertInput<'_>) -> Vec<String> {
+fn upkeep_reminders(input: &AlertInput<'_>) -> Vec<String> {
     let mut reminders = Vec::new();
     for found in input.findings {
         if found.rule == collector_upkeep::RULE {
@@ -142,9 +147,10 @@ fn describe_short_fault(incident: &Incident<'_>) -> String {
         0 | 1 => String::new(),
         times => format!(" ({times} times)"),
     };
-    format!("ended by itself: {}{times}", sentence(incident))
+    format!("ended by itself: {}{times}", cause_sentence(incident))
 }
 
-fn sentence(incident: &Incident<'_>) -> String {
+/// Describes the incident's root cause in one sentence.
+fn cause_sentence(incident: &Incident<'_>) -> String {
     incident.line_of(incident.cause).text(&[]).attributed()
 }

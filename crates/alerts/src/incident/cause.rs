@@ -18,7 +18,7 @@ pub(super) struct CauseFinder<'a> {
 
 impl CauseFinder<'_> {
     /// Returns the open fault that causes a finding now, or did when its symptoms began.
-    pub(super) fn first_cause(
+    pub(super) fn current_or_past_cause(
         &self,
         finding: &Finding,
         incidents: &Incidents,
@@ -28,32 +28,33 @@ impl CauseFinder<'_> {
             .or_else(|| past.vanished_cause(finding, incidents, &self.judged))
     }
 
+    /// Returns the open fault whose current finding causes this one.
     fn current_cause(&self, finding: &Finding, incidents: &Incidents) -> Option<FaultId> {
         let cause = self.causes.cause_of(finding)?;
-        incidents.open_for(cause).map(|fault| fault.id)
+        incidents.open_fault_for(cause).map(|fault| fault.id)
     }
 
     /// Returns the faults that must get another cause, or none.
-    pub(super) fn changes(
+    pub(super) fn cause_changes(
         &self,
         incidents: &Incidents,
         past: &FindingPast,
     ) -> Vec<(FaultId, Option<FaultId>)> {
         let mut changes = Vec::new();
         for finding in self.findings {
-            let Some(fault) = incidents.open_for(finding) else {
+            let Some(fault) = incidents.open_fault_for(finding) else {
                 continue;
             };
             let cause = match fault.place.under {
                 Some(_) => self.current_cause(finding, incidents),
-                None => self.first_cause(finding, incidents, past),
+                None => self.current_or_past_cause(finding, incidents, past),
             };
-            if self.must_move(fault, cause, incidents) {
+            if self.must_change_cause(fault, cause, incidents) {
                 changes.push((fault.id, cause));
             }
         }
 
-        for (id, last) in past.superseded(incidents, &self.judged) {
+        for (id, last) in past.superseded_faults(incidents, &self.judged) {
             if let Some(cause) = self.current_cause(last, incidents) {
                 changes.push((id, Some(cause)));
             }
@@ -61,7 +62,13 @@ impl CauseFinder<'_> {
         changes
     }
 
-    fn must_move(&self, fault: &Fault, cause: Option<FaultId>, incidents: &Incidents) -> bool {
+    /// Whether the fault's recorded cause must be replaced by `cause`.
+    fn must_change_cause(
+        &self,
+        fault: &Fault,
+        cause: Option<FaultId>,
+        incidents: &Incidents,
+    ) -> bool {
         match (fault.place.under, cause) {
             (None, cause) => cause.is_some(),
             (Some(was), None) => self.judged.contains(&was) || !incidents.open.contains_key(&was),
@@ -82,7 +89,7 @@ impl CauseFinder<'_> {
         past: &FindingPast,
     ) -> bool {
         let finding = fault.finding(self.findings).or_else(|| {
-            past.superseded(incidents, &self.judged)
+            past.superseded_faults(incidents, &self.judged)
                 .find(|(id, _)| *id == fault.id)
                 .map(|(_, last)| last)
         });

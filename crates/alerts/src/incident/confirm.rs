@@ -36,10 +36,10 @@ fn awaits_repetition(seen: &Evidence, found_for_ms: u64, scene: &Scene<'_>) -> b
     };
 
     let is_repeated = held.age_ms(scene.now) + REPEATED_AFTER_MS <= found_for_ms;
-    is_slow(seen.family) && held.fact.faults() > 0 && !is_repeated
+    is_slow_source(seen.family) && held.fact.faults() > 0 && !is_repeated
 }
 
-fn is_slow(family: Family) -> bool {
+fn is_slow_source(family: Family) -> bool {
     family.read_every_s() > FAST_S
 }
 

@@ -91,8 +91,9 @@ impl Cost {
         }
     }
 
-    /// Adds what another fault of the same time has observed.
-    pub(super) fn include(&mut self, other: &Self) {
+    /// Adds the cost that another fault observed at the same time, without counting a guest's
+    /// downtime twice.
+    pub(super) fn merge_concurrent(&mut self, other: &Self) {
         let mut new = other.clone();
         new.guests.retain(|guest, _| {
             let known = self.guests.get(guest);
@@ -107,6 +108,7 @@ impl Cost {
         }
     }
 
+    /// Describes the nodes that restarted in this way: `pve-02 was reset`.
     fn node_clause(&self, restart: NodeRestart) -> Option<String> {
         let mut nodes = Vec::new();
         for (node, how) in &self.nodes {
@@ -197,7 +199,7 @@ impl fmt::Display for Cost {
 #[derive(Debug, Clone)]
 struct Absence {
     boot_id: String,
-    heard_ms: u64,
+    last_report_ms: u64,
     restart: NodeRestart,
     /// When the node first reported a new boot, by the collector's wall clock.
     booted_unix_ms: Option<i64>,
@@ -241,7 +243,8 @@ impl CostWatch {
             };
             if let Some(last) = last_seen
                 && !self.absent.contains_key(name)
-                && let Some(absence) = Absence::after(scene.cluster, last, now, predictions)
+                && let Some(absence) =
+                    Absence::from_last_report(scene.cluster, last, now, predictions)
             {
                 self.absent.insert(name.clone(), absence);
             }
@@ -265,7 +268,11 @@ impl CostWatch {
     }
 
     /// The cost of the restarts of these nodes since the given time.
-    pub(super) fn cost(&self, nodes: &BTreeSet<&NodeName>, since_unix_ms: i64) -> Cost {
+    pub(super) fn restart_cost_since(
+        &self,
+        nodes: &BTreeSet<&NodeName>,
+        since_unix_ms: i64,
+    ) -> Cost {
         let mut cost = Cost::default();
         for (name, absence) in &self.restarted {
             if nodes.contains(name) && absence.booted_unix_ms >= Some(since_unix_ms) {
@@ -278,21 +285,22 @@ impl CostWatch {
 }
 
 impl Absence {
-    /// Returns `None` if the node never reported, or announced its shutdown.
-    fn after(
+    /// Starts an absence from a node's last report. Returns `None` if the node never reported, or
+    /// announced its shutdown.
+    fn from_last_report(
         cluster: &Cluster,
         last: &Node,
         now: Now,
         predictions: &[&Prediction],
     ) -> Option<Self> {
-        let heard_ms = last.seen.heard_at_ms?;
+        let last_report_ms = last.seen.heard_at_ms?;
         if last.seen.boot_id.is_empty() || last.going_down().is_some() {
             return None;
         }
 
-        let ago_ms = now.mono_ms.saturating_sub(heard_ms);
+        let ago_ms = now.mono_ms.saturating_sub(last_report_ms);
         let then = Now {
-            mono_ms: heard_ms,
+            mono_ms: last_report_ms,
             unix_ms: now.unix_ms.saturating_sub_unsigned(ago_ms),
         };
         let last = FreshNode {
@@ -312,7 +320,7 @@ impl Absence {
 
         Some(Self {
             boot_id: last.node.seen.boot_id.clone(),
-            heard_ms,
+            last_report_ms,
             restart,
             booted_unix_ms: None,
             guests: begin_downtimes(&last),
@@ -332,14 +340,14 @@ impl Absence {
         let has_migrated = self.booted_unix_ms.is_none()
             && id.and_then(|id| agreed_membership(&nodes, id)) == Some(true);
 
-        let absent_ms = scene.now.mono_ms.saturating_sub(self.heard_ms);
+        let absent_ms = scene.now.mono_ms.saturating_sub(self.last_report_ms);
         let downtime = match self.restart {
             NodeRestart::Reset => Downtime::Ms(absent_ms.cast_signed()),
             NodeRestart::Unexplained => Downtime::AtMostMs(absent_ms.cast_signed()),
         };
 
         for node in &nodes {
-            for guest in guests_read_after(node.node, self.heard_ms) {
+            for guest in guests_read_after(node.node, self.last_report_ms) {
                 let Some((_, recorded)) = self.guests.get_mut(&guest.id) else {
                     continue;
                 };
@@ -464,7 +472,9 @@ mod tests {
 
         fn cost(&self) -> String {
             let node = name("pve-02");
-            self.watch.cost(&BTreeSet::from([&node]), 0).to_string()
+            self.watch
+                .restart_cost_since(&BTreeSet::from([&node]), 0)
+                .to_string()
         }
     }
 

@@ -35,7 +35,7 @@ impl Incidents {
             if fault.id == cause.id {
                 continue;
             }
-            if is_predicted(cause, fault, findings) {
+            if is_expected_effect(cause, fault, findings) {
                 group.planned.push(fault);
             } else {
                 group.effects.push(fault);
@@ -47,7 +47,7 @@ impl Incidents {
     /// Returns the root cause of a fault. A fault in a cycle of causes is its own root, so that
     /// nothing hides it.
     pub(crate) fn root_of<'a>(&'a self, fault: &'a Fault) -> &'a Fault {
-        let last = self.chain(fault).last().unwrap_or(fault);
+        let last = self.cause_chain(fault).last().unwrap_or(fault);
         match last.place.under.and_then(|cause| self.get(cause)) {
             Some(_) => fault,
             None => last,
@@ -55,7 +55,7 @@ impl Incidents {
     }
 
     /// Returns a fault, its cause, and so on. The length is limited, in case they form a cycle.
-    pub(super) fn chain<'a>(&'a self, fault: &'a Fault) -> impl Iterator<Item = &'a Fault> {
+    pub(super) fn cause_chain<'a>(&'a self, fault: &'a Fault) -> impl Iterator<Item = &'a Fault> {
         std::iter::successors(Some(fault), |effect| self.get(effect.place.under?))
             .take(self.open.len() + self.closed.len())
     }
@@ -74,7 +74,8 @@ impl<'a> FaultGroup<'a> {
     }
 }
 
-fn is_predicted(cause: &Fault, effect: &Fault, findings: &[Finding]) -> bool {
+/// Whether `cause` is planned maintenance that accounts for `effect`.
+fn is_expected_effect(cause: &Fault, effect: &Fault, findings: &[Finding]) -> bool {
     if !cause.is_plan() || effect.rule.maintenance == InMaintenance::NeverExpected {
         return false;
     }

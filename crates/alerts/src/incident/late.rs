@@ -85,11 +85,13 @@ impl History {
         self.told = self.told.saturating_add(1);
     }
 
+    /// Whether this kind of event is already recorded for the line's node.
     fn contains(&self, late: &LateLine) -> bool {
         let who = self.who.get(&late.what);
         who.is_some_and(|nodes| nodes.contains(&late.node))
     }
 
+    /// The severity of the worst event: critical for a loss of quorum or worse.
     pub(super) fn severity(&self) -> Severity {
         match self.who.keys().next() {
             None => Severity::Info,
@@ -108,7 +110,10 @@ impl History {
             }
         }
 
-        let (first, last) = (moment(self.first_unix_ms), moment(self.last_unix_ms));
+        let (first, last) = (
+            format_utc_time(self.first_unix_ms),
+            format_utc_time(self.last_unix_ms),
+        );
         let when = if first == last {
             format!("at {first} UTC")
         } else {
@@ -118,7 +123,7 @@ impl History {
     }
 }
 
-fn moment(unix_ms: Option<i64>) -> String {
+fn format_utc_time(unix_ms: Option<i64>) -> String {
     match unix_ms.map(Timestamp::from_millisecond) {
         Some(Ok(at)) => at.strftime("%F %T").to_string(),
         _ => "an unknown time".to_owned(),

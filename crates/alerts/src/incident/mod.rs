@@ -104,7 +104,7 @@ impl Place {
 pub enum Role {
     /// The fault opened the incident.
     First,
-    /// The same problem as the first fault: its cause, its next stage, or its twin on another node.
+    /// The same problem as the first fault: its cause, its next stage, or a counterpart.
     Peer,
     /// An effect, or a fault that began during a cluster-wide one. It leaves the incident if it
     /// outlasts that.
@@ -185,6 +185,7 @@ impl IncidentDetails {
         Self::of(&Finding::new(severity, Element::Cluster, text))
     }
 
+    /// Copies the stored part of a finding.
     fn of(finding: &Finding) -> Self {
         let mut rests_on = BTreeSet::from_iter(finding.other_inputs.iter().cloned());
         for seen in &finding.evidence {
@@ -219,6 +220,7 @@ pub struct Impact {
 }
 
 impl Impact {
+    /// Adds the duration and the cost of a later outage.
     fn add(&mut self, later: &Self) {
         self.lasted_ms = self.lasted_ms.saturating_add(later.lasted_ms);
         self.cost.add(&later.cost);
@@ -312,6 +314,8 @@ impl Fault {
         self.place.incident == number || self.former.is_some_and(|place| place.incident == number)
     }
 
+    /// Whether the fault is in its incident only as an effect, or because it began during a
+    /// cluster-wide fault.
     pub(crate) fn is_attached(&self) -> bool {
         self.place.role == Role::Attached
     }
@@ -327,7 +331,7 @@ impl Fault {
     }
 
     /// Whether `other` is this fault, or the same one on another node.
-    pub(crate) fn is_twin_of(&self, other: &Self) -> bool {
+    pub(crate) fn is_same_or_counterpart(&self, other: &Self) -> bool {
         self.id == other.id
             || (self.rule == other.rule
                 && self.place.incident == other.place.incident
@@ -336,6 +340,7 @@ impl Fault {
                 && self.subject.is_counterpart_of(&other.subject))
     }
 
+    /// The key that orders faults from mild to bad: severity first, then urgency.
     pub(crate) fn rank(&self) -> (Severity, Urgency) {
         (self.said.severity, self.rule.urgency)
     }
@@ -374,7 +379,7 @@ impl Fault {
         total
     }
 
-    fn change(&mut self, at_unix_ms: i64, details: &IncidentDetails) {
+    fn update_details(&mut self, at_unix_ms: i64, details: &IncidentDetails) {
         // Add no history line if only the evidence changed.
         if self.said.text != details.text {
             self.add_line(at_unix_ms, details.text.to_string());
@@ -382,6 +387,8 @@ impl Fault {
         self.said = details.clone();
     }
 
+    /// Changes the fault's incident or cause. An attached fault remembers its former place, so that
+    /// it can return there.
     fn move_to(&mut self, place: Place) {
         if place.role != Role::Attached {
             self.former = None;
@@ -393,6 +400,7 @@ impl Fault {
         self.was_effect |= place.under.is_some();
     }
 
+    /// Records the period that ends now. At the limit, the two oldest periods become one.
     fn add_outage(&mut self, closed_unix_ms: i64, impact: &Impact) {
         if self.outages.len() == MAX_LINES
             && let Some(second) = self.outages.remove(1)
@@ -417,7 +425,7 @@ impl Fault {
     }
 
     /// Inserts a journal line that arrived late into the history, in chronological order.
-    fn add_past_line(&mut self, node: &NodeName, what: &Meaning, at_unix_ms: i64, words: &str) {
+    fn add_late_line(&mut self, node: &NodeName, what: &Meaning, at_unix_ms: i64, words: &str) {
         self.history.add(node, what, at_unix_ms);
         self.said.nodes.insert(node.clone());
         self.said.severity = self.history.severity();
@@ -428,6 +436,8 @@ impl Fault {
         lines.sort_by_key(|line| line.at_unix_ms);
     }
 
+    /// Appends a history line. At the limit, the second line is dropped, so that the first one
+    /// stays.
     fn add_line(&mut self, at_unix_ms: i64, sentence: String) {
         if self.lines.len() == MAX_LINES {
             self.lines.remove(1);
@@ -446,6 +456,7 @@ fn is_acute(rule: RuleId) -> bool {
         && rule.input != RuleInput::LateEvents
 }
 
+/// Whether these describe a critical, ongoing failure of the whole cluster, such as lost quorum.
 fn is_cluster_wide(rule: RuleId, subject: &Element, severity: Severity) -> bool {
     *subject == Element::Cluster && severity == Severity::Critical && is_acute(rule)
 }
@@ -514,7 +525,7 @@ impl Incidents {
         self.get(*self.ids.get(&key)?)
     }
 
-    fn open_for(&self, finding: &Finding) -> Option<&Fault> {
+    fn open_fault_for(&self, finding: &Finding) -> Option<&Fault> {
         let key = (finding.rule, finding.subject.clone());
         self.open.get(self.ids.get(&key)?)
     }
@@ -533,9 +544,13 @@ impl Incidents {
             } => self.open_fault(transition, *rule, subject, said),
             IncidentStep::CameBack { said } => self.reopen_fault(transition, said),
             IncidentStep::Closed { why, impact } => self.close_fault(id, at, *why, impact),
-            IncidentStep::Changed { said } => self.edit(id, |fault| fault.change(at, said)),
-            IncidentStep::Moved => self.edit(id, |fault| fault.move_to(transition.place)),
-            IncidentStep::Reset { node } => self.edit(id, |fault| {
+            IncidentStep::Changed { said } => {
+                self.edit_open_fault(id, |fault| fault.update_details(at, said))
+            }
+            IncidentStep::Moved => {
+                self.edit_open_fault(id, |fault| fault.move_to(transition.place))
+            }
+            IncidentStep::Reset { node } => self.edit_open_fault(id, |fault| {
                 fault.resets.insert(node.clone());
                 fault.add_line(at, format!("{node} was reset"));
             }),
@@ -544,13 +559,13 @@ impl Incidents {
                 node,
                 what,
                 words,
-            } => self.edit(id, |fault| {
-                fault.add_past_line(node, what, *happened_unix_ms, words);
+            } => self.edit_open_fault(id, |fault| {
+                fault.add_late_line(node, what, *happened_unix_ms, words);
             }),
         }
     }
 
-    fn edit(&mut self, id: FaultId, change: impl FnOnce(&mut Fault)) {
+    fn edit_open_fault(&mut self, id: FaultId, change: impl FnOnce(&mut Fault)) {
         if let Some(fault) = self.open.get_mut(&id) {
             change(fault);
         }
@@ -607,6 +622,8 @@ impl Incidents {
         self.open.insert(id, fault);
     }
 
+    /// Moves a fault to the closed ones, detaches its effects, and drops the oldest beyond the
+    /// limit.
     fn close_fault(&mut self, id: FaultId, at: i64, why: CloseReason, impact: &Impact) {
         let Some(mut fault) = self.open.remove(&id) else {
             return;
@@ -639,7 +656,7 @@ impl Incidents {
     }
 }
 
-/// Advances a sequence to a value that was used.
+/// Raises `last` to an id that was used. A provisional id does not move the normal sequence.
 fn advance_sequence(last: &mut u64, used: u64) {
     if used < FIRST_PROVISIONAL || *last >= FIRST_PROVISIONAL {
         *last = used.max(*last);

@@ -61,7 +61,7 @@ impl FindingPast {
         self.last.retain(|id, _| incidents.open.contains_key(id));
 
         for finding in findings {
-            let Some(fault) = incidents.open_for(finding) else {
+            let Some(fault) = incidents.open_fault_for(finding) else {
                 continue;
             };
             match self.last.get_mut(&fault.id) {
@@ -98,7 +98,7 @@ impl FindingPast {
 
     /// The open faults that are no longer found because their rule now reports all of their
     /// symptoms in other findings.
-    pub(super) fn superseded<'a>(
+    pub(super) fn superseded_faults<'a>(
         &'a self,
         incidents: &'a Incidents,
         found: &'a BTreeSet<FaultId>,
@@ -108,6 +108,7 @@ impl FindingPast {
             .filter(move |(_, last)| self.are_symptoms_reported(last))
     }
 
+    /// Whether the finding's rule still reports each of its symptoms, in any finding.
     fn are_symptoms_reported(&self, finding: &Finding) -> bool {
         let Some(losses) = self.lost.get(&finding.rule) else {
             return false;

@@ -24,18 +24,20 @@ pub(super) struct Placer<'a> {
     pub(super) finder: &'a CauseFinder<'a>,
     pub(super) past: &'a FindingPast,
     /// The faults that have been absent for long enough to close. Some stay open because they flap.
-    pub(super) calm: &'a BTreeSet<FaultId>,
+    pub(super) long_absent: &'a BTreeSet<FaultId>,
     pub(super) now_unix_ms: i64,
 }
 
 impl Placer<'_> {
     /// Places a finding that opens a fault. `earlier` is its recently closed fault.
     pub(super) fn place_new(&self, finding: &Finding, earlier: Option<&Fault>) -> Place {
-        let cause = self.finder.first_cause(finding, self.incidents, self.past);
+        let cause = self
+            .finder
+            .current_or_past_cause(finding, self.incidents, self.past);
         let cause = cause.and_then(|cause| self.incidents.get(cause));
         let host = match cause {
             Some(cause) => Some(cause.place.incident),
-            None => self.storm_for(finding, self.now_unix_ms),
+            None => self.cluster_wide_incident_for(finding, self.now_unix_ms),
         };
         let own = earlier.filter(|fault| !fault.is_attached());
 
@@ -43,7 +45,7 @@ impl Placer<'_> {
             (Some(host), Some(own)) if host == own.place.incident => own.place,
             (Some(host), _) => Place::new(host, Role::Attached),
             (None, Some(own)) => own.place,
-            (None, None) => self.join_or_open(self.same_problem_as(finding)),
+            (None, None) => self.join_or_open(self.incident_of_same_problem(finding)),
         };
         Place {
             under: cause.map(|cause| cause.id),
@@ -59,12 +61,13 @@ impl Placer<'_> {
         }
 
         let found = fault.finding(self.finder.findings);
-        let storm = found.and_then(|finding| self.storm_for(finding, fault.since_unix_ms()));
-        if let Some(storm) = storm {
-            return fault.place_in(storm);
+        let cluster_wide = found
+            .and_then(|finding| self.cluster_wide_incident_for(finding, fault.since_unix_ms()));
+        if let Some(cluster_wide) = cluster_wide {
+            return fault.place_in(cluster_wide);
         }
 
-        if !fault.is_attached() || is_ending || self.stays_in_storm(fault) {
+        if !fault.is_attached() || is_ending || self.is_in_cluster_wide_incident(fault) {
             return fault.place;
         }
 
@@ -73,16 +76,16 @@ impl Placer<'_> {
             return former;
         }
         let last = self.past.last_finding(fault);
-        let twin = last.and_then(|last| self.incident_of_twin(last, fault.since_unix_ms()));
-        self.join_or_open(twin)
+        let counterpart =
+            last.and_then(|last| self.incident_of_counterpart(last, fault.since_unix_ms()));
+        self.join_or_open(counterpart)
     }
 
-    /// Whether the fault is in the cluster-wide incident.
-    fn stays_in_storm(&self, fault: &Fault) -> bool {
+    fn is_in_cluster_wide_incident(&self, fault: &Fault) -> bool {
         is_acute(fault.rule)
             && self
-                .storm()
-                .is_some_and(|storm| storm.place.incident == fault.place.incident)
+                .cluster_wide_fault()
+                .is_some_and(|cluster_wide| cluster_wide.place.incident == fault.place.incident)
     }
 
     /// Returns a place in the given incident, or else in a new one.
@@ -94,79 +97,81 @@ impl Placer<'_> {
     }
 
     /// Returns an open incident that is the same problem as a new finding.
-    fn same_problem_as(&self, finding: &Finding) -> Option<Number> {
-        self.explained_by(finding)
-            .or_else(|| self.made_worse_by(finding))
-            .or_else(|| self.incident_of_twin(finding, self.now_unix_ms))
-            .or_else(|| self.first_sign_of(finding))
+    fn incident_of_same_problem(&self, finding: &Finding) -> Option<Number> {
+        self.incident_explained_by(finding)
+            .or_else(|| self.incident_made_worse_by(finding))
+            .or_else(|| self.incident_of_counterpart(finding, self.now_unix_ms))
+            .or_else(|| self.precursor_incident(finding))
     }
 
     /// Returns the oldest critical fault of the whole cluster.
-    fn storm(&self) -> Option<&Fault> {
+    fn cluster_wide_fault(&self) -> Option<&Fault> {
         self.incidents.open().find(|fault| {
             fault.is_cluster_wide()
-                && !self.calm.contains(&fault.id)
+                && !self.long_absent.contains(&fault.id)
                 && !self.incidents.root_of(fault).is_plan()
         })
     }
 
     /// Returns the cluster-wide incident that takes in a finding which began at this time.
-    fn storm_for(&self, finding: &Finding, since_unix_ms: i64) -> Option<Number> {
+    fn cluster_wide_incident_for(&self, finding: &Finding, since_unix_ms: i64) -> Option<Number> {
         if !is_acute(finding.rule) {
             return None;
         }
 
-        let storm = self.storm()?;
+        let cluster_wide = self.cluster_wide_fault()?;
         let before_ms = match finding.severity {
             Severity::Critical => FIRST_SIGN_MS,
             Severity::Warning | Severity::Info => 0,
         };
 
-        let earliest_ms = storm.since_unix_ms().saturating_sub(before_ms);
-        (since_unix_ms >= earliest_ms).then_some(storm.place.incident)
+        let earliest_ms = cluster_wide.since_unix_ms().saturating_sub(before_ms);
+        (since_unix_ms >= earliest_ms).then_some(cluster_wide.place.incident)
     }
 
     /// The open faults that are problems by themselves.
-    fn roots(&self) -> impl Iterator<Item = &Fault> {
+    fn root_faults(&self) -> impl Iterator<Item = &Fault> {
         let open = self.incidents.open();
         open.filter(|fault| !fault.is_attached() && fault.place.under.is_none())
     }
 
-    fn recent_roots(&self) -> impl Iterator<Item = &Fault> {
-        self.roots().filter(|fault| {
+    /// The root faults that began recently enough to be the first sign of a larger problem.
+    fn recent_root_faults(&self) -> impl Iterator<Item = &Fault> {
+        self.root_faults().filter(|fault| {
             is_acute(fault.rule)
                 && is_recent(fault.since_unix_ms(), FIRST_SIGN_MS, self.now_unix_ms)
         })
     }
 
     /// Returns a recent incident that the finding explains completely.
-    fn explained_by(&self, finding: &Finding) -> Option<Number> {
+    fn incident_explained_by(&self, finding: &Finding) -> Option<Number> {
         if !is_acute(finding.rule) || finding.impact.is_empty() {
             return None;
         }
 
-        self.recent_roots()
+        self.recent_root_faults()
             .map(|fault| fault.place.incident)
             .find(|number| self.explains_all_roots(finding, *number))
     }
 
+    /// Whether the finding is the cause of every root fault of the incident.
     fn explains_all_roots(&self, finding: &Finding, incident: Number) -> bool {
         let (finder, incidents) = (self.finder, self.incidents);
-        self.roots()
+        self.root_faults()
             .filter(|fault| fault.place.incident == incident)
             .all(|fault| finder.explains(finding, fault, incidents, self.past))
     }
 
     /// Returns the incident of a milder fault that this one replaces, as when a degraded bond loses
     /// its last port.
-    fn made_worse_by(&self, finding: &Finding) -> Option<Number> {
+    fn incident_made_worse_by(&self, finding: &Finding) -> Option<Number> {
         // A node or a cluster can have unrelated faults.
         if !is_acute(finding.rule) || matches!(finding.subject, Element::Cluster | Element::Node(_))
         {
             return None;
         }
 
-        let milder = self.roots().find(|fault| {
+        let milder = self.root_faults().find(|fault| {
             is_acute(fault.rule)
                 && fault.subject == finding.subject
                 && fault.said.severity < finding.severity
@@ -176,20 +181,20 @@ impl Placer<'_> {
     }
 
     /// Returns an incident in which another node got the same finding at about this time.
-    fn incident_of_twin(&self, finding: &Finding, since_unix_ms: i64) -> Option<Number> {
+    fn incident_of_counterpart(&self, finding: &Finding, since_unix_ms: i64) -> Option<Number> {
         if finding.is_plan() || finding.subject.node().is_none() {
             return None;
         }
 
         // The loss of a further node is worse news, unless both went together.
-        let is_loss = loses_node(finding);
+        let is_loss = is_node_loss(finding);
         let window_ms = if is_loss {
             SAME_MOMENT_MS
         } else {
-            same_time_ms(finding)
+            counterpart_window_ms(finding)
         };
 
-        for fault in self.roots() {
+        for fault in self.root_faults() {
             if fault.since_unix_ms().abs_diff(since_unix_ms) > window_ms {
                 continue;
             }
@@ -206,13 +211,13 @@ impl Placer<'_> {
     }
 
     /// Returns the critical incident with which a cluster-wide fault began.
-    fn first_sign_of(&self, finding: &Finding) -> Option<Number> {
+    fn precursor_incident(&self, finding: &Finding) -> Option<Number> {
         if !is_cluster_wide(finding.rule, &finding.subject, finding.severity) {
             return None;
         }
 
-        let sign = self.recent_roots().find(|fault| {
-            fault.said.severity == Severity::Critical && !self.calm.contains(&fault.id)
+        let sign = self.recent_root_faults().find(|fault| {
+            fault.said.severity == Severity::Critical && !self.long_absent.contains(&fault.id)
         });
         sign.map(|fault| fault.place.incident)
     }
@@ -234,13 +239,16 @@ impl Fault {
     }
 }
 
-fn loses_node(finding: &Finding) -> bool {
+/// Whether the finding is critical and takes out a node or a corosync link.
+fn is_node_loss(finding: &Finding) -> bool {
     let mut taken = finding.impact.iter();
     finding.severity == Severity::Critical
         && taken.any(|element| matches!(element, Element::Node(_) | Element::Knet { .. }))
 }
 
-fn same_time_ms(finding: &Finding) -> u64 {
+/// How far apart the same finding can begin on two nodes and still be one incident. Slow sources
+/// widen it.
+fn counterpart_window_ms(finding: &Finding) -> u64 {
     let evidence = finding.evidence.iter();
     let interval_s = evidence.map(|seen| seen.family.read_every_s()).max();
     SAME_TIME_MS.saturating_add(interval_s.unwrap_or(0).saturating_mul(1_000))

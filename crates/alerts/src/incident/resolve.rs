@@ -14,7 +14,7 @@ use judge::scene::Scene;
 
 /// What is known about a fault that its rule no longer finds.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Outlook {
+pub(super) enum RecoveryState {
     /// The element works again. `remains` says what it still lacks, if anything.
     Works { remains: String },
     /// The element is degraded, so it may be no better than before.
@@ -23,12 +23,17 @@ pub(super) enum Outlook {
     Unconfirmed(String),
 }
 
-pub(super) fn outlook(fault: &Fault, scene: &Scene<'_>, health: &Health<'_>) -> Outlook {
-    if let Some(why) = missing_input(fault, scene, health) {
-        return Outlook::Unconfirmed(why);
+/// Judges from the health model whether a fault that its rule no longer finds has recovered.
+pub(super) fn assess_recovery(
+    fault: &Fault,
+    scene: &Scene<'_>,
+    health: &Health<'_>,
+) -> RecoveryState {
+    if let Some(why) = missing_input_reason(fault, scene, health) {
+        return RecoveryState::Unconfirmed(why);
     }
 
-    let works = Outlook::Works {
+    let works = RecoveryState::Works {
         remains: String::new(),
     };
     // A weak point is advice, and a lease or a key is the collector's own record.
@@ -50,19 +55,19 @@ pub(super) fn outlook(fault: &Fault, scene: &Scene<'_>, health: &Health<'_>) -> 
         status.problems().join(", ")
     );
     if status.state != State::Degraded {
-        Outlook::Unconfirmed(words)
-    } else if is_coarse(element) {
+        RecoveryState::Unconfirmed(words)
+    } else if is_aggregate_element(element) {
         works
     } else if fault.said.severity == Severity::Critical || fault.is_attached() {
         // What was lost is back, and an effect is no incident of its own.
-        Outlook::Works { remains: words }
+        RecoveryState::Works { remains: words }
     } else {
-        Outlook::Degraded(words)
+        RecoveryState::Degraded(words)
     }
 }
 
 /// Whether so many unrelated faults can degrade the element that this says nothing about one of them.
-fn is_coarse(element: &Element) -> bool {
+fn is_aggregate_element(element: &Element) -> bool {
     matches!(
         element,
         Element::Cluster | Element::Node(_) | Element::Ha | Element::CephCluster
@@ -70,7 +75,7 @@ fn is_coarse(element: &Element) -> bool {
 }
 
 /// Returns why the rule could not find the fault now, even if it were there.
-pub(super) fn missing_input(
+pub(super) fn missing_input_reason(
     fault: &Fault,
     scene: &Scene<'_>,
     health: &Health<'_>,
@@ -90,7 +95,7 @@ pub(super) fn missing_input(
     let (mut has_witness, mut missing) = (false, None);
     for (name, family) in &fault.said.rests_on {
         // The other witnesses decide for a node that will never report again.
-        if has_left(name, scene) {
+        if has_left_cluster(name, scene) {
             continue;
         }
         match why_unreadable(name, *family, fault.rule.input, scene, health) {
@@ -109,7 +114,8 @@ pub(super) fn missing_input(
         .then(|| "the rule cannot check it at present".to_owned())
 }
 
-fn has_left(name: &NodeName, scene: &Scene<'_>) -> bool {
+/// Whether the node was removed from the cluster, or its certificate was revoked.
+fn has_left_cluster(name: &NodeName, scene: &Scene<'_>) -> bool {
     let node = scene.cluster.nodes.get(name);
     scene.cluster.gone.contains(name)
         || node.is_some_and(|node| node.seen.connection == ConnectionState::Revoked)
@@ -126,7 +132,7 @@ fn why_unreadable(
     let Some(node) = scene.node(name) else {
         return Some(format!("{name} does not report"));
     };
-    if !is_complete(&node, family) {
+    if !has_complete_reading(&node, family) {
         return Some(format!(
             "{name} has no complete reading of {}",
             family.key()
@@ -158,7 +164,7 @@ fn why_unreadable(
 
 /// Whether the fact has the parts in which rules look for faults. An absent fact counts, because
 /// what is not installed has no fault.
-fn is_complete(node: &FreshNode<'_>, family: Family) -> bool {
+fn has_complete_reading(node: &FreshNode<'_>, family: Family) -> bool {
     let Some(read_state) = node.fact(family).map(|fact| fact.read_state()) else {
         return false;
     };

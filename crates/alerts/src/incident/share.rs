@@ -17,10 +17,11 @@ const _: () = assert!(
 );
 
 /// The number of open faults by rule, by whether they are critical, and by reporting nodes.
-pub(super) struct Shares<'a>(BTreeMap<(RuleId, bool, BTreeSet<&'a NodeName>), usize>);
+pub(super) struct OpenFaultQuota<'a>(BTreeMap<(RuleId, bool, BTreeSet<&'a NodeName>), usize>);
 
-impl<'a> Shares<'a> {
-    pub(super) fn of(incidents: &'a Incidents) -> Self {
+impl<'a> OpenFaultQuota<'a> {
+    /// Counts the open faults against their shares.
+    pub(super) fn from_incidents(incidents: &'a Incidents) -> Self {
         let mut used = BTreeMap::new();
         for open in incidents.open() {
             let reporters = open.said.rests_on.iter().map(|(node, _)| node).collect();
@@ -31,7 +32,7 @@ impl<'a> Shares<'a> {
     }
 
     /// Takes a place for the finding. Returns `false` if its share is full.
-    pub(super) fn admit(&mut self, finding: &'a Finding) -> bool {
+    pub(super) fn try_reserve(&mut self, finding: &'a Finding) -> bool {
         let is_critical = finding.severity == Severity::Critical;
         let share = (finding.rule, is_critical, finding.reporters());
         let used = self.0.entry(share).or_default();

@@ -23,7 +23,7 @@ pub struct Incident<'a> {
     incidents: &'a Incidents,
 }
 
-/// A fault with its twins on other nodes. They share one sentence.
+/// A fault and the same fault on other nodes. They share one sentence.
 #[derive(Debug, Clone)]
 pub struct Line<'a> {
     pub first: &'a Fault,
@@ -164,16 +164,19 @@ impl<'a> Incident<'a> {
         numbers
     }
 
-    /// Returns the line that a fault is part of.
+    /// Groups a fault with the same fault on the incident's other nodes, so that one sentence
+    /// describes them all.
     pub fn line_of(&self, first: &'a Fault) -> Line<'a> {
         let mut faults = vec![first];
         faults.extend(self.faults.iter().filter(|other| {
-            other.id != first.id && other.is_twin_of(first) && other.is_open() == first.is_open()
+            other.id != first.id
+                && other.is_same_or_counterpart(first)
+                && other.is_open() == first.is_open()
         }));
         Line { first, faults }
     }
 
-    /// Returns all lines, that of the cause first.
+    /// Returns the faults grouped into one line per problem, the cause first.
     pub fn lines(&self) -> Vec<Line<'a>> {
         let mut lines = vec![self.line_of(self.cause)];
         for fault in &self.faults {
@@ -224,10 +227,10 @@ impl<'a> Incident<'a> {
         let mut total = lead.impact_since(unix_ms);
         for fault in &self.faults {
             let impact = fault.impact_since(unix_ms);
-            if fault.is_twin_of(lead) {
+            if fault.is_same_or_counterpart(lead) {
                 total.lasted_ms = total.lasted_ms.max(impact.lasted_ms);
             }
-            total.cost.include(&impact.cost);
+            total.cost.merge_concurrent(&impact.cost);
             total.cost.add_resets(&fault.resets);
         }
         total
@@ -239,6 +242,7 @@ impl Line<'_> {
         self.faults.iter().any(|own| own.id == fault.id)
     }
 
+    /// The highest current severity of the line's faults.
     pub fn severity(&self, findings: &[Finding]) -> Severity {
         let severities = self.faults.iter().map(|fault| {
             let found = fault.finding(findings);
@@ -256,6 +260,7 @@ impl Line<'_> {
         Finding::merged(&Vec::from_iter(found))
     }
 
+    /// Merges the current texts of the line's faults into one that names all their nodes.
     pub fn text(&self, findings: &[Finding]) -> Text {
         let mut parts = Vec::new();
         for fault in &self.faults {
@@ -274,14 +279,16 @@ impl Line<'_> {
 
     /// The text for the end: `switch sw-b is back`.
     pub fn recovery(&self) -> String {
-        self.merged(|fault| &fault.said.recovery)
+        self.merge_sentences(|fault| &fault.said.recovery)
     }
 
+    /// Merges the texts that the line's faults opened with.
     fn onset(&self) -> String {
-        self.merged(|fault| fault.lines.front().map_or("", |line| &line.sentence))
+        self.merge_sentences(|fault| fault.lines.front().map_or("", |line| &line.sentence))
     }
 
-    fn merged(&self, sentence_of: impl Fn(&Fault) -> &str) -> String {
+    /// Merges one sentence per fault into a single one that names all their nodes.
+    fn merge_sentences(&self, sentence_of: impl Fn(&Fault) -> &str) -> String {
         let mut parts: Vec<(&NodeName, &str)> = Vec::new();
         for fault in &self.faults {
             let Some(node) = fault.subject.node() else {

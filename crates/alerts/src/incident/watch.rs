@@ -9,8 +9,8 @@ use super::cost::CostWatch;
 use super::intermittent::Intermittent;
 use super::past::FindingPast;
 use super::place::Placer;
-use super::resolve::{Outlook, missing_input, outlook};
-use super::share::Shares;
+use super::resolve::{RecoveryState, assess_recovery, missing_input_reason};
+use super::share::OpenFaultQuota;
 use super::{
     CloseReason, Fault, FaultId, Impact, IncidentDetails, IncidentStep, IncidentTransition,
     Incidents, Place, RETURN_MS, is_cluster_wide, is_recent,
@@ -26,7 +26,7 @@ use judge::scene::Scene;
 use judge::text::Text;
 
 /// The time for which a finding must be absent before its fault closes.
-const CALM_MS: u64 = 30_000;
+const MIN_ABSENCE_MS: u64 = 30_000;
 /// The number of reopenings within [`RETURN_MS`] at which a fault counts as flapping. It then closes
 /// only after its finding has been absent for [`RETURN_MS`].
 const FLAPS: usize = 3;
@@ -81,7 +81,7 @@ pub struct IncidentWatch {
 #[derive(Debug, Clone, Default)]
 struct Timers {
     /// What is known about the fault, unless it is found.
-    outlook: Option<Outlook>,
+    recovery: Option<RecoveryState>,
     /// Since when the fault has not been found, although its element is usable.
     missing_ms: Option<u64>,
     /// How much longer the fault lasted than it has been open: the time in which it settled, minus
@@ -104,6 +104,7 @@ struct Draft<'a> {
 }
 
 impl Draft<'_> {
+    /// Records a transition and applies it to the working copy of the incidents.
     fn push(&mut self, fault: FaultId, place: Place, step: IncidentStep) {
         let transition = IncidentTransition {
             fault,
@@ -116,7 +117,7 @@ impl Draft<'_> {
     }
 
     /// Adds steps that leave their faults in place.
-    fn extend(&mut self, steps: Vec<(FaultId, IncidentStep)>) {
+    fn push_in_place(&mut self, steps: Vec<(FaultId, IncidentStep)>) {
         for (id, step) in steps {
             if let Some(place) = self.incidents.get(id).map(|fault| fault.place) {
                 self.push(id, place, step);
@@ -161,7 +162,7 @@ impl IncidentWatch {
         let mut newest_ms = None;
         for finding in findings {
             if finding.severity > Severity::Info {
-                let fault = incidents.open_for(finding);
+                let fault = incidents.open_fault_for(finding);
                 newest_ms = newest_ms.max(Some(fault.map_or(i64::MAX, Fault::since_unix_ms)));
             }
         }
@@ -169,7 +170,7 @@ impl IncidentWatch {
         let mut recovering = BTreeSet::new();
         for fault in incidents.open() {
             let timers = self.timers.get(&fault.id);
-            let works = timers.is_some_and(Timers::works);
+            let works = timers.is_some_and(Timers::element_works);
             if works && newest_ms < Some(fault.opened_unix_ms) {
                 recovering.insert(fault.id);
             }
@@ -181,7 +182,9 @@ impl IncidentWatch {
     pub fn unconfirmed(&self) -> BTreeMap<FaultId, String> {
         let mut reasons = BTreeMap::new();
         for (id, timers) in &self.timers {
-            if let Some(Outlook::Degraded(why) | Outlook::Unconfirmed(why)) = &timers.outlook {
+            if let Some(RecoveryState::Degraded(why) | RecoveryState::Unconfirmed(why)) =
+                &timers.recovery
+            {
                 reasons.insert(*id, why.clone());
             }
         }
@@ -192,7 +195,7 @@ impl IncidentWatch {
     pub fn findings(&self, incidents: &Incidents, scene: &Scene<'_>) -> Vec<Finding> {
         let mut findings = rule::findings(scene);
         for finding in &mut findings {
-            finding.is_settling = incidents.open_for(finding).is_none()
+            finding.is_settling = incidents.open_fault_for(finding).is_none()
                 && self.found_for_ms(finding, scene) < finding.delay.ms();
         }
         findings
@@ -213,7 +216,7 @@ impl IncidentWatch {
         let now_ms = scene.now.mono_ms;
         self.began.get_or_insert((now_ms, incidents.last_fault));
         self.timers.retain(|id, _| incidents.open.contains_key(id));
-        self.follow_clock(incidents, scene);
+        self.compensate_clock_jump(incidents, scene);
         self.past.record_losses(findings, now_ms);
 
         let mut draft = Draft {
@@ -227,23 +230,23 @@ impl IncidentWatch {
             judged: BTreeSet::new(),
         };
 
-        draft.extend(self.reset_steps(incidents, scene));
+        draft.push_in_place(self.node_reset_steps(incidents, scene));
         let steps = self.update_open_faults(&draft.incidents, &mut finder, scene);
-        draft.extend(steps);
+        draft.push_in_place(steps);
 
-        self.open_faults(&mut draft, &mut finder, scene);
+        self.open_new_faults(&mut draft, &mut finder, scene);
         self.change_causes(&mut draft, &finder, now_ms);
         self.past
             .record_findings(&draft.incidents, findings, now_ms);
 
         let steps = self.closing_steps(&draft.incidents, scene);
-        draft.extend(steps);
+        draft.push_in_place(steps);
         self.regroup(&mut draft, &finder, now_ms);
         draft.transitions
     }
 
     /// Keeps a jump of the wall clock out of the durations of the open faults.
-    fn follow_clock(&mut self, incidents: &Incidents, scene: &Scene<'_>) {
+    fn compensate_clock_jump(&mut self, incidents: &Incidents, scene: &Scene<'_>) {
         let offset_ms = scene.now.unix_ms.saturating_sub_unsigned(scene.now.mono_ms);
         let before_ms = self.clock_offset_ms.replace(offset_ms).unwrap_or(offset_ms);
         let jump_ms = offset_ms.saturating_sub(before_ms);
@@ -258,7 +261,7 @@ impl IncidentWatch {
     }
 
     /// Records each node that has just booted after a reset, in the critical faults that affect it.
-    fn reset_steps(
+    fn node_reset_steps(
         &mut self,
         incidents: &Incidents,
         scene: &Scene<'_>,
@@ -269,7 +272,7 @@ impl IncidentWatch {
         let mut steps = Vec::new();
         for node in self.costs.update(scene, &predictions) {
             for fault in incidents.open() {
-                if is_hurt_by_reset(fault, &node) {
+                if is_affected_by_reset(fault, &node) {
                     steps.push((fault.id, IncidentStep::Reset { node: node.clone() }));
                 }
             }
@@ -287,11 +290,11 @@ impl IncidentWatch {
         let now_ms = scene.now.mono_ms;
         let mut changes = Vec::new();
         for finding in finder.findings {
-            if let Some(fault) = incidents.open_for(finding) {
+            if let Some(fault) = incidents.open_fault_for(finding) {
                 finder.judged.insert(fault.id);
                 let timers = self.timers.entry(fault.id).or_default();
-                timers.set_outlook(None, now_ms);
-                if let Some(said) = timers.new_details(fault, finding, now_ms) {
+                timers.set_recovery(None, now_ms);
+                if let Some(said) = timers.details_to_store(fault, finding, now_ms) {
                     changes.push((fault.id, IncidentStep::Changed { said }));
                 }
             }
@@ -304,22 +307,29 @@ impl IncidentWatch {
             }
             let health = health.get_or_insert_with(|| scene.health());
 
-            let outlook = self.outlook(fault, scene, health);
+            let recovery = self.assess_recovery(fault, scene, health);
             let timers = self.timers.entry(fault.id).or_default();
-            timers.set_outlook(Some(outlook), now_ms);
-            if let Some(said) = without_prediction(fault, scene) {
+            timers.set_recovery(Some(recovery), now_ms);
+            if let Some(said) = details_after_prediction(fault, scene) {
                 changes.push((fault.id, IncidentStep::Changed { said }));
             }
 
             // Planned work that can no longer be confirmed must stop hiding its effects.
-            if fault.is_plan() && missing_input(fault, scene, health).is_some() {
+            if fault.is_plan() && missing_input_reason(fault, scene, health).is_some() {
                 finder.judged.insert(fault.id);
             }
         }
         changes
     }
 
-    fn outlook(&self, fault: &Fault, scene: &Scene<'_>, health: &Health<'_>) -> Outlook {
+    /// Judges whether a fault without a finding has recovered. After a collector restart, a fault
+    /// based on rates stays unconfirmed for one counting window.
+    fn assess_recovery(
+        &self,
+        fault: &Fault,
+        scene: &Scene<'_>,
+        health: &Health<'_>,
+    ) -> RecoveryState {
         let window_ms = RATE_WINDOW_MS.max(u64::from(scene.thresholds.flap_window_s) * 1_000);
         let is_recounting = fault.rule.input == RuleInput::Rates
             && self.began.is_some_and(|(at_ms, last)| {
@@ -327,15 +337,15 @@ impl IncidentWatch {
             });
 
         if is_recounting {
-            return Outlook::Unconfirmed(
+            return RecoveryState::Unconfirmed(
                 "the collector has restarted, and counts again".to_owned(),
             );
         }
-        outlook(fault, scene, health)
+        assess_recovery(fault, scene, health)
     }
 
     /// Opens or reopens a fault for each finding that is old enough.
-    fn open_faults(
+    fn open_new_faults(
         &mut self,
         draft: &mut Draft<'_>,
         finder: &mut CauseFinder<'_>,
@@ -348,7 +358,7 @@ impl IncidentWatch {
             (finder.causes.cause_of(finding).is_some(), !is_wide)
         });
 
-        let calm = self.calm_faults(scene.now.mono_ms);
+        let long_absent = self.long_absent_faults(scene.now.mono_ms);
         for finding in ready {
             let incidents = &*draft.incidents;
             let earlier = incidents.about(finding.rule, &finding.subject);
@@ -356,9 +366,9 @@ impl IncidentWatch {
             if earlier.is_some_and(Fault::is_open) {
                 continue;
             }
-            let earlier = earlier.filter(|fault| can_return(fault, scene));
+            let earlier = earlier.filter(|fault| can_reopen(fault, scene));
             let place = self
-                .placer(draft, finder, &calm)
+                .placer(draft, finder, &long_absent)
                 .place_new(finding, earlier);
 
             // A fault that returns in another incident is a new one, so that both keep their history.
@@ -404,7 +414,7 @@ impl IncidentWatch {
         }
 
         let mut new = Vec::from_iter(finder.findings);
-        new.retain(|finding| incidents.open_for(finding).is_none());
+        new.retain(|finding| incidents.open_fault_for(finding).is_none());
         self.intermittent.update(new.iter().copied(), now_ms);
 
         let waits = new
@@ -413,15 +423,15 @@ impl IncidentWatch {
         let shortest_ms = waits.filter(|left_ms| *left_ms > 0).min();
         self.settled_ms = shortest_ms.map(|left_ms| now_ms.saturating_add(left_ms));
 
-        new.retain(|finding| self.is_settled(finding, incidents, finder, scene));
+        new.retain(|finding| self.is_ready_to_open(finding, incidents, finder, scene));
         if new.is_empty() {
             return new;
         }
 
-        let mut shares = Shares::of(incidents);
+        let mut quota = OpenFaultQuota::from_incidents(incidents);
         let mut admitted = Vec::new();
         for finding in new {
-            if shares.admit(finding) {
+            if quota.try_reserve(finding) {
                 admitted.push(finding);
             } else {
                 self.not_opened = self.not_opened.saturating_add(1);
@@ -437,13 +447,14 @@ impl IncidentWatch {
     }
 
     /// Whether a finding is old enough, and rests on more than one slow reading.
-    fn has_lasted(&self, finding: &Finding, scene: &Scene<'_>) -> bool {
+    fn is_old_and_confirmed(&self, finding: &Finding, scene: &Scene<'_>) -> bool {
         self.remaining_delay_ms(finding, scene) == 0
             && is_confirmed(finding, self.found_for_ms(finding, scene), scene)
     }
 
-    /// Whether a finding has lasted, and has waited for a cause that has not.
-    fn is_settled(
+    /// Whether a finding can open a fault now. An effect waits a limited time for its cause to open
+    /// first.
+    fn is_ready_to_open(
         &self,
         finding: &Finding,
         incidents: &Incidents,
@@ -453,7 +464,7 @@ impl IncidentWatch {
         if self.intermittent.is_settled(finding) {
             return true;
         }
-        if !self.has_lasted(finding, scene) {
+        if !self.is_old_and_confirmed(finding, scene) {
             return false;
         }
 
@@ -463,7 +474,7 @@ impl IncidentWatch {
         };
         self.found_for_ms(finding, scene) >= longest_ms
             || finder.causes.cause_of(finding).is_none_or(|cause| {
-                incidents.open_for(cause).is_some() || self.has_lasted(cause, scene)
+                incidents.open_fault_for(cause).is_some() || self.is_old_and_confirmed(cause, scene)
             })
     }
 
@@ -471,7 +482,7 @@ impl IncidentWatch {
     /// delay: when nodes come and go, the extent of a cause varies. Meanwhile its cause cannot move
     /// under it, which would hide both.
     fn change_causes(&mut self, draft: &mut Draft<'_>, finder: &CauseFinder<'_>, now_ms: u64) {
-        let changes = finder.changes(&draft.incidents, &self.past);
+        let changes = finder.cause_changes(&draft.incidents, &self.past);
         for (id, timers) in &mut self.timers {
             if !changes.iter().any(|(changed, _)| changed == id) {
                 timers.leaves_ms = None;
@@ -492,7 +503,7 @@ impl IncidentWatch {
 
             let cause = under.and_then(|cause| incidents.get(cause));
             let is_cycle =
-                cause.is_some_and(|cause| incidents.chain(cause).any(|above| above.id == id));
+                cause.is_some_and(|cause| incidents.cause_chain(cause).any(|above| above.id == id));
             if !is_cycle {
                 let place = cause.map_or(fault.place, |cause| fault.place_in(cause.place.incident));
                 draft.push(id, Place { under, ..place }, IncidentStep::Moved);
@@ -518,7 +529,7 @@ impl IncidentWatch {
             };
 
             if let Some(why) = why {
-                let impact = self.impact(fault, incidents, scene);
+                let impact = self.closing_impact(fault, incidents, scene);
                 steps.push((fault.id, IncidentStep::Closed { why, impact }));
             }
         }
@@ -529,6 +540,7 @@ impl IncidentWatch {
         steps
     }
 
+    /// Returns why an open fault can close now, or `None` if it must stay open.
     fn close_reason(
         &self,
         fault: &Fault,
@@ -536,7 +548,7 @@ impl IncidentWatch {
         scene: &Scene<'_>,
     ) -> Option<CloseReason> {
         let timers = self.timers.get(&fault.id)?;
-        timers.outlook.as_ref()?;
+        timers.recovery.as_ref()?;
 
         let mut reporters = fault.said.rests_on.iter().map(|(node, _)| node).peekable();
         if reporters.peek().is_some() && reporters.all(|node| scene.cluster.gone.contains(node)) {
@@ -545,30 +557,32 @@ impl IncidentWatch {
 
         let now_ms = scene.now.mono_ms;
         let missing_for_ms = now_ms.saturating_sub(timers.missing_ms?);
-        if !timers.works() {
+        if !timers.element_works() {
             return (missing_for_ms >= DEGRADED_MS).then_some(CloseReason::StillDegraded);
         }
 
-        let calm_ms = if fault.returns_within(RETURN_MS, scene.now.unix_ms) >= FLAPS {
+        let min_absence_ms = if fault.returns_within(RETURN_MS, scene.now.unix_ms) >= FLAPS {
             RETURN_MS.unsigned_abs()
         } else {
-            CALM_MS
+            MIN_ABSENCE_MS
         };
         let has_ending_effect = incidents.under(fault.id).any(|effect| {
             let timers = self.timers.get(&effect.id);
-            timers.is_some_and(|timers| timers.outlook.is_some())
+            timers.is_some_and(|timers| timers.recovery.is_some())
         });
         let waits = has_ending_effect && missing_for_ms < OUTLIVES_MS;
-        (missing_for_ms >= calm_ms && !waits).then_some(CloseReason::NotFoundAnyMore)
+        (missing_for_ms >= min_absence_ms && !waits).then_some(CloseReason::NotFoundAnyMore)
     }
 
-    fn impact(&self, fault: &Fault, incidents: &Incidents, scene: &Scene<'_>) -> Impact {
+    /// Computes how long a closing fault lasted, and the node restarts and guest downtime that it
+    /// caused.
+    fn closing_impact(&self, fault: &Fault, incidents: &Incidents, scene: &Scene<'_>) -> Impact {
         let mut timers = self.timers.get(&fault.id).cloned().unwrap_or_default();
-        let remains = match timers.outlook.take() {
-            Some(Outlook::Works { remains } | Outlook::Degraded(remains)) => remains,
-            Some(Outlook::Unconfirmed(_)) | None => String::new(),
+        let remains = match timers.recovery.take() {
+            Some(RecoveryState::Works { remains } | RecoveryState::Degraded(remains)) => remains,
+            Some(RecoveryState::Unconfirmed(_)) | None => String::new(),
         };
-        timers.set_outlook(None, scene.now.mono_ms);
+        timers.set_recovery(None, scene.now.mono_ms);
 
         // A warning that lasts for weeks is not the cause of every crash meanwhile.
         let mut nodes = BTreeSet::new();
@@ -582,14 +596,14 @@ impl IncidentWatch {
         let open_ms = scene.now.unix_ms.saturating_sub(fault.since_unix_ms());
         Impact {
             lasted_ms: open_ms.saturating_add(timers.extra_ms).max(0),
-            cost: self.costs.cost(&nodes, fault.since_unix_ms()),
+            cost: self.costs.restart_cost_since(&nodes, fault.since_unix_ms()),
             remains,
         }
     }
 
     /// Moves the open faults to the incidents that they belong to now.
     fn regroup(&self, draft: &mut Draft<'_>, finder: &CauseFinder<'_>, now_ms: u64) {
-        let calm = self.calm_faults(now_ms);
+        let long_absent = self.long_absent_faults(now_ms);
 
         // Effects follow their causes.
         let open = draft.incidents.open();
@@ -604,7 +618,7 @@ impl IncidentWatch {
             let is_ending = timers.is_some_and(|timers| timers.missing_ms.is_some());
 
             let place = self
-                .placer(draft, finder, &calm)
+                .placer(draft, finder, &long_absent)
                 .place_open(fault, is_ending);
             if place != fault.place {
                 draft.push(id, place, IncidentStep::Moved);
@@ -616,51 +630,51 @@ impl IncidentWatch {
         &'a self,
         draft: &'a Draft<'_>,
         finder: &'a CauseFinder<'a>,
-        calm: &'a BTreeSet<FaultId>,
+        long_absent: &'a BTreeSet<FaultId>,
     ) -> Placer<'a> {
         Placer {
             incidents: &draft.incidents,
             finder,
             past: &self.past,
-            calm,
+            long_absent,
             now_unix_ms: draft.at_unix_ms,
         }
     }
 
     /// Returns the faults that have been absent for long enough to close.
-    fn calm_faults(&self, now_ms: u64) -> BTreeSet<FaultId> {
-        let mut calm = BTreeSet::new();
+    fn long_absent_faults(&self, now_ms: u64) -> BTreeSet<FaultId> {
+        let mut long_absent = BTreeSet::new();
         for (id, timers) in &self.timers {
             let since_ms = timers.missing_ms.unwrap_or(now_ms);
-            if now_ms.saturating_sub(since_ms) >= CALM_MS {
-                calm.insert(*id);
+            if now_ms.saturating_sub(since_ms) >= MIN_ABSENCE_MS {
+                long_absent.insert(*id);
             }
         }
-        calm
+        long_absent
     }
 }
 
 impl Timers {
     /// Records what is known about the fault now. `None` means that it is found.
-    fn set_outlook(&mut self, outlook: Option<Outlook>, now_ms: u64) {
-        match outlook {
-            Some(Outlook::Works { .. } | Outlook::Degraded(_)) => {
+    fn set_recovery(&mut self, recovery: Option<RecoveryState>, now_ms: u64) {
+        match recovery {
+            Some(RecoveryState::Works { .. } | RecoveryState::Degraded(_)) => {
                 self.missing_ms.get_or_insert(now_ms);
             }
-            Some(Outlook::Unconfirmed(_)) | None => {
+            Some(RecoveryState::Unconfirmed(_)) | None => {
                 let healthy_ms = now_ms.saturating_sub(self.missing_ms.take().unwrap_or(now_ms));
                 self.extra_ms = self.extra_ms.saturating_sub_unsigned(healthy_ms);
             }
         }
-        self.outlook = outlook;
+        self.recovery = recovery;
     }
 
-    fn works(&self) -> bool {
-        matches!(self.outlook, Some(Outlook::Works { .. }))
+    fn element_works(&self) -> bool {
+        matches!(self.recovery, Some(RecoveryState::Works { .. }))
     }
 
     /// Returns the details of a fault that is still found, if it is time to store them again.
-    fn new_details(
+    fn details_to_store(
         &mut self,
         fault: &Fault,
         finding: &Finding,
@@ -701,16 +715,18 @@ impl Timers {
         Some(current)
     }
 
+    /// Whether no late journal line has arrived for `MIN_ABSENCE_MS`. A new line restarts that
+    /// timer.
     fn has_all_late_lines(&mut self, fault: &Fault, now_ms: u64) -> bool {
         self.late_count
             .take_if(|(count, _)| *count != fault.history.told);
         let (_, since_ms) = self.late_count.get_or_insert((fault.history.told, now_ms));
-        now_ms >= since_ms.saturating_add(CALM_MS)
+        now_ms >= since_ms.saturating_add(MIN_ABSENCE_MS)
     }
 }
 
 /// Returns the details of a fault without a finding, once its prediction has ended.
-fn without_prediction(fault: &Fault, scene: &Scene<'_>) -> Option<IncidentDetails> {
+fn details_after_prediction(fault: &Fault, scene: &Scene<'_>) -> Option<IncidentDetails> {
     let prediction = fault.said.prediction.as_ref()?;
     let text = prediction.outcome(scene.cluster, scene.now, &fault.resets)?;
     Some(IncidentDetails {
@@ -720,7 +736,8 @@ fn without_prediction(fault: &Fault, scene: &Scene<'_>) -> Option<IncidentDetail
     })
 }
 
-fn is_hurt_by_reset(fault: &Fault, node: &NodeName) -> bool {
+/// Whether a watchdog reset of this node belongs in the fault's history.
+fn is_affected_by_reset(fault: &Fault, node: &NodeName) -> bool {
     let prediction = fault.said.prediction.as_ref();
     fault.is_cluster_wide()
         || prediction.is_some_and(|prediction| prediction.boot_ids.contains_key(node))
@@ -729,7 +746,8 @@ fn is_hurt_by_reset(fault: &Fault, node: &NodeName) -> bool {
             && fault.said.nodes.contains(node))
 }
 
-fn can_return(fault: &Fault, scene: &Scene<'_>) -> bool {
+/// Whether the fault closed so recently that a returning finding reopens it.
+fn can_reopen(fault: &Fault, scene: &Scene<'_>) -> bool {
     let closed_ms = fault.closed_unix_ms.unwrap_or_default();
     is_recent(closed_ms, RETURN_MS, scene.now.unix_ms)
 }
