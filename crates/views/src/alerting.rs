@@ -3,7 +3,7 @@
 use proto::v1::{Receiver, ReceiverTest, State};
 
 /// Returns the state of one receiver, and a word for it. Only a delivery shows that it works.
-pub fn state(receiver: &Receiver) -> (State, &'static str) {
+pub fn receiver_state(receiver: &Receiver) -> (State, &'static str) {
     if receiver.failing_since_unix_ms.is_some() {
         (State::Broken, "fails")
     } else if receiver.last_delivered_unix_ms.is_some() {
@@ -15,14 +15,14 @@ pub fn state(receiver: &Receiver) -> (State, &'static str) {
 
 /// Returns the state of all receivers, and the words that follow "Alerts".
 pub fn summary(receivers: &[Receiver]) -> (State, String) {
-    match names(receivers, State::Broken).as_slice() {
+    match names_in_state(receivers, State::Broken).as_slice() {
         [] => {}
         [name] => return (State::Broken, format!("{name} fails")),
         several => return (State::Broken, format!("{} receivers fail", several.len())),
     }
 
-    let working = label(&names(receivers, State::Working));
-    let untested = label(&names(receivers, State::Assumed));
+    let working = name_or_count(&names_in_state(receivers, State::Working));
+    let untested = name_or_count(&names_in_state(receivers, State::Assumed));
     match (working, untested) {
         (None, None) => (State::Degraded, "go nowhere: no receiver".to_owned()),
         (None, Some(untested)) => (State::Degraded, format!("go nowhere: {untested} untested")),
@@ -41,6 +41,7 @@ pub fn headline(receivers: &[Receiver]) -> (State, String) {
     }
 }
 
+/// Says whether a test alert was delivered, and if not, why.
 pub fn test_sentence(test: &ReceiverTest) -> String {
     if test.is_delivered {
         format!(
@@ -56,15 +57,15 @@ pub fn test_sentence(test: &ReceiverTest) -> String {
     }
 }
 
-fn names(receivers: &[Receiver], wanted: State) -> Vec<&str> {
+fn names_in_state(receivers: &[Receiver], wanted: State) -> Vec<&str> {
     receivers
         .iter()
-        .filter(|receiver| state(receiver).0 == wanted)
+        .filter(|receiver| receiver_state(receiver).0 == wanted)
         .map(|receiver| receiver.name.as_str())
         .collect()
 }
 
-fn label(names: &[&str]) -> Option<String> {
+fn name_or_count(names: &[&str]) -> Option<String> {
     match names {
         [] => None,
         [name] => Some((*name).to_owned()),

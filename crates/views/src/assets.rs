@@ -54,7 +54,7 @@ pub fn all() -> impl Iterator<Item = &'static Asset> {
 impl Asset {
     fn new(stem: &str, ending: &str, content_type: &'static str, bytes: &'static [u8]) -> Self {
         Self {
-            name: format!("{stem}-{:08x}.{ending}", fnv(bytes)),
+            name: format!("{stem}-{:08x}.{ending}", fnv1a_hash(bytes)),
             content_type,
             bytes,
         }
@@ -62,7 +62,7 @@ impl Asset {
 }
 
 /// FNV-1a. It only distinguishes versions of a file and is not a secure hash.
-fn fnv(bytes: &[u8]) -> u32 {
+fn fnv1a_hash(bytes: &[u8]) -> u32 {
     let mut hash: u32 = 0x811c_9dc5;
     for byte in bytes {
         hash = (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);

@@ -3,7 +3,7 @@
 use judge::rule::{self, Urgency};
 use proto::v1::{ClusterStatus, Incident, Severity};
 
-pub(crate) fn open(status: &ClusterStatus) -> impl Iterator<Item = &Incident> {
+pub(crate) fn open_incidents(status: &ClusterStatus) -> impl Iterator<Item = &Incident> {
     let incidents = status.incidents.iter();
     incidents.filter(|incident| incident.closed_unix_ms.is_none())
 }
@@ -14,7 +14,7 @@ pub fn is_weak_point(incident: &Incident) -> bool {
 }
 
 /// A sort key: larger is worse. An unknown severity counts as high.
-pub fn weight(severity: Severity) -> u8 {
+pub fn severity_rank(severity: Severity) -> u8 {
     match severity {
         Severity::Info => 0,
         Severity::Warning => 1,

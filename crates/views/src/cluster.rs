@@ -109,7 +109,7 @@ impl ClusterPage<'_> {
     /// Returns the status mark for the browser's tab.
     fn tab_mark(&self) -> String {
         let mark = self.headline().symbol.map_or("", Symbol::mark);
-        match self.summary().count() {
+        match self.summary().problem_count() {
             0 => mark.to_owned(),
             count => format!("{mark} {count}"),
         }
@@ -120,7 +120,7 @@ impl ClusterPage<'_> {
         let lease = self.leases.iter().find(|lease| lease.is_held())?;
         Some(match self.mode {
             Mode::Wall => format!("{} is in maintenance", lease.target()),
-            _ => leases::work(lease),
+            _ => leases::describe_work(lease),
         })
     }
 
@@ -133,54 +133,54 @@ impl ClusterPage<'_> {
         matches!(self.mode, Mode::Choosing | Mode::Simulating(..))
     }
 
-    fn failures(&self) -> &[Failure] {
+    fn simulated_failures(&self) -> &[Failure] {
         match self.mode {
             Mode::Simulating(failures, _) => failures,
             _ => &[],
         }
     }
 
-    fn outcome(&self) -> Option<&WhatIfResponse> {
+    fn simulation_outcome(&self) -> Option<&WhatIfResponse> {
         match self.mode {
             Mode::Simulating(_, outcome) => outcome.ok(),
             _ => None,
         }
     }
 
-    fn clicks(&self) -> Clicks<'_> {
+    fn click_behaviour(&self) -> Clicks<'_> {
         match self.mode {
             Mode::Live => Clicks::Open(self.context.links),
             Mode::Wall => Clicks::Nothing,
-            _ => Clicks::Toggle(self.context.links, self.failures()),
+            _ => Clicks::Toggle(self.context.links, self.simulated_failures()),
         }
     }
 
     fn simulation(&self) -> Simulation<'_> {
         Simulation {
             overview: self.status.overview(),
-            failures: self.failures(),
-            outcome: self.outcome(),
+            failures: self.simulated_failures(),
+            outcome: self.simulation_outcome(),
         }
     }
 
-    fn table(&self) -> TableHtml<'_> {
+    fn node_table_html(&self) -> TableHtml<'_> {
         let overview = self.status.overview();
 
         // Without an outcome, a grey part among green ones would pass for a harmless failure.
-        let mut table = match self.outcome() {
+        let mut table = match self.simulation_outcome() {
             None => NodeTable::new(overview),
             Some(_) => NodeTable::simulated(&self.simulation()),
         };
 
         // History and verdicts are about the real cluster.
         if !self.is_simulator() {
-            table.add_day(&self.status.incidents, self.context.now);
-            table.add_reboot(|node| self.reboot_verdict(node));
+            table.add_day_column(&self.status.incidents, self.context.now);
+            table.add_reboot_column(|node| self.reboot_verdict(node));
         }
 
         TableHtml {
             table,
-            clicks: self.clicks(),
+            clicks: self.click_behaviour(),
             names_all_guests: self.mode != Mode::Wall,
         }
     }
@@ -189,16 +189,17 @@ impl ClusterPage<'_> {
         if self.take_downs.is_empty() {
             return Item::new(Symbol::Plain, "checking");
         }
-        TakeDown::find(self.take_downs, TakeDownTarget::Node(node.to_owned())).item()
+        TakeDown::find(self.take_downs, TakeDownTarget::Node(node.to_owned())).verdict_item()
     }
 
-    /// Returns the parts that all nodes share, to choose from. The table cannot show all of them.
-    fn choices(&self) -> Vec<Item> {
+    /// Returns the switches, storages, corosync links and QDevice that a user can fail in the
+    /// simulator. The chosen ones are marked as off.
+    fn failure_choices(&self) -> Vec<Item> {
         let overview = self.status.overview();
 
         let mut parts = Vec::new();
         for switch in &overview.switches {
-            parts.push(failure::switch(&switch.id, overview));
+            parts.push(failure::switch_part(&switch.id, overview));
         }
         for need in overview.nodes.iter().flat_map(|node| &node.needs) {
             parts.push(match need.kind() {
@@ -208,27 +209,31 @@ impl ClusterPage<'_> {
                 _ => continue,
             });
         }
-        let chosen = Vec::from_iter(self.failures().iter().flat_map(|failure| &failure.part));
+        let chosen = Vec::from_iter(
+            self.simulated_failures()
+                .iter()
+                .flat_map(|failure| &failure.part),
+        );
         parts.extend(chosen.iter().copied().cloned());
 
         let mut seen = BTreeSet::new();
         let mut choices = Vec::new();
         for part in parts {
             let failure = Failure::from(part.clone());
-            if seen.insert(failure::word(&failure)) {
-                let mut item = Item::plain(failure::name(&failure, overview));
+            if seen.insert(failure::to_url_value(&failure)) {
+                let mut item = Item::plain(failure::display_name(&failure, overview));
                 item.symbol = chosen.contains(&&part).then_some(Symbol::Off);
-                choices.push(item.of_part(part));
+                choices.push(item.linked_to_part(part));
             }
         }
         choices
     }
 
     fn failure_names(&self) -> String {
-        failure::names(self.failures(), self.status.overview())
+        failure::display_names(self.simulated_failures(), self.status.overview())
     }
 
-    fn result(outcome: &WhatIfResponse) -> String {
+    fn outcome_label(outcome: &WhatIfResponse) -> String {
         match outcome.worst() {
             Rank::Nothing => "nothing is lost".to_owned(),
             worst => outcome.rank().label_with_worst(worst),
@@ -250,18 +255,19 @@ impl ClusterPage<'_> {
         }
     }
 
-    /// Whether a ranking of further failures is of any use.
+    /// Whether to rank the single failures: only if none is being simulated and the cluster has
+    /// quorum.
     fn shows_ranking(&self) -> bool {
-        self.failures().is_empty() && self.status.votes.iter().any(|votes| votes.quorate)
+        self.simulated_failures().is_empty() && self.status.votes.iter().any(|votes| votes.quorate)
     }
 
-    fn command(&self) -> String {
-        failure::command(self.failures(), self.status.overview())
+    fn what_if_command(&self) -> String {
+        failure::what_if_command(self.simulated_failures(), self.status.overview())
     }
 
     /// Returns the worst single failures. Outside the simulator, that is one of each kind.
-    fn ranking(&self, risks: &ListRisksResponse) -> Vec<RiskRow> {
-        let mut rows = risks::rows(&risks.risks, self.status.overview(), self.context.links);
+    fn worst_risks(&self, risks: &ListRisksResponse) -> Vec<RiskRow> {
+        let mut rows = risks::risk_rows(&risks.risks, self.status.overview(), self.context.links);
         if !self.is_simulator() {
             let mut kinds = HashSet::new();
             rows.retain(|row| kinds.insert(row.kind));

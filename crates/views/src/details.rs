@@ -10,7 +10,7 @@ use proto::v1::{
 };
 
 use crate::item::Item;
-use crate::network_layout::{far_end, number, speed};
+use crate::network_layout::{far_end_name, format_speed, number_or_empty};
 use crate::parts::Symbol;
 use crate::summary::Summary;
 use crate::text::{self, count};
@@ -45,7 +45,7 @@ impl<'a> Details<'a> {
     pub fn of_node(status: &'a ClusterStatus, name: &str) -> Option<Self> {
         let node = status.overview().node(name)?;
         let agent = status.nodes.iter().find(|agent| agent.node == name);
-        let incidents = open_incidents(status, |incident| incident.concerns_node(name));
+        let incidents = open_incidents_where(status, |incident| incident.concerns_node(name));
 
         Some(Self {
             name: name.to_owned(),
@@ -71,7 +71,7 @@ impl<'a> Details<'a> {
 
         let mut facts = vec![Item {
             text: format!("on {}", node.name),
-            ..node_name(node)
+            ..node_name_item(node)
         }];
         match guest.is_managed {
             Some(true) => facts.push(Item::plain("managed by HA")),
@@ -80,11 +80,11 @@ impl<'a> Details<'a> {
         }
 
         // An incident lists only some of its guests, and none that has merely lost redundancy.
-        let mut own = open_incidents(status, |incident| {
+        let mut own = open_incidents_where(status, |incident| {
             incident.guests.iter().any(|hurt| hurt.id == id)
         });
         if own.is_empty() && state.symbol > Some(Symbol::Plain) {
-            own = open_incidents(status, |incident| incident.concerns_node(&node.name));
+            own = open_incidents_where(status, |incident| incident.concerns_node(&node.name));
         }
 
         let used = node.needs.iter().filter(|need| need.guests.contains(&id));
@@ -116,11 +116,11 @@ impl<'a> Details<'a> {
                     faulty_ports.push((node.name.as_str(), port.uplink()));
                 }
                 list.rows.push(vec![
-                    node_name(node),
+                    node_name_item(node),
                     Item::plain(&card.name),
                     port_state(port, card),
                     Item::plain(card.switch_port()),
-                    Item::plain(speed(card)),
+                    Item::plain(format_speed(card)),
                     Item::plain(traffic_kinds(node, card)),
                 ]);
             }
@@ -141,7 +141,7 @@ impl<'a> Details<'a> {
             state: Item::state(Symbol::of_state(switch.state())),
             facts,
             problems: &[],
-            incidents: open_incidents(status, |incident| incident.subjects().any(is_own)),
+            incidents: open_incidents_where(status, |incident| incident.subjects().any(is_own)),
             lists: vec![list],
         })
     }
@@ -164,24 +164,28 @@ impl List {
     }
 }
 
-fn open_incidents(status: &ClusterStatus, is_own: impl Fn(&Incident) -> bool) -> Vec<&Incident> {
+fn open_incidents_where(
+    status: &ClusterStatus,
+    is_own: impl Fn(&Incident) -> bool,
+) -> Vec<&Incident> {
     let summary = Summary::new(status, &[]);
     let mut incidents = [summary.problems, summary.muted].concat();
     incidents.retain(|incident| is_own(incident));
     incidents
 }
 
-fn node_name(node: &NodeOverview) -> Item {
-    Item::plain(&node.name).of_part(Part::Node(node.name.clone()))
+fn node_name_item(node: &NodeOverview) -> Item {
+    Item::plain(&node.name).linked_to_part(Part::Node(node.name.clone()))
 }
 
+/// Describes a node's agent: its last report, version, clock skew and lost events.
 fn agent_facts(agent: Option<&NodeStatus>) -> Vec<String> {
     let Some(agent) = agent else {
         return vec!["no agent".to_owned()];
     };
 
     let mut facts = vec![match agent.last_seen_ago_ms {
-        Some(ago_ms) => format!("reported {}", text::ago(ago_ms)),
+        Some(ago_ms) => format!("reported {}", text::format_ago(ago_ms)),
         None => "no report since the collector started".to_owned(),
     }];
     if let Some(version) = &agent.agent_version {
@@ -220,7 +224,7 @@ fn guest_list(node: &NodeOverview) -> List {
         }
 
         list.rows.push(vec![
-            Item::plain(guest.to_string()).of_guest(guest.id),
+            Item::plain(guest.to_string()).linked_to_guest(guest.id),
             Item::guest_state(guest),
             Item::plain(match guest.is_managed {
                 Some(true) => "yes",
@@ -245,9 +249,9 @@ fn port_list(node: &NodeOverview, agent: Option<&NodeStatus>) -> List {
     ];
     let mut list = List::new("Ports", heads);
     for (port, card) in node.cards() {
-        let mut switch = Item::plain(far_end(card));
+        let mut switch = Item::plain(far_end_name(card));
         if let Some(id) = &port.switch_id {
-            switch = switch.of_part(Part::Switch(id.clone()));
+            switch = switch.linked_to_part(Part::Switch(id.clone()));
         }
 
         list.rows.push(vec![
@@ -255,7 +259,7 @@ fn port_list(node: &NodeOverview, agent: Option<&NodeStatus>) -> List {
             port_state(port, card),
             switch,
             Item::plain(card.switch_port()),
-            Item::plain(speed(card)),
+            Item::plain(format_speed(card)),
             Item::plain(port.uplink()),
             Item::plain(traffic_kinds(node, card)),
         ]);
@@ -279,6 +283,7 @@ fn port_list(node: &NodeOverview, agent: Option<&NodeStatus>) -> List {
     list
 }
 
+/// Returns a port's state for display, such as `standby`, or `was up` if its node does not report.
 fn port_state(port: &PortOverview, card: &NetworkPort) -> Item {
     let symbol = Symbol::of_state(card.state());
     match port.had_link {
@@ -321,7 +326,7 @@ fn need_list<'a>(needs: impl Iterator<Item = &'a NeedOverview>) -> List {
         list.rows.push(vec![
             Item::plain(&need.name),
             Item::state(Symbol::of_need(need)),
-            Item::plain(number(need.mtu_bytes)),
+            Item::plain(number_or_empty(need.mtu_bytes)),
             Item::plain(need.ports.join(", ")),
             Item::plain(need.remarks()),
         ]);

@@ -26,11 +26,11 @@ pub fn render(diagnosis: &Diagnosis) -> String {
 }
 
 impl Report<'_> {
-    fn style(&self) -> Html {
+    fn stylesheet(&self) -> Html {
         Safe(String::from_utf8_lossy(STYLE.bytes).into_owned())
     }
 
-    fn symbol(&self) -> Symbol {
+    fn status_symbol(&self) -> Symbol {
         match self.diagnosis.status() {
             DiagnosisStatus::Ok => Symbol::Good,
             DiagnosisStatus::Warning => Symbol::Doubtful,
@@ -39,7 +39,7 @@ impl Report<'_> {
         }
     }
 
-    fn table(&self) -> Option<TableHtml<'_>> {
+    fn node_table_html(&self) -> Option<TableHtml<'_>> {
         Some(TableHtml {
             table: NodeTable::new(self.diagnosis.overview.as_ref()?),
             clicks: Clicks::Nothing,
@@ -48,20 +48,20 @@ impl Report<'_> {
     }
 
     fn read_at(&self) -> String {
-        date(self.diagnosis.read_unix_ms)
+        format_utc_time(self.diagnosis.read_unix_ms)
     }
 
     /// Formats the text of an entry, after its time if it has one.
-    fn line(entry: &DiagnosisEntry) -> Html {
+    fn entry_html(entry: &DiagnosisEntry) -> Html {
         let text = entry.text();
         match entry.at_unix_ms {
-            Some(at) => parts::words(&format!("{}: {text}", date(at))),
-            None => parts::words(&text.to_string()),
+            Some(at) => parts::sentence_html(&format!("{}: {text}", format_utc_time(at))),
+            None => parts::sentence_html(&text.to_string()),
         }
     }
 
     /// Renders the tables of the Network page. Their links stay inside the file.
-    fn networks(&self) -> Html {
+    fn networks_html(&self) -> Html {
         let links = Links {
             base: "#".to_owned(),
             ..Links::default()
@@ -84,7 +84,7 @@ impl Report<'_> {
     }
 }
 
-fn date(unix_ms: i64) -> String {
+fn format_utc_time(unix_ms: i64) -> String {
     let at = Timestamp::from_millisecond(unix_ms).unwrap_or_default();
     at.strftime("%Y-%m-%d %H:%M UTC").to_string()
 }

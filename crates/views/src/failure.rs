@@ -12,7 +12,7 @@ const MUTE: &str = "mute:";
 
 /// Encodes a failure for a URL: `pve-01`, `switch:sw-a`, `lacp:02:00:00:00:00:01`,
 /// `port:pve-01/eno1`, `link:1` or `vlan:20`.
-pub fn word(failure: &Failure) -> Option<String> {
+pub fn to_url_value(failure: &Failure) -> Option<String> {
     let word = match failure.part.as_ref()? {
         Part::Node(name) => name.clone(),
         Part::Interface(name) => format!("port:{name}"),
@@ -35,10 +35,13 @@ pub fn word(failure: &Failure) -> Option<String> {
 /// Parses the `down` values of a URL. An unrecognised value is taken as a node name, which the
 /// collector then rejects.
 pub fn from_words<S: AsRef<str>>(words: &[S]) -> Vec<Failure> {
-    words.iter().map(|word| from_word(word.as_ref())).collect()
+    words
+        .iter()
+        .map(|word| from_url_value(word.as_ref()))
+        .collect()
 }
 
-fn from_word(word: &str) -> Failure {
+fn from_url_value(word: &str) -> Failure {
     let rest = word.strip_prefix(MUTE);
     Failure {
         part: Some(parse_part(rest.unwrap_or(word))),
@@ -46,6 +49,7 @@ fn from_word(word: &str) -> Failure {
     }
 }
 
+/// Parses a URL value such as `switch:sw-a`. Anything unrecognised is taken as a node name.
 fn parse_part(word: &str) -> Part {
     let part = match word.split_once(':') {
         _ if word == QDEVICE => Some(Part::Qdevice(Absent {})),
@@ -63,7 +67,7 @@ fn parse_part(word: &str) -> Part {
 }
 
 /// Returns the display name of the failed component, such as `pve-01` or `switch sw-a`.
-pub(crate) fn name(failure: &Failure, overview: &Overview) -> String {
+pub(crate) fn display_name(failure: &Failure, overview: &Overview) -> String {
     let name = match &failure.part {
         Some(Part::Node(name)) => name.clone(),
         Some(Part::Interface(interface)) => interface.to_string(),
@@ -88,17 +92,21 @@ pub(crate) fn name(failure: &Failure, overview: &Overview) -> String {
     name
 }
 
-pub(crate) fn names(failures: &[Failure], overview: &Overview) -> String {
-    enumerated(failures.iter().map(|failure| name(failure, overview)))
+pub(crate) fn display_names(failures: &[Failure], overview: &Overview) -> String {
+    enumerated(
+        failures
+            .iter()
+            .map(|failure| display_name(failure, overview)),
+    )
 }
 
 /// Returns the `quorate what-if` command that simulates these failures.
-pub(crate) fn command(failures: &[Failure], overview: &Overview) -> String {
+pub(crate) fn what_if_command(failures: &[Failure], overview: &Overview) -> String {
     let mut command = shell!("quorate what-if");
     for part in failures.iter().filter_map(|failure| failure.part.as_ref()) {
         command = command.args(match part {
-            Part::Switch(id) => Some(argument(id, overview).to_owned()),
-            _ => word(&part.clone().into()),
+            Part::Switch(id) => Some(switch_name_or_id(id, overview).to_owned()),
+            _ => to_url_value(&part.clone().into()),
         });
     }
     if failures.iter().any(|failure| failure.is_mute) {
@@ -107,13 +115,13 @@ pub(crate) fn command(failures: &[Failure], overview: &Overview) -> String {
     command.to_string()
 }
 
-/// Returns a switch as links name it, so that their addresses are readable.
-pub(crate) fn switch(id: &str, overview: &Overview) -> Part {
-    Part::Switch(argument(id, overview).to_owned())
+/// Returns the part for a switch, by name if that is unambiguous, so that URLs are readable.
+pub(crate) fn switch_part(id: &str, overview: &Overview) -> Part {
+    Part::Switch(switch_name_or_id(id, overview).to_owned())
 }
 
 /// The word for a switch in a command: its name, unless that is ambiguous or has a separator.
-pub(crate) fn argument<'a>(id: &'a str, overview: &'a Overview) -> &'a str {
+pub(crate) fn switch_name_or_id<'a>(id: &'a str, overview: &'a Overview) -> &'a str {
     let name = overview.switch_name(id);
     let mut others = overview.switches.iter().filter(|switch| switch.id != id);
     let is_shared = others.any(|switch| switch.name == name || switch.id == name);
@@ -143,7 +151,7 @@ mod tests {
             "switches:unknown",
         ];
         let failures = from_words(&words);
-        let back: Vec<String> = failures.iter().filter_map(word).collect();
+        let back: Vec<String> = failures.iter().filter_map(to_url_value).collect();
         assert_eq!(back, words);
         let mut overview = Overview::default();
         overview.switches.push(proto::v1::SwitchOverview {
@@ -152,11 +160,11 @@ mod tests {
             ..Default::default()
         });
         assert_eq!(
-            command(&from_words(&["pve-01", "pve-02", "switch:sw a"]), &overview),
+            what_if_command(&from_words(&["pve-01", "pve-02", "switch:sw a"]), &overview),
             "quorate what-if pve-01 pve-02 'sw a'"
         );
         assert_eq!(
-            command(&failures, &overview),
+            what_if_command(&failures, &overview),
             "quorate what-if pve-01 'sw a' sw-b lacp:02:00:00:00:00:01 port:pve-01/eno1 link:1 vlan:20 \
              storage:nas device:qdevice switches:unknown --hang"
         );

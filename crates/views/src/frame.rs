@@ -69,7 +69,7 @@ impl Frame<'_> {
         self.cluster.map_or("", |cluster| &cluster.name)
     }
 
-    fn others(&self) -> impl Iterator<Item = &Cluster> {
+    fn other_clusters(&self) -> impl Iterator<Item = &Cluster> {
         let clusters = self.clusters.iter();
         clusters.filter(|other| self.cluster.is_none_or(|shown| shown.id != other.id))
     }
@@ -91,7 +91,7 @@ impl FramedPage<'_> {
             .collect()
     }
 
-    fn is_full(&self) -> bool {
+    fn has_navigation(&self) -> bool {
         matches!(self.layout, Layout::Full(_))
     }
 

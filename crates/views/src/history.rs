@@ -12,7 +12,7 @@ use proto::v1::{
 use crate::parts::{self, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
 use crate::time_axis::{Bar, DAY_MS, TimeAxis};
-use crate::trends::{Choice, TrendRange, periods, step_start_ms};
+use crate::trends::{Choice, TrendRange, mark_periods, step_start_ms};
 use crate::{causes, text};
 
 const MAX_CHANGES: usize = 200;
@@ -64,7 +64,7 @@ impl Lane {
         }
     }
 
-    fn add(&mut self, bars: impl IntoIterator<Item = Bar>, class: &'static str, title: &str) {
+    fn add_bars(&mut self, bars: impl IntoIterator<Item = Bar>, class: &'static str, title: &str) {
         self.marks.extend(bars.into_iter().map(|bar| Mark {
             bar,
             class,
@@ -100,7 +100,7 @@ impl HistoryPage<'_> {
         }
     }
 
-    fn choices(&self) -> Vec<Choice> {
+    fn range_choices(&self) -> Vec<Choice> {
         self.range.choices(&self.context.links.history())
     }
 
@@ -115,16 +115,16 @@ impl HistoryPage<'_> {
                 incidents.push(incident);
             }
         }
-        incidents.sort_by_key(|incident| causes::weight(incident.severity()));
+        incidents.sort_by_key(|incident| causes::severity_rank(incident.severity()));
         incidents
     }
 
-    fn maintenance(&self) -> impl Iterator<Item = &TrendMark> {
+    fn maintenance_marks(&self) -> impl Iterator<Item = &TrendMark> {
         let marks = self.trends.marks.iter();
         marks.filter(|mark| mark.kind() == TrendMarkKind::Maintenance)
     }
 
-    fn changes(&self) -> impl Iterator<Item = &SettingChange> {
+    fn newest_changes(&self) -> impl Iterator<Item = &SettingChange> {
         self.trends.changes.iter().rev().take(MAX_CHANGES)
     }
 
@@ -144,31 +144,33 @@ impl HistoryPage<'_> {
         }
     }
 
+    /// Builds the rows of the timeline: incidents, maintenance, changes and backups.
     fn lanes(&self) -> [Lane; 4] {
         let axis = self.axis();
 
         let mut maintenance = Lane::new("Maintenance");
-        for mark in self.maintenance() {
+        for mark in self.maintenance_marks() {
             let bar = axis.bar(mark.from_unix_ms, mark.to_unix_ms);
-            maintenance.add(bar, "is-maintenance", &mark.label);
+            maintenance.add_bars(bar, "is-maintenance", &mark.label);
         }
 
         let mut changes = Lane::new("Changes");
-        for change in self.changes() {
-            let nodes = parts::names(&change.nodes);
+        for change in self.newest_changes() {
+            let nodes = parts::abbreviate_names(&change.nodes);
             let title = format!("{nodes} {} {}", change.subject, change.setting);
             let bar = axis.bar(change.at_unix_ms, change.at_unix_ms);
-            changes.add(bar, "is-change", &title);
+            changes.add_bars(bar, "is-change", &title);
         }
 
         let mut backups = Lane::new("Backups");
-        let bars = axis.bars(periods(self.trends, TrendMarkKind::Backup));
-        backups.add(bars, "is-backup", "backup");
+        let bars = axis.bars(mark_periods(self.trends, TrendMarkKind::Backup));
+        backups.add_bars(bars, "is-backup", "backup");
 
         [self.incident_lane(axis), maintenance, changes, backups]
     }
 
-    /// Draws the incidents over the time that has measurements. The rest must not look healthy.
+    /// Builds the timeline's row of incidents. Only periods with measurements are drawn as free of
+    /// incidents.
     fn incident_lane(&self, axis: TimeAxis) -> Lane {
         let trends = self.trends;
         let measured = BTreeSet::from_iter(trends.series.iter().flat_map(|series| &series.steps));
@@ -178,7 +180,7 @@ impl HistoryPage<'_> {
         }
 
         let mut lane = Lane::new("Incidents");
-        lane.add(axis.bars(watched.into_iter()), "is-watched", "no incident");
+        lane.add_bars(axis.bars(watched.into_iter()), "is-watched", "no incident");
 
         for incident in self.incidents() {
             for period in &incident.periods {
@@ -197,16 +199,16 @@ impl HistoryPage<'_> {
         lane
     }
 
-    /// Lists everything, newest first.
+    /// Lists the incidents, maintenance and changes, newest first.
     fn rows(&self) -> Vec<Row<'_>> {
         let mut entries = Vec::new();
         for incident in self.incidents() {
             entries.push((incident.since_unix_ms(), Entry::Incident(incident)));
         }
-        for mark in self.maintenance() {
+        for mark in self.maintenance_marks() {
             entries.push((mark.from_unix_ms, Entry::Maintenance(mark)));
         }
-        for change in self.changes() {
+        for change in self.newest_changes() {
             entries.push((change.at_unix_ms, Entry::Change(change)));
         }
         entries.sort_by_key(|(unix_ms, _)| Reverse(*unix_ms));
@@ -224,8 +226,8 @@ impl HistoryPage<'_> {
     }
 }
 
-/// `Incident 7 · resolved: switch sw-b is back · came back once`
-fn remarks(incident: &Incident) -> String {
+/// Sums up an incident's state: `Incident 7 · resolved: switch sw-b is back · came back once`.
+fn incident_remarks(incident: &Incident) -> String {
     let mut remarks = vec![format!("Incident {}", incident.number)];
     match (incident.closed_unix_ms, &incident.recovery) {
         (Some(_), Some(recovery)) => remarks.push(format!("resolved: {recovery}")),

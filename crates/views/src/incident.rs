@@ -106,7 +106,7 @@ impl IncidentPage<'_> {
     }
 
     /// Returns the changes that came just before the incident opened or came back.
-    fn suspects(&self) -> Vec<&SettingChange> {
+    fn suspect_changes(&self) -> Vec<&SettingChange> {
         // Advice is often far older than its incident.
         if causes::is_weak_point(self.incident) {
             return Vec::new();
@@ -148,7 +148,7 @@ impl IncidentPage<'_> {
     }
 
     /// The spread of the nodes' clocks, which limits how reliable the order of the lines is.
-    fn clocks_apart_ms(&self) -> i64 {
+    fn clock_spread_ms(&self) -> i64 {
         let skews = self.status.nodes.iter().filter_map(|node| node.skew_ms);
         let (min, max) = (skews.clone().min(), skews.max());
         max.unwrap_or_default() - min.unwrap_or_default()

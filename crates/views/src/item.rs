@@ -61,27 +61,27 @@ impl Item {
         self
     }
 
-    pub(crate) fn of_part(mut self, part: Part) -> Self {
+    pub(crate) fn linked_to_part(mut self, part: Part) -> Self {
         self.target = Some(Target::Part(part));
         self
     }
 
-    pub(crate) fn shape(&self) -> Html {
-        self.symbol.map_or(Safe(String::new()), parts::symbol)
+    pub(crate) fn symbol_html(&self) -> Html {
+        self.symbol.map_or(Safe(String::new()), parts::symbol_svg)
     }
 
-    pub(crate) fn of_guest(mut self, id: u32) -> Self {
+    pub(crate) fn linked_to_guest(mut self, id: u32) -> Self {
         self.target = Some(Target::Guest(id));
         self
     }
 
-    /// Returns the name of its colour.
-    pub(crate) fn class(&self) -> &'static str {
+    /// Returns the CSS class that gives the item the colour of its symbol.
+    pub(crate) fn css_class(&self) -> &'static str {
         self.symbol.map_or("", Symbol::name)
     }
 
     /// Returns the URL of the page that shows the item.
-    pub(crate) fn page(&self, links: &Links) -> Option<String> {
+    pub(crate) fn page_url(&self, links: &Links) -> Option<String> {
         Some(match self.target.as_ref()? {
             Target::Guest(id) => links.guest(*id),
             Target::Part(Part::Node(name)) => links.node(name),
@@ -93,7 +93,8 @@ impl Item {
 }
 
 impl Symbol {
-    /// A fault such as a wrong MTU is marked although it leaves the need's state alone.
+    /// Returns the symbol for a need's state, but at least `Doubtful` if it has a finding such as a
+    /// wrong MTU.
     pub(crate) fn of_need(need: &NeedOverview) -> Self {
         let symbol = Self::of_state(need.state());
         if need.findings.is_empty() {
@@ -103,7 +104,7 @@ impl Symbol {
     }
 }
 
-pub(crate) fn interface(node: &str, name: &str) -> Part {
+pub(crate) fn interface_part(node: &str, name: &str) -> Part {
     Part::Interface(NodeInterface {
         node: node.to_owned(),
         name: name.to_owned(),

@@ -4,7 +4,7 @@ use facts::identity::short_name;
 use proto::v1::Lease;
 
 /// Describes who holds a maintenance lease and why: `anna works on pve-03: new kernel`.
-pub(crate) fn work(lease: &Lease) -> String {
+pub(crate) fn describe_work(lease: &Lease) -> String {
     format!(
         "{} works on {}: {}",
         short_name(&lease.owner),

@@ -38,37 +38,37 @@ impl LinkMeasures {
     pub fn of(cluster: &Cluster, now: Now) -> Self {
         let mut measures = Self::default();
         for node in cluster.fresh(now) {
-            measures.latencies.extend(latencies(&node));
-            measures.losses.extend(losses(&node));
+            measures.latencies.extend(measure_latencies(&node));
+            measures.losses.extend(count_link_losses(&node));
         }
         measures
     }
 
     /// Describes a link's latency and losses, as far as they are known.
     pub(crate) fn describe(&self, link: u32) -> Vec<String> {
-        let lines = [self.latency(link), self.worst_losses(link)];
+        let lines = [self.describe_latency(link), self.describe_losses(link)];
         lines.into_iter().flatten().collect()
     }
 
     /// Describes the median latency, and the slowest pair if notable:
     /// `latency 0.4 ms; slowest 3.1 ms, pve-03 to pve-05`.
-    fn latency(&self, link: u32) -> Option<String> {
+    fn describe_latency(&self, link: u32) -> Option<String> {
         let mut all = Vec::from_iter(self.latencies.iter().filter(|pair| pair.link == link));
         all.sort_by_key(|pair| pair.value);
         let (median, worst) = (all.get(all.len() / 2)?.value, *all.last()?);
 
-        let latency = format!("latency {}", ms(median));
+        let latency = format!("latency {}", format_us_as_ms(median));
         if worst.value <= median.saturating_mul(2) || worst.value < NOTABLE_LATENCY_US {
             return Some(latency);
         }
 
-        let (slowest, node, peer) = (ms(worst.value), &worst.node, &worst.peer);
+        let (slowest, node, peer) = (format_us_as_ms(worst.value), &worst.node, &worst.peer);
         Some(format!("{latency}; slowest {slowest}, {node} to {peer}"))
     }
 
     /// Describes how often a link went down: `pve-03 to pve-05 went down 4 times in the last 24
     /// hours, 2 other pairs less often`.
-    fn worst_losses(&self, link: u32) -> Option<String> {
+    fn describe_losses(&self, link: u32) -> Option<String> {
         let mut pairs: BTreeMap<[&str; 2], u64> = BTreeMap::new();
         for loss in self.losses.iter().filter(|loss| loss.link == link) {
             let mut pair = [loss.node.as_str(), loss.peer.as_str()];
@@ -112,10 +112,11 @@ pub(crate) fn median_latency_us(node: &FreshNode<'_>) -> Option<u64> {
     all.get(all.len() / 2).copied()
 }
 
-fn latencies(node: &FreshNode<'_>) -> Vec<PairMeasure> {
+/// Returns the node's recent round-trip time to each peer on each corosync link.
+fn measure_latencies(node: &FreshNode<'_>) -> Vec<PairMeasure> {
     let mut latencies = Vec::new();
     for (id, link, value) in knet::statistics(node, facts::cmap::RECENT_LATENCY) {
-        if let Some(peer) = peer(node, id)
+        if let Some(peer) = peer_name(node, id)
             && peer != *node.name()
         {
             latencies.push(PairMeasure {
@@ -129,12 +130,14 @@ fn latencies(node: &FreshNode<'_>) -> Vec<PairMeasure> {
     latencies
 }
 
-fn losses(node: &FreshNode<'_>) -> Vec<PairMeasure> {
+/// Counts how often each of the node's corosync links went down in the last day, other than by
+/// reboots.
+fn count_link_losses(node: &FreshNode<'_>) -> Vec<PairMeasure> {
     let own_boots = node.node.past.boots.within(DAY_MS, node.now);
 
     let mut losses = Vec::new();
     for (id, link, changes) in knet::all_transitions(node) {
-        let Some(peer) = peer(node, id).and_then(|name| node.cluster.nodes.get(&name)) else {
+        let Some(peer) = peer_name(node, id).and_then(|name| node.cluster.nodes.get(&name)) else {
             continue;
         };
 
@@ -154,10 +157,10 @@ fn losses(node: &FreshNode<'_>) -> Vec<PairMeasure> {
     losses
 }
 
-fn peer(node: &FreshNode<'_>, id: u32) -> Option<NodeName> {
+fn peer_name(node: &FreshNode<'_>, id: u32) -> Option<NodeName> {
     node.cluster.name_of(NodeId::new(id).ok()?, node.now)
 }
 
-pub(crate) fn ms(us: u64) -> String {
+pub(crate) fn format_us_as_ms(us: u64) -> String {
     format!("{}.{} ms", us / 1_000, us % 1_000 / 100)
 }

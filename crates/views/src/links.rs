@@ -34,72 +34,72 @@ impl Links {
     }
 
     pub fn cluster_page(&self) -> String {
-        self.address("/", &[])
+        self.build_url("/", &[])
     }
 
     pub fn network(&self) -> String {
-        self.address("/network", &[])
+        self.build_url("/network", &[])
     }
 
     /// The URL of the page that simulates these failures: `/?down=pve-01&down=switch:sw-a`.
     pub fn what_if(&self, failures: &[Failure]) -> String {
-        let words: Vec<String> = failures.iter().filter_map(failure::word).collect();
+        let words: Vec<String> = failures.iter().filter_map(failure::to_url_value).collect();
         let words: Vec<(&str, &str)> = words.iter().map(|word| ("down", word.as_str())).collect();
         if words.is_empty() {
-            return self.address("/", &[("simulate", "on")]);
+            return self.build_url("/", &[("simulate", "on")]);
         }
-        self.address("/", &words)
+        self.build_url("/", &words)
     }
 
     pub fn node(&self, name: &str) -> String {
-        self.address(&join_path("/node", name), &[])
+        self.build_url(&join_path("/node", name), &[])
     }
 
     /// A switch's page, by id or name.
     pub fn switch(&self, id: &str) -> String {
-        self.address(&join_path("/switch", id), &[])
+        self.build_url(&join_path("/switch", id), &[])
     }
 
     pub fn guest(&self, id: u32) -> String {
-        self.address(&format!("/guest/{id}"), &[])
+        self.build_url(&format!("/guest/{id}"), &[])
     }
 
     pub fn history(&self) -> String {
-        self.address("/history", &[])
+        self.build_url("/history", &[])
     }
 
     pub fn incident(&self, number: u64) -> String {
-        self.address(&format!("/incidents/{number}"), &[])
+        self.build_url(&format!("/incidents/{number}"), &[])
     }
 
     /// The form target that unmutes an incident.
     pub fn unmute(&self, number: u64) -> String {
-        self.address(&format!("/incidents/{number}/unmute"), &[])
+        self.build_url(&format!("/incidents/{number}/unmute"), &[])
     }
 
     /// The form target that mutes an incident. Takes `hours`, and optionally `reason` and `accept`.
     pub fn mute(&self, number: u64) -> String {
-        self.address(&format!("/incidents/{number}/mute"), &[])
+        self.build_url(&format!("/incidents/{number}/mute"), &[])
     }
 
     pub fn maintenance(&self) -> String {
-        self.address("/maintenance", &[])
+        self.build_url("/maintenance", &[])
     }
 
     /// The maintenance page, with this node or switch preselected.
     pub fn maintenance_of(&self, target: &FormTarget) -> String {
-        self.address("/maintenance", &[("target", target.to_string().as_str())])
+        self.build_url("/maintenance", &[("target", target.to_string().as_str())])
     }
 
     /// The form target that begins a maintenance. Takes `target`, `action`, `minutes`, `reason` and
     /// `override`.
-    pub fn begin(&self) -> String {
-        self.address("/maintenance/begin", &[])
+    pub fn begin_maintenance(&self) -> String {
+        self.build_url("/maintenance/begin", &[])
     }
 
     /// The form target that ends a maintenance. Takes `target` and `not_rebooted`.
-    pub fn end(&self) -> String {
-        self.address("/maintenance/end", &[])
+    pub fn end_maintenance(&self) -> String {
+        self.build_url("/maintenance/end", &[])
     }
 
     /// The target of the search form. Takes `q`, and the cluster, because a form replaces the query.
@@ -108,51 +108,51 @@ impl Links {
     }
 
     pub fn rules(&self) -> String {
-        self.address("/rules", &[])
+        self.build_url("/rules", &[])
     }
 
     pub fn rule(&self, name: &str) -> String {
-        self.address(&join_path("/rules", name), &[])
+        self.build_url(&join_path("/rules", name), &[])
     }
 
     /// The wall display, which is authorised by a key instead of a login.
     pub fn wall(&self, key: &str) -> String {
-        self.address(&join_path("/wall", key), &[])
+        self.build_url(&join_path("/wall", key), &[])
     }
 
     /// The URL of the image that shows whether a node is safe to reboot.
     pub fn badge(&self, key: &str, node: &str) -> String {
         let folder = join_path("/badge", key);
-        self.address(&format!("{}.svg", join_path(&folder, node)), &[])
+        self.build_url(&format!("{}.svg", join_path(&folder, node)), &[])
     }
 
     /// The page whose button redeems a login token.
     pub fn login(&self, token: &str) -> String {
-        self.address(&join_path("/login", token), &[])
+        self.build_url(&join_path("/login", token), &[])
     }
 
     /// The form target that logs in. Takes `name` and `password`.
     pub fn password_login(&self) -> String {
-        self.address("/login", &[])
+        self.build_url("/login", &[])
     }
 
     /// The Settings page. As a form target, it tests `receiver`.
     pub fn settings(&self) -> String {
-        self.address("/settings", &[])
+        self.build_url("/settings", &[])
     }
 
     /// The form target that changes a password. Takes `password`, `new` and `again`.
     pub fn change_password(&self) -> String {
-        self.address("/settings/password", &[])
+        self.build_url("/settings/password", &[])
     }
 
     /// The URL that redirects to the OpenID Connect identity provider.
     pub fn provider(&self) -> String {
-        self.address("/oidc", &[])
+        self.build_url("/oidc", &[])
     }
 
     pub fn logout(&self) -> String {
-        self.address("/logout", &[])
+        self.build_url("/logout", &[])
     }
 
     /// A file of [`crate::assets`], by its hashed name.
@@ -160,7 +160,8 @@ impl Links {
         format!("{}/assets/{name}", self.base)
     }
 
-    fn address(&self, path: &str, query: &[(&str, &str)]) -> String {
+    /// Builds a URL from the base, `path`, the cluster and the `query` pairs.
+    fn build_url(&self, path: &str, query: &[(&str, &str)]) -> String {
         let mut pairs = Vec::new();
         if !self.cluster.is_empty() {
             pairs.push(("cluster", self.cluster.as_str()));

@@ -78,11 +78,11 @@ const ACTIONS: &[(Action, &str)] = &[
 ];
 
 impl MaintenancePage<'_> {
-    fn held(&self) -> Option<&Lease> {
+    fn held_lease(&self) -> Option<&Lease> {
         self.leases.leases.iter().find(|lease| lease.is_held())
     }
 
-    fn past(&self) -> Vec<&Lease> {
+    fn past_leases(&self) -> Vec<&Lease> {
         let leases = self.leases.leases.iter();
         leases.filter(|lease| !lease.is_held()).collect()
     }
@@ -103,8 +103,7 @@ impl MaintenancePage<'_> {
         }
     }
 
-    /// The reasons of a refusal.
-    fn reasons(&self) -> &[Reason] {
+    fn refusal_reasons(&self) -> &[Reason] {
         self.outcome().map_or(&[], |outcome| &outcome.reasons)
     }
 
@@ -113,6 +112,7 @@ impl MaintenancePage<'_> {
         self.verdict().is_some() && self.outcome().is_some_and(|outcome| !outcome.is_done())
     }
 
+    /// Whether the form has this node or switch selected.
     fn is_chosen(&self, target: &TakeDownTarget) -> bool {
         self.wanted.target == Some(target.form_target())
     }
@@ -129,7 +129,7 @@ impl MaintenancePage<'_> {
         rollout.state() == RolloutState::Open
     }
 
-    fn symbol(lease: &Lease) -> Symbol {
+    fn symbol_of_lease(lease: &Lease) -> Symbol {
         match lease.state() {
             LeaseState::Withdrawn => Symbol::Bad,
             _ if lease.is_overdue => Symbol::Doubtful,

@@ -5,7 +5,7 @@ use proto::link_matrix::LinkMark;
 use proto::v1::{LinkMatrix, LinkRows};
 
 use crate::parts::{self, Symbol};
-use crate::text::{count, cut};
+use crate::text::{count, shorten_middle};
 
 /// The maximum number of characters in a row label.
 const MAX_NAME: usize = 16;
@@ -117,14 +117,14 @@ impl<'a> LinkPicture<'a> {
     pub fn problems(&self) -> Vec<(Symbol, String)> {
         let count = self.matrix.nodes.len();
         let cut_off = Vec::from_iter((0..count).filter(|node| self.reaches_nobody(*node)));
-        let silent = Vec::from_iter((0..count).filter(|node| self.is_silent(*node)));
+        let silent = Vec::from_iter((0..count).filter(|node| self.has_no_data(*node)));
 
         let mut lines = Vec::new();
         if !cut_off.is_empty() {
             let text = match cut_off.len() {
                 nodes if nodes + silent.len() == count => "no node reaches another one".to_owned(),
-                1 => format!("{} reaches nobody on this link", self.names(&cut_off)),
-                _ => format!("{} reach nobody on this link", self.names(&cut_off)),
+                1 => format!("{} reaches nobody on this link", self.node_names(&cut_off)),
+                _ => format!("{} reach nobody on this link", self.node_names(&cut_off)),
             };
             lines.push((Symbol::Bad, text));
         }
@@ -132,7 +132,7 @@ impl<'a> LinkPicture<'a> {
         let explained = [cut_off, silent].concat();
         for (from, to, mark) in self.pairs() {
             if !explained.contains(&from) && !explained.contains(&to) {
-                lines.extend(pair_trouble(self.name(from), self.name(to), mark));
+                lines.extend(pair_problem(self.node_name(from), self.node_name(to), mark));
             }
         }
 
@@ -150,6 +150,7 @@ impl<'a> LinkPicture<'a> {
         others.map(move |other| self.mark(node, other))
     }
 
+    /// Whether the node is disconnected from every node for which the state is known.
     fn reaches_nobody(&self, node: usize) -> bool {
         self.marks_from(node)
             .any(|mark| mark == LinkMark::Disconnected)
@@ -158,28 +159,30 @@ impl<'a> LinkPicture<'a> {
                 .all(|mark| matches!(mark, LinkMark::Disconnected | LinkMark::Unknown))
     }
 
-    fn is_silent(&self, node: usize) -> bool {
+    /// Whether the state of the link is unknown from this node to all others.
+    fn has_no_data(&self, node: usize) -> bool {
         self.marks_from(node).all(|mark| mark == LinkMark::Unknown)
     }
 
-    fn name(&self, node: usize) -> &str {
+    fn node_name(&self, node: usize) -> &str {
         self.matrix.nodes.get(node).map_or("", String::as_str)
     }
 
-    fn names(&self, nodes: &[usize]) -> String {
+    fn node_names(&self, nodes: &[usize]) -> String {
         let names: Vec<&String> = nodes
             .iter()
             .filter_map(|node| self.matrix.nodes.get(*node))
             .collect();
-        parts::names(&names)
+        parts::abbreviate_names(&names)
     }
 
     pub(crate) fn svg(&self) -> parts::Html {
-        let drawing = self.drawing();
+        let drawing = self.lay_out();
         askama::filters::Safe(drawing.render().unwrap_or_default())
     }
 
-    fn drawing(&self) -> MatrixDrawing {
+    /// Computes the size, the labels and the SVG paths of the matrix image.
+    fn lay_out(&self) -> MatrixDrawing {
         let labels = self.labels();
         let nodes = u32::try_from(self.matrix.nodes.len()).unwrap_or(u32::MAX);
         let cell = match nodes {
@@ -200,7 +203,7 @@ impl<'a> LinkPicture<'a> {
             let (x, y) = (left + middle(column), TOP + middle(row));
             match mark {
                 LinkMark::Unknown => unknown.push((x - 5, y - 5)),
-                mark => paths.add(*mark, x, y, cell),
+                mark => paths.add_mark(*mark, x, y, cell),
             }
         }
 
@@ -212,7 +215,7 @@ impl<'a> LinkPicture<'a> {
             left,
             rows: (0..nodes).map(middle).zip(labels.rows).collect(),
             columns: (0..nodes).map(middle).zip(labels.columns).collect(),
-            paths: paths.all(),
+            paths: paths.into_classed_paths(),
             unknown,
         }
     }
@@ -224,17 +227,17 @@ const SMALL: u32 = 11;
 const TOP: u32 = 18;
 
 /// Describes the problem between two nodes, if there is one.
-fn pair_trouble(from: &str, to: &str, mark: LinkMark) -> Option<(Symbol, String)> {
+fn pair_problem(from: &str, to: &str, mark: LinkMark) -> Option<(Symbol, String)> {
     match mark {
         LinkMark::Disconnected => Some((Symbol::Bad, format!("{from} and {to} are not connected"))),
-        LinkMark::OnlyReceives => Some((Symbol::Doubtful, one_way(from, to))),
-        LinkMark::OnlySends => Some((Symbol::Doubtful, one_way(to, from))),
+        LinkMark::OnlyReceives => Some((Symbol::Doubtful, describe_one_way(from, to))),
+        LinkMark::OnlySends => Some((Symbol::Doubtful, describe_one_way(to, from))),
         LinkMark::Unknown => Some((Symbol::Unknown, format!("{from} to {to} is unknown"))),
         LinkMark::Connected | LinkMark::NotConfigured | LinkMark::SameNode => None,
     }
 }
 
-fn one_way(from: &str, to: &str) -> String {
+fn describe_one_way(from: &str, to: &str) -> String {
     format!("{from} hears {to}, but not the other way round")
 }
 
@@ -249,7 +252,9 @@ struct Paths {
 }
 
 impl Paths {
-    fn add(&mut self, mark: LinkMark, x: u32, y: u32, cell: u32) {
+    /// Appends the shape for `mark`, centred at `x` and `y` in a cell of `cell` pixels, to its SVG
+    /// path.
+    fn add_mark(&mut self, mark: LinkMark, x: u32, y: u32, cell: u32) {
         let r = cell / 5;
         let d = 2 * r;
 
@@ -268,7 +273,8 @@ impl Paths {
         }
     }
 
-    fn all(self) -> Vec<(&'static str, String)> {
+    /// Returns each SVG path that is not empty, with its CSS class.
+    fn into_classed_paths(self) -> Vec<(&'static str, String)> {
         let all = [
             ("connected", self.connected),
             ("disconnected", self.disconnected),
@@ -295,7 +301,10 @@ impl MatrixLabels {
         let nodes = &matrix.nodes;
         if let Some(ends) = matrix.column_labels() {
             return Self {
-                rows: nodes.iter().map(|name| cut(name, MAX_NAME)).collect(),
+                rows: nodes
+                    .iter()
+                    .map(|name| shorten_middle(name, MAX_NAME))
+                    .collect(),
                 columns: ends.into_iter().map(str::to_owned).collect(),
             };
         }
@@ -303,7 +312,9 @@ impl MatrixLabels {
         Self {
             // U+2007 is a space as wide as a digit.
             rows: numbered
-                .map(|(name, number)| format!("{number:\u{2007}>2} {}", cut(name, MAX_NAME)))
+                .map(|(name, number)| {
+                    format!("{number:\u{2007}>2} {}", shorten_middle(name, MAX_NAME))
+                })
                 .collect(),
             columns: (1..=nodes.len()).map(|number| number.to_string()).collect(),
         }

@@ -46,25 +46,25 @@ impl NetworkPage<'_> {
     }
 
     /// Says how old a silent node's rows are, as the end of a sentence.
-    fn last_read(&self, node: &NetworkNode) -> Html {
+    fn last_read_suffix(&self, node: &NetworkNode) -> Html {
         let Some(unix_ms) = node.last_read_unix_ms else {
             return Safe(String::new());
         };
-        let moment = parts::moment(unix_ms, self.context.now);
+        let moment = parts::time_to_minute(unix_ms, self.context.now);
         Safe(format!("; its rows are from {}", moment.0))
     }
 
-    fn tables(&self) -> Vec<Table> {
+    fn network_tables(&self) -> Vec<Table> {
         network_layout::networks(self.network)
     }
 
-    fn figures(&self) -> Vec<Table> {
-        let mut tables = network_layout::figures(self.network);
+    fn measurement_tables(&self) -> Vec<Table> {
+        let mut tables = network_layout::echo_test_tables(self.network);
         tables.extend(network_layout::error_counters(self.network));
         tables
     }
 
-    fn grid(&self) -> Option<Table> {
+    fn guest_vlan_table(&self) -> Option<Table> {
         network_layout::guest_vlans(self.network)
     }
 
@@ -79,7 +79,7 @@ impl NetworkPage<'_> {
     }
 
     /// Renders a list of names so that a line does not end at a hyphen inside one.
-    fn unbroken(names: &str) -> Html {
+    fn unbreakable_names_html(names: &str) -> Html {
         let mut spans = Vec::new();
         for word in names.split(' ') {
             spans.push(format!("<span>{}</span>", text::escape(word)));
@@ -88,7 +88,7 @@ impl NetworkPage<'_> {
     }
 
     /// Renders a value or a state. The page's script withdraws good news when live updates stop.
-    fn line(line: &Line) -> Html {
+    fn line_html(line: &Line) -> Html {
         let words = text::escape(&line.text);
         match line.tone {
             Tone::Plain => Safe(words),
@@ -97,10 +97,10 @@ impl NetworkPage<'_> {
             )),
             Tone::Good => Safe(format!(
                 "<span class=\"verdict good\" data-verdict=\"unknown\">{}<b>{words}</b></span>",
-                parts::symbol(Symbol::Good).0
+                parts::symbol_svg(Symbol::Good).0
             )),
             Tone::Unknown | Tone::Doubtful | Tone::Bad => {
-                parts::state(Self::symbol(line), &line.text)
+                parts::state_html(Self::symbol(line), &line.text)
             }
         }
     }

@@ -25,7 +25,7 @@ pub struct LoginPage<'a> {
 }
 
 impl LoginPage<'_> {
-    /// Most collectors have one account: root's, from `quorate install`.
+    /// Returns the name to fill into the login form: the one that was typed, or else root's.
     fn suggested_name(&self) -> String {
         match self.operator {
             "" => Identity::collector_root().name().to_string(),

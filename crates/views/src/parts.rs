@@ -80,7 +80,7 @@ impl Symbol {
         row.answer.map_or(Self::Plain, Self::of_answer)
     }
 
-    /// A note is neither good nor bad.
+    /// Returns the symbol for a reason's answer. A GO is only a note, so it is neutral.
     pub(crate) fn of_reason(reason: &Reason) -> Self {
         match reason.answer() {
             Answer::Go => Self::Plain,
@@ -123,16 +123,17 @@ impl Symbol {
     }
 }
 
-/// The shape alone, for use next to a word.
-pub(crate) fn symbol(symbol: Symbol) -> Html {
+/// Renders a symbol as an SVG icon, for use next to a word.
+pub(crate) fn symbol_svg(symbol: Symbol) -> Html {
     let name = symbol.name();
     Safe(format!(
         "<svg class=\"symbol {name}\" aria-hidden=\"true\"><use href=\"#{name}\"/></svg>"
     ))
 }
 
-/// The shape for the health of an element. It can stand without a word, so it has a label.
-pub(crate) fn health(symbol: Symbol) -> String {
+/// Renders a health symbol as an SVG icon with a label for screen readers, so that it can stand
+/// without a word.
+pub(crate) fn labelled_symbol_svg(symbol: Symbol) -> String {
     // A table full of ticks would drown the one cross.
     let shape = match symbol {
         Symbol::Good => "dot",
@@ -144,18 +145,18 @@ pub(crate) fn health(symbol: Symbol) -> String {
     )
 }
 
-/// A shape and a word for a state that is not a verdict.
-pub(crate) fn state(shape: Symbol, word: &str) -> Html {
+/// Renders a symbol and a word for a state that is not a verdict.
+pub(crate) fn state_html(shape: Symbol, word: &str) -> Html {
     Safe(format!(
         "<span class=\"verdict {}\">{}<b>{}</b></span>",
         shape.name(),
-        symbol(shape).0,
+        symbol_svg(shape).0,
         text::escape(word)
     ))
 }
 
 /// Escapes a sentence and renders text in backticks as code.
-pub(crate) fn words(sentence: &str) -> Html {
+pub(crate) fn sentence_html(sentence: &str) -> Html {
     let has_unpaired_backtick = sentence.matches('`').count() % 2 == 1;
     if has_unpaired_backtick {
         return Safe(text::escape(sentence));
@@ -176,22 +177,24 @@ pub(crate) fn words(sentence: &str) -> Html {
 }
 
 /// Renders the steps that fix a problem, one per line.
-pub(crate) fn remedy(steps: &[String]) -> Html {
-    words(&judge::text::numbered(steps).join("\n"))
+pub(crate) fn remedy_html(steps: &[String]) -> Html {
+    sentence_html(&judge::text::numbered(steps).join("\n"))
 }
 
 /// Renders a time as `14:02`, or `21 Dec 14:02` on another day. The page's script converts it to
 /// the reader's local time.
-pub(crate) fn moment(unix_ms: i64, now: Timestamp) -> Html {
-    on_day(unix_ms, now, "moment", "%H:%M UTC")
+pub(crate) fn time_to_minute(unix_ms: i64, now: Timestamp) -> Html {
+    time_with_date(unix_ms, now, "moment", "%H:%M UTC")
 }
 
 /// Renders a time as `14:02:11`, or `21 Dec 14:02:11` on another day.
-pub(crate) fn second(unix_ms: i64, now: Timestamp) -> Html {
-    on_day(unix_ms, now, "second", "%H:%M:%S UTC")
+pub(crate) fn time_to_second(unix_ms: i64, now: Timestamp) -> Html {
+    time_with_date(unix_ms, now, "second", "%H:%M:%S UTC")
 }
 
-fn on_day(unix_ms: i64, now: Timestamp, form: &str, clock: &str) -> Html {
+/// Renders a time in the `strftime` format `clock`, after its date unless that is today. `form`
+/// tells the page's script how to localise it.
+fn time_with_date(unix_ms: i64, now: Timestamp, form: &str, clock: &str) -> Html {
     let Ok(at) = Timestamp::from_millisecond(unix_ms) else {
         return Safe("an unknown time".to_owned());
     };
@@ -206,17 +209,17 @@ fn on_day(unix_ms: i64, now: Timestamp, form: &str, clock: &str) -> Html {
 }
 
 /// Renders a time of day as `14:02:11 UTC`.
-pub(crate) fn clock(at: Timestamp) -> Html {
+pub(crate) fn time_of_day(at: Timestamp) -> Html {
     time_element(at, "clock", &at.strftime("%H:%M:%S UTC").to_string())
 }
 
 /// Renders a time of day as `14:00`.
-pub(crate) fn hour(at: Timestamp) -> Html {
+pub(crate) fn hour_and_minute(at: Timestamp) -> Html {
     time_element(at, "hour", &at.strftime("%H:%M").to_string())
 }
 
 /// Renders a time of day with milliseconds: `14:02:11.482`.
-pub(crate) fn exact(unix_ms: i64) -> Html {
+pub(crate) fn time_to_millisecond(unix_ms: i64) -> Html {
     match Timestamp::from_millisecond(unix_ms) {
         Ok(at) => time_element(at, "exact", &at.strftime("%H:%M:%S%.3f").to_string()),
         Err(_) => Safe("an unknown time".to_owned()),
@@ -224,7 +227,7 @@ pub(crate) fn exact(unix_ms: i64) -> Html {
 }
 
 /// An age such as `6 min`, which keeps counting while the page is open.
-pub(crate) fn age_of(unix_ms: i64, now: Timestamp) -> Html {
+pub(crate) fn live_age(unix_ms: i64, now: Timestamp) -> Html {
     let Ok(at) = Timestamp::from_millisecond(unix_ms) else {
         return Safe("unknown for how long".to_owned());
     };
@@ -234,7 +237,7 @@ pub(crate) fn age_of(unix_ms: i64, now: Timestamp) -> Html {
 }
 
 /// The time for which the fault of a closed incident lasted.
-pub(crate) fn lasted(incident: &Incident) -> String {
+pub(crate) fn incident_duration(incident: &Incident) -> String {
     text::age(incident.lasted_ms)
 }
 
@@ -245,16 +248,16 @@ fn time_element(at: Timestamp, form: &str, words: &str) -> Html {
 }
 
 /// Abbreviates a list of names with ranges: `pve-01..08`.
-pub(crate) fn names<S: AsRef<str>>(names: &[S]) -> String {
+pub(crate) fn abbreviate_names<S: AsRef<str>>(names: &[S]) -> String {
     facts::name_list::listed(names.iter().map(S::as_ref))
 }
 
 /// Returns a reason's evidence, with one line for nodes that saw the same.
-pub(crate) fn evidence(reason: &Reason) -> Vec<String> {
+pub(crate) fn evidence_lines(reason: &Reason) -> Vec<String> {
     let mut lines = Vec::new();
     for seen in group_by_words(&reason.evidence, |seen| (&seen.node, &seen.text)) {
         let oldest_ms = seen.lines.iter().filter_map(|line| line.age_ms).max();
-        let age = text::ago(oldest_ms.unwrap_or_default());
+        let age = text::format_ago(oldest_ms.unwrap_or_default());
         lines.push(format!("{}: {} ({age})", seen.nodes, seen.words));
     }
     lines

@@ -25,8 +25,8 @@ pub(crate) struct RiskRow {
     pub(crate) consequences: String,
 }
 
-/// Returns the rows in the order of `risks`.
-pub(crate) fn rows(risks: &[Risk], overview: &Overview, links: &Links) -> Vec<RiskRow> {
+/// Builds one row for each group of failures with the same effect, in the order of `risks`.
+pub(crate) fn risk_rows(risks: &[Risk], overview: &Overview, links: &Links) -> Vec<RiskRow> {
     let groups = merge::group(risks, |first, other| {
         (first.rank, first.worst, first.effect_group)
             == (other.rank, other.worst, other.effect_group)
@@ -40,7 +40,7 @@ pub(crate) fn rows(risks: &[Risk], overview: &Overview, links: &Links) -> Vec<Ri
 
         let failures = Vec::from_iter(group.iter().flat_map(|risk| &risk.failures));
         let part = match failures.first().and_then(|failure| failure.part.clone()) {
-            Some(Part::Switch(id)) => failure::switch(&id, overview),
+            Some(Part::Switch(id)) => failure::switch_part(&id, overview),
             Some(part) => part,
             None => continue,
         };
@@ -48,21 +48,21 @@ pub(crate) fn rows(risks: &[Risk], overview: &Overview, links: &Links) -> Vec<Ri
 
         rows.push(RiskRow {
             kind: discriminant(&part),
-            premise: premise(&failures, overview),
+            premise: describe_failures(&failures, overview),
             address: links.what_if(&[Failure {
                 part: Some(part),
                 is_mute,
             }]),
             symbol: Symbol::of_rank(risk.worst()),
-            result: result(risk),
-            consequences: consequences(risk),
+            result: result_label(risk),
+            consequences: main_consequences(risk),
         });
     }
     rows
 }
 
 /// Sums up a risk. For a lost network or storage, the number of guests says more than the rank.
-fn result(risk: &Risk) -> String {
+fn result_label(risk: &Risk) -> String {
     if risk.worst() != Rank::NetworkLost || risk.guests == 0 {
         return risk.rank().label_with_worst(risk.worst());
     }
@@ -75,13 +75,14 @@ fn result(risk: &Risk) -> String {
 }
 
 /// Returns the first consequence. If that is about fencing, the next one names the guests.
-fn consequences(risk: &Risk) -> String {
+fn main_consequences(risk: &Risk) -> String {
     let shown = if risk.worst() >= Rank::Fencing { 2 } else { 1 };
     let clauses = risk.consequences.iter().take(shown);
     Vec::from_iter(clauses.map(String::as_str)).join("; ")
 }
 
-fn premise(failures: &[&Failure], overview: &Overview) -> String {
+/// Says what fails in a row: `pve-01..08 fails` or `switch sw-a hangs`.
+fn describe_failures(failures: &[&Failure], overview: &Overview) -> String {
     if !failures.iter().all(|failure| failure.is_mute) {
         return format!("{} fails", failure_names(failures, overview));
     }
@@ -102,7 +103,7 @@ fn failure_names(failures: &[&Failure], overview: &Overview) -> String {
             Some(Part::Interface(port)) if !failure.is_mute => {
                 interfaces.entry(&port.name).or_default().push(&port.node);
             }
-            _ => names.push(failure::name(failure, overview)),
+            _ => names.push(failure::display_name(failure, overview)),
         }
     }
     if !nodes.is_empty() {
@@ -126,5 +127,5 @@ fn node_names(mut nodes: Vec<&str>, overview: &Overview) -> String {
     }
 
     nodes.sort_unstable();
-    parts::names(&nodes)
+    parts::abbreviate_names(&nodes)
 }

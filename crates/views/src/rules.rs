@@ -35,7 +35,8 @@ impl RulesPage<'_> {
         rule::ALL
     }
 
-    fn text(rule: &Rule) -> Html {
+    /// Renders a rule's Markdown page as HTML, without any raw HTML that it contains.
+    fn documentation_html(rule: &Rule) -> Html {
         let markdown = rule.documentation();
         let events = Parser::new(&markdown)
             .filter(|event| !matches!(event, Event::Html(_) | Event::InlineHtml(_)));

@@ -53,18 +53,18 @@ impl Page for SettingsPage<'_> {
 }
 
 impl SettingsPage<'_> {
-    fn summary(&self) -> Html {
+    fn alerts_summary_html(&self) -> Html {
         let (state, words) = alerting::headline(self.receivers);
-        parts::state(Symbol::of_state(state), &words)
+        parts::state_html(Symbol::of_state(state), &words)
     }
 
-    fn state(receiver: &Receiver) -> Html {
-        let (state, word) = alerting::state(receiver);
-        parts::state(Symbol::of_state(state), word)
+    fn receiver_state_html(receiver: &Receiver) -> Html {
+        let (state, word) = alerting::receiver_state(receiver);
+        parts::state_html(Symbol::of_state(state), word)
     }
 
     fn last_delivery(&self, receiver: &Receiver) -> Option<Html> {
-        Some(parts::moment(
+        Some(parts::time_to_minute(
             receiver.last_delivered_unix_ms?,
             self.context.now,
         ))

@@ -36,7 +36,7 @@ impl<'a> Summary<'a> {
             advice: Vec::new(),
         };
 
-        for incident in causes::open(status) {
+        for incident in causes::open_incidents(status) {
             if incident.mute.is_some() {
                 summary.muted.push(incident);
             } else if causes::is_weak_point(incident) {
@@ -57,8 +57,8 @@ impl<'a> Summary<'a> {
         summary
     }
 
-    /// Counts the problems. Planned work and faults that have just ended are none.
-    pub(crate) fn count(&self) -> usize {
+    /// Counts the problems, without planned work and faults that have just ended.
+    pub(crate) fn problem_count(&self) -> usize {
         self.problem_symbols().count()
     }
 
@@ -75,7 +75,7 @@ impl<'a> Summary<'a> {
     /// Returns `2 problems`, or an all-clear if there is evidence for it.
     pub fn headline(&self) -> Item {
         if let Some(worst) = self.problem_symbols().max() {
-            return Item::new(worst, count(self.count(), "problem"));
+            return Item::new(worst, count(self.problem_count(), "problem"));
         }
         if self.status.nodes.is_empty() {
             return Item::new(Symbol::Unknown, "No node has joined");
@@ -100,7 +100,8 @@ impl<'a> Summary<'a> {
         }
     }
 
-    /// An incident takes seconds to open, and none opens about what cannot be seen.
+    /// Returns the worst state of the nodes and subsystems, with missing data as unknown. It shows
+    /// trouble for which no incident is open yet.
     fn worst_state(&self) -> Symbol {
         let status = self.status;
         let nodes = &status.overview().nodes;
@@ -126,9 +127,9 @@ impl<'a> Summary<'a> {
     pub fn tiles(&self) -> Vec<(&'a str, Item)> {
         let mut tiles = Vec::new();
         for votes in self.status.votes.iter().take(MAX_PARTITIONS) {
-            let mut item = quorum(votes);
+            let mut item = quorum_item(votes);
             if self.status.votes.len() > 1 {
-                item.text += &format!(" ({})", parts::names(&votes.nodes));
+                item.text += &format!(" ({})", parts::abbreviate_names(&votes.nodes));
             }
             tiles.push(("Quorum", item));
         }
@@ -141,14 +142,15 @@ impl<'a> Summary<'a> {
         }
 
         for subsystem in &self.status.subsystems {
-            let item = self.subsystem(subsystem);
+            let item = self.subsystem_item(subsystem);
             tiles.push((&subsystem.name, item.with_hint(&subsystem.sentence)));
         }
         tiles
     }
 
-    /// A subsystem whose daemons work is not "ok" while an incident is about it.
-    fn subsystem(&self, subsystem: &Subsystem) -> Item {
+    /// Returns the state of HA, Ceph or the QDevice. One whose daemons work is not "ok" while an
+    /// incident is about it.
+    fn subsystem_item(&self, subsystem: &Subsystem) -> Item {
         if subsystem.state() != State::Working {
             return Item::new(Symbol::of_state(subsystem.state()), &subsystem.sentence);
         }
@@ -190,7 +192,7 @@ impl<'a> Summary<'a> {
 
         let agentless = self.nodes_without_agent();
         if !agentless.is_empty() {
-            let names = parts::names(&agentless);
+            let names = parts::abbreviate_names(&agentless);
             notices.push(format!("No agent on {names}: run `quorate install` again"));
         }
         notices.extend(self.unexplained_silence());
@@ -225,18 +227,21 @@ impl<'a> Summary<'a> {
         match silent.as_slice() {
             [] => None,
             [only] => Some(format!("{only} does not report")),
-            several => Some(format!("{} do not report", parts::names(several))),
+            several => Some(format!(
+                "{} do not report",
+                parts::abbreviate_names(several)
+            )),
         }
     }
 
     fn has_incident_about(&self, node: &str) -> bool {
-        causes::open(self.status)
+        causes::open_incidents(self.status)
             .filter(|incident| incident.is_found)
             .flat_map(|incident| &incident.subject)
             .any(|subject| subject.is_on_node(node))
     }
 
-    /// The table has no data of a node whose reports are late, although its agent is connected.
+    /// Whether the node's agent is silent, or is connected but its reports are late.
     fn is_silent(&self, node: &NodeStatus) -> bool {
         let mut rows = self.status.overview().nodes.iter();
         match node.agent_state() {
@@ -262,7 +267,8 @@ fn subsystem_of(incident: &Incident) -> Option<&'static str> {
 /// The number of partitions whose votes are shown. The table shows the rest.
 const MAX_PARTITIONS: usize = 2;
 
-fn quorum(votes: &PartitionVotes) -> Item {
+/// Sums up a partition's votes: `8 of 8, can lose 3`.
+fn quorum_item(votes: &PartitionVotes) -> Item {
     let symbol = match (votes.quorate, votes.votes == votes.expected) {
         (false, _) => Symbol::Bad,
         (true, false) => Symbol::Doubtful,
@@ -280,7 +286,7 @@ fn quorum(votes: &PartitionVotes) -> Item {
 }
 
 impl Symbol {
-    /// An incident that is no longer seen stays open for a while, but needs no attention.
+    /// Returns the symbol for an incident's severity, or a neutral one while it is recovering.
     pub fn of_incident(incident: &Incident) -> Self {
         if incident.is_recovering() {
             return Self::Plain;

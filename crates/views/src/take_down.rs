@@ -86,7 +86,7 @@ impl TakeDown {
     }
 
     /// Returns the answer, with its main reason as the hint.
-    pub(crate) fn item(&self) -> Item {
+    pub(crate) fn verdict_item(&self) -> Item {
         let item = Item::verdict(self.answer.preview());
         let TakeDownAnswer::Verdict(verdict) = &self.answer else {
             return item;

@@ -50,7 +50,7 @@ pub fn age(ms: u64) -> String {
 }
 
 /// Formats an age as `just now` or `9 s ago`.
-pub(crate) fn ago(ms: u64) -> String {
+pub(crate) fn format_ago(ms: u64) -> String {
     match ms {
         0..2_000 => "just now".to_owned(),
         _ => format!("{} ago", age(ms)),
@@ -59,7 +59,7 @@ pub(crate) fn ago(ms: u64) -> String {
 
 /// Shortens a long name with `…` in the middle, because names in a cluster mostly differ at the
 /// end.
-pub fn cut(name: &str, max_chars: usize) -> String {
+pub fn shorten_middle(name: &str, max_chars: usize) -> String {
     let count = name.chars().count();
     if count <= max_chars {
         return name.to_owned();

@@ -51,11 +51,11 @@ impl Page for ElementPage<'_> {
 }
 
 impl ElementPage<'_> {
-    fn item(&self, item: &Item) -> Html {
-        Clicks::Open(self.context.links).item(item)
+    fn item_html(&self, item: &Item) -> Html {
+        Clicks::Open(self.context.links).item_html(item)
     }
 
-    fn question(take_down: &TakeDown) -> &'static str {
+    fn safety_question(take_down: &TakeDown) -> &'static str {
         match take_down.target {
             TakeDownTarget::Node(_) => "Safe to reboot?",
             TakeDownTarget::Switch { .. } => "Safe to take down?",
@@ -63,7 +63,7 @@ impl ElementPage<'_> {
     }
 
     /// Whether a maintenance can begin without an override.
-    fn can_begin(take_down: &TakeDown) -> bool {
+    fn can_begin_maintenance(take_down: &TakeDown) -> bool {
         matches!(take_down.answer.preview(), Some(Answer::Go | Answer::Warn))
     }
 
@@ -71,7 +71,7 @@ impl ElementPage<'_> {
     fn what_if_url(&self) -> Option<String> {
         let part = match self.take_down.map(|take_down| &take_down.target) {
             Some(TakeDownTarget::Node(name)) => Part::Node(name.clone()),
-            Some(TakeDownTarget::Switch { id, .. }) => failure::switch(id, self.overview),
+            Some(TakeDownTarget::Switch { id, .. }) => failure::switch_part(id, self.overview),
             None => Part::Node(self.forecast?.node.clone()),
         };
         Some(self.context.links.what_if(&[part.into()]))
@@ -82,11 +82,14 @@ impl ElementPage<'_> {
         self.context.links.maintenance_of(&target)
     }
 
-    fn command(&self, take_down: &TakeDown) -> ShellCommand {
+    fn check_command(&self, take_down: &TakeDown) -> ShellCommand {
         match &take_down.target {
             TakeDownTarget::Node(name) => shell!("quorate check {}", name),
             TakeDownTarget::Switch { id, .. } => {
-                shell!("quorate check {}", failure::argument(id, self.overview))
+                shell!(
+                    "quorate check {}",
+                    failure::switch_name_or_id(id, self.overview)
+                )
             }
         }
     }

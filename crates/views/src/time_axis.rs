@@ -38,15 +38,15 @@ pub(crate) struct Bar {
 }
 
 impl TimeAxis {
-    /// Returns `None` if the period is outside the axis.
+    /// Places a period on the axis. Returns `None` if it is outside.
     pub(crate) fn bar(&self, from_unix_ms: i64, to_unix_ms: i64) -> Option<Bar> {
         // A period ends before it begins if the clock was set back.
         if from_unix_ms.max(to_unix_ms) < self.from_unix_ms || from_unix_ms > self.to_unix_ms {
             return None;
         }
 
-        let x = self.place(from_unix_ms).min(100.0 - MIN_WIDTH);
-        let width = rounded(self.place(to_unix_ms) - x).max(MIN_WIDTH);
+        let x = self.position_percent(from_unix_ms).min(100.0 - MIN_WIDTH);
+        let width = round_to_hundredths(self.position_percent(to_unix_ms) - x).max(MIN_WIDTH);
         Some(Bar { x, width })
     }
 
@@ -69,12 +69,12 @@ impl TimeAxis {
         (self.to_unix_ms - self.from_unix_ms).max(1)
     }
 
-    fn place(&self, unix_ms: i64) -> f64 {
+    fn position_percent(&self, unix_ms: i64) -> f64 {
         let part = unix_ms.saturating_sub(self.from_unix_ms) as f64 / self.length_ms() as f64;
-        rounded(100.0 * part.clamp(0.0, 1.0))
+        round_to_hundredths(100.0 * part.clamp(0.0, 1.0))
     }
 
-    fn interval_ms(&self) -> i64 {
+    fn tick_interval_ms(&self) -> i64 {
         let least_ms = self.length_ms() / MAX_TICKS;
         let short = INTERVALS_MS.into_iter().find(|ms| *ms > least_ms);
         short.unwrap_or((least_ms / DAY_MS + 1) * DAY_MS)
@@ -82,7 +82,7 @@ impl TimeAxis {
 
     /// Returns the place and label of each tick. Midnight is labelled with its date.
     fn ticks(&self) -> Vec<(f64, String)> {
-        let interval_ms = self.interval_ms();
+        let interval_ms = self.tick_interval_ms();
         let mut ticks = Vec::new();
         for index in self.from_unix_ms / interval_ms + 1..=(self.to_unix_ms - 1) / interval_ms {
             let unix_ms = index * interval_ms;
@@ -92,14 +92,17 @@ impl TimeAxis {
                 "%R"
             };
             if let Ok(at) = Timestamp::from_millisecond(unix_ms) {
-                ticks.push((self.place(unix_ms), at.strftime(format).to_string()));
+                ticks.push((
+                    self.position_percent(unix_ms),
+                    at.strftime(format).to_string(),
+                ));
             }
         }
         ticks
     }
 }
 
-fn rounded(percent: f64) -> f64 {
+fn round_to_hundredths(percent: f64) -> f64 {
     (percent * 100.0).round() / 100.0
 }
 

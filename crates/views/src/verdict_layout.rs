@@ -56,7 +56,7 @@ impl<'a> Row<'a> {
         }
     }
 
-    fn remedy(&self) -> Option<(&'a [String], &'a str)> {
+    fn remedy_and_undo(&self) -> Option<(&'a [String], &'a str)> {
         let reason = self.reason?;
         Some((&reason.remedy, &reason.undo))
     }
@@ -76,7 +76,7 @@ impl VerdictLayout for Verdict {
     fn sections(&self) -> Vec<Section<'_>> {
         let mut placed = Vec::new();
         for line in &self.promises {
-            let (place, mut rows) = select_rows(self, |reason| belongs_to(reason, line));
+            let (place, mut rows) = select_rows(self, |reason| belongs_to_promise(reason, line));
             if place == LAST_PLACE {
                 rows.insert(0, Row::of_promise(line));
             }
@@ -85,7 +85,10 @@ impl VerdictLayout for Verdict {
         }
 
         let (place, rows) = select_rows(self, |reason| {
-            !self.promises.iter().any(|line| belongs_to(reason, line))
+            !self
+                .promises
+                .iter()
+                .any(|line| belongs_to_promise(reason, line))
         });
         if !rows.is_empty() {
             placed.push((place, Section { name: None, rows }));
@@ -95,7 +98,7 @@ impl VerdictLayout for Verdict {
         let mut sections = Vec::from_iter(placed.into_iter().map(|(_, section)| section));
         show_remedies_once(&mut sections);
 
-        if let Some(section) = effect(self) {
+        if let Some(section) = effect_section(self) {
             sections.insert(0, section);
         }
         sections
@@ -105,7 +108,7 @@ impl VerdictLayout for Verdict {
         let details = self
             .reasons
             .iter()
-            .filter(|reason| is_note(reason, Visibility::Detail));
+            .filter(|reason| is_note_with_visibility(reason, Visibility::Detail));
         Section {
             name: None,
             rows: details.map(Row::of_reason).collect(),
@@ -113,8 +116,9 @@ impl VerdictLayout for Verdict {
     }
 }
 
-/// A WARN lets a person go ahead, and its warnings can be about faults that exist anyway.
-fn effect(verdict: &Verdict) -> Option<Section<'_>> {
+/// Returns the section that says which paths the action takes down. Only a WARN gets it, because
+/// its warnings can be about faults that exist anyway.
+fn effect_section(verdict: &Verdict) -> Option<Section<'_>> {
     let mut rows = Vec::new();
     for reason in &verdict.reasons {
         if reason.kind == ReasonKind::PathsGone.name() {
@@ -146,17 +150,17 @@ fn select_rows(verdict: &Verdict, select: impl Fn(&Reason) -> bool) -> (usize, V
     (place, rows)
 }
 
-fn belongs_to(reason: &Reason, line: &PromiseLine) -> bool {
+fn belongs_to_promise(reason: &Reason, line: &PromiseLine) -> bool {
     reason.promise == Some(line.promise)
 }
 
 fn is_hidden(reason: &Reason) -> bool {
     reason.visibility() == Visibility::Merged
-        || is_note(reason, Visibility::Detail)
-        || is_note(reason, Visibility::Covered)
+        || is_note_with_visibility(reason, Visibility::Detail)
+        || is_note_with_visibility(reason, Visibility::Covered)
 }
 
-fn is_note(reason: &Reason, visibility: Visibility) -> bool {
+fn is_note_with_visibility(reason: &Reason, visibility: Visibility) -> bool {
     reason.answer() == Answer::Go && reason.visibility() == visibility
 }
 
@@ -176,8 +180,10 @@ fn show_remedies_once(sections: &mut [Section<'_>]) {
     for section in sections {
         let mut rows = section.rows.iter_mut().peekable();
         while let Some(row) = rows.next() {
-            let remedy = row.remedy();
-            let follows = rows.peek().is_some_and(|next| next.remedy() == remedy);
+            let remedy = row.remedy_and_undo();
+            let follows = rows
+                .peek()
+                .is_some_and(|next| next.remedy_and_undo() == remedy);
             row.shows_remedy = !follows && !shown.contains(&remedy);
             if row.shows_remedy {
                 shown.push(remedy);
@@ -255,7 +261,10 @@ mod tests {
         for section in verdict.sections() {
             for row in &section.rows {
                 let name = section.name.unwrap_or("-");
-                let remedy = row.remedy().filter(|_| row.shows_remedy).map(|it| it.0);
+                let remedy = row
+                    .remedy_and_undo()
+                    .filter(|_| row.shows_remedy)
+                    .map(|it| it.0);
                 text += &format!("{name} {}: {} {remedy:?}\n", row.word(), row.text);
             }
         }

@@ -13,14 +13,14 @@ pub(crate) fn describe(change: &SettingChange) -> Option<String> {
         return None;
     }
 
-    let (before, untagged_before) = split(&change.before)?;
-    let (after, untagged_after) = split(&change.after)?;
+    let (before, untagged_before) = parse_vlan_list(&change.before)?;
+    let (after, untagged_after) = parse_vlan_list(&change.after)?;
     if untagged_before != untagged_after {
         return None;
     }
 
-    let removed = clause(&(&before - &after), "removed");
-    let added = clause(&(&after - &before), "added");
+    let removed = describe_vlans(&(&before - &after), "removed");
+    let added = describe_vlans(&(&after - &before), "added");
     match (removed, added) {
         (Some(removed), Some(added)) => Some(format!("{removed}, and {added}")),
         (removed, added) => removed.or(added),
@@ -28,7 +28,7 @@ pub(crate) fn describe(change: &SettingChange) -> Option<String> {
 }
 
 /// Splits a list such as `1 untagged, 101-103` into its tagged ids and its untagged entries.
-fn split(list: &str) -> Option<(BTreeSet<u16>, Vec<&str>)> {
+fn parse_vlan_list(list: &str) -> Option<(BTreeSet<u16>, Vec<&str>)> {
     let mut tagged = BTreeSet::new();
     let mut untagged = Vec::new();
     for entry in list.split(", ") {
@@ -43,7 +43,8 @@ fn split(list: &str) -> Option<(BTreeSet<u16>, Vec<&str>)> {
     Some((tagged, untagged))
 }
 
-fn clause(ids: &BTreeSet<u16>, verb: &str) -> Option<String> {
+/// Formats `VLAN 102 was removed`, or returns `None` if there are no ids.
+fn describe_vlans(ids: &BTreeSet<u16>, verb: &str) -> Option<String> {
     match ids.len() {
         0 => None,
         1 => Some(format!("VLAN {} was {verb}", listed(ids))),

@@ -12,6 +12,7 @@ use super::FromModel;
 use proto::fact::family_to_wire;
 use proto::v1::{self, DiagnosisSection, DiagnosisStatus};
 
+/// Converts a diagnosis to its protobuf message.
 pub fn diagnosis(scene: &Scene<'_>, diagnosis: &Diagnosis) -> v1::Diagnosis {
     let status = match diagnosis.severity() {
         Severity::Critical => DiagnosisStatus::Critical,
@@ -29,7 +30,7 @@ pub fn diagnosis(scene: &Scene<'_>, diagnosis: &Diagnosis) -> v1::Diagnosis {
         cluster: diagnosis.cluster.clone(),
         read_unix_ms: scene.now.unix_ms,
         nodes: diagnosis.read.iter().map(ToString::to_string).collect(),
-        entries: diagnosis.entries.iter().map(entry).collect(),
+        entries: diagnosis.entries.iter().map(entry_message).collect(),
         network: Some(v1::GetNetworkResponse::from_model(&diagnosis.network)),
         not_checked: diagnosis.not_checked.clone(),
         overview: Some(super::overview(scene, &diagnosis.found)),
@@ -74,7 +75,7 @@ impl DiagnosisExt for v1::Diagnosis {
             .entries
             .chunk_by(|entry, next| entry.section == next.section);
         chunks
-            .filter_map(|entries| Some((title(entries.first()?.section()), entries)))
+            .filter_map(|entries| Some((section_title(entries.first()?.section()), entries)))
             .collect()
     }
 }
@@ -111,7 +112,7 @@ impl FromModel<Severity> for v1::Severity {
     }
 }
 
-fn title(section: DiagnosisSection) -> &'static str {
+fn section_title(section: DiagnosisSection) -> &'static str {
     match section {
         DiagnosisSection::Broken => "Broken now",
         DiagnosisSection::Unread => "Could not be read",
@@ -122,7 +123,7 @@ fn title(section: DiagnosisSection) -> &'static str {
     }
 }
 
-fn entry(entry: &Entry) -> v1::DiagnosisEntry {
+fn entry_message(entry: &Entry) -> v1::DiagnosisEntry {
     let section = match entry.section {
         Section::Broken => DiagnosisSection::Broken,
         Section::Unread => DiagnosisSection::Unread,
@@ -136,23 +137,27 @@ fn entry(entry: &Entry) -> v1::DiagnosisEntry {
         other_subjects: entry.other_subjects.iter().map(Into::into).collect(),
         effects: effects
             .iter()
-            .filter_map(|same| effect(section, same))
+            .filter_map(|same| merged_effect_message(section, same))
             .collect(),
         at_unix_ms: entry.at.map(|at| at.as_millisecond()),
         source: entry.source.clone(),
-        ..finding(section, &entry.finding)
+        ..finding_message(section, &entry.finding)
     }
 }
 
-fn effect(section: DiagnosisSection, same: &[&Finding]) -> Option<v1::DiagnosisEntry> {
+/// Merges findings that share a line into one entry, which names all their subjects.
+fn merged_effect_message(
+    section: DiagnosisSection,
+    same: &[&Finding],
+) -> Option<v1::DiagnosisEntry> {
     let others = same.iter().skip(1);
     Some(v1::DiagnosisEntry {
         other_subjects: others.map(|other| (&other.subject).into()).collect(),
-        ..finding(section, &Finding::merged(same)?)
+        ..finding_message(section, &Finding::merged(same)?)
     })
 }
 
-fn finding(section: DiagnosisSection, found: &Finding) -> v1::DiagnosisEntry {
+fn finding_message(section: DiagnosisSection, found: &Finding) -> v1::DiagnosisEntry {
     let evidence = found.evidence.iter().map(|seen| v1::Evidence {
         node: seen.node.to_string(),
         family: family_to_wire(seen.family).into(),

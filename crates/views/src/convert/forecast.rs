@@ -6,12 +6,12 @@ use health::whatif::{Certainty, Outcome};
 use judge::forecast::{Effect, Forecast, GuestForecast};
 use proto::v1::{self, GuestEffect};
 
-use super::{FromModel, count};
+use super::{FromModel, saturating_u32};
 
 impl FromModel<Forecast> for v1::WhatIfResponse {
     fn from_model(forecast: Forecast) -> Self {
         Self {
-            guests: forecast.guests.iter().map(guest).collect(),
+            guests: forecast.guests.iter().map(guest_forecast_message).collect(),
             ..forecast.outcome.into()
         }
     }
@@ -26,7 +26,7 @@ pub fn risks(forecasts: &[Forecast]) -> Vec<v1::Risk> {
             .position(|first| first.has_same_effect(forecast));
 
         let outcome = &forecast.outcome;
-        let mut consequences = Vec::from_iter(fencing(outcome));
+        let mut consequences = Vec::from_iter(describe_fencing(outcome));
         consequences.extend(outcome.consequences.iter().cloned());
 
         risks.push(v1::Risk {
@@ -35,15 +35,15 @@ pub fn risks(forecasts: &[Forecast]) -> Vec<v1::Risk> {
             worst: v1::Rank::from(outcome.worst).into(),
             sentence: outcome.sentence(),
             consequences,
-            effect_group: count(group.unwrap_or_default()),
-            guests: count(forecast.guests.len()),
+            effect_group: saturating_u32(group.unwrap_or_default()),
+            guests: saturating_u32(forecast.guests.len()),
         });
     }
     risks
 }
 
 /// Says which nodes HA fences, and why: `HA fences pve-03: no quorum without corosync link 1`.
-fn fencing(outcome: &Outcome) -> Option<String> {
+fn describe_fencing(outcome: &Outcome) -> Option<String> {
     let is_certain = outcome.fencing.iter().any(|reset| reset.is_certain);
     let mut nodes = Vec::new();
     for reset in &outcome.fencing {
@@ -68,7 +68,7 @@ fn fencing(outcome: &Outcome) -> Option<String> {
     Some(format!("HA {verb} {}: {why}", listed(nodes)))
 }
 
-fn guest(forecast: &GuestForecast) -> v1::GuestForecast {
+fn guest_forecast_message(forecast: &GuestForecast) -> v1::GuestForecast {
     let (effect, reason) = match &forecast.effect {
         Effect::Restarts { .. } => (GuestEffect::Restarts, None),
         Effect::StaysDown(why) => (GuestEffect::StaysDown, Some(why)),

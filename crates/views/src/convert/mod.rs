@@ -34,6 +34,6 @@ impl<T, M: FromModel<T>> IntoMessage<M> for T {
     }
 }
 
-fn count(count: usize) -> u32 {
+fn saturating_u32(count: usize) -> u32 {
     u32::try_from(count).unwrap_or(u32::MAX)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{FromModel, count};
+use super::{FromModel, saturating_u32};
 use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::network_tests::{Delivery, Echo};
@@ -21,10 +21,14 @@ use proto::v1;
 impl FromModel<&Overview> for v1::GetNetworkResponse {
     fn from_model(overview: &Overview) -> Self {
         Self {
-            nodes: overview.nodes.iter().map(node).collect(),
-            networks: overview.networks.iter().map(network).collect(),
-            guest_vlans: overview.guest_vlans.iter().map(guest_vlan).collect(),
-            guest_vlans_omitted: count(overview.guest_vlans_omitted),
+            nodes: overview.nodes.iter().map(node_message).collect(),
+            networks: overview.networks.iter().map(network_message).collect(),
+            guest_vlans: overview
+                .guest_vlans
+                .iter()
+                .map(guest_vlan_message)
+                .collect(),
+            guest_vlans_omitted: saturating_u32(overview.guest_vlans_omitted),
             measured: overview
                 .measured
                 .iter()
@@ -41,7 +45,9 @@ impl FromModel<&MeasuredNetwork> for v1::MeasuredNetwork {
             name: network.name(),
             subnet: network.subnet.map(|subnet| subnet.to_string()),
             purposes: network.purposes.iter().map(v1::Purpose::from).collect(),
-            paths: echoes.map(|(node, echo)| echo_path(node, echo)).collect(),
+            paths: echoes
+                .map(|(node, echo)| echo_path_message(node, echo))
+                .collect(),
         }
     }
 }
@@ -50,7 +56,7 @@ impl FromModel<&Trace> for v1::GetPathResponse {
     fn from_model(trace: &Trace) -> Self {
         Self {
             title: trace.title.clone(),
-            paths: trace.routes.iter().map(path).collect(),
+            paths: trace.routes.iter().map(path_message).collect(),
         }
     }
 }
@@ -60,7 +66,7 @@ pub fn add_missed_frames(response: &mut v1::GetNetworkResponse, scene: &Scene<'_
     for node in scene.nodes() {
         let traffic = node.host().into_iter().flat_map(|host| &host.traffic);
         for counters in traffic.filter(|counters| counters.rx_missed > 0) {
-            for port in ports_of(response, node.name()) {
+            for port in ports_of_node(response, node.name()) {
                 if port.name == counters.name.as_str() {
                     port.errors.push(v1::ErrorCounter {
                         name: "rx_missed".to_owned(),
@@ -72,7 +78,7 @@ pub fn add_missed_frames(response: &mut v1::GetNetworkResponse, scene: &Scene<'_
     }
 }
 
-fn ports_of<'a>(
+fn ports_of_node<'a>(
     response: &'a mut v1::GetNetworkResponse,
     node: &NodeName,
 ) -> Vec<&'a mut v1::NetworkPort> {
@@ -130,7 +136,7 @@ pub fn broken_networks(scene: &Scene<'_>, found: &[Finding]) -> Vec<v1::TestFind
     faults
 }
 
-fn echo_path(node: &NodeName, echo: &Echo) -> v1::EchoPath {
+fn echo_path_message(node: &NodeName, echo: &Echo) -> v1::EchoPath {
     let result = match echo.delivery {
         None => v1::EchoResult::Unspecified,
         Some(Delivery::Passed) => v1::EchoResult::Passed,
@@ -153,36 +159,36 @@ fn echo_path(node: &NodeName, echo: &Echo) -> v1::EchoPath {
     }
 }
 
-fn node(node: &OverviewNode) -> v1::NetworkNode {
+fn node_message(node: &OverviewNode) -> v1::NetworkNode {
     v1::NetworkNode {
         node: node.name.to_string(),
         is_current: node.is_current,
         last_read_unix_ms: node.last_read_unix_ms,
-        unused_ports: node.unused_ports.iter().map(port).collect(),
+        unused_ports: node.unused_ports.iter().map(port_message).collect(),
     }
 }
 
-fn network(network: &Network) -> v1::Network {
+fn network_message(network: &Network) -> v1::Network {
     let attachments = network.attachments.iter();
     v1::Network {
         name: network.name(),
         purposes: network.purposes.iter().map(v1::Purpose::from).collect(),
-        state: state(network.state),
+        state: state_to_proto(network.state),
         attachments: attachments
-            .map(|(node, attached)| attachment(node, attached))
+            .map(|(node, attached)| attachment_message(node, attached))
             .collect(),
     }
 }
 
-fn guest_vlan(vlan: &GuestVlan) -> v1::GuestVlan {
+fn guest_vlan_message(vlan: &GuestVlan) -> v1::GuestVlan {
     let mut nodes = Vec::new();
     for (node, (attached, guests)) in &vlan.nodes {
         nodes.push(v1::GuestVlanNode {
             node: node.to_string(),
-            state: state(attached.state),
-            guests: count(*guests),
+            state: state_to_proto(attached.state),
+            guests: saturating_u32(*guests),
             problems: attached.problems.clone(),
-            findings: findings(attached),
+            findings: finding_messages(attached),
         });
     }
 
@@ -190,41 +196,41 @@ fn guest_vlan(vlan: &GuestVlan) -> v1::GuestVlan {
         bridge: vlan.bridge.to_string(),
         tag: vlan.tag.map(u32::from),
         cable_vlan: vlan.cable_vlan().map(u32::from),
-        state: state(vlan.state),
+        state: state_to_proto(vlan.state),
         nodes,
     }
 }
 
-fn path(route: &Route) -> v1::NetworkPath {
+fn path_message(route: &Route) -> v1::NetworkPath {
     let end = |index: usize| {
         route
             .ends
             .get(index)
-            .map(|(node, attached)| attachment(node, attached))
+            .map(|(node, attached)| attachment_message(node, attached))
     };
     let narrowest = route.narrowest.as_ref();
     v1::NetworkPath {
         name: route.name(),
         purposes: route.purposes.iter().map(v1::Purpose::from).collect(),
-        state: state(route.state),
+        state: state_to_proto(route.state),
         source: end(0),
-        via: subjects(&route.via),
+        via: subject_messages(&route.via),
         destination: end(1),
         servers: route.servers.iter().map(ToString::to_string).collect(),
         mtu_bytes: narrowest.map(|(_, mtu)| *mtu),
         narrowest: narrowest.map(|(element, _)| v1::Subject::from(element)),
-        redundant: subjects(&route.redundant),
-        single_points: subjects(&route.single_points),
-        unknown_switches: subjects(&route.unknown_switches),
+        redundant: subject_messages(&route.redundant),
+        single_points: subject_messages(&route.single_points),
+        unknown_switches: subject_messages(&route.unknown_switches),
         problems: route.problems.clone(),
     }
 }
 
-fn subjects(elements: &[Element]) -> Vec<v1::Subject> {
+fn subject_messages(elements: &[Element]) -> Vec<v1::Subject> {
     elements.iter().map(v1::Subject::from).collect()
 }
 
-fn attachment(node: &NodeName, attached: &Attachment) -> v1::Attachment {
+fn attachment_message(node: &NodeName, attached: &Attachment) -> v1::Attachment {
     let interfaces = attached.interfaces.iter();
     let interfaces = interfaces.map(|(name, mtu_bytes)| v1::AttachedInterface {
         name: name.to_string(),
@@ -240,7 +246,7 @@ fn attachment(node: &NodeName, attached: &Attachment) -> v1::Attachment {
 
     v1::Attachment {
         node: node.to_string(),
-        state: state(attached.state),
+        state: state_to_proto(attached.state),
         address: attached.address.map(|address| address.to_string()),
         subnet: attached.subnet.map(|subnet| subnet.to_string()),
         interfaces: interfaces.collect(),
@@ -253,14 +259,14 @@ fn attachment(node: &NodeName, attached: &Attachment) -> v1::Attachment {
             lacp_rate: bond.lacp_rate.as_ref().map(ToString::to_string),
             has_lacp_partner: bond.has_lacp_partner,
         }),
-        ports: attached.ports.iter().map(port).collect(),
+        ports: attached.ports.iter().map(port_message).collect(),
         is_internal: attached.is_internal,
         problems: attached.problems.clone(),
-        findings: findings(attached),
+        findings: finding_messages(attached),
     }
 }
 
-pub(super) fn findings(attachment: &Attachment) -> Vec<v1::NetworkFinding> {
+pub(super) fn finding_messages(attachment: &Attachment) -> Vec<v1::NetworkFinding> {
     let findings = attachment.findings.iter();
     let findings = findings.map(|(rule, headline)| v1::NetworkFinding {
         rule: rule.to_string(),
@@ -269,14 +275,14 @@ pub(super) fn findings(attachment: &Attachment) -> Vec<v1::NetworkFinding> {
     findings.collect()
 }
 
-pub(super) fn port(port: &Port) -> v1::NetworkPort {
+pub(super) fn port_message(port: &Port) -> v1::NetworkPort {
     let errors = port.errors.iter().map(|(name, count)| v1::ErrorCounter {
         name: (*name).to_owned(),
         count: *count,
     });
     v1::NetworkPort {
         name: port.name.to_string(),
-        state: state(port.state),
+        state: state_to_proto(port.state),
         is_standby: port.is_standby,
         speed_mbps: port.speed_mbps,
         mtu_bytes: port.mtu_bytes,
@@ -287,7 +293,7 @@ pub(super) fn port(port: &Port) -> v1::NetworkPort {
     }
 }
 
-pub(super) fn state(state: impl Into<v1::State>) -> i32 {
+pub(super) fn state_to_proto(state: impl Into<v1::State>) -> i32 {
     state.into().into()
 }
 

@@ -18,7 +18,7 @@ use judge::prediction::Prediction;
 use judge::scene::Scene;
 use proto::v1;
 
-use super::network::{self, state};
+use super::network::{self, state_to_proto};
 use super::text;
 use crate::link_measures;
 
@@ -28,8 +28,11 @@ pub fn overview(scene: &Scene<'_>, found: &[Finding]) -> v1::Overview {
     let names = builder.survey.health.node_names();
 
     v1::Overview {
-        nodes: names.iter().map(|name| builder.node(name)).collect(),
-        switches: builder.switches(),
+        nodes: names
+            .iter()
+            .map(|name| builder.node_overview(name))
+            .collect(),
+        switches: builder.switch_overviews(),
     }
 }
 
@@ -88,13 +91,13 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn switches(&self) -> Vec<v1::SwitchOverview> {
+    fn switch_overviews(&self) -> Vec<v1::SwitchOverview> {
         let mut switches = Vec::new();
         for (id, switch) in &self.survey.topology.switches {
             switches.push(v1::SwitchOverview {
                 id: id.0.clone(),
                 name: switch.label.clone(),
-                state: state(self.survey.health.state(&Element::Switch(id.0.clone()))),
+                state: state_to_proto(self.survey.health.state(&Element::Switch(id.0.clone()))),
                 is_lacp_system: switch.basis == SwitchBasis::Lacp,
             });
         }
@@ -103,7 +106,8 @@ impl<'a> Builder<'a> {
         switches
     }
 
-    fn node(&self, name: &NodeName) -> v1::NodeOverview {
+    /// Describes a node's health, ports, needs and guests.
+    fn node_overview(&self, name: &NodeName) -> v1::NodeOverview {
         let health = &self.survey.health;
         let traced = self.survey.topology.graph.nodes.get(name);
         let membership = health.status(&Element::Membership(name.clone()));
@@ -111,9 +115,9 @@ impl<'a> Builder<'a> {
 
         let mut message = v1::NodeOverview {
             name: name.to_string(),
-            state: state(own.state),
+            state: state_to_proto(own.state),
             problems: own.problems,
-            membership: state(membership.state_if_present()),
+            membership: state_to_proto(membership.state_if_present()),
             ..v1::NodeOverview::default()
         };
         let (Some(node), Some(traced)) = (self.survey.node(name.as_str()), traced) else {
@@ -125,17 +129,18 @@ impl<'a> Builder<'a> {
             message.latency_us = link_measures::median_latency_us(&fresh);
         }
         for port in traced.ports.keys() {
-            message.ports.extend(self.port(node, traced, port));
+            message.ports.extend(self.port_overview(node, traced, port));
         }
         for need in traced.needs_and_storages() {
-            message.needs.extend(self.need(node, need));
+            message.needs.extend(self.need_overview(node, need));
         }
-        message.guests = self.guests(node, traced);
+        message.guests = self.guest_overviews(node, traced);
         message
     }
 
-    /// Returns `None` for a port that no need uses.
-    fn port(
+    /// Describes a port with its switch, and its bond or bridge. Returns `None` for a port that no
+    /// need uses.
+    fn port_overview(
         &self,
         node: &Reporter<'_>,
         traced: &GraphNode,
@@ -163,22 +168,30 @@ impl<'a> Builder<'a> {
         };
 
         let switch = match topology.switch_of(node.name(), name) {
-            _ if !traced.is_current => self.last_switch(node.name(), name, &known.far_end),
+            _ if !traced.is_current => {
+                self.declared_or_last_seen_switch(node.name(), name, &known.far_end)
+            }
             SwitchOf::Known(id) | SwitchOf::System(id) => Some(id.clone()),
             SwitchOf::OneOf(_) | SwitchOf::None | SwitchOf::Unknown => None,
         };
 
         let is_remembered = !traced.is_current && known.state != PathState::Unknown;
         Some(v1::PortOverview {
-            port: Some(network::port(&port)),
+            port: Some(network::port_message(&port)),
             switch_id: switch.map(|id| id.0),
             uplink: uplink.map(ToString::to_string),
             had_link: is_remembered.then_some(known.state == PathState::Up),
         })
     }
 
-    /// The topology knows only the switches of the nodes that report.
-    fn last_switch(&self, node: &NodeName, port: &IfaceName, far_end: &FarEnd) -> Option<SwitchId> {
+    /// Returns the switch of a port on a node that does not report: the declared one, or else the
+    /// one last seen.
+    fn declared_or_last_seen_switch(
+        &self,
+        node: &NodeName,
+        port: &IfaceName,
+        far_end: &FarEnd,
+    ) -> Option<SwitchId> {
         let id = match (self.scene.site.switch_of(node, port), far_end) {
             (Some(declared), _) => SwitchId(declared.name.clone()),
             (None, FarEnd::Switch(chassis)) => SwitchId(chassis.clone()),
@@ -188,9 +201,9 @@ impl<'a> Builder<'a> {
         is_known.then_some(id)
     }
 
-    /// Returns `None` for a network that the node lacks on purpose, and for an inactive storage
-    /// that nothing uses, such as a backup server that sleeps.
-    fn need(&self, node: &Reporter<'_>, need: &Need) -> Option<v1::NeedOverview> {
+    /// Describes the state of one need of a node. Returns `None` for a network that the node lacks
+    /// on purpose, and for an inactive storage that nothing uses.
+    fn need_overview(&self, node: &Reporter<'_>, need: &Need) -> Option<v1::NeedOverview> {
         let attachment = self.survey.attachment(node, need, None);
         let is_idle = matches!(need.purpose, Purpose::Storage(_)) && !need.is_in_use();
         if is_idle && attachment.state == Some(State::Broken) {
@@ -201,8 +214,8 @@ impl<'a> Builder<'a> {
         Some(v1::NeedOverview {
             purpose: Some((&need.purpose).into()),
             name: need.purpose.to_string(),
-            state: state(attachment.state?),
-            findings: network::findings(&attachment),
+            state: state_to_proto(attachment.state?),
+            findings: network::finding_messages(&attachment),
             ports: ports.map(|port| port.name.to_string()).collect(),
             mtu_bytes: attachment.narrowest.map(|(_, mtu)| mtu),
             problems: attachment.problems,
@@ -210,7 +223,8 @@ impl<'a> Builder<'a> {
         })
     }
 
-    fn guests(&self, node: &Reporter<'_>, traced: &GraphNode) -> Vec<v1::GuestOverview> {
+    /// Describes the guests on a node, except templates and those that have moved to another node.
+    fn guest_overviews(&self, node: &Reporter<'_>, traced: &GraphNode) -> Vec<v1::GuestOverview> {
         let mut needs: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
         for (index, need) in traced.needs_and_storages().enumerate() {
             for id in &need.guests {
@@ -245,8 +259,11 @@ impl<'a> Builder<'a> {
                 name: Guest::new(node.name(), report).name,
                 is_stopped: report.running == Some(false),
                 is_managed: node.ha().map(|ha| ha.service(&service).is_some()),
-                state: state(own_state),
-                harm: self.harms.get(&id).map(|harm| text::harm(*harm).into()),
+                state: state_to_proto(own_state),
+                harm: self
+                    .harms
+                    .get(&id)
+                    .map(|harm| text::harm_to_proto(*harm).into()),
             });
         }
         guests

@@ -7,7 +7,7 @@ use health::state::votes::PartitionVotes;
 use health::state::{Health, State};
 use proto::v1;
 
-use super::count;
+use super::saturating_u32;
 
 /// Returns a status with the votes, the subsystems and the links. All other fields are empty.
 pub fn cluster_health(health: &Health<'_>) -> v1::ClusterStatus {
@@ -17,9 +17,9 @@ pub fn cluster_health(health: &Health<'_>) -> v1::ClusterStatus {
     v1::ClusterStatus {
         votes: partitions
             .iter()
-            .map(|partition| votes(partition, nodes))
+            .map(|partition| votes_message(partition, nodes))
             .collect(),
-        subsystems: subsystems(health),
+        subsystems: subsystem_messages(health),
         link_matrix: Some(link_matrix(health)),
         ..v1::ClusterStatus::default()
     }
@@ -32,12 +32,12 @@ pub fn node_health(health: &Health<'_>, name: &NodeName) -> v1::NodeStatus {
     v1::NodeStatus {
         node: name.to_string(),
         membership: v1::State::from(membership.state_if_present()).into(),
-        bonds: Some(bonds(health, name)),
+        bonds: Some(bonds_message(health, name)),
         ..v1::NodeStatus::default()
     }
 }
 
-fn votes(partition: &PartitionVotes, nodes: usize) -> v1::PartitionVotes {
+fn votes_message(partition: &PartitionVotes, nodes: usize) -> v1::PartitionVotes {
     v1::PartitionVotes {
         sentence: partition.to_string(),
         quorate: partition.quorate,
@@ -50,7 +50,8 @@ fn votes(partition: &PartitionVotes, nodes: usize) -> v1::PartitionVotes {
     }
 }
 
-fn subsystems(health: &Health<'_>) -> Vec<v1::Subsystem> {
+/// Describes the state of HA, Ceph and the QDevice, as far as the cluster has them.
+fn subsystem_messages(health: &Health<'_>) -> Vec<v1::Subsystem> {
     let mut subsystems = Vec::new();
     for (name, element) in [
         ("HA", Element::Ha),
@@ -89,6 +90,7 @@ fn link_matrix(health: &Health<'_>) -> v1::LinkMatrix {
     }
 }
 
+/// Returns the state of one corosync link from the node `from` to each of `peers`.
 fn link_row(
     health: &Health<'_>,
     link: LinkNumber,
@@ -111,13 +113,13 @@ fn link_row(
     row
 }
 
-fn bonds(health: &Health<'_>, node: &NodeName) -> v1::BondsStatus {
+fn bonds_message(health: &Health<'_>, node: &NodeName) -> v1::BondsStatus {
     match health.bonds_of(node) {
         Ok(bonds) => v1::BondsStatus {
             unknown_reason: None,
             bonds: bonds
                 .iter()
-                .map(|summary| bond(health, node, summary))
+                .map(|summary| bond_message(health, node, summary))
                 .collect(),
         },
         Err(status) => v1::BondsStatus {
@@ -127,19 +129,19 @@ fn bonds(health: &Health<'_>, node: &NodeName) -> v1::BondsStatus {
     }
 }
 
-fn bond(health: &Health<'_>, node: &NodeName, bond: &BondSummary) -> v1::BondStatus {
-    let status = health.status(&interface(node, &bond.name));
+fn bond_message(health: &Health<'_>, node: &NodeName, bond: &BondSummary) -> v1::BondStatus {
+    let status = health.status(&interface_element(node, &bond.name));
     let mut message = v1::BondStatus {
         name: bond.name.to_string(),
         mode: bond.mode.clone(),
-        ports: count(bond.ports.len()),
+        ports: saturating_u32(bond.ports.len()),
         problems: status.reasons().into_iter().map(str::to_owned).collect(),
         state: v1::State::from(status.state).into(),
         ..v1::BondStatus::default()
     };
 
     for port in &bond.ports {
-        let state = health.state(&interface(node, port));
+        let state = health.state(&interface_element(node, port));
         message.ports_up += u32::from(state.is_usable());
         message.ports_unknown += u32::from(state == State::Unknown);
     }
@@ -167,7 +169,7 @@ fn bond_sentence(bond: &v1::BondStatus, state: State) -> String {
     format!("{summary} {state}: {}", bond.problems.join(", "))
 }
 
-fn interface(node: &NodeName, name: &IfaceName) -> Element {
+fn interface_element(node: &NodeName, name: &IfaceName) -> Element {
     Element::Iface(node.clone(), name.clone())
 }
 

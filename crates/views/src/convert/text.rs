@@ -15,19 +15,19 @@ pub trait HasText {
 
 impl HasText for v1::Incident {
     fn text(&self) -> Text {
-        text(&self.headline, &self.detail, &self.people)
+        text_from_fields(&self.headline, &self.detail, &self.people)
     }
 }
 
 impl HasText for v1::IncidentFinding {
     fn text(&self) -> Text {
-        text(&self.headline, &self.detail, &self.people)
+        text_from_fields(&self.headline, &self.detail, &self.people)
     }
 }
 
 impl HasText for v1::Reason {
     fn text(&self) -> Text {
-        text(&self.headline, &self.detail, &self.people)
+        text_from_fields(&self.headline, &self.detail, &self.people)
     }
 }
 
@@ -58,13 +58,13 @@ pub fn guests(text: &Text) -> Vec<v1::HurtGuest> {
             is_container: hurt.guest.kind == GuestKind::Container,
             name: hurt.guest.name.clone(),
             node: hurt.guest.node.to_string(),
-            harm: harm(hurt.harm).into(),
+            harm: harm_to_proto(hurt.harm).into(),
         });
     }
     guests
 }
 
-pub(super) fn harm(harm: Harm) -> v1::Harm {
+pub(super) fn harm_to_proto(harm: Harm) -> v1::Harm {
     match harm {
         Harm::Stopped => v1::Harm::Stopped,
         Harm::StorageAndNetwork => v1::Harm::StorageAndNetwork,
@@ -76,11 +76,11 @@ pub(super) fn harm(harm: Harm) -> v1::Harm {
 }
 
 /// Builds a `Text` from message fields. Omits any person whose action this version does not know.
-fn text(headline: &str, detail: &str, people: &[v1::Attribution]) -> Text {
-    Text::new(headline, detail).by(people.iter().filter_map(attribution))
+fn text_from_fields(headline: &str, detail: &str, people: &[v1::Attribution]) -> Text {
+    Text::new(headline, detail).by(people.iter().filter_map(attribution_from_message))
 }
 
-fn attribution(person: &v1::Attribution) -> Option<Attribution> {
+fn attribution_from_message(person: &v1::Attribution) -> Option<Attribution> {
     let action = match person.action() {
         v1::PersonAction::Began => PersonAction::Began,
         v1::PersonAction::Broke => PersonAction::Broke,

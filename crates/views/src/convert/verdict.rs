@@ -14,7 +14,7 @@ impl FromModel<Verdict> for v1::Verdict {
         Self {
             answer: v1::Answer::from_model(verdict.answer).into(),
             action: v1::Action::from_model(verdict.request.action).into(),
-            targets: targets(&verdict.request),
+            targets: target_subjects(&verdict.request),
             sentence: verdict.sentence(),
             headline: verdict.headline,
             summary: verdict.summary,
@@ -58,7 +58,7 @@ impl FromModel<PromiseLine> for v1::PromiseLine {
     }
 }
 
-fn targets(request: &Request) -> Vec<v1::Subject> {
+fn target_subjects(request: &Request) -> Vec<v1::Subject> {
     let nodes = request.nodes.iter().cloned().map(Element::Node);
     let others = request.elements.iter().filter_map(|part| match part {
         Element::Switch(id) => Some(Element::Switch(id.clone())),
@@ -135,7 +135,7 @@ impl FromModel<Reason> for v1::Reason {
             remedy: reason.remedy,
             undo: reason.undo,
             answer: v1::Answer::from_model(reason.answer).into(),
-            evidence: reason.evidence.into_iter().map(evidence).collect(),
+            evidence: reason.evidence.into_iter().map(evidence_message).collect(),
             rule: reason.rule.map(|rule| rule.to_string()),
             merged: reason
                 .merged
@@ -144,7 +144,7 @@ impl FromModel<Reason> for v1::Reason {
     }
 }
 
-fn evidence(evidence: ReasonEvidence) -> v1::Evidence {
+fn evidence_message(evidence: ReasonEvidence) -> v1::Evidence {
     v1::Evidence {
         node: evidence.node.to_string(),
         family: proto::fact::family_to_wire(evidence.family).into(),

@@ -6,24 +6,26 @@ use facts::name_list::listed;
 use facts::text::counted;
 use proto::v1::{EchoPath, EchoResult, GetNetworkResponse, MeasuredNetwork};
 
-use super::table::{Line, Row, Table, Tone, capitalized, grouped};
+use super::table::{Line, Row, Table, Tone, capitalized, group_by_key};
 
 /// The maximum number of nodes that each get a column. In a larger cluster, most of those cells
 /// would be empty, because a node tests only its next two.
 const MAX_NODE_COLUMNS: usize = 4;
 
-/// Sums up each network, and adds the matrix of those with a fault. An answer about one node has
-/// all matrices.
-pub fn figures(response: &GetNetworkResponse) -> Vec<Table> {
-    tables(&response.measured, response.nodes.len() == 1)
+/// Returns a summary of the echo tests, and the matrix of each network with a fault. A response
+/// about one node gets all matrices.
+pub fn echo_test_tables(response: &GetNetworkResponse) -> Vec<Table> {
+    summary_and_matrices(&response.measured, response.nodes.len() == 1)
 }
 
-/// Sums up each network, and adds all matrices.
-pub fn matrices(networks: &[MeasuredNetwork]) -> Vec<Table> {
-    tables(networks, true)
+/// Returns a summary of the echo tests, and the matrix of every network.
+pub fn all_echo_test_tables(networks: &[MeasuredNetwork]) -> Vec<Table> {
+    summary_and_matrices(networks, true)
 }
 
-fn tables(networks: &[MeasuredNetwork], shows_all: bool) -> Vec<Table> {
+/// Returns the summary table, followed by the matrices of all networks or only of those with a
+/// fault.
+fn summary_and_matrices(networks: &[MeasuredNetwork], shows_all: bool) -> Vec<Table> {
     if networks.is_empty() {
         return Vec::new();
     }
@@ -53,7 +55,7 @@ fn tables(networks: &[MeasuredNetwork], shows_all: bool) -> Vec<Table> {
     tables
 }
 
-/// A large cluster keeps only the rows that have a fault.
+/// Lays out a network's matrix. In a large cluster, it keeps only the rows that have a fault.
 fn matrix_of_faults(network: &MeasuredNetwork) -> Table {
     let mut table = matrix(network);
     let all = table.rows.len();
@@ -73,7 +75,7 @@ fn matrix_of_faults(network: &MeasuredNetwork) -> Table {
     table
 }
 
-fn title(network: &MeasuredNetwork) -> String {
+fn network_title(network: &MeasuredNetwork) -> String {
     let name = capitalized(&network.name);
     match &network.subnet {
         Some(subnet) => format!("{name} in {subnet}"),
@@ -81,6 +83,7 @@ fn title(network: &MeasuredNetwork) -> String {
     }
 }
 
+/// Sums up a network's echo tests: the worst loss, and the ranges of round trip and largest packet.
 fn summary_row(network: &MeasuredNetwork) -> Row {
     let paths = &network.paths;
     let loss = paths.iter().filter_map(loss_permille).max();
@@ -91,16 +94,16 @@ fn summary_row(network: &MeasuredNetwork) -> Row {
     let mut size_tone = Tone::Plain;
     for path in paths {
         match path.result() {
-            EchoResult::SmallOnly => size_tone = tone(path),
-            _ => loss_tone = loss_tone.max(tone(path)),
+            EchoResult::SmallOnly => size_tone = result_tone(path),
+            _ => loss_tone = loss_tone.max(result_tone(path)),
         }
     }
 
-    let latency = format_range(latencies, milliseconds).map(|range| format!("{range} ms"));
+    let latency = format_range(latencies, format_us_as_ms).map(|range| format!("{range} ms"));
     let size = format_range(sizes, |bytes| bytes.to_string()).map(|range| format!("{range} B"));
     let cells = [
-        Line::plain(title(network)),
-        Line::new(or_dash(loss.map(percent)), loss_tone),
+        Line::plain(network_title(network)),
+        Line::new(or_dash(loss.map(permille_as_percent)), loss_tone),
         Line::plain(or_dash(latency)),
         Line::new(or_dash(size), size_tone),
     ];
@@ -131,10 +134,16 @@ fn matrix(network: &MeasuredNetwork) -> Table {
     heads.extend(&servers);
 
     let mut rows = Vec::new();
-    for (node, paths) in grouped(&network.paths, |path| path.node.clone()) {
+    for (node, paths) in group_by_key(&network.paths, |path| path.node.clone()) {
         let mut cells = vec![vec![Line::plain(&node)]];
         if is_folded {
-            cells.push(paths.iter().copied().filter_map(named_cell).collect());
+            cells.push(
+                paths
+                    .iter()
+                    .copied()
+                    .filter_map(cell_with_peer_name)
+                    .collect(),
+            );
         } else {
             for peer in &peers {
                 cells.push(cells_where(&paths, |path| path.peer() == *peer));
@@ -153,7 +162,7 @@ fn matrix(network: &MeasuredNetwork) -> Table {
     }
 
     Table {
-        title: title(network),
+        title: network_title(network),
         state: Some(Line::plain("each path")),
         heads: heads.into_iter().map(str::to_owned).collect(),
         rows,
@@ -163,22 +172,22 @@ fn matrix(network: &MeasuredNetwork) -> Table {
 
 fn cells_where(paths: &[&EchoPath], is_wanted: impl Fn(&EchoPath) -> bool) -> Vec<Line> {
     let wanted = paths.iter().copied().filter(|path| is_wanted(path));
-    wanted.map(cell).collect()
+    wanted.map(path_cell).collect()
 }
 
 /// Returns the cell of a path to another node, after that node's name.
-fn named_cell(path: &EchoPath) -> Option<Line> {
+fn cell_with_peer_name(path: &EchoPath) -> Option<Line> {
     let peer = path.peer.as_ref()?;
-    let Line { text, tone } = cell(path);
+    let Line { text, tone } = path_cell(path);
     Some(Line::new(format!("{peer}: {text}"), tone))
 }
 
 /// Formats what a path loses, such as `max 1500 of 9000 B, 32.5% lost`, or else its round trip.
-fn cell(path: &EchoPath) -> Line {
+fn path_cell(path: &EchoPath) -> Line {
     if path.result() == EchoResult::Lost {
-        return Line::new("no answer", tone(path));
+        return Line::new("no answer", result_tone(path));
     }
-    if is_silent(path) {
+    if is_unanswered(path) {
         return Line::plain("not measured");
     }
 
@@ -190,21 +199,23 @@ fn cell(path: &EchoPath) -> Line {
         });
     }
     if let Some(loss @ 1..) = path.loss_permille {
-        figures.push(format!("{} lost", percent(loss)));
+        figures.push(format!("{} lost", permille_as_percent(loss)));
     }
     if figures.is_empty() {
-        let latency = path.latency_us.map(|us| format!("{} ms", milliseconds(us)));
+        let latency = path
+            .latency_us
+            .map(|us| format!("{} ms", format_us_as_ms(us)));
         figures.push(or_dash(latency));
     }
-    Line::new(figures.join(", "), tone(path))
+    Line::new(figures.join(", "), result_tone(path))
 }
 
 /// Names the addresses that give no answer. The senders are named if another one gets an answer.
 fn silence_notes(network: &MeasuredNetwork) -> Vec<Line> {
     let mut silent = Vec::new();
-    for (address, paths) in grouped(&network.paths, |path| path.destination.clone()) {
-        let unanswered = paths.iter().copied().filter(|path| is_silent(path));
-        for (reason, group) in grouped(unanswered, |path| explain_silence(path)) {
+    for (address, paths) in group_by_key(&network.paths, |path| path.destination.clone()) {
+        let unanswered = paths.iter().copied().filter(|path| is_unanswered(path));
+        for (reason, group) in group_by_key(unanswered, |path| explain_silence(path)) {
             let senders = if group.len() == paths.len() {
                 String::new()
             } else {
@@ -219,7 +230,7 @@ fn silence_notes(network: &MeasuredNetwork) -> Vec<Line> {
 
     let mut notes = Vec::new();
     for ((senders, (words, tone)), group) in
-        grouped(silent, |(_, senders, reason)| (senders.clone(), *reason))
+        group_by_key(silent, |(_, senders, reason)| (senders.clone(), *reason))
     {
         let addresses = listed(group.iter().map(|(address, ..)| address));
         let text = format!("no answer from {addresses}{senders}{words}");
@@ -240,7 +251,7 @@ fn explain_silence(path: &EchoPath) -> (&'static str, Tone) {
     }
 }
 
-fn is_silent(path: &EchoPath) -> bool {
+fn is_unanswered(path: &EchoPath) -> bool {
     match path.result() {
         EchoResult::Lost => true,
         EchoResult::Unspecified => path.latency_us.is_none() && path.largest_bytes.is_none(),
@@ -249,10 +260,10 @@ fn is_silent(path: &EchoPath) -> bool {
 }
 
 fn is_faulty(path: &EchoPath) -> bool {
-    tone(path) != Tone::Plain
+    result_tone(path) != Tone::Plain
 }
 
-fn tone(path: &EchoPath) -> Tone {
+fn result_tone(path: &EchoPath) -> Tone {
     match path.result() {
         EchoResult::Passed | EchoResult::Unspecified => Tone::Plain,
         EchoResult::Lossy => Tone::Doubtful,
@@ -260,20 +271,21 @@ fn tone(path: &EchoPath) -> Tone {
     }
 }
 
-/// A path that has just failed loses everything, whatever its recent average is.
+/// Returns a path's packet loss. One that has just failed loses everything, whatever its recent
+/// average is.
 fn loss_permille(path: &EchoPath) -> Option<u32> {
     match path.result() {
         EchoResult::Lost => Some(1_000),
-        _ if is_silent(path) => None,
+        _ if is_unanswered(path) => None,
         _ => path.loss_permille,
     }
 }
 
-fn percent(permille: u32) -> String {
+fn permille_as_percent(permille: u32) -> String {
     format!("{}%", f64::from(permille) / 10.0)
 }
 
-fn milliseconds(us: u32) -> String {
+fn format_us_as_ms(us: u32) -> String {
     let decimals = if us < 10_000 { 2 } else { 0 };
     format!("{:.decimals$}", f64::from(us) / 1_000.0)
 }

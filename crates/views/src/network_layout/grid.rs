@@ -2,7 +2,7 @@
 
 use facts::name_list::listed;
 
-use super::table::{self, Line, Notes, Row, Table, Tone, grouped};
+use super::table::{self, Line, Notes, Row, Table, Tone, group_by_key};
 use proto::v1::{GetNetworkResponse, GuestVlan, State};
 
 /// With more VLANs than this, those of one bridge that work on the same nodes share a row.
@@ -17,10 +17,10 @@ pub fn guest_vlans(response: &GetNetworkResponse) -> Option<Table> {
         return None;
     }
 
-    let columns = grouped(response.nodes.iter().enumerate(), |(index, _)| {
+    let columns = group_by_key(response.nodes.iter().enumerate(), |(index, _)| {
         Vec::from_iter(vlans.iter().map(|vlan| state_on_node(vlan, *index)))
     });
-    let groups = grouped(vlans.iter().enumerate(), |(index, vlan)| {
+    let groups = group_by_key(vlans.iter().enumerate(), |(index, vlan)| {
         let states = columns.iter().filter_map(|(states, _)| states.get(*index));
         let own_row = (vlans.len() <= MAX_SEPARATE_ROWS).then_some(*index);
         (
@@ -32,7 +32,7 @@ pub fn guest_vlans(response: &GetNetworkResponse) -> Option<Table> {
 
     let mut rows = Vec::new();
     for ((bridge, states, _), group) in groups {
-        let ids = Vec::from_iter(group.iter().map(|(_, vlan)| id(vlan)));
+        let ids = Vec::from_iter(group.iter().map(|(_, vlan)| vlan_label(vlan)));
         let id_lines = ids.chunks(VLANS_PER_LINE).map(listed).map(Line::plain);
         let nodes = group.iter().flat_map(|(_, vlan)| &vlan.nodes);
         let guests: u64 = nodes.map(|node| u64::from(node.guests)).sum();
@@ -42,7 +42,7 @@ pub fn guest_vlans(response: &GetNetworkResponse) -> Option<Table> {
             id_lines.collect(),
             vec![Line::plain(guests.to_string())],
         ];
-        cells.extend(states.into_iter().map(|state| vec![answer(state)]));
+        cells.extend(states.into_iter().map(|state| vec![state_cell(state)]));
         rows.push(Row { node: None, cells });
     }
 
@@ -56,7 +56,7 @@ pub fn guest_vlans(response: &GetNetworkResponse) -> Option<Table> {
         state: None,
         heads,
         rows,
-        notes: notes(response),
+        notes: vlan_notes(response),
     })
 }
 
@@ -67,8 +67,9 @@ fn state_on_node(vlan: &GuestVlan, node_index: usize) -> State {
     }
 }
 
-/// Returns the notes that the tables of the networks do not have.
-fn notes(response: &GetNetworkResponse) -> Vec<Line> {
+/// Returns the problems of the guest VLANs that are not already listed below the tables of the
+/// networks.
+fn vlan_notes(response: &GetNetworkResponse) -> Vec<Line> {
     let mut notes = Notes::default();
     for attachment in response
         .networks
@@ -91,14 +92,14 @@ fn notes(response: &GetNetworkResponse) -> Vec<Line> {
     lines
 }
 
-fn id(vlan: &GuestVlan) -> String {
+fn vlan_label(vlan: &GuestVlan) -> String {
     let id = vlan.tag.or(vlan.cable_vlan);
     id.map_or_else(|| "untagged".to_owned(), |id| id.to_string())
 }
 
-fn answer(state: State) -> Line {
+fn state_cell(state: State) -> Line {
     match state {
         State::Absent => Line::plain("no bridge"),
-        state => table::state(state),
+        state => table::state_line(state),
     }
 }

@@ -1,30 +1,32 @@
 //! One table for each path, with a row for each hop.
 
-use super::table::{self, Line, Notes, Row, Table, Tone, capitalized, number};
+use super::table::{self, Line, Notes, Row, Table, Tone, capitalized, number_or_empty};
 use proto::v1::{Attachment, NetworkPath, Subject};
 
-pub fn paths(paths: &[NetworkPath]) -> Vec<Table> {
+pub fn path_tables(paths: &[NetworkPath]) -> Vec<Table> {
     let mut end_notes = Notes::default();
     paths
         .iter()
-        .map(|shown| path(shown, &mut end_notes))
+        .map(|shown| path_table(shown, &mut end_notes))
         .collect()
 }
 
-fn path<'a>(path: &'a NetworkPath, end_notes: &mut Notes<'a>) -> Table {
-    let mut rows = Vec::from_iter(path.source.iter().flat_map(hops));
+/// Lays out a path's hops from source to destination, with notes on its problems, MTU and
+/// redundancy.
+fn path_table<'a>(path: &'a NetworkPath, end_notes: &mut Notes<'a>) -> Table {
+    let mut rows = Vec::from_iter(path.source.iter().flat_map(hop_rows));
     for hop in &path.via {
-        rows.push(row("network", Line::plain(&hop.label), None, &[]));
+        rows.push(hop_row("network", Line::plain(&hop.label), None, &[]));
     }
-    rows.extend(path.destination.iter().flat_map(hops).rev());
+    rows.extend(path.destination.iter().flat_map(hop_rows).rev());
     for server in &path.servers {
-        rows.push(row("server", Line::plain(server), None, &[]));
+        rows.push(hop_row("server", Line::plain(server), None, &[]));
     }
 
     for end in path.source.iter().chain(&path.destination) {
         end_notes.add_attachment(end);
     }
-    let state = table::state(path.state());
+    let state = table::state_line(path.state());
     let mut notes = Vec::from_iter(
         path.problems
             .iter()
@@ -40,11 +42,11 @@ fn path<'a>(path: &'a NetworkPath, end_notes: &mut Notes<'a>) -> Table {
         notes.push(Line::plain(format!("smallest MTU: {mtu} at {}", at.label)));
     }
 
-    notes.extend(list("redundant:", &path.redundant, Tone::Plain));
+    notes.extend(note_listing("redundant:", &path.redundant, Tone::Plain));
     let single = "not redundant:";
-    notes.extend(list(single, &path.single_points, Tone::Doubtful));
+    notes.extend(note_listing(single, &path.single_points, Tone::Doubtful));
     let unknown = "the switch is not identified for";
-    notes.extend(list(unknown, &path.unknown_switches, Tone::Plain));
+    notes.extend(note_listing(unknown, &path.unknown_switches, Tone::Plain));
 
     Table {
         title: capitalized(&path.name),
@@ -56,7 +58,7 @@ fn path<'a>(path: &'a NetworkPath, end_notes: &mut Notes<'a>) -> Table {
 }
 
 /// Returns the hops inside a node, from the address down to the ports.
-fn hops(end: &Attachment) -> Vec<Row> {
+fn hop_rows(end: &Attachment) -> Vec<Row> {
     // The topmost hops have the address and the VLAN. Without other interfaces, those are the ports.
     let mut top = Vec::from_iter(end.address.clone());
     top.extend(end.vlans.iter().map(|id| format!("VLAN {id}")));
@@ -65,33 +67,38 @@ fn hops(end: &Attachment) -> Vec<Row> {
     for interface in &end.interfaces {
         let mut details = std::mem::take(&mut top);
         let bond = end.bond.iter().filter(|bond| bond.name == interface.name);
-        details.extend(bond.flat_map(table::bond).map(|line| line.text));
+        details.extend(bond.flat_map(table::bond_lines).map(|line| line.text));
         let hop = Line::plain(&interface.name);
-        rows.push(row(&end.node, hop, interface.mtu_bytes, &details));
+        rows.push(hop_row(&end.node, hop, interface.mtu_bytes, &details));
     }
 
     for port in &end.ports {
         let mut details = top.clone();
         if port.speed_mbps.is_some() {
-            details.push(table::speed(port));
+            details.push(table::format_speed(port));
         }
         if port.switch.is_some() || port.peer.is_some() {
-            details.push(format!("to {}", table::far_port(port)));
+            details.push(format!("to {}", table::far_end_with_port(port)));
         }
-        rows.push(row(&end.node, table::port(port), port.mtu_bytes, &details));
+        rows.push(hop_row(
+            &end.node,
+            table::port_line(port),
+            port.mtu_bytes,
+            &details,
+        ));
     }
 
     if end.is_internal {
-        rows.push(row(&end.node, Line::plain("(internal)"), None, &[]));
+        rows.push(hop_row(&end.node, Line::plain("(internal)"), None, &[]));
     }
     rows
 }
 
-fn row(place: &str, hop: Line, mtu_bytes: Option<u32>, details: &[String]) -> Row {
+fn hop_row(place: &str, hop: Line, mtu_bytes: Option<u32>, details: &[String]) -> Row {
     let cells = [
         Line::plain(place),
         hop,
-        Line::plain(number(mtu_bytes)),
+        Line::plain(number_or_empty(mtu_bytes)),
         Line::plain(details.join(", ")),
     ];
     Row {
@@ -100,7 +107,8 @@ fn row(place: &str, hop: Line, mtu_bytes: Option<u32>, details: &[String]) -> Ro
     }
 }
 
-fn list(words: &str, subjects: &[Subject], tone: Tone) -> Option<Line> {
+/// Returns a note of `words` followed by the subjects' labels, or `None` if there are no subjects.
+fn note_listing(words: &str, subjects: &[Subject], tone: Tone) -> Option<Line> {
     let labels = Vec::from_iter(subjects.iter().map(|subject| subject.label.as_str()));
     (!labels.is_empty()).then(|| Line::new(format!("{words} {}", labels.join(", ")), tone))
 }

@@ -10,9 +10,9 @@ mod table;
 mod tests;
 
 pub use counters::error_counters;
-pub use figures::{figures, matrices};
+pub use figures::{all_echo_test_tables, echo_test_tables};
 pub use grid::guest_vlans;
-pub use hops::paths;
+pub use hops::path_tables;
 pub use networks::{networks, summary, unused_ports};
 pub use table::{Line, Row, Table, Tone};
-pub(crate) use table::{far_end, far_port, number, speed};
+pub(crate) use table::{far_end_name, far_end_with_port, format_speed, number_or_empty};

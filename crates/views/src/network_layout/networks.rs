@@ -6,7 +6,9 @@ use facts::name_list::listed;
 use facts::text::counted;
 use health::state::State;
 
-use super::table::{self, Line, Notes, Row, Table, Tone, capitalized, grouped, number};
+use super::table::{
+    self, Line, Notes, Row, Table, Tone, capitalized, group_by_key, number_or_empty,
+};
 use proto::v1::purpose::Kind;
 use proto::v1::{
     self, Attachment, GetNetworkResponse, Network, NetworkNode, NetworkPort, VlanRange,
@@ -38,22 +40,22 @@ impl Column {
 
 /// The columns after the nodes and their state. The last one gets the switch ports.
 const COLUMNS: [Column; 7] = [
-    Column::new("Interface", false, interfaces),
-    Column::new("VLAN", true, vlans),
+    Column::new("Interface", false, interface_lines),
+    Column::new("VLAN", true, vlan_lines),
     Column::new("MTU", true, |attachment| {
-        vec![Line::plain(number(attachment.mtu_bytes))]
+        vec![Line::plain(number_or_empty(attachment.mtu_bytes))]
     }),
     Column::new("Bond", true, |attachment| {
-        attachment.bond.iter().flat_map(table::bond).collect()
+        attachment.bond.iter().flat_map(table::bond_lines).collect()
     }),
     Column::new("Port", false, |attachment| {
-        attachment.ports.iter().map(table::port).collect()
+        attachment.ports.iter().map(table::port_line).collect()
     }),
     Column::new("Speed", true, |attachment| {
-        per_port(&attachment.ports, table::speed)
+        line_per_port(&attachment.ports, table::format_speed)
     }),
     Column::new("Switch", false, |attachment| {
-        per_port(&attachment.ports, table::far_end)
+        line_per_port(&attachment.ports, table::far_end_name)
     }),
 ];
 
@@ -64,11 +66,11 @@ pub fn summary(response: &GetNetworkResponse) -> Line {
     }
 
     let mut parts = Vec::new();
-    parts.extend(tally(
+    parts.extend(tally_states(
         response.networks.iter().map(Network::state),
         "network",
     ));
-    parts.extend(tally(
+    parts.extend(tally_states(
         response.guest_vlans.iter().map(v1::GuestVlan::state),
         "guest VLAN",
     ));
@@ -91,7 +93,7 @@ pub fn summary(response: &GetNetworkResponse) -> Line {
 
 /// Counts the states, the worst first: `1 of 5 networks broken, 2 degraded`. Those that work are
 /// named only if nothing is worse.
-fn tally(states: impl Iterator<Item = v1::State>, noun: &str) -> Option<Line> {
+fn tally_states(states: impl Iterator<Item = v1::State>, noun: &str) -> Option<Line> {
     let mut counts: BTreeMap<Option<State>, usize> = BTreeMap::new();
     for state in states {
         *counts.entry(state.if_present()).or_default() += 1;
@@ -99,7 +101,7 @@ fn tally(states: impl Iterator<Item = v1::State>, noun: &str) -> Option<Line> {
 
     let total = counted(counts.values().sum::<usize>(), noun);
     let (worst, count) = counts.pop_last()?;
-    let line = table::state(worst.into());
+    let line = table::state_line(worst.into());
     let mut clauses = vec![if counts.is_empty() {
         format!("{total} {}", line.text)
     } else {
@@ -108,7 +110,7 @@ fn tally(states: impl Iterator<Item = v1::State>, noun: &str) -> Option<Line> {
 
     for (state, count) in counts.into_iter().rev() {
         if state != Some(State::Working) || worst == Some(State::Assumed) {
-            clauses.push(format!("{count} {}", table::state(state.into()).text));
+            clauses.push(format!("{count} {}", table::state_line(state.into()).text));
         }
     }
 
@@ -116,6 +118,7 @@ fn tally(states: impl Iterator<Item = v1::State>, noun: &str) -> Option<Line> {
     Some(Line::new(clauses.join(", "), line.tone.max(Tone::Good)))
 }
 
+/// Counts the distinct headlines of the findings on all networks and guest VLANs.
 fn count_findings(response: &GetNetworkResponse) -> usize {
     let mut headlines = BTreeSet::new();
     for attachment in response
@@ -138,7 +141,7 @@ pub fn networks(response: &GetNetworkResponse) -> Vec<Table> {
         response
             .networks
             .iter()
-            .map(|network| states(response, network)),
+            .map(|network| states_by_node(response, network)),
     );
 
     // All tables have the state column or none has, so that their columns line up.
@@ -153,7 +156,7 @@ pub fn networks(response: &GetNetworkResponse) -> Vec<Table> {
             notes.add_attachment(attachment);
         }
 
-        let mut table = network(shown, is_one_node, has_states.then_some(states));
+        let mut table = network_table(shown, is_one_node, has_states.then_some(states));
         table.state = Some(overall_state(shown, states));
         table.notes = notes.take_lines();
         tables.push(table);
@@ -164,11 +167,12 @@ pub fn networks(response: &GetNetworkResponse) -> Vec<Table> {
 /// The state of one network on each node.
 type States<'a> = BTreeMap<&'a str, Line>;
 
-/// A bridge that is up does not count as working on a node where one of its guest VLANs is broken.
-fn states<'a>(response: &GetNetworkResponse, network: &'a Network) -> States<'a> {
+/// Returns the network's state on each node. A bridge counts as broken where one of its guest VLANs
+/// is.
+fn states_by_node<'a>(response: &GetNetworkResponse, network: &'a Network) -> States<'a> {
     let mut states = States::new();
     for attachment in &network.attachments {
-        let state = table::state(attachment.state());
+        let state = table::state_line(attachment.state());
         let broken = broken_vlans(response, network, &attachment.node);
 
         let line = match broken.as_slice() {
@@ -203,7 +207,7 @@ fn broken_vlans(response: &GetNetworkResponse, network: &Network, node: &str) ->
 
 /// Returns the worst state, and its nodes if a fault does not hit all: `broken on pve-03`.
 fn overall_state(network: &Network, states: &States<'_>) -> Line {
-    let mut worst = table::state(network.state());
+    let mut worst = table::state_line(network.state());
     if worst.tone != Tone::Bad
         && let Some(line) = states.values().find(|line| line.tone == Tone::Bad)
     {
@@ -231,10 +235,10 @@ pub fn unused_ports(node: &NetworkNode) -> Option<Table> {
     let mut rows = Vec::new();
     for port in &node.unused_ports {
         let texts = [
-            table::port(port).text,
-            number(port.mtu_bytes),
-            table::speed(port),
-            table::far_port(port),
+            table::port_line(port).text,
+            number_or_empty(port.mtu_bytes),
+            table::format_speed(port),
+            table::far_end_with_port(port),
         ];
         rows.push(Row {
             node: None,
@@ -252,9 +256,9 @@ pub fn unused_ports(node: &NetworkNode) -> Option<Table> {
 }
 
 /// Lays out the rows of a network. With `states`, they get a column.
-fn network(network: &Network, is_one_node: bool, states: Option<&States<'_>>) -> Table {
-    let usual_cells = COLUMNS.map(|column| usual_cell(&column, &network.attachments));
-    let groups = grouped(&network.attachments, |attachment| {
+fn network_table(network: &Network, is_one_node: bool, states: Option<&States<'_>>) -> Table {
+    let usual_cells = COLUMNS.map(|column| majority_cell(&column, &network.attachments));
+    let groups = group_by_key(&network.attachments, |attachment| {
         let state = states.and_then(|states| states.get(attachment.node.as_str()));
         (COLUMNS.map(|column| (column.cell)(attachment)), state)
     });
@@ -287,7 +291,7 @@ fn network(network: &Network, is_one_node: bool, states: Option<&States<'_>>) ->
     heads.extend(COLUMNS.map(|column| column.head.to_owned()));
 
     Table {
-        title: title(network),
+        title: network_title(network),
         state: None,
         heads,
         rows,
@@ -314,7 +318,7 @@ fn row_of_nodes(group: &[&Attachment], mut cells: Vec<Vec<Line>>, is_one_node: b
 }
 
 /// Names a network with its subnets: `Storage nas in 10.30.0.0/24`.
-fn title(network: &Network) -> String {
+fn network_title(network: &Network) -> String {
     let name = capitalized(&network.name);
     let attachments = network.attachments.iter();
     let subnets =
@@ -329,7 +333,7 @@ fn title(network: &Network) -> String {
 
 /// Returns the cell that most nodes have. After a tie it is `None`, or else empty if nodes must
 /// agree, so that every value differs from it.
-fn usual_cell(column: &Column, attachments: &[Attachment]) -> Option<Vec<Line>> {
+fn majority_cell(column: &Column, attachments: &[Attachment]) -> Option<Vec<Line>> {
     let mut cells = Vec::new();
     for attachment in attachments {
         let cell = (column.cell)(attachment);
@@ -339,7 +343,7 @@ fn usual_cell(column: &Column, attachments: &[Attachment]) -> Option<Vec<Line>> 
         }
     }
 
-    let mut groups = grouped(cells, Clone::clone);
+    let mut groups = group_by_key(cells, Clone::clone);
     groups.sort_by_key(|(_, nodes)| std::cmp::Reverse(nodes.len()));
     match groups.as_slice() {
         [] => None,
@@ -348,6 +352,7 @@ fn usual_cell(column: &Column, attachments: &[Attachment]) -> Option<Vec<Line>> 
     }
 }
 
+/// Marks the lines of a cell that differ from the `usual` cell of the other nodes.
 fn mark_differences(cell: &mut Vec<Line>, usual: &[Line]) {
     // A missing port or bond needs a line that can be marked.
     if cell.len() < usual.len() {
@@ -380,10 +385,10 @@ fn add_switch_ports(switches: &mut [Line], group: &[&Attachment]) {
     }
 }
 
-fn interfaces(attachment: &Attachment) -> Vec<Line> {
+fn interface_lines(attachment: &Attachment) -> Vec<Line> {
     // A plain card is its own interface.
     if attachment.interfaces.is_empty() && !attachment.ports.is_empty() {
-        return per_port(&attachment.ports, |port| port.name.clone());
+        return line_per_port(&attachment.ports, |port| port.name.clone());
     }
 
     let names = attachment
@@ -395,10 +400,10 @@ fn interfaces(attachment: &Attachment) -> Vec<Line> {
 }
 
 /// Lists the tags on the cable, or else the VLANs that a bridge allows.
-fn vlans(attachment: &Attachment) -> Vec<Line> {
+fn vlan_lines(attachment: &Attachment) -> Vec<Line> {
     let mut ids = Vec::from_iter(attachment.vlans.iter().map(u32::to_string));
     if ids.is_empty() {
-        ids.extend(attachment.allowed_vlans.iter().map(vlan_range));
+        ids.extend(attachment.allowed_vlans.iter().map(format_vlan_range));
     }
     if ids.is_empty() && !attachment.ports.is_empty() {
         ids.push("-".to_owned());
@@ -408,7 +413,7 @@ fn vlans(attachment: &Attachment) -> Vec<Line> {
     lines.map(|ids| Line::plain(ids.join(", "))).collect()
 }
 
-fn vlan_range(range: &VlanRange) -> String {
+fn format_vlan_range(range: &VlanRange) -> String {
     if range.first == range.last {
         range.first.to_string()
     } else {
@@ -416,6 +421,6 @@ fn vlan_range(range: &VlanRange) -> String {
     }
 }
 
-fn per_port(ports: &[NetworkPort], text: fn(&NetworkPort) -> String) -> Vec<Line> {
+fn line_per_port(ports: &[NetworkPort], text: fn(&NetworkPort) -> String) -> Vec<Line> {
     ports.iter().map(text).map(Line::plain).collect()
 }

@@ -61,14 +61,14 @@ impl Line {
     }
 }
 
-pub(super) fn state(state: v1::State) -> Line {
+pub(super) fn state_line(state: v1::State) -> Line {
     match state.if_present() {
-        Some(state) => Line::new(state.to_string(), tone(state)),
+        Some(state) => Line::new(state.to_string(), state_tone(state)),
         None => Line::plain("absent"),
     }
 }
 
-pub(super) fn tone(state: State) -> Tone {
+pub(super) fn state_tone(state: State) -> Tone {
     match state {
         State::Working => Tone::Good,
         State::Assumed => Tone::Plain,
@@ -79,7 +79,7 @@ pub(super) fn tone(state: State) -> Tone {
 }
 
 /// Names a port, and its state unless it is in use and working: `eno2 broken`.
-pub(super) fn port(port: &NetworkPort) -> Line {
+pub(super) fn port_line(port: &NetworkPort) -> Line {
     let name = &port.name;
     match port.state().if_present() {
         None => Line::plain(format!("{name} no link")),
@@ -87,12 +87,12 @@ pub(super) fn port(port: &NetworkPort) -> Line {
             Line::plain(format!("{name} standby"))
         }
         Some(State::Working) => Line::plain(name),
-        Some(state) => Line::new(format!("{name} {state}"), tone(state)),
+        Some(state) => Line::new(format!("{name} {state}"), state_tone(state)),
     }
 }
 
 /// Formats a speed as `100M`, `2.5G` or `10G`. Empty if it is unknown.
-pub(crate) fn speed(port: &NetworkPort) -> String {
+pub(crate) fn format_speed(port: &NetworkPort) -> String {
     match port.speed_mbps {
         None => String::new(),
         Some(mbps @ 0..1_000) => format!("{mbps}M"),
@@ -101,7 +101,7 @@ pub(crate) fn speed(port: &NetworkPort) -> String {
 }
 
 /// Names the other end of the cable, without the switch's port.
-pub(crate) fn far_end(port: &NetworkPort) -> String {
+pub(crate) fn far_end_name(port: &NetworkPort) -> String {
     match (&port.switch, &port.peer) {
         (Some(switch), _) => switch.clone(),
         (None, Some(peer)) => format!("node {peer}"),
@@ -110,15 +110,15 @@ pub(crate) fn far_end(port: &NetworkPort) -> String {
 }
 
 /// Names the other end of the cable: `sw-a Ethernet7`.
-pub(crate) fn far_port(port: &NetworkPort) -> String {
+pub(crate) fn far_end_with_port(port: &NetworkPort) -> String {
     match &port.switch_port {
-        Some(name) => format!("{} {name}", far_end(port)),
-        None => far_end(port),
+        Some(name) => format!("{} {name}", far_end_name(port)),
+        None => far_end_name(port),
     }
 }
 
 /// Describes a bond's mode and its LACP state.
-pub(super) fn bond(bond: &AttachedBond) -> Vec<Line> {
+pub(super) fn bond_lines(bond: &AttachedBond) -> Vec<Line> {
     let mode = Line::plain(bond.mode.as_deref().unwrap_or("unknown mode"));
     let lacp = match (bond.has_lacp_partner, &bond.lacp_rate) {
         (Some(false), _) => Some(Line::new("no LACP partner", Tone::Doubtful)),
@@ -129,7 +129,7 @@ pub(super) fn bond(bond: &AttachedBond) -> Vec<Line> {
     [mode].into_iter().chain(lacp).collect()
 }
 
-pub(crate) fn number(number: Option<u32>) -> String {
+pub(crate) fn number_or_empty(number: Option<u32>) -> String {
     number.map_or_else(String::new, |number| number.to_string())
 }
 
@@ -140,7 +140,7 @@ pub(super) fn capitalized(text: &str) -> String {
 }
 
 /// Groups items by a key, in the order in which the keys first occur.
-pub(super) fn grouped<T, K: PartialEq>(
+pub(super) fn group_by_key<T, K: PartialEq>(
     items: impl IntoIterator<Item = T>,
     key: impl Fn(&T) -> K,
 ) -> Vec<(K, Vec<T>)> {
@@ -166,6 +166,7 @@ pub(super) struct Notes<'a> {
 }
 
 impl<'a> Notes<'a> {
+    /// Records the problems and findings of a node, except those that were already noted.
     pub(super) fn add(
         &mut self,
         node: &'a str,
@@ -176,7 +177,7 @@ impl<'a> Notes<'a> {
         for problem in problems {
             if self.said.insert((node, problem)) {
                 self.problems
-                    .push((node, Line::new(problem, state(of).tone)));
+                    .push((node, Line::new(problem, state_line(of).tone)));
             }
         }
 
@@ -199,14 +200,14 @@ impl<'a> Notes<'a> {
     /// Returns the notes that were added since the last call, the worst first.
     pub(super) fn take_lines(&mut self) -> Vec<Line> {
         let mut lines = Vec::new();
-        for (line, group) in grouped(take(&mut self.problems), |(_, line)| line.clone()) {
+        for (line, group) in group_by_key(take(&mut self.problems), |(_, line)| line.clone()) {
             let nodes = list_nodes(&group);
             lines.push(Line::new(format!("{nodes}: {}", line.text), line.tone));
         }
 
         let findings = take(&mut self.findings);
-        for (rule, group) in grouped(findings, |(_, finding)| finding.rule.clone()) {
-            let headlines = grouped(&group, |(_, finding)| finding.headline.clone());
+        for (rule, group) in group_by_key(findings, |(_, finding)| finding.rule.clone()) {
+            let headlines = group_by_key(&group, |(_, finding)| finding.headline.clone());
             let text = match headlines.as_slice() {
                 [] => continue,
                 [(only, _)] => format!("{only} ({rule})"),

@@ -237,7 +237,7 @@ fn path_leads_down_one_node_and_up_the_other() {
         label: label.to_owned(),
         kind: None,
     };
-    let tables = paths(&[v1::NetworkPath {
+    let tables = path_tables(&[v1::NetworkPath {
         state: State::Working.into(),
         source: Some(attachment(1)),
         via: vec![subject("switch sw-a")],

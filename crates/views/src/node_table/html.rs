@@ -29,23 +29,26 @@ pub(crate) struct TableHtml<'a> {
 }
 
 impl Clicks<'_> {
-    /// Renders an item with its shape.
-    pub(crate) fn item(self, item: &Item) -> Html {
-        let mut attributes = format!("class=\"item {}\"", item.class());
+    /// Renders an item with its symbol and hint, as a link if it can be clicked.
+    pub(crate) fn item_html(self, item: &Item) -> Html {
+        let mut attributes = format!("class=\"item {}\"", item.css_class());
         if !item.hint.is_empty() {
             attributes += &format!(" title=\"{}\"", escape(&item.hint));
         }
 
-        let shape = item.symbol.map(parts::health).unwrap_or_default();
+        let shape = item
+            .symbol
+            .map(parts::labelled_symbol_svg)
+            .unwrap_or_default();
         let content = format!("{shape}{}", escape(&item.text));
-        Safe(match self.link(item) {
+        Safe(match self.link_attributes(item) {
             Some(link) => format!("<a {attributes} {link}>{content}</a>"),
             None => format!("<span {attributes}>{content}</span>"),
         })
     }
 
     /// Returns the attributes of the item's link.
-    fn link(self, item: &Item) -> Option<String> {
+    fn link_attributes(self, item: &Item) -> Option<String> {
         match (self, item.target.as_ref()?) {
             (Self::Nothing, _) => None,
             (Self::Toggle(links, chosen), Target::Part(part)) => {
@@ -59,7 +62,7 @@ impl Clicks<'_> {
                 Some(format!("href=\"{address}\" data-stay"))
             }
             (Self::Open(links) | Self::Toggle(links, _), _) => {
-                Some(format!("href=\"{}\"", escape(&item.page(links)?)))
+                Some(format!("href=\"{}\"", escape(&item.page_url(links)?)))
             }
         }
     }
@@ -82,7 +85,7 @@ impl TableHtml<'_> {
 
 impl ColumnKind {
     /// Explains the column's short forms, for the legend.
-    fn key(self) -> Option<&'static str> {
+    fn legend_text(self) -> Option<&'static str> {
         match self {
             Self::Corosync => Some("Corosync: each link, and the latency"),
             Self::Storage => Some("Storage link: speed and MTU"),
@@ -90,7 +93,7 @@ impl ColumnKind {
         }
     }
 
-    fn class(self) -> &'static str {
+    fn css_class(self) -> &'static str {
         match self {
             Self::Ports => "ports",
             Self::Corosync => "corosync",

@@ -19,7 +19,7 @@ use crate::item::Item;
 use crate::parts::Symbol;
 
 pub(crate) use html::{Clicks, TableHtml};
-pub(crate) use simulation::{Simulation, fate};
+pub(crate) use simulation::{Simulation, forecast_item};
 
 /// With more switches or bonds than this, all ports share one column.
 const MAX_PORT_COLUMNS: usize = 4;
@@ -78,7 +78,7 @@ enum PortGroup<'a> {
 
 impl NodeTable {
     pub fn new(overview: &Overview) -> Self {
-        Self::simulated(&Simulation::none(overview))
+        Self::simulated(&Simulation::without_failures(overview))
     }
 
     pub(crate) fn simulated(simulation: &Simulation<'_>) -> Self {
@@ -97,50 +97,51 @@ impl NodeTable {
             columns: Vec::new(),
             rows: rows.iter().map(RowBuilder::empty_row).collect(),
         };
-        table.add_ports(simulation, &rows);
+        table.add_port_columns(simulation, &rows);
 
         let networks = if has_vlans(overview) {
             "VLANs"
         } else {
             "Bridges"
         };
-        let corosync = rows.iter().map(RowBuilder::corosync);
-        let storage = rows.iter().map(RowBuilder::storage);
-        let vlans = rows.iter().map(RowBuilder::vlans);
-        let guests = rows.iter().map(RowBuilder::guests);
-        table.add(ColumnKind::Corosync, Item::plain("Corosync"), corosync);
-        table.add(ColumnKind::Storage, Item::plain("Storage link"), storage);
-        table.add(ColumnKind::Vlans, Item::plain(networks), vlans);
-        table.add(ColumnKind::Guests, Item::plain("Guests"), guests);
+        let corosync = rows.iter().map(RowBuilder::corosync_cell);
+        let storage = rows.iter().map(RowBuilder::storage_cell);
+        let vlans = rows.iter().map(RowBuilder::vlans_cell);
+        let guests = rows.iter().map(RowBuilder::guests_cell);
+        table.add_column(ColumnKind::Corosync, Item::plain("Corosync"), corosync);
+        table.add_column(ColumnKind::Storage, Item::plain("Storage link"), storage);
+        table.add_column(ColumnKind::Vlans, Item::plain(networks), vlans);
+        table.add_column(ColumnKind::Guests, Item::plain("Guests"), guests);
         table
     }
 
     /// Adds the column of verdicts. `verdict` gets the name of a node.
-    pub fn add_reboot(&mut self, verdict: impl Fn(&str) -> Item) {
+    pub fn add_reboot_column(&mut self, verdict: impl Fn(&str) -> Item) {
         let mut cells = Vec::new();
         for row in &self.rows {
             cells.push(Cell::from(verdict(&row.node.text)));
         }
-        self.add(ColumnKind::Reboot, Item::plain("Safe to reboot?"), cells);
+        self.add_column(ColumnKind::Reboot, Item::plain("Safe to reboot?"), cells);
     }
 
-    fn add_ports(&mut self, simulation: &Simulation<'_>, rows: &[RowBuilder<'_>]) {
+    /// Adds a column of ports for each switch or bond, or a single one if there are too many.
+    fn add_port_columns(&mut self, simulation: &Simulation<'_>, rows: &[RowBuilder<'_>]) {
         let overview = simulation.overview;
         let ports = overview.nodes.iter().flat_map(|node| &node.ports);
         let groups = BTreeSet::from_iter(ports.map(|port| PortGroup::of(overview, port)));
 
         if groups.len() > MAX_PORT_COLUMNS {
-            let cells = rows.iter().map(|row| row.ports(None));
-            return self.add(ColumnKind::Ports, Item::plain("Ports"), cells);
+            let cells = rows.iter().map(|row| row.ports_cell(None));
+            return self.add_column(ColumnKind::Ports, Item::plain("Ports"), cells);
         }
         for group in &groups {
-            let cells = rows.iter().map(|row| row.ports(Some(group)));
-            self.add(ColumnKind::Ports, group.head(simulation), cells);
+            let cells = rows.iter().map(|row| row.ports_cell(Some(group)));
+            self.add_column(ColumnKind::Ports, group.column_heading(simulation), cells);
         }
     }
 
     /// Adds a column, unless all its cells are empty.
-    fn add(&mut self, kind: ColumnKind, head: Item, cells: impl IntoIterator<Item = Cell>) {
+    fn add_column(&mut self, kind: ColumnKind, head: Item, cells: impl IntoIterator<Item = Cell>) {
         let cells = Vec::from_iter(cells);
         if cells.iter().all(Cell::is_empty) {
             return;
@@ -210,16 +211,16 @@ impl<'a> PortGroup<'a> {
         port.uplink.as_deref().map_or(Self::Other, Self::Uplink)
     }
 
-    fn head(&self, simulation: &Simulation<'_>) -> Item {
+    fn column_heading(&self, simulation: &Simulation<'_>) -> Item {
         match self {
             Self::Switch(index) => {
                 let Some(switch) = simulation.overview.switches.get(*index) else {
                     return Item::default();
                 };
-                let symbol = simulation.switch(switch);
+                let symbol = simulation.switch_symbol(switch);
                 Item::new(symbol, &switch.name)
                     .with_hint(format!("switch {}: {}", switch.name, symbol.word()))
-                    .of_part(failure::switch(&switch.id, simulation.overview))
+                    .linked_to_part(failure::switch_part(&switch.id, simulation.overview))
             }
             Self::Uplink(name) => Item::plain(*name),
             Self::Mesh => Item::plain("Mesh"),

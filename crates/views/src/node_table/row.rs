@@ -9,7 +9,7 @@ use proto::v1::{NeedOverview, NetworkPort, NodeOverview, PortOverview, State};
 use super::{Cell, PortGroup, Row, Simulation};
 use crate::item::{self, Item};
 use crate::link_measures;
-use crate::network_layout::{far_port, speed};
+use crate::network_layout::{far_end_with_port, format_speed};
 use crate::parts::Symbol;
 
 /// The number of guests that a row names. The worst come first.
@@ -23,18 +23,18 @@ pub(super) struct RowBuilder<'a> {
 impl RowBuilder<'_> {
     pub(super) fn empty_row(&self) -> Row {
         let name = &self.node.name;
-        let symbol = self.simulation.node(self.node);
+        let symbol = self.simulation.node_symbol(self.node);
 
         Row {
             node: Item::new(symbol, name)
-                .with_hint(hint(name, symbol, &self.node.problems.join("; ")))
-                .of_part(Part::Node(name.clone())),
+                .with_hint(format_hint(name, symbol, &self.node.problems.join("; ")))
+                .linked_to_part(Part::Node(name.clone())),
             cells: Vec::new(),
         }
     }
 
     /// Returns the ports of one column. Without a group, it returns all, named after their switches.
-    pub(super) fn ports(&self, group: Option<&PortGroup<'_>>) -> Cell {
+    pub(super) fn ports_cell(&self, group: Option<&PortGroup<'_>>) -> Cell {
         let mut cell = Cell::default();
         for (port, card) in self.node.cards() {
             let own_group = PortGroup::of(self.simulation.overview, port);
@@ -48,30 +48,30 @@ impl RowBuilder<'_> {
                 _ => &card.name,
             };
 
-            let symbol = self.simulation.port(self.node, port, card);
+            let symbol = self.simulation.port_symbol(self.node, port, card);
             cell.parts.push(
                 Item::new(symbol, text)
-                    .with_hint(hint(&card.name, symbol, &port_facts(port, card)))
-                    .of_part(item::interface(&self.node.name, &card.name)),
+                    .with_hint(format_hint(&card.name, symbol, &port_facts(port, card)))
+                    .linked_to_part(item::interface_part(&self.node.name, &card.name)),
             );
         }
         cell
     }
 
-    pub(super) fn corosync(&self) -> Cell {
-        let mut cell = Cell::from(self.membership());
+    pub(super) fn corosync_cell(&self) -> Cell {
+        let mut cell = Cell::from(self.membership_item());
         for need in &self.node.needs {
             if let Some(Kind::CorosyncLink(link)) = need.kind() {
                 let item = self.need_item(need, format!("L{link}"));
-                cell.parts.push(item.of_part(Part::Network(*link)));
+                cell.parts.push(item.linked_to_part(Part::Network(*link)));
             }
         }
         cell
     }
 
-    /// Says why the node is no sound member. If it is one, its latency takes that place.
-    fn membership(&self) -> Item {
-        if let Some(item) = self.simulation.membership(self.node) {
+    /// Shows the node's problem with cluster membership, or its corosync latency if it has none.
+    fn membership_item(&self) -> Item {
+        if let Some(item) = self.simulation.membership_loss(self.node) {
             return item;
         }
 
@@ -83,14 +83,14 @@ impl RowBuilder<'_> {
             _ => Item::plain(
                 self.node
                     .latency_us
-                    .map(link_measures::ms)
+                    .map(link_measures::format_us_as_ms)
                     .unwrap_or_default(),
             ),
         }
     }
 
-    /// Returns the storage in the worst state, and its name. Of equal ones, that is the busiest on
-    /// the network.
+    /// Returns the storage in the worst state, and its name. A tie goes to the network storage with
+    /// the most guests.
     fn worst_storage(&self) -> Option<(&NeedOverview, &str)> {
         let mut storages = Vec::new();
         for need in &self.node.needs {
@@ -114,7 +114,8 @@ impl RowBuilder<'_> {
         })
     }
 
-    pub(super) fn storage(&self) -> Cell {
+    /// Shows the node's worst storage: its speed and MTU, or what is wrong with it.
+    pub(super) fn storage_cell(&self) -> Cell {
         let Some((need, name)) = self.worst_storage() else {
             return Cell::default();
         };
@@ -128,18 +129,19 @@ impl RowBuilder<'_> {
             (Symbol::Unknown | Symbol::Off, ..) => name.to_owned(),
             // Speed and MTU would not show that a path is missing.
             (Symbol::Doubtful, ..) if need.findings.is_empty() => "degraded".to_owned(),
-            (_, Some(card), Some(mtu)) => format!("{} {mtu}", speed(card)),
+            (_, Some(card), Some(mtu)) => format!("{} {mtu}", format_speed(card)),
             _ => name.to_owned(),
         };
 
         let item = self.need_item(need, text);
         match need.kind() {
-            Some(Kind::Storage(id)) => item.of_part(Part::Storage(id.clone())).into(),
+            Some(Kind::Storage(id)) => item.linked_to_part(Part::Storage(id.clone())).into(),
             _ => item.into(),
         }
     }
 
-    pub(super) fn vlans(&self) -> Cell {
+    /// Shows how many of the node's guest networks work, or which one it lacks.
+    pub(super) fn vlans_cell(&self) -> Cell {
         let mut networks = Vec::new();
         for need in &self.node.needs {
             if let Some(Kind::Guests(network)) = need.kind() {
@@ -171,11 +173,12 @@ impl RowBuilder<'_> {
         item.into()
     }
 
-    pub(super) fn guests(&self) -> Cell {
+    /// Lists the node's first guests, the worst affected first, and counts those that are hurt.
+    pub(super) fn guests_cell(&self) -> Cell {
         let mut guests = Vec::new();
         for guest in &self.node.guests {
             if !guest.is_stopped || guest.harm.is_some() {
-                guests.push((guest, self.simulation.trouble(guest)));
+                guests.push((guest, self.simulation.guest_harm(guest)));
             }
         }
         guests.sort_by_key(|(_, trouble)| Reverse(trouble.as_ref().map(|item| item.symbol)));
@@ -188,7 +191,7 @@ impl RowBuilder<'_> {
                 item.symbol = trouble.symbol;
                 item.hint = format!("{guest}: {}", trouble.text);
             }
-            cell.parts.push(item.of_guest(guest.id));
+            cell.parts.push(item.linked_to_guest(guest.id));
         }
 
         let all = guests.len();
@@ -212,12 +215,12 @@ impl RowBuilder<'_> {
     }
 
     fn need_symbol(&self, need: &NeedOverview) -> Symbol {
-        self.simulation.need(self.node, need)
+        self.simulation.need_symbol(self.node, need)
     }
 
     fn need_item(&self, need: &NeedOverview, text: String) -> Item {
         let symbol = self.need_symbol(need);
-        Item::new(symbol, text).with_hint(hint(&need.name, symbol, &need.remarks()))
+        Item::new(symbol, text).with_hint(format_hint(&need.name, symbol, &need.remarks()))
     }
 }
 
@@ -225,9 +228,9 @@ impl RowBuilder<'_> {
 fn port_facts(port: &PortOverview, card: &NetworkPort) -> String {
     let mut facts = Vec::new();
     if card.switch.is_some() || card.peer.is_some() {
-        facts.push(format!("to {}", far_port(card)));
+        facts.push(format!("to {}", far_end_with_port(card)));
     }
-    facts.push(speed(card));
+    facts.push(format_speed(card));
     facts.push(port.uplink().to_owned());
     if card.is_standby {
         facts.push("standby".to_owned());
@@ -238,7 +241,7 @@ fn port_facts(port: &PortOverview, card: &NetworkPort) -> String {
 }
 
 /// Formats a hint such as `storage nas: degraded, eno2 is down`.
-fn hint(name: &str, symbol: Symbol, more: &str) -> String {
+fn format_hint(name: &str, symbol: Symbol, more: &str) -> String {
     let state = symbol.word();
     if more.is_empty() {
         return format!("{name}: {state}");

@@ -18,7 +18,7 @@ pub(crate) struct Simulation<'a> {
 
 impl<'a> Simulation<'a> {
     /// Shows the cluster as it is.
-    pub(super) fn none(overview: &'a Overview) -> Self {
+    pub(super) fn without_failures(overview: &'a Overview) -> Self {
         Self {
             overview,
             failures: &[],
@@ -26,17 +26,17 @@ impl<'a> Simulation<'a> {
         }
     }
 
-    fn parts(&self) -> impl Iterator<Item = &Part> {
+    fn failed_parts(&self) -> impl Iterator<Item = &Part> {
         self.failures.iter().flat_map(|failure| &failure.part)
     }
 
     fn is_node_off(&self, name: &str) -> bool {
-        self.parts()
+        self.failed_parts()
             .any(|part| matches!(part, Part::Node(node) if node == name))
     }
 
     fn is_switch_off(&self, id: &str) -> bool {
-        self.parts().any(|part| match part {
+        self.failed_parts().any(|part| match part {
             Part::Switch(name) | Part::LacpSystem(name) => {
                 let switch = self.overview.switch(name);
                 switch.is_some_and(|switch| switch.id == id)
@@ -45,8 +45,10 @@ impl<'a> Simulation<'a> {
         })
     }
 
+    /// Whether the simulation takes the port down: itself, its bond, its node, or the other end of
+    /// its cable.
     fn is_port_off(&self, node: &NodeOverview, port: &PortOverview, card: &NetworkPort) -> bool {
-        for part in self.parts() {
+        for part in self.failed_parts() {
             if let Part::Interface(interface) = part
                 && interface.node == node.name
                 && (interface.name == card.name || interface.name == port.uplink())
@@ -60,14 +62,14 @@ impl<'a> Simulation<'a> {
             || self.is_switch_off(port.switch_id())
     }
 
-    pub(super) fn switch(&self, switch: &SwitchOverview) -> Symbol {
+    pub(super) fn switch_symbol(&self, switch: &SwitchOverview) -> Symbol {
         if self.is_switch_off(&switch.id) {
             return Symbol::Off;
         }
         Symbol::of_state(switch.state())
     }
 
-    pub(super) fn port(
+    pub(super) fn port_symbol(
         &self,
         node: &NodeOverview,
         port: &PortOverview,
@@ -79,12 +81,13 @@ impl<'a> Simulation<'a> {
         Symbol::of_state(card.state())
     }
 
-    pub(super) fn need(&self, node: &NodeOverview, need: &NeedOverview) -> Symbol {
+    /// Returns the worse of a need's present state and its state after the simulated failures.
+    pub(super) fn need_symbol(&self, node: &NodeOverview, need: &NeedOverview) -> Symbol {
         if self.is_node_off(&node.name) || self.is_storage_off(need) {
             return Symbol::Off;
         }
 
-        let symbol = Symbol::of_need(need).max(self.loss(node, need));
+        let symbol = Symbol::of_need(need).max(self.simulated_need_symbol(node, need));
         if is_ceph(need) && symbol != Symbol::Bad && self.loses_ceph_node() {
             return Symbol::Unknown;
         }
@@ -95,7 +98,7 @@ impl<'a> Simulation<'a> {
         let Some(Kind::Storage(id)) = need.kind() else {
             return false;
         };
-        self.parts()
+        self.failed_parts()
             .any(|part| matches!(part, Part::Storage(off) if off == id))
     }
 
@@ -107,7 +110,9 @@ impl<'a> Simulation<'a> {
 
         for node in &self.overview.nodes {
             for need in node.needs.iter().filter(|need| is_ceph(need)) {
-                if self.membership(node).is_some() || self.loss(node, need) == Symbol::Bad {
+                if self.membership_loss(node).is_some()
+                    || self.simulated_need_symbol(node, need) == Symbol::Bad
+                {
                     return true;
                 }
             }
@@ -115,8 +120,8 @@ impl<'a> Simulation<'a> {
         false
     }
 
-    /// Returns what the failures alone do to a need.
-    fn loss(&self, node: &NodeOverview, need: &NeedOverview) -> Symbol {
+    /// Returns the state that the simulated failures alone would give a need.
+    fn simulated_need_symbol(&self, node: &NodeOverview, need: &NeedOverview) -> Symbol {
         let Some(outcome) = self.outcome else {
             return Symbol::Good;
         };
@@ -150,8 +155,9 @@ impl<'a> Simulation<'a> {
         worst
     }
 
-    /// Says what happens to the node's place in the cluster, unless it keeps it.
-    pub(super) fn membership(&self, node: &NodeOverview) -> Option<Item> {
+    /// Says how the simulation removes the node from the cluster: off, reset by HA, or without
+    /// quorum. `None` if it stays.
+    pub(super) fn membership_loss(&self, node: &NodeOverview) -> Option<Item> {
         if self.is_node_off(&node.name) {
             return Some(Item::new(Symbol::Off, "off"));
         }
@@ -173,14 +179,16 @@ impl<'a> Simulation<'a> {
         }
     }
 
-    pub(super) fn node(&self, node: &NodeOverview) -> Symbol {
+    /// Returns the worst of a node's present state, its simulated membership and its simulated
+    /// needs. A lost need that no guest uses only degrades it.
+    pub(super) fn node_symbol(&self, node: &NodeOverview) -> Symbol {
         let mut worst = Symbol::of_state(node.state());
-        if let Some(symbol) = self.membership(node).and_then(|item| item.symbol) {
+        if let Some(symbol) = self.membership_loss(node).and_then(|item| item.symbol) {
             worst = worst.max(symbol);
         }
 
         for need in &node.needs {
-            let loss = self.loss(node, need);
+            let loss = self.simulated_need_symbol(node, need);
             worst = worst.max(if need.guests.is_empty() {
                 loss.min(Symbol::Doubtful)
             } else {
@@ -191,10 +199,10 @@ impl<'a> Simulation<'a> {
     }
 
     /// Says how a guest is or would be hurt, if at all.
-    pub(super) fn trouble(&self, guest: &GuestOverview) -> Option<Item> {
+    pub(super) fn guest_harm(&self, guest: &GuestOverview) -> Option<Item> {
         let forecasts = self.outcome.map_or(&[][..], |outcome| &outcome.guests);
         if let Ok(index) = forecasts.binary_search_by_key(&guest.id, |forecast| forecast.id) {
-            return forecasts.get(index).map(fate);
+            return forecasts.get(index).map(forecast_item);
         }
 
         Some(Item::guest_state(guest)).filter(|state| state.symbol == Some(Symbol::Bad))
@@ -208,8 +216,8 @@ fn is_ceph(need: &NeedOverview) -> bool {
     )
 }
 
-/// Words a forecast: `restarts on pve-02`.
-pub(crate) fn fate(forecast: &GuestForecast) -> Item {
+/// Describes what would happen to a guest: `restarts on pve-02`.
+pub(crate) fn forecast_item(forecast: &GuestForecast) -> Item {
     let (symbol, words) = match forecast.effect() {
         GuestEffect::Restarts => {
             let place = forecast.destination.as_deref().unwrap_or("another node");

@@ -22,7 +22,7 @@ pub fn narrow_to_incident(
     trends.series.retain(|series| {
         elements
             .iter()
-            .any(|element| concerns(element, series, topology))
+            .any(|element| concerns_series(element, series, topology))
     });
 
     trends.marks.retain(|mark| {
@@ -37,7 +37,8 @@ pub fn narrow_to_incident(
     }
 }
 
-fn concerns(element: &Kind, series: &TrendSeries, topology: &Topology) -> bool {
+/// Whether a series measures the port or corosync link that `element` is or depends on.
+fn concerns_series(element: &Kind, series: &TrendSeries, topology: &Topology) -> bool {
     let node = series.node.as_str();
     match &series.origin {
         Some(Origin::Port(port)) => match (NodeName::new(node), IfaceName::new(port)) {
@@ -49,7 +50,8 @@ fn concerns(element: &Kind, series: &TrendSeries, topology: &Topology) -> bool {
     }
 }
 
-/// `link` is `None` for a measurement of all links.
+/// Whether a corosync measurement of `node` is relevant to `element`. `link` is `None` for a
+/// measurement of all links.
 fn concerns_corosync(element: &Kind, node: &str, link: Option<u32>) -> bool {
     match element {
         Kind::Cluster(_) | Kind::SpareVotes(_) => true,
@@ -62,6 +64,8 @@ fn concerns_corosync(element: &Kind, node: &str, link: Option<u32>) -> bool {
     }
 }
 
+/// Whether the measurements of a node's port are relevant to `element`, such as its switch or a
+/// storage behind it.
 fn concerns_port(element: &Kind, node: &NodeName, port: &IfaceName, topology: &Topology) -> bool {
     let graph = topology.graph.nodes.get(node);
     let needs = graph.into_iter().flat_map(|graph| graph.needs_on(port));
@@ -70,10 +74,10 @@ fn concerns_port(element: &Kind, node: &NodeName, port: &IfaceName, topology: &T
     match element {
         Kind::Node(name) => name == node.as_str(),
         Kind::Interface(interface) => {
-            interface.node == node.as_str() && carries(node, port, &interface.name, topology)
+            interface.node == node.as_str() && port_carries(node, port, &interface.name, topology)
         }
         Kind::Vlan(vlan) => {
-            vlan.node == node.as_str() && carries(node, port, &vlan.interface, topology)
+            vlan.node == node.as_str() && port_carries(node, port, &vlan.interface, topology)
         }
         Kind::Switch(id) => match topology.switch_of(node, port) {
             SwitchOf::Known(switch) | SwitchOf::System(switch) => switch.0 == *id,
@@ -93,7 +97,7 @@ fn concerns_port(element: &Kind, node: &NodeName, port: &IfaceName, topology: &T
 }
 
 /// Whether the port is the interface, lies below it, or shares a bond with it.
-fn carries(node: &NodeName, port: &IfaceName, interface: &str, topology: &Topology) -> bool {
+fn port_carries(node: &NodeName, port: &IfaceName, interface: &str, topology: &Topology) -> bool {
     if port.as_str() == interface {
         return true;
     }

@@ -95,7 +95,7 @@ pub fn region(
         steps,
         step_length: text::age(u64::from(trends.step_length_s) * 1_000),
         axis,
-        marks: marks(trends, axis),
+        marks: mark_bars(trends, axis),
         notes: Vec::new(),
         changes: trends.changes.iter().rev().take(MAX_CHANGES).collect(),
         older_changes: trends.changes.len().saturating_sub(MAX_CHANGES),
@@ -111,7 +111,7 @@ pub fn region(
             Some(plot) => section.plots.push(plot),
         }
     }
-    section.notes = notes(trends, &zero, &unknown);
+    section.notes = omission_notes(trends, &zero, &unknown);
     Region::new("trends", &section)
 }
 
@@ -140,7 +140,8 @@ impl Section<'_> {
     }
 }
 
-/// Leaves out the time before the first measurement, so that a young installation fills its plots.
+/// Returns the time steps to plot. They start at the first measurement, so that a young
+/// installation fills its plots.
 fn shown_steps(trends: &GetTrendsResponse) -> Range<u32> {
     let firsts = trends
         .series
@@ -155,7 +156,7 @@ pub(crate) fn step_start_ms(trends: &GetTrendsResponse, step: u32) -> i64 {
 }
 
 /// Returns the start and end of each mark of one kind, oldest first.
-pub(crate) fn periods(
+pub(crate) fn mark_periods(
     trends: &GetTrendsResponse,
     kind: TrendMarkKind,
 ) -> impl Iterator<Item = (i64, i64)> {
@@ -164,8 +165,9 @@ pub(crate) fn periods(
 }
 
 /// Returns the name and the bars of each kind of mark that occurs.
-fn marks(trends: &GetTrendsResponse, axis: TimeAxis) -> Vec<(&'static str, Vec<Bar>)> {
-    let mut marks = Vec::from(MARKS.map(|(kind, name)| (name, axis.bars(periods(trends, kind)))));
+fn mark_bars(trends: &GetTrendsResponse, axis: TimeAxis) -> Vec<(&'static str, Vec<Bar>)> {
+    let mut marks =
+        Vec::from(MARKS.map(|(kind, name)| (name, axis.bars(mark_periods(trends, kind)))));
     let changes = trends
         .changes
         .iter()
@@ -177,7 +179,7 @@ fn marks(trends: &GetTrendsResponse, axis: TimeAxis) -> Vec<(&'static str, Vec<B
 }
 
 /// Describes what the plots leave out.
-fn notes(trends: &GetTrendsResponse, zero: &[String], unknown: &[String]) -> Vec<String> {
+fn omission_notes(trends: &GetTrendsResponse, zero: &[String], unknown: &[String]) -> Vec<String> {
     let mut notes = Vec::new();
     if !zero.is_empty() {
         notes.push(format!("No {}.", zero.join(", no ")));
@@ -192,7 +194,7 @@ fn notes(trends: &GetTrendsResponse, zero: &[String], unknown: &[String]) -> Vec
         notes.push("The empty start of this period is left out.".to_owned());
     }
     if !trends.truncated_nodes.is_empty() {
-        let nodes = parts::names(&trends.truncated_nodes);
+        let nodes = parts::abbreviate_names(&trends.truncated_nodes);
         notes.push(format!("Incomplete, because a limit was reached: {nodes}."));
     }
     if trends.marks_cut_unix_ms.is_some() {

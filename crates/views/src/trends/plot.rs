@@ -53,7 +53,7 @@ pub(super) struct MetricRow {
     unit: Unit,
 }
 
-const fn row(metric: Metric, title: &'static str, unit: Unit) -> MetricRow {
+const fn metric_row(metric: Metric, title: &'static str, unit: Unit) -> MetricRow {
     MetricRow {
         metric,
         title,
@@ -63,14 +63,14 @@ const fn row(metric: Metric, title: &'static str, unit: Unit) -> MetricRow {
 
 /// The plots, in display order.
 pub(super) const METRICS: [MetricRow; 8] = [
-    row(Metric::LatencyUs, "Corosync latency", Unit::Microseconds),
-    row(Metric::LossPermille, "Packet loss", Unit::Permille),
-    row(Metric::Retransmits, "Retransmits", Unit::Count),
-    row(Metric::LinkDrops, "Corosync link drops", Unit::Count),
-    row(Metric::PortErrors, "Port errors", Unit::Count),
-    row(Metric::PortFlaps, "Port flaps", Unit::Count),
-    row(Metric::ReceivedKbps, "Traffic received", Unit::Kbps),
-    row(Metric::SentKbps, "Traffic sent", Unit::Kbps),
+    metric_row(Metric::LatencyUs, "Corosync latency", Unit::Microseconds),
+    metric_row(Metric::LossPermille, "Packet loss", Unit::Permille),
+    metric_row(Metric::Retransmits, "Retransmits", Unit::Count),
+    metric_row(Metric::LinkDrops, "Corosync link drops", Unit::Count),
+    metric_row(Metric::PortErrors, "Port errors", Unit::Count),
+    metric_row(Metric::PortFlaps, "Port flaps", Unit::Count),
+    metric_row(Metric::ReceivedKbps, "Traffic received", Unit::Kbps),
+    metric_row(Metric::SentKbps, "Traffic sent", Unit::Kbps),
 ];
 
 pub(super) struct Plot {
@@ -103,7 +103,9 @@ struct Group<'a> {
 }
 
 impl<'a> Group<'a> {
-    fn add(&mut self, series: &'a TrendSeries, unit: Unit) {
+    /// Merges a node's series into the group. Counts are summed, and other values keep their
+    /// maximum.
+    fn add_series(&mut self, series: &'a TrendSeries, unit: Unit) {
         let combine = |known: &mut u64, value: u32| match unit {
             Unit::Count => *known += u64::from(value),
             _ => *known = u64::from(value).max(*known),
@@ -119,7 +121,8 @@ impl<'a> Group<'a> {
         self.points.values().copied().max().unwrap_or_default()
     }
 
-    fn summary(&self, unit: Unit) -> String {
+    /// Describes the group's total or peak, and names the node with the highest value.
+    fn legend_text(&self, unit: Unit) -> String {
         let mut nodes = Vec::from_iter(&self.nodes);
         nodes.sort_by_key(|(_, value)| Reverse(**value));
         let worst = match nodes.as_slice() {
@@ -137,7 +140,7 @@ impl<'a> Group<'a> {
     }
 
     /// Draws the line, with a gap where a step was not measured.
-    fn line(&self, label: &str, unit: Unit, divisor: f64) -> Line {
+    fn draw_line(&self, label: &str, unit: Unit, divisor: f64) -> Line {
         let (mut path, mut area) = (String::new(), String::new());
         let points = Vec::from_iter(&self.points);
         for run in points.chunk_by(|(step, _), (next, _)| **step + 1 == **next) {
@@ -157,7 +160,7 @@ impl<'a> Group<'a> {
 
         Line {
             label: label.to_owned(),
-            summary: self.summary(unit),
+            summary: self.legend_text(unit),
             path,
             area,
         }
@@ -165,7 +168,8 @@ impl<'a> Group<'a> {
 }
 
 impl Plot {
-    /// Returns `None` if the metric was never measured.
+    /// Builds the plot of one metric, with its axis and its highest lines. Returns `None` if the
+    /// metric was never measured.
     pub(super) fn new(trends: &GetTrendsResponse, row: &MetricRow) -> Option<Self> {
         let first = &trends.series.first()?.node;
         let is_one_node = trends.series.iter().all(|series| series.node == *first);
@@ -181,12 +185,15 @@ impl Plot {
                 Some(Origin::Port(port)) => format!("{} {port}", series.node),
                 None => "corosync".to_owned(),
             };
-            groups.entry(label).or_default().add(series, row.unit);
+            groups
+                .entry(label)
+                .or_default()
+                .add_series(series, row.unit);
         }
 
         let peak = groups.values().map(Group::peak).max()?;
         let (divisor, unit) = row.unit.scale(peak);
-        let interval = round_up(peak / MAX_LEVELS + 1);
+        let interval = round_up_1_2_5(peak / MAX_LEVELS + 1);
         let intervals = peak / interval + 1;
         let mut levels = Vec::new();
         for level in 0..=intervals {
@@ -208,7 +215,7 @@ impl Plot {
             levels,
             lines: shown
                 .iter()
-                .map(|(label, group)| group.line(label, row.unit, divisor))
+                .map(|(label, group)| group.draw_line(label, row.unit, divisor))
                 .collect(),
             more,
         })
@@ -216,7 +223,7 @@ impl Plot {
 }
 
 /// Rounds up to 1, 2 or 5 times a power of ten.
-fn round_up(value: u64) -> u64 {
+fn round_up_1_2_5(value: u64) -> u64 {
     let power = 10_u64.pow(value.max(1).ilog10());
     let mut round = [1, 2, 5].into_iter().map(|factor: u64| factor * power);
     round

@@ -46,10 +46,12 @@ impl Anonymizer {
     }
 
     pub fn apply(&mut self, report: &mut PostMortem) {
-        report.rewrite(&mut |text, is_foreign| self.replace(text, is_foreign));
+        report.rewrite(&mut |text, is_foreign| self.anonymize_text(text, is_foreign));
     }
 
-    fn replace(&mut self, text: &str, is_foreign: bool) -> String {
+    /// Replaces each address and name in `text` with its alias. Domains and names other than nodes'
+    /// are replaced only if `is_foreign`, which marks text that Quorate did not write.
+    fn anonymize_text(&mut self, text: &str, is_foreign: bool) -> String {
         let mut result = String::new();
         let mut rest = text;
         let mut is_word_start = true;
@@ -77,20 +79,20 @@ impl Anonymizer {
 
     /// Returns the length and the alias of what `text` begins with.
     fn alias_at(&mut self, text: &str, is_foreign: bool) -> Option<(usize, String)> {
-        if let Some((length, digits)) = mac(text) {
+        if let Some((length, digits)) = match_mac_address(text) {
             return Some((length, self.alias("mac", &digits)));
         }
-        if let Some((length, address)) = ip_address(text) {
+        if let Some((length, address)) = match_ip_address(text) {
             return Some((length, self.alias("address", &address)));
         }
-        if let Some(user) = user(text) {
+        if let Some(user) = match_user_name(text) {
             return Some((user.len(), self.alias("user", user)));
         }
 
         // The longest match wins. Of equal ones, a node comes first, then another known name.
-        let domain = domain(text).filter(|_| is_foreign);
-        let name = longest(text, self.names.keys()).filter(|_| is_foreign);
-        let node = longest(text, self.nodes.keys());
+        let domain = match_domain_name(text).filter(|_| is_foreign);
+        let name = longest_name_prefix(text, self.names.keys()).filter(|_| is_foreign);
+        let node = longest_name_prefix(text, self.nodes.keys());
         let name = name.filter(|name| node.is_none_or(|node| node.len() < name.len()));
         let known_length = name.or(node).map_or(0, str::len);
 
@@ -104,6 +106,8 @@ impl Anonymizer {
         self.node_alias(node?, text)
     }
 
+    /// Returns the alias of `original`, such as `guest2`, and assigns the next number of its kind
+    /// on first use.
     fn alias(&mut self, kind: &'static str, original: &str) -> String {
         let original = original.to_ascii_lowercase();
         let replaced = self.replaced.entry(kind).or_default();
@@ -115,7 +119,8 @@ impl Anonymizer {
         format!("{kind}{}", replaced.len())
     }
 
-    /// A node stays recognisable in its full name.
+    /// Returns the alias of a domain name. If its first label is a node, that keeps the node's
+    /// alias.
     fn domain_alias(&mut self, name: &str) -> String {
         if let Some((host, domain)) = name.split_once('.')
             && let Some(node) = self.nodes.get(&host.to_ascii_lowercase()).cloned()
@@ -129,7 +134,7 @@ impl Anonymizer {
     fn node_alias(&self, node: &str, text: &str) -> Option<(usize, String)> {
         let first = node.to_ascii_lowercase();
         let range = text.get(node.len()..)?.strip_prefix("..");
-        let number = leading(range.unwrap_or_default(), |letter| letter.is_ascii_digit());
+        let number = prefix_while(range.unwrap_or_default(), |letter| letter.is_ascii_digit());
         if number.is_empty() {
             return Some((node.len(), self.nodes.get(&first)?.clone()));
         }
@@ -146,22 +151,25 @@ impl Anonymizer {
     }
 }
 
-fn leading(text: &str, belongs: impl Fn(char) -> bool) -> &str {
+fn prefix_while(text: &str, belongs: impl Fn(char) -> bool) -> &str {
     text.split(|letter| !belongs(letter)).next().unwrap_or("")
 }
 
-fn ends_word(text: &str, length: usize) -> bool {
+fn is_word_end_at(text: &str, length: usize) -> bool {
     let next = text.as_bytes().get(length);
     !next.is_some_and(u8::is_ascii_alphanumeric)
 }
 
 /// Returns the longest of `names` that `text` begins with, as `text` spells it.
-fn longest<'a, 'b>(text: &'a str, names: impl Iterator<Item = &'b String>) -> Option<&'a str> {
+fn longest_name_prefix<'a, 'b>(
+    text: &'a str,
+    names: impl Iterator<Item = &'b String>,
+) -> Option<&'a str> {
     let mut found = None;
     for name in names {
         if let Some(start) = text.get(..name.len())
             && start.eq_ignore_ascii_case(name)
-            && ends_word(text, name.len())
+            && is_word_end_at(text, name.len())
         {
             found = found.max(Some(start));
         }
@@ -171,14 +179,14 @@ fn longest<'a, 'b>(text: &'a str, names: impl Iterator<Item = &'b String>) -> Op
 
 /// Matches `aa:bb:cc:dd:ee:ff`, the same with hyphens, longer ones as in the firewall's log, and
 /// the interface name `enxaabbccddeeff`. Returns the length and the digits.
-fn mac(text: &str) -> Option<(usize, String)> {
+fn match_mac_address(text: &str) -> Option<(usize, String)> {
     if let Some(rest) = text.strip_prefix("enx") {
-        let digits = leading(rest, |letter| letter.is_ascii_hexdigit());
+        let digits = prefix_while(rest, |letter| letter.is_ascii_hexdigit());
         return (digits.len() == 12).then(|| (15, digits.to_owned()));
     }
 
     let separator = text.chars().nth(2).filter(|sign| ":-".contains(*sign))?;
-    let run = leading(text, |letter| {
+    let run = prefix_while(text, |letter| {
         letter.is_ascii_hexdigit() || letter == separator
     });
     let bytes = Vec::from_iter(run.split(separator).take_while(|byte| byte.len() == 2));
@@ -186,20 +194,20 @@ fn mac(text: &str) -> Option<(usize, String)> {
 }
 
 /// Returns the length and the usual spelling of an address.
-fn ip_address(text: &str) -> Option<(usize, String)> {
-    let run = leading(text, |letter| letter.is_ascii_digit() || letter == '.');
+fn match_ip_address(text: &str) -> Option<(usize, String)> {
+    let run = prefix_while(text, |letter| letter.is_ascii_digit() || letter == '.');
     let numbers = Vec::from_iter(run.split('.').take(4)).join(".");
     if numbers.parse::<Ipv4Addr>().is_ok() {
         return Some((numbers.len(), numbers));
     }
 
     // A port or a full stop can follow, so the longest start that is an address counts.
-    let run = leading(text, |letter| {
+    let run = prefix_while(text, |letter| {
         letter.is_ascii_hexdigit() || ":.".contains(letter)
     });
     for length in (3..=run.len().min(45)).rev() {
         if let Ok(address) = run.get(..length)?.parse::<Ipv6Addr>()
-            && ends_word(text, length)
+            && is_word_end_at(text, length)
         {
             return Some((length, address.to_canonical().to_string()));
         }
@@ -208,25 +216,27 @@ fn ip_address(text: &str) -> Option<(usize, String)> {
 }
 
 /// Matches the user of `anna@pam` or of a mail address, but not systemd's `ceph-osd@3.service`.
-fn user(text: &str) -> Option<&str> {
-    let user = leading(text, |letter| is_host_name_char(letter) || letter == '_');
-    let realm = leading(
+fn match_user_name(text: &str) -> Option<&str> {
+    let user = prefix_while(text, |letter| is_host_name_char(letter) || letter == '_');
+    let realm = prefix_while(
         text.get(user.len()..)?.strip_prefix('@')?,
         is_host_name_char,
     );
-    let is_private = !user.is_empty() && user != "root" && !has_known_ending(realm);
+    let is_private = !user.is_empty() && user != "root" && !has_non_domain_suffix(realm);
     is_private.then_some(user)
 }
 
-fn domain(text: &str) -> Option<&str> {
-    let word = leading(text, is_host_name_char).trim_end_matches(['.', '-']);
+/// Returns the domain name that `text` begins with, unless it looks like the name of a file or a
+/// systemd unit.
+fn match_domain_name(text: &str) -> Option<&str> {
+    let word = prefix_while(text, is_host_name_char).trim_end_matches(['.', '-']);
     let (name, ending) = word.rsplit_once('.')?;
     let is_domain = word.starts_with(char::is_alphanumeric)
         && name.contains(char::is_alphabetic)
         && !word.contains("..")
         && ending.len() >= 2
         && ending.starts_with(char::is_alphabetic)
-        && !has_known_ending(word);
+        && !has_non_domain_suffix(word);
     is_domain.then_some(word)
 }
 
@@ -234,7 +244,7 @@ fn is_host_name_char(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || ".-".contains(letter)
 }
 
-fn has_known_ending(word: &str) -> bool {
+fn has_non_domain_suffix(word: &str) -> bool {
     let ending = word.trim_end_matches('.').rsplit_once('.');
     ending.is_some_and(|(_, ending)| NOT_DOMAINS.split(' ').any(|known| known == ending))
 }
@@ -284,7 +294,7 @@ mod tests {
                 "mnt-pve-storage1.mount, domain3",
             ),
         ] {
-            assert_eq!(anonymizer.replace(text, true), expected);
+            assert_eq!(anonymizer.anonymize_text(text, true), expected);
         }
     }
 
@@ -292,12 +302,12 @@ mod tests {
     fn technical_words_stay() {
         let text = "e1000e 0000:00:1f.6 eno1: 6.8.12-4-pve at 02:10:33 (1.ba) ceph-osd@3.service \
                     root@pam PVE::Cluster /etc/pve/corosync.conf sch_generic.c:525 alpha10 größe";
-        assert_eq!(anonymizer().replace(text, true), text);
+        assert_eq!(anonymizer().anonymize_text(text, true), text);
     }
 
     #[test]
     fn guest_names_do_not_change_our_own_words() {
-        let text = anonymizer().replace("A backup was running on alpha1.", false);
+        let text = anonymizer().anonymize_text("A backup was running on alpha1.", false);
         assert_eq!(text, "A backup was running on node1.");
     }
 }

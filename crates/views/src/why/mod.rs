@@ -25,16 +25,16 @@ pub fn render(report: &PostMortem) -> String {
 }
 
 impl Report<'_> {
-    fn style(&self) -> Html {
+    fn stylesheet(&self) -> Html {
         Safe(String::from_utf8_lossy(STYLE.bytes).into_owned())
     }
 
-    fn line(line: &Line) -> Html {
+    fn line_html(line: &Line) -> Html {
         let printable = escape_unprintable(&line.text);
         if line.is_quote {
             return Safe(format!("<code>{}</code>", text::escape(&printable)));
         }
-        parts::words(&printable)
+        parts::sentence_html(&printable)
     }
 }
 

@@ -184,7 +184,7 @@ fn peers_tell_the_membership_of_a_silent_node() {
 }
 
 fn bond_line(fixture: &ClusterFixture, node: &str) -> String {
-    let status = bonds(&fixture.scene().health(), &name(node));
+    let status = bonds_message(&fixture.scene().health(), &name(node));
     match status.unknown_reason {
         Some(reason) => format!("unknown: {reason}"),
         None => Vec::from_iter(status.bonds.into_iter().map(|bond| bond.sentence)).join("; "),
