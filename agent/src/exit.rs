@@ -36,20 +36,20 @@ pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> &str {
 }
 
 /// Reports a failure to write the output, except for a broken pipe (`| head -1`).
-pub(crate) fn complain_of_output(error: &io::Error) {
+pub(crate) fn print_output_error(error: &io::Error) {
     if error.kind() != io::ErrorKind::BrokenPipe {
         print_error(&format!("cannot write the output: {error}"));
     }
 }
 
 /// Prints a command's result or error and returns the exit code.
-pub(crate) fn finish(done: anyhow::Result<Vec<String>>) -> ExitCode {
+pub(crate) fn print_result(done: anyhow::Result<Vec<String>>) -> ExitCode {
     match done {
         Ok(lines) => {
             let mut out = io::stdout().lock();
             for line in lines {
                 if let Err(error) = writeln!(out, "{line}") {
-                    complain_of_output(&error);
+                    print_output_error(&error);
                     return ExitCode::from(NO_ANSWER);
                 }
             }

@@ -8,7 +8,7 @@ use clap::Subcommand;
 use facts::name::{IfaceName, enumerated};
 use ring::rand::{SecureRandom as _, SystemRandom};
 
-use crate::exit::finish;
+use crate::exit::print_result;
 use crate::identity::node_paths::{NodePaths, PathArgs};
 use crate::network_test::setting::{Record, Setting, StateFile as _};
 
@@ -63,7 +63,7 @@ enum FrameAction {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    finish(match &args.what {
+    print_result(match &args.what {
         FrameAction::Enable {
             every,
             ports,
@@ -74,12 +74,14 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         FrameAction::Disable { place } => place
             .open("frame-tests disable")
             .and_then(|paths| disable(&paths)),
-        FrameAction::Status { place } => {
-            place.open("frame-tests status").map(|paths| status(&paths))
-        }
+        FrameAction::Status { place } => place
+            .open("frame-tests status")
+            .map(|paths| status_lines(&paths)),
     })
 }
 
+/// Grants the agent `CAP_NET_RAW`, saves the setting with a new key, and restarts the agent.
+/// Returns the lines to print.
 fn enable(
     place: &NodePaths,
     every_s: Option<u32>,
@@ -104,12 +106,13 @@ fn enable(
         .with_context(|| format!("cannot create {}", place.state_dir.display()))?;
     setting.save(&place.host(), &place.state_dir)?;
 
-    let mut lines = status(place);
+    let mut lines = status_lines(place);
     lines.push(WARNING.to_owned());
-    lines.extend(restart(place));
+    lines.extend(restart_agent_or_hint(place));
     Ok(lines)
 }
 
+/// Removes all files of frame tests, and restarts the agent. Returns the lines to print.
 fn disable(place: &NodePaths) -> anyhow::Result<Vec<String>> {
     Setting::remove(&place.host(), &place.state_dir)?;
     Record::remove(&place.host(), &place.state_dir)?;
@@ -118,18 +121,18 @@ fn disable(place: &NodePaths) -> anyhow::Result<Vec<String>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         removed => removed.with_context(|| format!("cannot remove {}", path.display()))?,
     }
-    let mut lines = status(place);
-    lines.extend(restart(place));
+    let mut lines = status_lines(place);
+    lines.extend(restart_agent_or_hint(place));
     Ok(lines)
 }
 
-/// Returns a request to restart the agent, if systemd does not.
-fn restart(place: &NodePaths) -> Option<String> {
+/// Restarts the agent through systemd. If that fails, returns a line that asks the user to do it.
+fn restart_agent_or_hint(place: &NodePaths) -> Option<String> {
     let is_restarted = place.reload_units() && place.restart_agent();
     (!is_restarted).then(|| "Restart the agent, so that it gets or loses CAP_NET_RAW.".to_owned())
 }
 
-fn status(place: &NodePaths) -> Vec<String> {
+fn status_lines(place: &NodePaths) -> Vec<String> {
     let host = place.host();
     let Some(setting) = Setting::load(&host, &place.state_dir) else {
         return vec!["Frame tests are off on this node.".to_owned()];
@@ -184,9 +187,9 @@ mod tests {
             ..Record::default()
         };
         record.save(&place.host(), &place.state_dir).unwrap();
-        assert!(status(&place)[0].contains("stopped"));
+        assert!(status_lines(&place)[0].contains("stopped"));
         enable(&place, Some(600), &["eno4".to_owned()]).unwrap();
-        assert!(status(&place)[0].contains("every 600 s"));
+        assert!(status_lines(&place)[0].contains("every 600 s"));
 
         disable(&place).unwrap();
         assert!(!drop_in.exists());

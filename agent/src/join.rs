@@ -8,7 +8,7 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use proto::token::JoinToken;
 
-use crate::exit::finish;
+use crate::exit::print_result;
 use crate::identity::enrolled::NodeEnrolment;
 use crate::identity::enrolment_client::{Invitation, with_port};
 use crate::identity::join::{JoinOutcome, join};
@@ -56,7 +56,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         // The token can be pasted without the prompt, too.
         let _ = write!(io::stderr(), "Token: ");
     }
-    finish(enrol(args, io::stdin()))
+    print_result(enrol(args, io::stdin()))
 }
 
 fn read_token(input: impl Read) -> anyhow::Result<JoinToken> {
@@ -71,6 +71,7 @@ fn read_token(input: impl Read) -> anyhow::Result<JoinToken> {
     Ok(line.trim().parse()?)
 }
 
+/// Joins the collector with the token from `input`, and returns the lines to print.
 fn enrol(args: &Args, input: impl Read) -> anyhow::Result<Vec<String>> {
     let invitation = Invitation {
         address: with_port(&args.address, ENROLMENT_PORT)?,

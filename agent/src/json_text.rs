@@ -9,11 +9,13 @@ const WIDTH: usize = 110;
 /// Formats `value` as one or more lines, each ending in a newline.
 pub(crate) fn json_text(name: &str, value: &Value) -> String {
     let mut text = String::new();
-    write(&mut text, 0, name, value);
+    write_field(&mut text, 0, name, value);
     text
 }
 
-fn write(text: &mut String, depth: usize, name: &str, value: &Value) {
+/// Appends `name: value` at this depth, or indents the value below the name if the line is too
+/// long.
+fn write_field(text: &mut String, depth: usize, name: &str, value: &Value) {
     let Some(line) = single_line(value) else {
         return;
     };
@@ -28,7 +30,7 @@ fn write(text: &mut String, depth: usize, name: &str, value: &Value) {
         Value::Object(fields) => {
             text.push_str(&format!("{indent}{name}:\n"));
             for (name, value) in fields {
-                write(text, depth + 1, name, value);
+                write_field(text, depth + 1, name, value);
             }
         }
         Value::Array(items) => {
@@ -52,7 +54,7 @@ fn write_item(text: &mut String, depth: usize, item: &Value) {
         Value::Object(fields) if indent.len() + line.len() >= WIDTH => {
             let mut below = String::new();
             for (name, value) in fields {
-                write(&mut below, depth + 1, name, value);
+                write_field(&mut below, depth + 1, name, value);
             }
             let first = below.get(indent.len() + 2..).unwrap_or_default();
             text.push_str(&format!("{indent}- {first}"));

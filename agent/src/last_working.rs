@@ -87,6 +87,8 @@ impl LastWorking {
         }
     }
 
+    /// Returns whether the state differs from the saved file. A change of times alone counts only
+    /// after [`TIMES_SAVED_EVERY`].
     fn needs_saving(&self) -> bool {
         let (proofs, saved) = (self.proofs.ports(), &self.saved.proofs);
         if self.cards != self.saved.cards || proofs.len() != saved.len() {
@@ -100,6 +102,7 @@ impl LastWorking {
         pairs.any(|(proof, saved)| !proof.is_same_but_times(saved))
     }
 
+    /// Writes the file in the background.
     fn save(&mut self) {
         self.saved = Saved {
             cards: self.cards.clone(),

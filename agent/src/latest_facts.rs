@@ -55,7 +55,7 @@ impl LatestFacts {
     }
 
     /// Sets the number of kernel notifications lost since the process started.
-    pub(crate) fn announcements_dropped(&self, count: u64) {
+    pub(crate) fn set_dropped_announcements(&self, count: u64) {
         self.table().dropped_announcements = count;
     }
 
@@ -82,7 +82,7 @@ impl LatestFacts {
 
     /// Waits until there is a reading of this kind taken at `boottime_ms` or later. Returns
     /// immediately if there has never been one.
-    pub(crate) async fn has_since(&self, family: Family, boottime_ms: u64) {
+    pub(crate) async fn wait_for_reading_since(&self, family: Family, boottime_ms: u64) {
         let mut posts = self.listen();
         let is_old = |read: Arc<ReadFact>| read.read_at_boottime_ms < boottime_ms;
         while self.newest(family).is_some_and(is_old) && posts.changed().await.is_ok() {}

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use facts::shell;
 
-use crate::exit::finish;
+use crate::exit::print_result;
 use crate::identity::enrolled::{EnrolledError, NodeEnrolment};
 use crate::identity::node_paths::PathArgs;
 use crate::join::first_address;
@@ -20,7 +20,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    finish(leave(args))
+    print_result(leave(args))
 }
 
 pub(crate) fn leave(args: &Args) -> anyhow::Result<Vec<String>> {

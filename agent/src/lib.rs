@@ -80,7 +80,7 @@ pub fn main() -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     let cli = match AgentCli::try_parse() {
         Ok(cli) => cli,
-        Err(error) => return usage(&error),
+        Err(error) => return print_usage(&error),
     };
     let done = catch_unwind(|| match cli.command {
         AgentCommand::Run(args) => run::run(&args),
@@ -98,7 +98,7 @@ pub fn main() -> ExitCode {
 }
 
 /// Prints help, the version or a usage error, and returns the exit code for it.
-fn usage(error: &clap::Error) -> ExitCode {
+fn print_usage(error: &clap::Error) -> ExitCode {
     // If printing fails, the exit code still reports the result.
     let _ = error.print();
     match error.kind() {

@@ -10,7 +10,7 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
 /// Installs the logger as the global `tracing` subscriber.
-pub(crate) fn begin() {
+pub(crate) fn init() {
     let log = Log {
         is_journal: systemd::is_journal(),
     };

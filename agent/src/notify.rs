@@ -33,13 +33,13 @@ pub(crate) enum NotifyError {
 }
 
 pub(crate) async fn send(notification: &Notification) -> Result<NotificationOutcome, NotifyError> {
-    let input = encode(notification)?;
+    let input = script_input(notification)?;
     let output = timeout(TIMEOUT, exchange(Path::new(SOCKET), &input)).await;
-    parse(&output.map_err(|_| NotifyError::Hangs)??)
+    parse_script_output(&output.map_err(|_| NotifyError::Hangs)??)
 }
 
 /// Builds the script's input.
-fn encode(notification: &Notification) -> Result<String, NotifyError> {
+fn script_input(notification: &Notification) -> Result<String, NotifyError> {
     if notification.title.len() > MAX_TITLE_BYTES || notification.text.len() > MAX_TEXT_BYTES {
         return Err(NotifyError::TooLong);
     }
@@ -54,6 +54,7 @@ fn encode(notification: &Notification) -> Result<String, NotifyError> {
     Ok(lines.join("\n"))
 }
 
+/// Writes `input` to the socket, and returns everything that the other end answers.
 async fn exchange(socket: &Path, input: &str) -> io::Result<String> {
     let mut stream = UnixStream::connect(socket).await?;
     stream.write_all(input.as_bytes()).await?;
@@ -67,7 +68,7 @@ async fn exchange(socket: &Path, input: &str) -> io::Result<String> {
 
 /// Interprets the script's output. `PVE::Notify` returns normally even if all targets fail, so only
 /// its log shows a delivery.
-fn parse(output: &str) -> Result<NotificationOutcome, NotifyError> {
+fn parse_script_output(output: &str) -> Result<NotificationOutcome, NotifyError> {
     let (mut is_delivered, mut is_finished) = (false, false);
     let (mut failures, mut last_other) = (Vec::new(), None);
     for line in output.lines() {
@@ -124,7 +125,7 @@ mod tests {
 
     #[test]
     fn only_a_logged_success_is_a_delivery() {
-        let outcome = |lines: &[&str]| parse(&lines.concat());
+        let outcome = |lines: &[&str]| parse_script_output(&lines.concat());
         let failure = "could not notify via target `mail`: http status: 500".to_owned();
 
         assert_eq!(
@@ -156,11 +157,11 @@ mod tests {
     #[test]
     fn notification_is_limited_and_printable() {
         let hostile = warning("a\nb", "c\u{1b}\nd");
-        assert_eq!(encode(&hostile).unwrap(), "warning\na b\nc \nd");
+        assert_eq!(script_input(&hostile).unwrap(), "warning\na b\nc \nd");
 
         let long = "x".repeat(MAX_TEXT_BYTES + 1);
-        assert!(encode(&warning("a", &long)).is_err());
-        assert!(encode(&warning(&long, "a")).is_err());
+        assert!(script_input(&warning("a", &long)).is_err());
+        assert!(script_input(&warning(&long, "a")).is_err());
     }
 
     fn write(root: &Path, path: &str, text: &str) {
@@ -171,7 +172,7 @@ mod tests {
 
     /// Runs the script, and returns its output.
     fn run_script(root: &Path) -> String {
-        let input = encode(&warning("{{title}} ä", "$(reboot)\nb")).unwrap();
+        let input = script_input(&warning("{{title}} ä", "$(reboot)\nb")).unwrap();
         write(root, "input", &input);
         let output = Command::new("perl")
             .arg("-I")
@@ -189,7 +190,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let root = dir.path();
         assert_eq!(
-            parse(&run_script(root)).unwrap(),
+            parse_script_output(&run_script(root)).unwrap(),
             NotificationOutcome::Unsupported
         );
 

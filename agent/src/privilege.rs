@@ -28,6 +28,7 @@ pub(crate) fn blind_spots() -> Vec<String> {
     blind_spots_of(geteuid().is_root(), may_see_lacp())
 }
 
+/// Returns a message for each kind of data that is unreadable with these privileges.
 fn blind_spots_of(is_root: bool, may_see_lacp: bool) -> Vec<String> {
     let mut spots = Vec::new();
     if !may_see_lacp {

@@ -154,12 +154,13 @@ impl Prober {
         }
     }
 
+    /// Validates and runs a probe, and returns its answer as JSON.
     async fn run(&self, probe: v1::Probe) -> Result<String, ProbeRefusal> {
         let question = ProbeQuestion::parse(probe.question.ok_or(ProbeRefusal::Unknown)?)?;
         locked(&self.history).admit(question.kind(), Instant::now())?;
 
         match question {
-            ProbeQuestion::EtcPve => etc_pve(&self.counter_checks, &self.latest_facts).await,
+            ProbeQuestion::EtcPve => check_etc_pve(&self.counter_checks, &self.latest_facts).await,
             ProbeQuestion::Guests => self.check_guests().await,
             ProbeQuestion::NetworkTest(step) => self.network_test(step).await,
             ProbeQuestion::Notify(notification) => send_notification(&notification).await,
@@ -170,7 +171,7 @@ impl Prober {
     /// Runs `ok-to-stop` on a blocking thread, after all earlier Ceph probes have ended.
     async fn ask_ceph(&self, what: DaemonKind, ids: Vec<String>) -> Result<String, ProbeRefusal> {
         let guard = Arc::clone(&self.ceph_lock).lock_owned().await;
-        let is_listed = is_listed(&self.latest_facts, &what, &ids);
+        let is_listed = are_daemons_listed(&self.latest_facts, &what, &ids);
         let timeouts = self.timeouts.clone();
 
         let task = spawn_blocking(move || {
@@ -178,23 +179,27 @@ impl Prober {
             drop(guard);
             answer
         });
-        task.await.unwrap_or_else(|error| Err(failed(&error)))
+        task.await
+            .unwrap_or_else(|error| Err(refusal_from_error(&error)))
     }
 
     /// Looks for the guests' disks and repeats the test logins. Answers whether the guests were read in time.
     async fn check_guests(&self) -> Result<String, ProbeRefusal> {
         let until = tokio::time::Instant::now() + GUESTS_TIMEOUT;
         self.counter_checks.request_guests();
-        etc_pve(&self.counter_checks, &self.latest_facts).await?;
+        check_etc_pve(&self.counter_checks, &self.latest_facts).await?;
 
         let changed_ms = self.counter_checks.changed_ms(Wake::Guests);
         self.test_logins(until).await;
 
-        let read = self.latest_facts.has_since(Family::Guests, changed_ms);
+        let read = self
+            .latest_facts
+            .wait_for_reading_since(Family::Guests, changed_ms);
         Ok(timeout_at(until, read).await.is_ok().to_string())
     }
 
-    /// Waits until the results are published. There are none if the tests are turned off.
+    /// Repeats the ssh test logins, unless they are turned off, and waits until the results are
+    /// published.
     async fn test_logins(&self, until: tokio::time::Instant) {
         let Some(results) = self.logins.repeat(until).await else {
             return;
@@ -213,26 +218,28 @@ impl Prober {
     async fn network_test(&self, step: Step) -> Result<String, ProbeRefusal> {
         let asked_ms = boottime_ms_at(Instant::now());
         let answer = self.tester.ask(step).await;
-        let published = self.latest_facts.has_since(Family::Tests, asked_ms);
+        let published = self
+            .latest_facts
+            .wait_for_reading_since(Family::Tests, asked_ms);
         let _ = timeout(REPORT_TIMEOUT, published).await;
 
-        let answer = answer.map_err(|error| failed(&error))?;
-        serde_json::to_string(&answer).map_err(|error| failed(&error))
+        let answer = answer.map_err(|error| refusal_from_error(&error))?;
+        serde_json::to_string(&answer).map_err(|error| refusal_from_error(&error))
     }
 }
 
 async fn send_notification(notification: &Notification) -> Result<String, ProbeRefusal> {
     let outcome = notify::send(notification).await;
-    let outcome = outcome.map_err(|error| failed(&error))?;
-    serde_json::to_string(&outcome).map_err(|error| failed(&error))
+    let outcome = outcome.map_err(|error| refusal_from_error(&error))?;
+    serde_json::to_string(&outcome).map_err(|error| refusal_from_error(&error))
 }
 
 /// Checks that `/etc/pve` answers, and waits until recent changes there are published.
-async fn etc_pve(
+async fn check_etc_pve(
     counter_checks: &CounterChecks,
     latest_facts: &LatestFacts,
 ) -> Result<String, ProbeRefusal> {
-    let check = timeout(ETC_PVE_TIMEOUT, counter_checks.now()).await;
+    let check = timeout(ETC_PVE_TIMEOUT, counter_checks.check_now()).await;
     let check = check.map_err(|_| ProbeRefusal::EtcPveHangs)?;
     if let Some(error) = check.failed {
         return Err(error.into());
@@ -247,7 +254,9 @@ async fn etc_pve(
             (Wake::Boot, Family::Boot),
         ] {
             let changed_ms = counter_checks.changed_ms(kind);
-            latest_facts.has_since(family, changed_ms).await;
+            latest_facts
+                .wait_for_reading_since(family, changed_ms)
+                .await;
         }
     };
     // Continue after a timeout: the collector can tell from the age of the data that it is stale.
@@ -262,6 +271,7 @@ struct ProbeHistory {
 }
 
 impl ProbeHistory {
+    /// Counts a probe, or refuses it if its kind has reached the rate limit.
     fn admit(&mut self, kind: ProbeKind, now: Instant) -> Result<(), ProbeRefusal> {
         self.times
             .retain(|(_, at)| now.saturating_duration_since(*at) < RATE_WINDOW);
@@ -291,13 +301,14 @@ impl ProbeQuestion {
             v1::probe::Question::CheckGuests(_) => Ok(Self::Guests),
             v1::probe::Question::NetworkTest(test) => {
                 let step = serde_json::from_str(&test.step_json);
-                step.map(Self::NetworkTest).map_err(|error| failed(&error))
+                step.map(Self::NetworkTest)
+                    .map_err(|error| refusal_from_error(&error))
             }
             v1::probe::Question::Notify(request) => {
                 let notification = serde_json::from_str(&request.notification_json);
                 notification
                     .map(Self::Notify)
-                    .map_err(|error| failed(&error))
+                    .map_err(|error| refusal_from_error(&error))
             }
             v1::probe::Question::CephOkToStop(ceph) => Self::parse_ceph(ceph),
             // This probe is answered in the `uplink` module, not here.
@@ -356,7 +367,7 @@ fn is_daemon_name(id: &str) -> bool {
 }
 
 /// Returns whether the last reading of Ceph's state lists all of these daemons.
-fn is_listed(latest_facts: &LatestFacts, what: &DaemonKind, ids: &[String]) -> bool {
+fn are_daemons_listed(latest_facts: &LatestFacts, what: &DaemonKind, ids: &[String]) -> bool {
     let read = latest_facts.newest(Family::Ceph);
     let Some(Fact::Ceph(reading)) = read.as_ref().map(|read| &*read.fact) else {
         return false;
@@ -382,14 +393,14 @@ fn ok_to_stop(
         return Err(ProbeRefusal::NoCeph);
     }
     if !is_listed {
-        let known = known_to_ceph(host, &what)?;
+        let known = daemons_known_to_ceph(host, &what)?;
         if let Some(id) = ids.iter().find(|id| !known.contains(id)) {
             return Err(ProbeRefusal::NoSuchDaemon { id: id.clone() });
         }
     }
 
     let prefix = format!("{what} ok-to-stop");
-    let output = ceph(host, json!({"prefix": prefix, "ids": ids}))?;
+    let output = run_ceph_command(host, json!({"prefix": prefix, "ids": ids}))?;
     // Take the daemon ids from ceph's output, not from the request: an approval covers only the
     // daemons that it names.
     let answer = ceph::ok_to_stop::parse(what, &output.text).map_err(ReadError::from)?;
@@ -398,17 +409,17 @@ fn ok_to_stop(
     if answer.ok == Some(true) && !output.is_success {
         return Err(ProbeRefusal::Contradicts);
     }
-    serde_json::to_string(&answer).map_err(|error| failed(&error))
+    serde_json::to_string(&answer).map_err(|error| refusal_from_error(&error))
 }
 
 /// Returns all daemons of one kind that the monitors know.
-fn known_to_ceph(host: &Host, what: &DaemonKind) -> Result<Vec<String>, ProbeRefusal> {
+fn daemons_known_to_ceph(host: &Host, what: &DaemonKind) -> Result<Vec<String>, ProbeRefusal> {
     let prefix = match what {
         // A monitor that never joined has no host, but is still in the monitor map.
         DaemonKind::Mon => "quorum_status",
         _ => "node ls",
     };
-    let output = ceph(host, json!({"prefix": prefix, "format": "json"}))?;
+    let output = run_ceph_command(host, json!({"prefix": prefix, "format": "json"}))?;
     let output = ceph::parse(&output.text).map_err(ReadError::from)?;
 
     if *what == DaemonKind::Mon {
@@ -421,13 +432,13 @@ fn known_to_ceph(host: &Host, what: &DaemonKind) -> Result<Vec<String>, ProbeRef
     Ok(of_kind.map(|daemon| daemon.id).collect())
 }
 
-fn ceph(host: &Host, command: Value) -> Result<CephOutput, ProbeRefusal> {
+fn run_ceph_command(host: &Host, command: Value) -> Result<CephOutput, ProbeRefusal> {
     host.ask_ceph(&[command])
         .map_err(|error| ReadError::from(&error))?
         .ok_or(ProbeRefusal::NoCeph)
 }
 
-fn failed(error: &dyn std::error::Error) -> ProbeRefusal {
+fn refusal_from_error(error: &dyn std::error::Error) -> ProbeRefusal {
     ReadError::caused_by(ReadErrorKind::Other, error).into()
 }
 

@@ -46,7 +46,7 @@ pub(crate) fn names_a_secret(word: &str) -> bool {
 }
 
 /// Returns the redacted text and the number of changed or dropped lines.
-pub(crate) fn cleaned<'a>(path: &str, text: &'a str) -> (Cow<'a, str>, usize) {
+pub(crate) fn redact_file<'a>(path: &str, text: &'a str) -> (Cow<'a, str>, usize) {
     if path.starts_with("var/log/pve/tasks/") {
         return keep_lines(text, |line| line.starts_with("UPID:"));
     }
@@ -95,6 +95,7 @@ fn proxmox_line_filter(path: &str) -> Option<fn(&str) -> bool> {
     }
 }
 
+/// Returns whether the path is the configuration file of a VM or container.
 fn is_guests_file(path: &str) -> bool {
     let dirs = ["/qemu-server/", "/lxc/"];
     path.starts_with("etc/pve/") && dirs.iter().any(|dir| path.contains(dir))
@@ -199,7 +200,7 @@ mod tests {
 
     #[track_caller]
     fn check(path: &str, text: &str, expect: &str) {
-        assert_eq!(cleaned(path, text).0, expect);
+        assert_eq!(redact_file(path, text).0, expect);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use facts::report::NodeReport;
 use facts::text::error_chain;
 
 use crate::config::Config;
-use crate::exit::{NO_ANSWER, complain_of_output, print_error};
+use crate::exit::{NO_ANSWER, print_error, print_output_error};
 use crate::host::{Host, Timeouts};
 use crate::json_text::json_text;
 use crate::{last_working, source};
@@ -32,7 +32,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         None => Host::live(&Timeouts::new(Timeouts::FOR_REPORT)),
         Some(root) => match open_capture(root) {
             Ok(host) => host,
-            Err(why) => return refuse(args, &why),
+            Err(why) => return report_failure(args, &why),
         },
     };
 
@@ -45,7 +45,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 
     let summary = FamilySummary::from_report(&report);
     if !summary.anything_there {
-        return refuse(args, &nothing_to_read(args.root.as_deref()));
+        return report_failure(args, &nothing_to_read_message(args.root.as_deref()));
     }
 
     let printed = if args.json {
@@ -60,7 +60,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
             ExitCode::from(NO_ANSWER)
         }
         Err(error) => {
-            complain_of_output(&error);
+            print_output_error(&error);
             ExitCode::from(NO_ANSWER)
         }
     }
@@ -108,7 +108,7 @@ fn open_capture(root: &Path) -> Result<Host, String> {
     }
 }
 
-fn nothing_to_read(root: Option<&Path>) -> String {
+fn nothing_to_read_message(root: Option<&Path>) -> String {
     match root {
         Some(root) => format!(
             "{} has no file that the agent reads. Put files at their usual paths, such as \
@@ -123,13 +123,13 @@ fn nothing_to_read(root: Option<&Path>) -> String {
 }
 
 /// Prints the error that prevented a report. With `--json`, also prints it as JSON.
-fn refuse(args: &Args, why: &str) -> ExitCode {
+fn report_failure(args: &Args, why: &str) -> ExitCode {
     print_error(why);
     if args.json {
         let error = serde_json::json!({ "error": why });
         let mut out = io::stdout().lock();
         if let Err(error) = writeln!(out, "{error}").and_then(|()| out.flush()) {
-            complain_of_output(&error);
+            print_output_error(&error);
         }
     }
     ExitCode::from(NO_ANSWER)

@@ -14,7 +14,7 @@ use jiff::tz::TimeZone;
 use serde::Serialize;
 
 use crate::config::Config;
-use crate::exit::{NO_ANSWER, complain_of_output, print_error};
+use crate::exit::{NO_ANSWER, print_error, print_output_error};
 use crate::host::Timeouts;
 use crate::journal::Start;
 use crate::json_text::printable;
@@ -60,7 +60,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         // A reader that closes the pipe (`| head`) is not a failure.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(error) => {
-            complain_of_output(&error);
+            print_output_error(&error);
             ExitCode::from(NO_ANSWER)
         }
     }
@@ -74,7 +74,7 @@ async fn watch(config: &Config, mut printer: Printer) -> io::Result<()> {
     let mut sources = SourceSet::open(SourceSetOptions {
         timeouts: Timeouts::new(Timeouts::FOR_DAEMON),
         disabled: config.sources_disabled.clone(),
-        journal: config.journal(),
+        journal: config.journal_settings(),
         start: Start::Now,
         limits: Limits::default(),
         counter_checks: CounterChecks::default(),
@@ -88,7 +88,7 @@ async fn watch(config: &Config, mut printer: Printer) -> io::Result<()> {
         for timed in hub.apply(event) {
             printer.print(&timed)?;
         }
-        if !is_ready && hub.missing().next().is_none() {
+        if !is_ready && hub.unread_families().next().is_none() {
             is_ready = true;
             for timed in startup_lines(hub.report(), sources.opened) {
                 printer.print(&timed)?;
@@ -119,10 +119,10 @@ fn startup_lines(report: &NodeReport, opened: Instant) -> Vec<TimedChange> {
     }
 
     let ms = opened.elapsed().as_secs_f64() * 1000.0;
-    let mut sentence = format!("watching after {ms:.0} ms: {}", list(&watched));
+    let mut sentence = format!("watching after {ms:.0} ms: {}", list_or_nothing(&watched));
     if !absent.is_empty() {
         sentence.push_str("; not here: ");
-        sentence.push_str(&list(&absent));
+        sentence.push_str(&list_or_nothing(&absent));
     }
 
     std::iter::once(Change::from_agent(sentence))
@@ -135,7 +135,7 @@ fn startup_lines(report: &NodeReport, opened: Instant) -> Vec<TimedChange> {
         .collect()
 }
 
-fn list(names: &[&str]) -> String {
+fn list_or_nothing(names: &[&str]) -> String {
     if names.is_empty() {
         "nothing".to_owned()
     } else {

@@ -13,9 +13,9 @@ use facts::text::error_chain;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::exit::{NO_ANSWER, complain_of_output, print_error};
+use crate::exit::{NO_ANSWER, print_error, print_output_error};
 use crate::host::{Host, HostError, Timeouts};
-use crate::secret::{NEVER_READ, cleaned, is_secret_file};
+use crate::secret::{NEVER_READ, is_secret_file, redact_file};
 use crate::source;
 
 use tree::Tree;
@@ -44,7 +44,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         Ok(taken) => match print_summary(&args.out, taken) {
             Ok(()) => ExitCode::SUCCESS,
             Err(error) => {
-                complain_of_output(&error);
+                print_output_error(&error);
                 ExitCode::from(NO_ANSWER)
             }
         },
@@ -112,7 +112,7 @@ fn is_zero(count: &usize) -> bool {
 
 /// Writes the capture into `dir` and returns the number of captured files.
 fn capture(dir: &Path) -> Result<usize, tree::TreeError> {
-    let tree = Tree::make(dir)?;
+    let tree = Tree::create(dir)?;
     let host = Host::live(&Timeouts::new(Timeouts::FOR_REPORT));
     let mut contents = Contents {
         version: env!("CARGO_PKG_VERSION"),
@@ -128,12 +128,12 @@ fn capture(dir: &Path) -> Result<usize, tree::TreeError> {
     let mut progress = CaptureProgress::new();
     capture_files(&host, &tree, &mut contents, &mut progress)?;
     capture_commands(&host, &tree, &mut contents, &mut progress)?;
-    for (socket, request) in source::calls(&host) {
-        let answer = host.call(&socket, &request);
+    for (socket, request) in source::json_rpc_calls(&host) {
+        let answer = host.call_json_rpc(&socket, &request);
         let answer = answer.map(|found| found.map(|text| (text.text, false)));
-        contents.record(&tree, &socket, answer)?;
+        contents.record_read_result(&tree, &socket, answer)?;
     }
-    progress.end();
+    progress.clear_line();
 
     let json = serde_json::to_string_pretty(&contents).unwrap_or_default();
     tree.write("capture.json", &json)?;
@@ -145,6 +145,7 @@ fn read_trimmed(host: &Host, path: &str) -> Option<String> {
     Some(file.text.trim().to_owned())
 }
 
+/// Copies all files that the sources read into the capture.
 fn capture_files(
     host: &Host,
     tree: &Tree,
@@ -152,25 +153,26 @@ fn capture_files(
     progress: &mut CaptureProgress,
 ) -> Result<(), tree::TreeError> {
     for pattern in source::FILES.iter().copied().flatten() {
-        progress.step(pattern);
-        match host.expand(pattern) {
+        progress.show_step(pattern);
+        match host.expand_pattern(pattern) {
             Ok(paths) => {
                 for path in paths {
                     capture_file(host, tree, contents, &path)?;
                 }
             }
-            Err(error) => contents.skip(pattern, error_chain(&error)),
+            Err(error) => contents.record_skipped(pattern, error_chain(&error)),
         }
     }
 
     for path in source::sourced_files(host) {
-        if !contents.has(&path) {
+        if !contents.has_file(&path) {
             capture_file(host, tree, contents, &path)?;
         }
     }
     Ok(())
 }
 
+/// Runs the commands of all sources, and stores their output below `commands/`.
 fn capture_commands(
     host: &Host,
     tree: &Tree,
@@ -179,27 +181,29 @@ fn capture_commands(
 ) -> Result<(), tree::TreeError> {
     for command in source::COMMANDS.iter().copied().flatten() {
         let path = format!("commands/{}", command.capture_name());
-        if let Some(why) = source::not_asked(host, command) {
-            contents.skip(&path, why.to_owned());
+        if let Some(why) = source::reason_to_skip(host, command) {
+            contents.record_skipped(&path, why.to_owned());
             continue;
         }
 
-        progress.step(command.path);
-        match host.ask(command) {
+        progress.show_step(command.path);
+        match host.command_outputs(command) {
             Ok(answers) if answers.is_empty() => {
-                contents.skip(&path, format!("{} is not installed", command.path));
+                contents.record_skipped(&path, format!("{} is not installed", command.path));
             }
             Ok(answers) => {
                 for text in answers.iter().flatten() {
                     contents.add_file(tree, &path, &text.text, false)?;
                 }
             }
-            Err(error) => contents.skip(&path, error_chain(&error)),
+            Err(error) => contents.record_skipped(&path, error_chain(&error)),
         }
     }
     Ok(())
 }
 
+/// Copies one file into the capture, or records why it is skipped. Of a log, only the end is
+/// copied.
 fn capture_file(
     host: &Host,
     tree: &Tree,
@@ -207,7 +211,7 @@ fn capture_file(
     path: &str,
 ) -> Result<(), tree::TreeError> {
     if is_secret_file(path) {
-        contents.skip(path, "its name says that it holds a secret".to_owned());
+        contents.record_skipped(path, "its name says that it holds a secret".to_owned());
         return Ok(());
     }
 
@@ -217,12 +221,12 @@ fn capture_file(
         let read = host.read(path);
         read.map(|found| found.map(|text| (text.text, false)))
     };
-    contents.record(tree, path, found)
+    contents.record_read_result(tree, path, found)
 }
 
 impl Contents {
     /// Records the result of reading one file: its text, and whether the text was truncated.
-    fn record(
+    fn record_read_result(
         &mut self,
         tree: &Tree,
         path: &str,
@@ -230,12 +234,13 @@ impl Contents {
     ) -> Result<(), tree::TreeError> {
         match found {
             Ok(Some((text, cut))) => self.add_file(tree, path, &text, cut)?,
-            Ok(None) => self.skip(path, "it is not there".to_owned()),
-            Err(error) => self.skip(path, error_chain(&error)),
+            Ok(None) => self.record_skipped(path, "it is not there".to_owned()),
+            Err(error) => self.record_skipped(path, error_chain(&error)),
         }
         Ok(())
     }
 
+    /// Writes a file into the capture without its secrets, and lists it as captured.
     fn add_file(
         &mut self,
         tree: &Tree,
@@ -244,7 +249,7 @@ impl Contents {
         cut: bool,
     ) -> Result<(), tree::TreeError> {
         let whole_lines = if cut { skip_first_line(text) } else { text };
-        let (clean, lines_left_out) = cleaned(path, whole_lines);
+        let (clean, lines_left_out) = redact_file(path, whole_lines);
         tree.write(path, &clean)?;
         self.taken.push(CapturedFile {
             path: path.to_owned(),
@@ -255,11 +260,11 @@ impl Contents {
         Ok(())
     }
 
-    fn has(&self, path: &str) -> bool {
+    fn has_file(&self, path: &str) -> bool {
         self.taken.iter().any(|taken| taken.path == path)
     }
 
-    fn skip(&mut self, path: &str, why: String) {
+    fn record_skipped(&mut self, path: &str, why: String) {
         self.skipped.push(SkippedFile {
             path: path.to_owned(),
             why,
@@ -296,14 +301,14 @@ impl CaptureProgress {
         }
     }
 
-    fn step(&mut self, what: &str) {
+    fn show_step(&mut self, what: &str) {
         if self.shown {
             // Ignore write errors: a closed terminal needs no progress output.
             let _ = write!(io::stderr(), "\r\u{1b}[Kreading {what}");
         }
     }
 
-    fn end(&mut self) {
+    fn clear_line(&mut self) {
         if self.shown {
             let _ = write!(io::stderr(), "\r\u{1b}[K");
         }

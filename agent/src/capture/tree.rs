@@ -36,7 +36,8 @@ pub(super) struct Tree {
 }
 
 impl Tree {
-    pub(super) fn make(root: &Path) -> Result<Self, TreeError> {
+    /// Opens the output directory, and creates it if needed. Fails unless it is empty and private.
+    pub(super) fn create(root: &Path) -> Result<Self, TreeError> {
         if let Some(parent) = root
             .parent()
             .filter(|parent| !parent.as_os_str().is_empty())
@@ -64,7 +65,11 @@ impl Tree {
         if !is_empty {
             return Err(TreeError::Taken { path: tree.root });
         }
-        if !tree.dir.metadata().is_ok_and(|metadata| is_ours(&metadata)) {
+        if !tree
+            .dir
+            .metadata()
+            .is_ok_and(|metadata| is_private_to_current_user(&metadata))
+        {
             return Err(TreeError::NotOurs { path: tree.root });
         }
         Ok(tree)
@@ -93,7 +98,7 @@ impl Tree {
 }
 
 /// Returns whether the current user owns the directory and nobody else can write to it.
-fn is_ours(dir: &Metadata) -> bool {
+fn is_private_to_current_user(dir: &Metadata) -> bool {
     dir.uid() == geteuid().as_raw() && dir.mode() & OTHERS_WRITE == 0
 }
 
@@ -114,14 +119,14 @@ mod tests {
     fn symlink_replacing_directory_is_not_followed() {
         let dir = tempfile::tempdir().unwrap();
         let path = |name: &str| dir.path().join(name);
-        let tree = Tree::make(&path("capture")).unwrap();
+        let tree = Tree::create(&path("capture")).unwrap();
         fs::rename(path("capture"), path("moved")).unwrap();
         fs::create_dir(path("elsewhere")).unwrap();
         std::os::unix::fs::symlink(path("elsewhere"), path("capture")).unwrap();
         tree.write("etc/hostname", "pve-01").unwrap();
         assert!(path("moved/etc/hostname").exists());
         assert_eq!(fs::read_dir(path("elsewhere")).unwrap().count(), 0);
-        let refused = Tree::make(&path("capture"));
+        let refused = Tree::create(&path("capture"));
         assert!(
             matches!(refused, Err(TreeError::Taken { .. })),
             "{refused:?}"

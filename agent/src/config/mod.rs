@@ -45,7 +45,7 @@ impl Config {
         self.state_dir.join("spool")
     }
 
-    pub(crate) fn journal(&self) -> JournalSettings {
+    pub(crate) fn journal_settings(&self) -> JournalSettings {
         JournalSettings {
             directory: self.journal_directory.clone(),
             namespace: self.journal_namespace.clone(),

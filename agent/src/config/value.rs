@@ -18,6 +18,7 @@ const MAX_NAMESPACE_BYTES: usize = 128;
 /// events from a quiet node.
 const SPOOL_MIB: RangeInclusive<u32> = 1..=1024;
 
+/// Parses an absolute path that is short enough for a Unix socket.
 pub(super) fn socket(value: &Value<'_>) -> Parsed<PathBuf> {
     let path = absolute(value)?;
     let length = path.as_os_str().len();
@@ -29,6 +30,7 @@ pub(super) fn socket(value: &Value<'_>) -> Parsed<PathBuf> {
     Ok(path)
 }
 
+/// Parses the name of a journal namespace. An empty text gives `None`.
 pub(super) fn word_or_none(value: &Value<'_>) -> Parsed<Option<String>> {
     const ALLOWED: &str =
         "the name of a journal namespace (letters, digits and -_. of at most 128 bytes) or \"\"";
@@ -44,12 +46,13 @@ pub(super) fn spool_mib(value: &Value<'_>) -> Parsed<u32> {
     whole_number(value, "MiB", &SPOOL_MIB)
 }
 
+/// Parses a list of source names, and drops duplicates.
 pub(super) fn families(value: &Value<'_>) -> Parsed<Vec<Family>> {
     const ALLOWED: &str = "a list of sources in quotes, such as [\"ceph\", \"lldp\"]";
     let mut families = Vec::new();
     for name in texts(value, ALLOWED)? {
         let named = Family::ALL.iter().find(|family| family.key() == name);
-        let family = named.ok_or_else(|| no_such_source(name))?;
+        let family = named.ok_or_else(|| unknown_source_message(name))?;
         if !families.contains(family) {
             families.push(*family);
         }
@@ -57,7 +60,7 @@ pub(super) fn families(value: &Value<'_>) -> Parsed<Vec<Family>> {
     Ok(families)
 }
 
-fn no_such_source(name: &str) -> String {
+fn unknown_source_message(name: &str) -> String {
     let keys: Vec<&str> = Family::ALL.iter().map(|family| family.key()).collect();
     format!(
         "has the unknown source {name:?}; did you mean \"{}\"? Known sources: {}",

@@ -16,7 +16,7 @@ pub(super) struct CorosyncBackoff {
 }
 
 impl CorosyncBackoff {
-    pub(super) fn next(&mut self) -> Duration {
+    pub(super) fn next_delay(&mut self) -> Duration {
         let doublings = self.tries.saturating_sub(QUICK_TRIES).min(16);
         self.tries = self.tries.saturating_add(1);
         let delay = FIRST_DELAY.saturating_mul(1 << doublings).min(MAX_DELAY);
@@ -37,12 +37,12 @@ mod tests {
     #[test]
     fn retry_delay_starts_short_and_stays_within_30_seconds() {
         let mut pause = CorosyncBackoff::default();
-        let first: Duration = (0..QUICK_TRIES).map(|_| pause.next()).sum();
+        let first: Duration = (0..QUICK_TRIES).map(|_| pause.next_delay()).sum();
         assert!(first <= Duration::from_secs(60) && first >= Duration::from_secs(30));
         for _ in 0..100 {
-            let next = pause.next();
+            let next = pause.next_delay();
             assert!(next >= FIRST_DELAY / 2 && next <= MAX_DELAY, "{next:?}");
         }
-        assert!(pause.next() >= MAX_DELAY / 2);
+        assert!(pause.next_delay() >= MAX_DELAY / 2);
     }
 }

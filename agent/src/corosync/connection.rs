@@ -62,6 +62,7 @@ thread_local! {
     static NOTIFICATIONS: RefCell<Notifications> = RefCell::default();
 }
 
+/// Notes in this thread's summary that a notification arrived, and lets `note` add the details.
 fn record_notification(note: impl FnOnce(&mut Notifications)) {
     NOTIFICATIONS.with_borrow_mut(|notifications| {
         notifications.anything = true;
@@ -116,7 +117,7 @@ pub(crate) fn read_once(host: &Host) -> CorosyncReadings {
 impl CorosyncReadings {
     /// Returns absent readings if this node does not use corosync, and failed ones otherwise.
     pub(super) fn unavailable(error: &CorosyncError, host: &Host) -> Self {
-        if error.is_absence(host) {
+        if error.means_corosync_is_unused(host) {
             return Self {
                 corosync: Reading::Absent,
                 cmap: Reading::Absent,
@@ -142,7 +143,7 @@ pub(super) fn read_all() -> Result<CorosyncReadings, CorosyncError> {
         MapPart::LinkStates,
         MapPart::Measures,
     ] {
-        connection.read(part)?;
+        connection.reread_keys(part)?;
     }
     connection.readings()
 }
@@ -223,7 +224,7 @@ impl CorosyncConnection {
     }
 
     /// Subscribes to changes of votes and keys. Membership changes are tracked already.
-    pub(super) fn track(&mut self) -> Result<(), CorosyncError> {
+    pub(super) fn subscribe_to_changes(&mut self) -> Result<(), CorosyncError> {
         if let Some(votes) = &self.votes {
             retry_while_busy(|| votequorum::trackstart(votes, 0, TrackFlags::Changes))
                 .map_err(CorosyncError::lost("votequorum_trackstart"))?;
@@ -250,7 +251,7 @@ impl CorosyncConnection {
     }
 
     /// Returns the descriptors that become readable when a notification arrives.
-    pub(super) fn fds(&self) -> Result<Vec<RawFd>, CorosyncError> {
+    pub(super) fn notification_fds(&self) -> Result<Vec<RawFd>, CorosyncError> {
         let mut fds = vec![quorum::fd_get(&self.quorum), cmap::fd_get(&self.maps.icmap)];
         fds.extend(self.votes.as_ref().map(votequorum::fd_get));
         let fds: Result<Vec<RawFd>, CsError> = fds.into_iter().collect();
@@ -281,21 +282,22 @@ impl CorosyncConnection {
         Ok(notifications)
     }
 
+    /// Runs the callbacks of all pending notifications on this thread, and returns their summary.
     fn dispatch_all(&self) -> Result<Notifications, CorosyncError> {
         let all = DispatchFlags::All;
-        ignore_empty(quorum::dispatch(&self.quorum, all))
+        ignore_empty_queue(quorum::dispatch(&self.quorum, all))
             .map_err(CorosyncError::lost("quorum_dispatch"))?;
         if let Some(votes) = &self.votes {
-            ignore_empty(votequorum::dispatch(votes, all))
+            ignore_empty_queue(votequorum::dispatch(votes, all))
                 .map_err(CorosyncError::lost("votequorum_dispatch"))?;
         }
-        ignore_empty(cmap::dispatch(&self.maps.icmap, all))
+        ignore_empty_queue(cmap::dispatch(&self.maps.icmap, all))
             .map_err(CorosyncError::lost("cmap_dispatch"))?;
         Ok(NOTIFICATIONS.take())
     }
 
     /// Rereads one group of keys from corosync's key-value maps, and returns whether it changed.
-    pub(super) fn read(&mut self, part: MapPart) -> Result<bool, CorosyncError> {
+    pub(super) fn reread_keys(&mut self, part: MapPart) -> Result<bool, CorosyncError> {
         let changed = self.keys.read(&self.maps, part, &self.links)?;
         if part == MapPart::Configuration {
             self.links = links::to_peers(&self.keys.known, self.own_id);
@@ -304,8 +306,8 @@ impl CorosyncConnection {
     }
 
     /// Rereads the statistics, and replaces knet's ping counters with the recent latency and loss.
-    pub(super) fn measure(&mut self) -> Result<(), CorosyncError> {
-        self.read(MapPart::Measures)?;
+    pub(super) fn reread_statistics(&mut self) -> Result<(), CorosyncError> {
+        self.reread_keys(MapPart::Measures)?;
         self.pings
             .update(&mut self.keys.known, &self.links, Instant::now());
         Ok(())
@@ -355,7 +357,7 @@ impl CorosyncConnection {
         let mut corosync = map::corosync(&map, Some(self.own_id));
         let votes = self.votes_of_members(&mut problems)?;
         let (membership, own_id) = (&self.membership, self.own_id);
-        votes::apply(
+        votes::add_quorum_state(
             &mut corosync,
             membership,
             quorate,
@@ -378,6 +380,8 @@ impl CorosyncConnection {
         })
     }
 
+    /// Returns votequorum's data for this node and each member, by node id. A node without an
+    /// answer is added to `problems`.
     fn votes_of_members(
         &self,
         problems: &mut Vec<Problem>,
@@ -406,7 +410,7 @@ impl CorosyncConnection {
 }
 
 /// Treats an empty notification queue as success.
-fn ignore_empty(dispatched: rust_corosync::Result<()>) -> rust_corosync::Result<()> {
+fn ignore_empty_queue(dispatched: rust_corosync::Result<()>) -> rust_corosync::Result<()> {
     match dispatched {
         Err(CsError::CsErrTryAgain) => Ok(()),
         other => other,
@@ -415,6 +419,6 @@ fn ignore_empty(dispatched: rust_corosync::Result<()>) -> rust_corosync::Result<
 
 fn has_votequorum(maps: &Maps) -> Result<bool, CorosyncError> {
     // Only votequorum writes this key, so its presence shows that votequorum is in use.
-    let own_id = maps.count("runtime.votequorum.this_node_id")?;
+    let own_id = maps.read_count("runtime.votequorum.this_node_id")?;
     Ok(own_id.is_some())
 }

@@ -56,12 +56,13 @@ impl CorosyncError {
         }
     }
 
+    /// Returns a function that converts the error of the library call `what` into [`Self::Lost`].
     pub(super) fn lost(what: &'static str) -> impl Fn(CsError) -> Self {
         move |error| Self::Lost { what, error }
     }
 
     /// Returns whether this node does not use corosync: it is not running and has no configuration.
-    pub(crate) fn is_absence(&self, host: &Host) -> bool {
+    pub(crate) fn means_corosync_is_unused(&self, host: &Host) -> bool {
         matches!(self, Self::NotRunning { .. }) && matches!(host.read(CONF), Ok(None))
     }
 
@@ -104,7 +105,7 @@ fn read_pid(host: &Host) -> Result<Option<String>, HostError> {
 fn exit_kind(host: &Host) -> ReadErrorKind {
     let pid = match read_pid(host) {
         Ok(None) => return ReadErrorKind::Stopped,
-        Ok(Some(pid)) if !pid.is_empty() && !host.is_there(&format!("proc/{pid}")) => pid,
+        Ok(Some(pid)) if !pid.is_empty() && !host.exists(&format!("proc/{pid}")) => pid,
         Ok(Some(_)) | Err(_) => return ReadErrorKind::Other,
     };
 

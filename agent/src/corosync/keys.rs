@@ -103,7 +103,7 @@ pub(super) enum MapPart {
 
 impl MapPart {
     /// Returns whether `key` belongs to this part.
-    fn holds(self, key: &str) -> bool {
+    fn contains_key(self, key: &str) -> bool {
         match self {
             Self::Configuration => {
                 CONFIGURED.contains(&key)
@@ -172,10 +172,10 @@ impl Keys {
         let is_unchanged = self
             .known
             .iter()
-            .filter(|(key, _)| part.holds(key))
+            .filter(|(key, _)| part.contains_key(key))
             .eq(&found);
 
-        self.known.retain(|key, _| !part.holds(key));
+        self.known.retain(|key, _| !part.contains_key(key));
         self.known.extend(found);
         self.problems.retain(|(of, _)| *of != part);
         self.problems
@@ -204,7 +204,8 @@ impl Maps {
         })
     }
 
-    pub(super) fn count(&self, key: &str) -> Result<Option<u64>, CorosyncError> {
+    /// Reads an unsigned number from the main map. Returns `None` if the key is missing.
+    pub(super) fn read_count(&self, key: &str) -> Result<Option<u64>, CorosyncError> {
         let value = retry_while_busy(|| cmap::get(&self.icmap, key));
         let value = none_if_missing(value).map_err(CorosyncError::lost("cmap_get"))?;
         Ok(value.and_then(|value| convert_value(&value)?.as_count()))
@@ -218,26 +219,27 @@ struct KeyReader<'a> {
 }
 
 impl KeyReader<'_> {
+    /// Reads all keys of the main map that start with one of these prefixes.
     fn read_branches(&mut self, branches: &[&str]) -> Result<(), CorosyncError> {
         for branch in branches {
             let before = self.found.len();
-            for entry in iterate(&self.maps.icmap, branch)? {
+            for entry in entries_with_prefix(&self.maps.icmap, branch)? {
                 if self.found.len() - before >= MAX_BRANCH_KEYS {
                     let why =
                         format!("it holds more than {MAX_BRANCH_KEYS} keys; the rest is not read");
                     self.problems.push(Problem::whole(branch, why));
                     break;
                 }
-                self.insert(entry.key_name(), convert_value(entry.data()));
+                self.insert_unless_secret(entry.key_name(), convert_value(entry.data()));
             }
         }
 
         // The iterator also ends silently if corosync exits, so check that it still answers.
-        self.maps.count("totem.version")?;
+        self.maps.read_count("totem.version")?;
         Ok(())
     }
 
-    fn insert(&mut self, key: &str, value: Option<CmapValue>) {
+    fn insert_unless_secret(&mut self, key: &str, value: Option<CmapValue>) {
         if key.starts_with(NEVER_BELOW) || secret::names_a_secret(key) {
             return;
         }
@@ -246,18 +248,19 @@ impl KeyReader<'_> {
         }
     }
 
+    /// Reads one key of the main map into `found`, if it exists.
     fn read_setting(&mut self, key: &str) -> Result<(), CorosyncError> {
         let value = match retry_while_busy(|| cmap::get(&self.maps.icmap, key)) {
             // Fetch long values with the iterator, because `cmap::get` requests only 16 bytes. Run
             // the iterator to its end: corosync keeps an unfinished one until the connection
             // closes.
-            Err(CsError::CsErrInvalidParam) => iterate(&self.maps.icmap, key)?
+            Err(CsError::CsErrInvalidParam) => entries_with_prefix(&self.maps.icmap, key)?
                 .filter(|entry| entry.key_name() == key)
                 .last()
                 .and_then(|entry| convert_value(entry.data())),
             value => self.convert_or_record(key, value)?,
         };
-        self.insert(key, value);
+        self.insert_unless_secret(key, value);
         Ok(())
     }
 
@@ -272,6 +275,8 @@ impl KeyReader<'_> {
         Ok(exists)
     }
 
+    /// Converts the result of reading `key`. A busy or refusing corosync is recorded as a problem,
+    /// and gives `None` like a missing key.
     fn convert_or_record(
         &mut self,
         key: &str,
@@ -288,6 +293,7 @@ impl KeyReader<'_> {
         }
     }
 
+    /// Reads these fields of knet's statistics for each link.
     fn read_links(&mut self, links: &[PeerLink], fields: &[&str]) -> Result<(), CorosyncError> {
         if links.len() > MAX_LINKS {
             let why = format!("there are more than {MAX_LINKS} links; the rest is not read");
@@ -302,6 +308,7 @@ impl KeyReader<'_> {
         Ok(())
     }
 
+    /// Reads the time and the length of each pause in which corosync was not scheduled.
     fn read_schedmisses(&mut self) -> Result<(), CorosyncError> {
         for number in 0..SCHEDMISSES {
             if !self.read_statistic(format!("stats.schedmiss.{number}.timestamp"))? {
@@ -313,7 +320,10 @@ impl KeyReader<'_> {
     }
 }
 
-fn iterate(map: &cmap::Handle, prefix: &str) -> Result<cmap::CmapIntoIter, CorosyncError> {
+fn entries_with_prefix(
+    map: &cmap::Handle,
+    prefix: &str,
+) -> Result<cmap::CmapIntoIter, CorosyncError> {
     let started = retry_while_busy(|| cmap::CmapIterStart::new(map, prefix));
     Ok(started
         .map_err(CorosyncError::lost("cmap_iter_init"))?
@@ -354,8 +364,8 @@ fn convert_value(data: &cmap::Data) -> Option<CmapValue> {
         Data::UInt32(number) => CmapValue::U32(*number),
         Data::Int64(number) => CmapValue::I64(*number),
         Data::UInt64(number) => CmapValue::U64(*number),
-        Data::Float(number) => float(f64::from(*number), CmapValue::Flt),
-        Data::Double(number) => float(*number, CmapValue::Dbl),
+        Data::Float(number) => float_value(f64::from(*number), CmapValue::Flt),
+        Data::Double(number) => float_value(*number, CmapValue::Dbl),
         // Trim trailing blanks, as in `r(0) ip(10.20.0.11) `, so that the value equals the one
         // parsed from the command-line tool.
         Data::String(text) => CmapValue::Str(text.trim_end().to_owned().into()),
@@ -364,7 +374,8 @@ fn convert_value(data: &cmap::Data) -> Option<CmapValue> {
     })
 }
 
-fn float(number: f64, kind: fn(f64) -> CmapValue) -> CmapValue {
+/// Wraps a number with `kind`. NaN and infinity become text, because JSON has neither.
+fn float_value(number: f64, kind: fn(f64) -> CmapValue) -> CmapValue {
     if number.is_finite() {
         kind(number)
     } else {
@@ -395,7 +406,7 @@ mod tests {
             "stats.srp.mcast_retx",
             "stats.schedmiss.0.delay",
         ] {
-            let count = parts.iter().filter(|part| part.holds(key)).count();
+            let count = parts.iter().filter(|part| part.contains_key(key)).count();
             assert_eq!(count, 1, "{key}");
         }
     }

@@ -31,7 +31,7 @@ pub(crate) fn corosync(map: &Cmap, node_id: Option<u32>) -> Corosync {
     let text = |key| map.text(key).map(str::to_owned);
     let nodes = nodelist(map);
     let own_id = local_node_id(map).or(node_id);
-    let (members, not_members) = members(map, &nodes, own_id);
+    let (members, not_members) = current_and_former_members(map, &nodes, own_id);
 
     Corosync {
         cluster_name: text("totem.cluster_name"),
@@ -39,7 +39,7 @@ pub(crate) fn corosync(map: &Cmap, node_id: Option<u32>) -> Corosync {
         node_id: own_id,
         members,
         not_members,
-        links: links(map, &nodes, own_id),
+        links: link_statuses(map, &nodes, own_id),
         ..Corosync::default()
     }
 }
@@ -94,7 +94,7 @@ fn ring_number(field: &str) -> Option<LinkNumber> {
 
 /// Returns the current and former cluster members listed in the map. The map does not hold their
 /// votes; those come from votequorum.
-fn members(
+fn current_and_former_members(
     map: &Cmap,
     nodes: &[NodelistEntry],
     own_id: Option<u32>,
@@ -133,7 +133,7 @@ fn members(
             None => {}
         }
     }
-    (non_empty(joined), non_empty(left))
+    (none_if_empty(joined), none_if_empty(left))
 }
 
 /// Extracts the IP addresses from a text such as `r(0) ip(10.20.0.11) r(1) ip(10.21.0.11) `.
@@ -145,10 +145,15 @@ fn ring_addresses(text: &str) -> Option<Vec<String>> {
         .map(|(address, _)| address.to_owned())
         .take(MAX_RINGS)
         .collect();
-    non_empty(addresses)
+    none_if_empty(addresses)
 }
 
-fn links(map: &Cmap, nodes: &[NodelistEntry], own_id: Option<u32>) -> Option<Vec<LinkStatus>> {
+/// Returns each corosync link with this node's address on it, and the state of each peer.
+fn link_statuses(
+    map: &Cmap,
+    nodes: &[NodelistEntry],
+    own_id: Option<u32>,
+) -> Option<Vec<LinkStatus>> {
     let mut links = BTreeMap::<LinkNumber, (Option<String>, BTreeMap<u32, LinkPeer>)>::new();
     let new_peer = |node_id: u32| LinkPeer {
         node_id,
@@ -168,7 +173,7 @@ fn links(map: &Cmap, nodes: &[NodelistEntry], own_id: Option<u32>) -> Option<Vec
     }
 
     for (key, value) in map.below("stats.knet.node") {
-        let Some((node_id, link, field)) = knet_key(key) else {
+        let Some((node_id, link, field)) = parse_knet_key(key) else {
             continue;
         };
         // The local node's entry is a loopback on link 0 and says nothing about the network.
@@ -193,15 +198,15 @@ fn links(map: &Cmap, nodes: &[NodelistEntry], own_id: Option<u32>) -> Option<Vec
             peers: Some(peers.into_values().collect()),
         })
         .collect();
-    non_empty(links)
+    none_if_empty(links)
 }
 
-fn non_empty<T>(items: Vec<T>) -> Option<Vec<T>> {
+fn none_if_empty<T>(items: Vec<T>) -> Option<Vec<T>> {
     (!items.is_empty()).then_some(items)
 }
 
 /// Splits a key such as `2.link1.connected` into node id, link number and field name.
-fn knet_key(key: &str) -> Option<(u32, LinkNumber, &str)> {
+fn parse_knet_key(key: &str) -> Option<(u32, LinkNumber, &str)> {
     let (node_id, rest) = key.split_once(".link")?;
     let (link, field) = rest.split_once('.')?;
     Some((node_id.parse().ok()?, link.parse().ok()?, field))

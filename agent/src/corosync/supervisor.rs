@@ -2,8 +2,8 @@
 //! its libraries wait forever and cannot be interrupted.
 //!
 //! There is only ever one such thread. Before each step it sets a deadline for its next sign of
-//! life. After the deadline its last facts are stale, and [`Supervisor::overdue`] reports that.
-//! When corosync resumes, the thread continues and resends everything.
+//! life. After the deadline its last facts are stale, and [`Supervisor::failures_if_overdue`]
+//! reports that. When corosync resumes, the thread continues and resends everything.
 
 use std::io;
 use std::sync::Arc;
@@ -62,14 +62,14 @@ impl Supervisor {
     }
 
     /// Returns the time by which the watcher thread must next show that it is alive. Until then,
-    /// [`Self::overdue`] reports no timeout.
+    /// [`Self::failures_if_overdue`] reports no timeout.
     pub(crate) fn deadline(&self) -> Instant {
         self.heartbeat.deadline()
     }
 
     /// Returns failure readings for corosync if the watcher thread missed its deadline or ended.
     /// Reports each stall only once.
-    pub(crate) fn overdue(&self, now: Instant) -> Option<[Fact; 2]> {
+    pub(crate) fn failures_if_overdue(&self, now: Instant) -> Option<[Fact; 2]> {
         let has_ended = self.thread.is_finished();
         if now < self.heartbeat.deadline() && !has_ended {
             return None;

@@ -36,7 +36,7 @@ const SOURCE: &str = "libvotequorum";
 
 /// Adds the answers of libquorum and libvotequorum to `corosync`, which was built from corosync's
 /// key-value map. `votes` holds votequorum's data for this node and each member it knows.
-pub(super) fn apply(
+pub(super) fn add_quorum_state(
     corosync: &mut Corosync,
     membership: &RingMembership,
     quorate: bool,
@@ -53,9 +53,9 @@ pub(super) fn apply(
 
     let has_qdevice = votes
         .values()
-        .any(|vote| has(vote, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_REGISTERED));
+        .any(|vote| has_flag(vote, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_REGISTERED));
 
-    let mut members = members(corosync.members.take(), membership, own_id, problems);
+    let mut members = members_of_ring(corosync.members.take(), membership, own_id, problems);
     for member in &mut members {
         let vote = votes.get(&member.node_id);
         member.votes = vote.map(|vote| vote.node_votes);
@@ -68,14 +68,14 @@ pub(super) fn apply(
         corosync.quorum = Some(own.quorum);
         corosync.total_votes = total_votes(&members, own);
         set_flags(corosync, own, quorate, problems);
-        corosync.qdevice = has_qdevice.then(|| qdevice(own));
+        corosync.qdevice = has_qdevice.then(|| qdevice_state(own));
     }
     corosync.members = Some(members);
 }
 
 /// Builds the member list from libquorum's membership. `from_map` only adds details, because it was
 /// read a moment later and can differ.
-fn members(
+fn members_of_ring(
     from_map: Option<Vec<Member>>,
     membership: &RingMembership,
     own_id: u32,
@@ -113,7 +113,7 @@ fn members(
 
 /// Sums the votes. Returns `None` if a member's votes are unknown, as the sum would be too small.
 fn total_votes(members: &[Member], own: &NodeInfo) -> Option<u32> {
-    let device_votes = if has(own, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_CAST_VOTE) {
+    let device_votes = if has_flag(own, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_CAST_VOTE) {
         own.qdevice_votes
     } else {
         0
@@ -123,6 +123,7 @@ fn total_votes(members: &[Member], own: &NodeInfo) -> Option<u32> {
         .try_fold(device_votes, |sum, member| sum.checked_add(member.votes?))
 }
 
+/// Sets the names of this node's votequorum flags, or records that they are unknown.
 fn set_flags(corosync: &mut Corosync, own: &NodeInfo, quorate: bool, problems: &mut Vec<Problem>) {
     // The library returns no flags at all if it does not recognise one of them.
     if own.flags.is_empty() && quorate {
@@ -137,14 +138,14 @@ fn set_flags(corosync: &mut Corosync, own: &NodeInfo, quorate: bool, problems: &
     corosync.flags = Some(words.map(|(_, word)| (*word).to_owned()).collect());
 }
 
-fn qdevice(own: &NodeInfo) -> Qdevice {
+fn qdevice_state(own: &NodeInfo) -> Qdevice {
     let mut qdevice = Qdevice {
         flags: Some(qdevice_flags(own)),
         ..Qdevice::default()
     };
     // Use only this node's own quorum device flags: other nodes' flags say nothing about its votes.
-    if has(own, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_REGISTERED) {
-        let casts = has(own, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_CAST_VOTE);
+    if has_flag(own, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_REGISTERED) {
+        let casts = has_flag(own, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_CAST_VOTE);
         qdevice.votes = Some(if casts { own.qdevice_votes } else { 0 });
         qdevice.votes_if_cast = (!casts).then_some(own.qdevice_votes);
     }
@@ -154,11 +155,11 @@ fn qdevice(own: &NodeInfo) -> Qdevice {
 /// Formats the quorum device flags as corosync's tools do: for example `A,V,NMW`, or `NR` if no
 /// device is registered.
 fn qdevice_flags(vote: &NodeInfo) -> String {
-    if !has(vote, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_REGISTERED) {
+    if !has_flag(vote, NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_REGISTERED) {
         return "NR".to_owned();
     }
 
-    let word = |flag, yes, no| if has(vote, flag) { yes } else { no };
+    let word = |flag, yes, no| if has_flag(vote, flag) { yes } else { no };
     [
         word(NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_ALIVE, "A", "NA"),
         word(NodeInfoFlags::VOTEQUORUM_INFO_QDEVICE_CAST_VOTE, "V", "NV"),
@@ -171,7 +172,7 @@ fn qdevice_flags(vote: &NodeInfo) -> String {
     .join(",")
 }
 
-fn has(vote: &NodeInfo, flag: NodeInfoFlags) -> bool {
+fn has_flag(vote: &NodeInfo, flag: NodeInfoFlags) -> bool {
     vote.flags.contains(flag)
 }
 
@@ -216,7 +217,7 @@ mod tests {
             ..Corosync::default()
         };
         let votes = votes.into_iter().collect();
-        apply(
+        add_quorum_state(
             &mut corosync,
             &membership,
             quorate,
@@ -285,7 +286,7 @@ mod tests {
             ..Corosync::default()
         };
         let mut problems = Vec::new();
-        apply(
+        add_quorum_state(
             &mut corosync,
             &membership,
             true,

@@ -94,10 +94,11 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
                 },
             };
             self.report_unavailable(&error);
-            self.wait_to_reconnect(backoff.next());
+            self.wait_to_reconnect(backoff.next_delay());
         }
     }
 
+    /// Reports corosync as absent or failed, unless the last report already says so.
     fn report_unavailable(&mut self, error: &CorosyncError) {
         let noticed = Instant::now();
         self.heartbeat.beat(Duration::ZERO);
@@ -135,8 +136,8 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
         &mut self,
         connection: &mut CorosyncConnection,
     ) -> Result<(), CorosyncError> {
-        connection.track()?;
-        let fds = connection.fds()?;
+        connection.subscribe_to_changes()?;
+        let fds = connection.notification_fds()?;
 
         let result = self
             .register(&fds)
@@ -159,12 +160,14 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
         Ok(())
     }
 
+    /// Reads corosync's state whenever a notification, a request or a poll calls for it, until the
+    /// supervisor stops or the connection fails.
     fn watch_registered(
         &mut self,
         connection: &mut CorosyncConnection,
     ) -> Result<(), CorosyncError> {
         let mut schedule = Schedule::new(Instant::now());
-        connection.read(MapPart::Configuration)?;
+        connection.reread_keys(MapPart::Configuration)?;
         schedule.poll_all_peers(connection)?;
         self.publish(connection, ReadPlan::everything(), schedule.began)?;
         // Process the notifications that arrived before the descriptors were registered.
@@ -239,14 +242,14 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
             (MapPart::Members, plan.state),
             (MapPart::LinkStates, plan.state || plan.measures),
         ] {
-            changed |= is_wanted && connection.read(part)?;
+            changed |= is_wanted && connection.reread_keys(part)?;
         }
         if plan.measures {
-            connection.measure()?;
+            connection.reread_statistics()?;
         }
 
         let readings = connection.readings()?;
-        let is_new = !is_same(&self.reported, &readings.corosync);
+        let is_new = !is_same_ignoring_time(&self.reported, &readings.corosync);
         if is_new || plan.measures {
             self.reported = readings.corosync.clone();
             self.send(Fact::Corosync(readings.corosync), noticed);
@@ -258,6 +261,8 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
     }
 }
 
+/// Returns the time between two reads of the statistics: shorter after lost pings, longer with many
+/// links.
 fn measure_interval(connection: &CorosyncConnection) -> Duration {
     let every = if connection.has_lost_pings() {
         MEASURE_LOSS_EVERY
@@ -269,7 +274,7 @@ fn measure_interval(connection: &CorosyncConnection) -> Duration {
 }
 
 /// Compares two readings, ignoring their timestamps.
-fn is_same(old: &Reading<Corosync>, new: &Reading<Corosync>) -> bool {
+fn is_same_ignoring_time(old: &Reading<Corosync>, new: &Reading<Corosync>) -> bool {
     if let Reading::Known {
         value, problems, ..
     } = old
@@ -341,6 +346,7 @@ impl Schedule {
         }
     }
 
+    /// Returns when the next poll or the pending read is due.
     fn next_wake(&self) -> Instant {
         let next = self.next_poll.min(self.next_configuration);
         if self.noticed.is_some() {
@@ -354,6 +360,7 @@ impl Schedule {
         self.noticed.get_or_insert(now);
     }
 
+    /// Processes corosync's pending notifications, and plans the reads that they call for.
     fn dispatch(
         &mut self,
         connection: &mut CorosyncConnection,
@@ -368,6 +375,7 @@ impl Schedule {
         Ok(())
     }
 
+    /// Polls the peers if that is due, and adds to the plan each periodic read whose time has come.
     fn plan_due_reads(
         &mut self,
         connection: &CorosyncConnection,
@@ -404,6 +412,7 @@ impl Schedule {
         Some((std::mem::take(&mut self.plan), noticed))
     }
 
+    /// Notes that a read has ended. After a change, polls are more frequent for a while.
     fn record_read(&mut self, now: Instant, changed: bool) {
         self.last_read = now;
         if changed {

@@ -17,8 +17,8 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
 use super::HostError;
-use super::file::{MAX_TEXT_BYTES, into_text, is_absence};
-use super::hang_guard::{StuckProcess, hold_lock};
+use super::file::{MAX_TEXT_BYTES, into_text, is_not_found_error};
+use super::hang_guard::{StuckProcess, open_with_shared_lock};
 use super::timeouts::{Resource, Timeouts};
 
 /// First interval for polling whether a tool has exited. It usually exits right after closing its
@@ -62,15 +62,15 @@ impl HostCommand {
 
     /// Returns whether the captured file `name` holds the output of this command or of a variant of
     /// it.
-    pub(super) fn is_answered_by(&self, name: &str) -> bool {
-        let mut words = words_of(name);
+    pub(super) fn matches_captured_file(&self, name: &str) -> bool {
+        let mut words = file_name_words(name);
         words.next() == Some(self.program())
             && (self.words.is_empty() || words.any(|word| self.words.contains(&word)))
     }
 }
 
 /// Splits a captured output's name into its words: `ip_-j_addr.json` gives `ip`, `-j`, `addr`.
-pub(crate) fn words_of(name: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn file_name_words(name: &str) -> impl Iterator<Item = &str> {
     name.strip_suffix(".txt")
         .or(name.strip_suffix(".json"))
         .unwrap_or(name)
@@ -128,11 +128,11 @@ pub(super) fn run_with_input<S: AsRef<OsStr>>(
     permit.restart_timer();
 
     // The lane's file is empty. As standard input, it stays locked until the command has exited.
-    let input = input.or_else(|| hold_lock(permit.lock_file()?));
+    let input = input.or_else(|| open_with_shared_lock(permit.lock_file()?));
     let input = input.map_or_else(Stdio::null, Stdio::from);
     let mut child = match spawn_with_input(program, args, input) {
         Ok(child) => child,
-        Err(error) if is_absence(&error) => return Ok(None),
+        Err(error) if is_not_found_error(&error) => return Ok(None),
         Err(error) => return Err(run_error(program, error)),
     };
 
@@ -336,10 +336,10 @@ mod tests {
             "ip_-j_addr.json",
             "ip addr",
         ] {
-            assert!(ADDR.is_answered_by(name), "{name}");
+            assert!(ADDR.matches_captured_file(name), "{name}");
         }
         for name in ["ip_-j_-d_link", "ipaddr", "bridge_addr", "ip"] {
-            assert!(!ADDR.is_answered_by(name), "{name}");
+            assert!(!ADDR.matches_captured_file(name), "{name}");
         }
     }
 

@@ -107,7 +107,7 @@ fn entries(dirs: &[PathBuf]) -> impl Iterator<Item = DirEntry> {
 }
 
 /// Lists the directories' files by name and inode, to detect creation, renaming and removal.
-pub(crate) fn listing(dirs: &[PathBuf]) -> BTreeSet<(OsString, u64)> {
+pub(crate) fn file_names_and_inodes(dirs: &[PathBuf]) -> BTreeSet<(OsString, u64)> {
     entries(dirs)
         .map(|entry| (entry.file_name(), entry.ino()))
         .collect()
@@ -133,9 +133,9 @@ mod tests {
         let (stop, stopper) = io::pipe().unwrap();
         let short = Duration::from_millis(1);
         assert_eq!(changes.wait(&stop, short), WaitOutcome::TimeOut);
-        let before = listing(&dirs);
+        let before = file_names_and_inodes(&dirs);
         std::fs::write(dir.path().join("a"), "x").unwrap();
-        assert_ne!(listing(&dirs), before);
+        assert_ne!(file_names_and_inodes(&dirs), before);
         assert_eq!(
             changes.wait(&stop, Duration::from_secs(600)),
             WaitOutcome::Changed

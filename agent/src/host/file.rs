@@ -103,7 +103,7 @@ pub(super) fn follow_links(path: &Path, until: &[String]) -> Option<String> {
 }
 
 /// Returns the names that cannot be found below `dir` without entering another mount of `until`.
-pub(super) fn not_found(dir: &Path, names: &[String], until: &[String]) -> Vec<String> {
+pub(super) fn names_not_found(dir: &Path, names: &[String], until: &[String]) -> Vec<String> {
     let mut others = Vec::from_iter(until.iter().map(Path::new));
     others.retain(|mount| !dir.starts_with(mount));
 
@@ -133,7 +133,7 @@ pub(crate) struct FileStatus {
 }
 
 pub(super) fn stat(path: &Path) -> Result<Option<FileStatus>, HostError> {
-    let Some(metadata) = unless_absent(path, fs::metadata(path))? else {
+    let Some(metadata) = none_if_absent(path, fs::metadata(path))? else {
         return Ok(None);
     };
     Ok(Some(FileStatus {
@@ -160,11 +160,11 @@ pub(super) fn is_missing(root: &Path, path: &Path) -> Option<bool> {
 }
 
 fn is_absent(path: &Path) -> bool {
-    fs::symlink_metadata(path).is_err_and(|error| is_absence(&error))
+    fs::symlink_metadata(path).is_err_and(|error| is_not_found_error(&error))
 }
 
 /// Creates a file that has no name and exists only in memory.
-pub(super) fn in_memory(text: &str) -> io::Result<File> {
+pub(super) fn create_memory_file(text: &str) -> io::Result<File> {
     let mut file = File::from(memfd_create("input", MFdFlags::MFD_CLOEXEC)?);
     file.write_all(text.as_bytes())?;
     Ok(file)
@@ -173,7 +173,7 @@ pub(super) fn in_memory(text: &str) -> io::Result<File> {
 /// Opens a regular file. Returns `None` if it does not exist. Anything else (a directory, a pipe, a
 /// device) is an error, because opening it could block forever.
 pub(super) fn open(path: &Path) -> Result<Option<File>, HostError> {
-    let Some(metadata) = unless_absent(path, fs::metadata(path))? else {
+    let Some(metadata) = none_if_absent(path, fs::metadata(path))? else {
         return Ok(None);
     };
     if metadata.is_dir() {
@@ -186,7 +186,7 @@ pub(super) fn open(path: &Path) -> Result<Option<File>, HostError> {
         ));
     }
 
-    unless_absent(path, File::open(path))
+    none_if_absent(path, File::open(path))
 }
 
 /// Writes a file atomically. Creates the parent directory if needed, but no higher one: if that is
@@ -200,7 +200,7 @@ pub(super) fn write(path: &Path, text: &str) -> Result<(), HostError> {
 
 pub(super) fn remove(path: &Path) -> Result<(), HostError> {
     match fs::remove_file(path) {
-        Err(source) if !is_absence(&source) => Err(HostError::Write {
+        Err(source) if !is_not_found_error(&source) => Err(HostError::Write {
             path: path.to_owned(),
             source,
         }),
@@ -234,6 +234,8 @@ fn write_and_sync(path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.sync_all()
 }
 
+/// Reads a whole file up to the size limit. Returns `None` if it does not exist, and no bytes for a
+/// link to `/dev/null`.
 pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, HostError> {
     let opened = open(path);
     if opened.is_err() && fs::canonicalize(path).is_ok_and(|real| real == Path::new(DEV_NULL)) {
@@ -294,17 +296,17 @@ pub(super) fn link_target(path: &Path) -> Result<Option<String>, HostError> {
     match fs::read_link(path) {
         // It exists, but is no link.
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(None),
-        found => unless_absent(
+        found => none_if_absent(
             path,
             found.map(|target| target.to_string_lossy().into_owned()),
         ),
     }
 }
 
-fn unless_absent<T>(path: &Path, found: io::Result<T>) -> Result<Option<T>, HostError> {
+fn none_if_absent<T>(path: &Path, found: io::Result<T>) -> Result<Option<T>, HostError> {
     match found {
         Ok(value) => Ok(Some(value)),
-        Err(error) if is_absence(&error) => Ok(None),
+        Err(error) if is_not_found_error(&error) => Ok(None),
         Err(error) => Err(read_error(path, error)),
     }
 }
@@ -323,19 +325,21 @@ pub(super) fn used_percent(mount_point: &Path) -> Result<Option<u8>, HostError> 
 
     let used = usage.blocks().saturating_sub(usage.blocks_free());
     let used_inodes = usage.files().saturating_sub(usage.files_free());
-    let block_percent = percent(used, usage.blocks_available());
-    Ok(block_percent.max(percent(used_inodes, usage.files_available())))
+    let block_percent = percent_used_rounded_up(used, usage.blocks_available());
+    Ok(block_percent.max(percent_used_rounded_up(
+        used_inodes,
+        usage.files_available(),
+    )))
 }
 
 /// Returns `used` as a percentage of `used + left`, rounded up, or `None` if both are zero.
-fn percent(used: u64, left: u64) -> Option<u8> {
+fn percent_used_rounded_up(used: u64, left: u64) -> Option<u8> {
     let all = u128::from(used) + u128::from(left);
     let share = (u128::from(used) * 100).checked_add(all.checked_sub(1)?)?;
     u8::try_from(share / all).ok()
 }
 
-/// Returns whether the error means that the path does not exist.
-pub(super) fn is_absence(error: &io::Error) -> bool {
+pub(super) fn is_not_found_error(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
@@ -402,7 +406,7 @@ mod tests {
             (0, 0, None),
         ] {
             assert_eq!(
-                percent(used, left),
+                percent_used_rounded_up(used, left),
                 expect,
                 "{used} of which {left} are left"
             );

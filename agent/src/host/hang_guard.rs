@@ -72,7 +72,7 @@ impl Drop for StuckProcess {
 
 /// Opens a lane's file with a shared lock, which lasts until all copies of the file are closed. The
 /// work goes on without it if that fails, for example on a full `/run`.
-pub(super) fn hold_lock(path: &Path) -> Option<File> {
+pub(super) fn open_with_shared_lock(path: &Path) -> Option<File> {
     let mut options = File::options();
     options.read(true).append(true).create(true);
     let file = options.open(path).ok()?;
@@ -126,6 +126,8 @@ impl HangGuard {
         self.acquire_since(Instant::now(), self.deadline * QUEUE_DEADLINES)
     }
 
+    /// Waits for exclusive access. Returns `None` if a holder is stuck, has failed since `asked`,
+    /// or takes longer than `max_wait`.
     fn acquire_since(self: &Arc<Self>, asked: Instant, max_wait: Duration) -> Option<Permit> {
         let mut state = self.state();
         loop {
@@ -182,6 +184,7 @@ impl HangGuard {
             })
     }
 
+    /// Passes `work` to the worker thread, which is started on first use.
     fn send_to_worker(&self, work: Work) -> io::Result<()> {
         let mut state = self.state();
         let stopped = |_| io::Error::other("its worker thread stopped");
@@ -212,6 +215,8 @@ impl HangGuard {
 }
 
 impl LaneState {
+    /// Returns whether a process of this agent or an earlier one still hangs here, and forgets
+    /// those that have exited.
     fn has_stuck_work(&mut self) -> bool {
         if let Some(stuck) = &mut self.left_behind
             && !matches!(stuck.child.try_wait(), Ok(None))
@@ -304,14 +309,14 @@ mod tests {
     fn process_of_an_earlier_agent_blocks_the_lane() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("lane");
-        let earlier = hold_lock(&path).unwrap();
+        let earlier = open_with_shared_lock(&path).unwrap();
 
         let guard = Arc::new(HangGuard::new(Duration::from_secs(60), Some(path)));
         assert!(guard.acquire().is_none());
 
         earlier.unlock().unwrap();
         let permit = guard.acquire().unwrap();
-        assert!(hold_lock(permit.lock_file().unwrap()).is_some());
+        assert!(open_with_shared_lock(permit.lock_file().unwrap()).is_some());
     }
 
     #[test]

@@ -149,13 +149,13 @@ pub(crate) struct Host {
 impl Host {
     /// Returns a `Host` for this machine. All `Host`s of a process must share the same `timeouts`.
     pub(crate) fn live(timeouts: &Timeouts) -> Self {
-        Self::below(Path::new("/"), Some(timeouts.clone()))
+        Self::with_root(Path::new("/"), Some(timeouts.clone()))
     }
 
     /// Returns a live node whose files are below `root` instead of `/`.
     pub(crate) fn live_below(root: &Path, timeouts: &Timeouts) -> Self {
         let root = root.canonicalize().unwrap_or_else(|_| root.to_owned());
-        Self::below(&root, Some(timeouts.clone()))
+        Self::with_root(&root, Some(timeouts.clone()))
     }
 
     /// Returns a `Host` for this machine with its own timeouts, for tests.
@@ -167,10 +167,10 @@ impl Host {
     /// Returns a `Host` that reads from `root`, a directory written by `quorate-agent capture`.
     pub(crate) fn captured(root: &Path) -> Result<Self, HostError> {
         std::fs::read_dir(root).map_err(|error| file::read_error(root, error))?;
-        Ok(Self::below(root, None))
+        Ok(Self::with_root(root, None))
     }
 
-    fn below(root: &Path, timeouts: Option<Timeouts>) -> Self {
+    fn with_root(root: &Path, timeouts: Option<Timeouts>) -> Self {
         Self {
             root: root.to_owned(),
             timeouts,
@@ -182,7 +182,7 @@ impl Host {
     /// The text of a file; `None` if there is no such file.
     pub(crate) fn read(&self, path: &str) -> Result<Option<RawText>, HostError> {
         let full = self.locate(path)?;
-        let found = self.access(&full, Operation::Read)?;
+        let found = self.run_file_operation(&full, Operation::Read)?;
         Ok(found.map(|text| RawText {
             source: path.to_owned(),
             text,
@@ -192,7 +192,7 @@ impl Host {
 
     /// Replaces one of the agent's own files atomically. Sources never call this.
     pub(crate) fn write(&self, path: &str, text: String) -> Result<(), HostError> {
-        self.access::<bool>(&self.locate(path)?, Operation::Write(text))?;
+        self.run_file_operation::<bool>(&self.locate(path)?, Operation::Write(text))?;
         Ok(())
     }
 
@@ -206,7 +206,7 @@ impl Host {
 
     /// Removes one of the agent's own files, if it exists.
     pub(crate) fn remove(&self, path: &str) -> Result<(), HostError> {
-        self.access::<bool>(&self.locate(path)?, Operation::Remove)?;
+        self.run_file_operation::<bool>(&self.locate(path)?, Operation::Remove)?;
         Ok(())
     }
 
@@ -216,7 +216,7 @@ impl Host {
         path: &str,
         max_bytes: u64,
     ) -> Result<Option<(String, bool)>, HostError> {
-        self.access(&self.locate(path)?, Operation::ReadEnd { max_bytes })
+        self.run_file_operation(&self.locate(path)?, Operation::ReadEnd { max_bytes })
     }
 
     /// Opens a file that may be too large to hold in memory.
@@ -226,7 +226,7 @@ impl Host {
     ) -> Result<Option<LongFile<impl BufRead + use<>>>, HostError> {
         let full = self.locate(path)?;
         let found: Option<Box<dyn io::Read>> = if self.hanging_target(&full).is_some() {
-            let text: Option<String> = self.access(&full, Operation::Read)?;
+            let text: Option<String> = self.run_file_operation(&full, Operation::Read)?;
             text.map(|text| Box::new(Cursor::new(text)) as _)
         } else {
             file::open(&full)?.map(|file| Box::new(file) as _)
@@ -239,7 +239,7 @@ impl Host {
 
     /// Returns the sorted names in a directory, or `None` if it does not exist.
     pub(crate) fn list(&self, dir: &str) -> Result<Option<Vec<String>>, HostError> {
-        self.access(&self.locate(dir)?, Operation::List)
+        self.run_file_operation(&self.locate(dir)?, Operation::List)
     }
 
     /// Returns the size of a file, or `None` if it does not exist.
@@ -252,7 +252,7 @@ impl Host {
         let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
         let dir = self.locate(dir)?;
         match self.hanging_target(&dir) {
-            Some(dir) => self.access(&dir.join(name), Operation::LinkTarget),
+            Some(dir) => self.run_file_operation(&dir.join(name), Operation::LinkTarget),
             None => file::link_target(&dir.join(name)),
         }
     }
@@ -262,13 +262,13 @@ impl Host {
         if self.is_captured() {
             return Ok(None);
         }
-        self.access(&self.root.join(mount_point), Operation::UsedPercent)
+        self.run_file_operation(&self.root.join(mount_point), Operation::UsedPercent)
     }
 
     /// Expands a source's file pattern to sorted paths. A pattern is one file, a whole directory
     /// (`dir/`), an extension (`dir/*.link`), or has `*` for one directory level
     /// (`nodes/*/lrm_status`). A missing directory gives no paths.
-    pub(crate) fn expand(&self, pattern: &str) -> Result<Vec<String>, HostError> {
+    pub(crate) fn expand_pattern(&self, pattern: &str) -> Result<Vec<String>, HostError> {
         if let Some((dir, ending)) = pattern.split_once("/*.") {
             let ending = format!(".{ending}");
             let mut names = self.list(dir)?.unwrap_or_default();
@@ -291,14 +291,17 @@ impl Host {
     }
 
     /// Returns the paths of this command's captured outputs. Empty on a live node.
-    pub(crate) fn captured_answers(&self, command: &HostCommand) -> Result<Vec<String>, HostError> {
+    pub(crate) fn captured_output_paths(
+        &self,
+        command: &HostCommand,
+    ) -> Result<Vec<String>, HostError> {
         if !self.is_captured() {
             return Ok(Vec::new());
         }
 
         let mut paths = Vec::new();
         for name in self.list("commands")?.unwrap_or_default() {
-            if command.is_answered_by(&name) {
+            if command.matches_captured_file(&name) {
                 paths.push(format!("commands/{name}"));
             }
         }
@@ -308,14 +311,14 @@ impl Host {
     /// Runs the command on a live node, or reads all its outputs from a capture. Each unreadable
     /// output has its own error. The result is empty if the command is not installed or was not
     /// captured.
-    pub(crate) fn ask(&self, command: &HostCommand) -> Result<Vec<Answer>, HostError> {
+    pub(crate) fn command_outputs(&self, command: &HostCommand) -> Result<Vec<Answer>, HostError> {
         if let Some(timeouts) = &self.timeouts {
             let answer = self.run_once(command, timeouts)?;
             return Ok(answer.map(Ok).into_iter().collect());
         }
 
         let mut answers = Vec::new();
-        for path in self.captured_answers(command)? {
+        for path in self.captured_output_paths(command)? {
             match self.read(&path) {
                 Ok(text) => answers.extend(text.map(|text| Ok(Arc::new(text)))),
                 Err(error) => answers.push(Err((path, error))),
@@ -356,7 +359,7 @@ impl Host {
         }))
     }
 
-    /// Runs ssh on a live node. Each other node has its own lane.
+    /// Runs ssh on a live node. A login that hangs blocks only later logins to the same node.
     pub(crate) fn ssh(&self, node: &NodeName, args: &[String]) -> Result<ToolOutput, HostError> {
         let program = self.root.join("usr/bin/ssh").display().to_string();
         let lane = Resource::named(&format!("ssh to {node}"));
@@ -375,7 +378,8 @@ impl Host {
         let missing = || command::run_error(PROGRAM, io::ErrorKind::NotFound.into());
         let timeouts = self.timeouts.as_ref().ok_or_else(missing)?;
 
-        let input = file::in_memory(text).map_err(|error| command::run_error(PROGRAM, error))?;
+        let input =
+            file::create_memory_file(text).map_err(|error| command::run_error(PROGRAM, error))?;
         let args = ["-t", "-c", facts::parse::corosync_test::INPUT];
         let lane = Resource::named(PROGRAM);
         let output = command::run_with_input(PROGRAM, &args, Some(input), &lane, timeouts)?;
@@ -385,7 +389,7 @@ impl Host {
 
     /// Returns the addresses of each name, without a cache. An unknown name has none.
     pub(crate) fn resolve(&self, names: Vec<String>) -> Result<Vec<Vec<IpAddr>>, HostError> {
-        self.in_thread("DNS", move || {
+        self.run_in_thread("DNS", move || {
             names.iter().map(|name| lookup_host(name)).collect()
         })
     }
@@ -393,19 +397,19 @@ impl Host {
     /// Returns the metadata of a file on a live node without opening it, or `None` if it does not
     /// exist.
     pub(crate) fn stat(&self, path: &str) -> Result<Option<FileStatus>, HostError> {
-        self.access(&self.locate(path)?, Operation::Stat)
+        self.run_file_operation(&self.locate(path)?, Operation::Stat)
     }
 
     /// Returns whether a path on a guest's storage is missing, or `None` if that cannot be told.
     pub(crate) fn is_missing(&self, path: &str) -> Option<bool> {
-        self.on_storage(path, Operation::IsMissing)?.as_bool()
+        self.run_on_storage(path, Operation::IsMissing)?.as_bool()
     }
 
     /// Returns the names that are certainly missing below a directory of a storage. All that exist
     /// cost one request together.
     pub(crate) fn missing_below(&self, dir: &str, names: Vec<String>) -> Option<Vec<String>> {
         let until = self.timeouts.as_ref()?.mounts().names();
-        let rest = self.on_storage(dir, Operation::NotFound { names, until })?;
+        let rest = self.run_on_storage(dir, Operation::NotFound { names, until })?;
         let mut rest: Vec<String> = serde_json::from_value(rest).ok()?;
 
         // Without the directory, the storage is not mounted.
@@ -416,18 +420,20 @@ impl Host {
         Some(rest)
     }
 
-    fn on_storage(&self, path: &str, operation: Operation) -> Option<Value> {
+    /// Runs an operation on a path of a guest's storage, in a child process. Returns `None` on any
+    /// failure, and in a capture.
+    fn run_on_storage(&self, path: &str, operation: Operation) -> Option<Value> {
         let timeouts = self.timeouts.as_ref()?;
         let full = self.root.join(path.trim_start_matches('/'));
 
         // A local storage can have a link to a file server, whose death must not block its lane.
         let mounts = timeouts.mounts();
         let until = mounts.names();
-        let target = self.in_child(timeouts, &full, Operation::FollowLinks { until });
+        let target = self.run_in_child(timeouts, &full, Operation::FollowLinks { until });
         let target = PathBuf::from(target.ok()??.as_str()?);
 
-        let path = mounts.holding(&target).map_or(&full, |_| &target);
-        self.in_child(timeouts, path, operation).ok()?
+        let path = mounts.mount_containing(&target).map_or(&full, |_| &target);
+        self.run_in_child(timeouts, path, operation).ok()?
     }
 
     /// Returns the names of the mounts that have not answered an access yet.
@@ -441,12 +447,16 @@ impl Host {
         &self,
         ask: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, HostError> {
-        self.in_thread(COROSYNC, ask)
+        self.run_in_thread(COROSYNC, ask)
     }
 
     /// Sends a JSON-RPC request to a daemon. Returns `None` if the socket does not exist. A
     /// captured tree stores the answer at the socket's path.
-    pub(crate) fn call(&self, socket: &str, request: &str) -> Result<Option<RawText>, HostError> {
+    pub(crate) fn call_json_rpc(
+        &self,
+        socket: &str,
+        request: &str,
+    ) -> Result<Option<RawText>, HostError> {
         let Some(timeouts) = &self.timeouts else {
             return self.read(socket);
         };
@@ -469,7 +479,7 @@ impl Host {
     }
 
     /// Returns whether the path exists on the live node, without opening it.
-    pub(crate) fn is_there(&self, path: &str) -> bool {
+    pub(crate) fn exists(&self, path: &str) -> bool {
         std::fs::symlink_metadata(self.root.join(path)).is_ok()
     }
 
@@ -497,6 +507,7 @@ impl Host {
         result
     }
 
+    /// Runs a command on the live node. Returns `None` if it is not installed.
     fn run(
         &self,
         command: &HostCommand,
@@ -517,6 +528,8 @@ impl Host {
         })))
     }
 
+    /// Returns the full path of a file below the root. In a capture, symbolic links are resolved
+    /// inside the tree.
     fn locate(&self, path: &str) -> Result<PathBuf, HostError> {
         if self.is_captured() {
             file::locate(&self.root, path)
@@ -539,13 +552,13 @@ impl Host {
     }
 
     /// Runs an operation: in the child process if the path can hang, otherwise here.
-    fn access<T: DeserializeOwned>(
+    fn run_file_operation<T: DeserializeOwned>(
         &self,
         path: &Path,
         operation: Operation,
     ) -> Result<Option<T>, HostError> {
         let found = match (&self.timeouts, self.hanging_target(path)) {
-            (Some(timeouts), Some(target)) => self.in_child(timeouts, &target, operation)?,
+            (Some(timeouts), Some(target)) => self.run_in_child(timeouts, &target, operation)?,
             _ => operation.run(&self.root, path)?,
         };
 
@@ -565,7 +578,9 @@ impl Host {
         timeouts.mounts().hanging_target(&self.root, path)
     }
 
-    fn in_child(
+    /// Runs an operation in a child process, so that a hanging mount cannot block this thread past
+    /// the deadline.
+    fn run_in_child(
         &self,
         timeouts: &Timeouts,
         path: &Path,
@@ -590,7 +605,7 @@ impl Host {
 
     /// Runs a library call on a thread of its own. Unlike a wait for a mount, it ends with the
     /// process.
-    fn in_thread<T: Send + 'static>(
+    fn run_in_thread<T: Send + 'static>(
         &self,
         name: &str,
         work: impl FnOnce() -> T + Send + 'static,
@@ -606,6 +621,8 @@ impl Host {
         })
     }
 
+    /// Runs `work`, unless `resource` has already timed out for this `Host`. A new timeout is
+    /// remembered.
     fn unless_hanging<T>(
         &self,
         what: &str,
@@ -650,7 +667,7 @@ fn lookup_host(name: &str) -> Vec<IpAddr> {
     addresses.map(|address| address.ip()).collect()
 }
 
-/// Passes a request to a child process, in the lane of `resource`.
+/// Passes a request to a child process, while holding the lock of `resource`.
 fn ask_reader(
     timeouts: &Timeouts,
     resource: &Resource,
@@ -749,7 +766,13 @@ mod tests {
             words: &[],
         };
         let host = live();
-        let ask = |host: &Host| host.ask(&RANDOM).unwrap()[0].as_ref().unwrap().text.clone();
+        let ask = |host: &Host| {
+            host.command_outputs(&RANDOM).unwrap()[0]
+                .as_ref()
+                .unwrap()
+                .text
+                .clone()
+        };
         assert_eq!(ask(&host), ask(&host));
         assert_ne!(ask(&host), ask(&live()));
     }
@@ -785,7 +808,7 @@ mod tests {
             args: &[],
             words: &[],
         };
-        let answers = host.ask(&IP).unwrap();
+        let answers = host.command_outputs(&IP).unwrap();
         let readable: Vec<bool> = answers.iter().map(Result::is_ok).collect();
         assert_eq!(readable, [false, true]);
     }
@@ -805,7 +828,7 @@ mod tests {
             std::fs::write(path, "").unwrap();
         }
         let host = Host::captured(dir.path()).unwrap();
-        let expanded = |pattern| host.expand(pattern).unwrap();
+        let expanded = |pattern| host.expand_pattern(pattern).unwrap();
         assert_eq!(expanded("etc/hostname"), ["etc/hostname"]);
         assert_eq!(expanded("nodes/a/"), ["nodes/a/lrm_status"]);
         assert_eq!(expanded("network/*.link"), ["network/a.link"]);

@@ -61,16 +61,16 @@ impl ServedMounts {
     }
 
     /// Returns the innermost mount above a path. Symbolic links are not followed.
-    pub(super) fn holding(&self, path: &Path) -> Option<&Resource> {
+    pub(super) fn mount_containing(&self, path: &Path) -> Option<&Resource> {
         let above = self.iter().filter(|mount| path.starts_with(&mount.name));
         above.max_by_key(|mount| mount.name.len())
     }
 
     /// Returns the resource that an access to this path waits for.
     pub(super) fn resource_of(&self, root: &Path, path: &Path) -> Resource {
-        let mut resource = match self.holding(path) {
+        let mut resource = match self.mount_containing(path) {
             Some(mount) => mount.clone(),
-            None if pmxcfs::holds(root, path) => Resource::named("/etc/pve"),
+            None if pmxcfs::contains_path(root, path) => Resource::named("/etc/pve"),
             None => local_storage(),
         };
 
@@ -89,12 +89,14 @@ impl ServedMounts {
         walk.has_stopped.then_some(walk.path)
     }
 
+    /// Returns whether an access to the path can block: on `/etc/pve`, on a network or FUSE mount,
+    /// or outside the system's directories.
     fn can_hang(&self, root: &Path, path: &Path) -> bool {
         let is_system = match path.strip_prefix(root) {
             Ok(below) => path == root || SYSTEM.iter().any(|dir| below.starts_with(dir)),
             Err(_) => root.starts_with(path),
         };
-        !is_system || pmxcfs::holds(root, path) || self.holding(path).is_some()
+        !is_system || pmxcfs::contains_path(root, path) || self.mount_containing(path).is_some()
     }
 }
 
@@ -122,6 +124,7 @@ impl MountTable {
         poll(&mut watched, PollTimeout::ZERO) != Ok(0)
     }
 
+    /// Rereads the mount table, and returns the open file, on which the kernel announces changes.
     fn read(&mut self) -> io::Result<File> {
         let mut file = File::open(MOUNTINFO)?;
         let mut bytes = Vec::new();

@@ -11,7 +11,7 @@ use super::HostError;
 const SERVER: &str = "usr/bin/pmxcfs";
 pub(super) const MOUNT_POINT: &str = "etc/pve";
 
-pub(super) fn holds(root: &Path, path: &Path) -> bool {
+pub(super) fn contains_path(root: &Path, path: &Path) -> bool {
     let below = path.strip_prefix(root);
     below.is_ok_and(|below| below.starts_with(MOUNT_POINT))
 }

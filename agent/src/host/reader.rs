@@ -16,7 +16,7 @@ use facts::read_error::ReadError;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::hang_guard::hold_lock;
+use super::hang_guard::open_with_shared_lock;
 use super::{HostError, file, pmxcfs};
 
 /// A test binary has no main function of ours, so it runs the test that calls [`serve`].
@@ -62,7 +62,7 @@ impl Operation {
             Self::LinkTarget => file::link_target(path)?.into(),
             Self::UsedPercent => file::used_percent(path)?.into(),
             Self::IsMissing => file::is_missing(root, path).into(),
-            Self::NotFound { names, until } => file::not_found(path, names, until).into(),
+            Self::NotFound { names, until } => file::names_not_found(path, names, until).into(),
             Self::FollowLinks { until } => file::follow_links(path, until).into(),
             Self::Write(text) => file::write(path, text).map(|()| Value::Bool(true))?,
             Self::Remove => file::remove(path).map(|()| Value::Bool(true))?,
@@ -84,8 +84,8 @@ pub(super) type Answer = Result<Option<Value>, ReadError>;
 
 impl Request {
     fn run(&self) -> Answer {
-        let _lock = self.lock.as_deref().and_then(hold_lock);
-        let found = if pmxcfs::holds(&self.root, &self.path) {
+        let _lock = self.lock.as_deref().and_then(open_with_shared_lock);
+        let found = if pmxcfs::contains_path(&self.root, &self.path) {
             pmxcfs::find(&self.root, || self.operation.run(&self.root, &self.path))
         } else {
             self.operation.run(&self.root, &self.path)
@@ -94,6 +94,7 @@ impl Request {
     }
 }
 
+/// Returns whether this process was started as the agent's child for file access.
 pub(crate) fn is_this_process() -> bool {
     std::env::args_os()
         .next()
@@ -147,7 +148,8 @@ impl Reader {
         })
     }
 
-    /// Fails with [`io::ErrorKind::WouldBlock`] at the deadline.
+    /// Sends a request to the child, and waits for its answer. Fails with
+    /// [`io::ErrorKind::WouldBlock`] at the deadline.
     pub(super) fn ask(&mut self, request: &Request) -> io::Result<Answer> {
         send(self.socket.get_ref(), request)?;
 

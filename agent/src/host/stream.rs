@@ -9,7 +9,7 @@ use std::time::Duration;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::command::{kill, spawn, wait_for_exit};
-use super::file::is_absence;
+use super::file::is_not_found_error;
 use crate::lock::locked;
 
 /// Maximum amount of standard error that is kept.
@@ -77,7 +77,7 @@ impl CommandStream {
 
         let mut child = match spawn(path, args) {
             Ok(child) => child,
-            Err(error) if is_absence(&error) => return Ok(None),
+            Err(error) if is_not_found_error(&error) => return Ok(None),
             Err(error) => return Err(error),
         };
 

@@ -103,6 +103,7 @@ impl Timeouts {
         self.deadline
     }
 
+    /// Returns the lock that serialises access to `resource`, and creates it on first use.
     pub(super) fn lane(&self, resource: &Resource) -> Arc<HangGuard> {
         let mut lanes = locked(&self.lanes);
         if let Some(guard) = lanes.get(&resource.id) {
@@ -136,6 +137,7 @@ impl Timeouts {
         locked(&self.mounts).current()
     }
 
+    /// Returns an idle child process for file access, or starts a new one.
     pub(super) fn take_reader(&self) -> io::Result<Reader> {
         while let Some(mut reader) = locked(&self.idle_readers).pop() {
             if reader.is_alive() {

@@ -45,7 +45,7 @@ pub(super) struct LockedDir<'a> {
 
 /// Returns the directory that the link `name` points to, if any. A plain directory called `name` is
 /// accepted too.
-pub(super) fn current(dir: &Path, name: &str) -> Result<Option<PathBuf>, StoreError> {
+pub(super) fn current_version(dir: &Path, name: &str) -> Result<Option<PathBuf>, StoreError> {
     let path = dir.join(name);
     match fs::canonicalize(&path) {
         Ok(found) => Ok(Some(found)),
@@ -78,7 +78,7 @@ impl<'a> LockedDir<'a> {
             let path = version.join(file.name);
             write(&path, file).map_err(|error| write_error(&path, error))?;
         }
-        sync(&version)?;
+        sync_dir(&version)?;
 
         self.move_link(name, &version)?;
         self.remove_unlinked()
@@ -95,7 +95,7 @@ impl<'a> LockedDir<'a> {
         };
         removed.map_err(|source| StoreError::Remove { path: link, source })?;
 
-        sync(self.dir)?;
+        sync_dir(self.dir)?;
         self.remove_unlinked()?;
         Ok(true)
     }
@@ -115,6 +115,7 @@ impl<'a> LockedDir<'a> {
         Err(StoreError::Write { path, source })
     }
 
+    /// Atomically points the symbolic link `name` to the directory `to`.
     fn move_link(&self, name: &str, to: &Path) -> Result<(), StoreError> {
         let link = self.dir.join(name);
         let new = self.dir.join(NEW_LINK);
@@ -124,7 +125,7 @@ impl<'a> LockedDir<'a> {
             _ => symlink(target, &new).and_then(|()| fs::rename(&new, &link)),
         };
         moved.map_err(|source| StoreError::Write { path: link, source })?;
-        sync(self.dir)
+        sync_dir(self.dir)
     }
 
     /// Removes the numbered directories that no link points to.
@@ -187,7 +188,7 @@ fn write(path: &Path, content: &Content) -> io::Result<()> {
 }
 
 /// Syncs a directory, which makes its new entries durable.
-fn sync(dir: &Path) -> Result<(), StoreError> {
+fn sync_dir(dir: &Path) -> Result<(), StoreError> {
     File::open(dir)
         .and_then(|dir| dir.sync_all())
         .map_err(|error| write_error(dir, error))
@@ -220,7 +221,7 @@ mod tests {
     }
 
     fn texts(dir: &Path) -> (String, String) {
-        let state = current(dir, NAME).unwrap().unwrap();
+        let state = current_version(dir, NAME).unwrap().unwrap();
         let read = |name| fs::read_to_string(state.join(name)).unwrap();
         (read("key"), read("chain"))
     }
@@ -233,7 +234,7 @@ mod tests {
     fn stored_files_replace_the_previous_ones() {
         let dir = tempfile::tempdir().unwrap();
         let dir = &dir.path().join("enrolment");
-        assert_eq!(current(dir, NAME).unwrap(), None);
+        assert_eq!(current_version(dir, NAME).unwrap(), None);
         for text in ["one", "two", "three"] {
             store(dir, text);
             assert_eq!(texts(dir), both(text));
@@ -251,7 +252,7 @@ mod tests {
         // Simulate a crash before the first version was completely written.
         fs::create_dir(dir.join(".a.1")).unwrap();
         fs::write(dir.join(".a.1/key"), "half").unwrap();
-        assert_eq!(current(dir, NAME).unwrap(), None);
+        assert_eq!(current_version(dir, NAME).unwrap(), None);
         store(dir, "one");
         // Simulate a crash while writing the second version, before the link was renamed.
         fs::create_dir(dir.join(".a.9")).unwrap();

@@ -172,7 +172,7 @@ impl NodeEnrolment {
         let dir = state_dir.join(ENROLMENT);
         let locked = LockedDir::open(&dir)?;
         locked.store(CURRENT, &files.contents()?)?;
-        Self::read(&dir)?.ok_or_else(|| gone(&files.about.authority))
+        Self::read(&dir)?.ok_or_else(|| gone_error(&files.about.authority))
     }
 
     /// Removes the enrolment, even a damaged one. Returns `false` if there was none.
@@ -201,6 +201,8 @@ impl NodeEnrolment {
         self.update(|files| files.about.authority.epoch = epoch.max(files.about.authority.epoch))
     }
 
+    /// Applies `change` to the stored files under the directory's lock, and returns the new
+    /// enrolment.
     fn update(&self, change: impl FnOnce(&mut EnrolmentFiles)) -> Result<Self, EnrolledError> {
         let locked = LockedDir::open(self.parent())?;
         let mut files = self.load_files()?;
@@ -210,7 +212,7 @@ impl NodeEnrolment {
     }
 
     fn reload(&self) -> Result<Self, EnrolledError> {
-        Self::read(self.parent())?.ok_or_else(|| gone(&self.authority))
+        Self::read(self.parent())?.ok_or_else(|| gone_error(&self.authority))
     }
 
     /// Loads the files. Fails if the node has since left or joined again, so that a stream from
@@ -218,7 +220,7 @@ impl NodeEnrolment {
     fn load_files(&self) -> Result<EnrolmentFiles, EnrolledError> {
         match EnrolmentFiles::read(self.parent())? {
             Some(files) if files.about.certificate == self.certificate => Ok(files),
-            _ => Err(gone(&self.authority)),
+            _ => Err(gone_error(&self.authority)),
         }
     }
 
@@ -240,9 +242,10 @@ impl EnrolmentFiles {
         PrivateKeyDer::from_pem_slice(self.key_pem.as_bytes()).map_err(unusable)
     }
 
+    /// Serialises the enrolment into the four files to store.
     fn contents(&self) -> Result<[Content; 4], EnrolledError> {
         let about = serde_json::to_vec_pretty(&self.about);
-        let about = about.map_err(|source| damaged(Path::new(ABOUT), source))?;
+        let about = about.map_err(|source| damaged_error(Path::new(ABOUT), source))?;
 
         let file = |name, mode, bytes| Content { name, mode, bytes };
         Ok([
@@ -256,7 +259,7 @@ impl EnrolmentFiles {
     fn read(parent: &Path) -> Result<Option<Self>, EnrolledError> {
         let mut reads = 0;
         loop {
-            let Some(state) = atomic_dir::current(parent, CURRENT)? else {
+            let Some(state) = atomic_dir::current_version(parent, CURRENT)? else {
                 return Ok(None);
             };
             let result = Self::read_state(&state);
@@ -265,19 +268,20 @@ impl EnrolmentFiles {
             // Retry only if another writer replaced the enrolment files during the read.
             let retries = matches!(result, Err(EnrolledError::Read { .. }))
                 && reads < MAX_READS
-                && atomic_dir::current(parent, CURRENT)? != Some(state);
+                && atomic_dir::current_version(parent, CURRENT)? != Some(state);
             if !retries {
                 return result.map(Some);
             }
         }
     }
 
+    /// Reads the files from one version of the enrolment's directory.
     fn read_state(state: &Path) -> Result<Self, EnrolledError> {
         let path = state.join(ABOUT);
-        let about: EnrolmentJson =
-            serde_json::from_str(&read_text(&path)?).map_err(|source| damaged(&path, source))?;
+        let about: EnrolmentJson = serde_json::from_str(&read_text(&path)?)
+            .map_err(|source| damaged_error(&path, source))?;
         if about.addresses.is_empty() {
-            return Err(damaged(&path, "there is no address in it"));
+            return Err(damaged_error(&path, "there is no address in it"));
         }
 
         Ok(Self {
@@ -306,9 +310,9 @@ fn to_pem(certificates: &[CertificateDer<'static>]) -> String {
 fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, EnrolledError> {
     let text = read_text(path)?;
     let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
-    let certificates = read.map_err(|source| damaged(path, source.to_string()))?;
+    let certificates = read.map_err(|source| damaged_error(path, source.to_string()))?;
     if certificates.is_empty() {
-        return Err(damaged(path, "there is no certificate in it"));
+        return Err(damaged_error(path, "there is no certificate in it"));
     }
     Ok(certificates)
 }
@@ -330,7 +334,7 @@ fn read_text(path: &Path) -> Result<String, EnrolledError> {
     Ok(text)
 }
 
-fn damaged(
+fn damaged_error(
     path: &Path,
     source: impl Into<Box<dyn std::error::Error + Send + Sync>>,
 ) -> EnrolledError {
@@ -340,7 +344,7 @@ fn damaged(
     }
 }
 
-fn gone(authority: &Authority) -> EnrolledError {
+fn gone_error(authority: &Authority) -> EnrolledError {
     EnrolledError::Gone {
         collector: authority.collector.clone(),
     }

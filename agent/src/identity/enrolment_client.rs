@@ -129,14 +129,14 @@ pub(super) async fn enrol(
     let address = invitation.address.clone();
     let channel = dial(&address, Arc::new(tls))
         .await
-        .map_err(|error| classify_dial_error(&address, error))?;
+        .map_err(|error| error_from_dial(&address, error))?;
     let mut client = EnrolmentClient::new(channel);
     let Ok(answer) = tokio::time::timeout(DEADLINE, client.enrol(request)).await else {
         return Err(ExchangeError::Late { address });
     };
 
     check_answer(
-        answer.map_err(classify_status)?.into_inner(),
+        answer.map_err(error_from_status)?.into_inner(),
         key_pem,
         member,
     )
@@ -188,6 +188,7 @@ fn check_answer(
     Ok(files)
 }
 
+/// Checks that the collector announced at least one address, and each as `HOST:PORT`.
 fn check_addresses(mut announced: Vec<String>) -> Result<Vec<String>, BadAnswer> {
     if announced.is_empty() {
         return Err(BadAnswer::Missing("the collector's address"));
@@ -209,7 +210,7 @@ fn is_host_and_port(address: &str) -> bool {
         .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
 }
 
-fn classify_status(status: Status) -> ExchangeError {
+fn error_from_status(status: Status) -> ExchangeError {
     let message = status.message().trim_end_matches('.');
     match status.code() {
         Code::Unauthenticated => ExchangeError::Refused {
@@ -225,7 +226,7 @@ fn classify_status(status: Status) -> ExchangeError {
 }
 
 /// Classifies the failure of an unauthenticated connection by its root cause.
-fn classify_dial_error(address: &str, error: DialError) -> ExchangeError {
+fn error_from_dial(address: &str, error: DialError) -> ExchangeError {
     let is_other_ca = matches!(
         certificate_error(&error),
         Some(CertificateError::UnknownIssuer)

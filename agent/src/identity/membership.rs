@@ -69,14 +69,17 @@ pub(crate) enum MembershipError {
     NoRandom,
     #[error("this machine's host name is not a valid node name; use --node NAME")]
     NoName,
-    #[error("corosync.conf has no node {name}: it lists {}", list(nodelist))]
+    #[error(
+        "corosync.conf has no node {name}: it lists {}",
+        comma_separated(nodelist)
+    )]
     NotListed {
         name: NodeName,
         nodelist: Vec<NodeName>,
     },
     #[error(
         "corosync.conf does not list this machine's host name {name}: use --node with one of {}",
-        list(nodelist)
+        comma_separated(nodelist)
     )]
     WhichNode {
         name: NodeName,
@@ -118,7 +121,7 @@ impl ClusterMembership {
         };
         let node = own_name(host, claim.node.as_ref(), &nodelist)?;
 
-        let pve = pve_cluster(host)?;
+        let pve = pve_cluster_id(host)?;
         let is_pve = pve.is_some();
         let cluster = match (pve, &claim.cluster) {
             (Some(id), Some(wanted)) if id != *wanted => {
@@ -144,9 +147,9 @@ impl ClusterMembership {
 }
 
 /// Derives the cluster id from Proxmox VE's CA. Returns `None` if this is not Proxmox VE.
-pub(crate) fn pve_cluster(host: &Host) -> Result<Option<ClusterId>, MembershipError> {
+pub(crate) fn pve_cluster_id(host: &Host) -> Result<Option<ClusterId>, MembershipError> {
     let Some(text) = host.read(PVE_CA)? else {
-        return if host.is_there(PVE_PROGRAM) {
+        return if host.exists(PVE_PROGRAM) {
             Err(MembershipError::NotMounted)
         } else {
             Ok(None)
@@ -300,7 +303,7 @@ fn generate_id() -> Result<ClusterId, MembershipError> {
     ClusterId::new(text).map_err(|_| MembershipError::NoRandom)
 }
 
-fn list(names: &[NodeName]) -> String {
+fn comma_separated(names: &[NodeName]) -> String {
     let names: Vec<_> = names.iter().map(NodeName::as_str).collect();
     names.join(", ")
 }

@@ -48,7 +48,7 @@ pub(super) fn pending_key(
 ) -> Result<CertificateRequest, ExchangeError> {
     let key_error = |source| ExchangeError::Key { source };
     let _locked = LockedDir::open(dir).map_err(EnrolledError::from)?;
-    let path = dir.join(file_name(token));
+    let path = dir.join(pending_key_file_name(token));
 
     // A missing or truncated key is regenerated.
     if let Ok(text) = fs::read_to_string(&path)
@@ -93,7 +93,7 @@ fn remove_pending_files(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn file_name(token: &JoinToken) -> String {
+fn pending_key_file_name(token: &JoinToken) -> String {
     let digest = to_hex(&token.secret_hash());
     let start: String = digest.chars().take(16).collect();
     format!("{PENDING}{start}")

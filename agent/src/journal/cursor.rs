@@ -28,12 +28,12 @@ impl Cursor {
 
         Some(Self {
             text: text.to_owned(),
-            journal: field(text, "s")?.to_owned(),
+            journal: cursor_field(text, "s")?.to_owned(),
             number: hex_field(text, "i")?,
-            boot: field(text, "b")?.to_owned(),
+            boot: cursor_field(text, "b")?.to_owned(),
             monotonic_us: hex_field(text, "m")?,
             wall_us: hex_field(text, "t")?,
-            hash: field(text, "x")?.to_owned(),
+            hash: cursor_field(text, "x")?.to_owned(),
         })
     }
 
@@ -83,14 +83,14 @@ impl Cursor {
     }
 }
 
-fn field<'a>(cursor: &'a str, key: &str) -> Option<&'a str> {
+fn cursor_field<'a>(cursor: &'a str, key: &str) -> Option<&'a str> {
     cursor
         .split(';')
         .find_map(|part| part.strip_prefix(key)?.strip_prefix('='))
 }
 
 fn hex_field(cursor: &str, key: &str) -> Option<u64> {
-    u64::from_str_radix(field(cursor, key)?, 16).ok()
+    u64::from_str_radix(cursor_field(cursor, key)?, 16).ok()
 }
 
 #[cfg(test)]

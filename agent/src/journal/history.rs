@@ -13,8 +13,8 @@ use crate::source::journal::{BOOTS, KERNEL_HISTORY, SERVICE_HISTORY};
 /// How long journalctl may print nothing. New lines wait meanwhile.
 const SILENCE: Duration = Duration::from_secs(10);
 
-/// Returns what could be read. The ends of the boots are left out unless the lines are complete, so
-/// that a missing line does not turn a shutdown into a crash.
+/// Reads the journal's past events, and the last entry of each boot. The latter are left out if
+/// lines are missing, so that a shutdown does not look like a crash.
 pub(super) fn read(
     settings: &JournalSettings,
     left_behind: &StuckCommand,
@@ -23,11 +23,11 @@ pub(super) fn read(
     let mut ends = LastEntries::new();
 
     let mut keep = |line: &str| events.extend(parse_entry(line).ok().and_then(|entry| entry.event));
-    let is_complete = run(&SERVICE_HISTORY, settings, left_behind, &mut keep).is_some();
-    run(&KERNEL_HISTORY, settings, left_behind, &mut keep);
+    let is_complete = run_journalctl(&SERVICE_HISTORY, settings, left_behind, &mut keep).is_some();
+    run_journalctl(&KERNEL_HISTORY, settings, left_behind, &mut keep);
 
     if is_complete {
-        run(&BOOTS, settings, left_behind, &mut |line| {
+        run_journalctl(&BOOTS, settings, left_behind, &mut |line| {
             if let Ok(parsed) = last_entries(line) {
                 ends = parsed.value;
             }
@@ -36,8 +36,8 @@ pub(super) fn read(
     (events, ends)
 }
 
-/// Returns `None` if the command failed.
-fn run(
+/// Runs journalctl, and passes each line of its output to `on_line`. Returns `None` if it fails.
+fn run_journalctl(
     command: &HostCommand,
     settings: &JournalSettings,
     left_behind: &StuckCommand,

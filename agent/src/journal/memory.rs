@@ -62,14 +62,16 @@ impl JournalMemory {
         }
     }
 
+    /// Fills the list with events that an earlier run of the agent has stored.
     pub(super) fn preload(&mut self, events: Vec<JournalEvent>) {
         for event in events {
             self.journal.witness(event.time);
-            self.push(event);
+            self.push_event(event);
         }
     }
 
-    /// Starts the symptoms and the record from older lines and those that it began with.
+    /// Rebuilds the node's symptoms and its record of failures from `history` and the events in
+    /// memory.
     pub(super) fn digest_history(
         &mut self,
         mut history: Vec<JournalEvent>,
@@ -88,11 +90,12 @@ impl JournalMemory {
     pub(super) fn add_entry(&mut self, time: Option<Timestamp>, event: Option<JournalEvent>) {
         self.journal.count(time, event.is_some());
         if let Some(event) = event {
-            self.push(event);
+            self.push_event(event);
         }
     }
 
-    fn push(&mut self, event: JournalEvent) {
+    /// Appends an event. If the list is full, the oldest is dropped, unless it is still in effect.
+    fn push_event(&mut self, event: JournalEvent) {
         if self.events.len() >= MAX_SHOWN
             && let Some(oldest) = self.events.pop_front()
         {
@@ -135,13 +138,14 @@ impl JournalMemory {
         self.last_read_at
     }
 
+    /// Records that the current read has succeeded.
     pub(super) fn set_known(&mut self) {
         self.last_read_at = self.began.or(self.last_read_at);
         self.state = JournalStatus::Known(Timestamp::now());
     }
 
     /// Records that nothing was written until `at`. Returns `false` unless the last read succeeded.
-    pub(super) fn renew(&mut self, at: Instant) -> bool {
+    pub(super) fn mark_current_at(&mut self, at: Instant) -> bool {
         let is_known = matches!(self.state, JournalStatus::Known(_));
         if is_known {
             self.last_read_at = Some(at);
@@ -168,6 +172,7 @@ impl JournalMemory {
         self.storage_error = why;
     }
 
+    /// Returns the journal's summary for the report, or a timeout if the current read is stuck.
     pub(super) fn reading(&self, now: Instant) -> Reading<Journal> {
         let hangs_for = self
             .progress_at
@@ -216,9 +221,9 @@ mod tests {
     fn unchanged_files_renew_only_a_successful_read() {
         let (mut shown, now) = (JournalMemory::new(), Instant::now());
         shown.fail("no journal".to_owned());
-        assert!(!shown.renew(now));
+        assert!(!shown.mark_current_at(now));
         shown.set_known();
-        assert!(shown.renew(now));
+        assert!(shown.mark_current_at(now));
         assert_eq!(shown.last_read_at(), Some(now));
     }
 
@@ -282,13 +287,13 @@ mod tests {
             (WatchdogIsFed, "", vec![CardHung]),
             (CardIsBack, "eno1", vec![CardHung, CardIsBack]),
         ] {
-            shown.push(JournalEvent {
+            shown.push_event(JournalEvent {
                 meaning: Some(meaning),
                 card: facts::name::IfaceName::new(card).ok(),
                 ..JournalEvent::default()
             });
             for _ in 0..2 * MAX_SHOWN {
-                shown.push(JournalEvent::default());
+                shown.push_event(JournalEvent::default());
             }
 
             let reading = shown.reading(Instant::now());

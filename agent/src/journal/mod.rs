@@ -154,12 +154,12 @@ impl Follower {
             self.changes.drain();
             let written = write_times(&self.reader.dirs());
 
-            let (began, cpu_before) = (Instant::now(), cost::spent());
+            let (began, cpu_before) = (Instant::now(), cost::cpu_time_spent());
             let (spacing, again) = match self.reader.read_new(noticed, on_event) {
                 Ok(again) => {
                     failures = 0;
-                    let cpu = cost::spent().saturating_sub(cpu_before);
-                    (pace.spacing(cpu, began - last), again)
+                    let cpu = cost::cpu_time_spent().saturating_sub(cpu_before);
+                    (pace.pause_after_read(cpu, began - last), again)
                 }
                 Err(why) => {
                     failures += 1;
@@ -195,7 +195,7 @@ impl Follower {
                 && max_wait == MAX_WAIT
                 && sees_files
                 && *written == write_times(&self.reader.dirs())
-                && locked(&memory).renew(checked);
+                && locked(&memory).mark_current_at(checked);
             if !is_current {
                 return outcome;
             }

@@ -21,7 +21,7 @@ pub(super) struct Pace {
 impl Pace {
     /// Returns the pause after a read that cost `took` and started `since_last` after the previous
     /// one.
-    pub(super) fn spacing(&mut self, took: Duration, since_last: Duration) -> Duration {
+    pub(super) fn pause_after_read(&mut self, took: Duration, since_last: Duration) -> Duration {
         self.debt = self.debt.saturating_sub(since_last / SHARE) + took;
         let over = self.debt.saturating_sub(ALLOWANCE);
         over.saturating_mul(SHARE).clamp(MIN_DELAY, MAX_DELAY)
@@ -47,7 +47,7 @@ mod tests {
             (Duration::from_millis(5), Duration::ZERO, Duration::ZERO);
         let mut spacing = MAX_DELAY;
         for poll in 0..1000 {
-            spacing = pace.spacing(took, spacing);
+            spacing = pace.pause_after_read(took, spacing);
             assert!(poll >= 19 || spacing == MIN_DELAY, "{poll}");
             (spent, passed) = (spent + took, passed + spacing);
         }
@@ -55,7 +55,10 @@ mod tests {
             spent <= passed / SHARE + ALLOWANCE + took,
             "{spent:?} of {passed:?}"
         );
-        assert_eq!(pace.spacing(Duration::from_secs(5), spacing), MAX_DELAY);
+        assert_eq!(
+            pace.pause_after_read(Duration::from_secs(5), spacing),
+            MAX_DELAY
+        );
     }
 
     #[test]

@@ -19,7 +19,7 @@ use super::cursor::Cursor;
 use super::memory::JournalMemory;
 use super::storm::{Skip, Storm};
 use super::{JournalSettings, SharedSpool, Start, history, pace, parse_entry};
-use crate::host::dir_watcher::listing;
+use crate::host::dir_watcher::file_names_and_inodes;
 use crate::host::stream::{CommandStream, StuckCommand, read_line_limited};
 use crate::lock::locked;
 use crate::source::journal::WARNINGS;
@@ -263,6 +263,7 @@ impl JournalReader {
         Ok(again)
     }
 
+    /// Chooses where the next run of journalctl starts. A retry starts at the spool's cursor.
     fn starting_point(&self, is_retry: bool) -> ReadFrom {
         let cursor = if is_retry {
             self.stored_cursor()
@@ -280,7 +281,8 @@ impl JournalReader {
         }
     }
 
-    /// Lets the rest of this read leave out the storm, so that no line of a daemon is lost or late.
+    /// Makes the rest of this read skip the kernel's flood of lines, so that no line of a daemon is
+    /// lost or late.
     fn skip_kernel(&mut self, pass: &mut JournalRun<'_>, cursor: Cursor, skip: Skip) {
         let why = "the kernel logged a storm of lines, of which only samples were read";
         locked(&self.memory).add_problem(why.to_owned());
@@ -303,7 +305,7 @@ impl JournalReader {
         pass.is_gone = true;
     }
 
-    fn args(&self, from: &ReadFrom) -> Vec<String> {
+    fn journalctl_args(&self, from: &ReadFrom) -> Vec<String> {
         let mut args = vec!["-o", "json", "--no-pager", "--output-fields", FIELDS];
         let position = match from {
             // Not `--after-cursor`: that skips the first entry whatever it is, which would hide a
@@ -342,9 +344,10 @@ impl JournalReader {
         args
     }
 
+    /// Runs journalctl once, and reports and stores the entries that it prints.
     fn run_journalctl(&mut self, pass: &mut JournalRun<'_>) -> Result<RunOutcome, String> {
         let dirs = self.dirs();
-        let before = listing(&dirs);
+        let before = file_names_and_inodes(&dirs);
 
         pass.is_first = true;
         (self.unreadable, self.too_long) = (0, 0);
@@ -352,7 +355,7 @@ impl JournalReader {
         pass.started_us = monotonic_us();
         let started = CommandStream::start(
             JOURNALCTL,
-            &self.args(&pass.from),
+            &self.journalctl_args(&pass.from),
             SILENCE,
             &self.left_behind,
         );
@@ -372,7 +375,7 @@ impl JournalReader {
             };
             locked(&self.memory).note_progress();
 
-            if !are_files_checked && listing(&dirs) != before {
+            if !are_files_checked && file_names_and_inodes(&dirs) != before {
                 return Ok(RunOutcome::FilesMoved);
             }
             are_files_checked = true;
@@ -395,11 +398,11 @@ impl JournalReader {
         }
 
         self.flush(pass);
-        self.finish_run(stream, pass)
+        self.check_run_outcome(stream, pass)
     }
 
     /// Judges a run of journalctl whose output was read to the end.
-    fn finish_run(
+    fn check_run_outcome(
         &self,
         stream: CommandStream,
         pass: &JournalRun<'_>,
@@ -424,6 +427,7 @@ impl JournalReader {
         self.settings.directory.is_some() || Path::new("/run/systemd/system").exists()
     }
 
+    /// Processes one line of journalctl's output, and returns whether the run goes on.
     fn handle_line(&mut self, line: &str, pass: &mut JournalRun<'_>) -> LineOutcome {
         let entry = match parse_entry(line) {
             Ok(entry) => entry,
@@ -475,12 +479,12 @@ impl JournalReader {
         }
 
         if entry.is_from_kernel && entry.event.is_none() {
-            self.storm.pass_over(cursor.monotonic_us());
+            self.storm.count_ignored_line(cursor.monotonic_us());
         }
         self.accept_entry(entry, &cursor, pass);
 
         let is_bounded = matches!(pass.from, ReadFrom::Boot | ReadFrom::OtherBoot(_));
-        if let Some(skip) = self.storm.skip()
+        if let Some(skip) = self.storm.lines_to_skip()
             && Some(skip) > pass.from.skip()
             && !is_bounded
         {
@@ -506,6 +510,8 @@ impl JournalReader {
             .is_some_and(|seen| !cursor.is_after(seen))
     }
 
+    /// Reports an entry unless it was reported before, queues it for the spool, and advances the
+    /// cursor.
     fn accept_entry(&mut self, mut entry: OneOrMany, cursor: &Cursor, pass: &mut JournalRun<'_>) {
         let is_new = !pass.is_catching_up || !self.has_seen(cursor);
         if self.unreadable + self.too_long > 0 {
@@ -558,6 +564,8 @@ impl JournalReader {
         }
     }
 
+    /// Adds an event to the batch for the spool. Of entries without an event, only an occasional
+    /// cursor is stored.
     fn queue_entry(&mut self, event: Option<JournalEvent>, cursor: &Cursor) {
         let (kind, json) = match event {
             Some(mut event) => {

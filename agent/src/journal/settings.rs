@@ -43,7 +43,7 @@ impl JournalSettings {
     pub(super) fn dirs(&self) -> Vec<PathBuf> {
         if let Some(directory) = &self.directory {
             let mut dirs = vec![directory.clone()];
-            dirs.extend(machines_below(directory));
+            dirs.extend(machine_dirs_below(directory));
             dirs.truncate(MAX_DIRS);
             return dirs;
         }
@@ -61,7 +61,7 @@ impl JournalSettings {
 }
 
 /// Returns the subdirectories named after a machine id, which journalctl also searches.
-fn machines_below(directory: &Path) -> Vec<PathBuf> {
+fn machine_dirs_below(directory: &Path) -> Vec<PathBuf> {
     let Ok(entries) = std::fs::read_dir(directory) else {
         return Vec::new();
     };

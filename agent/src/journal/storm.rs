@@ -46,7 +46,7 @@ impl Storm {
     }
 
     /// Counts a line of the kernel that is no event.
-    pub(super) fn pass_over(&mut self, uptime_us: u64) {
+    pub(super) fn count_ignored_line(&mut self, uptime_us: u64) {
         let minute = uptime_us / 60_000_000;
         match &mut self.passed {
             (counted, lines) if *counted == minute => *lines = lines.saturating_add(1),
@@ -54,7 +54,8 @@ impl Storm {
         }
     }
 
-    /// Whether the line is to be stored and sent.
+    /// Counts a line, and returns whether it is within this minute's limits for storing and
+    /// sending.
     pub(super) fn admits(&mut self, line: &JournalEvent) -> bool {
         if !is_foldable(line) {
             return true;
@@ -80,7 +81,8 @@ impl Storm {
         false
     }
 
-    pub(super) fn skip(&self) -> Option<Skip> {
+    /// Returns which of the kernel's lines this read should leave out, if there are too many.
+    pub(super) fn lines_to_skip(&self) -> Option<Skip> {
         if self.folded >= MAX_FOLDED {
             return Some(Skip::All);
         }
@@ -90,7 +92,8 @@ impl Storm {
     }
 }
 
-/// Rules need each of the other lines, in order.
+/// Returns whether repeats of this kernel line may be only counted. Rules need each of the other
+/// lines, in order.
 fn is_foldable(line: &JournalEvent) -> bool {
     line.is_from_kernel()
         && !matches!(

@@ -122,11 +122,12 @@ impl LoginTester {
         }
     }
 
-    /// Nothing is tested while `/etc/pve` is unreadable, because ssh would wait for it too.
+    /// Updates the nodes to test from the latest facts. Nothing is tested while `/etc/pve` is
+    /// unreadable, because ssh would wait for it too.
     fn update_targets(&mut self) {
         let families = [Family::Members, Family::Guests, Family::Ha];
         let facts = Snapshot::of(&self.latest_facts, &families);
-        let targets = targets(&facts).unwrap_or_default();
+        let targets = migration_targets(&facts).unwrap_or_default();
 
         for node in targets.keys() {
             self.peers.entry(node.clone()).or_default();
@@ -136,6 +137,7 @@ impl LoginTester {
         }
     }
 
+    /// Starts the logins that are due, up to [`MAX_AT_ONCE`].
     fn begin_tests(&mut self) {
         for (node, peer) in &mut self.peers {
             if self.running.len() < MAX_AT_ONCE
@@ -148,6 +150,7 @@ impl LoginTester {
         }
     }
 
+    /// Stores the result of a login. If it pauses further tests, the pause is saved to disk.
     fn end_test(&mut self, node: NodeName, result: Login) {
         let count = self.peers.len() as u64;
         let peer = self.peers.entry(node).or_default();
@@ -173,7 +176,7 @@ impl LoginTester {
         let mut results = Logins::new();
         for (node, peer) in &mut self.peers {
             if !ready.is_empty() {
-                peer.time_out(now_ms);
+                peer.discard_stale_success(now_ms);
             }
             if let Some(result) = &peer.result {
                 results.insert(node.clone(), result.clone());
@@ -197,7 +200,7 @@ impl LoginTester {
 }
 
 /// Returns the nodes to which a guest of this node could migrate.
-fn targets(facts: &Snapshot) -> Option<BTreeMap<NodeName, Target>> {
+fn migration_targets(facts: &Snapshot) -> Option<BTreeMap<NodeName, Target>> {
     let members = facts.members()?;
     if facts.guests()?.here.is_empty() || facts.fact(Family::Ha)?.read_state().failed.is_some() {
         return None;
@@ -222,6 +225,7 @@ fn targets(facts: &Snapshot) -> Option<BTreeMap<NodeName, Target>> {
     Some(targets)
 }
 
+/// Logs in at `node`. A failure that could get this node banned there pauses further tests.
 fn test_login(host: &Host, node: &NodeName, target: &Target) -> Login {
     let Err(mut failure) = ssh::log_in(host, node, target) else {
         return Login::Works;

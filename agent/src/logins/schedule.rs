@@ -82,6 +82,7 @@ impl Peer {
         self.running.clone()
     }
 
+    /// Returns whether the pause after a failure is over, and the rate limit permits another test.
     fn is_allowed(&self, now_ms: u64) -> bool {
         let pause_ms = match &self.result {
             Some(Login::Fails(failure)) if failure.is_paused => BAN_PAUSE_MS,
@@ -92,6 +93,7 @@ impl Peer {
             && self.refilled_ms + REFILL_MS <= now_ms + MAX_BURST * REFILL_MS
     }
 
+    /// Stores the result of a test, and schedules the next. `peers` is the number of other nodes.
     pub(super) fn end(&mut self, result: Login, peers: u64, now_ms: u64) {
         if result == Login::Works {
             self.retry_ms = 0;
@@ -112,8 +114,9 @@ impl Peer {
         self.is_requested || self.running.is_some()
     }
 
-    /// A verdict cannot wait any longer, and must not rest on an old success.
-    pub(super) fn time_out(&mut self, now_ms: u64) {
+    /// Forgets an old success whose repetition has not ended, because a verdict cannot wait for it
+    /// any longer.
+    pub(super) fn discard_stale_success(&mut self, now_ms: u64) {
         if self.is_busy() && self.result == Some(Login::Works) && now_ms > self.ended_ms + FRESH_MS
         {
             self.result = None;
@@ -121,6 +124,8 @@ impl Peer {
         }
     }
 
+    /// Returns whether tests are suspended, because another failed login could get this node
+    /// banned.
     pub(super) fn is_paused(&self) -> bool {
         matches!(&self.result, Some(Login::Fails(failure)) if failure.is_paused)
     }
@@ -219,9 +224,9 @@ mod tests {
         peer.end(Login::Works, 2, 0);
         peer.request();
 
-        peer.time_out(FRESH_MS);
+        peer.discard_stale_success(FRESH_MS);
         assert_eq!(peer.result, Some(Login::Works));
-        peer.time_out(FRESH_MS + 1);
+        peer.discard_stale_success(FRESH_MS + 1);
         assert_eq!(peer.result, None);
     }
 }

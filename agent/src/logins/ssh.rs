@@ -23,7 +23,8 @@ const OPTIONS: &[&str] = &[
     "PermitLocalCommand=no",
 ];
 
-/// With a migration network, a first login at the node's own address asks for its address there.
+/// Tests root's ssh login at `node`, as a migration would do it. With a migration network, a first
+/// login at the node's own address asks for its address there.
 pub(super) fn log_in(host: &Host, node: &NodeName, target: &Target) -> Result<(), LoginFailure> {
     let mut address = target.address;
     if let Some(network) = &target.migration_network {
@@ -34,11 +35,11 @@ pub(super) fn log_in(host: &Host, node: &NodeName, target: &Target) -> Result<()
 
         // Proxmox VE runs this through `pvecm`, which costs a second of Perl.
         let command = format!("/sbin/ip address show to {network} up");
-        let output = run(host, node, address, command)?;
+        let output = run_remote_command(host, node, address, command)?;
         address = ssh::migration_address(&output.text(), network)?;
     }
 
-    let output = run(host, node, address, "/bin/true".to_owned())?;
+    let output = run_remote_command(host, node, address, "/bin/true".to_owned())?;
     if !output.is_silent {
         let error = "root's shell prints a text at each login";
         return Err(LoginFailure::new(FailureKind::Output, error));
@@ -46,25 +47,25 @@ pub(super) fn log_in(host: &Host, node: &NodeName, target: &Target) -> Result<()
     Ok(())
 }
 
-fn run(
+fn run_remote_command(
     host: &Host,
     node: &NodeName,
     address: IpAddr,
     command: String,
 ) -> Result<ToolOutput, LoginFailure> {
-    let mut args = options(host, node).map_err(|error| inconclusive(&error))?;
+    let mut args = ssh_options(host, node).map_err(|error| inconclusive_failure(&error))?;
     args.extend([format!("root@{address}"), command]);
 
     let output = host
         .ssh(node, &args)
-        .map_err(|error| inconclusive(&error))?;
+        .map_err(|error| inconclusive_failure(&error))?;
     if !output.is_success {
         return Err(ssh::failure(&output.text()));
     }
     Ok(output)
 }
 
-fn options(host: &Host, node: &NodeName) -> Result<Vec<String>, HostError> {
+fn ssh_options(host: &Host, node: &NodeName) -> Result<Vec<String>, HostError> {
     let mut args = Vec::from_iter(OPTIONS.iter().map(|option| format!("-o{option}")));
     args.push(format!("-oHostKeyAlias={node}"));
 
@@ -80,7 +81,7 @@ fn options(host: &Host, node: &NodeName) -> Result<Vec<String>, HostError> {
     Ok(args)
 }
 
-fn inconclusive(error: &HostError) -> LoginFailure {
+fn inconclusive_failure(error: &HostError) -> LoginFailure {
     LoginFailure::new(FailureKind::Inconclusive, &error_chain(error))
 }
 

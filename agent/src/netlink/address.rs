@@ -8,7 +8,7 @@ use netlink_packet_core::{Parseable as _, parse_u32};
 use netlink_packet_route::address::AddressAttribute;
 use nix::libc;
 
-use super::attribute::{Attribute, BadAttribute, UnreadParts, each};
+use super::attribute::{Attribute, BadAttribute, ParseProblems, for_each_attribute};
 use super::{Names, names};
 
 /// Size of the kernel's `struct ifaddrmsg`.
@@ -18,7 +18,7 @@ const HEADER_BYTES: usize = 8;
 #[derive(Default)]
 pub(super) struct AddressDump {
     pub(super) by_index: BTreeMap<u32, Vec<Address>>,
-    pub(super) unread: UnreadParts,
+    pub(super) unread: ParseProblems,
 }
 
 /// The fields of one address message.
@@ -30,7 +30,8 @@ struct RawAddress {
 }
 
 impl AddressDump {
-    pub(super) fn take(&mut self, message: &[u8], names: &Names) {
+    /// Parses one `RTM_NEWADDR` message, and adds the address to its interface.
+    pub(super) fn add_message(&mut self, message: &[u8], names: &Names) {
         let (Some([family, prefix_len, _, scope]), Some(Ok(index))) =
             (message.first_chunk(), message.get(4..8).map(parse_u32))
         else {
@@ -52,9 +53,9 @@ impl AddressDump {
         };
         let mut bad = Vec::new();
         let attributes = message.get(HEADER_BYTES..).unwrap_or_default();
-        each(
+        for_each_attribute(
             attributes,
-            |attribute| raw.take(&attribute),
+            |attribute| raw.add_attribute(&attribute),
             |why| bad.push(why),
         );
 
@@ -79,7 +80,7 @@ impl AddressDump {
 }
 
 impl RawAddress {
-    fn take(&mut self, attribute: &Attribute<'_>) -> Result<(), BadAttribute> {
+    fn add_attribute(&mut self, attribute: &Attribute<'_>) -> Result<(), BadAttribute> {
         match AddressAttribute::parse(&attribute.whole)? {
             AddressAttribute::Address(ip) => self.address = Some(ip),
             AddressAttribute::Local(ip) => self.local = Some(ip),

@@ -10,12 +10,12 @@ const MAX_CHARS: usize = 200;
 
 /// Error messages for the parts of a netlink dump that could not be parsed.
 #[derive(Debug, Default)]
-pub(super) struct UnreadParts {
+pub(super) struct ParseProblems {
     sentences: Vec<String>,
     more: usize,
 }
 
-impl UnreadParts {
+impl ParseProblems {
     pub(super) fn add(&mut self, mut why: String) {
         if self.sentences.len() >= MAX_SENTENCES {
             self.more += 1;
@@ -39,7 +39,7 @@ impl UnreadParts {
         self.more += other.more;
     }
 
-    pub(super) fn into_sentences(mut self) -> Vec<String> {
+    pub(super) fn into_messages(mut self) -> Vec<String> {
         if self.more > 0 {
             self.sentences
                 .push(format!("and {} more that could not be read", self.more));
@@ -58,7 +58,7 @@ pub(super) struct Attribute<'a> {
 
 /// Passes each attribute to `take`, and each error with its context to `bad`. An unreadable
 /// attribute does not affect the others, but an invalid length loses all that follow.
-pub(super) fn each<'a>(
+pub(super) fn for_each_attribute<'a>(
     bytes: &'a [u8],
     mut take: impl FnMut(Attribute<'a>) -> Result<(), BadAttribute>,
     mut bad: impl FnMut(String),
@@ -140,7 +140,7 @@ mod tests {
         let broken = [3, 0, 4, 0];
         let bytes = [&mtu[..], &short, &mtu, &broken, &mtu].concat();
         let (mut read, mut unread) = (Vec::new(), Vec::new());
-        each(
+        for_each_attribute(
             &bytes,
             |attribute| {
                 read.push(attribute.u32()?);
@@ -154,11 +154,11 @@ mod tests {
 
     #[test]
     fn error_messages_beyond_the_limit_are_only_counted() {
-        let mut unread = UnreadParts::default();
+        let mut unread = ParseProblems::default();
         for _ in 0..60 {
             unread.add("ä".repeat(1000));
         }
-        let sentences = unread.into_sentences();
+        let sentences = unread.into_messages();
         assert_eq!(sentences.len(), MAX_SENTENCES + 1);
         assert_eq!(sentences[0].chars().count(), MAX_CHARS + 1);
         expect!["and 10 more that could not be read"].assert_eq(&sentences[MAX_SENTENCES]);

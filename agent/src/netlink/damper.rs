@@ -28,7 +28,11 @@ pub(super) struct Damper {
 impl Damper {
     /// Records that these interfaces changed. If a notice is due now, returns the time of the
     /// oldest change that it covers.
-    pub(super) fn take(&mut self, changed: &BTreeSet<u32>, now: Instant) -> Option<Instant> {
+    pub(super) fn record_changes(
+        &mut self,
+        changed: &BTreeSet<u32>,
+        now: Instant,
+    ) -> Option<Instant> {
         self.rested_at.retain(|_, at| *at > now);
         let mut is_due = self.due().is_some_and(|due| due <= now);
         for index in changed {
@@ -43,7 +47,7 @@ impl Damper {
         self.pending_since.take_if(|_| is_due)
     }
 
-    /// Returns when [`Self::take`] must be called even if nothing else changes.
+    /// Returns when [`Self::record_changes`] must be called even if nothing else changes.
     pub(super) fn due(&self) -> Option<Instant> {
         Some((self.pending_since? + MAX_DELAY).min(self.last_change? + DELAY))
     }
@@ -58,7 +62,7 @@ mod tests {
     fn flap(damper: &mut Damper) -> (usize, Instant) {
         let began = Instant::now();
         let at = |change: u64| began + Duration::from_millis(change * 10);
-        let notices = (0..1000).filter_map(|change| damper.take(&[1].into(), at(change)));
+        let notices = (0..1000).filter_map(|change| damper.record_changes(&[1].into(), at(change)));
         (notices.count(), at(999))
     }
 
@@ -73,17 +77,17 @@ mod tests {
         let (_, end) = flap(&mut damper);
         let due = damper.due().unwrap();
         assert!(due <= end + DELAY);
-        assert!(damper.take(&[].into(), due).is_some());
+        assert!(damper.record_changes(&[].into(), due).is_some());
         assert_eq!(damper.due(), None);
         let later = due + DELAY;
-        assert_eq!(damper.take(&[1].into(), later), Some(later));
+        assert_eq!(damper.record_changes(&[1].into(), later), Some(later));
     }
 
     #[test]
     fn other_interface_is_reported_at_once() {
         let mut damper = Damper::default();
         let (_, end) = flap(&mut damper);
-        assert_eq!(damper.take(&[1].into(), end), None);
-        assert!(damper.take(&[1, 2].into(), end).is_some());
+        assert_eq!(damper.record_changes(&[1].into(), end), None);
+        assert!(damper.record_changes(&[1, 2].into(), end).is_some());
     }
 }

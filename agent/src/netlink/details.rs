@@ -10,7 +10,7 @@ use netlink_packet_route::link::{InfoBond, InfoBondPort, InfoBridge, InfoBridgeP
 use super::attribute::{Attribute, BadAttribute};
 
 /// Parses one type-specific attribute of an interface of type `kind` into `link`.
-pub(super) fn own(
+pub(super) fn parse_kind_attribute(
     link: &mut Link,
     kind: &str,
     attribute: &Attribute<'_>,
@@ -44,7 +44,7 @@ pub(super) fn own(
 }
 
 /// Parses one port attribute into `link`. `kind` is the type of the port's master: bond or bridge.
-pub(super) fn of_port(
+pub(super) fn parse_port_attribute(
     link: &mut Link,
     kind: &str,
     attribute: &Attribute<'_>,

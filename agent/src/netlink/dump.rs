@@ -135,7 +135,7 @@ impl DumpRequest {
         }
     }
 
-    fn bytes(&self) -> Vec<u8> {
+    fn to_bytes(&self) -> Vec<u8> {
         let mut body = vec![0; self.fixed_bytes];
         if let Some(first) = body.first_mut() {
             *first = self.family;
@@ -180,7 +180,7 @@ enum DumpEnd {
 
 /// Sends the request and passes each message to `take`. Each attempt gets a fresh value from
 /// `start`.
-pub(super) fn ask<T>(
+pub(super) fn request_dump<T>(
     request: &DumpRequest,
     start: impl Fn() -> T,
     mut take: impl FnMut(&mut T, &[u8]),
@@ -210,6 +210,7 @@ pub(super) fn ask<T>(
     Ok(DumpAnswer { value, problems })
 }
 
+/// Sends the dump request on a new socket, and passes each message of the answer to `take`.
 fn try_once(
     request: &DumpRequest,
     end: Instant,
@@ -218,9 +219,9 @@ fn try_once(
 ) -> Result<DumpEnd, NetlinkError> {
     let what = request.what;
     let failed = |source| NetlinkError::Ask { what, source };
-    let socket = open(end)?;
+    let socket = open_socket_with_deadline(end)?;
     socket
-        .send_to(&request.bytes(), &SocketAddr::new(0, 0), 0)
+        .send_to(&request.to_bytes(), &SocketAddr::new(0, 0), 0)
         .map_err(failed)?;
 
     let mut reader = DumpReader {
@@ -259,7 +260,7 @@ fn try_once(
     Err(NetlinkError::Deadline { what })
 }
 
-fn open(end: Instant) -> Result<Socket, NetlinkError> {
+fn open_socket_with_deadline(end: Instant) -> Result<Socket, NetlinkError> {
     let failed = |source| NetlinkError::Open { source };
     let mut socket = Socket::new(NETLINK_ROUTE).map_err(failed)?;
     socket.bind_auto().map_err(failed)?;

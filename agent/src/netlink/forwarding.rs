@@ -12,7 +12,7 @@ use facts::proof::Traffic;
 use netlink_packet_core::{parse_u16, parse_u32};
 use nix::libc;
 
-use super::attribute::{Attribute, UnreadParts, each};
+use super::attribute::{Attribute, ParseProblems, for_each_attribute};
 
 /// Maximum number of port and VLAN combinations counted, over all bridges.
 const MAX_COUNTS: usize = 16_384;
@@ -39,7 +39,7 @@ pub(super) struct ForwardingDump {
     /// The number of counts that earlier dumps have left for this one.
     room: usize,
     pub(super) learnt: Learnt,
-    pub(super) unread: UnreadParts,
+    pub(super) unread: ParseProblems,
 }
 
 impl ForwardingDump {
@@ -48,12 +48,13 @@ impl ForwardingDump {
         Self {
             room: MAX_COUNTS.saturating_sub(earlier.len()),
             learnt: Learnt::new(),
-            unread: UnreadParts::default(),
+            unread: ParseProblems::default(),
         }
     }
 
-    pub(super) fn take(&mut self, message: &[u8]) {
-        let Some((place, silence)) = self.entry(message) else {
+    /// Counts the learnt address in one `RTM_NEWNEIGH` message for its port and VLAN.
+    pub(super) fn add_message(&mut self, message: &[u8]) {
+        let Some((place, silence)) = self.parse_learnt_entry(message) else {
             return;
         };
 
@@ -73,7 +74,7 @@ impl ForwardingDump {
 
     /// Returns the port and the age of a learnt entry. Returns `None` for other entries, and for those
     /// that belong to a device's own table instead of a bridge.
-    fn entry(&mut self, message: &[u8]) -> Option<(LearntPort, Silence)> {
+    fn parse_learnt_entry(&mut self, message: &[u8]) -> Option<(LearntPort, Silence)> {
         let (Some(Ok(port)), Some(Ok(state)), Some(flags), Some(attributes)) = (
             message.get(4..8).map(parse_u32),
             message.get(8..10).map(parse_u16),
@@ -99,7 +100,7 @@ impl ForwardingDump {
             Ok(())
         };
         let unread = &mut self.unread;
-        each(attributes, take, |why| {
+        for_each_attribute(attributes, take, |why| {
             unread.add(format!("learnt addresses of interface {port}: {why}"));
         });
 

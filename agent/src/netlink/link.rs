@@ -11,7 +11,7 @@ use netlink_packet_core::{NlasIterator, parse_u16, parse_u32};
 use netlink_packet_route::link::Stats64;
 use nix::libc;
 
-use super::attribute::{Attribute, BadAttribute, UnreadParts, each};
+use super::attribute::{Attribute, BadAttribute, ParseProblems, for_each_attribute};
 use super::{Names, details, names};
 
 /// Size of the kernel's `struct ifinfomsg`.
@@ -26,8 +26,8 @@ pub(super) struct LinkDump {
     links: Vec<(Link, RelatedLinks)>,
     /// The guests' interfaces. Only their names are read, because other messages refer to them.
     of_guests: Names,
-    pub(super) unread: UnreadParts,
-    beyond_bound: usize,
+    pub(super) unread: ParseProblems,
+    over_limit_count: usize,
 }
 
 /// The other interfaces that a link refers to by index.
@@ -63,7 +63,7 @@ pub(super) fn index_and_attributes(message: &[u8]) -> Option<(u32, &[u8])> {
 }
 
 /// Finds the interface name in the attributes of a link message.
-pub(super) fn name_in(attributes: &[u8]) -> Option<Result<IfaceName, BadAttribute>> {
+pub(super) fn find_interface_name(attributes: &[u8]) -> Option<Result<IfaceName, BadAttribute>> {
     // The name comes first, so this skips nearly all of a long message.
     let mut attributes = NlasIterator::new(attributes).map_while(Result::ok);
     let name = attributes.find(|attribute| attribute.kind() == libc::IFLA_IFNAME)?;
@@ -71,7 +71,9 @@ pub(super) fn name_in(attributes: &[u8]) -> Option<Result<IfaceName, BadAttribut
 }
 
 impl LinkDump {
-    pub(super) fn take(&mut self, message: &[u8]) {
+    /// Parses one `RTM_NEWLINK` message, and adds the interface. Of a guest's interface, only the
+    /// name is kept.
+    pub(super) fn add_message(&mut self, message: &[u8]) {
         let Some((header, attributes)) = LinkHeader::parse(message) else {
             self.unread
                 .add("a message on an interface is too short".to_owned());
@@ -79,11 +81,11 @@ impl LinkDump {
         };
         let index = header.index;
         if self.links.len() >= MAX_LINKS {
-            self.beyond_bound += 1;
+            self.over_limit_count += 1;
             return;
         }
 
-        let name = match name_in(attributes) {
+        let name = match find_interface_name(attributes) {
             Some(Ok(name)) => name,
             Some(Err(BadAttribute(why))) => {
                 self.unread.add(format!("interface {index}: {why}"));
@@ -111,7 +113,7 @@ impl LinkDump {
         reader.link.set_flags(up, lower_up);
 
         let mut bad = Vec::new();
-        reader.attributes(attributes, &mut bad);
+        reader.read_attributes(attributes, &mut bad);
         for why in bad {
             self.unread
                 .add(format!("{} ({index}): {why}", reader.link.name));
@@ -130,10 +132,10 @@ impl LinkDump {
     }
 
     /// Assigns each link its addresses. A link without any gets an empty list instead of `None`.
-    pub(super) fn put(
+    pub(super) fn assign_addresses(
         &mut self,
         mut addresses: BTreeMap<u32, Vec<Address>>,
-        unread: &mut UnreadParts,
+        unread: &mut ParseProblems,
     ) {
         for (link, _) in &mut self.links {
             let own = link.ifindex.and_then(|index| addresses.remove(&index));
@@ -149,11 +151,11 @@ impl LinkDump {
     }
 
     /// Resolves indexes to names and returns the links sorted by index.
-    pub(super) fn finish(mut self, unread: &mut UnreadParts) -> Vec<Link> {
-        if self.beyond_bound > 0 {
+    pub(super) fn finish(mut self, unread: &mut ParseProblems) -> Vec<Link> {
+        if self.over_limit_count > 0 {
             unread.add(format!(
                 "only the first {MAX_LINKS} interfaces are kept, {} are not",
-                self.beyond_bound
+                self.over_limit_count
             ));
         }
 
@@ -182,29 +184,30 @@ struct LinkReader {
 }
 
 impl LinkReader {
-    fn attributes(&mut self, bytes: &[u8], bad: &mut Vec<String>) {
+    /// Reads all attributes of a link message, and adds an error to `bad` for each unreadable one.
+    fn read_attributes(&mut self, bytes: &[u8], bad: &mut Vec<String>) {
         let mut nested = Vec::new();
-        each(
+        for_each_attribute(
             bytes,
             |attribute| match attribute.kind {
                 libc::IFLA_LINKINFO | libc::IFLA_PROP_LIST => {
                     nested.push(attribute);
                     Ok(())
                 }
-                _ => self.attribute(&attribute),
+                _ => self.read_attribute(&attribute),
             },
             |why| bad.push(why),
         );
 
         for attribute in nested {
             match attribute.kind {
-                libc::IFLA_LINKINFO => self.info(attribute.bytes, bad),
-                _ => self.properties(attribute.bytes, bad),
+                libc::IFLA_LINKINFO => self.read_link_info(attribute.bytes, bad),
+                _ => self.read_altnames(attribute.bytes, bad),
             }
         }
     }
 
-    fn attribute(&mut self, attribute: &Attribute<'_>) -> Result<(), BadAttribute> {
+    fn read_attribute(&mut self, attribute: &Attribute<'_>) -> Result<(), BadAttribute> {
         let link = &mut self.link;
         match attribute.kind {
             libc::IFLA_MTU => link.mtu_bytes = Some(attribute.u32()?),
@@ -235,7 +238,7 @@ impl LinkReader {
     }
 
     /// Reads the interface's alternative names.
-    fn properties(&mut self, bytes: &[u8], bad: &mut Vec<String>) {
+    fn read_altnames(&mut self, bytes: &[u8], bad: &mut Vec<String>) {
         let altnames = &mut self.link.altnames;
         let take = |attribute: Attribute<'_>| {
             if attribute.kind == IFLA_ALT_IFNAME {
@@ -248,11 +251,11 @@ impl LinkReader {
             }
             Ok(())
         };
-        each(bytes, take, |why| bad.push(why));
+        for_each_attribute(bytes, take, |why| bad.push(why));
     }
 
     /// Reads the interface kind and port kind with their details. Each kind precedes its details.
-    fn info(&mut self, bytes: &[u8], bad: &mut Vec<String>) {
+    fn read_link_info(&mut self, bytes: &[u8], bad: &mut Vec<String>) {
         let (mut port_of, mut inner) = (String::new(), Vec::new());
         let link = &mut self.link;
         let take = |attribute: Attribute<'_>| {
@@ -262,12 +265,13 @@ impl LinkReader {
                 libc::IFLA_INFO_SLAVE_KIND => port_of = attribute.text(),
                 libc::IFLA_INFO_DATA => {
                     let kind = link.kind.clone().unwrap_or_default();
-                    let take = |attribute| details::own(link, &kind, &attribute);
-                    each(inside, take, |why| inner.push(format!("{kind}: {why}")));
+                    let take = |attribute| details::parse_kind_attribute(link, &kind, &attribute);
+                    for_each_attribute(inside, take, |why| inner.push(format!("{kind}: {why}")));
                 }
                 libc::IFLA_INFO_SLAVE_DATA => {
-                    let take = |attribute| details::of_port(link, &port_of, &attribute);
-                    each(inside, take, |why| {
+                    let take =
+                        |attribute| details::parse_port_attribute(link, &port_of, &attribute);
+                    for_each_attribute(inside, take, |why| {
                         inner.push(format!("port of a {port_of}: {why}"));
                     });
                 }
@@ -275,7 +279,7 @@ impl LinkReader {
             }
             Ok(())
         };
-        each(bytes, take, |why| bad.push(why));
+        for_each_attribute(bytes, take, |why| bad.push(why));
         bad.append(&mut inner);
     }
 }

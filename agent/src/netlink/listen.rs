@@ -29,9 +29,9 @@ use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::time::{sleep, sleep_until, timeout_at};
 
-use super::attribute::each;
+use super::attribute::for_each_attribute;
 use super::damper::Damper;
-use super::link::{index_and_attributes, name_in};
+use super::link::{find_interface_name, index_and_attributes};
 
 const GROUPS: &[u32] = &[
     libc::RTNLGRP_LINK,
@@ -68,13 +68,13 @@ pub(crate) struct KernelNotice {
 /// The caller must read the state once after first polling this future, because earlier changes are
 /// not reported.
 pub(crate) async fn listen(on_change: impl FnMut(KernelNotice)) -> io::Error {
-    match open() {
+    match open_subscribed_socket() {
         Ok(socket) => receive_notices(&socket, on_change).await,
         Err(error) => error,
     }
 }
 
-fn open() -> io::Result<Socket> {
+fn open_subscribed_socket() -> io::Result<Socket> {
     let mut socket = Socket::new(NETLINK_ROUTE)?;
     socket.bind(&SocketAddr::new(0, 0))?;
     for group in GROUPS {
@@ -87,6 +87,8 @@ fn open() -> io::Result<Socket> {
     Ok(socket)
 }
 
+/// Reads notifications at a limited rate, and calls `on_change` for relevant ones. Returns when the
+/// socket fails.
 async fn receive_notices(socket: &Socket, mut on_change: impl FnMut(KernelNotice)) -> io::Error {
     let mut buffer = Vec::with_capacity(BUFFER_BYTES);
     let mut notice = KernelNotice {
@@ -126,16 +128,16 @@ async fn receive_notices(socket: &Socket, mut on_change: impl FnMut(KernelNotice
                     _ => return error,
                 },
             }
-            if !window.has_room(Instant::now()) {
+            if !window.count_message(Instant::now()) {
                 break;
             }
         }
 
-        if let Some(at) = damper.take(&changed, began) {
+        if let Some(at) = damper.record_changes(&changed, began) {
             notice.at = at;
             on_change(notice);
         }
-        if let Some(end) = window.is_spent() {
+        if let Some(end) = window.exhausted_until() {
             sleep_until(end.into()).await;
         } else if damper.due().is_some() {
             sleep(BATCH).await;
@@ -143,8 +145,8 @@ async fn receive_notices(socket: &Socket, mut on_change: impl FnMut(KernelNotice
     }
 }
 
-/// The runtime watches the socket only during this wait. Otherwise each notification would wake it,
-/// also while the listener sleeps.
+/// Waits until the socket is readable, at most until `until`. The runtime watches the socket only
+/// meanwhile, so that notifications do not wake it while the listener sleeps.
 async fn wait_for_notification(socket: &Socket, until: Option<Instant>) -> io::Result<()> {
     #[expect(
         deprecated,
@@ -173,7 +175,7 @@ impl Window {
     }
 
     /// Counts one message and returns whether another may be read.
-    fn has_room(&mut self, now: Instant) -> bool {
+    fn count_message(&mut self, now: Instant) -> bool {
         if now.saturating_duration_since(self.began) >= WINDOW {
             *self = Self::begin(now);
         }
@@ -182,7 +184,7 @@ impl Window {
     }
 
     /// Returns when the rate-limit window ends, if no more messages may be read in it.
-    fn is_spent(&self) -> Option<Instant> {
+    fn exhausted_until(&self) -> Option<Instant> {
         (self.read >= BUDGET).then(|| self.began + WINDOW)
     }
 }
@@ -214,7 +216,7 @@ impl Filter {
             return (!self.of_guests.contains(&index)).then_some(index);
         };
 
-        let name = name_in(attributes).and_then(Result::ok);
+        let name = find_interface_name(attributes).and_then(Result::ok);
         if !name.is_some_and(|name| is_guest_interface(name.as_str())) {
             self.of_guests.remove(&index);
             return (!is_noise(attributes)).then_some(index);
@@ -233,7 +235,7 @@ impl Filter {
 fn is_noise(attributes: &[u8]) -> bool {
     const IFLA_EVENT_FEATURES: u32 = 2;
     let mut is_noise = false;
-    each(
+    for_each_attribute(
         attributes,
         |attribute| {
             is_noise |= attribute.kind == libc::IFLA_WIRELESS
@@ -255,11 +257,13 @@ mod tests {
     fn messages_read_per_time_window_are_limited() {
         let began = Instant::now();
         let mut window = Window::begin(began);
-        let read = (1..=BUDGET).take_while(|_| window.has_room(began)).count();
+        let read = (1..=BUDGET)
+            .take_while(|_| window.count_message(began))
+            .count();
         assert_eq!(read + 1, BUDGET as usize);
-        assert_eq!(window.is_spent(), Some(began + WINDOW));
-        assert!(window.has_room(began + WINDOW));
-        assert_eq!(window.is_spent(), None);
+        assert_eq!(window.exhausted_until(), Some(began + WINDOW));
+        assert!(window.count_message(began + WINDOW));
+        assert_eq!(window.exhausted_until(), None);
     }
 
     /// Builds a notification about interface 7.

@@ -43,8 +43,8 @@ pub(crate) use listen::KernelNotice;
 pub(crate) use listen::listen;
 pub(crate) use offload::has_tso;
 
-use attribute::UnreadParts;
-use dump::{DumpAnswer, DumpRequest, ask};
+use attribute::ParseProblems;
+use dump::{DumpAnswer, DumpRequest, request_dump};
 
 /// The kernel's answer, with the parts that could not be read.
 #[derive(Debug)]
@@ -59,16 +59,18 @@ pub(crate) type Names = BTreeMap<u32, IfaceName>;
 
 /// Returns the interfaces of this network namespace with their addresses, except those of guests.
 pub(crate) fn links() -> Result<KernelAnswer<Vec<Link>>, NetlinkError> {
-    let mut found = ask(
+    let mut found = request_dump(
         &DumpRequest::LINKS,
         link::LinkDump::default,
-        link::LinkDump::take,
+        link::LinkDump::add_message,
     )?;
     let mut unread = std::mem::take(&mut found.value.unread);
     unread.extend(found.problems);
-    match addresses(&found.value.names()) {
+    match dump_addresses(&found.value.names()) {
         Ok(addresses) => {
-            found.value.put(addresses.value.by_index, &mut unread);
+            found
+                .value
+                .assign_addresses(addresses.value.by_index, &mut unread);
             unread.merge(addresses.value.unread);
             unread.extend(addresses.problems);
         }
@@ -77,7 +79,7 @@ pub(crate) fn links() -> Result<KernelAnswer<Vec<Link>>, NetlinkError> {
     }
     Ok(KernelAnswer {
         value: found.value.finish(&mut unread),
-        problems: unread.into_sentences(),
+        problems: unread.into_messages(),
     })
 }
 
@@ -87,11 +89,11 @@ pub(crate) fn links_named(names: &[String]) -> Option<Vec<Link>> {
     let mut kernel = routing::Kernel::open().ok()?;
     let mut links = link::LinkDump::default();
     for name in names {
-        links.take(kernel.link_message(name).ok()??);
+        links.add_message(kernel.link_message(name).ok()??);
     }
 
     let names = links.names();
-    let mut addresses = addresses(&names).ok()?;
+    let mut addresses = dump_addresses(&names).ok()?;
     addresses
         .value
         .by_index
@@ -100,29 +102,29 @@ pub(crate) fn links_named(names: &[String]) -> Option<Vec<Link>> {
     let mut unread = std::mem::take(&mut links.unread);
     unread.merge(addresses.value.unread);
     unread.extend(addresses.problems);
-    links.put(addresses.value.by_index, &mut unread);
+    links.assign_addresses(addresses.value.by_index, &mut unread);
     let links = links.finish(&mut unread);
-    unread.into_sentences().is_empty().then_some(links)
+    unread.into_messages().is_empty().then_some(links)
 }
 
-fn addresses(names: &Names) -> Result<DumpAnswer<address::AddressDump>, NetlinkError> {
-    ask(
+fn dump_addresses(names: &Names) -> Result<DumpAnswer<address::AddressDump>, NetlinkError> {
+    request_dump(
         &DumpRequest::ADDRESSES,
         address::AddressDump::default,
-        |found, message| found.take(message, names),
+        |found, message| found.add_message(message, names),
     )
 }
 
 /// Returns the VLANs of every bridge and bridge port that has any, except those of guests.
 pub(crate) fn bridge_vlans(names: &Names) -> Result<KernelAnswer<Vec<PortVlans>>, NetlinkError> {
-    let found = ask(
+    let found = request_dump(
         &DumpRequest::BRIDGE_VLANS,
         vlan::VlanDump::default,
         |found, message| {
-            found.take(message, names);
+            found.add_message(message, names);
         },
     )?;
-    Ok(answer(
+    Ok(answer_with_problems(
         found.value.ports,
         found.value.unread,
         found.problems,
@@ -133,44 +135,48 @@ pub(crate) fn bridge_vlans(names: &Names) -> Result<KernelAnswer<Vec<PortVlans>>
 ///
 /// Each port is queried by itself. The whole table also has a permanent entry for each VLAN of each
 /// guest's port: 400,000 for 100 guests with VLANs 2-4094, too many to list in time.
-pub(crate) fn learnt(
+pub(crate) fn learnt_addresses(
     ports: impl IntoIterator<Item = u32>,
 ) -> Result<KernelAnswer<Learnt>, NetlinkError> {
-    let (mut learnt, mut unread) = (Learnt::new(), UnreadParts::default());
+    let (mut learnt, mut unread) = (Learnt::new(), ParseProblems::default());
     for port in ports {
-        let found = ask(
+        let found = request_dump(
             &DumpRequest::forwarding(port),
             || forwarding::ForwardingDump::after(&learnt),
-            forwarding::ForwardingDump::take,
+            forwarding::ForwardingDump::add_message,
         )?;
         learnt.extend(found.value.learnt);
         unread.merge(found.value.unread);
         unread.extend(found.problems);
     }
-    Ok(answer(learnt, unread, Vec::new()))
+    Ok(answer_with_problems(learnt, unread, Vec::new()))
 }
 
 /// Returns the hardware addresses of a neighbour, if it is on a directly connected network.
-pub(crate) fn reached_by(
+pub(crate) fn neighbour_hardware_addresses(
     address: IpAddr,
 ) -> Result<KernelAnswer<BTreeSet<HardwareAddress>>, NetlinkError> {
-    let found = ask(
+    let found = request_dump(
         &DumpRequest::NEIGHBOURS,
         || neighbour::NeighbourDump::new(address),
-        neighbour::NeighbourDump::take,
+        neighbour::NeighbourDump::add_message,
     )?;
-    Ok(answer(
+    Ok(answer_with_problems(
         found.value.reached_by,
         found.value.unread,
         found.problems,
     ))
 }
 
-fn answer<T>(value: T, mut unread: UnreadParts, problems: Vec<String>) -> KernelAnswer<T> {
+fn answer_with_problems<T>(
+    value: T,
+    mut unread: ParseProblems,
+    problems: Vec<String>,
+) -> KernelAnswer<T> {
     unread.extend(problems);
     KernelAnswer {
         value,
-        problems: unread.into_sentences(),
+        problems: unread.into_messages(),
     }
 }
 

@@ -13,11 +13,11 @@ pub(super) fn operstate(number: u8) -> String {
         "DORMANT",
         "UP",
     ];
-    word(WORDS, number.into())
+    name_or_number(WORDS, number.into())
 }
 
 /// Returns `words[number]`, or the number itself if it is out of range.
-fn word(words: &[&str], number: u32) -> String {
+fn name_or_number(words: &[&str], number: u32) -> String {
     let place = usize::try_from(number).unwrap_or(usize::MAX);
     words
         .get(place)

@@ -8,7 +8,7 @@ use facts::hardware_address::HardwareAddress;
 use netlink_packet_core::parse_u16;
 use nix::libc;
 
-use super::attribute::{Attribute, UnreadParts, each};
+use super::attribute::{Attribute, ParseProblems, for_each_attribute};
 
 /// Size of the kernel's `struct ndmsg`.
 const HEADER_BYTES: usize = 12;
@@ -16,7 +16,7 @@ const HEADER_BYTES: usize = 12;
 pub(super) struct NeighbourDump {
     pub(super) address: IpAddr,
     pub(super) reached_by: BTreeSet<HardwareAddress>,
-    pub(super) unread: UnreadParts,
+    pub(super) unread: ParseProblems,
 }
 
 impl NeighbourDump {
@@ -24,11 +24,13 @@ impl NeighbourDump {
         Self {
             address,
             reached_by: BTreeSet::new(),
-            unread: UnreadParts::default(),
+            unread: ParseProblems::default(),
         }
     }
 
-    pub(super) fn take(&mut self, message: &[u8]) {
+    /// Records the hardware address in an `RTM_NEWNEIGH` message, if it is about the wanted
+    /// neighbour.
+    pub(super) fn add_message(&mut self, message: &[u8]) {
         let (Some(Ok(state)), Some(attributes)) = (
             message.get(8..10).map(parse_u16),
             message.get(HEADER_BYTES..),
@@ -48,7 +50,7 @@ impl NeighbourDump {
             Ok(())
         };
         let unread = &mut self.unread;
-        each(attributes, take, |why| {
+        for_each_attribute(attributes, take, |why| {
             unread.add(format!("a neighbour: {why}"));
         });
 

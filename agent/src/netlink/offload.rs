@@ -9,7 +9,7 @@ use nix::errno::Errno;
 use nix::libc;
 
 use super::attribute::Attribute;
-use super::routing::{Kernel, put};
+use super::routing::{Kernel, push_attribute};
 
 /// Size of the kernel's `struct genlmsghdr`: command, version and padding.
 const HEADER_BYTES: usize = 4;
@@ -27,24 +27,24 @@ const TSO: [&[u8]; 2] = [b"tx-tcp-segmentation\0", b"tx-tcp6-segmentation\0"];
 pub(crate) fn has_tso(index: u32) -> io::Result<Option<bool>> {
     let mut kernel = Kernel::open_protocol(NETLINK_GENERIC)?;
     let mut request = vec![libc::CTRL_CMD_GETFAMILY as u8, 1, 0, 0];
-    put(
+    push_attribute(
         &mut request,
         libc::CTRL_ATTR_FAMILY_NAME as u16,
         b"ethtool\0",
     );
     let answer = kernel.get(libc::GENL_ID_CTRL as u16, &request, &[Errno::ENOENT])?;
-    let family = attribute(answer, libc::CTRL_ATTR_FAMILY_ID as u16);
+    let family = find_attribute(answer, libc::CTRL_ATTR_FAMILY_ID as u16);
     let Some(family) = family.and_then(|bytes| parse_u16(bytes).ok()) else {
         return Ok(None);
     };
 
     let (mut request, mut device) = (vec![ETHTOOL_MSG_FEATURES_GET, 1, 0, 0], Vec::new());
-    put(
+    push_attribute(
         &mut device,
         ETHTOOL_A_HEADER_DEV_INDEX,
         &index.to_ne_bytes(),
     );
-    put(
+    push_attribute(
         &mut request,
         ETHTOOL_A_FEATURES_HEADER | NLA_F_NESTED,
         &device,
@@ -52,20 +52,22 @@ pub(crate) fn has_tso(index: u32) -> io::Result<Option<bool>> {
     let answer = kernel.get(family, &request, &[Errno::ENODEV])?;
 
     // This set lists only the features that are on.
-    Ok(attribute(answer, ETHTOOL_A_FEATURES_ACTIVE).map(|active| {
-        nested(active, ETHTOOL_A_BITSET_BITS)
-            .flat_map(|bits| nested(bits, ETHTOOL_A_BITSET_BITS_BIT))
-            .flat_map(|bit| nested(bit, ETHTOOL_A_BITSET_BIT_NAME))
-            .any(|name| TSO.contains(&name))
-    }))
+    Ok(
+        find_attribute(answer, ETHTOOL_A_FEATURES_ACTIVE).map(|active| {
+            attribute_payloads(active, ETHTOOL_A_BITSET_BITS)
+                .flat_map(|bits| attribute_payloads(bits, ETHTOOL_A_BITSET_BITS_BIT))
+                .flat_map(|bit| attribute_payloads(bit, ETHTOOL_A_BITSET_BIT_NAME))
+                .any(|name| TSO.contains(&name))
+        }),
+    )
 }
 
-fn attribute(answer: Option<&[u8]>, kind: u16) -> Option<&[u8]> {
-    nested(answer?.get(HEADER_BYTES..)?, kind).next()
+fn find_attribute(answer: Option<&[u8]>, kind: u16) -> Option<&[u8]> {
+    attribute_payloads(answer?.get(HEADER_BYTES..)?, kind).next()
 }
 
 /// Returns the payloads of the attributes of this kind.
-fn nested(bytes: &[u8], kind: u16) -> impl Iterator<Item = &[u8]> {
+fn attribute_payloads(bytes: &[u8], kind: u16) -> impl Iterator<Item = &[u8]> {
     NlasIterator::new(bytes)
         .map_while(Result::ok)
         .map(Attribute::new)

@@ -11,27 +11,27 @@ use netlink_packet_route::link::{AfSpecBridge, BridgeVlanInfo, BridgeVlanInfoFla
 use nix::libc;
 
 use super::Names;
-use super::attribute::{Attribute, BadAttribute, UnreadParts, each};
+use super::attribute::{Attribute, BadAttribute, ParseProblems, for_each_attribute};
 use super::details::vlan_id;
-use super::link::{index_and_attributes, name_in};
+use super::link::{find_interface_name, index_and_attributes};
 
 /// The VLAN tables of all bridge ports, from one netlink dump.
 #[derive(Default)]
 pub(super) struct VlanDump {
     pub(super) ports: Vec<PortVlans>,
     places: BTreeMap<IfaceName, usize>,
-    pub(super) unread: UnreadParts,
+    pub(super) unread: ParseProblems,
 }
 
 impl VlanDump {
     /// Parses one message. A port without VLANs is omitted, as in iproute2. So is a guest's port.
-    pub(super) fn take(&mut self, message: &[u8], names: &Names) {
+    pub(super) fn add_message(&mut self, message: &[u8], names: &Names) {
         let Some((index, attributes)) = index_and_attributes(message) else {
             self.unread
                 .add("a message on a bridge's port is too short".to_owned());
             return;
         };
-        let name = match (names.get(&index), name_in(attributes)) {
+        let name = match (names.get(&index), find_interface_name(attributes)) {
             (Some(name), _) => name.clone(),
             (None, Some(Ok(name))) => name,
             (None, _) => {
@@ -49,20 +49,20 @@ impl VlanDump {
         let mut inner = Vec::new();
         let take = |attribute: Attribute<'_>| {
             if attribute.kind == libc::IFLA_AF_SPEC {
-                each(
+                for_each_attribute(
                     attribute.bytes,
-                    |entry| vlans.take(&entry),
+                    |entry| vlans.add_attribute(&entry),
                     |why| inner.push(why),
                 );
             }
             Ok(())
         };
-        each(attributes, take, |why| bad.push(why));
+        for_each_attribute(attributes, take, |why| bad.push(why));
         bad.append(&mut inner);
-        bad.extend(vlans.unended());
+        bad.extend(vlans.unclosed_range_error());
 
         if !vlans.ranges.is_empty() {
-            bad.extend(self.put(name.clone(), vlans.ranges));
+            bad.extend(self.store_port(name.clone(), vlans.ranges));
         }
         for why in bad {
             self.unread.add(format!("{name}: VLANs: {why}"));
@@ -70,7 +70,7 @@ impl VlanDump {
     }
 
     /// Stores a port's VLAN ranges. Returns an error message if they cannot be stored.
-    fn put(&mut self, name: IfaceName, ranges: Vec<VlanRange>) -> Option<String> {
+    fn store_port(&mut self, name: IfaceName, ranges: Vec<VlanRange>) -> Option<String> {
         if let Some(place) = self.places.get(&name) {
             // A VLAN-aware bridge that is itself a bridge port is listed twice. The first entry
             // wins.
@@ -94,7 +94,8 @@ struct Ranges {
 }
 
 impl Ranges {
-    fn take(&mut self, attribute: &Attribute<'_>) -> Result<(), BadAttribute> {
+    /// Adds one VLAN, or the start or the end of a range of VLANs.
+    fn add_attribute(&mut self, attribute: &Attribute<'_>) -> Result<(), BadAttribute> {
         let AfSpecBridge::VlanInfo(info) = AfSpecBridge::parse(&attribute.whole)? else {
             return Ok(());
         };
@@ -125,7 +126,7 @@ impl Ranges {
         Ok(())
     }
 
-    fn unended(&self) -> Option<String> {
+    fn unclosed_range_error(&self) -> Option<String> {
         let begun = self.begun.as_ref()?;
         Some(format!("the range from {} does not end", begun.vid))
     }
@@ -155,7 +156,7 @@ mod tests {
     fn check(entries: &[(u16, u16)], expect: &Expect) {
         let mut found = VlanDump::default();
         let names = Names::from([(7, IfaceName::new("bond0").unwrap())]);
-        found.take(&message(entries), &names);
+        found.add_message(&message(entries), &names);
         let ranges = found.ports.iter().flat_map(|port| &port.vlans);
         let mut actual: Vec<String> = ranges
             .map(|range| {
@@ -164,7 +165,7 @@ mod tests {
                 format!("{}-{}{pvid}{untagged}", range.first, range.last)
             })
             .collect();
-        actual.extend(found.unread.into_sentences());
+        actual.extend(found.unread.into_messages());
         expect.assert_eq(&actual.join("; "));
     }
 

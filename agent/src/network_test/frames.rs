@@ -26,7 +26,7 @@ const MAX_PATHS: usize = 4_096;
 
 /// Returns the port's test address. It depends only on names, so it never changes, and it is never
 /// that of a bond or a bridge.
-pub(super) fn mac(cluster: &str, node: &NodeName, port: &str) -> Vec<u8> {
+pub(super) fn test_mac(cluster: &str, node: &NodeName, port: &str) -> Vec<u8> {
     let names = format!("{cluster}/{node}/{port}");
     let hash = digest::digest(&digest::SHA256, names.as_bytes());
     let bytes = MAC_PREFIX.iter().chain(hash.as_ref());
@@ -75,16 +75,16 @@ impl<'a> FrameMaker<'a> {
         Self { cluster, key, run }
     }
 
-    /// The token covers the run, both addresses, the VLAN and the size. So a guest that sees one
-    /// frame cannot make another.
+    /// Builds a test frame from one port to another. The token covers the run, both addresses, the
+    /// VLAN and the size. So a guest that sees one frame cannot make another.
     pub(super) fn frame(
         &self,
         [from, to]: [(&NodeName, &str); 2],
         vlan: Option<VlanId>,
         bytes: u32,
     ) -> Frame {
-        let mut start = mac(self.cluster, to.0, to.1);
-        start.extend(mac(self.cluster, from.0, from.1));
+        let mut start = test_mac(self.cluster, to.0, to.1);
+        start.extend(test_mac(self.cluster, from.0, from.1));
         start.extend(ETHER_TYPE.to_be_bytes());
         start.extend(vlan.map_or(0, VlanId::get).to_be_bytes());
 
@@ -106,7 +106,7 @@ impl<'a> FrameMaker<'a> {
     }
 
     /// Returns the small and the full-size frame of a flow in one VLAN.
-    pub(super) fn pair(&self, flow: &Flow, vlan: Option<VlanId>) -> [Frame; 2] {
+    pub(super) fn small_and_full_frames(&self, flow: &Flow, vlan: Option<VlanId>) -> [Frame; 2] {
         let ports = [&flow.from, &flow.to].map(|(node, port)| (node, port.as_str()));
         [SMALL_BYTES, flow.bytes].map(|bytes| self.frame(ports, vlan, bytes))
     }
@@ -121,7 +121,7 @@ impl<'a> FrameMaker<'a> {
         for flow in flows {
             let mut sorted: BTreeMap<Delivery, Vec<Option<VlanId>>> = BTreeMap::new();
             for vlan in flow.vlans.iter().take(room) {
-                let pair = self.pair(flow, *vlan);
+                let pair = self.small_and_full_frames(flow, *vlan);
                 let delivery = match pair.map(|frame| has_arrived(&flow.to.1, &frame)) {
                     [_, true] => Delivery::Passed,
                     [true, false] => Delivery::SmallOnly,
@@ -148,7 +148,7 @@ impl<'a> FrameMaker<'a> {
 
 /// Adds to a run's results the earlier ones that `was_missed` selects, so that skipping a port does not
 /// clear its fault. An earlier result must not outvote a port that has just done worse with everyone.
-pub(super) fn with_earlier(
+pub(super) fn merge_earlier_arrivals(
     mut arrivals: Vec<Arrival>,
     earlier: &[Arrival],
     was_missed: impl Fn(&Flow) -> bool,
@@ -275,13 +275,15 @@ mod tests {
     #[test]
     fn frames_are_tagged_unicasts_from_the_ports_own_address() {
         let maker = FrameMaker::new("lab", &[1; 32], 7);
-        let [small, large] = maker.pair(&flow(&[]), vlan(30)).map(|it| it.to_wire());
+        let [small, large] = maker
+            .small_and_full_frames(&flow(&[]), vlan(30))
+            .map(|it| it.to_wire());
         assert_eq!((small.len(), large.len()), (18 + 64, 18 + 9_000));
-        assert_eq!(small[6..12], mac("lab", &id("a", "nic1").0, "nic1"));
+        assert_eq!(small[6..12], test_mac("lab", &id("a", "nic1").0, "nic1"));
         assert_ne!(small[..6], small[6..12]);
         assert_eq!([small[0] & 3, small[6] & 3], [2, 2]);
         assert_eq!(small[12..20], [0x81, 0, 0, 30, 0x88, 0xb5, 0, 30]);
-        let [untagged, _] = maker.pair(&flow(&[]), None);
+        let [untagged, _] = maker.small_and_full_frames(&flow(&[]), None);
         assert_eq!(untagged.to_wire().len(), untagged.as_received().1);
     }
 
@@ -289,12 +291,16 @@ mod tests {
     fn guest_cannot_make_a_passed_test_from_frames_that_it_has_seen() {
         let maker = FrameMaker::new("lab", &[1; 32], 7);
         let flow = flow(&[30, 31, 32]);
-        let [small, _] = maker.pair(&flow, vlan(31));
-        let mut seen = BTreeSet::from(maker.pair(&flow, vlan(30)).map(|it| it.as_received()));
+        let [small, _] = maker.small_and_full_frames(&flow, vlan(31));
+        let mut seen = BTreeSet::from(
+            maker
+                .small_and_full_frames(&flow, vlan(30))
+                .map(|it| it.as_received()),
+        );
         // A small frame, the same one padded, and frames of another run and with another key.
         seen.extend([small.as_received(), (small.header, 9_014)]);
         for (key, run) in [([1; 32], 6), ([2; 32], 7)] {
-            let forged = FrameMaker::new("lab", &key, run).pair(&flow, vlan(32));
+            let forged = FrameMaker::new("lab", &key, run).small_and_full_frames(&flow, vlan(32));
             seen.extend(forged.map(|it| it.as_received()));
         }
         let arrivals = maker.arrivals(&[&flow], |_, it| seen.contains(&it.as_received()));
@@ -324,7 +330,7 @@ mod tests {
             arrival("d", &[32], Delivery::Lost),
         ];
         let fresh = arrival("a", &[30], Delivery::Lost);
-        let all = with_earlier(vec![fresh.clone()], &earlier, |it| {
+        let all = merge_earlier_arrivals(vec![fresh.clone()], &earlier, |it| {
             it.from.0.as_str() != "d"
         });
         let expected = [

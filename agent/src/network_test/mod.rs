@@ -84,7 +84,7 @@ pub(crate) enum TestError {
 }
 
 impl TestError {
-    fn of_opening(error: io::Error) -> Self {
+    fn from_open_error(error: io::Error) -> Self {
         // systemd answers a forbidden address family with EAFNOSUPPORT.
         match error.raw_os_error() {
             Some(nix::libc::EPERM | nix::libc::EAFNOSUPPORT) => Self::NotPermitted(error),
@@ -169,7 +169,8 @@ struct TestedPort {
 }
 
 impl TestedPort {
-    /// A pass ends with the link: the switch may have restarted, or the cable may have moved.
+    /// Returns whether the port's test still counts. A pass ends with the link: the switch may have
+    /// restarted, or the cable may have moved.
     fn is_recent(&self, carrier_changes: Option<&str>) -> bool {
         self.at.elapsed().as_secs() < Arrival::RECENT_S
             && self.carrier_changes.as_deref() == carrier_changes
@@ -225,13 +226,15 @@ impl Tester {
         thread.spawn(move || self.run(publish)).map(drop)
     }
 
+    /// The thread's main loop: runs the echo tests that are due, and the steps that the collector
+    /// requests.
     fn run(mut self, publish: impl Fn(Fact)) {
         let started = Instant::now();
         self.load_setting();
         publish(self.fact());
 
         loop {
-            let interval = self.interval(started);
+            let interval = self.round_interval(started);
             let due = self
                 .last_round
                 .map_or(started + FIRST_ROUND, |at| at + interval);
@@ -243,9 +246,9 @@ impl Tester {
             match self.requests.recv_timeout(wait) {
                 Ok((step, answer)) => {
                     if step == Step::Echo {
-                        self.read_traffic(&publish);
+                        self.reread_learnt_addresses(&publish);
                     }
-                    let result = self.step(step);
+                    let result = self.run_step(step);
                     publish(self.fact());
                     // The stream that asked may have ended.
                     let _ = answer.send(result);
@@ -259,7 +262,7 @@ impl Tester {
                     self.run_echoes();
                     // The ports' counters show whether a flood is the reason.
                     if self.echoes.is_undecided() || self.echoes.has_failure() {
-                        self.read_again(&[Family::Host], &publish);
+                        self.reread_sources(&[Family::Host], &publish);
                     }
                     publish(self.fact());
                 }
@@ -268,7 +271,7 @@ impl Tester {
         }
     }
 
-    fn interval(&self, started: Instant) -> Duration {
+    fn round_interval(&self, started: Instant) -> Duration {
         if self.echoes.is_undecided() {
             MIN_INTERVAL
         } else if self.echoes.has_failure() || started.elapsed() < START_UP {
@@ -280,7 +283,7 @@ impl Tester {
 
     /// Reads the learnt addresses again. A verdict compares what the nodes hear, so they must all look
     /// at the same moment.
-    fn read_traffic(&mut self, publish: &impl Fn(Fact)) {
+    fn reread_learnt_addresses(&mut self, publish: &impl Fn(Fact)) {
         if self
             .traffic_read
             .is_some_and(|at| at.elapsed() < MIN_INTERVAL)
@@ -288,26 +291,27 @@ impl Tester {
             return;
         }
         self.traffic_read = Some(Instant::now());
-        self.read_again(&[Family::Bridges, Family::Ovs], publish);
+        self.reread_sources(&[Family::Bridges, Family::Ovs], publish);
     }
 
-    /// A source that is disabled, absent or failing is left to its own schedule.
-    fn read_again(&self, families: &[Family], publish: &impl Fn(Fact)) {
+    /// Reads the sources of these families now, and publishes their facts. A source that is
+    /// disabled, absent or failing is left to its own schedule.
+    fn reread_sources(&self, families: &[Family], publish: &impl Fn(Fact)) {
         for source in SOURCES {
             let newest = self.options.latest_facts.newest(source.family);
             if families.contains(&source.family)
                 && newest.is_some_and(|read| read.fact.read_state().known)
             {
-                publish(source.ask(&self.host()));
+                publish(source.read(&self.host()));
             }
         }
     }
 
-    fn step(&mut self, step: Step) -> Result<StepAnswer, TestError> {
+    fn run_step(&mut self, step: Step) -> Result<StepAnswer, TestError> {
         let mut answer = StepAnswer::default();
         match step {
             Step::Echo => self.run_requested_echoes(),
-            Step::Try { port } => self.try_port(&port)?,
+            Step::Try { port } => self.run_first_port_test(&port)?,
             Step::Listen { run, ports } => answer.listening = self.listen(run, ports)?,
             Step::Send { run, listening } => answer.flows = self.send(run, &listening)?,
             Step::Finish {
@@ -344,7 +348,8 @@ impl Tester {
         Snapshot::of(&self.options.latest_facts, Family::ALL)
     }
 
-    /// Enabling the tests again ends a stop, and makes every port wait for a first test.
+    /// Rereads root's setting for frame tests. Enabling the tests again ends a stop, and makes
+    /// every port wait for a first test.
     fn load_setting(&mut self) {
         self.setting = Setting::load(&self.host(), &self.options.state_dir);
         if let Some(setting) = &self.setting
@@ -361,7 +366,7 @@ impl Tester {
 
     /// Brings the node's own profile up to date. Reads those of the others if `is_urgent`, if they are
     /// old, or if one is missing.
-    fn refresh(&mut self, is_urgent: bool) -> Result<Cluster, TestError> {
+    fn refresh_profiles(&mut self, is_urgent: bool) -> Result<Cluster, TestError> {
         let (host, facts) = (self.host(), self.snapshot());
         self.load_setting();
         self.cluster = Cluster::of(&facts).or(self.cluster.take());
@@ -398,6 +403,7 @@ impl Tester {
                 .any(|(name, is_online)| *is_online && !self.profiles.contains_key(name))
     }
 
+    /// Builds the profile that this node shares with the others, and updates its endpoints.
     fn own_profile(&mut self, own: &NodeName, facts: &Snapshot) -> Result<Profile, TestError> {
         let addresses = endpoints::addresses(facts).ok_or(TestError::Unknown("the network"))?;
         let mut profile = Profile::default();
@@ -432,7 +438,7 @@ impl Tester {
     fn run_echoes(&mut self) {
         self.last_round = Some(Instant::now());
         // A node that has stopped answering may have another address.
-        if let Err(error) = self.refresh(self.echoes.has_new_silence()) {
+        if let Err(error) = self.refresh_profiles(self.echoes.has_new_silence()) {
             tracing::debug!("network tests: {}", error_chain(&error));
         }
 
@@ -440,7 +446,8 @@ impl Tester {
         self.echoes.run(plan);
     }
 
-    /// Returns `None` if echo tests are off, or if the cluster or the node's network is unknown.
+    /// Chooses the targets of the next round of echo tests. Returns `None` if echo tests are off,
+    /// or if the cluster or the node's network is unknown.
     fn plan(&mut self) -> Option<Plan> {
         if !self.options.has_echo_tests {
             return None;
@@ -469,7 +476,7 @@ impl Tester {
         Some(Plan::new(&own, &peers))
     }
 
-    fn ports(&self, setting: &Setting) -> Vec<TestPort> {
+    fn test_ports(&self, setting: &Setting) -> Vec<TestPort> {
         let Some(cluster) = &self.cluster else {
             return Vec::new();
         };
@@ -480,7 +487,7 @@ impl Tester {
 
         let mut ports = Vec::new();
         for (name, aggregate) in aggregates {
-            let mac = frames::mac(&cluster.name, &cluster.own, name.as_str());
+            let mac = frames::test_mac(&cluster.name, &cluster.own, name.as_str());
             let Some(mac) = HardwareAddress::from_bytes(&mac) else {
                 continue;
             };
@@ -510,10 +517,11 @@ impl Tester {
         arrivals
     }
 
+    /// Returns the current results of the echo tests and the frame tests.
     fn fact(&self) -> Fact {
         let frames = self.setting.as_ref().map(|setting| FrameTests {
             every_s: setting.every_s,
-            ports: self.ports(setting),
+            ports: self.test_ports(setting),
             stopped: self.record.stopped.clone(),
             arrivals: self.arrivals(),
         });

@@ -50,7 +50,7 @@ pub(super) struct FrameProfile {
 
 pub(super) type Profiles = BTreeMap<NodeName, Profile>;
 
-fn path(node: &NodeName) -> String {
+fn profile_path(node: &NodeName) -> String {
     format!("etc/pve/priv/quorate/tests-{node}.json")
 }
 
@@ -61,7 +61,7 @@ pub(super) fn read<'a>(
 ) -> Result<Profiles, HostError> {
     let mut profiles = Profiles::new();
     for node in nodes {
-        if let Some(file) = host.read(&path(node))?
+        if let Some(file) = host.read(&profile_path(node))?
             && let Ok(profile) = serde_json::from_str(&file.text)
         {
             profiles.insert(node.clone(), profile);
@@ -73,9 +73,9 @@ pub(super) fn read<'a>(
 /// Writes a node's profile, or removes it if it is empty. This needs quorum.
 pub(super) fn write(host: &Host, node: &NodeName, profile: &Profile) -> Result<(), HostError> {
     if *profile == Profile::default() {
-        return host.remove(&path(node));
+        return host.remove(&profile_path(node));
     }
-    host.write_json(&path(node), profile)
+    host.write_json(&profile_path(node), profile)
 }
 
 /// Returns the other nodes in the order of a ring that begins after `own`.
@@ -88,8 +88,9 @@ pub(super) fn peers<'a>(
     peers
 }
 
+/// Returns whether a program such as fail2ban is installed.
 pub(super) fn bans_failed_logins(host: &Host) -> bool {
-    BANNING_PROGRAMS.iter().any(|path| host.is_there(path))
+    BANNING_PROGRAMS.iter().any(|path| host.exists(path))
 }
 
 /// Whether another node has declared that failed logins cause no ban there.

@@ -65,7 +65,7 @@ impl Links {
         }
     }
 
-    fn lost_since(&self, before: &Self) -> Option<Stop> {
+    fn first_lost_link_since(&self, before: &Self) -> Option<Stop> {
         for (port, count) in &before.carriers {
             if self.carriers.get(port) != Some(count) {
                 return Some(Stop::Carrier(port.clone()));
@@ -118,7 +118,7 @@ impl Session {
                 .is_some_and(|bond| aggregates.contains(bond));
             if is_member || senders.contains(name) {
                 let port = Port {
-                    socket: PortSocket::open(name.as_str()).map_err(TestError::of_opening)?,
+                    socket: PortSocket::open(name.as_str()).map_err(TestError::from_open_error)?,
                     aggregate: aggregate.clone(),
                     received: BTreeSet::new(),
                 };
@@ -138,10 +138,11 @@ impl Session {
         })
     }
 
+    /// Fails if a port's carrier has changed, or a corosync link was lost, since the session began.
     fn check_links(&mut self) -> Result<(), TestError> {
         self.links_checked_at = Instant::now();
         let now = Links::read(self.links.carriers.keys(), &self.latest_facts);
-        match now.lost_since(&self.links) {
+        match now.first_lost_link_since(&self.links) {
             Some(stop) => Err(TestError::Stopped(stop)),
             None => Ok(()),
         }
@@ -169,6 +170,7 @@ impl Session {
         Ok(())
     }
 
+    /// Goes on receiving frames and watching the links for `duration`.
     pub(super) fn wait(&mut self, duration: Duration) -> Result<(), TestError> {
         let end = Instant::now() + duration;
         while Instant::now() < end {
@@ -196,7 +198,7 @@ impl Session {
     }
 
     /// Returns the error that ends a session. A lost link counts more than what it caused.
-    pub(super) fn explain(&mut self, error: TestError) -> TestError {
+    pub(super) fn root_cause(&mut self, error: TestError) -> TestError {
         match error {
             // Nothing was sent for a long time.
             TestError::NoRun => error,
@@ -241,7 +243,7 @@ mod tests {
             carriers: [(port.clone(), changes.map(str::to_owned))].into(),
             connections: nodes.iter().map(|node| (1, *node)).collect(),
         };
-        let lost = |now: Links| now.lost_since(&links(Some("2"), &[2, 3]));
+        let lost = |now: Links| now.first_lost_link_since(&links(Some("2"), &[2, 3]));
         assert_eq!(lost(links(Some("2"), &[2, 3, 4])), None);
         assert_eq!(lost(links(Some("2"), &[2])), Some(Stop::Corosync(1)));
         for changes in [Some("4"), None] {

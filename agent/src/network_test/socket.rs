@@ -72,7 +72,10 @@ pub(super) fn ip_header_bytes(address: IpAddr) -> u32 {
 }
 
 /// Opens a socket to one destination that never blocks and never fragments.
-pub(super) fn udp(source: Option<SocketAddr>, destination: SocketAddr) -> io::Result<UdpSocket> {
+pub(super) fn connect_udp(
+    source: Option<SocketAddr>,
+    destination: SocketAddr,
+) -> io::Result<UdpSocket> {
     let kind = Type::DGRAM.nonblocking();
     let socket = Socket::new(Domain::for_address(destination), kind, None)?;
     if destination.is_ipv4() {
@@ -92,7 +95,7 @@ pub(super) fn udp(source: Option<SocketAddr>, destination: SocketAddr) -> io::Re
 
 /// Returns the source address and the MTU of the kernel's route. Nothing is sent.
 pub(super) fn route_to(destination: SocketAddr) -> io::Result<(IpAddr, u32)> {
-    let socket = udp(None, destination)?;
+    let socket = connect_udp(None, destination)?;
     let mtu = if destination.is_ipv4() {
         getsockopt(&socket, IpMtu)?
     } else {

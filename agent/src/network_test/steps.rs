@@ -25,11 +25,11 @@ const AFTER_FIRST_TEST: Duration = Duration::from_secs(5);
 impl Tester {
     /// Reads all profiles again, and fails unless every node allows frames now.
     fn prepare(&mut self) -> Result<(Cluster, FrameProfile), TestError> {
-        let cluster = self.refresh(true)?;
+        let cluster = self.refresh_profiles(true)?;
         if let Some(stop) = &self.record.stopped {
             return Err(TestError::Stopped(stop.clone()));
         }
-        self.check_peers(&cluster.own)?;
+        self.ensure_no_peer_blocks(&cluster.own)?;
         let own = self.profiles.get(&cluster.own);
         let own = own
             .and_then(|profile| profile.frames.clone())
@@ -37,7 +37,7 @@ impl Tester {
         Ok((cluster, own))
     }
 
-    fn check_peers(&self, own: &NodeName) -> Result<(), TestError> {
+    fn ensure_no_peer_blocks(&self, own: &NodeName) -> Result<(), TestError> {
         for (name, peer) in profile::peers(&self.profiles, own) {
             if peer
                 .frames
@@ -54,7 +54,7 @@ impl Tester {
     fn set_stop(&mut self, stop: Option<Stop>) -> Result<(), TestError> {
         self.record.stopped = stop;
         let saved = self.record.save(&self.host(), &self.options.state_dir);
-        self.refresh(false)?;
+        self.refresh_profiles(false)?;
         Ok(saved?)
     }
 
@@ -66,7 +66,7 @@ impl Tester {
         let session = self.session.as_mut().ok_or(TestError::NoRun)?;
         let error = match work(session) {
             Ok(value) => return Ok(value),
-            Err(error) => session.explain(error),
+            Err(error) => session.root_cause(error),
         };
 
         self.session = None;
@@ -83,7 +83,7 @@ impl Tester {
     ///
     /// The node blocks the others in `/etc/pve` before it looks whether one of them blocks it. So two
     /// first tests never overlap, whatever the collector asks, and a crash leaves all tests stopped.
-    pub(super) fn try_port(&mut self, port: &IfaceName) -> Result<(), TestError> {
+    pub(super) fn run_first_port_test(&mut self, port: &IfaceName) -> Result<(), TestError> {
         self.session = None;
         let (cluster, own) = self.prepare()?;
         let maker = FrameMaker::new(&cluster.name, &own.key, 0);
@@ -103,8 +103,8 @@ impl Tester {
         let unfinished = Some(Stop::Unfinished(port.clone()));
         let queues = BTreeMap::from([(port, queue)]);
         let tried = self.set_stop(unfinished.clone()).and_then(|()| {
-            self.refresh(true)?;
-            self.check_peers(&cluster.own)?;
+            self.refresh_profiles(true)?;
+            self.ensure_no_peer_blocks(&cluster.own)?;
             let (senders, facts) = ([port.clone()].into(), &self.options.latest_facts);
             self.session = Some(Session::open(0, senders, &own.endpoints, facts)?);
             self.in_session(|session| {
@@ -145,6 +145,8 @@ impl Tester {
         Ok(session.ok_or(TestError::NoRun)?.senders.clone())
     }
 
+    /// Sends the test frames of a run to the `listening` ports of other nodes, and returns the
+    /// flows that were sent.
     pub(super) fn send(
         &mut self,
         run: u64,
@@ -174,7 +176,10 @@ impl Tester {
         for (name, peer) in &peers {
             let maker = FrameMaker::new(&cluster.name, &peer.key, run);
             for flow in flows.iter().filter(|flow| flow.to.0 == **name) {
-                let pairs = flow.vlans.iter().flat_map(|vlan| maker.pair(flow, *vlan));
+                let pairs = flow
+                    .vlans
+                    .iter()
+                    .flat_map(|vlan| maker.small_and_full_frames(flow, *vlan));
                 queues.entry(&flow.from.1).or_default().extend(pairs);
             }
         }
@@ -196,6 +201,7 @@ impl Tester {
         Ok(flows)
     }
 
+    /// Ends a run, and records which frames of `flows` have arrived on this node.
     pub(super) fn finish(
         &mut self,
         run: u64,
@@ -229,7 +235,7 @@ impl Tester {
         }
 
         let took_part = |id: &PortId| session.listening.contains(id);
-        let arrivals = frames::with_earlier(fresh, &self.record.arrivals, |flow| {
+        let arrivals = frames::merge_earlier_arrivals(fresh, &self.record.arrivals, |flow| {
             let Flow { from, to, .. } = flow;
             is_member(&from.0) && !(senders.contains(&from.0) && took_part(from) && took_part(to))
         });

@@ -332,7 +332,7 @@ fn monitor_is_looked_up_before_ok_to_stop() {
 #[test]
 fn only_reported_daemons_skip_the_lookup() {
     let latest_facts = LatestFacts::default();
-    let listed = |what, id: &str| is_listed(&latest_facts, &what, &[id.to_owned()]);
+    let listed = |what, id: &str| are_daemons_listed(&latest_facts, &what, &[id.to_owned()]);
     assert!(!listed(DaemonKind::Osd, "4"));
     latest_facts.post(ReadFact {
         fact: Arc::new(Fact::Ceph(facts::reading::Reading::Known {

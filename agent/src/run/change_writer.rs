@@ -48,15 +48,16 @@ impl ChangeWriter {
         let (sender, waiting) = mpsc::channel(MAX_WAITING);
         Self {
             sender,
-            writer: tokio::spawn(write(waiting, spool, limits.clone())),
+            writer: tokio::spawn(write_batches(waiting, spool, limits.clone())),
             bucket: TokenBucket::new(Instant::now()),
             limits,
         }
     }
 
+    /// Queues a change for the spool. One that exceeds the rate limit is counted and dropped.
     pub(super) fn store(&mut self, timed: &TimedChange) {
         let TimedChange { change, at, .. } = timed;
-        if !self.bucket.take(Instant::now()) {
+        if !self.bucket.try_take(Instant::now()) {
             self.limits.hit(TOO_FAST, 1);
             return;
         }
@@ -82,7 +83,8 @@ impl ChangeWriter {
     }
 }
 
-async fn write(mut waiting: mpsc::Receiver<NewRecord>, spool: SharedSpool, limits: Limits) {
+/// Appends the queued records to the spool until the channel closes, and counts those that fail.
+async fn write_batches(mut waiting: mpsc::Receiver<NewRecord>, spool: SharedSpool, limits: Limits) {
     loop {
         let mut batch = Vec::new();
         if waiting.recv_many(&mut batch, MAX_WAITING).await == 0 {
@@ -118,7 +120,7 @@ impl TokenBucket {
         }
     }
 
-    fn take(&mut self, now: Instant) -> bool {
+    fn try_take(&mut self, now: Instant) -> bool {
         let elapsed_s = now.saturating_duration_since(self.at).as_secs_f64();
         self.at = now;
         self.tokens =
@@ -146,7 +148,7 @@ mod tests {
         let now = Instant::now();
         let mut allowance = TokenBucket::new(now);
         let ms = |ms| now + Duration::from_millis(ms);
-        let kept = (0..10_000).filter(|at| allowance.take(ms(*at))).count();
+        let kept = (0..10_000).filter(|at| allowance.try_take(ms(*at))).count();
         assert_eq!(kept, 200 + 500 - 1);
     }
 

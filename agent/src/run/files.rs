@@ -72,6 +72,7 @@ pub(super) fn listen(wakes: Wakes, limits: Limits) -> io::Result<()> {
     Ok(())
 }
 
+/// Wakes the sources that each inotify event concerns. Returns only on an error.
 fn forward_events(mut inotify: Inotify, wakes: &Wakes, limits: &Limits) -> io::Result<()> {
     let mut buffer = [0; BUFFER_BYTES];
     let mut watched = Vec::new();

@@ -86,7 +86,7 @@ impl Hub {
                     noticed,
                     at,
                 };
-                self.replace(*fact).into_iter().map(timed).collect()
+                self.replace_fact(*fact).into_iter().map(timed).collect()
             }
             HubEvent::Event { event, noticed, at } => vec![TimedChange {
                 change: change::from_journal(&event),
@@ -96,7 +96,8 @@ impl Hub {
         }
     }
 
-    fn replace(&mut self, mut fact: Fact) -> Vec<Change> {
+    /// Puts a fact into the report, and returns how it differs from the previous one.
+    fn replace_fact(&mut self, mut fact: Fact) -> Vec<Change> {
         // A shutdown goes on when systemd becomes too busy to answer.
         if let Fact::Power(Reading::Known { value, .. }) = &mut fact
             && value.systemd.is_none()
@@ -136,7 +137,7 @@ impl Hub {
     }
 
     /// Returns the kinds of data that have not been read yet.
-    pub(crate) fn missing(&self) -> impl Iterator<Item = Family> {
+    pub(crate) fn unread_families(&self) -> impl Iterator<Item = Family> {
         Family::ALL
             .iter()
             .copied()
@@ -200,7 +201,7 @@ mod tests {
             (PowerState::Unknown, false, true),
             (PowerState::Running, true, false),
         ] {
-            hub.replace(Fact::Power(Reading::Known {
+            hub.replace_fact(Fact::Power(Reading::Known {
                 value: Power {
                     state,
                     systemd: has_answer.then(SystemdState::default),

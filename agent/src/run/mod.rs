@@ -87,7 +87,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 /// Runs the agent. Startup errors are reported before any source starts.
 fn run_daemon(args: &Args) -> anyhow::Result<()> {
     let began = Instant::now();
-    log::begin();
+    log::init();
     let config = Config::read(args.config.as_deref())?;
 
     // Leave the initial working directory: its file system may hang or need to be unmounted.
@@ -125,7 +125,7 @@ fn run_daemon(args: &Args) -> anyhow::Result<()> {
         let sources = SourceSet::open(SourceSetOptions {
             timeouts: timeouts.clone(),
             disabled: config.sources_disabled.clone(),
-            journal: config.journal(),
+            journal: config.journal_settings(),
             start: match &state.spool {
                 Ok(spool) => Start::Spool(Arc::clone(spool)),
                 Err(_) => Start::Boot,
@@ -184,7 +184,7 @@ async fn main_loop(
                 if let Some(family) = family {
                     state.last_working.update(family, hub.report());
                 }
-                if !is_ready && hub.missing().next().is_none() {
+                if !is_ready && hub.unread_families().next().is_none() {
                     is_ready = true;
                     let ms = began.elapsed().as_secs_f64() * 1000.0;
                     tracing::info!("ready in {ms:.1} ms");
@@ -240,7 +240,7 @@ impl AgentState {
         if let Some(writer) = writer {
             writer.end().await;
         }
-        answerer.uplink.handed_over().await;
+        answerer.uplink.wait_until_facts_sent().await;
         sleep(TRANSPORT_FLUSH).await;
     }
 
@@ -267,7 +267,7 @@ impl AgentState {
             }
         }
 
-        self.latest_facts.announcements_dropped(
+        self.latest_facts.set_dropped_announcements(
             self.limits.count(source_set::LOST_ANNOUNCEMENTS)
                 + self.limits.count(change_writer::TOO_FAST),
         );
@@ -337,5 +337,5 @@ impl SocketAnswerer {
 }
 
 fn json_of<T: serde::Serialize>(value: &T) -> String {
-    serde_json::to_string(value).unwrap_or_else(|error| socket::error(&error.to_string()))
+    serde_json::to_string(value).unwrap_or_else(|error| socket::error_json(&error.to_string()))
 }

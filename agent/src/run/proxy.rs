@@ -41,7 +41,7 @@ pub(super) async fn forward_to_collector(
 }
 
 async fn write_error(root: &mut UnixStream, why: &str) -> io::Result<()> {
-    let answer = super::socket::error(why);
+    let answer = super::socket::error_json(why);
     root.write_all(format!("{answer}\n").as_bytes()).await
 }
 

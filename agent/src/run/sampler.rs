@@ -73,6 +73,7 @@ struct SourceLoop {
     recheck: Recheck,
 }
 
+/// Returns the minimum idle time after a read that took `cost` of CPU time.
 fn rest_after(cost: Duration) -> Duration {
     (cost * REST_PER_WORK).min(MAX_REST)
 }
@@ -95,9 +96,9 @@ impl SourceLoop {
         let (source, timeouts) = (self.source, self.sampler.timeouts.clone());
         let began = boottime_ms();
         let mut read = task::spawn_blocking(move || {
-            let before = cost::spent();
-            let fact = source.ask(&Host::live(&timeouts));
-            (fact, cost::spent().saturating_sub(before))
+            let before = cost::cpu_time_spent();
+            let fact = source.read(&Host::live(&timeouts));
+            (fact, cost::cpu_time_spent().saturating_sub(before))
         });
 
         let (fact, cost) = match timeout(source.deadline, &mut read).await {
@@ -168,7 +169,7 @@ impl SourceLoop {
         tokio::select! {
             () = time::sleep(pause) => None,
             noticed = self.wakes.woken() => {
-                self.settle().await;
+                self.wait_until_wakes_stop().await;
                 // Skip the sleep if it is not needed, because even an expired timer takes up to a
                 // millisecond.
                 if idle_since.elapsed() < rest {
@@ -179,7 +180,7 @@ impl SourceLoop {
         }
     }
 
-    async fn settle(&mut self) {
+    async fn wait_until_wakes_stop(&mut self) {
         let settle = self.source.settle;
         if settle > Duration::ZERO {
             while timeout(settle, self.wakes.woken()).await.is_ok() {}

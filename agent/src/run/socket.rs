@@ -161,6 +161,7 @@ fn remove_stale_socket(path: &Path) -> Result<(), SocketError> {
     fs::remove_file(&path).map_err(|source| SocketError::Listen { path, source })
 }
 
+/// Checks the client's user, and answers its one request or forwards it to the collector.
 async fn handle_connection(
     mut stream: UnixStream,
     requests: &mpsc::Sender<SocketRequest>,
@@ -169,7 +170,7 @@ async fn handle_connection(
     let user = stream.peer_cred()?.uid();
     let own = nix::unistd::geteuid().as_raw();
     if user != 0 && user != own {
-        return write_line(&mut stream, error("only root can query the agent")).await;
+        return write_line(&mut stream, error_json("only root can query the agent")).await;
     }
 
     let mut line = String::new();
@@ -182,13 +183,13 @@ async fn handle_connection(
         return forward_to_collector(stream, state_dir).await;
     }
     let answer = match SocketQuestion::parse(&line) {
-        None => error(REQUEST_USAGE),
-        Some(question) => timeout(TIMEOUT * 2, answer(question, requests)).await?,
+        None => error_json(REQUEST_USAGE),
+        Some(question) => timeout(TIMEOUT * 2, ask_main_loop(question, requests)).await?,
     };
     write_line(&mut stream, answer).await
 }
 
-async fn answer(question: SocketQuestion, requests: &mpsc::Sender<SocketRequest>) -> String {
+async fn ask_main_loop(question: SocketQuestion, requests: &mpsc::Sender<SocketRequest>) -> String {
     let (answer, receiver) = oneshot::channel();
     if requests
         .send(SocketRequest { question, answer })
@@ -198,7 +199,7 @@ async fn answer(question: SocketQuestion, requests: &mpsc::Sender<SocketRequest>
     {
         return json;
     }
-    error("the agent is stopping")
+    error_json("the agent is stopping")
 }
 
 async fn write_line(stream: &mut UnixStream, mut line: String) -> io::Result<()> {
@@ -206,7 +207,7 @@ async fn write_line(stream: &mut UnixStream, mut line: String) -> io::Result<()>
     timeout(TIMEOUT, stream.write_all(line.as_bytes())).await?
 }
 
-pub(crate) fn error(why: &str) -> String {
+pub(crate) fn error_json(why: &str) -> String {
     serde_json::json!({ "error": why }).to_string()
 }
 

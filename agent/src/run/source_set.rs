@@ -80,7 +80,7 @@ impl SourceSet {
         let is_wanted = |family: &Family| !disabled.contains(family);
 
         // Start the listeners first, so that no change during the first readings is missed.
-        tokio::spawn(listen_to_the_kernel(wakes.clone(), limits.clone()));
+        tokio::spawn(wake_on_network_changes(wakes.clone(), limits.clone()));
         files::listen(wakes.clone(), limits)?;
         if is_wanted(&Family::Routes) {
             let wakes = wakes.clone();
@@ -155,7 +155,8 @@ async fn report_logins(mut logins: LoginTester, events: mpsc::Sender<HubEvent>) 
     {}
 }
 
-async fn listen_to_the_kernel(wakes: Wakes, limits: Limits) {
+/// Wakes the network sources on each netlink notification, and reopens the socket if it fails.
+async fn wake_on_network_changes(wakes: Wakes, limits: Limits) {
     loop {
         let mut overruns = 0;
         netlink::listen(|notice| {

@@ -56,7 +56,7 @@ impl SystemdNotifier {
     pub(super) fn ping(&mut self, hub: &Hub, uplink: &Uplink) {
         self.systemd.ping_watchdog();
 
-        let now = sentence(&hub.missing().collect::<Vec<_>>(), uplink.state());
+        let now = status_line(&hub.unread_families().collect::<Vec<_>>(), uplink.state());
         if now != self.status_text {
             self.systemd.status(&now);
             self.status_text = now;
@@ -68,7 +68,8 @@ impl SystemdNotifier {
     }
 }
 
-fn sentence(missing: &[Family], state: UplinkState) -> String {
+/// Returns the text for `systemctl status`: the sources not read yet, and the connection's state.
+fn status_line(missing: &[Family], state: UplinkState) -> String {
     let reads = match missing {
         [] => "Watching this node".to_owned(),
         missing => {
@@ -92,10 +93,10 @@ mod tests {
     #[test]
     fn status_text_lists_unread_sources_and_the_connection_state() {
         let status_text = [
-            sentence(&[], UplinkState::NotEnrolled),
-            sentence(&[], UplinkState::Connected),
-            sentence(&[], UplinkState::Disconnected),
-            sentence(&[Family::Bonds, Family::Ceph], UplinkState::Connected),
+            status_line(&[], UplinkState::NotEnrolled),
+            status_line(&[], UplinkState::Connected),
+            status_line(&[], UplinkState::Disconnected),
+            status_line(&[Family::Bonds, Family::Ceph], UplinkState::Connected),
         ];
         expect![[r#"
             Watching this node; not enrolled with any collector

@@ -24,12 +24,15 @@ pub(crate) fn collect(host: &Host) -> Reading<Vec<Bond>> {
     let mut builder = ReadingBuilder::default();
     let mut bonds = Vec::new();
     let sees_lacp = host.is_captured() || privilege::may_see_lacp();
-    for name in builder.found(DIR, host.list(DIR)).unwrap_or_default() {
+    for name in builder
+        .or_record_error(DIR, host.list(DIR))
+        .unwrap_or_default()
+    {
         let path = format!("{DIR}/{name}");
-        if let Some(text) = builder.found(&path, host.read(&path)) {
-            let bond = builder.take(&text, parse(name, &text));
+        if let Some(text) = builder.or_record_error(&path, host.read(&path)) {
+            let bond = builder.accept_parsed(&text, parse(name, &text));
             if !sees_lacp && bond.as_ref().is_some_and(speaks_lacp) {
-                builder.remark(&path, HIDDEN);
+                builder.record_problem(&path, HIDDEN);
             }
             bonds.extend(bond);
         }

@@ -31,16 +31,16 @@ pub(crate) const COMMANDS: &[HostCommand] = &[VLANS];
 /// VLANs could be read, or if the VLANs could not be read and no bridge is known.
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Bridge>> {
     if host.is_captured() {
-        captured(host)
+        read_captured(host)
     } else {
-        live(host)
+        read_live(host)
     }
 }
 
 /// Reads the live bridges. Skips the VLAN query if the node has none.
-fn live(host: &Host) -> Reading<Vec<Bridge>> {
+fn read_live(host: &Host) -> Reading<Vec<Bridge>> {
     let mut link_builder = ReadingBuilder::default();
-    let Some(links) = links::listed(host, &mut link_builder) else {
+    let Some(links) = links::list_without_sysfs(host, &mut link_builder) else {
         return link_builder.fail();
     };
     let masters: HashSet<&IfaceName> = bridge_names(&links).into_iter().collect();
@@ -52,7 +52,7 @@ fn live(host: &Host) -> Reading<Vec<Bridge>> {
     let mut builder = ReadingBuilder::default();
     let names = netlink::names_of(&links);
     let table = builder.kernel_answer(netlink::bridge_vlans(&names));
-    let mut bridges = join(&links, table.unwrap_or_default());
+    let mut bridges = assemble_bridges(&links, table.unwrap_or_default());
 
     let ports = links
         .iter()
@@ -62,18 +62,18 @@ fn live(host: &Host) -> Reading<Vec<Bridge>> {
                 .is_some_and(|master| masters.contains(master))
         })
         .filter_map(|port| port.ifindex);
-    if let Some(learnt) = builder.kernel_answer(netlink::learnt(ports)) {
-        add_seen(&mut bridges, &learnt, &names);
-        add_tunnels(host, &mut bridges, &links);
+    if let Some(learnt) = builder.kernel_answer(netlink::learnt_addresses(ports)) {
+        add_learnt_addresses(&mut bridges, &learnt, &names);
+        add_active_tunnels(host, &mut bridges, &links);
     }
 
-    let bridges = builder.value(Timestamp::now(), bridges);
+    let bridges = builder.accept_value(Timestamp::now(), bridges);
     builder.finish(bridges)
 }
 
 /// Adds the learnt addresses to their bridges. Skips ports that have since been removed: they carry
 /// no traffic.
-fn add_seen(bridges: &mut [Bridge], learnt: &netlink::Learnt, names: &netlink::Names) {
+fn add_learnt_addresses(bridges: &mut [Bridge], learnt: &netlink::Learnt, names: &netlink::Names) {
     let mut rows: HashMap<&IfaceName, Vec<LearntAddresses>> = HashMap::new();
     for (place, traffic) in learnt {
         let (Some(bridge), Some(port)) = (names.get(&place.bridge), names.get(&place.port)) else {
@@ -96,7 +96,7 @@ fn add_seen(bridges: &mut [Bridge], learnt: &netlink::Learnt, names: &netlink::N
 }
 
 /// Adds a row for each tunnel that has received frames, but knows no address. EVPN turns learning off.
-fn add_tunnels(host: &Host, bridges: &mut [Bridge], links: &[Link]) {
+fn add_active_tunnels(host: &Host, bridges: &mut [Bridge], links: &[Link]) {
     for link in links {
         if link.kind.as_deref() != Some("vxlan") || link.master.is_none() {
             continue;
@@ -105,7 +105,7 @@ fn add_tunnels(host: &Host, bridges: &mut [Bridge], links: &[Link]) {
         let bridge = bridges.iter_mut().find(|bridge| bridge.name == link.master);
         if let Some(rows) = bridge.and_then(|bridge| bridge.seen.as_mut())
             && rows.iter().all(|row| row.port != link.name)
-            && has_received(host, &link.name)
+            && has_received_packets(host, &link.name)
         {
             rows.push(LearntAddresses {
                 port: link.name.clone(),
@@ -117,19 +117,19 @@ fn add_tunnels(host: &Host, bridges: &mut [Bridge], links: &[Link]) {
     }
 }
 
-fn has_received(host: &Host, name: &IfaceName) -> bool {
+fn has_received_packets(host: &Host, name: &IfaceName) -> bool {
     let counter = host.read(&format!("sys/class/net/{name}/statistics/rx_packets"));
     matches!(counter, Ok(Some(packets)) if packets.text.trim() != "0")
 }
 
-fn captured(host: &Host) -> Reading<Vec<Bridge>> {
+fn read_captured(host: &Host) -> Reading<Vec<Bridge>> {
     let mut builder = ReadingBuilder::default();
-    let table = builder.answer(host, &VLANS, bridge_vlan::parse);
+    let table = builder.parse_command(host, &VLANS, bridge_vlan::parse);
     let links = match links::collect(host) {
         Reading::Known { value, at, .. } => {
             // The links source reports its own problems; only the timestamp is used here.
             builder
-                .take_from("links", at, Ok(Parsed::whole(value)))
+                .accept_parsed_at("links", at, Ok(Parsed::whole(value)))
                 .unwrap_or_default()
         }
         Reading::Failed(error) if table.is_none() => return Reading::Failed(error),
@@ -138,12 +138,12 @@ fn captured(host: &Host) -> Reading<Vec<Bridge>> {
 
     let mut table = table.unwrap_or_default();
     table.retain(|port| !is_guest_interface(port.name.as_str()));
-    let bridges = join(&links, table);
+    let bridges = assemble_bridges(&links, table);
     builder.finish((!bridges.is_empty()).then_some(bridges))
 }
 
 /// Assigns ports and VLANs to their bridges, in link order. Ports without a known bridge come last.
-fn join(links: &[Link], table: Vec<PortVlans>) -> Vec<Bridge> {
+fn assemble_bridges(links: &[Link], table: Vec<PortVlans>) -> Vec<Bridge> {
     let mut vlans: HashMap<IfaceName, Vec<VlanRange>> = table
         .iter()
         .map(|port| (port.name.clone(), port.vlans.clone()))
@@ -152,7 +152,7 @@ fn join(links: &[Link], table: Vec<PortVlans>) -> Vec<Bridge> {
     let by_name: HashMap<&IfaceName, &Link> = links.iter().map(|link| (&link.name, link)).collect();
     let mut bridges: Vec<Bridge> = Vec::new();
     for &name in &names {
-        bridges.push(bridge(
+        bridges.push(bridge_without_ports(
             name.clone(),
             by_name.get(name).copied(),
             vlans.remove(name),
@@ -181,7 +181,7 @@ fn join(links: &[Link], table: Vec<PortVlans>) -> Vec<Bridge> {
         })
         .collect();
     if !orphans.is_empty() {
-        let mut nameless = empty(None);
+        let mut nameless = empty_bridge(None);
         nameless.ports = orphans;
         bridges.push(nameless);
     }
@@ -196,15 +196,19 @@ fn bridge_names(links: &[Link]) -> Vec<&IfaceName> {
         .collect()
 }
 
-fn bridge(name: IfaceName, link: Option<&Link>, vlans: Option<Vec<VlanRange>>) -> Bridge {
-    let mut bridge = empty(Some(name));
+fn bridge_without_ports(
+    name: IfaceName,
+    link: Option<&Link>,
+    vlans: Option<Vec<VlanRange>>,
+) -> Bridge {
+    let mut bridge = empty_bridge(Some(name));
     bridge.vlans = vlans;
     bridge.operstate = link.and_then(|link| link.operstate.clone());
     bridge.vlan_filtering = link.and_then(|link| link.vlan_filtering);
     bridge
 }
 
-fn empty(name: Option<IfaceName>) -> Bridge {
+fn empty_bridge(name: Option<IfaceName>) -> Bridge {
     Bridge {
         name,
         operstate: None,

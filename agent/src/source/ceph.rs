@@ -91,14 +91,14 @@ const OWN: &str = "etc/ceph/ceph.conf";
 /// Reads Ceph's state. Returns `Absent` if this node is not set up for Ceph.
 pub(crate) fn collect(host: &Host) -> Reading<Ceph> {
     let mut builder = ReadingBuilder::default();
-    let configuration = configuration(host, &mut builder);
+    let configuration = read_ceph_conf(host, &mut builder);
     if !host.is_captured() && configuration.is_none() {
         return builder.finish(None);
     }
 
-    if let Some(mut ceph) = ask(host, &mut builder) {
-        ceph.networks =
-            configuration.and_then(|text| builder.take(&text, Ok(ceph::conf::parse(&text.text))));
+    if let Some(mut ceph) = query_cluster_state(host, &mut builder) {
+        ceph.networks = configuration
+            .and_then(|text| builder.accept_parsed(&text, Ok(ceph::conf::parse(&text.text))));
         return builder.finish(Some(ceph));
     }
 
@@ -114,7 +114,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Ceph> {
 
 /// Returns whether this node is set up for Ceph, or `false` if that is unknown.
 pub(crate) fn is_set_up(host: &Host) -> bool {
-    configuration(host, &mut ReadingBuilder::default()).is_some()
+    read_ceph_conf(host, &mut ReadingBuilder::default()).is_some()
 }
 
 /// Reads the state of this node's own daemons, except for their networks. It never touches
@@ -164,24 +164,24 @@ fn running_ids(host: &Host, kind: &DaemonKind) -> Option<Vec<String>> {
     Some(ids)
 }
 
-/// cephadm names its slice after the cluster's UUID. The daemons that it adopts move there.
+/// Returns whether a systemd slice belongs to cephadm, which names it after the cluster's UUID.
 fn is_cephadm_slice(name: &str) -> bool {
     name.starts_with(SLICE_PREFIX) && name.matches(r"\x2d").count() > 4
 }
 
 /// Returns [`local_daemons`] with their networks. [`collect`] reports an unreadable ceph.conf.
-pub(super) fn local(host: &Host) -> Option<Box<LocalCeph>> {
+pub(super) fn local_daemons_with_networks(host: &Host) -> Option<Box<LocalCeph>> {
     let mut local = local_daemons(host)?;
-    if let Some(text) = configuration(host, &mut ReadingBuilder::default()) {
+    if let Some(text) = read_ceph_conf(host, &mut ReadingBuilder::default()) {
         local.networks = ceph::conf::parse(&text.text).value;
     }
     Some(Box::new(local))
 }
 
-fn configuration(host: &Host, builder: &mut ReadingBuilder) -> Option<RawText> {
+fn read_ceph_conf(host: &Host, builder: &mut ReadingBuilder) -> Option<RawText> {
     // Check the node's own ceph.conf first. Unlike the cluster-wide file, its existence can be
     // checked even when `/etc/pve` is down.
-    if !host.is_captured() && !host.is_there(OWN) {
+    if !host.is_captured() && !host.exists(OWN) {
         return None;
     }
     for path in FILES {
@@ -189,7 +189,7 @@ fn configuration(host: &Host, builder: &mut ReadingBuilder) -> Option<RawText> {
             Ok(Some(text)) => return Some(text),
             Ok(None) => {}
             Err(error) => {
-                builder.found::<()>(path, Err(error));
+                builder.or_record_error::<()>(path, Err(error));
                 // Do not try the next path: on a live node it could hang as well.
                 return None;
             }
@@ -198,22 +198,22 @@ fn configuration(host: &Host, builder: &mut ReadingBuilder) -> Option<RawText> {
     None
 }
 
-/// Merges the answers of all commands. Earlier ones win, so `health detail` overrides the health in
-/// `status`.
-fn ask(host: &Host, builder: &mut ReadingBuilder) -> Option<Ceph> {
+/// Reads Ceph's state from the monitors, or from a capture. Merges the answers of all commands.
+/// Earlier ones win, so `health detail` overrides the health in `status`.
+fn query_cluster_state(host: &Host, builder: &mut ReadingBuilder) -> Option<Ceph> {
     let parse = |text: &str| ceph::parse(text).map(Parsed::whole);
     let mut answers: Vec<Ceph> = Vec::new();
     if host.is_captured() {
         for command in COMMANDS {
-            for output in builder.ask(host, command) {
-                answers.extend(builder.take(&output, parse(&output.text)));
+            for output in builder.command_outputs(host, command) {
+                answers.extend(builder.accept_parsed(&output, parse(&output.text)));
             }
         }
     } else {
-        let output = builder.found("ceph", host.ask_ceph(&queries()))?;
+        let output = builder.or_record_error("ceph", host.ask_ceph(&queries()))?;
         let lines = output.text.lines().filter(|line| !line.trim().is_empty());
         let at = Timestamp::now();
-        answers.extend(lines.filter_map(|line| builder.take_from("ceph", at, parse(line))));
+        answers.extend(lines.filter_map(|line| builder.accept_parsed_at("ceph", at, parse(line))));
     }
     answers.into_iter().reduce(Ceph::or)
 }
@@ -222,7 +222,7 @@ fn ask(host: &Host, builder: &mut ReadingBuilder) -> Option<Ceph> {
 ///
 /// A reading is the agent's most expensive work, and all nodes get the same answer. So the hosts of
 /// a quiet Ceph take turns, by the wall clock.
-pub(super) fn next_turn(host: &Host, ceph: &Ceph, now: Timestamp) -> Option<Duration> {
+pub(super) fn time_until_next_turn(host: &Host, ceph: &Ceph, now: Timestamp) -> Option<Duration> {
     let is_known =
         ceph.blocked_pgs().is_some() && ceph.slow_heartbeats.is_some() && ceph.health.is_some();
     let is_quiet = is_known && ceph.faults() == 0;
@@ -285,7 +285,7 @@ mod tests {
             let path = format!(r"sys/fs/cgroup/system.slice/system-ceph\x2d{name}");
             std::fs::create_dir_all(root.path().join(path)).unwrap();
         };
-        let read = || local(&Host::captured(root.path()).unwrap());
+        let read = || local_daemons_with_networks(&Host::captured(root.path()).unwrap());
         assert_eq!(read(), None, "without systemd");
         add("mon.slice");
         add("osd.slice/ceph-osd@2.service");
@@ -308,7 +308,8 @@ mod tests {
             std::fs::create_dir_all(&dir).unwrap();
             std::fs::write(dir.join("hostname"), format!("{name}\n")).unwrap();
             let now = Timestamp::from_second(901).unwrap();
-            next_turn(&Host::captured(root.path()).unwrap(), ceph, now).map(|it| it.as_secs())
+            time_until_next_turn(&Host::captured(root.path()).unwrap(), ceph, now)
+                .map(|it| it.as_secs())
         };
         let monitor = |host: &str| Daemon {
             kind: DaemonKind::Mon,

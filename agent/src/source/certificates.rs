@@ -35,14 +35,15 @@ pub(crate) fn collect(host: &Host) -> Reading<Vec<Certificate>> {
     let mut builder = ReadingBuilder::default();
     let mut certificates = Vec::new();
     for command in COMMANDS {
-        let file = file(command);
-        if !host.is_captured() && !builder.found(file, is_there(host, command)) {
+        let file = certificate_path(command);
+        if !host.is_captured() && !builder.or_record_error(file, certificate_exists(host, command))
+        {
             continue;
         }
         let name = file.rsplit('/').next().unwrap_or_default();
-        for text in builder.ask(host, command) {
+        for text in builder.command_outputs(host, command) {
             let read = openssl_x509::parse(name, &text.text);
-            certificates.extend(builder.take(&text, read));
+            certificates.extend(builder.accept_parsed(&text, read));
         }
     }
     let value = (!certificates.is_empty()).then_some(certificates);
@@ -51,15 +52,18 @@ pub(crate) fn collect(host: &Host) -> Reading<Vec<Certificate>> {
 
 /// Returns whether the file that `command` reads exists. `etc/pve/local` links to this node's
 /// directory.
-pub(crate) fn is_there(host: &Host, command: &HostCommand) -> Result<bool, HostError> {
-    let Some((dir, name)) = file(command).trim_start_matches('/').rsplit_once('/') else {
+pub(crate) fn certificate_exists(host: &Host, command: &HostCommand) -> Result<bool, HostError> {
+    let Some((dir, name)) = certificate_path(command)
+        .trim_start_matches('/')
+        .rsplit_once('/')
+    else {
         return Ok(false);
     };
     let names = host.list(dir)?.unwrap_or_default();
     Ok(names.iter().any(|found| found == name))
 }
 
-fn file(command: &HostCommand) -> &'static str {
+fn certificate_path(command: &HostCommand) -> &'static str {
     command.args.get(2).copied().unwrap_or_default()
 }
 

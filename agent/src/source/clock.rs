@@ -32,17 +32,22 @@ const SYSTEMD: &str = "run/systemd/system";
 /// clock.
 pub(crate) fn collect(host: &Host) -> Reading<Clock> {
     let mut builder = ReadingBuilder::default();
-    let by_chrony = builder.answer(host, &TRACKING, chronyc::tracking);
-    let clock = by_chrony.or_else(|| by_systemd(host, &mut builder));
+    let by_chrony = builder.parse_command(host, &TRACKING, chronyc::tracking);
+    let clock = by_chrony.or_else(|| read_from_timedatectl(host, &mut builder));
     builder.finish(clock)
 }
 
-fn by_systemd(host: &Host, builder: &mut ReadingBuilder) -> Option<Clock> {
-    let has_systemd = host.is_captured() || builder.found(SYSTEMD, host.list(SYSTEMD)).is_some();
+fn read_from_timedatectl(host: &Host, builder: &mut ReadingBuilder) -> Option<Clock> {
+    let has_systemd = host.is_captured()
+        || builder
+            .or_record_error(SYSTEMD, host.list(SYSTEMD))
+            .is_some();
     if !has_systemd {
         return None;
     }
-    builder.answer(host, &TIMEDATE, timedatectl::parse).flatten()
+    builder
+        .parse_command(host, &TIMEDATE, timedatectl::parse)
+        .flatten()
 }
 
 #[cfg(test)]

@@ -47,8 +47,9 @@ struct KeyInUse(Option<(Timestamp, Vec<u8>)>);
 static KEY_IN_USE: Mutex<KeyInUse> = Mutex::new(KeyInUse(None));
 
 impl KeyInUse {
-    /// Judges a file with this `digest`, which was last changed at `changed_at`.
-    fn judge(
+    /// Returns whether the key file still holds the key that corosync read at `read_at`. It
+    /// compares digests if the earlier one is known, and times otherwise.
+    fn check_key_file(
         &mut self,
         read_at: Timestamp,
         changed_at: Timestamp,
@@ -69,15 +70,15 @@ impl KeyInUse {
 pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {
     let mut builder = ReadingBuilder::default();
     let cluster = host.read(CLUSTER);
-    let is_proxmox = !matches!(cluster, Ok(None)) || host.is_there(PMXCFS);
-    let cluster = builder.found(CLUSTER, cluster);
-    let local = builder.seen(LOCAL, host.read(LOCAL));
+    let is_proxmox = !matches!(cluster, Ok(None)) || host.exists(PMXCFS);
+    let cluster = builder.or_record_error(CLUSTER, cluster);
+    let local = builder.or_not_read(LOCAL, host.read(LOCAL));
     let is_local_unreadable = local.is_err();
 
     let texts = [cluster, local.unwrap_or_default()];
     let [cluster, local] = texts.each_ref().map(|text| {
         let text = text.as_ref()?;
-        builder.take(text, corosync_conf::parse(&text.text))
+        builder.accept_parsed(text, corosync_conf::parse(&text.text))
     });
     let mut files = CorosyncConfFiles {
         cluster,
@@ -111,7 +112,8 @@ pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {
     builder.finish(value.map(Box::new))
 }
 
-/// Fills in `start`. A failed check is no problem of the reading, because the files were read.
+/// Checks whether corosync and pmxcfs could start with this configuration, and records the results
+/// and any failed checks in `start`.
 fn check_next_start(
     host: &Host,
     text: &str,
@@ -121,10 +123,10 @@ fn check_next_start(
 ) {
     let mut results = vec![run_corosync_test(host, text, start)];
     if let Some(conf) = conf {
-        results.push(key_file(host, conf).map(|key| start.key = key));
+        results.push(inspect_key_file(host, conf).map(|key| start.key = key));
         start.lacks_qdevice_database = lacks_qdevice_database(host, conf);
-        results.push(resolve_rings(host, conf, start));
-        results.push(find_ports(host, conf, start));
+        results.push(resolve_ring_names(host, conf, start));
+        results.push(find_running_ports(host, conf, start));
     }
     if is_proxmox {
         results.push(host_name(host).map(|name| start.host = name));
@@ -134,6 +136,7 @@ fn check_next_start(
     start.errors.extend(errors.map(|error| error_chain(&error)));
 }
 
+/// Runs `corosync -t` on the configuration, and records in `start` why it is rejected, if it is.
 fn run_corosync_test(host: &Host, text: &str, start: &mut NextStart) -> Result<(), HostError> {
     // The agent's sandbox hides some other directories, such as /tmp.
     let is_missing = |dir: &str| {
@@ -155,7 +158,9 @@ fn run_corosync_test(host: &Host, text: &str, start: &mut NextStart) -> Result<(
     Ok(())
 }
 
-fn key_file(host: &Host, conf: &CorosyncConf) -> Result<Option<KeyFile>, HostError> {
+/// Returns the path and the state of corosync's key file, or `None` if the configuration needs
+/// none.
+fn inspect_key_file(host: &Host, conf: &CorosyncConf) -> Result<Option<KeyFile>, HostError> {
     let path = setting(conf, "totem.keyfile");
     let is_inline = path.is_none() && setting(conf, "totem.key").is_some();
     if is_inline || encryption(|key| setting(conf, key)) == ("none", "none") {
@@ -180,12 +185,15 @@ fn key_file(host: &Host, conf: &CorosyncConf) -> Result<Option<KeyFile>, HostErr
         Some(file) => {
             let changed_at = file.changed_at.unwrap_or(Timestamp::MAX);
             let mut in_use = locked(&KEY_IN_USE);
-            read_at.map_or(KeyState::Present, |at| in_use.judge(at, changed_at, digest))
+            read_at.map_or(KeyState::Present, |at| {
+                in_use.check_key_file(at, changed_at, digest)
+            })
         }
     };
     Ok(Some(KeyFile { path, state }))
 }
 
+/// Returns whether the QDevice uses TLS, but its certificate database is missing on this node.
 fn lacks_qdevice_database(host: &Host, conf: &CorosyncConf) -> bool {
     let uses_tls = conf.quorum.device.as_ref().is_some_and(|device| {
         let tls = device.other.get("net.tls").map(String::as_str);
@@ -198,7 +206,8 @@ fn lacks_qdevice_database(host: &Host, conf: &CorosyncConf) -> bool {
         )
 }
 
-/// Reads only the default key, so that corosync.conf cannot make the agent open another file.
+/// Returns the SHA-256 of the default key file. No other is read, so that corosync.conf cannot make
+/// the agent open any file.
 fn key_digest(host: &Host) -> Option<Vec<u8>> {
     let file = host.open(DEFAULT_KEY.trim_start_matches('/')).ok()??;
     let mut bytes = Vec::new();
@@ -209,7 +218,13 @@ fn key_digest(host: &Host) -> Option<Vec<u8>> {
     Some(digest(&SHA256, &bytes).as_ref().to_vec())
 }
 
-fn resolve_rings(host: &Host, conf: &CorosyncConf, start: &mut NextStart) -> Result<(), HostError> {
+/// Resolves the ring addresses that are host names, and records in `start` the address that
+/// corosync would choose for each.
+fn resolve_ring_names(
+    host: &Host,
+    conf: &CorosyncConf,
+    start: &mut NextStart,
+) -> Result<(), HostError> {
     let rings = conf.nodes.iter().flat_map(|node| node.addresses.values());
     let names = BTreeSet::from_iter(rings.filter(|ring| ring.parse::<IpAddr>().is_err()));
     let names = Vec::from_iter(names.into_iter().take(MAX_NAMES).cloned());
@@ -217,14 +232,18 @@ fn resolve_rings(host: &Host, conf: &CorosyncConf, start: &mut NextStart) -> Res
         let answers = host.resolve(names.clone())?;
         let chosen = answers
             .iter()
-            .map(|addresses| choose(addresses, Some(ip_version(conf))));
+            .map(|addresses| choose_address(addresses, Some(ip_version(conf))));
         start.ring_names = names.into_iter().zip(chosen).collect();
     }
     Ok(())
 }
 
 /// Finds the port of each link among the sockets on its address. The agent may not see their owners.
-fn find_ports(host: &Host, conf: &CorosyncConf, start: &mut NextStart) -> Result<(), HostError> {
+fn find_running_ports(
+    host: &Host,
+    conf: &CorosyncConf,
+    start: &mut NextStart,
+) -> Result<(), HostError> {
     let mut sockets = Vec::new();
     for path in ["proc/net/udp", "proc/net/udp6"] {
         let text = host.read(path)?.map(|raw| raw.text).unwrap_or_default();
@@ -268,6 +287,7 @@ fn host_name(host: &Host) -> Result<Option<HostName>, HostError> {
     Ok(None)
 }
 
+/// Returns `totem.ip_version`, or corosync's default for the transport.
 pub(super) fn ip_version(conf: &CorosyncConf) -> &str {
     let is_knet = conf
         .totem
@@ -279,7 +299,7 @@ pub(super) fn ip_version(conf: &CorosyncConf) -> &str {
 }
 
 /// Chooses among the addresses of a name as corosync does with this `ip_version`.
-pub(super) fn choose(addresses: &[IpAddr], ip_version: Option<&str>) -> Option<IpAddr> {
+pub(super) fn choose_address(addresses: &[IpAddr], ip_version: Option<&str>) -> Option<IpAddr> {
     let v4 = addresses.iter().copied().find(IpAddr::is_ipv4);
     let v6 = addresses.iter().copied().find(IpAddr::is_ipv6);
     match ip_version {
@@ -378,7 +398,8 @@ mod tests {
         let mut in_use = KeyInUse(None);
         let mut is_same = |read_s: i64, changed_s: i64, content: u8| {
             let at = |second| Timestamp::from_second(second).unwrap();
-            in_use.judge(at(read_s), at(changed_s), Some(vec![content])) == KeyState::Present
+            in_use.check_key_file(at(read_s), at(changed_s), Some(vec![content]))
+                == KeyState::Present
         };
         assert!(!is_same(10, 20, 1), "the agent started after the change");
         assert!(is_same(30, 20, 1), "corosync restarted");
@@ -415,10 +436,10 @@ mod tests {
     #[test]
     fn ring_name_follows_ip_version() {
         let [v4, v6]: [IpAddr; 2] = ["10.0.0.1", "fd00::1"].map(|it| it.parse().unwrap());
-        assert_eq!(choose(&[v6, v4], Some("ipv4-6")), Some(v4));
-        assert_eq!(choose(&[v6], Some("ipv4-6")), Some(v6));
-        assert_eq!(choose(&[v4, v6], Some("ipv6-4")), Some(v6));
-        assert_eq!(choose(&[v6], Some("ipv4")), None);
-        assert_eq!(choose(&[v6, v4], None), Some(v6));
+        assert_eq!(choose_address(&[v6, v4], Some("ipv4-6")), Some(v4));
+        assert_eq!(choose_address(&[v6], Some("ipv4-6")), Some(v6));
+        assert_eq!(choose_address(&[v4, v6], Some("ipv6-4")), Some(v6));
+        assert_eq!(choose_address(&[v6], Some("ipv4")), None);
+        assert_eq!(choose_address(&[v6, v4], None), Some(v6));
     }
 }

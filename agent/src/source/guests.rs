@@ -65,11 +65,12 @@ pub(crate) fn collect(host: &Host) -> Reading<Guests> {
     collect_with(host, &mut cache)
 }
 
+/// Reads this node's guests, and reuses the unchanged files in `cache`.
 fn collect_with(host: &Host, cache: &mut GuestCache) -> Reading<Guests> {
     let mut builder = ReadingBuilder::default();
     let list = builder
-        .found(LIST, host.read(LIST))
-        .and_then(|text| builder.take(&text, guests::parse_list(&text.text)));
+        .or_record_error(LIST, host.read(LIST))
+        .and_then(|text| builder.accept_parsed(&text, guests::parse_list(&text.text)));
 
     let start_time = pve_version::read(host).ok().flatten();
     let start_time = start_time.and_then(|version| version.start_time);
@@ -116,7 +117,7 @@ fn list_files(
         (GuestKind::Container, CONTAINERS, "lxc"),
     ] {
         let mut dir = dir.to_owned();
-        let mut names = builder.seen(&dir, host.list(&dir))?;
+        let mut names = builder.or_not_read(&dir, host.list(&dir))?;
         // A hand-made capture can lack the symbolic links, so fall back to the node's own
         // directory.
         if names.is_none()
@@ -124,7 +125,7 @@ fn list_files(
             && let Some(node) = own_name(host, &mut ReadingBuilder::default())
         {
             dir = format!("etc/pve/nodes/{node}/{below_node}");
-            names = builder.seen(&dir, host.list(&dir))?;
+            names = builder.or_not_read(&dir, host.list(&dir))?;
         }
 
         for name in names.unwrap_or_default() {
@@ -143,6 +144,8 @@ fn list_files(
     Ok((files, left_out))
 }
 
+/// Returns each guest with its configuration and whether it runs. Only files whose version has
+/// changed are read again.
 fn read_guests(
     host: &Host,
     files: Vec<GuestFile>,
@@ -171,9 +174,9 @@ fn read_guests(
                 Ok(Some(text)) => Some((guests::config::parse(&file.kind, &text.text), text.at)),
                 Err(error) => {
                     failures += 1;
-                    builder.error(&file.path, &error);
+                    builder.record_error(&file.path, &error);
                     if failures == MAX_FAILURES {
-                        builder.remark(
+                        builder.record_problem(
                             &file.path,
                             "too many failures; skipping the other guests' files",
                         );
@@ -188,7 +191,8 @@ fn read_guests(
             cache.configs.insert(file.id, kept);
         }
 
-        let config = parsed.and_then(|(parsed, at)| builder.take_from(&file.path, at, Ok(parsed)));
+        let config =
+            parsed.and_then(|(parsed, at)| builder.accept_parsed_at(&file.path, at, Ok(parsed)));
         here.push(Guest {
             running: running.is_running(file.id, &file.kind),
             id: file.id,

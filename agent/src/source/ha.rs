@@ -56,24 +56,28 @@ pub(crate) fn collect(host: &Host) -> Reading<Ha> {
     let mut builder = ReadingBuilder::default();
     let own = own_name(host, &mut builder);
     let ha = Ha {
-        lrm: lrms(host, &mut builder, own.as_deref()),
-        manager: manager(host, &mut builder, own.as_deref()),
-        config: config(host, &mut builder),
-        commands: commands(host, &mut builder),
+        lrm: read_lrm_statuses(host, &mut builder, own.as_deref()),
+        manager: read_manager_status(host, &mut builder, own.as_deref()),
+        config: read_ha_config(host, &mut builder),
+        commands: read_queued_commands(host, &mut builder),
     };
     let is_used = ha.manager.is_some() || !ha.lrm.is_empty() || ha.config != HaConfig::default();
     builder.finish(is_used.then_some(ha))
 }
 
-fn manager(host: &Host, builder: &mut ReadingBuilder, own: Option<&str>) -> Option<ManagerStatus> {
-    let text = builder.found(MANAGER, host.read(MANAGER))?;
-    let mut manager = builder.take(&text, lrm_status::parse_manager_status(&text.text))?;
+fn read_manager_status(
+    host: &Host,
+    builder: &mut ReadingBuilder,
+    own: Option<&str>,
+) -> Option<ManagerStatus> {
+    let text = builder.or_record_error(MANAGER, host.read(MANAGER))?;
+    let mut manager = builder.accept_parsed(&text, lrm_status::parse_manager_status(&text.text))?;
     if !host.is_captured() {
         // An HA master that was stopped or restarted is no longer the master, however recent its
         // status file is.
         let is_own = manager.master_node.as_ref().map(NodeName::as_str) == own;
         let has_stepped_down = is_own
-            && host.is_there(CRM)
+            && host.exists(CRM)
             && manager
                 .timestamp
                 .is_some_and(|written| !has_crm_run_since(host, written));
@@ -83,6 +87,7 @@ fn manager(host: &Host, builder: &mut ReadingBuilder, own: Option<&str>) -> Opti
     Some(manager)
 }
 
+/// Returns whether this node's cluster resource manager runs, and started no later than `time`.
 fn has_crm_run_since(host: &Host, time: Timestamp) -> bool {
     crm_runs_since(host).is_some_and(|started| started <= time)
 }
@@ -92,13 +97,13 @@ fn has_crm_run_since(host: &Host, time: Timestamp) -> bool {
 pub(crate) fn crm_runs_since(host: &Host) -> Option<Timestamp> {
     const PID: &str = "run/pve-ha-crm.pid";
     let pid = host.read(PID).ok()??.text;
-    let is_alive = host.is_there(&format!("proc/{}", pid.trim()));
+    let is_alive = host.exists(&format!("proc/{}", pid.trim()));
     is_alive.then(|| host.written_at(PID))?
 }
 
 /// Reads the queued commands. The file stays once it has been used, and is usually empty.
-fn commands(host: &Host, builder: &mut ReadingBuilder) -> Vec<String> {
-    let text = builder.found(COMMANDS_WAITING, host.read(COMMANDS_WAITING));
+fn read_queued_commands(host: &Host, builder: &mut ReadingBuilder) -> Vec<String> {
+    let text = builder.or_record_error(COMMANDS_WAITING, host.read(COMMANDS_WAITING));
     let lines = text.iter().flat_map(|text| text.text.lines());
     let commands = lines.map(str::trim).filter(|line| !line.is_empty());
     commands.take(MAX_COMMANDS).map(str::to_owned).collect()
@@ -111,51 +116,55 @@ fn is_before_boot(host: &Host, builder: &mut ReadingBuilder, written: Option<Tim
         .is_some_and(|(written, booted_at)| written < booted_at)
 }
 
-fn config(host: &Host, builder: &mut ReadingBuilder) -> HaConfig {
+fn read_ha_config(host: &Host, builder: &mut ReadingBuilder) -> HaConfig {
     HaConfig {
-        resources: read(host, builder, RESOURCES, ha_config::parse_resources),
-        groups: read(host, builder, GROUPS, ha_config::parse_groups),
-        rules: read(host, builder, RULES, ha_config::parse_rules),
-        datacenter: read(host, builder, DATACENTER, ha_config::parse_datacenter),
-        mappings: mappings(host, builder),
+        resources: read_and_parse(host, builder, RESOURCES, ha_config::parse_resources),
+        groups: read_and_parse(host, builder, GROUPS, ha_config::parse_groups),
+        rules: read_and_parse(host, builder, RULES, ha_config::parse_rules),
+        datacenter: read_and_parse(host, builder, DATACENTER, ha_config::parse_datacenter),
+        mappings: read_device_mappings(host, builder),
     }
 }
 
-fn mappings(host: &Host, builder: &mut ReadingBuilder) -> Vec<DeviceMapping> {
+fn read_device_mappings(host: &Host, builder: &mut ReadingBuilder) -> Vec<DeviceMapping> {
     let mut mappings = Vec::new();
     for (kind, path) in [
         (DeviceKind::Pci, PCI_MAPPINGS),
         (DeviceKind::Usb, USB_MAPPINGS),
         (DeviceKind::Directory, DIRECTORY_MAPPINGS),
     ] {
-        if let Some(text) = builder.found(path, host.read(path)) {
+        if let Some(text) = builder.or_record_error(path, host.read(path)) {
             let parsed = ha_config::parse_mappings(&kind, &text.text);
-            mappings.extend(builder.take(&text, Ok(parsed)).unwrap_or_default());
+            mappings.extend(builder.accept_parsed(&text, Ok(parsed)).unwrap_or_default());
         }
     }
     mappings
 }
 
-fn read<T>(
+fn read_and_parse<T>(
     host: &Host,
     builder: &mut ReadingBuilder,
     path: &str,
     parse: fn(&str) -> Result<Parsed<T>, Unreadable>,
 ) -> Option<T> {
-    let text = builder.found(path, host.read(path))?;
-    builder.take(&text, parse(&text.text))
+    let text = builder.or_record_error(path, host.read(path))?;
+    builder.accept_parsed(&text, parse(&text.text))
 }
 
-fn lrms(
+/// Reads the status of each node's local resource manager. `own` is this node's name.
+fn read_lrm_statuses(
     host: &Host,
     builder: &mut ReadingBuilder,
     own: Option<&str>,
 ) -> BTreeMap<NodeName, LrmStatus> {
     let mut lrms = BTreeMap::new();
-    for name in builder.found(NODES, host.list(NODES)).unwrap_or_default() {
+    for name in builder
+        .or_record_error(NODES, host.list(NODES))
+        .unwrap_or_default()
+    {
         let path = format!("{NODES}/{name}/lrm_status");
-        if let Some(text) = builder.found(&path, host.read(&path))
-            && let Some((node, mut status)) = builder.take(&text, parse_lrm(&name, &text))
+        if let Some(text) = builder.or_record_error(&path, host.read(&path))
+            && let Some((node, mut status)) = builder.accept_parsed(&text, parse_lrm(&name, &text))
         {
             if !host.is_captured() {
                 let is_own = own == Some(name.as_str());
@@ -173,10 +182,10 @@ fn lrms(
 
     // Fall back to `etc/pve/local` if no per-node status file was found, as in a partial capture.
     if lrms.is_empty()
-        && let Some(text) = builder.found(LOCAL, host.read(LOCAL))
+        && let Some(text) = builder.or_record_error(LOCAL, host.read(LOCAL))
     {
         let name = own.unwrap_or_default();
-        lrms.extend(builder.take(&text, parse_lrm(name, &text)));
+        lrms.extend(builder.accept_parsed(&text, parse_lrm(name, &text)));
     }
     lrms
 }

@@ -13,7 +13,7 @@ use jiff::Timestamp;
 
 use crate::host::Host;
 use crate::lock::locked;
-use crate::secret::cleaned;
+use crate::secret::redact_file;
 use crate::source::reading_builder::ReadingBuilder;
 
 const CURRENT: &str = "etc/network/interfaces";
@@ -56,8 +56,8 @@ impl Run {
 /// `/etc/network/interfaces`.
 pub(crate) fn collect(host: &Host) -> Reading<Interfaces> {
     let mut builder = ReadingBuilder::default();
-    let current = configuration(host, &mut builder, CURRENT);
-    let pending = configuration(host, &mut builder, PENDING);
+    let current = read_configuration(host, &mut builder, CURRENT);
+    let pending = read_configuration(host, &mut builder, PENDING);
     let is_used = current.is_some() || pending.is_some();
     let mut reading = builder.finish(is_used.then_some(Interfaces { current, pending }));
 
@@ -74,7 +74,8 @@ pub(crate) fn collect(host: &Host) -> Reading<Interfaces> {
     reading
 }
 
-/// Remembers the files after each run of ifupdown2, so that an edit in place can be compared with them.
+/// Returns how `current` relates to the configuration that ifupdown2 last applied. Remembers the
+/// files after each run of ifupdown2, so that an edit in place can be compared with them.
 fn last_applied(host: &Host, last_run: &mut Option<Run>, current: &Configuration) -> LastApplied {
     let Some(at) = host.written_at(STATE) else {
         return LastApplied::Same;
@@ -106,15 +107,19 @@ pub(crate) fn files(host: &Host) -> Vec<String> {
 
 /// Reads a file and everything that it includes, recursively. Each file is read once, so cycles
 /// end.
-fn configuration(host: &Host, builder: &mut ReadingBuilder, file: &str) -> Option<Configuration> {
-    let first = builder.found(file, host.read(file))?;
+fn read_configuration(
+    host: &Host,
+    builder: &mut ReadingBuilder,
+    file: &str,
+) -> Option<Configuration> {
+    let first = builder.or_record_error(file, host.read(file))?;
     let mut configuration = Configuration::default();
     let read = parse_onto(
         &mut configuration,
         file,
         &without_secrets(file, &first.text),
     );
-    builder.take(&first, read)?;
+    builder.accept_parsed(&first, read)?;
 
     let mut named = BTreeSet::from([file.to_owned()]);
     let mut followed = 0;
@@ -135,9 +140,10 @@ fn configuration(host: &Host, builder: &mut ReadingBuilder, file: &str) -> Optio
 
 /// Redacts secrets such as Wi-Fi passwords, because the report leaves the node.
 fn without_secrets<'a>(path: &str, text: &'a str) -> Cow<'a, str> {
-    cleaned(path, text).0
+    redact_file(path, text).0
 }
 
+/// Parses one file that a `source` line includes into `configuration`.
 fn read_included(
     host: &Host,
     builder: &mut ReadingBuilder,
@@ -145,10 +151,10 @@ fn read_included(
     path: &str,
     source: &IncludeLine,
 ) {
-    match builder.found(path, host.read(path).map(Some)) {
+    match builder.or_record_error(path, host.read(path).map(Some)) {
         Some(Some(text)) if !text.text.trim().is_empty() => {
             let read = parse_onto(configuration, path, &without_secrets(path, &text.text));
-            builder.take(&text, read);
+            builder.accept_parsed(&text, read);
         }
         Some(None) => refuse_include(builder, source, "there is no such file"),
         // An empty file is not an error, and read errors are already recorded.
@@ -186,7 +192,7 @@ fn included_files(host: &Host, builder: &mut ReadingBuilder, source: &IncludeLin
     let pattern = glob::Pattern::new(last);
     let mut paths = Vec::new();
     for name in builder
-        .found(dir_to_list, host.list(dir_to_list))
+        .or_record_error(dir_to_list, host.list(dir_to_list))
         .unwrap_or_default()
     {
         let is_included = if source.directory {
@@ -201,7 +207,7 @@ fn included_files(host: &Host, builder: &mut ReadingBuilder, source: &IncludeLin
     paths
 }
 
-/// Like run-parts, this skips `x.dpkg-old` and `x~`.
+/// Returns whether run-parts accepts this file name. It skips `x.dpkg-old` and `x~`.
 fn is_run_parts_name(name: &str) -> bool {
     name.bytes()
         .all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
@@ -213,7 +219,7 @@ fn refuse_include(builder: &mut ReadingBuilder, source: &IncludeLine, why: &str)
         number: source.line_number,
         text: &source.pattern,
     };
-    builder.refuse(&source.file, BadLine::new(line, why));
+    builder.record_bad_line(&source.file, BadLine::new(line, why));
 }
 
 #[cfg(test)]

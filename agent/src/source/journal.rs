@@ -97,17 +97,17 @@ pub(crate) fn volume_name_file(device: &str) -> String {
 /// Reads the journal. Returns `Absent` if journalctl is not installed or its output was not captured.
 pub(crate) fn collect(host: &Host) -> Reading<Journal> {
     let mut builder = ReadingBuilder::default();
-    let Some(mut journal) = builder.answer(host, &JOURNALCTL, journal::parse) else {
+    let Some(mut journal) = builder.parse_command(host, &JOURNALCTL, journal::parse) else {
         return builder.finish(None);
     };
 
     // Without a match, journalctl prints nothing. So a history that is missing is no problem of the
     // reading: `Record::since` shows it.
     let mut optional = ReadingBuilder::default();
-    let services = optional.answer(host, &SERVICE_HISTORY, journal::parse);
-    let kernel = optional.answer(host, &KERNEL_HISTORY, journal::parse);
+    let services = optional.parse_command(host, &SERVICE_HISTORY, journal::parse);
+    let kernel = optional.parse_command(host, &KERNEL_HISTORY, journal::parse);
     let last_entries = match services {
-        Some(_) => optional.answer(host, &BOOTS, journal::last_entries),
+        Some(_) => optional.parse_command(host, &BOOTS, journal::last_entries),
         None => None,
     };
 

@@ -41,7 +41,7 @@ pub(crate) const COMMANDS: &[HostCommand] = &[IP];
 /// Reads all network interfaces. Returns `Absent` for a capture without the output of `ip`.
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Link>> {
     let mut builder = ReadingBuilder::default();
-    let mut links = listed(host, &mut builder);
+    let mut links = list_without_sysfs(host, &mut builder);
 
     let sysfs_is_ours = host.is_captured() || check_against_sysfs(host, &mut links, &mut builder);
     if sysfs_is_ours {
@@ -54,7 +54,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Vec<Link>> {
 }
 
 /// Returns the links without the data from sysfs.
-pub(crate) fn listed(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
+pub(crate) fn list_without_sysfs(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
     let mut links = if host.is_captured() {
         read_from_capture(host, builder)
     } else {
@@ -76,11 +76,11 @@ fn recognise_container_nic(link: &mut Link) {
 
 fn read_from_kernel(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
     if let Some(links) = read_host_links_by_name(host) {
-        return builder.value(Timestamp::now(), links);
+        return builder.accept_value(Timestamp::now(), links);
     }
 
     let links = builder.kernel_answer(netlink::links())?;
-    builder.value(Timestamp::now(), links)
+    builder.accept_value(Timestamp::now(), links)
 }
 
 /// Reads the node's own interfaces one by one, if it has guests. The kernel's list would describe
@@ -95,13 +95,14 @@ fn read_host_links_by_name(host: &Host) -> Option<Vec<Link>> {
     netlink::links_named(&names)
 }
 
-/// Judges a name in sysfs. `bonding_masters` is a file of the bonding driver.
+/// Returns whether a name in `/sys/class/net` is one of the node's own interfaces.
+/// `bonding_masters` is a file of the bonding driver.
 fn is_host_interface(name: &str) -> bool {
     name != "bonding_masters" && !is_guest_interface(name)
 }
 
 fn read_from_capture(host: &Host, builder: &mut ReadingBuilder) -> Option<Vec<Link>> {
-    let mut links = builder.answer(host, &IP, ip::parse)?;
+    let mut links = builder.parse_command(host, &IP, ip::parse)?;
     links.retain(|link| !is_guest_interface(link.name.as_str()));
     Some(links)
 }
@@ -119,11 +120,11 @@ fn check_against_sysfs(
     let names = match names_in_sysfs(host) {
         Ok(names) => names,
         Err(error) => {
-            builder.error(SYSFS, &error);
+            builder.record_error(SYSFS, &error);
             return true;
         }
     };
-    if missing_in(&names, links).is_empty() {
+    if names_missing_from(&names, links).is_empty() {
         return true;
     }
 
@@ -135,13 +136,13 @@ fn check_against_sysfs(
     *links = again.value;
     links.iter_mut().for_each(recognise_container_nic);
 
-    let missing = missing_in(&names, links);
+    let missing = names_missing_from(&names, links);
     let sysfs_has_all = links
         .iter()
         .all(|link| names.iter().any(|name| name == link.name.as_str()));
     if !missing.is_empty() && !sysfs_has_all {
         let why = "it shows another network namespace: speed, duplex and driver are unknown";
-        builder.remark(SYSFS, why);
+        builder.record_problem(SYSFS, why);
         return false;
     }
 
@@ -158,18 +159,18 @@ fn names_in_sysfs(host: &Host) -> Result<Vec<String>, HostError> {
 fn report_missing(missing: &[String], builder: &mut ReadingBuilder) {
     for name in missing.iter().take(MAX_MISSING) {
         let why = format!("{name} is there, but the kernel did not list it");
-        builder.remark(SYSFS, why);
+        builder.record_problem(SYSFS, why);
     }
 
     let more = missing.len().saturating_sub(MAX_MISSING);
     if more > 0 {
         let why = format!("and {more} more that the kernel did not list");
-        builder.remark(SYSFS, why);
+        builder.record_problem(SYSFS, why);
     }
 }
 
 /// Returns the names that none of `links` has.
-fn missing_in(names: &[String], links: &[Link]) -> Vec<String> {
+fn names_missing_from(names: &[String], links: &[Link]) -> Vec<String> {
     let listed: HashSet<&str> = links.iter().map(|link| link.name.as_str()).collect();
     let missing = names.iter().filter(|name| !listed.contains(name.as_str()));
     missing.cloned().collect()
@@ -187,10 +188,10 @@ fn add_sysfs(host: &Host, link: &mut Link, builder: &mut ReadingBuilder) {
         name: &link.name,
         builder,
     };
-    link.speed_mbps = sysfs.value("speed", net_class::speed);
-    link.duplex = sysfs.value("duplex", net_class::duplex);
+    link.speed_mbps = sysfs.read_attribute("speed", net_class::speed);
+    link.duplex = sysfs.read_attribute("duplex", net_class::duplex);
     if is_nic {
-        link.driver = sysfs.value("device/uevent", net_class::driver);
+        link.driver = sysfs.read_attribute("device/uevent", net_class::driver);
     }
 
     if link.can_hang_with_tso() && !host.is_captured() {
@@ -206,7 +207,9 @@ struct Sysfs<'a> {
 }
 
 impl Sysfs<'_> {
-    fn value<T>(
+    /// Reads and parses one file in the interface's sysfs directory. Returns `None` if it has no
+    /// value.
+    fn read_attribute<T>(
         &mut self,
         attribute: &str,
         parse: impl FnOnce(&str) -> Result<Parsed<Option<T>>, Unreadable>,
@@ -214,9 +217,9 @@ impl Sysfs<'_> {
         let path = format!("{SYSFS}/{}/{attribute}", self.name);
         let text: RawText = match self.host.read(&path) {
             Ok(text) => text?,
-            Err(error) if is_unknown_now(&error) => return None,
+            Err(error) if means_value_unavailable(&error) => return None,
             Err(error) => {
-                self.builder.error(&path, &error);
+                self.builder.record_error(&path, &error);
                 return None;
             }
         };
@@ -224,7 +227,7 @@ impl Sysfs<'_> {
         match parse(&text.text) {
             Ok(parsed) => parsed.value,
             Err(unreadable) => {
-                self.builder.error(&path, unreadable);
+                self.builder.record_error(&path, unreadable);
                 None
             }
         }
@@ -233,7 +236,7 @@ impl Sysfs<'_> {
 
 /// Matches the kernel's errors for an interface that is down, has just been removed, or whose
 /// driver knows no speed.
-fn is_unknown_now(error: &HostError) -> bool {
+fn means_value_unavailable(error: &HostError) -> bool {
     const EINVAL: i32 = 22;
     const ENODEV: i32 = 19;
     const EOPNOTSUPP: i32 = 95;

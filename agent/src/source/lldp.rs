@@ -23,10 +23,10 @@ pub(crate) const SOCKET: &str = "run/lldpd.socket";
 pub(crate) fn collect(host: &Host) -> Reading<Vec<Neighbour>> {
     let mut builder = ReadingBuilder::default();
     // Without the socket, every run of lldpcli would fail.
-    if !host.is_captured() && !host.is_there(SOCKET) {
+    if !host.is_captured() && !host.exists(SOCKET) {
         return builder.finish(None);
     }
-    let neighbours = builder.answer(host, &NEIGHBOURS, |text| {
+    let neighbours = builder.parse_command(host, &NEIGHBOURS, |text| {
         lldpcli::parse(text).map(Parsed::whole)
     });
     builder.finish(neighbours)

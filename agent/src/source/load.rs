@@ -34,12 +34,14 @@ pub(crate) fn collect(host: &Host) -> Reading<HostLoad> {
     match read_host_load() {
         Ok(load) => Reading::Known {
             value: HostLoad {
-                memory: load.memory.map(|memory| with_arc(host, &memory)),
+                memory: load
+                    .memory
+                    .map(|memory| with_zfs_arc_available(host, &memory)),
                 pressure: pressure(host),
                 cpu_threads,
                 cpu_generation,
-                has_kvm: host.is_there("sys/class/misc/kvm"),
-                traffic: traffic(host),
+                has_kvm: host.exists("sys/class/misc/kvm"),
+                traffic: traffic_of_all_ports(host),
                 ..load
             },
             at: Timestamp::now(),
@@ -71,7 +73,7 @@ fn read_host_load() -> Result<HostLoad, sysinfo::Error> {
 }
 
 /// Counts ZFS's cache as available. The kernel does not, although ZFS gives it back on demand.
-fn with_arc(host: &Host, memory: &Memory) -> Memory {
+fn with_zfs_arc_available(host: &Host, memory: &Memory) -> Memory {
     let statistics = host.read("proc/spl/kstat/zfs/arcstats").ok().flatten();
     let arc_bytes = statistics.and_then(|raw| facts::parse::proc::reclaimable_arc_bytes(&raw.text));
     let available_bytes = memory
@@ -103,7 +105,7 @@ fn stalled_percent(host: &Host, path: &str) -> Option<f64> {
     Some(average(" avg60=")?.min(average(" avg300=")?))
 }
 
-fn traffic(host: &Host) -> Vec<PortTraffic> {
+fn traffic_of_all_ports(host: &Host) -> Vec<PortTraffic> {
     let names = host.list(INTERFACES).ok().flatten().unwrap_or_default();
     names
         .iter()
@@ -113,6 +115,7 @@ fn traffic(host: &Host) -> Vec<PortTraffic> {
         .collect()
 }
 
+/// Reads a port's traffic counters. Returns `None` for a virtual or an unused interface.
 fn port_traffic(host: &Host, name: &str) -> Option<PortTraffic> {
     let read = |file: &str| {
         let found = host.read(&format!("{INTERFACES}/{name}/{file}")).ok()?;
@@ -169,7 +172,7 @@ mod tests {
             available_bytes: 4,
         };
         let host = Host::captured(dir.path()).unwrap();
-        assert_eq!(with_arc(&host, &memory).available_bytes, 34);
+        assert_eq!(with_zfs_arc_available(&host, &memory).available_bytes, 34);
     }
 
     #[test]
@@ -205,7 +208,10 @@ mod tests {
             tx_packets: 0,
             rx_missed: 3,
         };
-        assert_eq!(traffic(&Host::captured(dir.path()).unwrap()), [used]);
+        assert_eq!(
+            traffic_of_all_ports(&Host::captured(dir.path()).unwrap()),
+            [used]
+        );
     }
 
     #[test]

@@ -16,8 +16,8 @@ pub(crate) const FILES: &[&str] = &[MEMBERS, HOSTNAME];
 /// Reads the member list. Returns `Absent` if `/etc/pve` is not mounted or this is not Proxmox VE.
 pub(crate) fn collect(host: &Host) -> Reading<Members> {
     let mut builder = ReadingBuilder::default();
-    let text = builder.found(MEMBERS, host.read(MEMBERS));
-    let members = text.and_then(|text| builder.take(&text, members::parse(&text.text)));
+    let text = builder.or_record_error(MEMBERS, host.read(MEMBERS));
+    let members = text.and_then(|text| builder.accept_parsed(&text, members::parse(&text.text)));
     builder.finish(members)
 }
 
@@ -30,7 +30,7 @@ pub(crate) fn own_name(host: &Host, builder: &mut ReadingBuilder) -> Option<Stri
     {
         return Some(name.to_string());
     }
-    let text = builder.found(HOSTNAME, host.read(HOSTNAME))?;
+    let text = builder.or_record_error(HOSTNAME, host.read(HOSTNAME))?;
     let name = NodeName::new(text.text.trim().split('.').next()?).ok()?;
     Some(name.to_string())
 }

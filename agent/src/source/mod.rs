@@ -72,7 +72,7 @@ pub(crate) enum Wake {
     /// The membership or quorum changed.
     Membership,
     /// A configuration file below `/etc/pve` changed. Only polling detects this (see
-    /// [`pve_version::changed`]).
+    /// [`pve_version::poll_changes`]).
     Pve,
     /// A file directly in `/etc` changed, such as `hosts` or `hostname`.
     Etc,
@@ -147,7 +147,7 @@ impl Source {
     }
 
     /// Reads the source once. A panic becomes a failed reading.
-    pub(crate) fn ask(&self, host: &Host) -> Fact {
+    pub(crate) fn read(&self, host: &Host) -> Fact {
         catch_unwind(AssertUnwindSafe(|| (self.collect)(host))).unwrap_or_else(|panic| {
             let message = panic_message(&*panic);
             let why = format!("the source panicked: {message}; this is a bug in quorate-agent");
@@ -169,7 +169,9 @@ pub(crate) fn due_in(fact: &Fact) -> Option<Duration> {
 /// Returns the time that replaces the family's interval, if the nodes take turns to read this fact.
 pub(crate) fn next_turn(host: &Host, fact: &Fact) -> Option<Duration> {
     match fact {
-        Fact::Ceph(reading) => ceph::next_turn(host, reading.known()?, jiff::Timestamp::now()),
+        Fact::Ceph(reading) => {
+            ceph::time_until_next_turn(host, reading.known()?, jiff::Timestamp::now())
+        }
         _ => None,
     }
 }
@@ -178,7 +180,7 @@ pub(crate) fn next_turn(host: &Host, fact: &Fact) -> Option<Duration> {
 pub(crate) fn report(host: &Host) -> NodeReport {
     let mut report = NodeReport::never_heard();
     for source in SOURCES {
-        report.replace(source.ask(host));
+        report.replace(source.read(host));
     }
     report
 }
@@ -206,7 +208,7 @@ pub(crate) const COMMANDS: &[&[HostCommand]] = &[
     clock::COMMANDS,
 ];
 
-/// The files that the data sources read, as relative path patterns for [`Host::expand`].
+/// The files that the data sources read, as relative path patterns for [`Host::expand_pattern`].
 pub(crate) const FILES: &[&[&str]] = &[
     bonding::FILES,
     links::FILES,
@@ -230,19 +232,19 @@ pub(crate) fn sourced_files(host: &Host) -> Vec<String> {
 }
 
 /// Returns the daemon sockets to query, each with its request.
-pub(crate) fn calls(host: &Host) -> Vec<(String, String)> {
-    ovs::calls(host)
+pub(crate) fn json_rpc_calls(host: &Host) -> Vec<(String, String)> {
+    ovs::json_rpc_calls(host)
 }
 
 /// Returns the reason to skip a command on this node, even if it is installed.
-pub(crate) fn not_asked(host: &Host, command: &HostCommand) -> Option<&'static str> {
+pub(crate) fn reason_to_skip(host: &Host, command: &HostCommand) -> Option<&'static str> {
     let is_ceph = ceph::COMMANDS.iter().any(|ceph| ceph.path == command.path);
     if is_ceph && !ceph::is_set_up(host) {
         return Some("this node has no ceph.conf");
     }
 
     let is_lldp = lldp::COMMANDS.iter().any(|lldp| lldp.path == command.path);
-    if is_lldp && !host.is_there(lldp::SOCKET) {
+    if is_lldp && !host.exists(lldp::SOCKET) {
         return Some("lldpd does not run here");
     }
 
@@ -250,7 +252,7 @@ pub(crate) fn not_asked(host: &Host, command: &HostCommand) -> Option<&'static s
         .iter()
         .any(|openssl| openssl.args == command.args);
     // If the listing fails, run the command: it reports the error itself.
-    if is_certificate && !certificates::is_there(host, command).unwrap_or(true) {
+    if is_certificate && !certificates::certificate_exists(host, command).unwrap_or(true) {
         return Some("this node has no such certificate");
     }
     None
@@ -275,7 +277,7 @@ mod tests {
         // Keep the panic message out of the test output.
         std::panic::set_hook(Box::new(|_| {}));
         let broken = source(Family::Ovs, |_| panic!("no {}", "bridge"));
-        let fact = broken.ask(&Host::here());
+        let fact = broken.read(&Host::here());
         let _ = std::panic::take_hook();
         let why = fact.read_state().failed.unwrap().to_string();
         expect!["the source panicked: no bridge; this is a bug in quorate-agent"].assert_eq(&why);

@@ -21,15 +21,15 @@ pub(crate) const FILES: &[&str] = &[STATUS, UPDATES];
 /// captured.
 pub(crate) fn collect(host: &Host) -> Reading<Packages> {
     let mut builder = ReadingBuilder::default();
-    let packages = installed(host, &mut builder);
+    let packages = read_installed(host, &mut builder);
     builder.finish(packages)
 }
 
-fn installed(host: &Host, builder: &mut ReadingBuilder) -> Option<Packages> {
-    let mut opened = builder.found(STATUS, host.open(STATUS))?;
-    let offered = builder.file(host, UPDATES, pkgupdates::parse);
+fn read_installed(host: &Host, builder: &mut ReadingBuilder) -> Option<Packages> {
+    let mut opened = builder.or_record_error(STATUS, host.open(STATUS))?;
+    let offered = builder.parse_file(host, UPDATES, pkgupdates::parse);
     let offered = offered.ok().flatten();
-    let mut packages = list(&mut opened.lines, opened.at, offered, builder)?;
+    let mut packages = parse_status_file(&mut opened.lines, opened.at, offered, builder)?;
 
     for name in packages.versions.keys() {
         if let Some(at) = installed_at(host, name) {
@@ -39,8 +39,8 @@ fn installed(host: &Host, builder: &mut ReadingBuilder) -> Option<Packages> {
     Some(packages)
 }
 
-/// dpkg rewrites a package's list of files when it unpacks it. Libraries have the architecture in
-/// that name.
+/// Returns when dpkg last unpacked a package, from the time of its list of files. Libraries have
+/// the architecture in that file's name.
 fn installed_at(host: &Host, package: &str) -> Option<Timestamp> {
     ["", ":amd64", ":arm64"]
         .into_iter()
@@ -49,21 +49,21 @@ fn installed_at(host: &Host, package: &str) -> Option<Timestamp> {
 
 /// Reads the status file line by line. A read error discards the whole result, because the state of
 /// the remaining packages is unknown.
-fn list(
+fn parse_status_file(
     lines: &mut impl BufRead,
     at: Timestamp,
     offered: Option<Vec<OfferedUpdate>>,
     builder: &mut ReadingBuilder,
 ) -> Option<Packages> {
     let mut reader = DpkgParser::with_updates(offered);
-    if let Err(error) = stream(lines, &mut reader) {
-        builder.remark(STATUS, format!("the read was aborted: {error}"));
+    if let Err(error) = feed_lines_to_parser(lines, &mut reader) {
+        builder.record_problem(STATUS, format!("the read was aborted: {error}"));
         return None;
     }
-    builder.take_from(STATUS, at, reader.finish())
+    builder.accept_parsed_at(STATUS, at, reader.finish())
 }
 
-fn stream(lines: &mut impl BufRead, reader: &mut DpkgParser) -> io::Result<()> {
+fn feed_lines_to_parser(lines: &mut impl BufRead, reader: &mut DpkgParser) -> io::Result<()> {
     let mut line = Vec::new();
     loop {
         let read = read_line_limited(lines, &mut line, MAX_LINE_BYTES)?;
@@ -147,11 +147,12 @@ mod tests {
         let begun = "Package: a\nStatus: install ok installed\n\n".as_bytes();
         let mut builder = ReadingBuilder::default();
         let mut whole = begun;
-        let packages = list(&mut whole, Timestamp::UNIX_EPOCH, None, &mut builder).unwrap();
+        let packages =
+            parse_status_file(&mut whole, Timestamp::UNIX_EPOCH, None, &mut builder).unwrap();
         assert_eq!(packages.unsettled, Some(Vec::new()));
         let mut broken = io::BufReader::new(begun.chain(Broken));
         assert_eq!(
-            list(&mut broken, Timestamp::UNIX_EPOCH, None, &mut builder),
+            parse_status_file(&mut broken, Timestamp::UNIX_EPOCH, None, &mut builder),
             None
         );
     }

@@ -58,8 +58,8 @@ pub(crate) fn collect(host: &Host) -> Reading<Power> {
     let mut builder = ReadingBuilder::default();
     let boot_id = boot_id(host, &mut builder);
     let booted_at = booted_at(host, &mut builder);
-    let scheduled = builder.file(host, SCHEDULED, shutdown::parse);
-    let systemd = systemd(host, &mut builder);
+    let scheduled = builder.parse_file(host, SCHEDULED, shutdown::parse);
+    let systemd = read_systemd_state(host, &mut builder);
     let state = match &scheduled {
         Ok(scheduled) => PowerState::combine(scheduled.as_ref(), systemd.as_ref()),
         Err(_) => PowerState::combine(None, systemd.as_ref()).with_unknown_schedule(),
@@ -78,25 +78,30 @@ pub(crate) fn is_shutting_down(reading: &Reading<Power>) -> bool {
     power.is_some_and(|power| power.state == PowerState::ShuttingDown)
 }
 
-fn systemd(host: &Host, builder: &mut ReadingBuilder) -> Option<SystemdState> {
-    let has_systemd = host.is_captured() || builder.found(SYSTEMD, host.list(SYSTEMD)).is_some();
+fn read_systemd_state(host: &Host, builder: &mut ReadingBuilder) -> Option<SystemdState> {
+    let has_systemd = host.is_captured()
+        || builder
+            .or_record_error(SYSTEMD, host.list(SYSTEMD))
+            .is_some();
     if !has_systemd {
         return None;
     }
 
     let mut systemd: Option<SystemdState> = None;
-    for text in builder.ask(host, &SHOW) {
-        let read = builder.take(&text, systemctl::show(&text.text)).flatten();
+    for text in builder.command_outputs(host, &SHOW) {
+        let read = builder
+            .accept_parsed(&text, systemctl::show(&text.text))
+            .flatten();
         systemd = systemd.or(read);
     }
 
     match &mut systemd {
         Some(systemd) if systemd.queued_jobs == Some(0) => systemd.jobs = Some(Jobs::default()),
-        Some(systemd) => systemd.jobs = jobs(host, builder),
+        Some(systemd) => systemd.jobs = read_queued_jobs(host, builder),
         // A capture may contain the job list without systemd's state. On a live node, do not query
         // a systemd that has just failed to answer.
         None if host.is_captured() => {
-            let jobs = jobs(host, builder)?;
+            let jobs = read_queued_jobs(host, builder)?;
             systemd = Some(SystemdState {
                 jobs: Some(jobs),
                 ..SystemdState::default()
@@ -107,37 +112,39 @@ fn systemd(host: &Host, builder: &mut ReadingBuilder) -> Option<SystemdState> {
     systemd
 }
 
-fn jobs(host: &Host, builder: &mut ReadingBuilder) -> Option<Jobs> {
+fn read_queued_jobs(host: &Host, builder: &mut ReadingBuilder) -> Option<Jobs> {
     let mut jobs = None;
-    for text in builder.ask(host, &LIST_JOBS) {
-        let read = builder.take(&text, systemctl::list_jobs(&text.text));
+    for text in builder.command_outputs(host, &LIST_JOBS) {
+        let read = builder.accept_parsed(&text, systemctl::list_jobs(&text.text));
         jobs = jobs.or(read.flatten());
     }
     jobs
 }
 
 fn boot_id(host: &Host, builder: &mut ReadingBuilder) -> Option<String> {
-    let text = builder.found(BOOT_ID, host.read(BOOT_ID))?;
+    let text = builder.or_record_error(BOOT_ID, host.read(BOOT_ID))?;
     let id = text.text.trim().to_owned();
     let is_id = id.len() == 36
         && id
             .bytes()
             .all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
     if !is_id {
-        builder.remark(BOOT_ID, "it is not a boot id");
+        builder.record_problem(BOOT_ID, "it is not a boot id");
         return None;
     }
-    builder.take(&text, Ok(Parsed::whole(id)))
+    builder.accept_parsed(&text, Ok(Parsed::whole(id)))
 }
 
+/// Returns when this node booted, in whole seconds. Small corrections of the clock do not change
+/// the result.
 pub(crate) fn booted_at(host: &Host, builder: &mut ReadingBuilder) -> Option<Timestamp> {
     /// The last reported boot time, so that it stays the same across reports.
     static LAST_REPORTED: Mutex<Option<Timestamp>> = Mutex::new(None);
 
-    let text = builder.found(UPTIME, host.read(UPTIME))?;
-    let uptime_s = builder.take(&text, proc::uptime(&text.text))?;
-    let first = builder.found(FIRST_PROCESS, host.read(FIRST_PROCESS));
-    let first = first.and_then(|text| builder.take(&text, proc::started_s(&text.text)));
+    let text = builder.or_record_error(UPTIME, host.read(UPTIME))?;
+    let uptime_s = builder.accept_parsed(&text, proc::uptime(&text.text))?;
+    let first = builder.or_record_error(FIRST_PROCESS, host.read(FIRST_PROCESS));
+    let first = first.and_then(|text| builder.accept_parsed(&text, proc::started_s(&text.text)));
 
     let uptime = SignedDuration::try_from_secs_f64(uptime_s - first.unwrap_or_default()).ok()?;
     let booted_at = text.at.checked_sub(uptime).ok()?;
@@ -147,11 +154,11 @@ pub(crate) fn booted_at(host: &Host, builder: &mut ReadingBuilder) -> Option<Tim
     }
 
     let mut last = locked(&LAST_REPORTED);
-    Some(steady(&mut last, whole_second))
+    Some(stabilise_boot_time(&mut last, whole_second))
 }
 
 /// Returns the previously reported boot time if the newly computed one, `now`, is close to it.
-fn steady(last: &mut Option<Timestamp>, now: Timestamp) -> Timestamp {
+fn stabilise_boot_time(last: &mut Option<Timestamp>, now: Timestamp) -> Timestamp {
     match *last {
         Some(before) if now.duration_since(before).abs() <= CLOCK_CORRECTION => before,
         _ => {
@@ -250,9 +257,9 @@ mod tests {
     fn boot_time_ignores_small_clock_changes() {
         let at = |second| Timestamp::from_second(second).unwrap();
         let mut last = None;
-        assert_eq!(steady(&mut last, at(1000)), at(1000));
-        assert_eq!(steady(&mut last, at(1040)), at(1000));
-        assert_eq!(steady(&mut last, at(1061)), at(1061));
-        assert_eq!(steady(&mut last, at(1002)), at(1061));
+        assert_eq!(stabilise_boot_time(&mut last, at(1000)), at(1000));
+        assert_eq!(stabilise_boot_time(&mut last, at(1040)), at(1000));
+        assert_eq!(stabilise_boot_time(&mut last, at(1061)), at(1061));
+        assert_eq!(stabilise_boot_time(&mut last, at(1002)), at(1061));
     }
 }

@@ -39,7 +39,7 @@ pub(crate) struct CounterCheck {
 
 impl CounterChecks {
     /// Requests a check and waits for one that starts no earlier than now.
-    pub(crate) async fn now(&self) -> CounterCheck {
+    pub(crate) async fn check_now(&self) -> CounterCheck {
         let asked_ms = boottime_ms();
         let mut last = self.last.subscribe();
         self.asked.notify_one();
@@ -67,6 +67,7 @@ impl CounterChecks {
             .unwrap_or_default()
     }
 
+    /// Stores the result of the check that started at `began_ms`, and wakes those who wait for it.
     pub(crate) fn publish(&self, began_ms: u64, found: &Result<BTreeSet<Wake>, ReadError>) {
         self.last.send_modify(|check| {
             check.began_ms = began_ms;
@@ -103,7 +104,7 @@ pub(crate) struct CounterValues {
 /// If pmxcfs has appeared or disappeared, all its data counts as changed. An error means that it is
 /// still unavailable. A start or stop of this node's HA manager or of a Ceph daemon also counts as
 /// a change, because they do not write that to pmxcfs.
-pub(crate) fn changed(
+pub(crate) fn poll_changes(
     host: &Host,
     before: &mut CounterValues,
 ) -> Result<BTreeSet<Wake>, HostError> {
@@ -182,7 +183,7 @@ mod tests {
                 Some(text) => std::fs::write(&path, text).unwrap(),
                 None => drop(std::fs::remove_file(&path)),
             }
-            woken = changed(&host, &mut before).unwrap();
+            woken = poll_changes(&host, &mut before).unwrap();
         }
         assert_eq!(Vec::from_iter(woken), wakes);
     }

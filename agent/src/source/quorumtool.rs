@@ -20,6 +20,6 @@ pub(super) const STATUS: HostCommand = HostCommand {
 /// captured, and `Failed` if it could not reach corosync or its output is invalid.
 pub(crate) fn collect(host: &Host) -> Reading<Corosync> {
     let mut builder = ReadingBuilder::default();
-    let output = builder.answer(host, &STATUS, quorumtool::parse);
+    let output = builder.parse_command(host, &STATUS, quorumtool::parse);
     builder.finish(output)
 }

@@ -28,16 +28,16 @@ pub(crate) struct ReadingBuilder {
 
 impl ReadingBuilder {
     /// Returns the parsed value of a text, and records unreadable parts as problems.
-    pub(crate) fn take<T>(
+    pub(crate) fn accept_parsed<T>(
         &mut self,
         text: &RawText,
         parsed: Result<Parsed<T>, Unreadable>,
     ) -> Option<T> {
-        self.take_from(&text.source, text.at, parsed)
+        self.accept_parsed_at(&text.source, text.at, parsed)
     }
 
-    /// Like [`Self::take`], for a text that was read in pieces.
-    pub(crate) fn take_from<T>(
+    /// Like [`Self::accept_parsed`], for a text that was read in pieces.
+    pub(crate) fn accept_parsed_at<T>(
         &mut self,
         source: &str,
         at: Timestamp,
@@ -51,39 +51,43 @@ impl ReadingBuilder {
                 Some(value)
             }
             Err(Unreadable::BadLine(bad_line)) => {
-                self.refuse(source, bad_line);
+                self.record_bad_line(source, bad_line);
                 None
             }
             Err(unreadable) => {
-                self.error(source, unreadable);
+                self.record_error(source, unreadable);
                 None
             }
         }
     }
 
     /// Records that `value` was obtained at `at` without parsing a text, and returns it.
-    pub(crate) fn value<T>(&mut self, at: Timestamp, value: T) -> Option<T> {
+    pub(crate) fn accept_value<T>(&mut self, at: Timestamp, value: T) -> Option<T> {
         let bad_lines = Vec::new();
-        self.take_from("", at, Ok(Parsed { value, bad_lines }))
+        self.accept_parsed_at("", at, Ok(Parsed { value, bad_lines }))
     }
 
     /// Returns the value of a successful file or command access. On error, records a problem and
     /// returns the default value.
-    pub(crate) fn found<T: Default>(&mut self, source: &str, found: Result<T, HostError>) -> T {
+    pub(crate) fn or_record_error<T: Default>(
+        &mut self,
+        source: &str,
+        found: Result<T, HostError>,
+    ) -> T {
         found.unwrap_or_else(|error| {
-            self.error(source, &error);
+            self.record_error(source, &error);
             T::default()
         })
     }
 
-    /// Like [`Self::found`], for callers that must tell an error from absent data.
-    pub(crate) fn seen<T>(
+    /// Like [`Self::or_record_error`], for callers that must tell an error from absent data.
+    pub(crate) fn or_not_read<T>(
         &mut self,
         source: &str,
         found: Result<T, HostError>,
     ) -> Result<T, NotRead> {
         found.map_err(|error| {
-            self.error(source, &error);
+            self.record_error(source, &error);
             NotRead
         })
     }
@@ -97,71 +101,75 @@ impl ReadingBuilder {
         match answer {
             Ok(KernelAnswer { value, problems }) => {
                 for why in problems {
-                    self.remark(SOURCE, why);
+                    self.record_problem(SOURCE, why);
                 }
                 Some(value)
             }
             Err(error) => {
-                self.remark(SOURCE, error_chain(&error));
+                self.record_problem(SOURCE, error_chain(&error));
                 None
             }
         }
     }
 
     /// Reads and parses a file. Returns `None` if it does not exist.
-    pub(crate) fn file<T>(
+    pub(crate) fn parse_file<T>(
         &mut self,
         host: &Host,
         path: &str,
         parse: fn(&str) -> Result<Parsed<T>, Unreadable>,
     ) -> Result<Option<T>, NotRead> {
-        let Some(text) = self.seen(path, host.read(path))? else {
+        let Some(text) = self.or_not_read(path, host.read(path))? else {
             return Ok(None);
         };
-        let read = self.take(&text, parse(&text.text));
+        let read = self.accept_parsed(&text, parse(&text.text));
         read.map(Some).ok_or(NotRead)
     }
 
     /// Returns a command's outputs, and records unavailable ones as problems.
-    pub(crate) fn ask(&mut self, host: &Host, command: &HostCommand) -> Vec<Arc<RawText>> {
+    pub(crate) fn command_outputs(
+        &mut self,
+        host: &Host,
+        command: &HostCommand,
+    ) -> Vec<Arc<RawText>> {
         let mut texts = Vec::new();
-        for answer in self.found(command.path, host.ask(command)) {
+        for answer in self.or_record_error(command.path, host.command_outputs(command)) {
             match answer {
                 Ok(text) => texts.push(text),
-                Err((source, error)) => self.error(&source, &error),
+                Err((source, error)) => self.record_error(&source, &error),
             }
         }
         texts
     }
 
     /// Parses a command's output. If a capture has several, the first readable one is used.
-    pub(crate) fn answer<T>(
+    pub(crate) fn parse_command<T>(
         &mut self,
         host: &Host,
         command: &HostCommand,
         parse: fn(&str) -> Result<Parsed<T>, Unreadable>,
     ) -> Option<T> {
-        let texts = self.ask(host, command);
+        let texts = self.command_outputs(host, command);
         texts
             .iter()
-            .find_map(|text| self.take(text, parse(&text.text)))
+            .find_map(|text| self.accept_parsed(text, parse(&text.text)))
     }
 
     /// Records a line that was read but cannot be used.
-    pub(crate) fn refuse(&mut self, source: &str, bad_line: BadLine) {
+    pub(crate) fn record_bad_line(&mut self, source: &str, bad_line: BadLine) {
         self.error_kind = self.error_kind.max(Some(ReadErrorKind::Malformed));
         self.problems.push(Problem::line(source, bad_line));
     }
 
     /// Records that a source could not be read.
-    pub(crate) fn error(&mut self, source: &str, error: impl Into<ReadError>) {
+    pub(crate) fn record_error(&mut self, source: &str, error: impl Into<ReadError>) {
         let ReadError { kind, detail } = error.into();
         self.error_kind = self.error_kind.max(Some(kind));
-        self.remark(source, detail);
+        self.record_problem(source, detail);
     }
 
     /// Records a problem with a whole text, or with several texts together.
-    pub(crate) fn remark(&mut self, source: &str, why: impl Into<String>) {
+    pub(crate) fn record_problem(&mut self, source: &str, why: impl Into<String>) {
         self.problems.push(Problem::whole(source, why));
     }
 
@@ -181,14 +189,13 @@ impl ReadingBuilder {
 
     /// Builds a failed reading, even if some parts were read.
     pub(crate) fn fail<T>(self) -> Reading<T> {
-        let problems: Vec<String> = self.problems.iter().map(describe).collect();
+        let problems: Vec<String> = self.problems.iter().map(describe_problem).collect();
         let kind = self.error_kind.unwrap_or(ReadErrorKind::Other);
         Reading::Failed(ReadError::new(kind, problems.join("; ")))
     }
 }
 
-/// Formats a problem as one sentence.
-fn describe(problem: &Problem) -> String {
+fn describe_problem(problem: &Problem) -> String {
     match (&problem.line_number, &problem.line) {
         (Some(number), Some(line)) => {
             format!(
@@ -209,7 +216,7 @@ mod tests {
     fn kind_of(errors: &[&HostError]) -> ReadErrorKind {
         let mut builder = ReadingBuilder::default();
         for error in errors {
-            builder.error("etc/pve/.members", *error);
+            builder.record_error("etc/pve/.members", *error);
         }
         match builder.finish::<()>(None) {
             Reading::Failed(error) => error.kind,

@@ -53,29 +53,33 @@ const MIN_PMXCFS_UPTIME_S: i64 = 90;
 pub(crate) fn collect(host: &Host) -> Reading<Storage> {
     let mut builder = ReadingBuilder::default();
     let mut configured = builder
-        .found(CONFIG, host.read(CONFIG))
-        .and_then(|text| builder.take(&text, storage::parse(&text.text)));
+        .or_record_error(CONFIG, host.read(CONFIG))
+        .and_then(|text| builder.accept_parsed(&text, storage::parse(&text.text)));
     add_mounted_servers(host, configured.as_deref_mut().unwrap_or_default());
 
-    let statistics = builder.found(STATISTICS, host.read(STATISTICS));
+    let statistics = builder.or_record_error(STATISTICS, host.read(STATISTICS));
     let read_at = statistics.as_ref().map(|text| text.at);
-    let seen = statistics.and_then(|text| builder.take(&text, storage::parse_rrd(&text.text)));
+    let seen =
+        statistics.and_then(|text| builder.accept_parsed(&text, storage::parse_rrd(&text.text)));
     let mut inactive = match (&configured, &seen, read_at) {
         (Some(configured), Some(seen), Some(now)) if has_pmxcfs_settled(host, now) => {
             let node = members::own_name(host, &mut builder);
-            node.and_then(|node| inactive(&NodeName::new(node).ok()?, configured, seen, now))
+            node.and_then(|node| {
+                inactive_storages(&NodeName::new(node).ok()?, configured, seen, now)
+            })
         }
         _ => None,
     };
-    add_hanging(
+    add_hanging_storages(
         host,
         configured.as_deref().unwrap_or_default(),
         &mut inactive,
     );
 
-    let mut jobs = builder.file(host, JOBS, storage::parse_replication);
+    let mut jobs = builder.parse_file(host, JOBS, storage::parse_replication);
     if let Ok(Some(jobs)) = &mut jobs
-        && let Ok(Some(results)) = builder.file(host, JOB_STATES, storage::parse_replication_state)
+        && let Ok(Some(results)) =
+            builder.parse_file(host, JOB_STATES, storage::parse_replication_state)
     {
         for job in jobs {
             let key = job.guest.zip(job.target.clone());
@@ -90,7 +94,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
     let anything = has_pmxcfs || matches!(jobs, Ok(Some(_)));
     let storage = Storage {
         iscsi_portals: iscsi_portals(host, configured.as_deref().unwrap_or_default()),
-        local_ceph: ceph::local(host),
+        local_ceph: ceph::local_daemons_with_networks(host),
         inactive,
         configured,
         seen,
@@ -104,7 +108,11 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
 }
 
 /// Adds the storages on a mount that hangs. pvestatd can hang there too, and then reports nothing.
-fn add_hanging(host: &Host, storages: &[StorageConfig], inactive: &mut Option<Vec<String>>) {
+fn add_hanging_storages(
+    host: &Host,
+    storages: &[StorageConfig],
+    inactive: &mut Option<Vec<String>>,
+) {
     let hanging = host.hanging_mounts();
     for storage in storages.iter().filter(|storage| !storage.disabled) {
         let Some(path) = storage.path.as_deref().map(Path::new) else {
@@ -143,7 +151,7 @@ fn iscsi_portals(host: &Host, storages: &[StorageConfig]) -> Vec<Vec<IpAddr>> {
         return Vec::new();
     }
 
-    let paths = host.expand(ISCSI_TARGETS).unwrap_or_default();
+    let paths = host.expand_pattern(ISCSI_TARGETS).unwrap_or_default();
     let mut targets: BTreeMap<String, BTreeSet<IpAddr>> = BTreeMap::new();
     for path in paths.iter().take(MAX_ISCSI_SESSIONS) {
         if let Some((target, portal)) = iscsi_session(host, path) {
@@ -188,7 +196,7 @@ fn has_pmxcfs_settled(host: &Host, now: Timestamp) -> bool {
 }
 
 /// Returns the enabled storages that pvestatd on `node` has left out of its last rounds, sorted.
-fn inactive(
+fn inactive_storages(
     node: &NodeName,
     configured: &[StorageConfig],
     seen: &[StorageSeen],
@@ -314,7 +322,7 @@ mod tests {
             let row = |key: &str, age: i64| format!("pve2-storage/{key}:{}:2:1\n", 1000 - age);
             let nas = nas_age.map(|age| row("a/nas", age)).unwrap_or_default();
             let rows = row("b/nas", 0) + &row("a/local", local_age) + &nas;
-            let found = inactive(
+            let found = inactive_storages(
                 &NodeName::new("a").unwrap(),
                 &storage::parse(STORAGES).unwrap().value,
                 &storage::parse_rrd(&rows).unwrap().value,

@@ -25,7 +25,8 @@ const MAX_GUESTS: usize = 10_000;
 /// The guests in each backup log that was read, by its path. A finished log does not change.
 pub(super) type BackupCache = BTreeMap<String, BTreeSet<u32>>;
 
-/// `history` has the oldest task first.
+/// Returns when each guest was last backed up, and when it was destroyed. `history` has the oldest
+/// task first.
 pub(super) fn backups(host: &Host, history: &[EndedTask], cache: &mut BackupCache) -> Backups {
     let mut cached = std::mem::take(cache);
     let mut budget_bytes = MAX_READING_BYTES;
@@ -46,7 +47,7 @@ pub(super) fn backups(host: &Host, history: &[EndedTask], cache: &mut BackupCach
         let log = task.log();
         let guests = cached
             .remove(&log)
-            .or_else(|| backed_up(host, task, &mut budget_bytes));
+            .or_else(|| guests_in_backup_log(host, task, &mut budget_bytes));
         if let Some(guests) = &guests {
             cache.insert(log, guests.clone());
         }
@@ -61,7 +62,9 @@ pub(super) fn backups(host: &Host, history: &[EndedTask], cache: &mut BackupCach
     backups
 }
 
-fn backed_up(host: &Host, task: &Task, budget_bytes: &mut u64) -> Option<BTreeSet<u32>> {
+/// Returns the guests that a backup task has saved, and subtracts the bytes read from
+/// `budget_bytes`. Returns `None` if the log is unreadable or the budget is used up.
+fn guests_in_backup_log(host: &Host, task: &Task, budget_bytes: &mut u64) -> Option<BTreeSet<u32>> {
     *budget_bytes = budget_bytes.checked_sub(OPEN_BYTES)?;
     let log = host.open(&format!("{LOGS}/{}", task.log())).ok()??;
     let mut log = log.lines.take(MAX_LOG_BYTES);
@@ -84,7 +87,8 @@ fn backed_up(host: &Host, task: &Task, budget_bytes: &mut u64) -> Option<BTreeSe
     Some(guests)
 }
 
-/// `history` has the oldest task first.
+/// Returns the guests whose latest migrations have failed several times in a row. `history` has the
+/// oldest task first.
 pub(super) fn failed_migrations(
     host: &Host,
     history: &[EndedTask],
@@ -120,6 +124,7 @@ pub(super) fn failed_migrations(
     all
 }
 
+/// Returns why a migration failed: from the end of its log, or else from the task's status.
 fn migration_error(host: &Host, ended: &EndedTask) -> MigrationError {
     let path = format!("{LOGS}/{}", ended.task.log());
     if let Ok(Some((log, _))) = host.read_end(&path, MIGRATION_END_BYTES)

@@ -37,18 +37,18 @@ static BACKUP_CACHE: Mutex<BackupCache> = Mutex::new(BackupCache::new());
 /// tasks cannot be read, even if other data could.
 pub(crate) fn collect(host: &Host) -> Reading<Tasks> {
     let mut builder = ReadingBuilder::default();
-    let Ok(active) = builder.file(host, ACTIVE, tasks::parse_active) else {
+    let Ok(active) = builder.parse_file(host, ACTIVE, tasks::parse_active) else {
         return builder.fail();
     };
-    let newer = index(host, INDEX, &mut builder);
-    let older = index(host, OLDER_INDEX, &mut builder);
+    let newer = read_task_index(host, INDEX, &mut builder);
+    let older = read_task_index(host, OLDER_INDEX, &mut builder);
     let found = active.is_some()
         || [&newer, &older]
             .iter()
             .any(|list| matches!(list, Ok(Some(_))));
     let mut tasks = active.unwrap_or_default();
 
-    if let Some(history) = history(newer, older) {
+    if let Some(history) = merge_task_indexes(newer, older) {
         let mut cache = locked(&BACKUP_CACHE);
         tasks.backups = Some(task_logs::backups(host, &history, &mut cache));
         tasks.failed_migrations = task_logs::failed_migrations(host, &history);
@@ -58,9 +58,9 @@ pub(crate) fn collect(host: &Host) -> Reading<Tasks> {
         for running in &mut tasks.running {
             running.alive = is_alive(host, &running.task, &mut builder);
             if running.task.kind.is_migration() {
-                running.to = migrates_to(host, &running.task);
+                running.to = migration_target(host, &running.task);
             } else if running.task.kind == TaskKind::Backup {
-                running.storage = backs_up_to(host, &running.task);
+                running.storage = backup_storage(host, &running.task);
             }
         }
     }
@@ -69,7 +69,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Tasks> {
 
 /// Merges the current and the rotated task index. Returns `None` if the current
 /// index is unreadable, because the rotated one alone would be outdated.
-fn history(
+fn merge_task_indexes(
     newer: Result<Option<Vec<EndedTask>>, NotRead>,
     older: Result<Option<Vec<EndedTask>>, NotRead>,
 ) -> Option<Vec<EndedTask>> {
@@ -82,33 +82,34 @@ fn history(
     Some(history)
 }
 
-fn index(
+fn read_task_index(
     host: &Host,
     path: &str,
     builder: &mut ReadingBuilder,
 ) -> Result<Option<Vec<EndedTask>>, NotRead> {
     let opened = host.open(path).map(|opened| opened.map(|opened| opened.at));
-    let Some(at) = builder.seen(path, opened)? else {
+    let Some(at) = builder.or_not_read(path, opened)? else {
         return Ok(None);
     };
-    let Some((text, cut)) = builder.seen(path, host.read_end(path, MAX_INDEX_BYTES))? else {
+    let Some((text, cut)) = builder.or_not_read(path, host.read_end(path, MAX_INDEX_BYTES))? else {
         return Ok(None);
     };
 
     // A crash can leave a damaged line, which stays for months. It hides no running task.
     let parsed = tasks::parse_index(&text, cut).map(|parsed| Parsed::whole(parsed.value));
-    let read = builder.take_from(path, at, parsed);
+    let read = builder.accept_parsed_at(path, at, parsed);
     read.map(Some).ok_or(NotRead)
 }
 
 /// Reads the migration target from the task's log. An unreadable log is not a problem: it might not
 /// be written yet.
-fn migrates_to(host: &Host, task: &Task) -> Option<NodeName> {
+fn migration_target(host: &Host, task: &Task) -> Option<NodeName> {
     let log = host.read(&format!("{LOGS}/{}", task.log())).ok()??;
     tasks::migrates_to(&log.text)
 }
 
-fn backs_up_to(host: &Host, task: &Task) -> Option<String> {
+/// Reads the storage that a backup writes to from the start of the task's log.
+fn backup_storage(host: &Host, task: &Task) -> Option<String> {
     let log = host.open(&format!("{LOGS}/{}", task.log())).ok()??;
     let mut start = Vec::new();
     log.lines
@@ -118,7 +119,8 @@ fn backs_up_to(host: &Host, task: &Task) -> Option<String> {
     tasks::backs_up_to(&String::from_utf8_lossy(&start))
 }
 
-/// A task is listed before it writes its log, and writing the log does not wake this source.
+/// Returns a shorter interval while a running backup has not logged its storage, because writing
+/// the log does not wake this source.
 pub(super) fn due_in(tasks: &Tasks) -> Option<Duration> {
     let is_waiting = tasks.running.iter().any(|running| {
         running.task.kind == TaskKind::Backup
@@ -136,7 +138,7 @@ fn is_alive(host: &Host, task: &Task, builder: &mut ReadingBuilder) -> Option<bo
         Ok(None) => Some(false),
         Ok(Some(stat)) => tasks::start_ticks(&stat.text).map(|ticks| ticks == task.pid_start),
         Err(error) => {
-            builder.error(&path, &error);
+            builder.record_error(&path, &error);
             None
         }
     }

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 
-use super::record::{ScanItem, find_intact, step};
+use super::record::{ScanItem, find_intact, scan_record_at};
 use super::segment::{self, HEADER_BYTES, MAX_READ_BYTES};
 use super::{Segment, SpoolItem};
 
@@ -84,7 +84,7 @@ impl RecordBatch {
 
     /// Adds a segment's records to the batch and returns the offset of the next record. Starts at
     /// `known` if that position is in this segment.
-    pub(super) fn take_from(
+    pub(super) fn read_segment(
         &mut self,
         dir: &Path,
         segment: &Segment,
@@ -122,11 +122,11 @@ impl RecordBatch {
     fn add_chunk(&mut self, bytes: &[u8], is_last: bool, last: &mut u64) -> BatchEnd {
         let mut at = 0;
         while !self.is_full() {
-            match step(bytes, at) {
+            match scan_record_at(bytes, at) {
                 ScanItem::Record { record, next } => {
                     let number = record.number;
                     if number >= self.expected {
-                        self.skip_to(number);
+                        self.add_gap_before(number);
                         if self.is_full() {
                             break;
                         }
@@ -151,7 +151,8 @@ impl RecordBatch {
         BatchEnd::Enough { bytes: at }
     }
 
-    pub(super) fn skip_to(&mut self, number: u64) {
+    /// Adds an item for the missing records before `number`, if there are any.
+    pub(super) fn add_gap_before(&mut self, number: u64) {
         if number > self.expected && !self.is_full() {
             self.items.push(SpoolItem::Missing {
                 from: self.expected,

@@ -21,6 +21,7 @@ pub(super) struct SpoolDirectory {
 }
 
 impl SpoolDirectory {
+    /// Lists the segments in `dir`, deletes those that are marked as dropped, and scans the newest.
     pub(super) fn in_dir(dir: &Path) -> io::Result<Self> {
         let mut found = Self {
             segments: VecDeque::new(),

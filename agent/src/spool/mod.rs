@@ -126,6 +126,8 @@ impl Spool {
         Self::open_existing(dir, lock, max_bytes.max(MIN_MAX_BYTES)).map_err(failed)
     }
 
+    /// Restores the spool's state from the locked directory, and repairs a damaged end. An empty
+    /// directory gets its first segment.
     fn open_existing(dir: &Path, lock: File, max_bytes: u64) -> io::Result<Self> {
         let found = SpoolDirectory::in_dir(dir)?;
         let next = found.scan.as_ref().map_or(1, |scan| scan.next);
@@ -212,6 +214,7 @@ impl Spool {
         written.map_err(|source| self.write_error(source))
     }
 
+    /// Writes the records, and starts a new segment whenever the newest is full.
     fn try_append(&mut self, records: &[NewRecord]) -> io::Result<()> {
         let mut rest = records;
         while !rest.is_empty() {
@@ -242,6 +245,7 @@ impl Spool {
         Ok(())
     }
 
+    /// Appends bytes to the newest segment and syncs them. A failed write is truncated.
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         let at = self.newest_bytes();
         let written = self
@@ -394,7 +398,7 @@ impl Spool {
             if next_first <= batch.expected || segment.bytes <= HEADER_BYTES as u64 {
                 continue;
             }
-            let taken = batch.take_from(&self.dir, segment, known);
+            let taken = batch.read_segment(&self.dir, segment, known);
             let at = taken.map_err(|source| SpoolError::Read {
                 dir: self.dir.clone(),
                 source,
@@ -402,7 +406,7 @@ impl Spool {
             reached = Some((segment.first, at));
         }
 
-        batch.skip_to(self.next);
+        batch.add_gap_before(self.next);
         if let Some((segment, at)) = reached {
             self.places.keep(RecordPlace {
                 number: batch.expected,

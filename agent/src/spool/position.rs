@@ -27,7 +27,7 @@ pub(super) struct AckPosition {
 impl AckPosition {
     pub(super) fn load(dir: &Path, spool: &[u8; 16]) -> Self {
         let (path, spool) = (dir.join(FILE), to_hex(spool));
-        let up_to = saved(&path, &spool).unwrap_or(0);
+        let up_to = read_saved_position(&path, &spool).unwrap_or(0);
         Self {
             path,
             spool,
@@ -41,6 +41,7 @@ impl AckPosition {
         self.up_to
     }
 
+    /// Raises the acknowledged number, and writes the file unless that was done recently.
     pub(super) fn advance(&mut self, up_to: u64, now: Instant) -> io::Result<()> {
         self.up_to = self.up_to.max(up_to);
         let is_recent = |at: Instant| now.saturating_duration_since(at) < BETWEEN_WRITES;
@@ -65,7 +66,7 @@ impl AckPosition {
     }
 }
 
-fn saved(path: &Path, spool: &str) -> Option<u64> {
+fn read_saved_position(path: &Path, spool: &str) -> Option<u64> {
     let text = fs::read_to_string(path).ok()?;
     let (id, number) = text.trim().split_once(' ')?;
     number.parse().ok().filter(|_| id == spool)

@@ -106,7 +106,7 @@ pub(super) enum ScanItem {
     Damaged,
 }
 
-pub(super) fn step(bytes: &[u8], at: usize) -> ScanItem {
+pub(super) fn scan_record_at(bytes: &[u8], at: usize) -> ScanItem {
     let rest = bytes.get(at..).unwrap_or_default();
     if rest.is_empty() {
         return ScanItem::End;
@@ -138,6 +138,8 @@ pub(super) fn find_intact(bytes: &[u8], after: usize, last_number: u64) -> Optio
     })
 }
 
+/// Decodes the record at the start of `rest`, and returns it with its length. Returns `None` if it
+/// is incomplete or damaged.
 fn decode(rest: &[u8]) -> Option<(Record, usize)> {
     let length = body_length(rest)?;
     let (head, tail) = rest.split_at_checked(HEAD_BYTES)?;
@@ -177,10 +179,10 @@ pub(super) fn le_u32(bytes: &[u8]) -> Option<u32> {
     Some(u32::from_le_bytes(bytes.get(..4)?.try_into().ok()?))
 }
 
-const TABLE: [u32; 256] = table();
+const TABLE: [u32; 256] = crc_table();
 
 #[allow(clippy::indexing_slicing, reason = "evaluated at compile time")]
-const fn table() -> [u32; 256] {
+const fn crc_table() -> [u32; 256] {
     let mut table = [0; 256];
     let mut index = 0;
     while index < 256 {
@@ -234,16 +236,24 @@ mod tests {
         let mut bytes = Vec::new();
         encode(7, &new("{}"), &mut bytes);
         assert_eq!(bytes.len(), encoded_bytes(&new("{}")));
-        assert!(matches!(step(&bytes, 0), ScanItem::Record { record, next }
-            if record.number == 7 && next == bytes.len()));
+        assert!(
+            matches!(scan_record_at(&bytes, 0), ScanItem::Record { record, next }
+            if record.number == 7 && next == bytes.len())
+        );
         for end in 1..bytes.len() {
-            assert!(matches!(step(&bytes[..end], 0), ScanItem::Torn), "{end}");
+            assert!(
+                matches!(scan_record_at(&bytes[..end], 0), ScanItem::Torn),
+                "{end}"
+            );
         }
         for bit in 0..bytes.len() * 8 {
             let mut flipped = bytes.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
             assert!(
-                matches!(step(&flipped, 0), ScanItem::Torn | ScanItem::Damaged),
+                matches!(
+                    scan_record_at(&flipped, 0),
+                    ScanItem::Torn | ScanItem::Damaged
+                ),
                 "{bit}"
             );
         }
@@ -258,7 +268,7 @@ mod tests {
         let third = bytes.len();
         encode(3, &new("{}"), &mut bytes);
         bytes[second + 12] ^= 1;
-        assert!(matches!(step(&bytes, second), ScanItem::Damaged));
+        assert!(matches!(scan_record_at(&bytes, second), ScanItem::Damaged));
         assert_eq!(find_intact(&bytes, second, 1), Some(third));
         assert_eq!(find_intact(&bytes, third, 3), None);
     }

@@ -8,7 +8,9 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use super::record::{MAX_CURSOR_BYTES, ScanItem, checksum, find_intact, le_u32, le_u64, step};
+use super::record::{
+    MAX_CURSOR_BYTES, ScanItem, checksum, find_intact, le_u32, le_u64, scan_record_at,
+};
 
 pub(super) const HEADER_BYTES: usize = 1024;
 /// Maximum number of bytes read from a segment file into memory, however large the file is.
@@ -138,6 +140,8 @@ pub(super) struct Scan {
     pub(super) is_number_lost: bool,
 }
 
+/// Walks through a segment's records to find the next number, the write offset and the last journal
+/// cursor. Damaged records are skipped and counted.
 pub(super) fn scan(bytes: &[u8], first: u64, cursor: Option<String>) -> Scan {
     let mut scan = Scan {
         next: first,
@@ -148,7 +152,7 @@ pub(super) fn scan(bytes: &[u8], first: u64, cursor: Option<String>) -> Scan {
         is_number_lost: false,
     };
     loop {
-        match step(bytes, scan.end) {
+        match scan_record_at(bytes, scan.end) {
             ScanItem::Record { record, next } => {
                 scan.next = record.number.saturating_add(1);
                 scan.cursor = record.cursor.or(scan.cursor);
@@ -166,7 +170,7 @@ pub(super) fn scan(bytes: &[u8], first: u64, cursor: Option<String>) -> Scan {
         }
     }
 
-    if matches!(step(bytes, scan.end), ScanItem::Damaged) {
+    if matches!(scan_record_at(bytes, scan.end), ScanItem::Damaged) {
         // The record could have been intact once and already sent, so its number is not reused.
         scan.damaged += 1;
         scan.next = scan.next.saturating_add(1);

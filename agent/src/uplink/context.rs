@@ -101,6 +101,8 @@ impl UplinkContext {
         Host::live_below(&self.root, &self.timeouts)
     }
 
+    /// Builds the first message of a stream: this node's identity, and the range of events in its
+    /// spool.
     pub(super) async fn hello(&self, enrolled: &NodeEnrolment) -> v1::Hello {
         let mut hello = v1::Hello {
             cluster: Some(v1::Cluster {
@@ -150,7 +152,9 @@ impl UplinkContext {
         }
     }
 
-    pub(super) fn read(
+    /// Starts a task that waits until `not_before`, and reads one batch of events from number
+    /// `from` on.
+    pub(super) fn spawn_spool_read(
         &self,
         from: u64,
         not_before: tokio::time::Instant,
@@ -179,6 +183,7 @@ impl UplinkContext {
         });
     }
 
+    /// Records in the status that the collector at `address` has accepted the stream.
     pub(super) fn note_welcome(&self, address: &str, dropped: v1::Dropped) {
         let mut status = locked(&self.status);
         status.events_dropped = dropped.events;
@@ -187,14 +192,16 @@ impl UplinkContext {
         status.handed = 0;
     }
 
-    pub(super) fn note_handed(&self, count: u64) {
+    /// Records that all readings up to the update counter value `count` were passed to the
+    /// transport.
+    pub(super) fn note_facts_sent(&self, count: u64) {
         locked(&self.status).handed = count;
         self.handed.send_replace(());
     }
 
     /// Waits until all readings up to the update counter value `count` are sent, or the connection
     /// is gone.
-    pub(super) async fn handed_over(&self, count: u64) {
+    pub(super) async fn wait_until_facts_sent(&self, count: u64) {
         let mut handed = self.handed.subscribe();
         let is_behind =
             |status: &UplinkStatus| status.connected_to.is_some() && status.handed < count;
@@ -208,7 +215,7 @@ impl UplinkContext {
         locked(&self.status).events_dropped = dropped.events;
     }
 
-    pub(super) fn note_end(&self) {
+    pub(super) fn note_disconnected(&self) {
         {
             let mut status = locked(&self.status);
             (status.connected_to, status.since) = (None, None);
@@ -278,15 +285,15 @@ mod tests {
             read_at_boottime_ms: 0,
         });
         let is_done = async || {
-            let waiting = timeout(Duration::from_millis(50), shared.handed_over(1));
+            let waiting = timeout(Duration::from_millis(50), shared.wait_until_facts_sent(1));
             waiting.await.is_ok()
         };
         assert!(!is_done().await);
-        shared.note_handed(1);
+        shared.note_facts_sent(1);
         assert!(is_done().await);
         shared.note_welcome("c:7460", v1::Dropped::default());
         assert!(!is_done().await);
-        shared.note_end();
+        shared.note_disconnected();
         assert!(is_done().await);
     }
 }

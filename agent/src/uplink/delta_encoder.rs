@@ -42,6 +42,7 @@ struct Slot {
 }
 
 impl DeltaEncoder {
+    /// Stores the newest reading of its family, and decides how soon it must be sent.
     pub(super) fn update(&mut self, latest: Arc<ReadFact>) {
         let family = latest.fact.family();
         let last_sent = self
@@ -75,10 +76,10 @@ impl DeltaEncoder {
     /// Returns the changed facts that are due. Empty if the collector is up to date or all changes
     /// can wait.
     pub(super) fn changes(&mut self, now: Duration) -> Vec<v1::Fact> {
-        let due = self.due(now);
+        let due = self.longest_due_delay(now);
         let (mut facts, mut bytes) = (Vec::new(), 0);
         for slot in self.families.values_mut() {
-            if !slot.is_wanted(due) {
+            if !slot.has_due_change(due) {
                 continue;
             }
             if bytes >= MAX_FACTS_BYTES {
@@ -100,21 +101,21 @@ impl DeltaEncoder {
         facts
     }
 
-    pub(super) fn is_wanted(&self, now: Duration) -> bool {
-        let due = self.due(now);
-        self.families.values().any(|slot| slot.is_wanted(due))
+    pub(super) fn has_due_change(&self, now: Duration) -> bool {
+        let due = self.longest_due_delay(now);
+        self.families.values().any(|slot| slot.has_due_change(due))
     }
 
     /// Returns whether a change other than a fluctuating measurement is waiting to be sent.
     pub(super) fn has_urgent_change(&self) -> bool {
         self.families
             .values()
-            .any(|slot| slot.is_wanted(SendDelay::AtOnce))
+            .any(|slot| slot.has_due_change(SendDelay::AtOnce))
     }
 
     /// Returns when the next measurements are due, if any are waiting.
     pub(super) fn wakes_at(&self) -> Option<Duration> {
-        let waits = |due| self.families.values().any(|slot| slot.is_wanted(due));
+        let waits = |due| self.families.values().any(|slot| slot.has_due_change(due));
         let minute = waits(SendDelay::Minute).then_some(self.minute_at);
         let quarter_hour = waits(SendDelay::QuarterHour).then_some(self.quarter_hour_at);
         [minute, quarter_hour].into_iter().flatten().min()
@@ -132,7 +133,9 @@ impl DeltaEncoder {
         (families, ages_s)
     }
 
-    fn due(&self, now: Duration) -> SendDelay {
+    /// Returns the longest class of delay that has run out at `now`. Changes of that class and of
+    /// shorter ones are sent.
+    fn longest_due_delay(&self, now: Duration) -> SendDelay {
         if now >= self.quarter_hour_at {
             SendDelay::QuarterHour
         } else if now >= self.minute_at {
@@ -144,10 +147,12 @@ impl DeltaEncoder {
 }
 
 impl Slot {
-    fn is_wanted(&self, due: SendDelay) -> bool {
+    fn has_due_change(&self, due: SendDelay) -> bool {
         self.due.is_some_and(|delay| delay <= due)
     }
 
+    /// Marks the latest reading as sent, and returns it for the wire. One that is too large becomes
+    /// an error.
     fn next_delta(&mut self) -> Option<v1::Fact> {
         self.due = None;
         self.last_sent = Some(Arc::clone(&self.latest));

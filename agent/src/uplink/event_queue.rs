@@ -112,11 +112,13 @@ impl EventQueue {
             && self.has_room()
     }
 
+    /// Returns whether the unacknowledged events are below their limits in number and size.
     fn has_room(&self) -> bool {
         let bytes: usize = self.in_flight.iter().map(|(_, bytes)| bytes).sum();
         self.sent.saturating_sub(self.kept) < MAX_IN_FLIGHT_EVENTS && bytes < MAX_IN_FLIGHT_BYTES
     }
 
+    /// Queues the items that were read from the spool for sending.
     pub(super) fn add_items(&mut self, items: Vec<SpoolItem>) {
         self.is_being_read = false;
         self.not_before = Duration::ZERO;
@@ -146,7 +148,9 @@ impl EventQueue {
         !self.waiting.is_empty() && self.has_room()
     }
 
-    pub(super) fn batch(&mut self) -> Option<v1::Events> {
+    /// Returns the next message of events and counts it as in flight, unless too many are
+    /// unacknowledged.
+    pub(super) fn take_batch(&mut self) -> Option<v1::Events> {
         if !self.has_batch() {
             return None;
         }

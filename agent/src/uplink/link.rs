@@ -136,7 +136,7 @@ impl CollectorLink {
                 continue;
             }
 
-            self.shared.note_end();
+            self.shared.note_disconnected();
             if matches!(ended, StreamEnd::Changed) {
                 return Some(Duration::MAX);
             }
@@ -165,6 +165,7 @@ impl CollectorLink {
         (ended, stream.welcomed)
     }
 
+    /// Connects to the collector at `address`, opens the gRPC stream and sends `Hello`.
     async fn open_stream(&mut self, address: &str) -> Result<CollectorStream, StreamEnd> {
         let enrolled = Arc::clone(&self.enrolled.borrow_and_update());
         let for_tls = Arc::clone(&enrolled);
@@ -223,7 +224,7 @@ impl CollectorLink {
             }
             self.start_spool_read(stream, &mut background, now);
 
-            let has_message = stream.session.has_message(now) || stream.has_unreported_hand_over();
+            let has_message = stream.session.has_message(now) || stream.has_facts_not_marked_sent();
             tokio::select! {
                 permit = outgoing.reserve(), if has_message => match permit {
                     Ok(permit) => {
@@ -232,7 +233,7 @@ impl CollectorLink {
                             Some(message) => permit.send(message),
                             // The channel has room again, so the transport took all earlier
                             // messages.
-                            None => self.note_handed(stream),
+                            None => self.note_facts_sent(stream),
                         }
                     }
                     // The stream is closed. Read the collector's last message to learn why.
@@ -260,9 +261,9 @@ impl CollectorLink {
         }
     }
 
-    fn note_handed(&self, stream: &mut CollectorStream) {
+    fn note_facts_sent(&self, stream: &mut CollectorStream) {
         stream.handed = stream.seen;
-        self.shared.note_handed(stream.handed);
+        self.shared.note_facts_sent(stream.handed);
     }
 
     /// Starts to read the spool if the session wants events.
@@ -276,10 +277,12 @@ impl CollectorLink {
             && let Some(from) = stream.session.wants_events(now)
         {
             let not_before = background.last_read + BETWEEN_READS;
-            background.reading = Some(self.shared.read(from, not_before));
+            background.reading = Some(self.shared.spawn_spool_read(from, not_before));
         }
     }
 
+    /// Passes a message from the collector to the session, and performs the resulting effect. Fails
+    /// if the stream has ended.
     fn handle_message(
         &self,
         received: Result<Option<v1::CollectorMessage>, Status>,
@@ -388,7 +391,7 @@ impl CollectorStream {
 
     /// Returns whether the session has received readings that are not yet recorded as passed to the
     /// transport.
-    fn has_unreported_hand_over(&self) -> bool {
+    fn has_facts_not_marked_sent(&self) -> bool {
         self.welcomed.is_some() && self.handed < self.seen
     }
 
@@ -412,6 +415,7 @@ async fn spool_read_result(reading: &mut Option<SpoolRead>) -> Option<Vec<SpoolI
     }
 }
 
+/// Discards the collector's remaining messages, and returns why the stream ended.
 async fn read_until_end(incoming: &mut Streaming<v1::CollectorMessage>) -> StreamEnd {
     loop {
         match timeout(TIMEOUT, incoming.message()).await {

@@ -70,10 +70,10 @@ impl Uplink {
     }
 
     /// Waits until all current readings are sent. Returns early if the collector is not connected.
-    pub(crate) fn handed_over(&self) -> impl Future<Output = ()> + Send + use<> {
+    pub(crate) fn wait_until_facts_sent(&self) -> impl Future<Output = ()> + Send + use<> {
         let shared = self.shared.clone();
         let count = shared.latest_facts.since(u64::MAX).1;
-        async move { shared.handed_over(count).await }
+        async move { shared.wait_until_facts_sent(count).await }
     }
 
     pub(crate) fn state(&self) -> UplinkState {

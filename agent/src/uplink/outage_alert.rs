@@ -37,12 +37,12 @@ pub(super) async fn watch(shared: UplinkContext) {
         let connected = status.connected_to;
         if connected.is_some() || !status.is_enrolled {
             if reached.elapsed() >= VOTES_AFTER {
-                let (host, corosync) = (shared.host(), corosync(&shared));
+                let (host, corosync) = (shared.host(), latest_corosync_state(&shared));
                 spawn_blocking(move || withdraw(&host, &corosync));
             }
             if state == AlertState::Sent {
                 let text = "The collector answers again. Monitoring has resumed.";
-                alert("the collector is back", text).await;
+                send_alert("the collector is back", text).await;
             }
             (reached, reached_at) = (Instant::now(), Timestamp::now());
             (state, due) = (AlertState::Pending, reached + GONE_AFTER);
@@ -53,7 +53,7 @@ pub(super) async fn watch(shared: UplinkContext) {
             continue;
         }
 
-        let (host, corosync) = (shared.host(), corosync(&shared));
+        let (host, corosync) = (shared.host(), latest_corosync_state(&shared));
         let gone_for = reached.elapsed();
         let voted = spawn_blocking(move || {
             let is_own_turn = vote(&host, &corosync, state, gone_for, Timestamp::now());
@@ -66,14 +66,14 @@ pub(super) async fn watch(shared: UplinkContext) {
             let since = reached_at.strftime("%H:%M UTC").to_string();
             let title = format!("cluster not monitored: no collector since {since}");
             let text = alert_text(collector.as_deref(), &since, &corosync);
-            state = alert(&title, &text).await;
+            state = send_alert(&title, &text).await;
             due = Instant::now() + RETRY_AFTER;
         }
     }
 }
 
 /// Returns corosync's latest state, or an empty one if corosync does not answer.
-fn corosync(shared: &UplinkContext) -> Corosync {
+fn latest_corosync_state(shared: &UplinkContext) -> Corosync {
     match shared
         .latest_facts
         .newest(Family::Corosync)
@@ -112,7 +112,7 @@ fn alert_text(collector: Option<&str>, since: &str, corosync: &Corosync) -> Stri
 
 /// Sends an alert, and logs the result. The all-clear has the same severity, so that it reaches the
 /// same targets.
-async fn alert(title: &str, text: &str) -> AlertState {
+async fn send_alert(title: &str, text: &str) -> AlertState {
     let notification = Notification {
         severity: NotificationSeverity::Error,
         title: format!("Quorate: {title}"),

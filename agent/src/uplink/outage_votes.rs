@@ -48,7 +48,7 @@ pub(super) fn vote(
     );
 
     let text = serde_json::json!([now.as_second(), state]).to_string();
-    if host.write(&path(own), text).is_err() {
+    if host.write(&vote_path(own), text).is_err() {
         // There is no quorum, or no Proxmox VE.
         let before = members.iter().filter(|id| **id < own).count();
         return gone_for.as_secs() / TURN.as_secs() >= before as u64;
@@ -72,7 +72,7 @@ pub(super) fn vote(
 
 /// Returns `None` if the node has not voted recently.
 fn read_vote(host: &Host, node_id: u32, now: Timestamp) -> Option<AlertState> {
-    let text = host.read(&path(node_id)).ok()??.text;
+    let text = host.read(&vote_path(node_id)).ok()??.text;
     let (at, state): (i64, AlertState) = serde_json::from_str(&text).ok()?;
     (now.as_second().abs_diff(at) < COUNTS_FOR_S).then_some(state)
 }
@@ -81,7 +81,7 @@ fn read_vote(host: &Host, node_id: u32, now: Timestamp) -> Option<AlertState> {
 pub(super) fn withdraw(host: &Host, corosync: &Corosync) {
     if let Some(own) = own_id(corosync) {
         // Ignore errors: the vote soon expires anyway.
-        let _ = host.remove(&path(own));
+        let _ = host.remove(&vote_path(own));
     }
 }
 
@@ -90,7 +90,7 @@ fn own_id(corosync: &Corosync) -> Option<u32> {
     Some(members.find(|member| member.local == Some(true))?.node_id)
 }
 
-fn path(node_id: u32) -> String {
+fn vote_path(node_id: u32) -> String {
     format!("etc/pve/priv/quorate/no-collector-{node_id}")
 }
 

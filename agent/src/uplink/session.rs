@@ -162,7 +162,7 @@ impl Session {
     /// needed. No further read is requested until [`Self::add_items`] or [`Self::spool_read_failed`]
     /// is called.
     pub fn wants_events(&mut self, now: ClockReading) -> Option<u64> {
-        if !self.is_welcome() {
+        if !self.is_welcomed() {
             return None;
         }
         self.outbox.start_read(now.monotonic)
@@ -195,7 +195,7 @@ impl Session {
         let Some(received) = message.message else {
             return Ok(None);
         };
-        if !matches!(received, FromCollector::Welcome(_)) && !self.is_welcome() {
+        if !matches!(received, FromCollector::Welcome(_)) && !self.is_welcomed() {
             return Err(ProtocolError::BeforeWelcome);
         }
 
@@ -213,10 +213,12 @@ impl Session {
         }
     }
 
-    fn is_welcome(&self) -> bool {
+    fn is_welcomed(&self) -> bool {
         matches!(self.stage, SessionStage::Welcome)
     }
 
+    /// Accepts the collector's `Welcome`: resumes after its last stored event, adopts its timing,
+    /// and schedules a full report.
     fn handle_welcome(
         &mut self,
         welcome: v1::Welcome,
@@ -245,6 +247,7 @@ impl Session {
         Ok(Effect::Welcomed(welcome))
     }
 
+    /// Measures the round trip of the answered heartbeat. Fails if it was never sent.
     fn handle_heartbeat_answer(
         &mut self,
         number: u64,
@@ -265,6 +268,7 @@ impl Session {
         Ok(())
     }
 
+    /// Frees the events that the collector has stored. Fails if they are not from this spool.
     fn handle_kept(&mut self, kept: &v1::EventsKept) -> Result<Effect, ProtocolError> {
         if kept.spool_id != self.outbox.spool_id {
             return Err(ProtocolError::OtherSpool);
@@ -316,7 +320,7 @@ impl Session {
                 self.is_report_due(now)
                     || now.monotonic >= self.heartbeats.due
                     || !self.answers.is_empty()
-                    || (self.revision > 0 && self.encoder.is_wanted(now.monotonic))
+                    || (self.revision > 0 && self.encoder.has_due_change(now.monotonic))
                     || self.outbox.has_batch()
             }
         }
@@ -325,7 +329,7 @@ impl Session {
     /// Returns when the session next needs attention, if nothing happens earlier.
     pub fn wakes_at(&self) -> Duration {
         let silence = self.last_received + self.silence_timeout();
-        if !self.is_welcome() {
+        if !self.is_welcomed() {
             return silence;
         }
 
@@ -362,7 +366,7 @@ impl Session {
             return Some(Message::Heartbeat(self.heartbeat(now)));
         }
 
-        if self.revision > 0 && self.encoder.is_wanted(now.monotonic) {
+        if self.revision > 0 && self.encoder.has_due_change(now.monotonic) {
             let only_measures = !self.encoder.has_urgent_change();
             let facts = self.encoder.changes(now.monotonic);
             if !facts.is_empty() {
@@ -382,7 +386,7 @@ impl Session {
         if let Some(answer) = self.answers.pop_front() {
             return Some(Message::ProbeAnswer(answer));
         }
-        self.outbox.batch().map(Message::Events)
+        self.outbox.take_batch().map(Message::Events)
     }
 
     fn is_report_due(&self, now: ClockReading) -> bool {
@@ -399,6 +403,7 @@ impl Session {
         }
     }
 
+    /// Builds the next heartbeat, and schedules the one after it.
     fn heartbeat(&mut self, now: ClockReading) -> v1::Heartbeat {
         let dropped = self.dropped();
         let unanswered = now.monotonic.saturating_sub(self.last_received);

@@ -46,7 +46,7 @@ impl UplinkSupervisor {
                 }
                 Ok(Ok(None)) => {
                     running = None;
-                    self.shared.note_end();
+                    self.shared.note_disconnected();
                 }
                 // An open stream stays open while the files cannot be read.
                 Ok(Err(error)) => self.shared.note_error(&error),

@@ -34,6 +34,8 @@ impl Latency {
         }
     }
 
+    /// Adds a reading of the counters, and computes a new mean latency once the interval is long
+    /// enough.
     pub(super) fn update(&mut self, sample: Sample) {
         let start = self.start;
         if sample.averaged > 0 {

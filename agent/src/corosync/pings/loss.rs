@@ -34,6 +34,7 @@ impl Loss {
         }
     }
 
+    /// Records the pings lost since the last sample. An outage clears the history instead.
     pub(super) fn update(&mut self, sample: Sample) {
         let last = std::mem::replace(&mut self.last, sample);
         let pings = sample.pings.saturating_sub(last.pings);

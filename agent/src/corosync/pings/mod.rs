@@ -47,10 +47,10 @@ struct Sample {
 
 impl Sample {
     /// Removes the link's ping counters from `keys`, and returns them if all are there.
-    fn take(keys: &mut Keys, link: PeerLink, at: Instant) -> Option<Self> {
+    fn take_from_keys(keys: &mut Keys, link: PeerLink, at: Instant) -> Option<Self> {
         let [average_us, averaged, pings, pongs] =
-            CONSUMED.map(|field| keys.remove(&key(link, field))?.as_count());
-        let count = |field: &str| keys.get(&key(link, field))?.as_count();
+            CONSUMED.map(|field| keys.remove(&link_stats_key(link, field))?.as_count());
+        let count = |field: &str| keys.get(&link_stats_key(link, field))?.as_count();
         let member = |field: &str| keys.get(&format!("runtime.members.{}.{field}", link.0));
         let is_member =
             matches!(member("status"), Some(CmapValue::Str(status)) if **status == "joined");
@@ -75,7 +75,7 @@ impl Sample {
     }
 }
 
-fn key((peer, link): PeerLink, field: &str) -> String {
+fn link_stats_key((peer, link): PeerLink, field: &str) -> String {
     format!("stats.knet.node{peer}.link{link}.{field}")
 }
 
@@ -90,7 +90,7 @@ impl Pings {
     pub(super) fn update(&mut self, keys: &mut Keys, links: &[PeerLink], now: Instant) {
         self.links.retain(|link, _| links.contains(link));
         for &link in links {
-            let Some(sample) = Sample::take(keys, link, now) else {
+            let Some(sample) = Sample::take_from_keys(keys, link, now) else {
                 self.links.remove(&link);
                 continue;
             };
@@ -102,7 +102,7 @@ impl Pings {
             latency.update(sample);
             loss.update(sample);
             if let Some(us) = latency.recent_us() {
-                keys.insert(key(link, RECENT_LATENCY), CmapValue::U64(us));
+                keys.insert(link_stats_key(link, RECENT_LATENCY), CmapValue::U64(us));
             }
         }
 
@@ -112,7 +112,8 @@ impl Pings {
         }
     }
 
-    /// One peer gets too few pings for a quick answer, so all peers on a network count together.
+    /// Adds to `keys` each peer's packet loss on link `number`, if that loss is sustained. One peer
+    /// gets too few pings for a quick answer, so all peers on a network count together.
     fn insert_losses(&self, keys: &mut Keys, number: u8) {
         let mut losses = Vec::new();
         let mut lossy_times: BTreeSet<Instant> = BTreeSet::new();
@@ -131,7 +132,7 @@ impl Pings {
 
         for (link, loss) in losses {
             if let Some(permille) = loss.permille_since(since) {
-                keys.insert(key(link, RECENT_LOSS), CmapValue::U64(permille));
+                keys.insert(link_stats_key(link, RECENT_LOSS), CmapValue::U64(permille));
             }
         }
     }

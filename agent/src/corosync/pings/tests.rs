@@ -69,8 +69,9 @@ impl Knet {
             ("connected", it.is_connected.into()),
             ("down_count", it.downs),
         ];
-        self.sent =
-            Keys::from(fields.map(|(field, count)| (key(LINK, field), CmapValue::U64(count))));
+        self.sent = Keys::from(
+            fields.map(|(field, count)| (link_stats_key(LINK, field), CmapValue::U64(count))),
+        );
         let status = if it.joins.is_some() { "joined" } else { "left" };
         let member = [
             ("status", CmapValue::Str(status.to_owned().into())),
@@ -82,7 +83,7 @@ impl Knet {
     }
 
     fn get(&self, field: &str) -> Option<u64> {
-        self.sent.get(&key(LINK, field))?.as_count()
+        self.sent.get(&link_stats_key(LINK, field))?.as_count()
     }
 }
 

@@ -172,7 +172,7 @@ impl Updates {
                 }
             }
             if let Some([Fact::Corosync(reading), Fact::Cmap(_)]) =
-                self.supervisor.overdue(Instant::now())
+                self.supervisor.failures_if_overdue(Instant::now())
             {
                 self.corosync = reading;
             }

@@ -50,7 +50,7 @@ fn hanging_mount_blocks_only_one_child() {
     in_private(|root| {
         let server = mount_silent(&root.join("etc/pve"));
         let timeouts = Timeouts::new(DEADLINE);
-        let host = || Host::below(root, Some(timeouts.clone()));
+        let host = || Host::with_root(root, Some(timeouts.clone()));
 
         // Eight threads read several files each at the same time, as the running agent does.
         let began = Instant::now();

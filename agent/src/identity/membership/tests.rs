@@ -53,7 +53,7 @@ fn cluster_id_is_the_lowercased_organisational_unit_of_the_ca() {
     assert_eq!(found.cluster.as_str(), UUID.to_lowercase());
     assert_eq!(found.cluster_name, "lab");
     assert_eq!(found.node.as_str(), "pve-01");
-    assert_eq!(list(&found.nodelist), "pve-01, pve-02");
+    assert_eq!(comma_separated(&found.nodelist), "pve-01, pve-02");
     assert!(found.is_pve);
 }
 

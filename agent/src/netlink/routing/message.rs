@@ -9,7 +9,7 @@ use ipnet::IpNet;
 use netlink_packet_core::{parse_u16, parse_u32};
 use nix::libc;
 
-use crate::netlink::attribute::each;
+use crate::netlink::attribute::for_each_attribute;
 
 /// Sizes of the kernel's `struct rtmsg`, `struct ndmsg`, `struct ifinfomsg` and `struct rtnexthop`.
 pub(super) const ROUTE_BYTES: usize = 12;
@@ -57,7 +57,8 @@ impl KernelRoute {
         };
         let flags = parse_u32(message.get(8..12)?).ok()?;
         let attributes = message.get(ROUTE_BYTES..)?;
-        let address = find(attributes, libc::RTA_DST).map_or(Some(any), address)?;
+        let address =
+            find_attribute(attributes, libc::RTA_DST).map_or(Some(any), parse_ip_address)?;
 
         let is_local = kind == libc::RTN_LOCAL;
         let discards = kind >= libc::RTN_BLACKHOLE;
@@ -65,13 +66,13 @@ impl KernelRoute {
         let hops = if discards {
             Vec::new()
         } else {
-            hops(attributes)
+            parse_next_hops(attributes)
         };
 
         Some(Self {
             destination: IpNet::new(address, bits).ok()?,
-            metric: number(attributes, libc::RTA_PRIORITY).unwrap_or(0),
-            origin: origin(protocol, &hops),
+            metric: u32_attribute(attributes, libc::RTA_PRIORITY).unwrap_or(0),
+            origin: route_origin(protocol, &hops),
             is_main: table == libc::RT_TABLE_MAIN && flags & libc::RTM_F_CLONED == 0,
             is_local,
             discards,
@@ -80,7 +81,7 @@ impl KernelRoute {
     }
 }
 
-fn origin(protocol: u8, hops: &[Hop]) -> RouteOrigin {
+fn route_origin(protocol: u8, hops: &[Hop]) -> RouteOrigin {
     match protocol {
         // ifupdown2 adds the route of a `gateway` line with `proto kernel`.
         libc::RTPROT_KERNEL if hops.iter().all(|hop| hop.gateway.is_none()) => RouteOrigin::Address,
@@ -90,10 +91,10 @@ fn origin(protocol: u8, hops: &[Hop]) -> RouteOrigin {
     }
 }
 
-fn hops(attributes: &[u8]) -> Vec<Hop> {
-    let Some(mut rest) = find(attributes, libc::RTA_MULTIPATH) else {
-        let interface = number(attributes, libc::RTA_OIF);
-        return Vec::from_iter(interface.map(|interface| hop(interface, attributes)));
+fn parse_next_hops(attributes: &[u8]) -> Vec<Hop> {
+    let Some(mut rest) = find_attribute(attributes, libc::RTA_MULTIPATH) else {
+        let interface = u32_attribute(attributes, libc::RTA_OIF);
+        return Vec::from_iter(interface.map(|interface| parse_hop(interface, attributes)));
     };
 
     let mut hops = Vec::new();
@@ -109,18 +110,18 @@ fn hops(attributes: &[u8]) -> Vec<Hop> {
 /// Parses the first `struct rtnexthop`, and returns it with the bytes after it.
 fn split_hop(bytes: &[u8]) -> Option<(Hop, &[u8])> {
     let length = usize::from(parse_u16(bytes.get(..2)?).ok()?);
-    let first = hop(interface_index(bytes)?, bytes.get(HOP_BYTES..length)?);
+    let first = parse_hop(interface_index(bytes)?, bytes.get(HOP_BYTES..length)?);
     let rest = bytes.get(length.next_multiple_of(4)..).unwrap_or_default();
     Some((first, rest))
 }
 
-fn hop(interface: u32, attributes: &[u8]) -> Hop {
+fn parse_hop(interface: u32, attributes: &[u8]) -> Hop {
     // `RTA_VIA` is a gateway of the other address family, after two bytes that name the family.
-    let via = || find(attributes, RTA_VIA)?.get(2..);
-    let gateway = find(attributes, libc::RTA_GATEWAY).or_else(via);
+    let via = || find_attribute(attributes, RTA_VIA)?.get(2..);
+    let gateway = find_attribute(attributes, libc::RTA_GATEWAY).or_else(via);
     Hop {
         interface,
-        gateway: gateway.and_then(address),
+        gateway: gateway.and_then(parse_ip_address),
     }
 }
 
@@ -146,14 +147,15 @@ pub(crate) enum NeighbourState {
 impl KernelNeighbour {
     /// Returns `None` for a bridge's forwarding entry, which uses the same message type.
     pub(super) fn parse(message: &[u8]) -> Option<Self> {
-        if !is_ip(message) {
+        if !has_ip_family(message) {
             return None;
         }
         let state = parse_u16(message.get(8..10)?).ok()?;
         let attributes = message.get(NEIGHBOUR_BYTES..)?;
         // The kernel includes the hardware address only in a valid state. On a tunnel it is an IP
         // address.
-        let mac = find(attributes, libc::NDA_LLADDR).filter(|bytes| address(bytes).is_none());
+        let mac = find_attribute(attributes, libc::NDA_LLADDR)
+            .filter(|bytes| parse_ip_address(bytes).is_none());
         let state = match mac.and_then(HardwareAddress::from_bytes) {
             _ if state & libc::NUD_FAILED != 0 => NeighbourState::Failed,
             _ if state & libc::NUD_INCOMPLETE != 0 => NeighbourState::Asked,
@@ -161,7 +163,7 @@ impl KernelNeighbour {
             _ => NeighbourState::Undecided,
         };
         Some(Self {
-            address: address(find(attributes, libc::NDA_DST)?)?,
+            address: parse_ip_address(find_attribute(attributes, libc::NDA_DST)?)?,
             interface: interface_index(message)?,
             state,
         })
@@ -182,16 +184,18 @@ pub(crate) struct KernelLink {
 impl KernelLink {
     pub(super) fn parse(message: &[u8]) -> Option<Self> {
         let attributes = message.get(LINK_BYTES..)?;
-        let name = find(attributes, libc::IFLA_IFNAME)?.strip_suffix(b"\0")?;
-        let info = find(attributes, libc::IFLA_LINKINFO).unwrap_or_default();
-        let kind = find(info, libc::IFLA_INFO_KIND).unwrap_or_default();
-        let data = find(info, libc::IFLA_INFO_DATA).unwrap_or_default();
+        let name = find_attribute(attributes, libc::IFLA_IFNAME)?.strip_suffix(b"\0")?;
+        let info = find_attribute(attributes, libc::IFLA_LINKINFO).unwrap_or_default();
+        let kind = find_attribute(info, libc::IFLA_INFO_KIND).unwrap_or_default();
+        let data = find_attribute(info, libc::IFLA_INFO_DATA).unwrap_or_default();
 
-        let short = |key| parse_u16(find(data, key)?).ok();
+        let short = |key| parse_u16(find_attribute(data, key)?).ok();
         let is_bridge = kind == b"bridge\0";
-        let filters = is_bridge && matches!(find(data, IFLA_BR_VLAN_FILTERING), Some([1]));
-        let is_vlan = kind == b"vlan\0" && find(attributes, libc::IFLA_LINK_NETNSID).is_none();
-        let parent = number(attributes, libc::IFLA_LINK).filter(|_| is_vlan);
+        let filters =
+            is_bridge && matches!(find_attribute(data, IFLA_BR_VLAN_FILTERING), Some([1]));
+        let is_vlan =
+            kind == b"vlan\0" && find_attribute(attributes, libc::IFLA_LINK_NETNSID).is_none();
+        let parent = u32_attribute(attributes, libc::IFLA_LINK).filter(|_| is_vlan);
 
         Some(Self {
             name: IfaceName::new(String::from_utf8_lossy(name).into_owned()).ok()?,
@@ -207,15 +211,15 @@ pub(super) fn interface_index(message: &[u8]) -> Option<u32> {
     parse_u32(message.get(4..8)?).ok()
 }
 
-fn is_ip(message: &[u8]) -> bool {
+fn has_ip_family(message: &[u8]) -> bool {
     let family = message.first().copied().map(i32::from);
     matches!(family, Some(libc::AF_INET | libc::AF_INET6))
 }
 
 /// Returns the payload of an attribute.
-fn find(attributes: &[u8], kind: u16) -> Option<&[u8]> {
+fn find_attribute(attributes: &[u8], kind: u16) -> Option<&[u8]> {
     let mut found = None;
-    each(
+    for_each_attribute(
         attributes,
         |attribute| {
             if attribute.kind == kind {
@@ -228,11 +232,11 @@ fn find(attributes: &[u8], kind: u16) -> Option<&[u8]> {
     found
 }
 
-fn number(attributes: &[u8], kind: u16) -> Option<u32> {
-    parse_u32(find(attributes, kind)?).ok()
+fn u32_attribute(attributes: &[u8], kind: u16) -> Option<u32> {
+    parse_u32(find_attribute(attributes, kind)?).ok()
 }
 
-fn address(bytes: &[u8]) -> Option<IpAddr> {
+fn parse_ip_address(bytes: &[u8]) -> Option<IpAddr> {
     let v4 = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
     v4.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
         .ok()

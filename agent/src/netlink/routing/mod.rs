@@ -19,7 +19,7 @@ use nix::libc;
 pub(crate) use listen::{RoutingListener, RoutingNotice};
 pub(crate) use message::{Hop, KernelLink, KernelNeighbour, KernelRoute, NeighbourState};
 
-use super::dump::{DumpRequest, NetlinkError, ask};
+use super::dump::{DumpRequest, NetlinkError, request_dump};
 use message::{LINK_BYTES, NEIGHBOUR_BYTES, ROUTE_BYTES};
 
 const HEADER_BYTES: usize = 16;
@@ -41,7 +41,7 @@ pub(crate) fn routes(
         }
     };
     // An interrupted dump is good enough: the change that interrupted it causes another one.
-    ask(&DumpRequest::ROUTES, Default::default, take).map(|answer| answer.value)
+    request_dump(&DumpRequest::ROUTES, Default::default, take).map(|answer| answer.value)
 }
 
 /// A socket for requests that have one answer.
@@ -75,12 +75,12 @@ impl Kernel {
     ) -> io::Result<Option<KernelRoute>> {
         let bits = if to.is_ipv4() { 32 } else { 128 };
         let source_bits = udp_from.map_or(0, |_| bits);
-        let mut request = vec![family(to), bits, source_bits];
+        let mut request = vec![address_family(to), bits, source_bits];
         request.resize(ROUTE_BYTES, 0);
-        put(&mut request, libc::RTA_DST, &octets(to));
+        push_attribute(&mut request, libc::RTA_DST, &octets(to));
         if let Some(from) = udp_from {
-            put(&mut request, libc::RTA_SRC, &octets(from));
-            put(&mut request, RTA_IP_PROTO, &[libc::IPPROTO_UDP as u8]);
+            push_attribute(&mut request, libc::RTA_SRC, &octets(from));
+            push_attribute(&mut request, RTA_IP_PROTO, &[libc::IPPROTO_UDP as u8]);
         }
 
         // No route, and routes of the types `unreachable`, `blackhole`, `prohibit` and `throw`.
@@ -96,15 +96,15 @@ impl Kernel {
     }
 
     pub(crate) fn link(&mut self, index: u32) -> io::Result<Option<KernelLink>> {
-        let request = header(libc::AF_UNSPEC as u8, index, LINK_BYTES);
+        let request = request_header(libc::AF_UNSPEC as u8, index, LINK_BYTES);
         let answer = self.get(libc::RTM_GETLINK, &request, &[Errno::ENODEV])?;
         Ok(answer.and_then(KernelLink::parse))
     }
 
     /// Returns the whole message about one interface.
     pub(super) fn link_message(&mut self, name: &str) -> io::Result<Option<&[u8]>> {
-        let mut request = header(libc::AF_UNSPEC as u8, 0, LINK_BYTES);
-        put(
+        let mut request = request_header(libc::AF_UNSPEC as u8, 0, LINK_BYTES);
+        push_attribute(
             &mut request,
             libc::IFLA_IFNAME,
             format!("{name}\0").as_bytes(),
@@ -117,8 +117,8 @@ impl Kernel {
         address: IpAddr,
         interface: u32,
     ) -> io::Result<Option<KernelNeighbour>> {
-        let mut request = header(family(address), interface, NEIGHBOUR_BYTES);
-        put(&mut request, libc::NDA_DST, &octets(address));
+        let mut request = request_header(address_family(address), interface, NEIGHBOUR_BYTES);
+        push_attribute(&mut request, libc::NDA_DST, &octets(address));
         let missing = [Errno::ENOENT, Errno::ENODEV];
         let answer = self.get(libc::RTM_GETNEIGH, &request, &missing)?;
         Ok(answer.and_then(KernelNeighbour::parse))
@@ -131,11 +131,11 @@ impl Kernel {
         vlan: Option<u16>,
         mac: &HardwareAddress,
     ) -> io::Result<Option<u32>> {
-        let mut request = header(libc::AF_BRIDGE as u8, 0, NEIGHBOUR_BYTES);
-        put(&mut request, libc::NDA_LLADDR, mac.as_bytes());
-        put(&mut request, NDA_MASTER, &bridge.to_ne_bytes());
+        let mut request = request_header(libc::AF_BRIDGE as u8, 0, NEIGHBOUR_BYTES);
+        push_attribute(&mut request, libc::NDA_LLADDR, mac.as_bytes());
+        push_attribute(&mut request, NDA_MASTER, &bridge.to_ne_bytes());
         if let Some(vlan) = vlan {
-            put(&mut request, libc::NDA_VLAN, &vlan.to_ne_bytes());
+            push_attribute(&mut request, libc::NDA_VLAN, &vlan.to_ne_bytes());
         }
         let missing = [Errno::ENOENT, Errno::ENODEV];
         let answer = self.get(libc::RTM_GETNEIGH, &request, &missing)?;
@@ -180,15 +180,15 @@ impl Kernel {
 }
 
 /// Builds a `struct ifinfomsg` or a `struct ndmsg`, which start alike.
-fn header(family: u8, interface: u32, length: usize) -> Vec<u8> {
+fn request_header(family: u8, interface: u32, length: usize) -> Vec<u8> {
     let mut header = vec![family, 0, 0, 0];
     header.extend(interface.to_ne_bytes());
     header.resize(length, 0);
     header
 }
 
-/// Appends an attribute.
-pub(super) fn put(request: &mut Vec<u8>, kind: u16, value: &[u8]) {
+/// Appends an attribute to a netlink request, padded to four bytes.
+pub(super) fn push_attribute(request: &mut Vec<u8>, kind: u16, value: &[u8]) {
     let length = u16::try_from(4 + value.len()).unwrap_or(u16::MAX);
     request.extend(length.to_ne_bytes());
     request.extend(kind.to_ne_bytes());
@@ -196,7 +196,7 @@ pub(super) fn put(request: &mut Vec<u8>, kind: u16, value: &[u8]) {
     request.resize(request.len().next_multiple_of(4), 0);
 }
 
-fn family(address: IpAddr) -> u8 {
+fn address_family(address: IpAddr) -> u8 {
     match address {
         IpAddr::V4(_) => libc::AF_INET as u8,
         IpAddr::V6(_) => libc::AF_INET6 as u8,

@@ -83,7 +83,7 @@ fn neighbour_lookup_returns_resolved_addresses() {
             ));
         }
         let by = |address: &str| {
-            let answer = reached_by(address.parse().unwrap()).unwrap();
+            let answer = neighbour_hardware_addresses(address.parse().unwrap()).unwrap();
             assert_eq!(answer.problems, Vec::<String>::new());
             let by: Vec<String> = answer.value.iter().map(ToString::to_string).collect();
             by.join(" ")
@@ -132,7 +132,7 @@ fn learnt_addresses_are_counted_for_the_given_ports() {
         let found = links().unwrap();
         let names = names_of(&found.value);
         let eno1 = names.iter().find(|(_, name)| name.as_str() == "eno1");
-        let learnt = learnt([*eno1.unwrap().0]).unwrap();
+        let learnt = learnt_addresses([*eno1.unwrap().0]).unwrap();
         assert_eq!((found.problems, learnt.problems), (vec![], vec![]));
         let rows: Vec<String> = learnt
             .value

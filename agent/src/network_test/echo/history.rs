@@ -46,16 +46,16 @@ type Round = Vec<Packet>;
 
 /// A flow that passes small packets, but no full-size ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Narrow {
+pub(super) struct MtuBottleneck {
     pub(super) flow: usize,
     /// The largest size that was answered, and the next one that was not.
     passes: u32,
     fails: u32,
 }
 
-impl Narrow {
+impl MtuBottleneck {
     /// Returns the largest size that passes, once the search has found it.
-    pub(super) fn limit(self) -> Option<u32> {
+    pub(super) fn limit_bytes(self) -> Option<u32> {
         (self.passes + 1 == self.fails).then_some(self.passes)
     }
 
@@ -83,10 +83,12 @@ impl Loss {
         self.packets >= LASTING_PACKETS && self.rounds >= LASTING_ROUNDS
     }
 
+    /// Returns whether the loss is repeated and high enough to be a fault.
     pub(super) fn is_lasting(self) -> bool {
         self.is_repeated() && self.permille >= Some(LASTING_PERMILLE)
     }
 
+    /// Returns whether packets were lost, but too few to tell a fault from chance.
     pub(super) fn is_undecided(self) -> bool {
         self.packets > 0 && !self.is_repeated()
     }
@@ -109,6 +111,7 @@ impl History {
         }
     }
 
+    /// Starts a new round. If the full packet size has changed, earlier rounds are forgotten.
     pub(super) fn begin_round(&mut self, full_bytes: u32) {
         if std::mem::replace(&mut self.full_bytes, full_bytes) != full_bytes {
             self.rounds.clear();
@@ -124,7 +127,7 @@ impl History {
     }
 
     /// Records an answer, also a late one.
-    pub(super) fn answer(&mut self, id: u64, at: Instant) {
+    pub(super) fn record_answer(&mut self, id: u64, at: Instant) {
         let mut packets = self.rounds.iter_mut().flatten();
         if let Some(packet) = packets.find(|packet| packet.id == id) {
             let round_trip = at.saturating_duration_since(packet.sent_at);
@@ -134,7 +137,7 @@ impl History {
 
     /// Stops counting full-size packets as loss if their size explains it.
     pub(super) fn end_round(&mut self) {
-        if self.narrow().is_none() {
+        if self.mtu_bottleneck().is_none() {
             return;
         }
         for packet in self.rounds.iter_mut().flatten() {
@@ -180,6 +183,7 @@ impl History {
             .any(|round| has_answer(round) && self.count_sent_and_lost(round).1 > 0)
     }
 
+    /// Measures the packet loss in the recent rounds, without the rounds that got no answer at all.
     pub(super) fn loss(&self) -> Loss {
         let recovery = match self.is_rate_limited {
             true => RECOVERY_PACKETS_OF_SERVER,
@@ -221,17 +225,21 @@ impl History {
     }
 
     /// Returns the first flow that drops full-size packets.
-    pub(super) fn narrow(&self) -> Option<Narrow> {
+    pub(super) fn mtu_bottleneck(&self) -> Option<MtuBottleneck> {
         let flows = BTreeSet::from_iter(
             self.answered_rounds()
                 .next()?
                 .iter()
                 .map(|packet| packet.flow),
         );
-        flows.into_iter().find_map(|flow| self.narrow_flow(flow))
+        flows
+            .into_iter()
+            .find_map(|flow| self.mtu_bottleneck_of_flow(flow))
     }
 
-    fn narrow_flow(&self, flow: usize) -> Option<Narrow> {
+    /// Returns the sizes between which this flow starts to drop packets, if it has lost all recent
+    /// full-size ones while small ones passed.
+    fn mtu_bottleneck_of_flow(&self, flow: usize) -> Option<MtuBottleneck> {
         let mut packets: Vec<&Packet> = Vec::new();
         let (mut large, mut rounds) = (0, 0);
         for round in self.answered_rounds() {
@@ -264,7 +272,7 @@ impl History {
             .map(|packet| packet.bytes)
             .filter(|bytes| *bytes > passes)
             .min()?;
-        Some(Narrow {
+        Some(MtuBottleneck {
             flow,
             passes,
             fails,
@@ -287,6 +295,7 @@ impl History {
         self.rounds.iter().filter(|round| has_answer(round))
     }
 
+    /// Returns how many packets of a round count for the loss, and how many of them got no answer.
     fn count_sent_and_lost(&self, round: &Round) -> (u32, u32) {
         let mut packets = Vec::from_iter(round.iter().filter(|packet| packet.shows_loss));
         // A rate limit drops the end of a round. So only a packet before the last answer can be lost.

@@ -48,6 +48,7 @@ impl Echoes {
             .any(|delivery| delivery != Delivery::Passed)
     }
 
+    /// Returns whether some target has just stopped answering.
     pub(super) fn has_new_silence(&self) -> bool {
         self.paths.iter().any(Path::has_just_fallen_silent)
     }

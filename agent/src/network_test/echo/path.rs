@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use facts::network_tests::{Delivery, Echo};
 
-use super::history::{History, Narrow, Packet};
+use super::history::{History, MtuBottleneck, Packet};
 use super::target::{RESPONDER_PORT, SENDER_PORTS, Target};
 use crate::network_test::socket::{self, TcpAnswer, TcpAttempt};
 use crate::source::routes::{Resolution, resolution};
@@ -95,6 +95,7 @@ impl Path {
         self.history.silent_rounds() == SILENT_ROUNDS
     }
 
+    /// Returns whether the path needs further rounds before its result is certain.
     pub(super) fn is_undecided(&self) -> bool {
         if self.route.is_none() {
             return false;
@@ -106,7 +107,7 @@ impl Path {
             0 => {
                 self.history.loss().is_undecided()
                     || (self.is_narrow && self.attempt.is_some())
-                    || self.is_searching()
+                    || self.is_searching_size_limit()
             }
             rounds => rounds <= SILENT_ROUNDS,
         }
@@ -117,12 +118,13 @@ impl Path {
         self.flows.iter().chain(pending).map(UdpSocket::as_fd)
     }
 
+    /// Starts a round: collects late answers, and looks up the route again.
     pub(super) fn begin(&mut self) {
         self.receive();
         self.pending.clear();
         self.is_refused = false;
 
-        if let Err(error) = self.open() {
+        if let Err(error) = self.update_route_and_sockets() {
             tracing::debug!("no echo test with {}: {error}", self.address(0).ip());
         }
         if let Some(route) = &self.route {
@@ -144,8 +146,8 @@ impl Path {
         resolution(address.ip(), scope).unwrap_or(Resolution::Unknown)
     }
 
-    /// Follows changes of the route and the MTU.
-    fn open(&mut self) -> io::Result<()> {
+    /// Looks up the source address and the MTU again, and opens the missing sockets to a node.
+    fn update_route_and_sockets(&mut self) -> io::Result<()> {
         let destination = self.address(DISCARD_PORT);
         let (source, mtu) = socket::route_to(destination)?;
         let mut route = Echo::new(None, source, destination.ip(), mtu.min(u16::MAX.into()));
@@ -158,7 +160,7 @@ impl Path {
             let other = pair.socket_address(pair.other, RESPONDER_PORT);
             for port in SENDER_PORTS.into_iter().skip(self.flows.len()) {
                 let own = pair.socket_address(pair.own, port);
-                self.flows.push(socket::udp(Some(own), other)?);
+                self.flows.push(socket::connect_udp(Some(own), other)?);
             }
         }
 
@@ -181,15 +183,15 @@ impl Path {
         }
     }
 
-    /// Routers limit their answers and have their own MTU. So they get no further packets after
-    /// trouble, and their largest size is never a fault.
+    /// Returns whether the target is a router. Routers limit their answers and have their own MTU.
+    /// So they get no further packets after trouble, and their largest size is never a fault.
     fn is_gateway(&self) -> bool {
         self.service_port().is_none()
     }
 
-    fn is_searching(&self) -> bool {
-        let narrow = self.history.narrow();
-        narrow.is_some_and(|narrow| narrow.limit().is_none())
+    fn is_searching_size_limit(&self) -> bool {
+        let narrow = self.history.mtu_bottleneck();
+        narrow.is_some_and(|narrow| narrow.limit_bytes().is_none())
     }
 
     /// Sends the packets of one step. A path that stays silent gets as few as possible.
@@ -225,8 +227,8 @@ impl Path {
         }
 
         // The first step also confirms a limit that is already known.
-        if let Some(narrow) = self.history.narrow()
-            && (step == 1 || (is_node && step <= SEARCH_STEPS && narrow.limit().is_none()))
+        if let Some(narrow) = self.history.mtu_bottleneck()
+            && (step == 1 || (is_node && step <= SEARCH_STEPS && narrow.limit_bytes().is_none()))
         {
             for bytes in narrow.next_sizes() {
                 self.send(narrow.flow, bytes, false);
@@ -236,6 +238,7 @@ impl Path {
         has_sent
     }
 
+    /// Sends one test packet with an IP size of `bytes`, and records it in the history.
     fn send(&mut self, flow: usize, bytes: u32, shows_loss: bool) {
         if self.route.is_none() {
             return;
@@ -261,17 +264,19 @@ impl Path {
         }
     }
 
+    /// Sends a payload to a node on the flow's socket, or to a server on a new socket of its own.
     fn transmit(&mut self, flow: usize, id: u64, payload: &[u8]) -> io::Result<()> {
         if let Some(socket) = self.flows.get(flow) {
             return socket.send(payload).map(drop);
         }
 
-        let socket = socket::udp(None, self.address(DISCARD_PORT))?;
+        let socket = socket::connect_udp(None, self.address(DISCARD_PORT))?;
         socket.send(payload)?;
         self.pending.push((id, socket));
         Ok(())
     }
 
+    /// Records whether a socket error means that a firewall or the target refuses the packets.
     fn note_error(&mut self, error: &io::Error) {
         let kind = error.kind();
         self.is_refused |= matches!(
@@ -280,13 +285,17 @@ impl Path {
         );
     }
 
+    /// Records the answers that have arrived: echoes from a node, or ICMP "port unreachable" from a
+    /// server.
     pub(super) fn receive(&mut self) {
         let mut errors = Vec::new();
         for socket in &self.flows {
             for _ in 0..MAX_READS {
                 let mut id = [0; ID_BYTES];
                 match socket.recv(&mut id) {
-                    Ok(ID_BYTES) => self.history.answer(u64::from_be_bytes(id), Instant::now()),
+                    Ok(ID_BYTES) => self
+                        .history
+                        .record_answer(u64::from_be_bytes(id), Instant::now()),
                     Ok(_) => {}
                     Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                     Err(error) => errors.push(error),
@@ -300,7 +309,7 @@ impl Path {
         self.pending.retain(|(id, socket)| {
             let kind = socket.recv(&mut [0]).err().map(|error| error.kind());
             if kind == Some(ErrorKind::ConnectionRefused) {
-                self.history.answer(*id, Instant::now());
+                self.history.record_answer(*id, Instant::now());
             }
             kind == Some(ErrorKind::WouldBlock)
         });
@@ -322,7 +331,7 @@ impl Path {
             self.expects_answers = true;
             false
         };
-        self.is_narrow = self.history.narrow().is_some();
+        self.is_narrow = self.history.mtu_bottleneck().is_some();
 
         if let Some(port) = self.service_port().filter(|_| needs_attempt) {
             self.attempt = TcpAttempt::start(self.address(port)).ok();
@@ -338,7 +347,7 @@ impl Path {
         // The port is only the usual one. Unless it is open, TCP cannot tell a fault from a firewall.
         self.expects_answers = self.tcp_bytes.is_some();
 
-        let is_narrow = self.history.narrow().is_some();
+        let is_narrow = self.history.mtu_bottleneck().is_some();
         if is_narrow && !self.is_narrow {
             // The server may have just got a smaller MTU.
             (self.tcp_bytes, self.asked_at) = (None, None);
@@ -351,6 +360,7 @@ impl Path {
         }
     }
 
+    /// Returns what the recent rounds show, or `None` if there has never been a route.
     pub(super) fn result(&self) -> Option<Echo> {
         let route = self.route.clone()?;
         match self.history.largest_answered() {
@@ -361,6 +371,7 @@ impl Path {
         }
     }
 
+    /// Completes the result for a target that does not answer: lost, lossy, filtered or unresolved.
     fn result_without_answers(&self, mut echo: Echo) -> Echo {
         let is_silent = self.history.silent_rounds() >= SILENT_ROUNDS;
         let is_lost = self.expects_answers && is_silent;
@@ -380,18 +391,21 @@ impl Path {
         echo
     }
 
-    /// `largest` is the largest size that was answered recently.
+    /// Completes the result for a target that answers. `largest` is the largest size that was
+    /// answered recently.
     fn result_with_answers(&self, mut echo: Echo, largest: u32) -> Echo {
-        let (loss, narrow) = (self.history.loss(), self.history.narrow());
+        let (loss, narrow) = (self.history.loss(), self.history.mtu_bottleneck());
         let latency = self.history.latency();
         echo.latency_us = latency.and_then(|time| u32::try_from(time.as_micros()).ok());
         echo.loss_permille = loss.permille;
         echo.largest_bytes = match narrow {
-            Some(narrow) => narrow.limit().filter(|bytes| *bytes >= MIN_LIMIT_BYTES),
+            Some(narrow) => narrow
+                .limit_bytes()
+                .filter(|bytes| *bytes >= MIN_LIMIT_BYTES),
             None => (largest == echo.bytes).then_some(largest),
         };
 
-        if narrow.is_some_and(|narrow| self.is_too_narrow(narrow)) {
+        if narrow.is_some_and(|narrow| self.is_bottleneck_a_fault(narrow)) {
             echo.delivery = Some(Delivery::SmallOnly);
             return echo;
         }
@@ -408,8 +422,9 @@ impl Path {
         echo
     }
 
-    /// A server with a smaller MTU drops large test packets too, but its TCP then asks for small ones.
-    fn is_too_narrow(&self, narrow: Narrow) -> bool {
+    /// Returns whether real traffic would exceed the size that passes. A server with a smaller MTU
+    /// drops large test packets too, but its TCP then asks for small ones.
+    fn is_bottleneck_a_fault(&self, narrow: MtuBottleneck) -> bool {
         if matches!(self.target, Target::Node(_)) {
             return true;
         }
@@ -417,7 +432,7 @@ impl Path {
             return false;
         };
 
-        match narrow.limit() {
+        match narrow.limit_bytes() {
             Some(limit) => limit >= MIN_LIMIT_BYTES && tcp_bytes > limit,
             None => tcp_bytes + TCP_OPTION_BYTES >= self.history.full_bytes,
         }

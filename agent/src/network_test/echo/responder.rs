@@ -41,7 +41,7 @@ impl Responder {
     pub(super) fn start(callers: &BTreeSet<Pair>) -> io::Result<Self> {
         let (mut served, mut flows) = (BTreeSet::new(), Vec::new());
         for pair in callers {
-            match open(pair) {
+            match open_flows(pair) {
                 Ok(opened) => {
                     served.insert(pair.clone());
                     flows.extend(opened);
@@ -55,7 +55,10 @@ impl Responder {
         if !flows.is_empty() {
             let ((stopped, stop), flows) = (io::pipe()?, Arc::clone(&flows));
             let thread = thread::Builder::new().name("network-tests".to_owned());
-            running = Some((stop, thread.spawn(move || run(&flows, &stopped))?));
+            running = Some((
+                stop,
+                thread.spawn(move || answer_until_stopped(&flows, &stopped))?,
+            ));
         }
         Ok(Self {
             callers: served,
@@ -89,19 +92,20 @@ impl Drop for Responder {
     }
 }
 
-fn open(pair: &Pair) -> io::Result<Vec<Flow>> {
+/// Opens one socket for each port from which the other node sends.
+fn open_flows(pair: &Pair) -> io::Result<Vec<Flow>> {
     let own = pair.socket_address(pair.own, RESPONDER_PORT);
     let mut flows = Vec::new();
     for port in SENDER_PORTS {
         flows.push(Flow {
-            socket: socket::udp(Some(own), pair.socket_address(pair.other, port))?,
+            socket: socket::connect_udp(Some(own), pair.socket_address(pair.other, port))?,
             is_heard: AtomicBool::new(false),
         });
     }
     Ok(flows)
 }
 
-fn run(flows: &[Flow], stopped: &PipeReader) {
+fn answer_until_stopped(flows: &[Flow], stopped: &PipeReader) {
     let sockets = flows.iter().map(|flow| flow.socket.as_fd());
     let all = sockets.chain([stopped.as_fd()]);
     let mut polled = Vec::from_iter(all.map(|fd| PollFd::new(fd, PollFlags::POLLIN)));
@@ -127,6 +131,7 @@ fn run(flows: &[Flow], stopped: &PipeReader) {
 }
 
 impl Flow {
+    /// Receives one test packet, and sends it back.
     fn answer(&self, buffer: &mut [u8]) {
         // An error is the ICMP answer to an earlier packet.
         let Ok(length) = self.socket.recv(buffer) else {

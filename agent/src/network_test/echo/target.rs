@@ -64,11 +64,11 @@ pub(in crate::network_test) struct Plan {
 }
 
 impl Plan {
-    /// In each network, a node tests with the next nodes of the ring `peers`. So it is called by the
-    /// previous ones.
+    /// Chooses the targets and the callers of one round. In each network, a node tests with the
+    /// next nodes of the ring `peers`. So it is called by the previous ones.
     pub(in crate::network_test) fn new(own: &Own, peers: &[(&NodeName, &Profile)]) -> Self {
         let (mut next, mut previous) = (Vec::new(), Vec::new());
-        for ring in own.rings(peers) {
+        for ring in own.pairs_by_network(peers) {
             next.extend(ring.iter().take(PARTNERS).cloned());
             previous.extend(ring.iter().rev().take(PARTNERS).cloned());
         }
@@ -84,7 +84,7 @@ impl Plan {
 
 impl Own {
     /// Returns for each network the peers that are in it.
-    fn rings(&self, peers: &[(&NodeName, &Profile)]) -> Vec<Vec<Pair>> {
+    fn pairs_by_network(&self, peers: &[(&NodeName, &Profile)]) -> Vec<Vec<Pair>> {
         let networks = BTreeSet::from_iter(self.addresses.iter().map(IpNet::trunc));
 
         let mut rings = Vec::new();
@@ -97,13 +97,14 @@ impl Own {
         for overlay in &self.overlays {
             let pairs = peers
                 .iter()
-                .filter_map(|(name, profile)| pair_on(overlay, name, profile));
+                .filter_map(|(name, profile)| pair_on_overlay(overlay, name, profile));
             rings.push(pairs.collect());
         }
         rings
     }
 
-    /// Both nodes choose the lowest address of each, so they agree on the pair.
+    /// Returns the addresses with which this node and `peer` test in `network`, or over a route if
+    /// that is `None`. Both nodes choose the lowest address of each, so they agree on the pair.
     fn pair_in(&self, network: Option<&IpNet>, peer: &NodeName, profile: &Profile) -> Option<Pair> {
         let other = *profile
             .addresses
@@ -130,6 +131,8 @@ impl Own {
         })
     }
 
+    /// Returns whether `other` is another node's address in `network`. `None` stands for the
+    /// destinations outside this node's networks.
     fn is_peer_address_in(&self, network: Option<&IpNet>, other: &IpAddr) -> bool {
         // A container engine gives its bridge the same address on every node.
         if self.addresses.iter().any(|own| own.addr() == *other) {
@@ -145,8 +148,9 @@ impl Own {
     }
 }
 
-/// The bridges of an anycast gateway have the same address on all nodes, and cannot be tested.
-fn pair_on(overlay: &Overlay, peer: &NodeName, profile: &Profile) -> Option<Pair> {
+/// Returns the link-local addresses of this node and `peer` on an overlay's bridge. The bridges of
+/// an anycast gateway have the same address on all nodes, and cannot be tested.
+fn pair_on_overlay(overlay: &Overlay, peer: &NodeName, profile: &Profile) -> Option<Pair> {
     let other = *profile.overlays.get(&overlay.bridge)?;
     (other != overlay.address).then(|| Pair {
         peer: peer.clone(),

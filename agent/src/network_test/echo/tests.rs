@@ -53,7 +53,7 @@ impl Wire {
             for bytes in &self.sizes {
                 packets.extend((0..self.flows).map(|flow| (flow, *bytes, true)));
             }
-            if let Some(narrow) = self.history.narrow() {
+            if let Some(narrow) = self.history.mtu_bottleneck() {
                 let sizes = narrow.next_sizes().into_iter();
                 packets.extend(sizes.map(|bytes| (narrow.flow, bytes, false)));
             }
@@ -63,7 +63,7 @@ impl Wire {
                 let id = self.send(flow, bytes, shows_loss);
                 if passes(flow, bytes, answers) {
                     answers += 1;
-                    self.history.answer(id, Instant::now());
+                    self.history.record_answer(id, Instant::now());
                 }
             }
             self.history.end_round();
@@ -84,7 +84,7 @@ impl Wire {
     }
 
     fn is_healthy(&self) -> bool {
-        !self.history.loss().is_lasting() && self.history.narrow().is_none()
+        !self.history.loss().is_lasting() && self.history.mtu_bottleneck().is_none()
     }
 }
 
@@ -101,7 +101,7 @@ fn lasting_loss_is_measured_and_ends() {
             loss.permille.unwrap().abs_diff(percent * 10) < 70,
             "{seed}: {loss:?}"
         );
-        assert_eq!(wire.history.narrow(), None, "{seed}");
+        assert_eq!(wire.history.mtu_bottleneck(), None, "{seed}");
 
         wire.play(2, |_, _, _| true);
         assert_eq!(wire.history.loss().packets, 0);
@@ -138,7 +138,7 @@ fn late_answers_are_no_loss() {
     let mut wire = Wire::to_node();
     for _ in 0..10 {
         for id in 1..=wire.next_id {
-            wire.history.answer(id, Instant::now());
+            wire.history.record_answer(id, Instant::now());
         }
         wire.play(1, |_, _, answers| answers < 48);
         assert!(wire.is_healthy());
@@ -191,7 +191,10 @@ fn search_finds_the_largest_size_without_calling_it_loss() {
     for limit in [576, 1_500, 1_508, 4_074, 8_996] {
         for (mut wire, burst) in [(Wire::to_node(), u32::MAX), (Wire::to_server(), 6)] {
             wire.play(8, |_, bytes, answers| bytes <= limit && answers < burst);
-            assert_eq!(wire.history.narrow().unwrap().limit(), Some(limit));
+            assert_eq!(
+                wire.history.mtu_bottleneck().unwrap().limit_bytes(),
+                Some(limit)
+            );
             assert_eq!(wire.history.loss().packets, 0);
 
             wire.play(1, |_, _, _| true);
@@ -204,11 +207,11 @@ fn search_finds_the_largest_size_without_calling_it_loss() {
 fn one_flow_shows_a_bad_member_of_a_bond() {
     let mut wire = Wire::to_node();
     wire.play(2, |flow, bytes, _| flow != 2 || bytes <= 1_500);
-    assert_eq!(wire.history.narrow().unwrap().flow, 2);
+    assert_eq!(wire.history.mtu_bottleneck().unwrap().flow, 2);
 
     let mut wire = Wire::to_node();
     wire.play(3, |flow, _, _| flow != 2);
-    assert_eq!(wire.history.narrow(), None);
+    assert_eq!(wire.history.mtu_bottleneck(), None);
     assert_eq!(wire.history.loss().permille, Some(250));
 }
 

@@ -53,7 +53,10 @@ pub(super) fn start(
                 }
             }
 
-            let overdue = supervisor.overdue(Instant::now()).into_iter().flatten();
+            let overdue = supervisor
+                .failures_if_overdue(Instant::now())
+                .into_iter()
+                .flatten();
             for fact in overdue.filter(|fact| !switched_off.contains(&fact.family())) {
                 if events.send(fact_now(fact, None)).await.is_err() {
                     return;

@@ -76,7 +76,7 @@ async fn publish_event_list(
         let reading = view.reading();
         if !has_been_read(&reading) {
             sleep(until_read).await;
-            until_read = longer(until_read);
+            until_read = next_poll_interval(until_read);
             continue;
         }
 
@@ -101,7 +101,7 @@ async fn publish_event_list(
     }
 }
 
-fn longer(waited: Duration) -> Duration {
+fn next_poll_interval(waited: Duration) -> Duration {
     (waited * 2).min(MAX_READ_POLL_INTERVAL)
 }
 
@@ -124,7 +124,7 @@ mod tests {
     #[test]
     fn polling_for_the_first_read_backs_off() {
         let waits = std::iter::successors(Some(FIRST_READ_POLL_INTERVAL), |waited| {
-            Some(longer(*waited))
+            Some(next_poll_interval(*waited))
         });
         let waits: Vec<Duration> = waits.take(68).collect();
         assert!(waits.iter().sum::<Duration>() > Duration::from_secs(60));

@@ -11,18 +11,19 @@ use crate::clock::boottime_ms;
 use crate::host::{Host, Timeouts};
 use crate::run::wakes::Wakes;
 use crate::source::Wake;
-use crate::source::pve_version::{CounterChecks, CounterValues, changed};
+use crate::source::pve_version::{CounterChecks, CounterValues, poll_changes};
 
 /// Also on a node without pmxcfs: after a boot, it can start later than the agent.
 const EVERY: Duration = Duration::from_secs(5);
 
+/// Polls the version counters of pmxcfs forever, and wakes the sources whose files have changed.
 pub(super) async fn poll_counters(timeouts: Timeouts, wakes: Wakes, counter_checks: CounterChecks) {
     let mut seen = CounterValues::default();
     loop {
         let (timeouts, mut before) = (timeouts.clone(), std::mem::take(&mut seen));
         let (noticed, began_ms) = (Instant::now(), boottime_ms());
         let checked = spawn_blocking(move || {
-            let woken = changed(&Host::live(&timeouts), &mut before);
+            let woken = poll_changes(&Host::live(&timeouts), &mut before);
             (woken.map_err(|error| ReadError::from(&error)), before)
         });
 

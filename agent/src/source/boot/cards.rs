@@ -34,12 +34,14 @@ pub(super) fn read(
     next: Option<(Modules<'_>, &str)>,
     arguments: &str,
 ) -> Result<Vec<Card>, NotRead> {
-    let links = files.texts(LINK_DIRS, ".link")?;
+    let links = files.merged_texts(LINK_DIRS, ".link")?;
     let links = Vec::from_iter(links.iter().map(|text| unit_file::link(text)));
-    let rules = files.texts(&["etc/udev/rules.d"], ".rules")?.join("\n");
-    let policy = policy(files, arguments)?;
+    let rules = files
+        .merged_texts(&["etc/udev/rules.d"], ".rules")?
+        .join("\n");
+    let policy = module_policy(files, arguments)?;
 
-    let mut names = files.names(SYSFS)?;
+    let mut names = files.list_dir(SYSFS)?;
     names.retain(|name| !is_guest_interface(name));
     let mut cards = Vec::new();
     for name in names
@@ -61,23 +63,26 @@ pub(super) fn read(
         if cards.len() == MAX_CARDS {
             files
                 .builder
-                .remark(SYSFS, format!("there are more than {MAX_CARDS} cards"));
+                .record_problem(SYSFS, format!("there are more than {MAX_CARDS} cards"));
             return Err(NotRead);
         }
 
         let link = files.link_target(&format!("{dir}/device/driver/module"))?;
         let module = modules::normal_name(link.as_deref().map_or(driver.as_str(), file_name));
-        let taint = files.line(&format!("sys/module/{module}/taint"))?;
+        let taint = files.first_line(&format!("sys/module/{module}/taint"))?;
 
-        let own = files.line(&format!("{dir}/bonding_slave/perm_hwaddr"))?;
+        let own = files.first_line(&format!("{dir}/bonding_slave/perm_hwaddr"))?;
         // Type 3 is an address that a program has set, as `hwaddress` does.
         let is_set = own.is_none()
-            && files.line(&format!("{dir}/addr_assign_type"))?.as_deref() == Some("3");
-        let mac = own.or(files.line(&format!("{dir}/address"))?);
+            && files
+                .first_line(&format!("{dir}/addr_assign_type"))?
+                .as_deref()
+                == Some("3");
+        let mac = own.or(files.first_line(&format!("{dir}/address"))?);
         let mac: Option<HardwareAddress> = mac.and_then(|text| text.parse().ok());
 
         let mut card = Card {
-            naming: naming(&name, mac.as_ref(), is_set, &links, &rules),
+            naming: name_origin(&name, mac.as_ref(), is_set, &links, &rules),
             name,
             mac,
             module,
@@ -95,7 +100,8 @@ pub(super) fn read(
     Ok(cards)
 }
 
-/// SR-IOV can create hundreds of virtual functions. Those for guests stay down.
+/// Returns whether the interface is an SR-IOV virtual function that is down, as those for guests
+/// are.
 fn is_unused_virtual_function(files: &mut Files<'_>, dir: &str) -> Result<bool, NotRead> {
     if files
         .link_target(&format!("{dir}/device/physfn"))?
@@ -103,7 +109,7 @@ fn is_unused_virtual_function(files: &mut Files<'_>, dir: &str) -> Result<bool, 
     {
         return Ok(false);
     }
-    Ok(files.line(&format!("{dir}/operstate"))?.as_deref() == Some("down"))
+    Ok(files.first_line(&format!("{dir}/operstate"))?.as_deref() == Some("down"))
 }
 
 /// Returns the driver that the kernel with the modules in `dir` has for a card.
@@ -126,13 +132,15 @@ fn next_driver(
     Ok(driver)
 }
 
-fn policy(files: &mut Files<'_>, arguments: &str) -> Result<Policy, NotRead> {
+/// Reads what keeps modules from loading at the next boot, from modprobe.d and the kernel's command
+/// line.
+fn module_policy(files: &mut Files<'_>, arguments: &str) -> Result<Policy, NotRead> {
     let stat = files.text("proc/stat")?.unwrap_or_default();
     let second = stat.lines().find_map(|line| line.strip_prefix("btime "));
     let booted_at = second.and_then(|second| Timestamp::from_second(second.parse().ok()?).ok());
 
     let mut policy = Policy::default();
-    for path in files.merged(MODPROBE_DIRS)?.values() {
+    for path in files.merged_paths(MODPROBE_DIRS)?.values() {
         if path.ends_with(".conf") {
             let is_new = files.host.written_at(path) > booted_at;
             policy.add_file(&files.text(path)?.unwrap_or_default(), is_new);
@@ -147,16 +155,17 @@ fn lacks_signature(files: &mut Files<'_>, path: &str) -> Result<bool, NotRead> {
     if !path.ends_with(".ko") {
         return Ok(false);
     }
-    let lockdown = files.line("sys/kernel/security/lockdown")?;
+    let lockdown = files.first_line("sys/kernel/security/lockdown")?;
     if lockdown.is_none_or(|modes| modes.contains("[none]")) {
         return Ok(false);
     }
     let end = files.host.read_end(path, SIGNATURE.len() as u64);
-    let end = files.builder.seen(path, end)?;
+    let end = files.builder.or_not_read(path, end)?;
     Ok(end.is_some_and(|(text, _)| text != SIGNATURE))
 }
 
-fn naming(
+/// Returns what gives a card its name: a udev rule, a `.link` file, or systemd's automatic naming.
+fn name_origin(
     name: &IfaceName,
     mac: Option<&HardwareAddress>,
     is_mac_set: bool,

@@ -16,56 +16,56 @@ pub(super) struct Files<'a> {
 
 impl Files<'_> {
     pub(super) fn text(&mut self, path: &str) -> Result<Option<String>, NotRead> {
-        let text = self.builder.seen(path, self.host.read(path))?;
+        let text = self.builder.or_not_read(path, self.host.read(path))?;
         Ok(text.map(|text| text.text))
     }
 
     /// Returns the first line, unless it is empty.
-    pub(super) fn line(&mut self, path: &str) -> Result<Option<String>, NotRead> {
+    pub(super) fn first_line(&mut self, path: &str) -> Result<Option<String>, NotRead> {
         let text = self.text(path)?.unwrap_or_default();
         let line = text.lines().next().map(str::trim);
         Ok(line.filter(|line| !line.is_empty()).map(str::to_owned))
     }
 
-    pub(super) fn names(&mut self, dir: &str) -> Result<Vec<String>, NotRead> {
-        let names = self.builder.seen(dir, self.host.list(dir))?;
+    pub(super) fn list_dir(&mut self, dir: &str) -> Result<Vec<String>, NotRead> {
+        let names = self.builder.or_not_read(dir, self.host.list(dir))?;
         Ok(names.unwrap_or_default())
     }
 
     pub(super) fn size(&mut self, path: &str) -> Result<Option<u64>, NotRead> {
-        self.builder.seen(path, self.host.size(path))
+        self.builder.or_not_read(path, self.host.size(path))
     }
 
     pub(super) fn link_target(&mut self, path: &str) -> Result<Option<String>, NotRead> {
-        self.builder.seen(path, self.host.link_target(path))
+        self.builder.or_not_read(path, self.host.link_target(path))
     }
 
     /// Returns whether a block device has this path below `/dev`, which the agent's unit hides.
     /// Returns `None` if udev lists no file systems.
     pub(super) fn has_device(&mut self, path: &str) -> Result<Option<bool>, NotRead> {
         let escaped = |path: &str| path.replace('\\', r"\x5c").replace('/', r"\x2f");
-        let (links, by_uuid) = (self.names(DEVICE_LINKS)?, escaped("disk/by-uuid/"));
+        let (links, by_uuid) = (self.list_dir(DEVICE_LINKS)?, escaped("disk/by-uuid/"));
         if !links.iter().any(|link| link.starts_with(&by_uuid)) {
             return Ok(None);
         }
 
         // The directory can outlive its last device, and hold a lock file.
-        let claims = self.names(&format!("{DEVICE_LINKS}/{}", escaped(path)))?;
+        let claims = self.list_dir(&format!("{DEVICE_LINKS}/{}", escaped(path)))?;
         let is_link = claims.iter().any(|claim| !claim.starts_with('.'));
         let own_name = path.replace('/', "!");
         Ok(Some(
-            is_link || self.names("sys/class/block")?.contains(&own_name),
+            is_link || self.list_dir("sys/class/block")?.contains(&own_name),
         ))
     }
 
     /// Returns the paths in `dirs` by file name. An earlier directory hides the later ones.
-    pub(super) fn merged(
+    pub(super) fn merged_paths(
         &mut self,
         dirs: &[impl AsRef<str>],
     ) -> Result<BTreeMap<String, String>, NotRead> {
         let mut paths = BTreeMap::new();
         for dir in dirs.iter().rev().map(AsRef::as_ref) {
-            for name in self.names(dir)? {
+            for name in self.list_dir(dir)? {
                 let path = format!("{dir}/{name}");
                 paths.insert(name, path);
             }
@@ -73,10 +73,14 @@ impl Files<'_> {
         Ok(paths)
     }
 
-    /// Returns the texts of the [`Self::merged`] files with this ending.
-    pub(super) fn texts(&mut self, dirs: &[&str], ending: &str) -> Result<Vec<String>, NotRead> {
+    /// Returns the texts of the [`Self::merged_paths`] files with this ending.
+    pub(super) fn merged_texts(
+        &mut self,
+        dirs: &[&str],
+        ending: &str,
+    ) -> Result<Vec<String>, NotRead> {
         let mut texts = Vec::new();
-        for path in self.merged(dirs)?.values() {
+        for path in self.merged_paths(dirs)?.values() {
             if path.ends_with(ending) {
                 texts.extend(self.text(path)?);
             }

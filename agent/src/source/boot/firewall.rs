@@ -14,21 +14,22 @@ const NFTABLES_RUNS: &str = "run/systemd/units/invocation:proxmox-firewall.servi
 /// Returns the unit that should apply the rules, if it does not run. This is polled, so it reads
 /// nothing from `/etc/pve` while the daemons run.
 pub(crate) fn stopped_unit(host: &Host) -> Option<&'static str> {
-    let has_nftables = host.is_there(NFTABLES_PROGRAM);
-    let is_nftables_stopped = has_nftables && !host.is_there(NFTABLES_RUNS);
-    let is_iptables_stopped = !host.is_there(IPTABLES_RUNS) && host.is_there(IPTABLES_PROGRAM);
-    if !(is_nftables_stopped || is_iptables_stopped) || !is_on(host, CLUSTER, "enable") {
+    let has_nftables = host.exists(NFTABLES_PROGRAM);
+    let is_nftables_stopped = has_nftables && !host.exists(NFTABLES_RUNS);
+    let is_iptables_stopped = !host.exists(IPTABLES_RUNS) && host.exists(IPTABLES_PROGRAM);
+    if !(is_nftables_stopped || is_iptables_stopped) || !is_option_on(host, CLUSTER, "enable") {
         return None;
     }
 
-    if has_nftables && is_on(host, NODE, "nftables") {
+    if has_nftables && is_option_on(host, NODE, "nftables") {
         return is_nftables_stopped.then_some("proxmox-firewall.service");
     }
     is_iptables_stopped.then_some("pve-firewall.service")
 }
 
-/// Other sources report an unreadable `/etc/pve`.
-fn is_on(host: &Host, path: &str, option: &str) -> bool {
+/// Returns whether an option is on in a firewall file. An unreadable file counts as off, because
+/// other sources report that.
+fn is_option_on(host: &Host, path: &str, option: &str) -> bool {
     let file = host.read(path).ok().flatten();
     file.is_some_and(|file| firewall::is_on(&file.text, option))
 }

@@ -25,28 +25,29 @@ const EFI_GLOBAL: &str = "8be4df61-93ca-11d2-aa0d-00e098032b8c";
 const MAX_VARIABLE_BYTES: u64 = 4 << 10;
 const MAX_KERNELS: usize = 100;
 
-/// Returns `None` on a machine that does not boot from `/boot`.
+/// Reads the running, the installed and the next kernel, with the boot loader and the cards'
+/// drivers. Returns `None` on a machine that does not boot from `/boot`.
 pub(super) fn read(files: &mut Files<'_>, has_esp: bool) -> Result<Option<Kernels>, NotRead> {
-    let Some(running) = files.line("proc/sys/kernel/osrelease")? else {
+    let Some(running) = files.first_line("proc/sys/kernel/osrelease")? else {
         return Ok(None);
     };
-    let installed = installed(files)?;
-    let loader = loader(files, has_esp)?;
+    let installed = installed_versions(files)?;
+    let loader = read_boot_loader(files, has_esp)?;
     if installed.is_empty() && loader.kind == LoaderKind::Other {
         return Ok(None);
     }
 
-    let once = files.line(NEXT_BOOT_PIN)?;
+    let once = files.first_line(NEXT_BOOT_PIN)?;
     let mut kernels = Kernels {
         running_initrd_bytes: files.size(&format!("boot/initrd.img-{running}"))?,
-        pinned: once.or(files.line(PIN)?),
+        pinned: once.or(files.first_line(PIN)?),
         running,
         installed,
         loader,
         ..Kernels::default()
     };
     let (mut next, arguments) = match kernels.loader.kind {
-        LoaderKind::Grub => in_grub_menu(files, &mut kernels.loader)?,
+        LoaderKind::Grub => next_kernel_from_grub(files, &mut kernels.loader)?,
         LoaderKind::BootTool | LoaderKind::Other => (
             pinned_or_newest(files, &kernels)?,
             configured_arguments(files, &kernels.loader)?,
@@ -75,9 +76,10 @@ pub(super) fn read(files: &mut Files<'_>, has_esp: bool) -> Result<Option<Kernel
     Ok(Some(kernels))
 }
 
-fn installed(files: &mut Files<'_>) -> Result<Vec<String>, NotRead> {
+/// Returns the versions of the kernels in `/boot`, newest first.
+fn installed_versions(files: &mut Files<'_>) -> Result<Vec<String>, NotRead> {
     let mut versions: Vec<String> = Vec::new();
-    for name in files.names("boot")? {
+    for name in files.list_dir("boot")? {
         if let Some(version) = name.strip_prefix("vmlinuz-")
             && !is_backup_or_signature(version)
         {
@@ -95,6 +97,7 @@ fn is_backup_or_signature(name: &str) -> bool {
     name.contains(".dpkg-") || endings.iter().any(|ending| name.ends_with(ending))
 }
 
+/// Describes the kernel of this version, with the sizes of its image and initrd in `/boot`.
 fn next_kernel(
     files: &mut Files<'_>,
     version: &str,
@@ -111,7 +114,7 @@ fn next_kernel(
 }
 
 /// Returns the kernel and its command line from GRUB's menu. A pin has an effect only through it.
-fn in_grub_menu(
+fn next_kernel_from_grub(
     files: &mut Files<'_>,
     loader: &mut Loader,
 ) -> Result<(Option<NextKernel>, String), NotRead> {
@@ -130,13 +133,15 @@ fn in_grub_menu(
 /// Returns the command line that proxmox-boot-tool writes into its menus.
 fn configured_arguments(files: &mut Files<'_>, loader: &Loader) -> Result<String, NotRead> {
     if !loader.booted_by_grub {
-        return Ok(files.line("etc/kernel/cmdline")?.unwrap_or_default());
+        return Ok(files.first_line("etc/kernel/cmdline")?.unwrap_or_default());
     }
     let mut texts = Vec::from_iter(files.text("etc/default/grub")?);
-    texts.extend(files.texts(&["etc/default/grub.d"], ".cfg")?);
+    texts.extend(files.merged_texts(&["etc/default/grub.d"], ".cfg")?);
     Ok(grub::default_arguments(&texts.join("\n")))
 }
 
+/// Returns the kernel that boots next: the pinned one if it is installed, or else the newest that
+/// the loader offers.
 fn pinned_or_newest(
     files: &mut Files<'_>,
     kernels: &Kernels,
@@ -166,8 +171,10 @@ fn module_index(files: &mut Files<'_>, version: &str) -> Result<Option<[String; 
     let mut text = |name: &str| files.text(&format!("{MODULES}/{version}/modules.{name}"));
     let Some(dep) = text("dep")? else {
         // A sandbox hides a directory by mounting an empty one over it.
-        if files.names(MODULES)?.is_empty() {
-            files.builder.remark(MODULES, "it is empty or hidden");
+        if files.list_dir(MODULES)?.is_empty() {
+            files
+                .builder
+                .record_problem(MODULES, "it is empty or hidden");
             return Err(NotRead);
         }
         return Ok(None);
@@ -176,7 +183,7 @@ fn module_index(files: &mut Files<'_>, version: &str) -> Result<Option<[String; 
     Ok(Some([dep, builtin, alias]))
 }
 
-fn loader(files: &mut Files<'_>, has_esp: bool) -> Result<Loader, NotRead> {
+fn read_boot_loader(files: &mut Files<'_>, has_esp: bool) -> Result<Loader, NotRead> {
     let booted_by_grub = match files.text("proc/cmdline")? {
         Some(arguments) => arguments.contains("BOOT_IMAGE="),
         None => files.size(GRUB_MENU)?.is_some(),
@@ -214,8 +221,9 @@ fn has_unapplied_pin(host: &Host) -> bool {
     }
 }
 
+/// Returns whether the ESP has a fallback loader (`BOOTX64.EFI`) that GRUB's updates leave out.
 fn has_stale_fallback(files: &mut Files<'_>) -> Result<bool, NotRead> {
-    let names = files.names("boot/efi/EFI/BOOT")?;
+    let names = files.list_dir("boot/efi/EFI/BOOT")?;
     if !names
         .iter()
         .any(|name| name.eq_ignore_ascii_case("BOOTX64.EFI"))
@@ -226,11 +234,12 @@ fn has_stale_fallback(files: &mut Files<'_>) -> Result<bool, NotRead> {
     Ok(!grub::updates_fallback(&debconf.unwrap_or_default()))
 }
 
+/// Returns whether the firmware will start a systemd-boot that has no boot entries.
 fn starts_empty_systemd_boot(files: &mut Files<'_>) -> Result<bool, NotRead> {
     // Reading a variable calls the firmware, so that comes last.
-    if files.names("boot/efi/EFI/systemd")?.is_empty()
-        || !files.names("boot/efi/loader/entries")?.is_empty()
-        || !files.names("boot/efi/EFI/Linux")?.is_empty()
+    if files.list_dir("boot/efi/EFI/systemd")?.is_empty()
+        || !files.list_dir("boot/efi/loader/entries")?.is_empty()
+        || !files.list_dir("boot/efi/EFI/Linux")?.is_empty()
     {
         return Ok(false);
     }
@@ -255,13 +264,13 @@ fn starts_empty_systemd_boot(files: &mut Files<'_>) -> Result<bool, NotRead> {
 fn efi_variable(files: &mut Files<'_>, name: &str) -> Result<Vec<u8>, NotRead> {
     let path = format!("sys/firmware/efi/efivars/{name}-{EFI_GLOBAL}");
     let mut bytes = Vec::new();
-    if let Some(file) = files.builder.seen(&path, files.host.open(&path))? {
+    if let Some(file) = files.builder.or_not_read(&path, files.host.open(&path))? {
         let read = file.lines.take(MAX_VARIABLE_BYTES).read_to_end(&mut bytes);
         let read = read.map_err(|source| HostError::Read {
             path: (&path).into(),
             source,
         });
-        files.builder.seen(&path, read)?;
+        files.builder.or_not_read(&path, read)?;
     }
     // The file starts with four bytes of attributes.
     Ok(bytes.get(4..).unwrap_or_default().to_vec())

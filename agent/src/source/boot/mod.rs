@@ -35,11 +35,11 @@ const MOUNT_POINTS: &[&str] = &["/", "/boot", "/boot/efi", "/var", "/var/lib", "
 /// relevant files.
 pub(crate) fn collect(host: &Host) -> Reading<Boot> {
     let mut builder = ReadingBuilder::default();
-    let network_pending = network_pending(host, &mut builder);
+    let network_pending = has_pending_network_config(host, &mut builder);
     // A captured tree has no process 1, only the mount table of the capturing process.
     let table = match host.read(SYSTEM_MOUNTS) {
         Ok(Some(text)) => Some(text),
-        _ => builder.found(MOUNTS, host.read(MOUNTS)),
+        _ => builder.or_record_error(MOUNTS, host.read(MOUNTS)),
     };
     let mut boot = Boot {
         network_pending,
@@ -48,7 +48,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Boot> {
         ..Boot::default()
     };
 
-    if host.is_captured() || host.is_there(SYSTEMD) {
+    if host.is_captured() || host.exists(SYSTEMD) {
         // Looking into an automounted directory would mount it.
         let table = table.map(|table| table.text).unwrap_or_default();
         let is_automatic = |place: &str| table.contains(&format!(" {place} autofs "));
@@ -58,23 +58,24 @@ pub(crate) fn collect(host: &Host) -> Reading<Boot> {
             host,
             builder: &mut builder,
         };
-        if !host.is_there(CONTAINER) && !is_automatic("/boot") {
+        if !host.exists(CONTAINER) && !is_automatic("/boot") {
             let kernels = kernels::read(files, has_esp || host.is_captured());
             boot.kernels = kernels.ok().flatten().map(Box::new);
         }
-        if !host.is_there(CONTAINER) {
+        if !host.exists(CONTAINER) {
             boot.deviceless_mounts = deviceless_mounts(files).unwrap_or_default();
         }
         boot.units = units::read(files).ok().flatten();
     }
 
     if boot.kernels.is_some() || boot.units.is_some() {
-        builder.value(Timestamp::now(), ());
+        builder.accept_value(Timestamp::now(), ());
     }
     builder.finish(Some(boot))
 }
 
-/// Reads `/etc/fstab` itself, because the generated units are as old as the last `daemon-reload`.
+/// Returns the required mounts in `/etc/fstab` whose device is missing. The generated units are not
+/// used, because they are as old as the last `daemon-reload`.
 fn deviceless_mounts(files: &mut Files<'_>) -> Result<Vec<RequiredMount>, NotRead> {
     let mut found = Vec::new();
     for mount in mounts::required(&files.text("etc/fstab")?.unwrap_or_default()) {
@@ -86,30 +87,31 @@ fn deviceless_mounts(files: &mut Files<'_>) -> Result<Vec<RequiredMount>, NotRea
     Ok(found)
 }
 
-fn network_pending(host: &Host, builder: &mut ReadingBuilder) -> Option<bool> {
+fn has_pending_network_config(host: &Host, builder: &mut ReadingBuilder) -> Option<bool> {
     let names = list_dir(builder, host, ETC_NETWORK)?;
     Some(names.iter().any(|name| name == PENDING))
 }
 
 /// Lists a directory. On a live node, a successful listing counts as data even if no file is read.
 fn list_dir(builder: &mut ReadingBuilder, host: &Host, dir: &str) -> Option<Vec<String>> {
-    let names = builder.found(dir, host.list(dir))?;
+    let names = builder.or_record_error(dir, host.list(dir))?;
     if host.is_captured() {
         return Some(names);
     }
-    builder.take_from(dir, Timestamp::now(), Ok(Parsed::whole(names)))
+    builder.accept_parsed_at(dir, Timestamp::now(), Ok(Parsed::whole(names)))
 }
 
+/// Returns the file systems at [`MOUNT_POINTS`] from the mount table, with their usage.
 fn file_systems(
     host: &Host,
     table: &RawText,
     builder: &mut ReadingBuilder,
 ) -> Option<Vec<FileSystem>> {
-    let mut found = builder.take(table, mounts::parse(&table.text, MOUNT_POINTS))?;
+    let mut found = builder.accept_parsed(table, mounts::parse(&table.text, MOUNT_POINTS))?;
     for file_system in &mut found {
         let place = file_system.mount_point.trim_start_matches('/');
         let used = host.used_percent(place);
-        file_system.used_percent = builder.found(&file_system.mount_point, used);
+        file_system.used_percent = builder.or_record_error(&file_system.mount_point, used);
     }
     Some(found)
 }

@@ -25,7 +25,8 @@ const MASK: &str = "/dev/null";
 const MAX_UNITS: usize = 5_000;
 const MAX_ALIAS_STEPS: usize = 8;
 
-/// Returns `None` if systemd is not installed.
+/// Predicts which of the watched units the next boot starts. Returns `None` if systemd is not
+/// installed.
 pub(super) fn read(files: &mut Files<'_>) -> Result<Option<Units>, NotRead> {
     let index = Index::read(files)?;
     if !index.entries.contains_key(DEFAULT_TARGET) {
@@ -33,8 +34,8 @@ pub(super) fn read(files: &mut Files<'_>) -> Result<Option<Units>, NotRead> {
     }
 
     let names = watched_names(files, &index)?;
-    let watched = Vec::from_iter(names.iter().map(|name| index.resolve(name)));
-    let target = index.resolve(DEFAULT_TARGET);
+    let watched = Vec::from_iter(names.iter().map(|name| index.resolve_alias(name)));
+    let target = index.resolve_alias(DEFAULT_TARGET);
 
     let mut queue = [watched.as_slice(), std::slice::from_ref(&target)].concat();
     let mut units = BTreeMap::new();
@@ -44,7 +45,7 @@ pub(super) fn read(files: &mut Files<'_>) -> Result<Option<Units>, NotRead> {
         }
         if units.len() == MAX_UNITS {
             let why = format!("the boot has more than {MAX_UNITS} units");
-            files.builder.remark(DEFAULT_TARGET, why);
+            files.builder.record_problem(DEFAULT_TARGET, why);
             return Err(NotRead);
         }
 
@@ -70,7 +71,7 @@ pub(super) fn read(files: &mut Files<'_>) -> Result<Option<Units>, NotRead> {
 fn watched_names(files: &mut Files<'_>, index: &Index) -> Result<Vec<String>, NotRead> {
     let mut names = Vec::from_iter(WATCHED.iter().map(|name| (*name).to_owned()));
 
-    let host_name = files.line("proc/sys/kernel/hostname")?;
+    let host_name = files.first_line("proc/sys/kernel/hostname")?;
     if let Some(node) = host_name.as_ref().and_then(|name| name.split('.').next()) {
         names.push(format!("ceph-mon@{node}.service"));
     }
@@ -104,7 +105,7 @@ impl Index {
     fn read(files: &mut Files<'_>) -> Result<Self, NotRead> {
         let mut entries: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for dir in DIRS {
-            for name in files.names(dir)? {
+            for name in files.list_dir(dir)? {
                 let path = format!("{dir}/{name}");
                 entries.entry(name).or_default().push(path);
             }
@@ -124,13 +125,15 @@ impl Index {
         Ok(Self { entries, aliases })
     }
 
-    fn resolve(&self, name: &str) -> String {
+    fn resolve_alias(&self, name: &str) -> String {
         let steps =
             std::iter::successors(Some(name), |alias| Some(self.aliases.get(*alias)?.as_str()));
         let last = steps.take(MAX_ALIAS_STEPS).last();
         last.unwrap_or(name).to_owned()
     }
 
+    /// Loads a unit as systemd would: with its template, its drop-ins, and the links in its
+    /// `.wants` and `.requires` directories.
     fn load(&self, files: &mut Files<'_>, name: &str) -> Result<Unit, NotRead> {
         let (template, instance) = template_of(name).unwrap_or_default();
         let mut names = vec![name, template.as_str()];
@@ -155,7 +158,7 @@ impl Index {
         let mut files_in = |ending: &str| {
             let dirs = names.iter().map(|name| format!("{name}.{ending}"));
             let dirs = dirs.filter_map(|dir| self.entries.get(&dir)).flatten();
-            files.merged(&Vec::from_iter(dirs))
+            files.merged_paths(&Vec::from_iter(dirs))
         };
         let drop_ins = files_in("d")?;
         let wants = [files_in("wants")?, files_in("upholds")?];
@@ -168,9 +171,9 @@ impl Index {
             unit_file::apply(&mut file, &text.replace("%i", instance));
         }
         for links in wants {
-            file.wants.extend(enabled(files, links)?);
+            file.wants.extend(enabled_units(files, links)?);
         }
-        file.requires.extend(enabled(files, requires)?);
+        file.requires.extend(enabled_units(files, requires)?);
 
         let lists = [
             &mut file.wants,
@@ -179,14 +182,17 @@ impl Index {
             &mut file.before,
         ];
         for other in lists.into_iter().flatten() {
-            *other = self.resolve(other);
+            *other = self.resolve_alias(other);
         }
         Ok(Unit::Loaded(Box::new(file)))
     }
 }
 
 /// Returns the names in a `.wants` or `.requires` directory that count: links that are no masks.
-fn enabled(files: &mut Files<'_>, links: BTreeMap<String, String>) -> Result<Vec<String>, NotRead> {
+fn enabled_units(
+    files: &mut Files<'_>,
+    links: BTreeMap<String, String>,
+) -> Result<Vec<String>, NotRead> {
     let mut names = Vec::new();
     for (name, path) in links {
         if files

@@ -42,14 +42,14 @@ pub(crate) fn collect(host: &Host) -> Reading<Corosync> {
     }
 
     let mut builder = ReadingBuilder::default();
-    let map = map(&mut builder, host);
+    let map = read_captured_map(&mut builder, host);
     let tool_output = [STATUS, PVECM]
         .iter()
-        .find_map(|tool| builder.answer(host, tool, quorumtool::parse));
+        .find_map(|tool| builder.parse_command(host, tool, quorumtool::parse));
     let own_id = tool_output.as_ref().and_then(|output| output.node_id);
 
     let known = match (tool_output, map) {
-        (Some(output), Some(map)) => Some(with_map(output, map::corosync(&map, own_id))),
+        (Some(output), Some(map)) => Some(add_map_details(output, map::corosync(&map, own_id))),
         (None, Some(map)) => Some(map::corosync(&map, None)),
         (output, None) => output,
     };
@@ -63,7 +63,7 @@ pub(crate) fn cmap(host: &Host) -> Reading<Cmap> {
         return read_once(host).cmap;
     }
     let mut builder = ReadingBuilder::default();
-    let map = map(&mut builder, host);
+    let map = read_captured_map(&mut builder, host);
     builder.finish(map)
 }
 
@@ -71,15 +71,15 @@ pub(crate) fn cmap(host: &Host) -> Reading<Cmap> {
 /// runs only on request, because it takes half a second and 80 MB.
 pub(crate) fn pvecm_status(host: &Host) -> Reading<String> {
     let mut builder = ReadingBuilder::default();
-    let output = builder.answer(host, &PVECM, |text| Ok(Parsed::whole(text.to_owned())));
+    let output = builder.parse_command(host, &PVECM, |text| Ok(Parsed::whole(text.to_owned())));
     builder.finish(output)
 }
 
 /// Merges the captured dumps of corosync's main map and statistics map. `MAP` matches both files.
-fn map(builder: &mut ReadingBuilder, host: &Host) -> Option<Cmap> {
-    let texts = builder.ask(host, &MAP);
+fn read_captured_map(builder: &mut ReadingBuilder, host: &Host) -> Option<Cmap> {
+    let texts = builder.command_outputs(host, &MAP);
     let parts = texts.iter();
-    let parts = parts.filter_map(|text| builder.take(text, cmapctl::parse(&text.text)));
+    let parts = parts.filter_map(|text| builder.accept_parsed(text, cmapctl::parse(&text.text)));
     parts.reduce(|map, part| {
         let both = map.entries().chain(part.entries());
         both.map(|(key, value)| (key, value.clone())).collect()
@@ -88,7 +88,7 @@ fn map(builder: &mut ReadingBuilder, host: &Host) -> Option<Cmap> {
 
 /// Adds details from corosync's map to the quorum tool's output. Members and their votes come only
 /// from the tool.
-fn with_map(output: Corosync, map: Corosync) -> Corosync {
+fn add_map_details(output: Corosync, map: Corosync) -> Corosync {
     let in_map = map.members.unwrap_or_default();
     let mut members = output.members;
     for member in members.iter_mut().flatten() {

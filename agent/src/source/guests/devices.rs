@@ -38,7 +38,7 @@ impl<'a> Devices<'a> {
         Self { host, link_dirs }
     }
 
-    /// Returns `false` if that cannot be told.
+    /// Returns whether a path below `/dev` is missing. Returns `false` if that cannot be told.
     pub(super) fn is_missing(&self, path: &str) -> bool {
         let path = path.trim_end_matches('/');
         let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
@@ -52,8 +52,8 @@ impl<'a> Devices<'a> {
                 .is_some_and(|rest| !rest.contains('/'))
             {
                 // A udev rule can give a link such a name, too.
-                return self.host.is_there(&format!("sys/class/{class}"))
-                    && !self.host.is_there(&format!("sys/class/{class}/{name}"))
+                return self.host.exists(&format!("sys/class/{class}"))
+                    && !self.host.exists(&format!("sys/class/{class}/{name}"))
                     && self.lacks_link(path);
             }
         }
@@ -61,6 +61,8 @@ impl<'a> Devices<'a> {
         self.link_dirs.contains(dir) && !self.link_dirs.contains(path) && self.lacks_link(path)
     }
 
+    /// Returns whether no device claims this path as a udev link. Returns `false` if that is
+    /// unknown.
     fn lacks_link(&self, path: &str) -> bool {
         let name = path.replace('\\', r"\x5c").replace('/', SLASH);
         let Ok(claims) = self.host.list(&format!("{LINKS}/{name}")) else {

@@ -14,11 +14,13 @@ use crate::netlink;
 use crate::source::corosync_conf;
 use crate::source::reading_builder::ReadingBuilder;
 
+/// Sets `with_qnetd` to the guest of this node that runs the QDevice's server, if any.
 pub(super) fn mark_qnetd(host: &Host, mut guests: Guests, builder: &mut ReadingBuilder) -> Guests {
     let Some(qnetd) = qnetd_address(host).filter(|_| !host.is_captured()) else {
         return guests;
     };
-    let Some(addresses) = builder.kernel_answer(netlink::reached_by(qnetd)) else {
+    let Some(addresses) = builder.kernel_answer(netlink::neighbour_hardware_addresses(qnetd))
+    else {
         return guests;
     };
 

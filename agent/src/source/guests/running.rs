@@ -46,8 +46,8 @@ impl RunningGuests {
         let machines = files.iter().filter(|file| file.kind == GuestKind::Machine);
         verified.retain(|id, (pid, at)| {
             at.elapsed() < VERIFIED_FOR
-                && host.is_there(&format!("{PID_FILES}/{id}.pid"))
-                && host.is_there(&format!("proc/{pid}"))
+                && host.exists(&format!("{PID_FILES}/{id}.pid"))
+                && host.exists(&format!("proc/{pid}"))
         });
         for file in machines {
             if let Some(runs) = is_machine_running(host, file.id, verified, builder) {
@@ -56,7 +56,7 @@ impl RunningGuests {
         }
 
         if files.iter().any(|file| file.kind == GuestKind::Container) {
-            let sockets = builder.found(SOCKETS, host.read(SOCKETS));
+            let sockets = builder.or_record_error(SOCKETS, host.read(SOCKETS));
             running.containers = sockets.map(|text| guests::running_containers(&text.text));
         }
         running
@@ -85,14 +85,14 @@ fn is_machine_running(
     let path = format!("{PID_FILES}/{id}.pid");
     let text = match host.read(&path) {
         Ok(None) => return Some(false),
-        found => builder.found(&path, found)?,
+        found => builder.or_record_error(&path, found)?,
     };
     let pid: u32 = text.text.trim().parse().ok()?;
 
     let path = format!("proc/{pid}/cmdline");
     let runs = match host.read(&path) {
         Ok(None) => false,
-        found => guests::is_machine(&builder.found(&path, found)?.text, id),
+        found => guests::is_machine(&builder.or_record_error(&path, found)?.text, id),
     };
     if runs {
         verified.insert(id, (pid, Instant::now()));

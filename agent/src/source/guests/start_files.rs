@@ -27,10 +27,11 @@ enum Place {
 /// The files to look for, by their directory and their name below it.
 type Wanted<'a> = BTreeMap<String, BTreeMap<String, Vec<&'a mut StartFile>>>;
 
-/// A file that cannot be checked is not a problem of the reading: a dead file server must not make
-/// the guests unknown.
+/// Marks the disks and other files that the guests need to start, but that no longer exist. A file
+/// that cannot be checked is not a problem of the reading: a dead file server must not make the
+/// guests unknown.
 pub(super) fn mark_missing(host: &Host, guests: &mut [Guest]) {
-    let storages = LazyCell::new(|| storages(host).unwrap_or_default());
+    let storages = LazyCell::new(|| read_storage_configs(host).unwrap_or_default());
     let devices = LazyCell::new(|| Devices::read(host));
 
     let mut wanted = Wanted::new();
@@ -49,7 +50,7 @@ pub(super) fn mark_missing(host: &Host, guests: &mut [Guest]) {
 
         let pending = config.pending.iter_mut().flat_map(|next| &mut next.files);
         for file in config.files.iter_mut().chain(pending) {
-            match place(&storages, file, in_use.contains(&file.name)) {
+            match locate_start_file(&storages, file, in_use.contains(&file.name)) {
                 Some(Place::File { dir, name }) => {
                     wanted
                         .entry(dir)
@@ -63,10 +64,11 @@ pub(super) fn mark_missing(host: &Host, guests: &mut [Guest]) {
             }
         }
     }
-    search(host, wanted);
+    mark_missing_files(host, wanted);
 }
 
-fn search(host: &Host, wanted: Wanted<'_>) {
+/// Looks for the wanted files directory by directory, and marks the missing ones.
+fn mark_missing_files(host: &Host, wanted: Wanted<'_>) {
     let began = Instant::now();
     for (dir, mut files) in wanted {
         let names = files.keys().cloned().collect();
@@ -82,7 +84,7 @@ fn search(host: &Host, wanted: Wanted<'_>) {
     }
 }
 
-fn storages(host: &Host) -> Option<Vec<StorageConfig>> {
+fn read_storage_configs(host: &Host) -> Option<Vec<StorageConfig>> {
     let file = host.read(storage::CONFIG).ok()?;
     let mut storages = match file {
         Some(file) => parse::storage::parse(&file.text).ok()?.value,
@@ -95,7 +97,13 @@ fn storages(host: &Host) -> Option<Vec<StorageConfig>> {
     Some(storages)
 }
 
-fn place(storages: &[StorageConfig], file: &StartFile, is_in_use: bool) -> Option<Place> {
+/// Returns the file or device on this node behind a guest's volume or path, or `None` if it cannot
+/// be checked.
+fn locate_start_file(
+    storages: &[StorageConfig],
+    file: &StartFile,
+    is_in_use: bool,
+) -> Option<Place> {
     if let Some(device) = file.name.strip_prefix("/dev/") {
         return Some(Place::Device(device.to_owned()));
     }
@@ -119,11 +127,12 @@ fn place(storages: &[StorageConfig], file: &StartFile, is_in_use: bool) -> Optio
         }
         // Another vendor's plugin can have its own layout.
         (StorageKind::Other(_), _) => None,
-        _ => place_of_file(storage, volume),
+        _ => locate_volume_file(storage, volume),
     }
 }
 
-fn place_of_file(storage: &StorageConfig, volume: &str) -> Option<Place> {
+/// Returns where a file-based storage keeps an ISO image, a snippet or a disk image.
+fn locate_volume_file(storage: &StorageConfig, volume: &str) -> Option<Place> {
     let (content, default_dir, name) = match volume.split_once('/')? {
         ("iso", name) => ("iso", "template/iso", name.to_owned()),
         ("snippets", name) => ("snippets", "snippets", name.to_owned()),

@@ -30,29 +30,30 @@ const ASK_BONDS: &str = r#"{"method":"bond/show","params":[],"id":0}"#;
 /// database does not answer.
 pub(crate) fn collect(host: &Host) -> Reading<Ovs> {
     let mut builder = ReadingBuilder::default();
-    let ovs = database(host, &mut builder);
+    let ovs = read_state(host, &mut builder);
     builder.finish(ovs)
 }
 
 /// Returns the sockets and requests for `capture`. A captured tree stores each answer at the
 /// socket's path.
-pub(crate) fn calls(host: &Host) -> Vec<(String, String)> {
+pub(crate) fn json_rpc_calls(host: &Host) -> Vec<(String, String)> {
     let database = (DATABASE_SOCKET.to_owned(), ovsdb::request());
     let bonds = control_socket(host, &mut ReadingBuilder::default());
     let bonds = bonds.map(|socket| (socket, ASK_BONDS.to_owned()));
     std::iter::once(database).chain(bonds).collect()
 }
 
-fn database(host: &Host, builder: &mut ReadingBuilder) -> Option<Ovs> {
-    let found = host.call(DATABASE_SOCKET, &ovsdb::request());
-    let text = builder.found(DATABASE_SOCKET, found)?;
-    let mut ovs = builder.take(&text, ovsdb::parse(&text.text).map(Parsed::whole))?;
-    ovs.bonds = bonds(host, builder, &ovs);
+/// Reads the bridges from the database, and their bonds and learnt addresses from ovs-vswitchd.
+fn read_state(host: &Host, builder: &mut ReadingBuilder) -> Option<Ovs> {
+    let found = host.call_json_rpc(DATABASE_SOCKET, &ovsdb::request());
+    let text = builder.or_record_error(DATABASE_SOCKET, found)?;
+    let mut ovs = builder.accept_parsed(&text, ovsdb::parse(&text.text).map(Parsed::whole))?;
+    ovs.bonds = read_bonds(host, builder, &ovs);
 
     if ovs.bonds.is_some() && !host.is_captured() {
         let numbers = ovsdb::port_numbers(&text.text);
         for bridge in &ovs.bridges {
-            let rows = learnt(host, bridge, &numbers);
+            let rows = learnt_addresses(host, bridge, &numbers);
             ovs.seen.extend(rows.unwrap_or_default());
         }
     }
@@ -61,7 +62,7 @@ fn database(host: &Host, builder: &mut ReadingBuilder) -> Option<Ovs> {
 
 /// Returns the addresses that a bridge has learnt from the node's own cards. A failure is no problem of
 /// the reading: the bridge's VLANs only stay unproven.
-fn learnt(
+fn learnt_addresses(
     host: &Host,
     bridge: &OvsBridge,
     numbers: &BTreeMap<String, u32>,
@@ -81,33 +82,34 @@ fn learnt(
 
     let socket = control_socket(host, &mut ReadingBuilder::default())?;
     let request = json!({ "method": "fdb/show", "params": [bridge.name.as_ref()?], "id": 0 });
-    let answer = host.call(&socket, &request.to_string()).ok()??;
-    ovs_fdb::parse(&result_of(&answer.text).ok()?, &cards).ok()
+    let answer = host.call_json_rpc(&socket, &request.to_string()).ok()??;
+    ovs_fdb::parse(&json_rpc_result(&answer.text).ok()?, &cards).ok()
 }
 
 fn control_socket(host: &Host, builder: &mut ReadingBuilder) -> Option<String> {
-    let text = builder.found(VSWITCHD_PID, host.read(VSWITCHD_PID));
+    let text = builder.or_record_error(VSWITCHD_PID, host.read(VSWITCHD_PID));
     let pid: u32 = text.and_then(|text| text.text.trim().parse().ok())?;
     Some(format!("run/openvswitch/ovs-vswitchd.{pid}.ctl"))
 }
 
-fn bonds(host: &Host, builder: &mut ReadingBuilder, ovs: &Ovs) -> Option<Vec<OvsBond>> {
+fn read_bonds(host: &Host, builder: &mut ReadingBuilder, ovs: &Ovs) -> Option<Vec<OvsBond>> {
     let Some(socket) = control_socket(host, builder) else {
-        builder.remark(
+        builder.record_problem(
             VSWITCHD_PID,
             "ovs-vswitchd does not run: bonds stay unknown",
         );
         return None;
     };
-    let Some(mut text) = builder.found(&socket, host.call(&socket, ASK_BONDS)) else {
-        builder.remark(&socket, "cannot query ovs-vswitchd: bonds stay unknown");
+    let Some(mut text) = builder.or_record_error(&socket, host.call_json_rpc(&socket, ASK_BONDS))
+    else {
+        builder.record_problem(&socket, "cannot query ovs-vswitchd: bonds stay unknown");
         return None;
     };
 
-    match result_of(&text.text) {
+    match json_rpc_result(&text.text) {
         Ok(output) => text.text = output,
         Err(why) => {
-            builder.remark(&socket, why);
+            builder.record_problem(&socket, why);
             return None;
         }
     }
@@ -117,11 +119,11 @@ fn bonds(host: &Host, builder: &mut ReadingBuilder, ovs: &Ovs) -> Option<Vec<Ovs
     if text.text.trim().is_empty() && !ports.any(|port| port.interfaces.len() > 1) {
         return Some(Vec::new());
     }
-    builder.take(&text, ovs_bond::parse(&text.text))
+    builder.accept_parsed(&text, ovs_bond::parse(&text.text))
 }
 
 /// Extracts the text from an answer such as `{"id":0,"result":"---- bond0 ----\n…","error":null}`.
-fn result_of(answer: &str) -> Result<String, String> {
+fn json_rpc_result(answer: &str) -> Result<String, String> {
     let answer: Value = serde_json::from_str(answer).map_err(|error| error.to_string())?;
     match (answer.get("result"), answer.get("error")) {
         (Some(Value::String(text)), _) => Ok(text.clone()),

@@ -45,7 +45,7 @@ pub(super) async fn listen_at(path: &Path, pause: Duration, wake: &mut impl FnMu
     }
 }
 
-fn request() -> String {
+fn monitor_request() -> String {
     let mut tables = Map::new();
     for (table, columns) in ovsdb::TABLES {
         let states = STATES.iter().find(|(of, _)| of == table);
@@ -58,8 +58,9 @@ fn request() -> String {
         .to_string()
 }
 
+/// Subscribes to the database, and calls `wake` for each update until the connection ends.
 async fn read_updates(mut stream: UnixStream, wake: &mut impl FnMut(Wake)) -> std::io::Result<()> {
-    stream.write_all(request().as_bytes()).await?;
+    stream.write_all(monitor_request().as_bytes()).await?;
 
     let mut end = ObjectEnd::default();
     let mut message = Vec::new();

@@ -147,8 +147,8 @@ fn real_open_vswitch_can_be_read_and_captured() {
 
     // A captured tree stores the answers at the sockets' paths.
     let captured = tempfile::tempdir().unwrap();
-    for (socket, request) in calls(&host) {
-        let text = host.call(&socket, &request).unwrap().unwrap().text;
+    for (socket, request) in json_rpc_calls(&host) {
+        let text = host.call_json_rpc(&socket, &request).unwrap().unwrap().text;
         let place = captured.path().join(socket);
         fs::create_dir_all(place.parent().unwrap()).unwrap();
         fs::write(place, text).unwrap();
@@ -222,7 +222,7 @@ fn frames_from_cards_are_learnt_but_not_those_of_guests() {
              vlan(vid={vlan},pcp=0),encap(eth_type(0x1234))"
         );
         let request = json!({ "method": "netdev-dummy/receive", "params": [port, frame], "id": 0 });
-        host.call(&socket, &request.to_string()).unwrap();
+        host.call_json_rpc(&socket, &request.to_string()).unwrap();
     }
 
     wait_until(|| !collect(&host).known().unwrap().seen.is_empty());

@@ -79,7 +79,7 @@ impl<T> LastGood<T> {
                 break;
             }
             if !self.was_read {
-                builder.remark(path, "cannot be read, so its destinations are missing");
+                builder.record_problem(path, "cannot be read, so its destinations are missing");
             }
             return;
         }
@@ -98,6 +98,7 @@ pub(super) struct Destinations {
 }
 
 impl Files {
+    /// Rereads all files that name destinations.
     pub(super) fn refresh(&mut self, host: &Host, builder: &mut ReadingBuilder) {
         let paths = [corosync_conf::LOCAL];
         self.corosync
@@ -175,6 +176,8 @@ impl Files {
             .chain(monitors.map(String::as_str))
     }
 
+    /// Returns the addresses that this node needs: corosync's peers, the collector, servers, other
+    /// nodes and tunnel peers.
     pub(super) fn destinations(
         &self,
         collector: Option<&str>,
@@ -261,7 +264,7 @@ impl Destinations {
         if let Ok(address) = host.parse::<IpAddr>() {
             return Some(address.to_canonical());
         }
-        let address = corosync_conf::choose(answers.get(host)?.as_ref()?, version)?;
+        let address = corosync_conf::choose_address(answers.get(host)?.as_ref()?, version)?;
         Some(*self.names.entry(host.to_owned()).or_insert(address))
     }
 }

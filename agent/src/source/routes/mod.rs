@@ -151,15 +151,17 @@ impl RouteSource {
         }
         let (mut builder, at) = (ReadingBuilder::default(), Timestamp::now());
         let routes = match self.read(host, &mut builder) {
-            Ok(routes) => builder.value(at, routes),
+            Ok(routes) => builder.accept_value(at, routes),
             Err(error) => {
-                builder.error(SOURCE, ReadError::caused_by(error.kind().into(), &error));
+                builder.record_error(SOURCE, ReadError::caused_by(error.kind().into(), &error));
                 None
             }
         };
         builder.finish(routes)
     }
 
+    /// Reads the routing table, the route to each destination, and the neighbour entries of the
+    /// next hops.
     fn read(&self, host: &Host, builder: &mut ReadingBuilder) -> io::Result<Routes> {
         let mut links = Links {
             kernel: Kernel::open()?,
@@ -179,19 +181,20 @@ impl RouteSource {
             table: links.routes(&table)?,
             lookups: links.lookups(&paths)?,
             names: wanted.names,
-            neighbours: self.neighbours(next_addresses(&table, &paths), &mut links)?,
+            neighbours: self.neighbours(neighbours_to_resolve(&table, &paths), &mut links)?,
             collector: wanted.collector,
             forwards: None,
             ignores_dead_links: false,
             zones,
         };
-        routes.forwards = forwards(host, &routes);
+        routes.forwards = is_forwarding_enabled(host, &routes);
         routes.ignores_dead_links = ignores_dead_links(host, &routes);
 
         locked(&self.watched).interfaces = links.by_index.into_keys().collect();
         Ok(routes)
     }
 
+    /// Returns the addresses that this node needs to reach, and a filter for the routes to them.
     fn destinations(
         &self,
         host: &Host,
@@ -208,12 +211,12 @@ impl RouteSource {
             .resolver
             .resolve(&names, Instant::now(), NEW_NAME_TIMEOUT);
         if answers.values().any(Option::is_none) {
-            builder.remark("DNS", "some host names are still being resolved");
+            builder.record_problem("DNS", "some host names are still being resolved");
         }
 
         let wanted = files.destinations(collector.as_deref(), &answers, kernel)?;
         if wanted.is_truncated {
-            builder.remark(SOURCE, "there are too many destinations to look up all");
+            builder.record_problem(SOURCE, "there are too many destinations to look up all");
         }
 
         let hosts = wanted.addresses.keys().copied().map(IpNet::from);
@@ -221,6 +224,7 @@ impl RouteSource {
         Ok((wanted, filter))
     }
 
+    /// Returns the routes that `filter` keeps, from the cache unless they have changed.
     fn table(
         &self,
         filter: RouteFilter,
@@ -238,18 +242,20 @@ impl RouteSource {
         let mut table = table.map_err(io::Error::other)?;
         if table.len() > MAX_ROUTES {
             table.truncate(MAX_ROUTES);
-            builder.remark(SOURCE, format!("only {MAX_ROUTES} routes are kept"));
+            builder.record_problem(SOURCE, format!("only {MAX_ROUTES} routes are kept"));
         }
         // With `nexthop_compat_mode` off, the kernel gives only the id of a next hop object.
         if table
             .iter()
             .any(|route| route.hops.is_empty() && !route.discards)
         {
-            builder.remark(SOURCE, "some routes do not show their next hops");
+            builder.record_problem(SOURCE, "some routes do not show their next hops");
         }
         Ok(table)
     }
 
+    /// Returns the neighbour entries of these addresses and interfaces, except those that the
+    /// kernel has never tried to resolve.
     fn neighbours(
         &self,
         wanted: BTreeMap<(IpAddr, u32), bool>,
@@ -263,7 +269,7 @@ impl RouteSource {
             let known = watched.neighbours.entry((address, index)).or_default();
             known.is_gateway = is_gateway;
             if let Some(entry) = links.kernel.neighbour(address, index)? {
-                known.read(&entry.state);
+                known.apply_state(&entry.state);
             }
             if let Some(mac) = &known.mac {
                 known.bridge_port = links.bridge_port(index, mac)?.or(known.bridge_port);
@@ -288,6 +294,7 @@ impl RouteSource {
     }
 }
 
+/// Returns the route's first next hop, which is `lo` for an address of this node.
 fn first_hop(route: &KernelRoute) -> Option<Hop> {
     if route.is_local {
         return Some(Hop {
@@ -300,7 +307,7 @@ fn first_hop(route: &KernelRoute) -> Option<Hop> {
 
 /// Returns the addresses that the kernel resolves to send on these paths, with their interfaces, and
 /// whether each is a gateway.
-fn next_addresses(table: &[KernelRoute], paths: &Paths) -> BTreeMap<(IpAddr, u32), bool> {
+fn neighbours_to_resolve(table: &[KernelRoute], paths: &Paths) -> BTreeMap<(IpAddr, u32), bool> {
     let mut wanted = BTreeMap::new();
     for (address, hop) in paths {
         if let Some(hop) = hop.filter(|hop| hop.gateway.is_none() && hop.interface != LOOPBACK) {
@@ -341,6 +348,7 @@ impl Links {
         Ok(name.map(|interface| NextHop { interface, gateway }))
     }
 
+    /// Converts the kernel's routes to the reported form, with interface names and sorted.
     fn routes(&mut self, table: &[KernelRoute]) -> io::Result<Vec<Route>> {
         let mut routes = Vec::new();
         for route in table {
@@ -363,6 +371,7 @@ impl Links {
         Ok(routes)
     }
 
+    /// Groups the destinations by their next hop.
     fn lookups(&mut self, paths: &Paths) -> io::Result<Vec<Lookup>> {
         let mut groups: BTreeMap<Option<NextHop>, Vec<IpAddr>> = BTreeMap::new();
         for (address, hop) in paths {
@@ -396,14 +405,14 @@ impl Links {
 }
 
 /// Reads a switch below `/proc/sys/net/*/conf`.
-fn setting(host: &Host, is_ipv4: bool, interface: &str, key: &str) -> Option<bool> {
+fn read_ip_sysctl(host: &Host, is_ipv4: bool, interface: &str, key: &str) -> Option<bool> {
     let family = if is_ipv4 { "ipv4" } else { "ipv6" };
     let text = host.read(&format!("proc/sys/net/{family}/conf/{interface}/{key}"));
     Some(text.ok()??.text.trim() != "0")
 }
 
 /// Returns the interfaces of the table's routes of one address family.
-fn interfaces(routes: &Routes, is_ipv4: bool) -> BTreeSet<&str> {
+fn next_hop_interfaces(routes: &Routes, is_ipv4: bool) -> BTreeSet<&str> {
     routes
         .table
         .iter()
@@ -414,21 +423,25 @@ fn interfaces(routes: &Routes, is_ipv4: bool) -> BTreeSet<&str> {
         .collect()
 }
 
-/// IPv4 forwarding can be enabled for single interfaces, as `ip-forward` in a fabric does.
-fn forwards(host: &Host, routes: &Routes) -> Option<bool> {
+/// Returns whether this node forwards IP packets. IPv4 forwarding can be enabled for single
+/// interfaces, as `ip-forward` in a fabric does.
+fn is_forwarding_enabled(host: &Host, routes: &Routes) -> Option<bool> {
     const KEY: &str = "forwarding";
-    if setting(host, true, "all", KEY)? || setting(host, false, "all", KEY) == Some(true) {
+    if read_ip_sysctl(host, true, "all", KEY)?
+        || read_ip_sysctl(host, false, "all", KEY) == Some(true)
+    {
         return Some(true);
     }
 
-    let own = interfaces(routes, true);
+    let own = next_hop_interfaces(routes, true);
     Some(
         own.into_iter()
-            .any(|name| setting(host, true, name, KEY) == Some(true)),
+            .any(|name| read_ip_sysctl(host, true, name, KEY) == Some(true)),
     )
 }
 
-/// Returns whether the setting applies to all routes of the destinations' address families.
+/// Returns whether `ignore_routes_with_linkdown` applies to all routes of the destinations' address
+/// families.
 fn ignores_dead_links(host: &Host, routes: &Routes) -> bool {
     let destinations = routes
         .lookups
@@ -441,8 +454,8 @@ fn ignores_dead_links(host: &Host, routes: &Routes) -> bool {
 
     families.into_iter().all(|is_ipv4| {
         let key = "ignore_routes_with_linkdown";
-        let is_on = |name: &str| setting(host, is_ipv4, name, key) == Some(true);
-        let own = interfaces(routes, is_ipv4);
+        let is_on = |name: &str| read_ip_sysctl(host, is_ipv4, name, key) == Some(true);
+        let own = next_hop_interfaces(routes, is_ipv4);
         is_on("all") || (!own.is_empty() && own.into_iter().all(is_on))
     })
 }

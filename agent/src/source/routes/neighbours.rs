@@ -27,7 +27,7 @@ pub(super) struct Neighbour {
 
 impl Neighbour {
     /// Applies the state that a read returned.
-    pub(super) fn read(&mut self, state: &NeighbourState) {
+    pub(super) fn apply_state(&mut self, state: &NeighbourState) {
         match state {
             NeighbourState::Valid(mac) => {
                 if self.mac.replace(mac.clone()).as_ref() != Some(mac) {
@@ -42,9 +42,9 @@ impl Neighbour {
     }
 
     /// Applies a notification, and returns whether it changed anything.
-    pub(super) fn notified(&mut self, state: &NeighbourState, now: Instant) -> bool {
+    pub(super) fn apply_notification(&mut self, state: &NeighbourState, now: Instant) -> bool {
         let before = (self.announced.clone(), self.has_failed);
-        self.read(state);
+        self.apply_state(state);
         if let NeighbourState::Valid(mac) = state
             && let Some(old) = self.announced.replace(mac.clone())
             && old != *mac
@@ -55,7 +55,8 @@ impl Neighbour {
         before != (self.announced.clone(), self.has_failed)
     }
 
-    /// Returns the addresses that took turns, sorted.
+    /// Returns the hardware addresses that have recently alternated for this IP address, sorted. A
+    /// single change does not count.
     pub(super) fn rivals(&self, now: Instant) -> Vec<HardwareAddress> {
         let is_recent = |at: Instant| now.saturating_duration_since(at) <= RIVAL_WINDOW;
         let recent = self.replaced.iter().filter(|(_, at)| is_recent(*at));
@@ -81,7 +82,7 @@ mod tests {
         let start = Instant::now();
         let mut neighbour = Neighbour::default();
         for (second, last) in notices {
-            neighbour.notified(&valid(*last), start + Duration::from_secs(*second));
+            neighbour.apply_notification(&valid(*last), start + Duration::from_secs(*second));
         }
         neighbour.rivals(start + Duration::from_secs(at_s)).len()
     }
@@ -98,22 +99,22 @@ mod tests {
     #[test]
     fn read_ahead_of_notifications_creates_no_rivals() {
         let (mut neighbour, now) = (Neighbour::default(), Instant::now());
-        neighbour.read(&valid(1));
-        neighbour.read(&valid(2));
-        neighbour.notified(&valid(1), now);
-        neighbour.notified(&valid(2), now);
+        neighbour.apply_state(&valid(1));
+        neighbour.apply_state(&valid(2));
+        neighbour.apply_notification(&valid(1), now);
+        neighbour.apply_notification(&valid(2), now);
         assert_eq!(neighbour.rivals(now), []);
     }
 
     #[test]
     fn failure_lasts_until_the_entry_is_valid() {
         let (mut neighbour, now) = (Neighbour::default(), Instant::now());
-        assert!(neighbour.notified(&valid(1), now));
-        assert!(!neighbour.notified(&valid(1), now));
-        assert!(neighbour.notified(&NeighbourState::Failed, now));
-        assert!(!neighbour.notified(&NeighbourState::Undecided, now));
+        assert!(neighbour.apply_notification(&valid(1), now));
+        assert!(!neighbour.apply_notification(&valid(1), now));
+        assert!(neighbour.apply_notification(&NeighbourState::Failed, now));
+        assert!(!neighbour.apply_notification(&NeighbourState::Undecided, now));
         assert!(neighbour.has_failed && neighbour.mac.is_some());
-        assert!(neighbour.notified(&valid(1), now));
+        assert!(neighbour.apply_notification(&valid(1), now));
         assert!(!neighbour.has_failed);
     }
 }

@@ -82,7 +82,11 @@ impl Resolver {
             let resolver = Arc::clone(self);
             let thread = thread::Builder::new().name("resolver".to_owned());
             // If no thread can be started, the names stay due.
-            cache.threads += usize::from(thread.spawn(move || resolver.work(now)).is_ok());
+            cache.threads += usize::from(
+                thread
+                    .spawn(move || resolver.resolve_due_names(now))
+                    .is_ok(),
+            );
         }
 
         let is_waiting = |cache: &mut Cache| {
@@ -94,7 +98,7 @@ impl Resolver {
         cache.names.iter().map(answer).collect()
     }
 
-    fn work(&self, now: Instant) {
+    fn resolve_due_names(&self, now: Instant) {
         let mut cache = locked(&self.cache);
         loop {
             let due = cache
@@ -124,6 +128,8 @@ impl Name {
         self.due.is_some_and(|due| due <= now)
     }
 
+    /// Stores the result of a lookup, and schedules the next. A failed lookup keeps the old
+    /// addresses.
     fn update(&mut self, mut found: Vec<IpAddr>, now: Instant) {
         let known = self.addresses.get_or_insert_default();
         if found.is_empty() {

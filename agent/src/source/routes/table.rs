@@ -30,6 +30,8 @@ impl RouteFilter {
         to.prefix_len() == 0 || self.0.iter().any(overlaps)
     }
 
+    /// Returns whether the route is reported: it is in the main table, and is configured or leads
+    /// to a destination.
     pub(super) fn keeps(&self, route: &KernelRoute) -> bool {
         let to = &route.destination;
         let is_link_local = match to.addr() {

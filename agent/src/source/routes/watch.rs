@@ -39,7 +39,7 @@ impl Watched {
         let (wakes, changes_table) = match notice {
             RoutingNotice::Neighbour(entry) => {
                 let known = self.neighbours.get_mut(&(entry.address, entry.interface));
-                return known.is_some_and(|known| known.notified(&entry.state, now));
+                return known.is_some_and(|known| known.apply_notification(&entry.state, now));
             }
             RoutingNotice::Route(route) => (self.filter.concerns(route), self.filter.keeps(route)),
             RoutingNotice::Interface(index) => (false, self.interfaces.contains(index)),
@@ -91,11 +91,11 @@ pub(super) fn retry_gateways(watched: &Mutex<Watched>) {
         .collect();
     for (gateway, interface) in failed {
         // If nothing can be sent, the entry rightly stays failed.
-        let _ = send_empty(gateway, interface);
+        let _ = send_empty_datagram(gateway, interface);
     }
 }
 
-fn send_empty(gateway: IpAddr, interface: u32) -> io::Result<()> {
+fn send_empty_datagram(gateway: IpAddr, interface: u32) -> io::Result<()> {
     let link = Kernel::open()?.link(interface)?;
     let name = OsString::from(link.ok_or(io::ErrorKind::NotFound)?.name.as_str());
     let any: IpAddr = match gateway {
