@@ -49,15 +49,18 @@ pub(crate) fn print(answer: Result<String, impl Error>, is_json: bool) -> ExitCo
 ///
 /// An error is printed in place of the answer, because monitoring plugins read only standard
 /// output.
-pub(crate) fn print_coded(answer: Result<(u8, String), impl Error>, is_json: bool) -> ExitCode {
+pub(crate) fn print_verdict_or_error(
+    answer: Result<(u8, String), impl Error>,
+    is_json: bool,
+) -> ExitCode {
     match answer {
         Ok((code, text)) => print_with_code(code, &text),
-        Err(error) => print_with_code(exit::UNKNOWN, &unknown(&error, is_json)),
+        Err(error) => print_with_code(exit::UNKNOWN, &format_unknown(&error, is_json)),
     }
 }
 
 /// Formats an error as the line `UNKNOWN - ...`, or as a JSON object if `is_json`.
-pub(crate) fn unknown(error: &dyn Error, is_json: bool) -> String {
+pub(crate) fn format_unknown(error: &dyn Error, is_json: bool) -> String {
     let why = terminal::escape(&error_chain(error));
     if is_json {
         return error_line(&why);

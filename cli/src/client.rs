@@ -63,7 +63,7 @@ pub(crate) struct ClientArgs {
     #[arg(long, value_name = "FILE", global = true)]
     identity: Option<PathBuf>,
     /// Another address than those in the file
-    #[arg(long, value_name = "HOST:PORT", value_parser = host_port, global = true)]
+    #[arg(long, value_name = "HOST:PORT", value_parser = parse_host_port, global = true)]
     collector: Option<String>,
 }
 
@@ -82,7 +82,7 @@ pub(crate) struct ClusterArg {
     pub(crate) name: String,
 }
 
-fn host_port(text: &str) -> Result<String, &'static str> {
+fn parse_host_port(text: &str) -> Result<String, &'static str> {
     let is_valid = text
         .rsplit_once(':')
         .is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok());
@@ -100,7 +100,7 @@ pub(crate) enum ClientError {
         "cannot ask a collector: no agent runs here, and there is no operator's file. On a node, run `systemctl \
          start quorate-agent`. Elsewhere, run `quorate-collector operator add NAME --out FILE` on the collector, \
          and copy FILE here with mode 0600; looked for {}",
-        listed(tried)
+        join_missing_paths(tried)
     )]
     NoIdentity { tried: Vec<PathBuf> },
     #[error(
@@ -134,12 +134,12 @@ pub(crate) enum ClientError {
     Tls { path: PathBuf, source: TlsError },
     #[error(
         "there is no {}, and only root can ask the agent at {SOCKET}",
-        listed(tried)
+        join_missing_paths(tried)
     )]
     NotRoot { tried: Vec<PathBuf> },
     #[error(
         "--collector needs an operator's file, and there is no {}",
-        listed(tried)
+        join_missing_paths(tried)
     )]
     NoIdentityFor { tried: Vec<PathBuf> },
     #[error("cannot get root's key from the collector on this machine: {why}")]
@@ -167,7 +167,8 @@ pub(crate) enum ClientError {
 }
 
 impl ClientError {
-    fn refused(address: String, status: Status) -> Self {
+    /// Converts a gRPC error status from the collector at `address`.
+    fn from_status(address: String, status: Status) -> Self {
         match status.code() {
             Code::NotFound => Self::NotFound {
                 message: status.message().to_owned(),
@@ -207,7 +208,8 @@ impl AddressError {
     }
 }
 
-fn listed(paths: &[PathBuf]) -> String {
+/// Joins paths so that they complete "there is no ...": `A and no B`.
+fn join_missing_paths(paths: &[PathBuf]) -> String {
     let paths: Vec<String> = paths
         .iter()
         .map(|path| path.display().to_string())
@@ -215,6 +217,7 @@ fn listed(paths: &[PathBuf]) -> String {
     paths.join(" and no ")
 }
 
+/// Joins the errors of all addresses that were tried into one line.
 fn describe_attempts(tried: &[AddressError]) -> String {
     let each: Vec<String> = tried
         .iter()
@@ -253,12 +256,12 @@ impl Client {
             Ok((path, file)) => (path, file, true),
             Err(ClientError::NoIdentity { tried }) => match collector_root::credentials()? {
                 Some((program, file)) => (program, file, false),
-                None => return via_agent(client_args, tried),
+                None => return fall_back_to_agent(client_args, tried),
             },
             Err(error) => return Err(error),
         };
 
-        let tls = Arc::new(file.tls(&path)?);
+        let tls = Arc::new(file.tls_config(&path)?);
         let addresses = match &client_args.collector {
             Some(address) => vec![address.clone()],
             None => [file.addresses, file.members].concat(),
@@ -305,8 +308,9 @@ impl Client {
     ) -> Result<v1::GetStatusResponse, ClientError> {
         let cluster = Some(request.cluster.as_str()).filter(|name| !name.is_empty());
         self.query_all_members(|member| {
-            let (address, answer) =
-                member.ask(&async |channel| query(channel).get_status(request.clone()).await)?;
+            let (address, answer) = member.call_with_address(&async |channel| {
+                query_client(channel).get_status(request.clone()).await
+            })?;
             status_or_error(address, cluster, answer)
         })
     }
@@ -331,48 +335,48 @@ impl Client {
         matches!(self.servers.first(), Some(Server::Agent { .. }))
     }
 
-    pub(crate) fn report(
+    pub(crate) fn get_report(
         &self,
         request: &v1::GetReportRequest,
     ) -> Result<v1::GetReportResponse, ClientError> {
-        self.call(&async |channel| query(channel).get_report(request.clone()).await)
+        self.call(&async |channel| query_client(channel).get_report(request.clone()).await)
     }
 
     pub(crate) fn what_if(
         &self,
         request: &v1::WhatIfRequest,
     ) -> Result<v1::WhatIfResponse, ClientError> {
-        self.call(&async |channel| query(channel).what_if(request.clone()).await)
+        self.call(&async |channel| query_client(channel).what_if(request.clone()).await)
     }
 
-    pub(crate) fn risks(
+    pub(crate) fn list_risks(
         &self,
         request: &v1::ListRisksRequest,
     ) -> Result<v1::ListRisksResponse, ClientError> {
-        self.call(&async |channel| query(channel).list_risks(request.clone()).await)
+        self.call(&async |channel| query_client(channel).list_risks(request.clone()).await)
     }
 
-    pub(crate) fn network(
+    pub(crate) fn get_network(
         &self,
         request: &v1::GetNetworkRequest,
     ) -> Result<v1::GetNetworkResponse, ClientError> {
-        self.call(&async |channel| query(channel).get_network(request.clone()).await)
+        self.call(&async |channel| query_client(channel).get_network(request.clone()).await)
     }
 
-    pub(crate) fn path(
+    pub(crate) fn get_path(
         &self,
         request: &v1::GetPathRequest,
     ) -> Result<v1::GetPathResponse, ClientError> {
-        self.call(&async |channel| query(channel).get_path(request.clone()).await)
+        self.call(&async |channel| query_client(channel).get_path(request.clone()).await)
     }
 
     /// Creates a link that logs the caller into the web page.
-    pub(crate) fn login(&self) -> Result<v1::LoginLink, ClientError> {
+    pub(crate) fn create_login_link(&self) -> Result<v1::LoginLink, ClientError> {
         let request = v1::CreateLoginRequest {};
         self.call(&async |channel| PageClient::new(channel).create_login(request).await)
     }
 
-    pub(crate) fn verdict(
+    pub(crate) fn get_verdict(
         &self,
         cluster: &str,
         id: &str,
@@ -381,15 +385,18 @@ impl Client {
             cluster: cluster.to_owned(),
             id: id.to_owned(),
         };
-        self.call(&async |channel| query(channel).get_verdict(request.clone()).await)
+        self.call(&async |channel| query_client(channel).get_verdict(request.clone()).await)
     }
 
-    pub(crate) fn verdicts(&self, cluster: &str) -> Result<v1::ListVerdictsResponse, ClientError> {
+    pub(crate) fn list_verdicts(
+        &self,
+        cluster: &str,
+    ) -> Result<v1::ListVerdictsResponse, ClientError> {
         let request = v1::ListVerdictsRequest {
             cluster: cluster.to_owned(),
             limit: 0,
         };
-        self.call(&async |channel| query(channel).list_verdicts(request.clone()).await)
+        self.call(&async |channel| query_client(channel).list_verdicts(request.clone()).await)
     }
 
     /// Sends a request and returns the first response. A gRPC error status becomes a `ClientError`.
@@ -397,13 +404,13 @@ impl Client {
         &self,
         question: &impl AsyncFn(GrpcChannel) -> Result<Response<T>, Status>,
     ) -> Result<T, ClientError> {
-        let (address, answer) = self.ask(question)?;
-        answer.map_err(|status| ClientError::refused(address, status))
+        let (address, answer) = self.call_with_address(question)?;
+        answer.map_err(|status| ClientError::from_status(address, status))
     }
 
     /// Tries the collectors in turn until one answers or refuses. Returns its address and the
     /// result.
-    fn ask<T>(
+    fn call_with_address<T>(
         &self,
         question: &impl AsyncFn(GrpcChannel) -> Result<Response<T>, Status>,
     ) -> Result<(String, Result<T, Status>), ClientError> {
@@ -414,9 +421,11 @@ impl Client {
     }
 }
 
-/// Creates a client that sends its requests through this node's agent. Root on a node needs no
-/// identity file for that.
-fn via_agent(client_args: &ClientArgs, tried: Vec<PathBuf>) -> Result<Client, ClientError> {
+/// Creates a client that uses this node's agent, after no identity file was found at `tried`.
+fn fall_back_to_agent(
+    client_args: &ClientArgs,
+    tried: Vec<PathBuf>,
+) -> Result<Client, ClientError> {
     let socket = PathBuf::from(SOCKET);
     if !socket.exists() {
         return Err(ClientError::NoIdentity { tried });
@@ -434,11 +443,11 @@ fn via_agent(client_args: &ClientArgs, tried: Vec<PathBuf>) -> Result<Client, Cl
 
 /// Asks one server, and returns its address and result. Fails only if another server is worth
 /// trying.
-async fn ask_one<T>(
+async fn call_server<T>(
     server: &Server,
     question: &impl AsyncFn(GrpcChannel) -> Result<Response<T>, Status>,
 ) -> Result<(String, Result<T, Status>), AddressError> {
-    let server::ServerConnection { address, channel } = server.open().await?;
+    let server::ServerConnection { address, channel } = server.connect().await?;
     match tokio::time::timeout(DEADLINE, question(channel)).await {
         Err(_) => Err(AddressError::Late { address }),
         Ok(Ok(answer)) => Ok((address, Ok(answer.into_inner()))),
@@ -449,7 +458,7 @@ async fn ask_one<T>(
     }
 }
 
-fn query(channel: GrpcChannel) -> QueryClient<GrpcChannel> {
+fn query_client(channel: GrpcChannel) -> QueryClient<GrpcChannel> {
     QueryClient::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES)
 }
 
@@ -462,7 +471,8 @@ fn is_transport_error(status: &Status) -> bool {
     ) || std::error::Error::source(status).is_some()
 }
 
-/// Adds the address to a status, and turns a missing cluster or a refusal into an error.
+/// Adds the collector's address to a status response. An unknown cluster or a refusal becomes an
+/// error.
 fn status_or_error(
     address: String,
     cluster: Option<&str>,
@@ -542,7 +552,8 @@ fn read_operators_file(path: &Path) -> Result<OperatorsFile, ClientError> {
 }
 
 impl OperatorsFile {
-    fn tls(&self, path: &Path) -> Result<ClientConfig, ClientError> {
+    /// Builds the TLS configuration from the file's certificates and key. `path` is used in errors.
+    fn tls_config(&self, path: &Path) -> Result<ClientConfig, ClientError> {
         let bad = |field| {
             move |source| ClientError::Pem {
                 path: path.to_owned(),
@@ -550,8 +561,8 @@ impl OperatorsFile {
                 source,
             }
         };
-        let chain = certificates(&self.certificate_pem).map_err(bad("certificate_pem"))?;
-        let trust = certificates(&self.trust_pem).map_err(bad("trust_pem"))?;
+        let chain = parse_certificates(&self.certificate_pem).map_err(bad("certificate_pem"))?;
+        let trust = parse_certificates(&self.trust_pem).map_err(bad("trust_pem"))?;
         let key = PrivateKeyDer::from_pem_slice(self.key_pem.as_bytes()).map_err(bad("key_pem"))?;
         tls::client(chain, key, &trust).map_err(|source| ClientError::Tls {
             path: path.to_owned(),
@@ -560,7 +571,7 @@ impl OperatorsFile {
     }
 }
 
-fn certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, pem::Error> {
+fn parse_certificates(pem: &str) -> Result<Vec<CertificateDer<'static>>, pem::Error> {
     let certificates: Vec<_> =
         CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>()?;
     if certificates.is_empty() {

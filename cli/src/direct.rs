@@ -92,7 +92,7 @@ struct Visit {
 }
 
 impl Survey {
-    fn at(time: Timestamp) -> Self {
+    fn empty_at(time: Timestamp) -> Self {
         Self {
             cluster: Cluster::default(),
             now: Now {
@@ -107,17 +107,17 @@ impl Survey {
 
     /// Reads this node from its running agent, or takes a snapshot if none runs.
     pub(crate) fn of_own_node() -> Result<Self, DirectError> {
-        let name = own_node::name()?;
-        let running = own_node::own_report();
+        let name = own_node::node_name()?;
+        let running = own_node::fetch_report();
         let is_stopped = running.as_ref().is_err_and(OwnNodeError::is_stopped);
         let report = if is_stopped && is_node() {
             require_root()?;
-            snapshot(&Shell::Local, &own_agent_script(None)?, &[])?
+            take_snapshot(&Shell::Local, &own_agent_script(None)?, &[])?
         } else {
             running?
         };
 
-        let mut survey = Self::at(Timestamp::now());
+        let mut survey = Self::empty_at(Timestamp::now());
         survey.cluster = Cluster::of_one(&name, &report, survey.now);
         survey.background.is_local = true;
         Ok(survey)
@@ -130,12 +130,12 @@ impl Survey {
         }
         require_root()?;
 
-        let (nodes, path) = (ssh::nodes()?, agent_path()?);
+        let (nodes, path) = (ssh::cluster_nodes()?, agent_path()?);
         let agent =
             std::fs::read(&path).map_err(|source| DirectError::ReadAgent { path, source })?;
         let visits = ssh::in_parallel(&nodes, |node| read_node(node, &agent));
 
-        let mut survey = Self::at(Timestamp::now());
+        let mut survey = Self::empty_at(Timestamp::now());
         let mut unexplained = Vec::new();
         for (node, visit) in nodes.iter().zip(visits) {
             match visit {
@@ -143,7 +143,7 @@ impl Survey {
                     if visit.restart.is_none() {
                         unexplained.push(&node.name);
                     }
-                    survey.add(&node.name, visit);
+                    survey.add_node(&node.name, visit);
                 }
                 Err(error) => survey.background.unread.push(unread_node(node, &error)),
             }
@@ -162,13 +162,13 @@ impl Survey {
         let mut reports = Vec::new();
         for root in roots {
             let script = own_agent_script(Some(root))?;
-            reports.push(snapshot(&Shell::Local, &script, &[])?);
+            reports.push(take_snapshot(&Shell::Local, &script, &[])?);
         }
 
-        let newest = reports.iter().flat_map(read_times).max();
-        let mut survey = Self::at(newest.unwrap_or_else(Timestamp::now));
+        let newest = reports.iter().flat_map(fact_timestamps).max();
+        let mut survey = Self::empty_at(newest.unwrap_or_else(Timestamp::now));
         for (root, report) in roots.iter().zip(reports) {
-            let name = captured_name(root, &report)?;
+            let name = captured_node_name(root, &report)?;
             if survey.cluster.nodes.contains_key(&name) {
                 return Err(DirectError::CapturedTwice(name));
             }
@@ -177,7 +177,7 @@ impl Survey {
                 skew_ms: None,
                 restart: None,
             };
-            survey.add(&name, visit);
+            survey.add_node(&name, visit);
         }
 
         let note = "restarts, and whatever the captures lack".to_owned();
@@ -185,7 +185,7 @@ impl Survey {
         Ok(survey)
     }
 
-    fn add(&mut self, name: &NodeName, visit: Visit) {
+    fn add_node(&mut self, name: &NodeName, visit: Visit) {
         let facts = NodeFacts::of_snapshot(&visit.report, visit.skew_ms, self.now);
         self.cluster.apply(name, facts, self.now);
         self.cluster.recall_last_working(name, &visit.report);
@@ -227,6 +227,8 @@ fn agent_path() -> Result<PathBuf, DirectError> {
         .ok_or(DirectError::NoAgent)
 }
 
+/// Builds the script that takes a snapshot with the local agent program, of this node or of the
+/// capture in `root`.
 fn own_agent_script(root: Option<&PathBuf>) -> Result<String, DirectError> {
     let mut command = shell!("exec")
         .exact_arg(&agent_path()?.to_string_lossy())
@@ -237,11 +239,14 @@ fn own_agent_script(root: Option<&PathBuf>) -> Result<String, DirectError> {
     Ok(command.to_string())
 }
 
+/// Builds the script that receives the program `agent` on standard input, and takes a snapshot with
+/// it.
 fn sent_agent_script(agent: &[u8]) -> String {
     format!("size={}\n{RUN_SENT_AGENT}", agent.len())
 }
 
-fn snapshot(shell: &Shell, script: &str, input: &[u8]) -> Result<NodeReport, DirectError> {
+/// Runs a snapshot script, and parses the report on the last line of its output.
+fn take_snapshot(shell: &Shell, script: &str, input: &[u8]) -> Result<NodeReport, DirectError> {
     let output = shell.output(script, input, SNAPSHOT_TIMEOUT)?;
     if output.stdout.is_empty() {
         let errors = String::from_utf8_lossy(&output.stderr);
@@ -256,15 +261,17 @@ fn snapshot(shell: &Shell, script: &str, input: &[u8]) -> Result<NodeReport, Dir
     Ok(own_node::parse_report(last.unwrap_or_default())?)
 }
 
+/// Reads a node's report, clock skew and last restart. A remote node runs the program `agent`,
+/// which is sent over ssh.
 fn read_node(node: &Node, agent: &[u8]) -> Result<Visit, DirectError> {
     let shell = node.connect()?;
     let began = Timestamp::now();
     let report = if node.is_local {
-        snapshot(&shell, &own_agent_script(None)?, &[])?
+        take_snapshot(&shell, &own_agent_script(None)?, &[])?
     } else {
-        snapshot(&shell, &sent_agent_script(agent), agent)?
+        take_snapshot(&shell, &sent_agent_script(agent), agent)?
     };
-    let skew_ms = least_skew_ms(&read_times(&report), began, Timestamp::now());
+    let skew_ms = least_skew_ms(&fact_timestamps(&report), began, Timestamp::now());
     Ok(Visit {
         report,
         skew_ms,
@@ -272,7 +279,7 @@ fn read_node(node: &Node, agent: &[u8]) -> Result<Visit, DirectError> {
     })
 }
 
-fn read_times(report: &NodeReport) -> Vec<Timestamp> {
+fn fact_timestamps(report: &NodeReport) -> Vec<Timestamp> {
     let read_states = report.read_states().into_iter();
     read_states
         .filter_map(|(_, read_state)| read_state.at)
@@ -293,6 +300,7 @@ pub(crate) fn least_skew_ms(
     Some(last_ms - nearest_ms)
 }
 
+/// Describes a node that could not be read, with the reason and a remedy.
 fn unread_node(node: &Node, error: &DirectError) -> UnreadNode {
     let name = &node.name;
     let remedy = match error {
@@ -310,7 +318,9 @@ fn unread_node(node: &Node, error: &DirectError) -> UnreadNode {
     }
 }
 
-fn captured_name(root: &Path, report: &NodeReport) -> Result<NodeName, DirectError> {
+/// Finds the name of a captured node in its member list, in its corosync.conf, or else in the
+/// directory's name.
+fn captured_node_name(root: &Path, report: &NodeReport) -> Result<NodeName, DirectError> {
     let members = report.members.known();
     if let Some(name) = members.and_then(|members| members.node_name.clone()) {
         return Ok(name);
@@ -334,13 +344,14 @@ fn name_in_corosync_conf(report: &NodeReport) -> Option<String> {
     entry.name.clone()
 }
 
-/// Reads the end of the previous boot and the start of this one, so that a long uptime costs nothing.
+/// Finds out when the node last booted, and how the boot before ended. It reads only the journal
+/// lines around that restart.
 fn last_restart(shell: &Shell, node: &NodeName) -> Option<Restart> {
-    let all = journalctl();
+    let all = journalctl_command();
     let script = format!(
         "{all} -b -1 -n 2000; {all} -b | head -n 1000; journalctl -q -o json -b -t systemd-pstore"
     );
-    let events = journal_events(shell, &script, RESTART_TIMEOUT).ok()?;
+    let events = read_journal_events(shell, &script, RESTART_TIMEOUT).ok()?;
     let boots = Vec::from_iter(boots(&events));
     let [.., before, present] = boots[..] else {
         return None;
@@ -353,12 +364,12 @@ fn last_restart(shell: &Shell, node: &NodeName) -> Option<Restart> {
 }
 
 /// The command that prints the entries of the monitored programs.
-fn journalctl() -> String {
+fn journalctl_command() -> String {
     let command = "journalctl -o json --no-pager".to_owned();
     journal::programs().fold(command, |command, name| format!("{command} -t {name}"))
 }
 
-fn journal_events(
+fn read_journal_events(
     shell: &Shell,
     script: &str,
     timeout: Duration,

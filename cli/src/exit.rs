@@ -31,7 +31,9 @@ pub(crate) fn report_parse_error(
     // If printing fails, the exit code still reports the result.
     let _ = error.print();
     match error.kind() {
-        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion if names_go_command(program, args) => {
+        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion
+            if is_zero_means_go_command(program, args) =>
+        {
             ExitCode::from(UNKNOWN)
         }
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => ExitCode::SUCCESS,
@@ -40,7 +42,7 @@ pub(crate) fn report_parse_error(
 }
 
 /// Returns whether `args` would run a command marked with [`zero_means_go`] if help and version were ordinary flags.
-fn names_go_command(program: &Command, args: &[OsString]) -> bool {
+fn is_zero_means_go_command(program: &Command, args: &[OsString]) -> bool {
     let flag = |long: &'static str, short| {
         let flag = Arg::new(long).long(long).short(short);
         flag.action(ArgAction::Count).global(true)
@@ -79,6 +81,6 @@ pub(crate) fn install_panic_hook() {
     }));
 }
 
-pub(crate) fn after_panic() -> ExitCode {
+pub(crate) fn code_after_panic() -> ExitCode {
     ExitCode::from(UNKNOWN)
 }

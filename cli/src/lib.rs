@@ -16,7 +16,7 @@ use std::process::ExitCode;
 
 /// The clap definition of all commands, for the manual.
 pub fn command() -> clap::Command {
-    command::definition()
+    command::clap_definition()
 }
 
 /// Creates a runtime for one piece of asynchronous work. The commands themselves are synchronous.
@@ -34,5 +34,5 @@ pub fn main() -> ExitCode {
         Ok(cli) => cli.run(),
         Err(error) => exit::report_parse_error(&error, &command(), &args),
     };
-    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| exit::after_panic())
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| exit::code_after_panic())
 }

@@ -35,7 +35,9 @@ impl HasOutcome for v1::LeaseResponse {
 
     fn details(&self, width: Option<usize>) -> String {
         let ended = self.lease.iter().filter(|lease| !lease.is_held());
-        ended.map(|lease| differences(lease, width)).collect()
+        ended
+            .map(|lease| render_differences(lease, width))
+            .collect()
     }
 }
 
@@ -58,12 +60,12 @@ pub(crate) fn print(response: Result<impl HasOutcome, ClientError>, is_json: boo
         let details = response.details(terminal::width());
         let outcome = response.into_outcome().unwrap_or_default();
         let text = json.unwrap_or_else(|| render(&outcome, terminal::width()) + &details);
-        (code(&outcome), text)
+        (exit_code(&outcome), text)
     });
-    answer::print_coded(coded, is_json)
+    answer::print_verdict_or_error(coded, is_json)
 }
 
-fn code(outcome: &v1::Outcome) -> u8 {
+fn exit_code(outcome: &v1::Outcome) -> u8 {
     match outcome.status() {
         v1::OutcomeStatus::Done => 0,
         v1::OutcomeStatus::Refused => REFUSED,
@@ -78,13 +80,13 @@ pub(crate) fn render(outcome: &v1::Outcome, width: Option<usize>) -> String {
     for reason in &outcome.reasons {
         let line = format!("  {}", terminal::escape(&reason.text().attributed()));
         text += &terminal::wrap(&line, 4, width);
-        text += &terminal::remedy(&reason.remedy, width);
+        text += &terminal::render_remedy(&reason.remedy, width);
     }
     text
 }
 
 /// Formats the comparison of a lease's nodes before and after.
-pub(crate) fn differences(lease: &v1::Lease, width: Option<usize>) -> String {
+pub(crate) fn render_differences(lease: &v1::Lease, width: Option<usize>) -> String {
     let mut text = String::new();
     for difference in &lease.differences {
         let word = if difference.is_loss {

@@ -69,8 +69,8 @@ pub(crate) struct Node {
 
 /// Returns the cluster's nodes, sorted by name. This machine is always among them, and is the only
 /// one if it is in no cluster.
-pub(crate) fn nodes() -> Result<Vec<Node>, SshError> {
-    let conf = corosync_conf();
+pub(crate) fn cluster_nodes() -> Result<Vec<Node>, SshError> {
+    let conf = read_corosync_conf();
     let members = Shell::Local.run("exec cat /etc/pve/.members", &[], PMXCFS_TIMEOUT);
     let pmxcfs_hangs = matches!(members, Err(SshError::Timeout(_)));
     let members = members
@@ -86,7 +86,7 @@ pub(crate) fn nodes() -> Result<Vec<Node>, SshError> {
         conf => conf?,
     };
 
-    let mut nodes = list(&own_node::name()?, members.as_ref(), &conf);
+    let mut nodes = merge_node_lists(&own_node::node_name()?, members.as_ref(), &conf);
     if !pmxcfs_hangs {
         for node in &mut nodes {
             let file = format!("/etc/pve/nodes/{}/ssh_known_hosts", node.name);
@@ -97,7 +97,7 @@ pub(crate) fn nodes() -> Result<Vec<Node>, SshError> {
 }
 
 /// Reads this node's corosync.conf, which is empty if it is in no cluster.
-pub(crate) fn corosync_conf() -> Result<CorosyncConf, SshError> {
+pub(crate) fn read_corosync_conf() -> Result<CorosyncConf, SshError> {
     match std::fs::read_to_string(ConfCopy::Local.path()) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(CorosyncConf::default()),
         Err(error) => Err(SshError::Nodelist(error.into())),
@@ -107,7 +107,9 @@ pub(crate) fn corosync_conf() -> Result<CorosyncConf, SshError> {
     }
 }
 
-fn list(own: &NodeName, members: Option<&Members>, conf: &CorosyncConf) -> Vec<Node> {
+/// Merges this node, the members that pmxcfs lists, and corosync's node list into one list with
+/// each node's addresses.
+fn merge_node_lists(own: &NodeName, members: Option<&Members>, conf: &CorosyncConf) -> Vec<Node> {
     let members = members.map_or(&[][..], |members| &members.nodes);
     let configured = node_names(conf).unwrap_or_default();
     let mut names: Vec<&NodeName> = members.iter().map(|member| &member.name).collect();
@@ -299,6 +301,7 @@ impl Shell {
     }
 }
 
+/// Reads a pipe to its end. Fails with `FileTooLarge` at `MAX_OUTPUT_MIB`.
 async fn read_limited(pipe: Option<impl AsyncRead + Unpin>) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let Some(pipe) = pipe else {
@@ -327,7 +330,7 @@ mod tests {
             node {\nname: c\nring0_addr: 10.0.0.3\n}\n\
             node {\nname: a\nring0_addr: 10.0.0.1\nring1_addr: 192.0.2.1\n}\n}\n";
         let conf = parse::corosync_conf::parse(conf).unwrap().value;
-        let nodes = list(&NodeName::new("b").unwrap(), Some(&members), &conf);
+        let nodes = merge_node_lists(&NodeName::new("b").unwrap(), Some(&members), &conf);
         let line = |it: &Node| format!("{} {} {}", it.name, it.is_local, it.addresses.join(","));
         assert_eq!(
             nodes.iter().map(line).collect::<Vec<_>>(),

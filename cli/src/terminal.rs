@@ -53,7 +53,7 @@ pub(crate) fn escape(text: &str) -> String {
 }
 
 /// Formats a time in the local zone: `2026-11-21 14:00:03`.
-pub(crate) fn moment(unix_ms: i64) -> String {
+pub(crate) fn format_local_time(unix_ms: i64) -> String {
     let Ok(at) = jiff::Timestamp::from_millisecond(unix_ms) else {
         return "at an unknown time".to_owned();
     };
@@ -90,7 +90,7 @@ pub(crate) fn styled(style: Style, line: &str, indent: usize, width: Option<usiz
 }
 
 /// Formats the steps that fix a problem, for printing below that problem.
-pub(crate) fn remedy(remedy: &[String], width: Option<usize>) -> String {
+pub(crate) fn render_remedy(remedy: &[String], width: Option<usize>) -> String {
     match remedy_steps(remedy).as_slice() {
         [] => String::new(),
         [step] => wrap(&format!("    What to do: {step}"), 6, width),
@@ -105,7 +105,7 @@ pub(crate) fn remedy(remedy: &[String], width: Option<usize>) -> String {
 }
 
 /// Formats the instructions for undoing a fix. Returns an empty string if there is nothing to undo.
-pub(crate) fn undo(undo: &str, width: Option<usize>) -> String {
+pub(crate) fn render_undo(undo: &str, width: Option<usize>) -> String {
     match undo {
         "" => String::new(),
         words => wrap(&format!("    To undo: {}", escape(words)), 6, width),
@@ -119,8 +119,8 @@ pub(crate) fn remedy_steps(remedy: &[String]) -> Vec<String> {
 
 /// A symbol such as `✔ ` for the start of a line. Empty if the output is not a terminal that can
 /// show it.
-pub(crate) fn symbol(style: Style) -> &'static str {
-    if !has_shapes() {
+pub(crate) fn status_prefix(style: Style) -> &'static str {
+    if !supports_unicode() {
         return "";
     }
 
@@ -130,7 +130,7 @@ pub(crate) fn symbol(style: Style) -> &'static str {
 }
 
 /// Whether the output goes to a terminal that can show more than ASCII.
-pub(crate) fn has_shapes() -> bool {
+pub(crate) fn supports_unicode() -> bool {
     let set = ["LC_ALL", "LC_CTYPE", "LANG"].map(|name| std::env::var(name).unwrap_or_default());
     let locale = set.iter().find(|value| !value.is_empty());
     let is_utf8 = locale.is_some_and(|locale| locale.to_lowercase().contains("utf"));

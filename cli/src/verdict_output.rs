@@ -16,7 +16,7 @@ const NAME_COLUMN: usize = 10;
 const NARROW: usize = 50;
 
 /// Returns the exit code for a verdict. An unrecognised answer counts as UNKNOWN.
-pub(crate) fn code(verdict: &v1::Verdict) -> u8 {
+pub(crate) fn exit_code(verdict: &v1::Verdict) -> u8 {
     match verdict.answer() {
         v1::Answer::Go => 0,
         v1::Answer::Warn => 1,
@@ -32,18 +32,18 @@ pub(crate) fn allows_action(verdict: &v1::Verdict) -> bool {
 
 /// Formats a current verdict, without its background notes.
 pub(crate) fn render(verdict: &v1::Verdict, width: Option<usize>) -> String {
-    verdict_lines(verdict, false, width)
+    render_verdict(verdict, false, width)
 }
 
 /// Formats a past verdict, with its background notes and the evidence of all notes.
 pub(crate) fn render_replayed(verdict: &v1::Verdict, width: Option<usize>) -> String {
-    verdict_lines(verdict, true, width)
+    render_verdict(verdict, true, width)
 }
 
-fn verdict_lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> String {
-    let mut text = headline(verdict, width);
+fn render_verdict(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> String {
+    let mut text = render_headline(verdict, width);
     for section in verdict.sections() {
-        text += &section_lines(verdict, &section, is_replayed, width);
+        text += &render_section(verdict, &section, is_replayed, width);
     }
 
     if !verdict.not_checked.is_empty() {
@@ -52,18 +52,18 @@ fn verdict_lines(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>)
     }
 
     if is_replayed {
-        text += &section_lines(verdict, &verdict.details(), true, width);
+        text += &render_section(verdict, &verdict.details(), true, width);
     } else if verdict.answer() == v1::Answer::Warn {
         let meaning =
             "  WARN means: wait if you can. If it is urgent, go ahead and accept the risk above.";
         text += &terminal::wrap(meaning, 4, width);
     }
 
-    text + &footer(verdict, is_replayed)
+    text + &render_footer(verdict, is_replayed)
 }
 
 /// Formats the first line: `GO - safe to reboot pve-02`.
-fn headline(verdict: &v1::Verdict, width: Option<usize>) -> String {
+fn render_headline(verdict: &v1::Verdict, width: Option<usize>) -> String {
     let style = match verdict.answer() {
         v1::Answer::Go => GOOD,
         v1::Answer::Warn => DOUBTFUL,
@@ -71,7 +71,7 @@ fn headline(verdict: &v1::Verdict, width: Option<usize>) -> String {
     };
     let line = format!(
         "{}{} - {}",
-        terminal::symbol(style),
+        terminal::status_prefix(style),
         verdict.answer().word(),
         verdict.headline
     );
@@ -79,7 +79,7 @@ fn headline(verdict: &v1::Verdict, width: Option<usize>) -> String {
 }
 
 /// Formats the last line: how long the verdict is valid, and how to replay it.
-fn footer(verdict: &v1::Verdict, is_replayed: bool) -> String {
+fn render_footer(verdict: &v1::Verdict, is_replayed: bool) -> String {
     let mut parts = Vec::new();
     if allows_action(verdict) && !is_replayed && verdict.valid_ms > 0 {
         parts.push(format!(
@@ -99,22 +99,22 @@ fn footer(verdict: &v1::Verdict, is_replayed: bool) -> String {
 }
 
 /// Formats a section. The name of its promise stands in a column on the left.
-fn section_lines(
+fn render_section(
     verdict: &v1::Verdict,
     section: &Section<'_>,
     is_replayed: bool,
     width: Option<usize>,
 ) -> String {
     let Some(name) = section.name else {
-        return section_body(verdict, section, is_replayed, width);
+        return render_section_body(verdict, section, is_replayed, width);
     };
     if width.is_some_and(|width| width < NARROW) {
-        let body = section_body(verdict, section, is_replayed, width);
+        let body = render_section_body(verdict, section, is_replayed, width);
         return format!("  {name}\n{body}");
     }
 
     let body_width = width.map(|width| width.saturating_sub(NAME_COLUMN));
-    let body = section_body(verdict, section, is_replayed, body_width);
+    let body = render_section_body(verdict, section, is_replayed, body_width);
 
     let mut text = String::new();
     let mut label = format!("  {name}");
@@ -127,7 +127,7 @@ fn section_lines(
 }
 
 /// Formats the rows of a section, each with its details, evidence and remedy.
-fn section_body(
+fn render_section_body(
     verdict: &v1::Verdict,
     section: &Section<'_>,
     is_replayed: bool,
@@ -135,7 +135,7 @@ fn section_body(
 ) -> String {
     let mut text = String::new();
     for row in &section.rows {
-        text += &row_line(verdict.answer(), row, width);
+        text += &render_row(verdict.answer(), row, width);
         let Some(reason) = row.reason else {
             continue;
         };
@@ -145,17 +145,17 @@ fn section_body(
             text += &styled(PLAIN, &format!("    {body}"), 4, width);
         }
         if is_replayed || reason.answer() != v1::Answer::Go {
-            text += &evidence(reason, width);
+            text += &render_evidence(reason, width);
         }
         if row.shows_remedy {
-            text += &terminal::remedy(&reason.remedy, width);
-            text += &terminal::undo(&reason.undo, width);
+            text += &terminal::render_remedy(&reason.remedy, width);
+            text += &terminal::render_undo(&reason.undo, width);
         }
     }
     text
 }
 
-fn row_line(answer: v1::Answer, row: &Row<'_>, width: Option<usize>) -> String {
+fn render_row(answer: v1::Answer, row: &Row<'_>, width: Option<usize>) -> String {
     let style = match row.answer {
         None | Some(v1::Answer::Go) => PLAIN,
         Some(v1::Answer::Warn) => DOUBTFUL,
@@ -172,7 +172,7 @@ fn row_line(answer: v1::Answer, row: &Row<'_>, width: Option<usize>) -> String {
     styled(style, &line, 4, width)
 }
 
-fn evidence(reason: &v1::Reason, width: Option<usize>) -> String {
+fn render_evidence(reason: &v1::Reason, width: Option<usize>) -> String {
     let mut text = String::new();
     for seen in group_by_words(&reason.evidence, |seen| (&seen.node, &seen.text)) {
         let oldest_ms = seen.lines.iter().filter_map(|line| line.age_ms).max();

@@ -30,15 +30,14 @@ struct Authority {
 }
 
 impl Enrolment {
-    /// The collector's id.
-    pub(crate) fn collector(&self) -> &str {
+    pub(crate) fn collector_id(&self) -> &str {
         &self.authority.collector
     }
 }
 
 /// Returns root's credentials and the program that gave them, if they apply on this machine.
 pub(super) fn credentials() -> Result<Option<(PathBuf, OperatorsFile)>, ClientError> {
-    match find() {
+    match find_credentials() {
         // The agent still works while collector.toml has a mistake.
         Err(_) if Path::new(SOCKET).exists() => Ok(None),
         found => found,
@@ -46,11 +45,13 @@ pub(super) fn credentials() -> Result<Option<(PathBuf, OperatorsFile)>, ClientEr
 }
 
 /// Returns the collector's program, if root's credentials apply on this machine.
-pub(super) fn program() -> Result<Option<PathBuf>, ClientError> {
-    Ok(find()?.map(|(program, _)| program))
+pub(super) fn collector_program() -> Result<Option<PathBuf>, ClientError> {
+    Ok(find_credentials()?.map(|(program, _)| program))
 }
 
-fn find() -> Result<Option<(PathBuf, OperatorsFile)>, ClientError> {
+/// Asks the `quorate-collector` next to this program for root's credentials. Returns `None` for
+/// other users, and if this node reports to another collector.
+fn find_credentials() -> Result<Option<(PathBuf, OperatorsFile)>, ClientError> {
     if !is_root() {
         return Ok(None);
     }
@@ -66,7 +67,7 @@ fn find() -> Result<Option<(PathBuf, OperatorsFile)>, ClientError> {
     let file = fetch_credentials(&program).map_err(|why| ClientError::NoRootKey { why })?;
     let enrolment = read_enrolment();
 
-    let file = file.filter(|file| applies(&file.collector, enrolment.as_ref(), has_agent));
+    let file = file.filter(|file| is_own_collector(&file.collector, enrolment.as_ref(), has_agent));
     Ok(file.map(|file| (program, file)))
 }
 
@@ -75,12 +76,15 @@ fn read_enrolment() -> Option<Enrolment> {
     serde_json::from_slice(&json).ok()
 }
 
-/// A node can host the collector of another cluster, whose nodes have the same names. Root on that
-/// node must get answers about its own cluster.
-fn applies(collector: &str, enrolment: Option<&Enrolment>, has_agent: bool) -> bool {
-    enrolment.map_or(!has_agent, |enrolment| enrolment.collector() == collector)
+/// Whether root on this machine should use `collector`. A node can host the collector of another
+/// cluster, but must get answers about its own.
+fn is_own_collector(collector: &str, enrolment: Option<&Enrolment>, has_agent: bool) -> bool {
+    enrolment.map_or(!has_agent, |enrolment| {
+        enrolment.collector_id() == collector
+    })
 }
 
+/// Runs `quorate-collector operator root`, and parses the identity that it prints.
 fn fetch_credentials(program: &Path) -> Result<Option<OperatorsFile>, String> {
     let mut command = Command::new(program);
     command.args(["operator", "root"]).stdin(Stdio::null());
@@ -101,10 +105,10 @@ mod tests {
         let enrolment = r#"{"cluster": "c", "certificate": "1", "authority": {"collector": "own", "epoch": 1}}"#;
         let enrolment: Enrolment = serde_json::from_str(enrolment).unwrap();
         for has_agent in [true, false] {
-            assert!(applies("own", Some(&enrolment), has_agent));
-            assert!(!applies("other", Some(&enrolment), has_agent));
+            assert!(is_own_collector("own", Some(&enrolment), has_agent));
+            assert!(!is_own_collector("other", Some(&enrolment), has_agent));
         }
-        assert!(!applies("own", None, true));
-        assert!(applies("own", None, false));
+        assert!(!is_own_collector("own", None, true));
+        assert!(is_own_collector("own", None, false));
     }
 }

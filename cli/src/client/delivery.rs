@@ -8,7 +8,7 @@ use proto::v1::delivery_client::DeliveryClient;
 use super::{Client, ClientArgs, ClientError, collector_root};
 
 impl Client {
-    pub(crate) fn receivers(&self) -> Result<v1::ListReceiversResponse, ClientError> {
+    pub(crate) fn list_receivers(&self) -> Result<v1::ListReceiversResponse, ClientError> {
         let request = v1::ListReceiversRequest {};
         self.call(&async |channel| DeliveryClient::new(channel).list_receivers(request).await)
     }
@@ -26,11 +26,12 @@ impl Client {
 }
 
 impl ClientArgs {
-    /// Returns `quorate-collector` if root runs this on the collector's machine, and names no other.
-    pub(crate) fn local_collector(&self) -> Result<Option<PathBuf>, ClientError> {
+    /// Returns the path of `quorate-collector`, if root runs this on the collector's machine and no
+    /// option selects another collector.
+    pub(crate) fn local_collector_program(&self) -> Result<Option<PathBuf>, ClientError> {
         if self.identity.is_some() || self.collector.is_some() {
             return Ok(None);
         }
-        collector_root::program()
+        collector_root::collector_program()
     }
 }

@@ -21,7 +21,7 @@ impl Client {
     }
 
     /// Returns the verdicts for the node table. There are none if they fail or take longer than `limit`.
-    pub(crate) fn preview(&self, cluster: &str, limit: Duration) -> v1::PreviewResponse {
+    pub(crate) fn preview_verdicts(&self, cluster: &str, limit: Duration) -> v1::PreviewResponse {
         let ask = async |channel| {
             let cluster = cluster.to_owned();
             let mut gate = GateClient::new(channel);
@@ -35,11 +35,11 @@ impl Client {
 
     /// Requests a maintenance lease, and retries if the response is lost. All attempts carry the
     /// same request id, so a retry cannot create a second lease.
-    pub(crate) fn begin(
+    pub(crate) fn begin_lease(
         &self,
         mut request: v1::BeginRequest,
     ) -> Result<v1::LeaseResponse, ClientError> {
-        request.request_id = random_id();
+        request.request_id = random_request_id();
 
         let (mut attempt, mut may_be_granted) = (1, false);
         loop {
@@ -47,8 +47,8 @@ impl Client {
                 self.call(&async |channel| GateClient::new(channel).begin(request.clone()).await);
             let is_definite = match &answer {
                 Ok(answer) => {
-                    may_be_granted |= may_be_saved(answer);
-                    answer.is_done() || verdict_of(answer) != v1::Answer::Unknown
+                    may_be_granted |= lease_may_be_saved(answer);
+                    answer.is_done() || verdict_answer(answer) != v1::Answer::Unknown
                 }
                 Err(error) => {
                     may_be_granted |= error.may_have_arrived();
@@ -67,7 +67,10 @@ impl Client {
         }
     }
 
-    pub(crate) fn end(&self, request: &v1::EndRequest) -> Result<v1::LeaseResponse, ClientError> {
+    pub(crate) fn end_lease(
+        &self,
+        request: &v1::EndRequest,
+    ) -> Result<v1::LeaseResponse, ClientError> {
         self.call(&async |channel| GateClient::new(channel).end(request.clone()).await)
     }
 
@@ -85,7 +88,7 @@ impl Client {
         self.call(&async |channel| GateClient::new(channel).add_note(request.clone()).await)
     }
 
-    pub(crate) fn accept(
+    pub(crate) fn accept_warning(
         &self,
         request: &v1::AcceptRequest,
     ) -> Result<v1::AcceptanceResponse, ClientError> {
@@ -110,7 +113,7 @@ impl Client {
         self.call(&async |channel| GateClient::new(channel).test_network(request.clone()).await)
     }
 
-    pub(crate) fn rollout(
+    pub(crate) fn get_rollout(
         &self,
         request: &v1::GetRolloutRequest,
     ) -> Result<v1::Rollout, ClientError> {
@@ -128,7 +131,7 @@ impl Client {
         })
     }
 
-    pub(crate) fn leases(&self, cluster: &str) -> Result<v1::ListLeasesResponse, ClientError> {
+    pub(crate) fn list_leases(&self, cluster: &str) -> Result<v1::ListLeasesResponse, ClientError> {
         let request = v1::ListLeasesRequest {
             cluster: cluster.to_owned(),
         };
@@ -136,19 +139,18 @@ impl Client {
     }
 }
 
-/// A unique request id.
-fn random_id() -> String {
+fn random_request_id() -> String {
     let random = || RandomState::new().hash_one(std::process::id());
     format!("{:016x}{:016x}", random(), random())
 }
 
-fn verdict_of(answer: &v1::LeaseResponse) -> v1::Answer {
+fn verdict_answer(answer: &v1::LeaseResponse) -> v1::Answer {
     let verdict = answer.verdict.as_ref();
     verdict.map_or(v1::Answer::Unknown, v1::Verdict::answer)
 }
 
 /// Whether the collector itself cannot tell if the lease was saved.
-fn may_be_saved(answer: &v1::LeaseResponse) -> bool {
+fn lease_may_be_saved(answer: &v1::LeaseResponse) -> bool {
     let verdict = answer.verdict.as_ref();
     verdict.is_some_and(|verdict| verdict.has_reason(ReasonKind::NotRecorded))
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use proto::v1;
 use tonic::{Status, Streaming};
 
-use super::{AddressError, Client, ClientError, DEADLINE, is_transport_error, query};
+use super::{AddressError, Client, ClientError, DEADLINE, is_transport_error, query_client};
 use crate::terminal;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
@@ -43,7 +43,7 @@ type Reader<'a> = dyn FnMut(HistoryUpdate<'_>) -> ControlFlow<()> + 'a;
 impl Client {
     /// Passes the requested history to `reader`. With `follow`, it continues until the reader
     /// stops.
-    pub(crate) fn history(
+    pub(crate) fn stream_history(
         &self,
         request: v1::ListHistoryRequest,
         reader: &mut Reader<'_>,
@@ -52,6 +52,8 @@ impl Client {
         runtime.block_on(self.read_history(request, reader))
     }
 
+    /// Streams the history to `reader`. With `follow`, it reconnects with a growing pause and
+    /// resumes at the cursor.
     async fn read_history(
         &self,
         mut request: v1::ListHistoryRequest,
@@ -64,7 +66,9 @@ impl Client {
                     return Err(ClientError::Unreachable { tried: errors });
                 }
                 Err(errors) => errors,
-                Ok((address, Err(status))) => return Err(ClientError::refused(address, status)),
+                Ok((address, Err(status))) => {
+                    return Err(ClientError::from_status(address, status));
+                }
                 Ok((address, Ok(stream))) => {
                     has_begun = true;
                     if is_lost && reader(HistoryUpdate::Back { address: &address }).is_break() {
@@ -74,7 +78,7 @@ impl Client {
                     match read_stream(&address, stream, &mut request, reader).await {
                         HistoryEnd::All | HistoryEnd::Enough => return Ok(()),
                         HistoryEnd::Refused(status) => {
-                            return Err(ClientError::refused(address, status));
+                            return Err(ClientError::from_status(address, status));
                         }
                         HistoryEnd::Lost(error) => vec![error],
                     }
@@ -100,11 +104,15 @@ impl Client {
         request: &v1::ListHistoryRequest,
     ) -> Result<(String, Result<Streaming<v1::ListHistoryResponse>, Status>), Vec<AddressError>>
     {
-        self.first_answer(&async |channel| query(channel).list_history(request.clone()).await)
-            .await
+        self.first_answer(&async |channel| {
+            query_client(channel).list_history(request.clone()).await
+        })
+        .await
     }
 }
 
+/// Passes the entries of one stream to `reader` until it ends, and advances the cursor in
+/// `request`.
 async fn read_stream(
     address: &str,
     mut stream: Streaming<v1::ListHistoryResponse>,

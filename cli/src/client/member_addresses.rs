@@ -12,15 +12,17 @@ use tonic::metadata::MetadataMap;
 
 const MAX_ADDRESSES: usize = 64;
 
-/// Updates the file from a response's metadata.
-pub(super) fn learn(path: &Path, metadata: &MetadataMap) {
+/// Saves the member addresses from a response's metadata in the operator's file at `path`.
+pub(super) fn update_from_metadata(path: &Path, metadata: &MetadataMap) {
     if let Some(Ok(addresses)) = metadata.get(MEMBERS_HEADER).map(|value| value.to_str()) {
         // The file may be read-only on purpose, and the command has its answer.
-        let _ = save(path, addresses);
+        let _ = save_members(path, addresses);
     }
 }
 
-fn save(path: &Path, addresses: &str) -> io::Result<()> {
+/// Writes the space-separated `addresses` to the `members` field of the operator's file, if they
+/// have changed.
+fn save_members(path: &Path, addresses: &str) -> io::Result<()> {
     let path = path.canonicalize()?;
     let mut fields: Map<String, Value> = serde_json::from_slice(&fs::read(&path)?)?;
 
@@ -77,7 +79,7 @@ mod tests {
         fs::write(&path, r#"{"addresses": ["a:1"], "key_pem": "key"}"#).unwrap();
         symlink(&path, &link).unwrap();
         let after = |addresses| {
-            save(&link, addresses).unwrap();
+            save_members(&link, addresses).unwrap();
             serde_json::from_slice::<Value>(&fs::read(&path).unwrap()).unwrap()
         };
         assert_eq!(

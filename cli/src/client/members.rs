@@ -7,7 +7,7 @@ use proto::v1;
 use tonic::{Response, Status};
 
 use super::server::{GrpcChannel, Server};
-use super::{AddressError, Client, ClientError, ask_one, member_addresses};
+use super::{AddressError, Client, ClientError, call_server, member_addresses};
 
 impl Client {
     /// Returns a client with the same identity for other addresses. A client that goes through the
@@ -37,14 +37,14 @@ impl Client {
         let question = &async |channel: GrpcChannel| {
             let answer = question(channel).await;
             if let (Ok(response), Some(file)) = (&answer, &self.file) {
-                member_addresses::learn(file, response.metadata());
+                member_addresses::update_from_metadata(file, response.metadata());
             }
             answer
         };
 
         let (mut tried, mut followed) = (Vec::new(), Vec::new());
         for server in &self.servers {
-            let error = match ask_one(server, question).await {
+            let error = match call_server(server, question).await {
                 Ok(answered) => return Ok(answered),
                 Err(error) => error,
             };
@@ -57,7 +57,7 @@ impl Client {
 
             redirects.retain(|address| !followed.contains(address));
             for server in &self.with_addresses(&redirects).servers {
-                match ask_one(server, question).await {
+                match call_server(server, question).await {
                     Ok(answered) => return Ok(answered),
                     Err(error) => tried.push(error),
                 }

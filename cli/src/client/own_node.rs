@@ -20,7 +20,10 @@ const HOSTNAME: &str = "/proc/sys/kernel/hostname";
 /// The reason why this node's agent did not answer.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OwnNodeError {
-    #[error("cannot reach the agent of this node at {SOCKET}{}", hint(source))]
+    #[error(
+        "cannot reach the agent of this node at {SOCKET}{}",
+        socket_error_hint(source)
+    )]
     Ask { source: io::Error },
     #[error("quorate-agent says: {why}")]
     Refused { why: String },
@@ -40,7 +43,7 @@ impl OwnNodeError {
     }
 }
 
-fn hint(error: &io::Error) -> &'static str {
+fn socket_error_hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused => {
             " (`systemctl status quorate-agent`)"
@@ -51,7 +54,7 @@ fn hint(error: &io::Error) -> &'static str {
 }
 
 /// The node's name as Proxmox VE derives it: the first label of the host name.
-pub(crate) fn name() -> Result<NodeName, OwnNodeError> {
+pub(crate) fn node_name() -> Result<NodeName, OwnNodeError> {
     let name =
         std::fs::read_to_string(HOSTNAME).map_err(|source| OwnNodeError::NoName { source })?;
     let name = name.trim().split('.').next().unwrap_or_default();
@@ -59,16 +62,16 @@ pub(crate) fn name() -> Result<NodeName, OwnNodeError> {
 }
 
 /// Whether this machine is `node`.
-pub(crate) fn is_named(node: &str) -> bool {
-    name().is_ok_and(|name| name.as_str() == node)
+pub(crate) fn is_this_node(node: &str) -> bool {
+    node_name().is_ok_and(|name| name.as_str() == node)
 }
 
 /// This machine's node name, if an agent runs here.
-pub(crate) fn here() -> Option<NodeName> {
+pub(crate) fn name_if_agent_runs() -> Option<NodeName> {
     if !Path::new(SOCKET).exists() {
         return None;
     }
-    name().ok()
+    node_name().ok()
 }
 
 pub(crate) fn is_root() -> bool {
@@ -76,8 +79,8 @@ pub(crate) fn is_root() -> bool {
     std::fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0)
 }
 
-pub(crate) fn own_report() -> Result<NodeReport, OwnNodeError> {
-    parse_report(&ask_agent().map_err(|source| OwnNodeError::Ask { source })?)
+pub(crate) fn fetch_report() -> Result<NodeReport, OwnNodeError> {
+    parse_report(&request_report().map_err(|source| OwnNodeError::Ask { source })?)
 }
 
 /// Parses an answer of the agent's socket, or the output of `quorate-agent snapshot --json`.
@@ -93,7 +96,7 @@ struct AgentRefusal {
     error: String,
 }
 
-fn ask_agent() -> io::Result<Vec<u8>> {
+fn request_report() -> io::Result<Vec<u8>> {
     let mut agent = UnixStream::connect(SOCKET)?;
     agent.set_read_timeout(Some(TIMEOUT))?;
     agent.set_write_timeout(Some(TIMEOUT))?;

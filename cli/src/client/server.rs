@@ -64,7 +64,7 @@ pub(super) struct ServerConnection {
 }
 
 impl Server {
-    pub(super) async fn open(&self) -> Result<ServerConnection, AddressError> {
+    pub(super) async fn connect(&self) -> Result<ServerConnection, AddressError> {
         let (address, channel, is_root) = match self {
             Self::Collector { address, tls } => {
                 let channel = dial(address, Arc::clone(tls)).await?;
@@ -94,7 +94,7 @@ struct ConnectAnswer {
 
 /// Returns the collector's address and a stream to it, or the reason why the agent gives none.
 async fn connect_via_agent(socket: &Path) -> Result<(String, UnixStream), String> {
-    let (line, stream) = match timeout(TIMEOUT, ask_agent(socket)).await {
+    let (line, stream) = match timeout(TIMEOUT, request_forwarding(socket)).await {
         Ok(Ok(answered)) => answered,
         Ok(Err(error)) => return Err(error.to_string()),
         Err(_) => return Err(format!("it did not answer within {} s", TIMEOUT.as_secs())),
@@ -109,7 +109,9 @@ async fn connect_via_agent(socket: &Path) -> Result<(String, UnixStream), String
     }
 }
 
-async fn ask_agent(socket: &Path) -> io::Result<(Vec<u8>, UnixStream)> {
+/// Asks the agent to connect this socket to a collector. Returns its one-line answer and the
+/// stream.
+async fn request_forwarding(socket: &Path) -> io::Result<(Vec<u8>, UnixStream)> {
     let mut stream = UnixStream::connect(socket).await?;
     stream.write_all(b"collector\n").await?;
     let line = read_line(&mut stream).await?;

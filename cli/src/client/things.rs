@@ -2,7 +2,7 @@
 
 use proto::v1::{self, ThingKind};
 
-use super::{Client, ClientError, query};
+use super::{Client, ClientError, query_client};
 
 impl Client {
     /// Returns exactly one target for each name, of one of these kinds. No kinds means any.
@@ -12,7 +12,7 @@ impl Client {
         names: &[String],
         kinds: &[ThingKind],
     ) -> Result<Vec<v1::Thing>, ClientError> {
-        let targets = self.look_up(cluster, names, kinds, false)?;
+        let targets = self.find_things(cluster, names, kinds, false)?;
 
         // A name that was dropped would be left out of a verdict.
         let is_wanted = |target: &v1::Thing| kinds.is_empty() || kinds.contains(&target.kind());
@@ -42,10 +42,10 @@ impl Client {
         cluster: &str,
         kinds: &[ThingKind],
     ) -> Result<Vec<v1::Thing>, ClientError> {
-        self.look_up(cluster, &[], kinds, true)
+        self.find_things(cluster, &[], kinds, true)
     }
 
-    fn look_up(
+    fn find_things(
         &self,
         cluster: &str,
         names: &[String],
@@ -59,7 +59,7 @@ impl Client {
             is_search,
         };
         let found =
-            self.call(&async |channel| query(channel).find_things(request.clone()).await)?;
+            self.call(&async |channel| query_client(channel).find_things(request.clone()).await)?;
         Ok(found.things)
     }
 }

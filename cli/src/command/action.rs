@@ -25,7 +25,7 @@ impl From<ActionArg> for judge::gate::Action {
 }
 
 impl ActionArg {
-    pub(crate) fn on_the_wire(self) -> i32 {
+    pub(crate) fn to_proto(self) -> i32 {
         v1::Action::from_model(judge::gate::Action::from(self)).into()
     }
 }

@@ -95,11 +95,11 @@ enum AlertsError {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     match &args.action {
-        None => answer::print(list(args), args.output.json),
+        None => answer::print(list_receivers(args), args.output.json),
         Some(Action::Test { name, output }) => {
             let is_json = args.output.json || output.json;
             match send_tests(&args.client_args, name.as_deref()) {
-                Ok(tests) => print_tests(&tests, is_json),
+                Ok(tests) => print_test_results(&tests, is_json),
                 Err(error) => answer::print(Err(error), is_json),
             }
         }
@@ -117,15 +117,17 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     }
 }
 
-fn list(args: &Args) -> Result<String, ClientError> {
-    let list = Client::new(&args.client_args)?.receivers()?;
+fn list_receivers(args: &Args) -> Result<String, ClientError> {
+    let list = Client::new(&args.client_args)?.list_receivers()?;
     let width = terminal::table_width();
-    Ok(args.output.format(&list, || render(&list.receivers, width)))
+    Ok(args
+        .output
+        .format(&list, || render_receivers(&list.receivers, width)))
 }
 
-fn render(receivers: &[v1::Receiver], width: usize) -> String {
+fn render_receivers(receivers: &[v1::Receiver], width: usize) -> String {
     let (state, summary) = alerting::headline(receivers);
-    let mut text = terminal::styled(style(state), &summary, 2, Some(width));
+    let mut text = terminal::styled(state_style(state), &summary, 2, Some(width));
     if receivers.is_empty() {
         return text + "Add one with `quorate alerts add`.\n";
     }
@@ -133,7 +135,7 @@ fn render(receivers: &[v1::Receiver], width: usize) -> String {
     let mut columns =
         ["RECEIVER", "SERVICE", "STATE", "LAST DELIVERY"].map(|head| GridColumn::new(head, []));
     for receiver in receivers {
-        for (column, cell) in columns.iter_mut().zip(row(receiver)) {
+        for (column, cell) in columns.iter_mut().zip(receiver_row(receiver)) {
             column.cells.push(cell);
         }
     }
@@ -148,8 +150,7 @@ fn render(receivers: &[v1::Receiver], width: usize) -> String {
     text + "Send a test with `quorate alerts test`.\n"
 }
 
-/// Only trouble has a colour.
-fn style(state: v1::State) -> anstyle::Style {
+fn state_style(state: v1::State) -> anstyle::Style {
     match state {
         v1::State::Broken => terminal::BAD,
         v1::State::Degraded => terminal::DOUBTFUL,
@@ -157,20 +158,21 @@ fn style(state: v1::State) -> anstyle::Style {
     }
 }
 
-fn row(receiver: &v1::Receiver) -> [Cell; 4] {
-    let (state, word) = alerting::state(receiver);
+fn receiver_row(receiver: &v1::Receiver) -> [Cell; 4] {
+    let (state, word) = alerting::receiver_state(receiver);
     [
         Cell::plain(terminal::escape(&receiver.name)),
         Cell::plain(terminal::escape(&receiver.kind)),
-        Cell::styled(word, style(state)),
+        Cell::styled(word, state_style(state)),
         Cell::plain(
             receiver
                 .last_delivered_unix_ms
-                .map_or("never".to_owned(), terminal::moment),
+                .map_or("never".to_owned(), terminal::format_local_time),
         ),
     ]
 }
 
+/// Sends a test alert to the receiver `name`, or to all receivers.
 fn send_tests(
     client_args: &ClientArgs,
     name: Option<&str>,
@@ -184,7 +186,7 @@ fn send_tests(
     }
 
     let mut tests = Vec::new();
-    for receiver in client.receivers()?.receivers {
+    for receiver in client.list_receivers()?.receivers {
         // One refusal must not hide the other results.
         tests.push(match client.test_receiver(&receiver.name) {
             Ok(test) => test,
@@ -201,7 +203,7 @@ fn send_tests(
     Ok(tests)
 }
 
-fn print_tests(tests: &[v1::ReceiverTest], is_json: bool) -> ExitCode {
+fn print_test_results(tests: &[v1::ReceiverTest], is_json: bool) -> ExitCode {
     let are_delivered = tests.iter().all(|test| test.is_delivered);
     let code = if are_delivered { 0 } else { NOT_DELIVERED };
     if is_json {
@@ -216,21 +218,21 @@ fn print_tests(tests: &[v1::ReceiverTest], is_json: bool) -> ExitCode {
     answer::print_with_code(code, &text)
 }
 
-/// Becomes `quorate-collector`, which knows the receivers and owns their file.
+/// Replaces this process with `quorate-collector receiver VERB WORDS`. Returns only on failure.
 fn exec_collector(args: &Args, verb: &str, words: &[&str]) -> ExitCode {
-    let error = match args.client_args.local_collector() {
+    let error = match args.client_args.local_collector_program() {
         Ok(Some(program)) => {
             let mut command = Command::new(program);
             AlertsError::Exec(command.args(["receiver", verb]).args(words).exec())
         }
-        Ok(None) => not_on_collector(args, verb),
+        Ok(None) => not_on_collector_error(args, verb),
         Err(error) => error.into(),
     };
     answer::print(Err(error), args.output.json)
 }
 
 /// Returns the error that says where to run this command instead.
-fn not_on_collector(args: &Args, verb: &str) -> AlertsError {
+fn not_on_collector_error(args: &Args, verb: &str) -> AlertsError {
     let mut command = ssh_command(&args.client_args, verb);
     // The words of `add` can be secret, and it asks for them.
     if let Some(Action::Remove { .. }) = args.action {
@@ -287,6 +289,6 @@ mod tests {
             ops: answered 403\nGO
             Send a test with `quorate alerts test`.
         "#]]
-        .assert_eq(&anstream::adapter::strip_str(&render(&[receiver], 80)).to_string());
+        .assert_eq(&anstream::adapter::strip_str(&render_receivers(&[receiver], 80)).to_string());
     }
 }

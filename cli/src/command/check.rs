@@ -72,7 +72,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     if let Some(id) = &args.replay {
         return replay::run(args, id);
     }
-    if !args.local && args.targets.is_empty() && own_node::here().is_none() {
+    if !args.local && args.targets.is_empty() && own_node::name_if_agent_runs().is_none() {
         terminal::print_error("this machine is not a node: name one, as in `quorate check pve-03`");
         return ExitCode::from(exit::USAGE);
     }
@@ -80,19 +80,19 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     let is_json = args.output.json;
     if args.local {
         let verdict = check_own_node(args.action);
-        return answer::print_coded(
-            verdict.map(|verdict| code_and_text(args, &verdict)),
+        return answer::print_verdict_or_error(
+            verdict.map(|verdict| exit_code_and_output(args, &verdict)),
             is_json,
         );
     }
 
     match ask_collector(args) {
         Ok(verdict) => {
-            let (code, text) = code_and_text(args, &verdict);
+            let (code, text) = exit_code_and_output(args, &verdict);
             answer::print_with_code(code, &text)
         }
         Err(error) => {
-            let mut text = answer::unknown(&error, is_json);
+            let mut text = answer::format_unknown(&error, is_json);
             if !is_json && matches!(error, ClientError::Unreachable { .. }) {
                 text += &terminal::wrap(NOT_CHECKED, 2, terminal::width());
             }
@@ -101,15 +101,15 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     }
 }
 
-fn code_and_text(args: &Args, verdict: &v1::Verdict) -> (u8, String) {
+fn exit_code_and_output(args: &Args, verdict: &v1::Verdict) -> (u8, String) {
     let text = args.output.format(verdict, || {
         verdict_output::render(verdict, terminal::width())
     });
-    (verdict_output::code(verdict), text)
+    (verdict_output::exit_code(verdict), text)
 }
 
 fn check_own_node(action: ActionArg) -> Result<v1::Verdict, DirectError> {
-    let name = own_node::name()?;
+    let name = own_node::node_name()?;
     let survey = Survey::of_own_node()?;
 
     let scene = survey.scene();
@@ -124,7 +124,7 @@ fn ask_collector(args: &Args) -> Result<v1::Verdict, ClientError> {
     let mut request = if args.targets.is_empty() {
         v1::CheckRequest {
             cluster: cluster.clone(),
-            nodes: Vec::from_iter(own_node::here().map(|node| node.to_string())),
+            nodes: Vec::from_iter(own_node::name_if_agent_runs().map(|node| node.to_string())),
             ..v1::CheckRequest::default()
         }
     } else {
@@ -132,6 +132,6 @@ fn ask_collector(args: &Args) -> Result<v1::Verdict, ClientError> {
         targets::check_request(&client, cluster, &args.targets, &kinds)?
     };
 
-    request.action = args.action.on_the_wire();
+    request.action = args.action.to_proto();
     client.check(&request)
 }

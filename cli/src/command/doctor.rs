@@ -67,17 +67,17 @@ enum DoctorError {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let answer = examine(args).map(|diagnosis| {
-        let (code, _) = code_and_style(diagnosis.status());
+    let answer = diagnose(args).map(|diagnosis| {
+        let (code, _) = exit_code_and_style(diagnosis.status());
         let text = args.output.format(&diagnosis, || {
-            render(&diagnosis, args.verbose, terminal::width())
+            render_diagnosis(&diagnosis, args.verbose, terminal::width())
         });
         (code, text)
     });
-    answer::print_coded(answer, args.output.json)
+    answer::print_verdict_or_error(answer, args.output.json)
 }
 
-fn examine(args: &Args) -> Result<Diagnosis, DoctorError> {
+fn diagnose(args: &Args) -> Result<Diagnosis, DoctorError> {
     let survey = if args.local {
         Survey::of_own_node()
     } else if args.root.is_empty() {
@@ -105,10 +105,10 @@ pub(super) struct OwnFaults {
     pub(super) is_critical: bool,
 }
 
-/// Lists only what is wrong now, so that it fits on a console.
-pub(super) fn own_faults() -> Result<OwnFaults, DirectError> {
+/// Diagnoses this node alone, and formats only its current faults, so that they fit on a console.
+pub(super) fn diagnose_own_node() -> Result<OwnFaults, DirectError> {
     let mut diagnosis = Survey::of_own_node()?.diagnose();
-    diagnosis.entries.retain(is_fault);
+    diagnosis.entries.retain(is_current_fault);
 
     let node = diagnosis.nodes.concat();
     let head = if diagnosis.entries.is_empty() {
@@ -121,11 +121,11 @@ pub(super) fn own_faults() -> Result<OwnFaults, DirectError> {
     let width = terminal::width();
     let mut text = String::new();
     if let Some(reset) = &diagnosis.pending_reset {
-        text += &line(&reset.to_string(), 0, BAD, width);
+        text += &indented_line(&reset.to_string(), 0, BAD, width);
     }
-    text += &line(&head, 0, HEAD, width);
-    text += &list(&diagnosis.entries, width);
-    text += &line(hint, 0, PLAIN, width);
+    text += &indented_line(&head, 0, HEAD, width);
+    text += &render_entries(&diagnosis.entries, width);
+    text += &indented_line(hint, 0, PLAIN, width);
 
     Ok(OwnFaults {
         text,
@@ -137,7 +137,8 @@ fn is_critical(entry: &DiagnosisEntry) -> bool {
     entry.severity() == Severity::Critical
 }
 
-fn is_fault(entry: &DiagnosisEntry) -> bool {
+/// Whether the entry is critical, or is about something that is broken now or could not be read.
+fn is_current_fault(entry: &DiagnosisEntry) -> bool {
     is_critical(entry)
         || matches!(
             entry.section(),
@@ -145,7 +146,7 @@ fn is_fault(entry: &DiagnosisEntry) -> bool {
         )
 }
 
-fn code_and_style(status: DiagnosisStatus) -> (u8, Style) {
+fn exit_code_and_style(status: DiagnosisStatus) -> (u8, Style) {
     match status {
         DiagnosisStatus::Ok => (0, GOOD),
         DiagnosisStatus::Warning => (1, DOUBTFUL),
@@ -154,97 +155,99 @@ fn code_and_style(status: DiagnosisStatus) -> (u8, Style) {
     }
 }
 
-fn render(diagnosis: &Diagnosis, is_verbose: bool, width: Option<usize>) -> String {
-    let (_, style) = code_and_style(diagnosis.status());
-    let mut text = line(&diagnosis.sentence(), 0, style, width);
+fn render_diagnosis(diagnosis: &Diagnosis, is_verbose: bool, width: Option<usize>) -> String {
+    let (_, style) = exit_code_and_style(diagnosis.status());
+    let mut text = indented_line(&diagnosis.sentence(), 0, style, width);
     if let Some(overview) = &diagnosis.overview {
         text.push('\n');
-        text += &node_table::table(&NodeTable::new(overview), terminal::table_width());
+        text += &node_table::render_table(&NodeTable::new(overview), terminal::table_width());
     }
 
     for (title, entries) in diagnosis.sections() {
-        text += &heading(title, width);
-        text += &list(entries, width);
+        text += &render_heading(title, width);
+        text += &render_entries(entries, width);
     }
 
     let tables = diagnosis.network.iter().flat_map(network_layout::networks);
     let differing = Vec::from_iter(tables.filter(Table::has_differences));
     if !differing.is_empty() {
-        text += &heading(
+        text += &render_heading(
             "Network differences (* differs from the other nodes)",
             width,
         );
         for table in &differing {
-            text += &network_table::table(table, width);
+            text += &network_table::render_table(table, width);
         }
     }
 
     if is_verbose && !diagnosis.passed.is_empty() {
-        text += &heading("Passed", width);
+        text += &render_heading("Passed", width);
         for statement in &diagnosis.passed {
-            text += &line(statement, 2, PLAIN, width);
+            text += &indented_line(statement, 2, PLAIN, width);
         }
     }
-    text + "\n" + &rank::not_checked(&diagnosis.not_checked, width)
+    text + "\n" + &rank::render_not_checked(&diagnosis.not_checked, width)
 }
 
-fn heading(title: &str, width: Option<usize>) -> String {
-    format!("\n{}", line(title, 0, HEAD, width))
+fn render_heading(title: &str, width: Option<usize>) -> String {
+    format!("\n{}", indented_line(title, 0, HEAD, width))
 }
 
 /// Formats entries. Of several that one rule finds, only the first gets evidence and remedy.
-fn list(entries: &[DiagnosisEntry], width: Option<usize>) -> String {
+fn render_entries(entries: &[DiagnosisEntry], width: Option<usize>) -> String {
     let mut text = String::new();
     for alike in entries.chunk_by(shares_remedy) {
         let Some((first, others)) = alike.split_first() else {
             continue;
         };
 
-        text += &headline(first, width);
+        text += &render_headline(first, width);
         let effects = first.effects.iter().map(|effect| effect.text().to_string());
-        text += &first_lines("it causes:", &Vec::from_iter(effects), width);
-        text += &first_lines("seen on", &first.evidence_lines(), width);
-        text += &terminal::remedy(&first.remedy, width);
-        text += &terminal::undo(&first.undo, width);
+        text += &render_first_lines("it causes:", &Vec::from_iter(effects), width);
+        text += &render_first_lines("seen on", &first.evidence_lines(), width);
+        text += &terminal::render_remedy(&first.remedy, width);
+        text += &terminal::render_undo(&first.undo, width);
         if let Some(source) = &first.source {
             // A wrapped address cannot be opened.
-            text += &line(&format!("Source: {source}"), 4, PLAIN, None);
+            text += &indented_line(&format!("Source: {source}"), 4, PLAIN, None);
         }
 
-        text.extend(others.iter().map(|other| headline(other, width)));
+        text.extend(others.iter().map(|other| render_headline(other, width)));
     }
     text
 }
 
+/// Whether `next` comes from the same rule and has no effects of its own, so that its headline is
+/// enough.
 fn shares_remedy(entry: &DiagnosisEntry, next: &DiagnosisEntry) -> bool {
     entry.rule.is_some() && entry.rule == next.rule && next.effects.is_empty()
 }
 
-fn headline(entry: &DiagnosisEntry, width: Option<usize>) -> String {
+fn render_headline(entry: &DiagnosisEntry, width: Option<usize>) -> String {
     let label = match entry.at_unix_ms {
-        Some(at) => terminal::moment(at),
+        Some(at) => terminal::format_local_time(at),
         None => severity::word(entry.severity()),
     };
     let rule = entry.rule.as_ref().map(|rule| format!(" ({rule})"));
     let words = format!("{label}: {}{}", entry.text(), rule.unwrap_or_default());
-    line(&words, 2, severity::style(entry.severity()), width)
+    indented_line(&words, 2, severity::style(entry.severity()), width)
 }
 
 /// Formats up to `MAX_LINES` lines, each after `label`, and counts the rest.
-fn first_lines(label: &str, lines: &[String], width: Option<usize>) -> String {
+fn render_first_lines(label: &str, lines: &[String], width: Option<usize>) -> String {
     let mut text = String::new();
     for words in lines.iter().take(MAX_LINES) {
-        text += &line(&format!("{label} {words}"), 4, PLAIN, width);
+        text += &indented_line(&format!("{label} {words}"), 4, PLAIN, width);
     }
 
     let more = lines.len().saturating_sub(MAX_LINES);
     if more > 0 {
-        text += &line(&format!("and {more} more"), 4, PLAIN, width);
+        text += &indented_line(&format!("and {more} more"), 4, PLAIN, width);
     }
     text
 }
 
-fn line(words: &str, indent: usize, style: Style, width: Option<usize>) -> String {
+fn indented_line(words: &str, indent: usize, style: Style, width: Option<usize>) -> String {
     terminal::styled(style, &(" ".repeat(indent) + words), indent + 2, width)
 }
 
@@ -277,7 +280,7 @@ mod tests {
             ..Diagnosis::default()
         };
         for is_verbose in [false, true] {
-            let text = render(&diagnosis, is_verbose, None);
+            let text = render_diagnosis(&diagnosis, is_verbose, None);
             assert!(text.contains("Source: https://example.com/#links"));
             assert_eq!(text.contains("three votes"), is_verbose);
         }
@@ -298,7 +301,8 @@ mod tests {
             not_checked: vec!["the rest".to_owned()],
             ..Diagnosis::default()
         };
-        let text = anstream::adapter::strip_str(&render(&diagnosis, false, None)).to_string();
+        let text =
+            anstream::adapter::strip_str(&render_diagnosis(&diagnosis, false, None)).to_string();
         expect![[r#"
             WARNING - 1 fault
 

@@ -28,14 +28,14 @@ pub(crate) struct Args {
 
 #[derive(Debug, thiserror::Error)]
 enum NoPage {
-    #[error("there is no rule {name:?}{}", suggestion(near))]
+    #[error("there is no rule {name:?}{}", suggestion_suffix(near))]
     Unknown {
         name: String,
         near: Vec<&'static str>,
     },
 }
 
-fn suggestion(near: &[&str]) -> String {
+fn suggestion_suffix(near: &[&str]) -> String {
     match near {
         [] => "; `quorate explain` lists all rules".to_owned(),
         near => format!("; similar: {}", near.join(", ")),
@@ -44,13 +44,13 @@ fn suggestion(near: &[&str]) -> String {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     let answer = match &args.rule {
-        None => Ok(names()),
-        Some(name) => page(name),
+        None => Ok(render_rule_list()),
+        Some(name) => render_rule_page(name),
     };
     answer::print(answer, false)
 }
 
-fn names() -> String {
+fn render_rule_list() -> String {
     let widest = rule::ALL.iter().map(|rule| rule.name.len()).max();
     let name_width = widest.unwrap_or_default();
 
@@ -62,7 +62,7 @@ fn names() -> String {
     text
 }
 
-fn page(name: &str) -> Result<String, NoPage> {
+fn render_rule_page(name: &str) -> Result<String, NoPage> {
     let Some(rule) = rule::named(name) else {
         return Err(NoPage::Unknown {
             name: name.to_owned(),
@@ -79,7 +79,7 @@ fn page(name: &str) -> Result<String, NoPage> {
 fn render_markdown(page: &str, width: usize) -> String {
     let width = Some(width);
     let mut text = String::new();
-    for block in blocks(page) {
+    for block in unwrap_paragraphs(page) {
         if block.starts_with('#') {
             let heading = block.trim_start_matches('#').trim_start();
             let wrapped = terminal::wrap(heading, 0, width);
@@ -87,18 +87,18 @@ fn render_markdown(page: &str, width: usize) -> String {
         } else if block.is_empty() {
             text.push('\n');
         } else {
-            text += &terminal::wrap(&block, marker_width(&block), width);
+            text += &terminal::wrap(&block, list_marker_width(&block), width);
         }
     }
     text
 }
 
 /// Joins each paragraph into one line, so that it can be wrapped again.
-fn blocks(page: &str) -> Vec<String> {
+fn unwrap_paragraphs(page: &str) -> Vec<String> {
     let mut blocks: Vec<String> = Vec::new();
     for line in page.lines() {
         match blocks.last_mut() {
-            Some(block) if continues_block(block, line) => {
+            Some(block) if continues_paragraph(block, line) => {
                 block.push(' ');
                 block.push_str(line.trim_start());
             }
@@ -108,8 +108,8 @@ fn blocks(page: &str) -> Vec<String> {
     blocks
 }
 
-fn continues_block(block: &str, line: &str) -> bool {
-    is_prose(block) && is_prose(line) && marker_width(line) == 0
+fn continues_paragraph(block: &str, line: &str) -> bool {
+    is_prose(block) && is_prose(line) && list_marker_width(line) == 0
 }
 
 /// Whether a line is neither empty nor a heading.
@@ -137,7 +137,7 @@ const MIN_SIMILARITY: f64 = 0.75;
 const MAX_SUGGESTIONS: usize = 3;
 
 /// The length of a list marker such as `1. ` or `- `, or 0 if the line has none.
-fn marker_width(line: &str) -> usize {
+fn list_marker_width(line: &str) -> usize {
     if line.starts_with("- ") {
         return 2;
     }
@@ -156,12 +156,12 @@ mod tests {
 
     #[test]
     fn unknown_rule_suggests_similar_names() {
-        let error = page("bond-degradd").unwrap_err().to_string();
+        let error = render_rule_page("bond-degradd").unwrap_err().to_string();
         expect_test::expect![[
             r#"there is no rule "bond-degradd"; similar: bond-degraded, bond-aggregators-differ"#
         ]]
         .assert_eq(&error);
-        let error = page("xyz").unwrap_err().to_string();
+        let error = render_rule_page("xyz").unwrap_err().to_string();
         expect_test::expect![[r#"there is no rule "xyz"; `quorate explain` lists all rules"#]]
             .assert_eq(&error);
     }
@@ -169,8 +169,12 @@ mod tests {
     #[test]
     fn every_rule_is_listed_and_has_a_help_page() {
         for rule in rule::ALL {
-            assert!(names().contains(rule.name));
-            assert!(page(rule.name).unwrap().contains("## What to do"));
+            assert!(render_rule_list().contains(rule.name));
+            assert!(
+                render_rule_page(rule.name)
+                    .unwrap()
+                    .contains("## What to do")
+            );
             for width in [20, 80] {
                 let text =
                     anstream::adapter::strip_str(&render_markdown(&rule.documentation(), width))

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use anstyle::Style;
-use views::text::cut;
+use views::text::shorten_middle;
 
 use crate::terminal::{self, PLAIN};
 
@@ -52,11 +52,11 @@ impl Cell {
 
     fn shorten(&mut self, max_chars: usize) {
         if self.width() > max_chars {
-            *self = Self::styled(cut(&self.text(), max_chars), self.style());
+            *self = Self::styled(shorten_middle(&self.text(), max_chars), self.first_style());
         }
     }
 
-    fn style(&self) -> Style {
+    fn first_style(&self) -> Style {
         self.0.first().map_or(PLAIN, |(_, style)| *style)
     }
 }
@@ -94,8 +94,8 @@ impl GridColumn {
     }
 }
 
-/// Whether the table can be laid out within `width`.
-fn fits(columns: &[GridColumn], width: usize) -> bool {
+/// Whether the table fits into `width` if its last column may wrap.
+fn fits_wrapped(columns: &[GridColumn], width: usize) -> bool {
     let Some((last, before)) = columns.split_last() else {
         return true;
     };
@@ -119,14 +119,14 @@ pub(super) fn fits_unwrapped(columns: &[GridColumn], width: usize) -> bool {
 /// Like [`render`], but columns that do not fit continue in another table below, which repeats the first
 /// column. Overlong names are shortened.
 pub(super) fn render_in_parts(mut columns: Vec<GridColumn>, width: usize) -> String {
-    if fits(&columns, width) {
+    if fits_wrapped(&columns, width) {
         return render(&columns, width);
     }
 
     let max_chars = width.saturating_sub(INDENT + GAP) / 2;
     for column in &mut columns {
         for head in &mut column.head {
-            *head = cut(head, max_chars);
+            *head = shorten_middle(head, max_chars);
         }
         for cell in &mut column.cells {
             cell.shorten(max_chars);
@@ -158,7 +158,7 @@ pub(super) fn render(columns: &[GridColumn], width: usize) -> String {
     let heads = columns.iter().map(|column| column.head.len()).max();
     for line in (0..heads.unwrap_or_default()).rev() {
         let row: Vec<Cell> = before.iter().map(|column| column.head_line(line)).collect();
-        text.push_str(&leading_cells(&row, &widths));
+        text.push_str(&render_padded_cells(&row, &widths));
         text.push_str(&last.head_line(line).text());
         end_line(&mut text);
     }
@@ -166,7 +166,7 @@ pub(super) fn render(columns: &[GridColumn], width: usize) -> String {
     let rows = columns.iter().map(|column| column.cells.len()).max();
     for row in 0..rows.unwrap_or_default() {
         let cells: Vec<Cell> = before.iter().map(|column| column.cell(row)).collect();
-        text.push_str(&leading_cells(&cells, &widths));
+        text.push_str(&render_padded_cells(&cells, &widths));
 
         let last = last.cell(row);
         if start + last.width() <= width {
@@ -174,7 +174,7 @@ pub(super) fn render(columns: &[GridColumn], width: usize) -> String {
         } else {
             let blank = " ".repeat(start);
             let wrapped = terminal::wrap(&(blank + &last.text()), start, Some(width));
-            let style = last.style();
+            let style = last.first_style();
             let _ = write!(text, "{style}{}{style:#}", wrapped.trim());
         }
         end_line(&mut text);
@@ -182,7 +182,8 @@ pub(super) fn render(columns: &[GridColumn], width: usize) -> String {
     text
 }
 
-fn leading_cells(cells: &[Cell], widths: &[usize]) -> String {
+/// Formats the start of a row: the indentation, and each cell padded to its column's width.
+fn render_padded_cells(cells: &[Cell], widths: &[usize]) -> String {
     let mut text = " ".repeat(INDENT);
     for (cell, width) in cells.iter().zip(widths) {
         text.push_str(&cell.coloured());

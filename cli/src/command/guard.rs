@@ -18,7 +18,7 @@ use serde::Serialize;
 use views::convert::VerdictExt;
 
 use super::action::ActionArg;
-use super::maintenance::seconds;
+use super::maintenance::parse_duration_s;
 use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg, own_node};
 use crate::{answer, exit, outcome, terminal, verdict_output};
@@ -85,7 +85,7 @@ pub(crate) struct Args {
     #[arg(long, default_value = "quorate maintenance run")]
     pub(super) reason: String,
     /// How long to wait for the node
-    #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = seconds)]
+    #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = parse_duration_s)]
     pub(super) planned_s: u32,
     /// What the command does with the node
     #[arg(long, value_enum, default_value_t = ActionArg::Reboot)]
@@ -120,8 +120,8 @@ impl Args {
 
     /// Whether the collector ends the maintenance when the node is back. On the node itself, the
     /// reboot kills `guard`. An interrupted rollout must not leave a healthy node reserved.
-    fn ends_by_itself(&self) -> bool {
-        own_node::is_named(&self.node) || (self.is_rollout_reboot() && self.verify.is_none())
+    fn lease_ends_automatically(&self) -> bool {
+        own_node::is_this_node(&self.node) || (self.is_rollout_reboot() && self.verify.is_none())
     }
 }
 
@@ -160,7 +160,7 @@ impl GuardOutcome {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    if args.verify.is_some() && own_node::is_named(&args.node) {
+    if args.verify.is_some() && own_node::is_this_node(&args.node) {
         terminal::print_error(&format!(
             "--verify cannot run on {} itself, because that node goes down: run this elsewhere, or without --verify",
             args.node
@@ -172,7 +172,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         &args.client_args,
         &args.cluster.name,
         args.output.json,
-        own_node::is_named(&args.node),
+        own_node::is_this_node(&args.node),
     );
     match session.and_then(|session| session.run(args)) {
         Ok(outcome) => print_outcome(args.output.json, &outcome),
@@ -194,17 +194,17 @@ pub(super) fn print_outcome(is_json: bool, outcome: &GuardOutcome) -> ExitCode {
 
     print_status(&outcome.sentence);
     for line in &outcome.leftovers {
-        print_rendered(&format!("{}\n", terminal::escape(line)));
+        print_to_stderr(&format!("{}\n", terminal::escape(line)));
     }
     ExitCode::from(outcome.code)
 }
 
 pub(super) fn print_status(what: &str) {
-    print_rendered(&format!("quorate: {}\n", terminal::escape(what)));
+    print_to_stderr(&format!("quorate: {}\n", terminal::escape(what)));
 }
 
 /// Writes to standard error, because standard output belongs to the command.
-pub(super) fn print_rendered(text: &str) {
+pub(super) fn print_to_stderr(text: &str) {
     let _ = std::io::Write::write_all(&mut anstream::stderr(), text.as_bytes());
 }
 
@@ -217,18 +217,18 @@ struct Guard<'a> {
 impl Guard<'_> {
     /// Takes the maintenance lease. If it is not granted, returns `None` and writes the reason to
     /// `outcome`.
-    fn begin(&self, outcome: &mut GuardOutcome) -> Result<Option<v1::Lease>, ClientError> {
-        let answer = self.client.begin(self.begin_request())?;
+    fn acquire_lease(&self, outcome: &mut GuardOutcome) -> Result<Option<v1::Lease>, ClientError> {
+        let answer = self.client.begin_lease(self.begin_request())?;
         outcome.begin = Some(answer.clone());
 
         let is_reserved = answer.is_done();
         let verdict = answer.verdict.unwrap_or_default();
         if !self.args.output.json {
-            print_rendered(&verdict_output::render(&verdict, terminal::width()));
+            print_to_stderr(&verdict_output::render(&verdict, terminal::width()));
         }
 
         let Some(lease) = answer.lease.filter(|_| is_reserved) else {
-            outcome.code = refusal_code(&verdict).unwrap_or(NOT_KNOWN);
+            outcome.code = refusal_exit_code(&verdict).unwrap_or(NOT_KNOWN);
             outcome.is_lease_held = (outcome.code != NOT_KNOWN).then_some(false);
             outcome.sentence = format!("the command was not run: {}", verdict.sentence);
             return Ok(None);
@@ -236,7 +236,7 @@ impl Guard<'_> {
 
         self.progress.set_activity("it had not run its command yet");
         self.record_lease(&lease, outcome);
-        Ok(self.check_again(outcome).then_some(lease))
+        Ok(self.recheck_safety(outcome).then_some(lease))
     }
 
     fn begin_request(&self) -> v1::BeginRequest {
@@ -248,7 +248,7 @@ impl Guard<'_> {
             reason: printable.take(MAX_REASON_CHARS).collect(),
             planned_s: args.planned_s,
             r#override: args.overrides.clone().unwrap_or_default(),
-            waits_for_end: !args.ends_by_itself(),
+            waits_for_end: !args.lease_ends_automatically(),
             ..v1::BeginRequest::default()
         }
     }
@@ -261,7 +261,7 @@ impl Guard<'_> {
 
     /// Repeats the safety check right before the command runs, and returns whether to run it.
     /// `--override` skips this check.
-    fn check_again(&self, outcome: &mut GuardOutcome) -> bool {
+    fn recheck_safety(&self, outcome: &mut GuardOutcome) -> bool {
         if self.args.overrides.is_some() {
             return true;
         }
@@ -270,7 +270,7 @@ impl Guard<'_> {
             Ok(verdict) if self.args.stop_on_warn && verdict.answer() == v1::Answer::Warn => {
                 (Some(WARNED), verdict.sentence)
             }
-            Ok(verdict) => (refusal_code(&verdict), verdict.sentence),
+            Ok(verdict) => (refusal_exit_code(&verdict), verdict.sentence),
             Err(error) => (Some(NOT_KNOWN), error_chain(&error)),
         };
         let Some(code) = code else {
@@ -292,16 +292,17 @@ impl Guard<'_> {
         v1::CheckRequest {
             cluster: self.args.cluster.name.clone(),
             nodes: vec![self.args.node.clone()],
-            action: self.args.action.on_the_wire(),
+            action: self.args.action.to_proto(),
             ..v1::CheckRequest::default()
         }
     }
 
+    /// Runs the operator's command, and records its exit code in `outcome`.
     fn run_command(&self, outcome: &mut GuardOutcome) {
         let mut words = self.args.command.iter();
         let program = words.next().map_or("", String::as_str);
         let code = match self.progress.run(Command::new(program).args(words)) {
-            Ok(status) => exit_code(status),
+            Ok(status) => shell_exit_code(status),
             Err(error) => {
                 print_status(&format!("{program} cannot be run: {error}"));
                 CANNOT_RUN
@@ -321,9 +322,9 @@ impl Guard<'_> {
     }
 
     /// Waits for the node, runs `--verify`, and ends the lease.
-    fn finish(&self, held: &v1::Lease, outcome: &mut GuardOutcome) {
+    fn verify_and_end_lease(&self, held: &v1::Lease, outcome: &mut GuardOutcome) {
         self.progress.set_activity("it waited for the node");
-        if !(self.wait_for_node(held, outcome) && self.verify(outcome)) {
+        if !(self.wait_for_node(held, outcome) && self.run_verify_command(outcome)) {
             return;
         }
 
@@ -337,7 +338,7 @@ impl Guard<'_> {
             }
             self.end_lease(false, outcome);
         }
-        self.record_back(outcome);
+        self.record_node_back(outcome);
     }
 
     /// Waits until the node is back and healthy, and returns whether it is. Prints the unmet health
@@ -346,11 +347,13 @@ impl Guard<'_> {
         let begun = Instant::now();
         let mut printed = BTreeSet::new();
         loop {
-            match self.client.leases(&self.args.cluster.name) {
+            match self.client.list_leases(&self.args.cluster.name) {
                 Ok(list) => {
                     let mut leases = list.leases.into_iter();
                     let lease = leases.find(|lease| lease.number == held.number);
-                    if let Some(is_back) = self.check_return(lease, begun, &mut printed, outcome) {
+                    if let Some(is_back) =
+                        self.check_node_is_back(lease, begun, &mut printed, outcome)
+                    {
                         return is_back;
                     }
                 }
@@ -366,7 +369,7 @@ impl Guard<'_> {
             if begun.elapsed() > Duration::from_secs(self.args.planned_s.into()) {
                 let mut why = vec!["it is not back and healthy in time".to_owned()];
                 why.extend(printed.pop_first());
-                self.record_not_back(outcome, &why.join(": "));
+                self.record_node_not_back(outcome, &why.join(": "));
                 return false;
             }
             sleep(POLL_INTERVAL);
@@ -374,7 +377,7 @@ impl Guard<'_> {
     }
 
     /// Returns whether the node is back, or `None` to keep waiting.
-    fn check_return(
+    fn check_node_is_back(
         &self,
         lease: Option<v1::Lease>,
         begun: Instant,
@@ -394,7 +397,7 @@ impl Guard<'_> {
 
         let Some(lease) = lease.filter(v1::Lease::is_held) else {
             outcome.is_lease_held = Some(false);
-            self.record_not_back(outcome, "the maintenance has already ended");
+            self.record_node_not_back(outcome, "the maintenance has already ended");
             return Some(false);
         };
 
@@ -448,7 +451,7 @@ impl Guard<'_> {
         healthy_for >= required && begun.elapsed() >= required
     }
 
-    fn record_not_back(&self, outcome: &mut GuardOutcome, why: &str) {
+    fn record_node_not_back(&self, outcome: &mut GuardOutcome, why: &str) {
         let node = &self.args.node;
         outcome.code = NOT_BACK;
         outcome.sentence = format!("{node}: {why}");
@@ -460,14 +463,14 @@ impl Guard<'_> {
     }
 
     /// Runs `--verify`, if given, and returns whether it passed.
-    fn verify(&self, outcome: &mut GuardOutcome) -> bool {
+    fn run_verify_command(&self, outcome: &mut GuardOutcome) -> bool {
         let Some(verify) = &self.args.verify else {
             return true;
         };
 
         self.progress.set_activity("--verify ran");
         let status = self.progress.run(Command::new("sh").args(["-c", verify]));
-        let code = status.map_or(CANNOT_RUN, exit_code);
+        let code = status.map_or(CANNOT_RUN, shell_exit_code);
         outcome.verify_code = Some(code);
         if code == 0 {
             return true;
@@ -495,7 +498,8 @@ impl Guard<'_> {
         false
     }
 
-    fn record_back(&self, outcome: &mut GuardOutcome) {
+    /// Writes to `outcome` that the node is healthy again, and whether its maintenance has ended.
+    fn record_node_back(&self, outcome: &mut GuardOutcome) {
         let node = &self.args.node;
         outcome.is_finished = outcome.is_lease_held == Some(false);
 
@@ -510,8 +514,10 @@ impl Guard<'_> {
         }
     }
 
+    /// Asks the collector to end the maintenance, prints its answer, and records in `outcome`
+    /// whether the lease is still held.
     fn end_lease(&self, not_rebooted: bool, outcome: &mut GuardOutcome) {
-        let answer = self.client.end(&v1::EndRequest {
+        let answer = self.client.end_lease(&v1::EndRequest {
             cluster: self.args.cluster.name.clone(),
             node: self.args.node.clone(),
             not_rebooted,
@@ -521,9 +527,9 @@ impl Guard<'_> {
         match answer {
             Ok(answer) => {
                 outcome.is_lease_held = Some(!answer.is_done());
-                print_rendered(&outcome::HasOutcome::details(&answer, terminal::width()));
+                print_to_stderr(&outcome::HasOutcome::details(&answer, terminal::width()));
                 if let Some(refusal) = answer.outcome.filter(|result| !result.is_done()) {
-                    print_rendered(&outcome::render(&refusal, terminal::width()));
+                    print_to_stderr(&outcome::render(&refusal, terminal::width()));
                 }
             }
             Err(error) => print_status(&error_chain(&error)),
@@ -532,7 +538,7 @@ impl Guard<'_> {
 }
 
 /// Returns the exit code for a verdict that does not allow the command.
-fn refusal_code(verdict: &v1::Verdict) -> Option<u8> {
+fn refusal_exit_code(verdict: &v1::Verdict) -> Option<u8> {
     let is_held =
         verdict.has_reason(ReasonKind::LeaseHeld) || verdict.has_reason(ReasonKind::LeaseWithdrawn);
     match verdict.answer() {
@@ -544,7 +550,7 @@ fn refusal_code(verdict: &v1::Verdict) -> Option<u8> {
 }
 
 /// Returns the exit code that a shell would report.
-fn exit_code(status: ExitStatus) -> u8 {
+fn shell_exit_code(status: ExitStatus) -> u8 {
     let signal = status.signal().unwrap_or_default();
     let code = status
         .code()

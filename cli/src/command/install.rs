@@ -14,7 +14,7 @@ use super::{incidents, login};
 use crate::client::Client;
 use crate::setup::{
     CollectorSettings, CollectorTarget, Executor, Machine, Plan, RunArgs, SetupError, Site, Source,
-    finish, print_line, read,
+    print_line, read_file, report_result,
 };
 use crate::terminal;
 
@@ -69,8 +69,8 @@ pub(crate) struct Args {
     run: RunArgs,
 }
 
-fn read_url(path: &Path) -> Result<String, SetupError> {
-    let text = String::from_utf8(read(path)?).unwrap_or_default();
+fn read_heartbeat_url(path: &Path) -> Result<String, SetupError> {
+    let text = String::from_utf8(read_file(path)?).unwrap_or_default();
     let url = text.trim();
     let has_scheme = url.starts_with("https://") || url.starts_with("http://");
     if !has_scheme || url.contains(char::is_whitespace) {
@@ -82,7 +82,7 @@ fn read_url(path: &Path) -> Result<String, SetupError> {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    finish(install(args))
+    report_result(install(args))
 }
 
 fn install(args: &Args) -> Result<ExitCode, SetupError> {
@@ -100,13 +100,13 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
     }
 
     let collector = site.collector_machine().ok_or(SetupError::NoCollector)?;
-    let status = first_status()?;
+    let status = wait_for_first_status()?;
     print_line("\nQuorate is installed. Its first findings:\n");
-    print(&incidents::render(&status));
+    print_ignoring_errors(&incidents::render(&status));
 
     print_line("");
-    match collector.json("quorate login --json", &[]) {
-        Ok(link) => print(&page(link, &site.login, &collector.name)),
+    match collector.run_json("quorate login --json", &[]) {
+        Ok(link) => print_ignoring_errors(&login_instructions(link, &site.login, &collector.name)),
         Err(error) => print_line(&format!("No link to the page: {}", error_chain(&error))),
     }
 
@@ -124,16 +124,16 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
 fn read_settings(args: &Args) -> Result<CollectorSettings, SetupError> {
     let mut settings = CollectorSettings::default();
     if let Some(path) = &args.config {
-        settings.config = Some(read(path)?);
+        settings.config = Some(read_file(path)?);
     }
     if let Some(path) = &args.heartbeat_url_file {
-        settings.heartbeat_url = Some(read_url(path)?);
+        settings.heartbeat_url = Some(read_heartbeat_url(path)?);
     }
     Ok(settings)
 }
 
 /// Waits for the first findings, and fetches the status through this node's agent.
-fn first_status() -> Result<v1::GetStatusResponse, SetupError> {
+fn wait_for_first_status() -> Result<v1::GetStatusResponse, SetupError> {
     std::thread::sleep(SETTLE);
 
     let status = Client::through_agent().status(None, false);
@@ -142,6 +142,7 @@ fn first_status() -> Result<v1::GetStatusResponse, SetupError> {
     })
 }
 
+/// Prints the advice to add a receiver that does not depend on Proxmox VE's notifications.
 fn recommend_direct_receiver(collector: &str) {
     print_line(
         "Alerts through Proxmox VE's notifications need a node that works and reaches the collector.",
@@ -161,7 +162,7 @@ fn offer_frame_tests(site: &Site, run: &RunArgs) -> Result<bool, SetupError> {
         return Ok(false);
     }
 
-    let network = Client::through_agent().network(&v1::GetNetworkRequest::default());
+    let network = Client::through_agent().get_network(&v1::GetNetworkRequest::default());
     if !network.is_ok_and(|network| needs_frame_tests(&network)) {
         return Ok(false);
     }
@@ -195,7 +196,7 @@ fn needs_frame_tests(network: &v1::GetNetworkResponse) -> bool {
     network.nodes.len() > 1 && (has_vlan || has_standby)
 }
 
-fn print(text: &str) {
+fn print_ignoring_errors(text: &str) {
     // Everything is installed, whether or not this can be read.
     let _ = terminal::print(text);
 }
@@ -233,7 +234,7 @@ struct Link {
 }
 
 /// Explains how to open the page from a workstation.
-fn page(link: Link, ssh_login: &str, collector: &str) -> String {
+fn login_instructions(link: Link, ssh_login: &str, collector: &str) -> String {
     let authority = link.url.split('/').nth(2).unwrap_or_default();
     let port = authority
         .rsplit(':')
@@ -253,7 +254,7 @@ fn page(link: Link, ssh_login: &str, collector: &str) -> String {
         (_, None) => String::new(),
     };
 
-    let link = login::text(&v1::LoginLink {
+    let link = login::render_link(&v1::LoginLink {
         url: link.url,
         valid_s: link.valid_s,
         fingerprint: link.fingerprint.unwrap_or_default(),
@@ -277,7 +278,7 @@ mod tests {
             fingerprint: None,
             other_hosts: vec!["monitor".to_owned()],
         };
-        page(link, "pi@monitor", "monitor")
+        login_instructions(link, "pi@monitor", "monitor")
     }
 
     #[test]

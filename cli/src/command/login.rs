@@ -41,13 +41,19 @@ struct LoginLink<'a> {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let link = Client::new(&args.client_args).and_then(|client| client.login());
+    let link = Client::new(&args.client_args).and_then(|client| client.create_login_link());
     let is_json = args.output.json;
-    let text = link.map(|link| if is_json { json(&link) } else { text(&link) });
+    let text = link.map(|link| {
+        if is_json {
+            render_json(&link)
+        } else {
+            render_link(&link)
+        }
+    });
     answer::print(text, is_json)
 }
 
-fn json(link: &v1::LoginLink) -> String {
+fn render_json(link: &v1::LoginLink) -> String {
     answer::to_line(&LoginLink {
         url: &link.url,
         valid_s: link.valid_s,
@@ -56,7 +62,7 @@ fn json(link: &v1::LoginLink) -> String {
     })
 }
 
-pub(super) fn text(link: &v1::LoginLink) -> String {
+pub(super) fn render_link(link: &v1::LoginLink) -> String {
     let mut text = format!(
         "{}\n\nThe link works once, within {} minutes.\n",
         terminal::escape(&link.url),

@@ -96,7 +96,7 @@ struct BeginArgs {
     #[arg(long)]
     reason: String,
     /// The planned duration; after it an alert goes out, and the maintenance stays open
-    #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = seconds)]
+    #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = parse_duration_s)]
     planned_s: u32,
     /// What you want to do with the nodes
     #[arg(long, value_enum, default_value_t = ActionArg::Reboot)]
@@ -107,7 +107,7 @@ struct BeginArgs {
 }
 
 /// Parses a duration such as `2h`, `90m` or `1h 30m` into seconds.
-pub(crate) fn seconds(text: &str) -> Result<u32, String> {
+pub(crate) fn parse_duration_s(text: &str) -> Result<u32, String> {
     let time: SignedDuration = text
         .parse()
         .map_err(|_| "a time is a number with its unit, as in 90s, 45m, 2h".to_owned())?;
@@ -123,8 +123,10 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     let is_json = args.output.json;
     match &args.what {
         MaintenanceCommand::Run(run) => guard::run(run),
-        MaintenanceCommand::List => answer::print(list(args), is_json),
-        MaintenanceCommand::Begin(begin) => answer::print_coded(begin_lease(args, begin), is_json),
+        MaintenanceCommand::List => answer::print(list_leases(args), is_json),
+        MaintenanceCommand::Begin(begin) => {
+            answer::print_verdict_or_error(begin_lease(args, begin), is_json)
+        }
         MaintenanceCommand::End {
             target,
             not_rebooted,
@@ -138,12 +140,12 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 /// Asks for a lease, and returns the exit code and the output.
 fn begin_lease(args: &Args, begin: &BeginArgs) -> Result<(u8, String), ClientError> {
     let client = Client::new(&args.client_args)?;
-    let response = client.begin(begin_request(&client, &args.cluster.name, begin)?)?;
+    let response = client.begin_lease(build_begin_request(&client, &args.cluster.name, begin)?)?;
 
     let text = args.output.format(&response, || {
         render_begin(&response, begin.action, terminal::width())
     });
-    Ok((begin_code(&response), text))
+    Ok((begin_exit_code(&response), text))
 }
 
 fn end_lease(
@@ -152,9 +154,9 @@ fn end_lease(
     not_rebooted: bool,
 ) -> Result<v1::LeaseResponse, ClientError> {
     let client = Client::new(&args.client_args)?;
-    let (node, switch) = node_or_switch(&client, &args.cluster.name, name)?;
+    let (node, switch) = resolve_node_or_switch(&client, &args.cluster.name, name)?;
 
-    client.end(&v1::EndRequest {
+    client.end_lease(&v1::EndRequest {
         cluster: args.cluster.name.clone(),
         node,
         switch,
@@ -164,7 +166,7 @@ fn end_lease(
 
 fn break_lease(args: &Args, name: &str, reason: &str) -> Result<v1::LeaseResponse, ClientError> {
     let client = Client::new(&args.client_args)?;
-    let (node, switch) = node_or_switch(&client, &args.cluster.name, name)?;
+    let (node, switch) = resolve_node_or_switch(&client, &args.cluster.name, name)?;
 
     client.break_lease(&v1::BreakRequest {
         cluster: args.cluster.name.clone(),
@@ -175,7 +177,7 @@ fn break_lease(args: &Args, name: &str, reason: &str) -> Result<v1::LeaseRespons
 }
 
 /// Returns the `node` and `switch` fields of a request. One of them is empty.
-fn node_or_switch(
+fn resolve_node_or_switch(
     client: &Client,
     cluster: &str,
     name: &str,
@@ -184,13 +186,13 @@ fn node_or_switch(
     Ok((named.nodes.concat(), named.switches.concat()))
 }
 
-fn begin_request(
+fn build_begin_request(
     client: &Client,
     cluster: &str,
     begin: &BeginArgs,
 ) -> Result<v1::BeginRequest, ClientError> {
     let mut check = targets::check_request(client, cluster, &begin.targets, &KINDS)?;
-    check.action = begin.action.on_the_wire();
+    check.action = begin.action.to_proto();
 
     let mut typed_again = Vec::new();
     for name in begin.overrides.iter().flat_map(|names| names.split(',')) {
@@ -208,10 +210,10 @@ fn begin_request(
 
 /// Returns the exit code of `maintenance begin`. It follows the verdict, except that GO or WARN
 /// without a granted lease becomes UNKNOWN.
-fn begin_code(response: &v1::LeaseResponse) -> u8 {
+fn begin_exit_code(response: &v1::LeaseResponse) -> u8 {
     match &response.verdict {
         Some(verdict) if response.is_done() || verdict.answer() == v1::Answer::NoGo => {
-            verdict_output::code(verdict)
+            verdict_output::exit_code(verdict)
         }
         _ => exit::UNKNOWN,
     }
@@ -264,6 +266,8 @@ fn next_steps(lease: &v1::Lease, action: ActionArg, verdict: &v1::Verdict) -> Ve
     lines
 }
 
+/// Lists the operator's steps for the action, with their commands. `stops_ceph` adds setting and
+/// unsetting `noout`.
 fn work_steps(lease: &v1::Lease, action: ActionArg, stops_ceph: bool) -> Vec<String> {
     const CHECK_AGAIN: &str = "Check again right before you start";
 
@@ -303,8 +307,8 @@ fn work_steps(lease: &v1::Lease, action: ActionArg, stops_ceph: bool) -> Vec<Str
     steps
 }
 
-fn list(args: &Args) -> Result<String, ClientError> {
-    let list = Client::new(&args.client_args)?.leases(&args.cluster.name)?;
+fn list_leases(args: &Args) -> Result<String, ClientError> {
+    let list = Client::new(&args.client_args)?.list_leases(&args.cluster.name)?;
     if args.output.json {
         return Ok(answer::to_line(&list));
     }
@@ -319,16 +323,16 @@ fn list(args: &Args) -> Result<String, ClientError> {
     }
 
     let (held, past): (Vec<_>, Vec<_>) = list.leases.iter().partition(|lease| lease.is_held());
-    text.extend(held.iter().map(|lease| render(lease, width)));
+    text.extend(held.iter().map(|lease| render_lease(lease, width)));
     if !past.is_empty() {
         text.push_str("\nPast maintenance:\n");
     }
-    text.extend(past.iter().map(|lease| render(lease, width)));
+    text.extend(past.iter().map(|lease| render_lease(lease, width)));
     Ok(text)
 }
 
 /// Formats a maintenance lease with its state and the health conditions that are not met yet.
-fn render(lease: &v1::Lease, width: Option<usize>) -> String {
+fn render_lease(lease: &v1::Lease, width: Option<usize>) -> String {
     let (style, overdue) = match lease.state() {
         v1::LeaseState::Withdrawn => (BAD, ""),
         _ if lease.is_overdue && lease.is_held() => (DOUBTFUL, ", overdue"),
@@ -339,7 +343,7 @@ fn render(lease: &v1::Lease, width: Option<usize>) -> String {
     let mut text = terminal::styled(style, &format!("{}{overdue}", lease.sentence), 4, width);
     let progress = format!("  {}.", terminal::escape(&lease.progress()));
     text.push_str(&terminal::wrap(&progress, 4, width));
-    text.push_str(&outcome::differences(lease, width));
+    text.push_str(&outcome::render_differences(lease, width));
     if !lease.is_held() {
         return text;
     }
@@ -441,7 +445,7 @@ mod tests {
     fn begin_never_exits_0_without_a_reservation() {
         use v1::Answer::{Go, NoGo, Unknown, Warn};
         let code = |answer: v1::Answer, status: v1::OutcomeStatus| {
-            begin_code(&v1::LeaseResponse {
+            begin_exit_code(&v1::LeaseResponse {
                 outcome: Some(v1::Outcome {
                     status: status.into(),
                     ..v1::Outcome::default()

@@ -102,7 +102,7 @@ const TARGET_HELP: &str = "Most commands take a THING: a node, switch, port (pve
     qdevice, guest or incident. If a name is ambiguous, write its kind: guest:102, vlan:102, incident:102.";
 
 /// Returns the clap definition. Its help lists the commands in groups, which clap cannot do itself.
-pub(crate) fn definition() -> clap::Command {
+pub(crate) fn clap_definition() -> clap::Command {
     let program = Cli::command();
     let width = Some(terminal::table_width());
     let names = program
@@ -131,7 +131,7 @@ pub(crate) fn definition() -> clap::Command {
 ///
 /// A name alone only gets a hint: `quorate $COMMAND pve-03 && reboot` must stop if the variable is empty.
 pub(crate) fn parse(args: &[OsString]) -> Result<Cli, clap::Error> {
-    let mut error = match definition().try_get_matches_from(args) {
+    let mut error = match clap_definition().try_get_matches_from(args) {
         Ok(matches) => return Cli::from_arg_matches(&matches),
         Err(error) => error,
     };
@@ -167,12 +167,12 @@ mod tests {
 
     #[test]
     fn options_of_maintenance_reach_run() {
-        definition().debug_assert();
+        clap_definition().debug_assert();
         for line in [
             "quorate maintenance --json --cluster b run pve-03 -- true",
             "quorate maintenance run --json --cluster b pve-03 -- true",
         ] {
-            let matches = definition().get_matches_from(line.split(' '));
+            let matches = clap_definition().get_matches_from(line.split(' '));
             let (_, run) = matches.subcommand().unwrap().1.subcommand().unwrap();
             let run = guard::Args::from_arg_matches(run).unwrap();
             assert_eq!((run.json, run.cluster.name.as_str()), (true, "b"));

@@ -39,7 +39,7 @@ pub(crate) struct Args {
     #[arg(requires = "what")]
     incident: Option<String>,
     /// How long: 90m, 2h, 30d, 2w; at most 366d
-    #[arg(long = "for", value_name = "TIME", group = "what", requires = "incident", value_parser = from_now)]
+    #[arg(long = "for", value_name = "TIME", group = "what", requires = "incident", value_parser = parse_expiry)]
     until: Option<Timestamp>,
     /// Also turn its warnings into notes, so that `check` can say GO
     #[arg(long, value_name = "KIND", num_args = 0..=1, require_equals = true, default_missing_value = "", requires = "incident")]
@@ -58,7 +58,8 @@ pub(crate) struct Args {
     output: OutputArgs,
 }
 
-fn from_now(text: &str) -> Result<Timestamp, &'static str> {
+/// Parses a duration such as `2h` or `30d`, and returns the time that far from now.
+fn parse_expiry(text: &str) -> Result<Timestamp, &'static str> {
     const ADVICE: &str = "a time is a number with its unit, as in 90m, 2h, 30d, 2w";
     let span = text
         .parse::<Span>()
@@ -73,10 +74,10 @@ fn from_now(text: &str) -> Result<Timestamp, &'static str> {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     let Some(name) = &args.incident else {
-        return answer::print(list(args), args.output.json);
+        return answer::print(list_mutes(args), args.output.json);
     };
     if let Some(kind) = args.accept.as_ref().filter(|kind| !kind.is_empty()) {
-        return outcome::print(change_acceptance(args, kind, name), args.output.json);
+        return outcome::print(accept_or_revoke(args, kind, name), args.output.json);
     }
 
     let Ok(number) = Kind::Incident.strip(name).trim_start_matches('#').parse() else {
@@ -86,10 +87,10 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         ));
         return ExitCode::from(exit::USAGE);
     };
-    outcome::print(change_mute(args, number), args.output.json)
+    outcome::print(mute_or_unmute(args, number), args.output.json)
 }
 
-fn change_mute(args: &Args, incident: u64) -> Result<v1::MuteResponse, ClientError> {
+fn mute_or_unmute(args: &Args, incident: u64) -> Result<v1::MuteResponse, ClientError> {
     let (client, cluster) = (Client::new(&args.client_args)?, args.cluster.name.clone());
     let Some(until) = args.until else {
         return client.unmute(&v1::UnmuteRequest { cluster, incident });
@@ -104,13 +105,18 @@ fn change_mute(args: &Args, incident: u64) -> Result<v1::MuteResponse, ClientErr
     })
 }
 
-fn change_acceptance(
+/// Accepts the warning of this `kind` about `name` until `--for` has passed, or revokes that with
+/// `--end`.
+fn accept_or_revoke(
     args: &Args,
     kind: &str,
     name: &str,
 ) -> Result<v1::AcceptanceResponse, ClientError> {
     let (client, cluster) = (Client::new(&args.client_args)?, args.cluster.name.clone());
-    let (subject, kind) = (subject(&client, &cluster, kind, name)?, kind.to_owned());
+    let (subject, kind) = (
+        resolve_subject_label(&client, &cluster, kind, name)?,
+        kind.to_owned(),
+    );
     let Some(until) = args.until else {
         return client.revoke_acceptance(&v1::RevokeAcceptanceRequest {
             cluster,
@@ -119,7 +125,7 @@ fn change_acceptance(
         });
     };
 
-    client.accept(&v1::AcceptRequest {
+    client.accept_warning(&v1::AcceptRequest {
         cluster,
         kind,
         subject,
@@ -129,14 +135,19 @@ fn change_acceptance(
 }
 
 /// Returns the label of the subject that a name means.
-fn subject(client: &Client, cluster: &str, kind: &str, name: &str) -> Result<String, ClientError> {
+fn resolve_subject_label(
+    client: &Client,
+    cluster: &str,
+    kind: &str,
+    name: &str,
+) -> Result<String, ClientError> {
     // The collector compares this name with the checks that Ceph raises.
     if kind == ReasonKind::CephHealth.name() {
         return Ok(name.to_owned());
     }
 
     // An acceptance can outlive its subject, so the label from the list always works.
-    for acceptance in client.mutes(cluster)?.acceptances {
+    for acceptance in client.list_mutes(cluster)?.acceptances {
         if acceptance.kind == kind
             && acceptance
                 .subject
@@ -156,8 +167,8 @@ fn subject(client: &Client, cluster: &str, kind: &str, name: &str) -> Result<Str
     Ok(target.subject.unwrap_or_default().label)
 }
 
-fn list(args: &Args) -> Result<String, ClientError> {
-    let list = Client::new(&args.client_args)?.mutes(&args.cluster.name)?;
+fn list_mutes(args: &Args) -> Result<String, ClientError> {
+    let list = Client::new(&args.client_args)?.list_mutes(&args.cluster.name)?;
     if args.output.json {
         return Ok(answer::to_line(&list));
     }
@@ -177,11 +188,11 @@ fn list(args: &Args) -> Result<String, ClientError> {
     Ok(terminal::wrap_all(&lines, 4, terminal::width()))
 }
 
-/// `muted until 2026-11-21 16:00:00 by anna: new cables`
+/// Describes a mute: `muted until 2026-11-21 16:00:00 by anna: new cables`.
 pub(super) fn describe(mute: &v1::Mute) -> String {
     let line = format!(
         "muted until {} by {}",
-        terminal::moment(mute.until_unix_ms),
+        terminal::format_local_time(mute.until_unix_ms),
         short_name(&mute.by)
     );
     match mute.reason.as_str() {

@@ -11,7 +11,7 @@ const MIN_FIRST_COLUMN: usize = 10;
 
 /// Formats a table with its heading and notes, after an empty line. Columns that do not fit into
 /// `width` continue in another table below, which repeats the first column.
-pub(super) fn table(table: &Table, width: Option<usize>) -> String {
+pub(super) fn render_table(table: &Table, width: Option<usize>) -> String {
     let mut heading = format!("{HEAD}{}{HEAD:#}", terminal::escape(&table.title));
     if let Some(state) = &table.state {
         heading = format!("{heading}: {}", coloured(state));
@@ -23,18 +23,18 @@ pub(super) fn table(table: &Table, width: Option<usize>) -> String {
     let mut shown: Vec<usize> = Vec::new();
     for index in 0..table.heads.len() {
         let wider = Vec::from_iter(shown.iter().copied().chain([index]));
-        if shown.len() > 1 && !grid::fits_unwrapped(&columns(table, &wider, room), room) {
-            text += &grid::render(&columns(table, &shown, room), room);
+        if shown.len() > 1 && !grid::fits_unwrapped(&grid_columns(table, &wider, room), room) {
+            text += &grid::render(&grid_columns(table, &shown, room), room);
             shown.truncate(1);
         }
         shown.push(index);
     }
     if !table.rows.is_empty() {
-        text += &grid::render(&columns(table, &shown, room), room);
+        text += &grid::render(&grid_columns(table, &shown, room), room);
     }
 
     for note in &table.notes {
-        text += &line(note, "  - ", width);
+        text += &render_line(note, "  - ", width);
     }
     text
 }
@@ -73,13 +73,14 @@ fn with_wrapped_cells(table: &Table, room: usize) -> Table {
 }
 
 /// Formats a sentence in its colour.
-pub(super) fn line(line: &Line, prefix: &str, width: Option<usize>) -> String {
+pub(super) fn render_line(line: &Line, prefix: &str, width: Option<usize>) -> String {
     let text = format!("{prefix}{}", coloured(line));
     terminal::wrap(&text, prefix.len().max(2), width)
 }
 
-/// Builds these columns. Each row takes as many lines as its tallest cell among them.
-fn columns(table: &Table, shown: &[usize], room: usize) -> Vec<GridColumn> {
+/// Builds the grid columns with the indexes `shown`. Each row takes as many lines as its tallest
+/// cell among them.
+fn grid_columns(table: &Table, shown: &[usize], room: usize) -> Vec<GridColumn> {
     let head_width = room.saturating_sub(6) / 2;
 
     let mut columns = Vec::new();
@@ -88,7 +89,7 @@ fn columns(table: &Table, shown: &[usize], room: usize) -> Vec<GridColumn> {
         for row in &table.rows {
             let shown_cells = shown.iter().filter_map(|other| row.cells.get(*other));
             let end = cells.len() + shown_cells.map(Vec::len).max().unwrap_or_default();
-            cells.extend(row.cells.get(index).into_iter().flatten().map(cell));
+            cells.extend(row.cells.get(index).into_iter().flatten().map(grid_cell));
             cells.resize(end, Cell::default());
         }
 
@@ -102,18 +103,18 @@ fn columns(table: &Table, shown: &[usize], room: usize) -> Vec<GridColumn> {
     columns
 }
 
-fn cell(line: &Line) -> Cell {
+fn grid_cell(line: &Line) -> Cell {
     // A difference must also show without colours.
     let mark = if line.tone == Tone::Differs { "*" } else { "" };
-    Cell::styled(terminal::escape(&line.text) + mark, style(line.tone))
+    Cell::styled(terminal::escape(&line.text) + mark, tone_style(line.tone))
 }
 
 fn coloured(line: &Line) -> String {
-    let style = style(line.tone);
+    let style = tone_style(line.tone);
     format!("{style}{}{style:#}", terminal::escape(&line.text))
 }
 
-fn style(tone: Tone) -> Style {
+fn tone_style(tone: Tone) -> Style {
     match tone {
         Tone::Plain => PLAIN,
         Tone::Good => GOOD,
@@ -151,7 +152,7 @@ mod tests {
     }
 
     fn plain(width: Option<usize>) -> String {
-        let text = table(&sample(), width);
+        let text = render_table(&sample(), width);
         let text = anstream::adapter::strip_str(&text).to_string();
         text.trim_start().to_owned()
     }
@@ -179,7 +180,7 @@ mod tests {
                 cell[0] = Line::new("Z".repeat(length), Tone::Differs);
             }
 
-            let text = anstream::adapter::strip_str(&table(&sample, Some(80))).to_string();
+            let text = anstream::adapter::strip_str(&render_table(&sample, Some(80))).to_string();
             assert!(text.lines().all(|line| line.len() <= 80), "{text}");
             assert!(text.matches('Z').count() >= 4 * length, "{text}");
         }

@@ -21,10 +21,12 @@ enum Detail {
     NoFigures,
 }
 
-pub(super) fn table(table: &NodeTable, width: usize) -> String {
+/// Formats the node table with its legend. It drops the history, and then the figures, if it is
+/// wider than `width`.
+pub(super) fn render_table(table: &NodeTable, width: usize) -> String {
     let mut shown = Vec::new();
     for detail in [Detail::All, Detail::NoHistory, Detail::NoFigures] {
-        shown = columns(table, detail);
+        shown = grid_columns(table, detail);
         if grid::fits_unwrapped(&shown, width) {
             break;
         }
@@ -32,15 +34,15 @@ pub(super) fn table(table: &NodeTable, width: usize) -> String {
 
     let mut legend = Vec::new();
     for symbol in table.symbols() {
-        legend.push(format!("{} {}", mark(symbol), symbol.word()));
+        legend.push(format!("{} {}", symbol_mark(symbol), symbol.word()));
     }
     let legend = format!("  ({})", legend.join(", "));
 
     grid::render_in_parts(shown, width) + &terminal::wrap(&legend, INDENT, Some(width))
 }
 
-fn columns(table: &NodeTable, detail: Detail) -> Vec<GridColumn> {
-    let names = table.rows.iter().map(|row| marked(&row.node));
+fn grid_columns(table: &NodeTable, detail: Detail) -> Vec<GridColumn> {
+    let names = table.rows.iter().map(|row| cell_with_mark(&row.node));
     let mut columns = vec![GridColumn::new("NODE", names)];
 
     for (index, column) in table.columns.iter().enumerate() {
@@ -57,13 +59,14 @@ fn columns(table: &NodeTable, detail: Detail) -> Vec<GridColumn> {
         let cells = table.rows.iter().filter_map(|row| row.cells.get(index));
         columns.push(GridColumn::new(
             &head,
-            cells.map(|content| cell(column.kind, content, detail)),
+            cells.map(|content| grid_cell(column.kind, content, detail)),
         ));
     }
     columns
 }
 
-fn cell(kind: ColumnKind, content: &node_table::Cell, detail: Detail) -> Cell {
+/// Converts a cell of the node table to coloured marks and text, as suits its kind of column.
+fn grid_cell(kind: ColumnKind, content: &node_table::Cell, detail: Detail) -> Cell {
     let mut summary = content.summary.clone();
     let is_figure = !matches!(kind, ColumnKind::Guests | ColumnKind::Reboot)
         && summary.symbol < Some(Symbol::Plain);
@@ -77,21 +80,21 @@ fn cell(kind: ColumnKind, content: &node_table::Cell, detail: Detail) -> Cell {
     match kind {
         ColumnKind::Ports | ColumnKind::Corosync => {
             for symbol in content.parts.iter().filter_map(|part| part.symbol) {
-                cell.push(mark(symbol), style(Some(symbol)));
+                cell.push(symbol_mark(symbol), symbol_style(Some(symbol)));
             }
             if !content.parts.is_empty() && !text.is_empty() {
                 cell.push(" ", PLAIN);
             }
-            cell.push(&text, style(summary.symbol));
+            cell.push(&text, symbol_style(summary.symbol));
         }
         ColumnKind::Day => {
             for hours in content.parts.chunks(HOURS_PER_MARK) {
                 let worst = hours.iter().filter_map(|hour| hour.symbol).max();
-                cell.push(worst.map_or("_", mark), style(worst));
+                cell.push(worst.map_or("_", symbol_mark), symbol_style(worst));
             }
         }
-        ColumnKind::Storage | ColumnKind::Vlans => return marked(&summary),
-        ColumnKind::Guests => cell.push(&text, style(summary.symbol)),
+        ColumnKind::Storage | ColumnKind::Vlans => return cell_with_mark(&summary),
+        ColumnKind::Guests => cell.push(&text, symbol_style(summary.symbol)),
         // Colour means health, so a verdict has none.
         ColumnKind::Reboot => cell.push(&text, PLAIN),
     }
@@ -99,7 +102,7 @@ fn cell(kind: ColumnKind, content: &node_table::Cell, detail: Detail) -> Cell {
 }
 
 /// Formats the name, state and facts of a node, guest or switch.
-pub(super) fn heading(details: &Details<'_>, width: usize) -> String {
+pub(super) fn render_details_heading(details: &Details<'_>, width: usize) -> String {
     let name = terminal::escape(&details.name);
     let title = format!("{HEAD}{name}{HEAD:#}: {}", coloured(&details.state));
     let mut text = terminal::wrap(&title, INDENT, Some(width));
@@ -111,7 +114,8 @@ pub(super) fn heading(details: &Details<'_>, width: usize) -> String {
     text
 }
 
-pub(super) fn list(list: &List, width: usize) -> String {
+/// Formats a titled table of guests, ports or networks, without its empty columns.
+pub(super) fn render_list(list: &List, width: usize) -> String {
     if list.rows.is_empty() {
         return String::new();
     }
@@ -120,7 +124,10 @@ pub(super) fn list(list: &List, width: usize) -> String {
     for (index, head) in list.heads.iter().enumerate() {
         if list.has_column(index) {
             let cells = list.rows.iter().filter_map(|row| row.get(index));
-            columns.push(GridColumn::new(&head.to_uppercase(), cells.map(marked)));
+            columns.push(GridColumn::new(
+                &head.to_uppercase(),
+                cells.map(cell_with_mark),
+            ));
         }
     }
 
@@ -134,24 +141,25 @@ pub(super) fn list(list: &List, width: usize) -> String {
 }
 
 pub(super) fn coloured(item: &Item) -> String {
-    let style = style(item.symbol);
+    let style = symbol_style(item.symbol);
     format!("{style}{}{style:#}", terminal::escape(&item.text))
 }
 
 /// Returns the item after its mark. Only trouble also colours the text.
-fn marked(item: &Item) -> Cell {
+fn cell_with_mark(item: &Item) -> Cell {
     let mut cell = Cell::default();
     if let Some(symbol) = item.symbol {
-        cell.push(mark(symbol), style(item.symbol));
+        cell.push(symbol_mark(symbol), symbol_style(item.symbol));
         cell.push(" ", PLAIN);
     }
 
     let trouble = item.symbol.filter(|symbol| *symbol > Symbol::Plain);
-    cell.push(&terminal::escape(&item.text), style(trouble));
+    cell.push(&terminal::escape(&item.text), symbol_style(trouble));
     cell
 }
 
-fn mark(symbol: Symbol) -> &'static str {
+/// Returns the character for a symbol, in ASCII if the terminal cannot show more.
+fn symbol_mark(symbol: Symbol) -> &'static str {
     let (shape, letter) = match symbol {
         Symbol::Good => ("●", "+"),
         Symbol::Assumed => ("○", "o"),
@@ -160,14 +168,14 @@ fn mark(symbol: Symbol) -> &'static str {
         Symbol::Unknown => ("?", "?"),
         Symbol::Bad => ("✖", "x"),
     };
-    if terminal::has_shapes() {
+    if terminal::supports_unicode() {
         shape
     } else {
         letter
     }
 }
 
-pub(super) fn style(symbol: Option<Symbol>) -> Style {
+pub(super) fn symbol_style(symbol: Option<Symbol>) -> Style {
     match symbol {
         None | Some(Symbol::Plain | Symbol::Off) => PLAIN,
         Some(Symbol::Good | Symbol::Assumed) => GOOD,

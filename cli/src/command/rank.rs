@@ -20,7 +20,7 @@ pub(super) fn style(rank: Rank) -> Style {
 }
 
 /// Renders what a simulation cannot tell as one paragraph.
-pub(super) fn not_checked(limits: &[String], width: Option<usize>) -> String {
+pub(super) fn render_not_checked(limits: &[String], width: Option<usize>) -> String {
     if limits.is_empty() {
         return String::new();
     }

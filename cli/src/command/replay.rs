@@ -62,7 +62,7 @@ struct Replay {
 /// Replays the verdict with this id. An empty id lists the latest.
 pub(super) fn run(args: &Args, id: &str) -> ExitCode {
     if !id.is_empty() {
-        return answer::print_coded(judge_again(args, id), args.output.json);
+        return answer::print_verdict_or_error(replay_verdict(args, id), args.output.json);
     }
     if args.save.is_some() {
         terminal::print_error(
@@ -70,11 +70,14 @@ pub(super) fn run(args: &Args, id: &str) -> ExitCode {
         );
         return ExitCode::from(exit::USAGE);
     }
-    answer::print_coded(list(args).map(|text| (ANSWERED, text)), args.output.json)
+    answer::print_verdict_or_error(
+        list_verdicts(args).map(|text| (ANSWERED, text)),
+        args.output.json,
+    )
 }
 
-fn list(args: &Args) -> Result<String, ReplayError> {
-    let list = Client::new(&args.client_args)?.verdicts(&args.cluster.name)?;
+fn list_verdicts(args: &Args) -> Result<String, ReplayError> {
+    let list = Client::new(&args.client_args)?.list_verdicts(&args.cluster.name)?;
     if args.output.json {
         return Ok(answer::to_line(&list));
     }
@@ -84,7 +87,7 @@ fn list(args: &Args) -> Result<String, ReplayError> {
 
     let mut text = String::new();
     for verdict in &list.verdicts {
-        let time = utc_time(verdict.at_unix_ms);
+        let time = format_utc_time(verdict.at_unix_ms);
         let line = format!(
             "{} {time} {}: {}",
             verdict.id, verdict.requested_by, verdict.sentence
@@ -94,7 +97,7 @@ fn list(args: &Args) -> Result<String, ReplayError> {
     Ok(text)
 }
 
-fn utc_time(unix_ms: i64) -> String {
+fn format_utc_time(unix_ms: i64) -> String {
     match Timestamp::from_millisecond(unix_ms) {
         Ok(time) => time.strftime("%Y-%m-%d %H:%M:%S UTC").to_string(),
         Err(_) => "at an unknown time".to_owned(),
@@ -102,20 +105,22 @@ fn utc_time(unix_ms: i64) -> String {
 }
 
 /// Returns the JSON of a saved verdict. An id with a `/` is a file.
-fn load(args: &Args, id: &str) -> Result<String, ReplayError> {
+fn load_verdict_json(args: &Args, id: &str) -> Result<String, ReplayError> {
     if id.contains('/') {
         let path = PathBuf::from(id);
         return fs::read_to_string(&path).map_err(|source| ReplayError::Read { path, source });
     }
 
     let client = Client::new(&args.client_args)?;
-    Ok(client.verdict(&args.cluster.name, id)?.record_json)
+    Ok(client.get_verdict(&args.cluster.name, id)?.record_json)
 }
 
-fn judge_again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
-    let json = load(args, id)?;
+/// Judges a saved verdict's data with the current rules. Returns the exit code, which says if the
+/// verdict is the same, and the output.
+fn replay_verdict(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
+    let json = load_verdict_json(args, id)?;
     if let Some(path) = &args.save {
-        save(path, &json).map_err(|source| ReplayError::Write {
+        write_private_file(path, &json).map_err(|source| ReplayError::Write {
             path: path.clone(),
             source,
         })?;
@@ -124,21 +129,21 @@ fn judge_again(args: &Args, id: &str) -> Result<(u8, String), ReplayError> {
     let mut stored: StoredVerdict = serde_json::from_str(&json).map_err(ReplayError::NoVerdict)?;
     let basis = Basis::from_json(stored.basis.take()).map_err(ReplayError::NoVerdict)?;
     let again = v1::Verdict::from_model(basis.with_current_rules().judge());
-    let is_same =
-        serde_json::to_value(&again).is_ok_and(|now| judgement(&now) == judgement(&stored.verdict));
+    let is_same = serde_json::to_value(&again)
+        .is_ok_and(|now| comparable_parts(&now) == comparable_parts(&stored.verdict));
 
     let replay = Replay {
         stored,
         again,
         is_same,
     };
-    let text = args.output.format(&replay, || render(&replay));
+    let text = args.output.format(&replay, || render_replay(&replay));
     Ok((if is_same { ANSWERED } else { OTHERWISE }, text))
 }
 
 /// Extracts the parts of a verdict that a replay compares: the answer, and each reason's kind,
 /// answer and subject. The wording is left out.
-fn judgement(verdict: &Value) -> (&Value, Vec<[String; 3]>) {
+fn comparable_parts(verdict: &Value) -> (&Value, Vec<[String; 3]>) {
     let mut reasons = Vec::new();
     for reason in verdict["reasons"].as_array().into_iter().flatten() {
         let mut subject = reason["subject"].clone();
@@ -153,7 +158,7 @@ fn judgement(verdict: &Value) -> (&Value, Vec<[String; 3]>) {
 }
 
 /// Saves to a new file that only its owner can read, because it contains the nodes' reports.
-fn save(path: &PathBuf, text: &str) -> io::Result<()> {
+fn write_private_file(path: &PathBuf, text: &str) -> io::Result<()> {
     let mut options = fs::OpenOptions::new();
     let mut file = options
         .write(true)
@@ -164,12 +169,12 @@ fn save(path: &PathBuf, text: &str) -> io::Result<()> {
     file.sync_all()
 }
 
-fn render(replay: &Replay) -> String {
+fn render_replay(replay: &Replay) -> String {
     let (stored, width) = (&replay.stored, terminal::width());
     let version = env!("CARGO_PKG_VERSION");
     let heading = format!(
         "{} to {} ({}), by version {}, revision {}, epoch {}",
-        utc_time(stored.at_unix_ms),
+        format_utc_time(stored.at_unix_ms),
         stored.asker,
         stored.asked,
         stored.version,
@@ -190,17 +195,24 @@ fn render(replay: &Replay) -> String {
 
 /// Formats the saved verdict, which can come from another version.
 fn render_stored(verdict: &Value, width: Option<usize>) -> String {
-    let mut text = terminal::wrap(&terminal::escape(&field(verdict, "sentence")), 4, width);
+    let mut text = terminal::wrap(
+        &terminal::escape(&string_field(verdict, "sentence")),
+        4,
+        width,
+    );
     for reason in verdict["reasons"].as_array().into_iter().flatten() {
-        let words = Text::new(field(reason, "headline"), field(reason, "detail"));
-        let line = format!("  {}: {words}", field(reason, "answer"));
+        let words = Text::new(
+            string_field(reason, "headline"),
+            string_field(reason, "detail"),
+        );
+        let line = format!("  {}: {words}", string_field(reason, "answer"));
         text += &terminal::wrap(&terminal::escape(&line), 4, width);
     }
     text
 }
 
 /// Returns a string field of a JSON object. Empty if it is missing.
-fn field(object: &Value, key: &str) -> String {
+fn string_field(object: &Value, key: &str) -> String {
     object[key].as_str().unwrap_or_default().to_owned()
 }
 
@@ -225,7 +237,11 @@ mod tests {
         ] {
             let mut now = then.clone();
             *now.pointer_mut(changed).unwrap() = json!("other");
-            assert_eq!(judgement(&now) == judgement(&then), is_same, "{changed}");
+            assert_eq!(
+                comparable_parts(&now) == comparable_parts(&then),
+                is_same,
+                "{changed}"
+            );
         }
     }
 }

@@ -8,19 +8,19 @@ use crate::client::{Client, ClientError};
 use crate::command::rank;
 use crate::terminal;
 
-pub(super) fn ask(args: &Args) -> Result<String, ClientError> {
+pub(super) fn fetch_and_render(args: &Args) -> Result<String, ClientError> {
     let request = v1::ListRisksRequest {
         cluster: args.cluster.name.clone(),
         with_pairs: args.depth > 1,
     };
-    let found = Client::new(&args.client_args)?.risks(&request)?;
+    let found = Client::new(&args.client_args)?.list_risks(&request)?;
     let width = terminal::width();
     Ok(args
         .output
-        .format(&found, || render(&found, args.all, width)))
+        .format(&found, || render_risks(&found, args.all, width)))
 }
 
-fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> String {
+fn render_risks(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> String {
     let margin = found.margin.clone().unwrap_or_default();
     let mut text = String::new();
     if margin.failures > Some(1) && found.risks.iter().all(is_harmless) {
@@ -50,7 +50,7 @@ fn render(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) -> Str
         0 => "This is a simulation.".to_owned(),
         rest => format!("This is a simulation. `--all` shows {rest} more."),
     };
-    text + &terminal::wrap(&line, 2, width) + &rank::not_checked(&found.not_checked, width)
+    text + &terminal::wrap(&line, 2, width) + &rank::render_not_checked(&found.not_checked, width)
 }
 
 /// Returns the failures that are listed without `--all`.

@@ -19,8 +19,8 @@ pub(super) fn style(severity: Severity) -> Style {
 
 /// Returns an incident's sort key: currently detected incidents first, then unconfirmed, then
 /// closed ones. Each group is sorted by severity, worst first, and then by number.
-pub(super) fn order(incident: &Incident) -> (bool, bool, Reverse<u8>, u64) {
-    let weight = Reverse(causes::weight(incident.severity()));
+pub(super) fn incident_sort_key(incident: &Incident) -> (bool, bool, Reverse<u8>, u64) {
+    let weight = Reverse(causes::severity_rank(incident.severity()));
     (
         incident.closed_unix_ms.is_some(),
         !incident.is_found,

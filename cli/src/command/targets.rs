@@ -6,8 +6,8 @@ use proto::v1::{self, ThingKind};
 
 use crate::client::{Client, ClientError};
 
-/// Returns one part for each name.
-pub(super) fn parts(
+/// Resolves each name to a part of the cluster that can fail, such as a node or a switch.
+pub(super) fn resolve_parts(
     client: &Client,
     cluster: &str,
     names: &[String],
@@ -15,7 +15,7 @@ pub(super) fn parts(
 ) -> Result<Vec<Part>, ClientError> {
     let mut parts = Vec::new();
     for (target, typed) in client.resolve_all(cluster, names, kinds)?.iter().zip(names) {
-        parts.push(part(target, typed).ok_or_else(|| unsupported(&target.label))?);
+        parts.push(to_part(target, typed).ok_or_else(|| unsupported_target_error(&target.label))?);
     }
     Ok(parts)
 }
@@ -31,18 +31,23 @@ pub(super) fn check_request(
         cluster: cluster.to_owned(),
         ..v1::CheckRequest::default()
     };
-    for part in parts(client, cluster, names, kinds)? {
+    for part in resolve_parts(client, cluster, names, kinds)? {
         match part {
             Part::Node(node) => request.nodes.push(node),
             Part::Switch(switch) => request.switches.push(switch),
             Part::Network(link) => request.networks.push(link),
-            other => return Err(unsupported(&v1::Failure::from(other).to_string())),
+            other => {
+                return Err(unsupported_target_error(
+                    &v1::Failure::from(other).to_string(),
+                ));
+            }
         }
     }
     Ok(request)
 }
 
-fn part(target: &v1::Thing, typed: &str) -> Option<Part> {
+/// Converts a resolved name to a part that can fail. Returns `None` for a guest or an incident.
+fn to_part(target: &v1::Thing, typed: &str) -> Option<Part> {
     let id = target.id.clone();
     Some(match target.kind() {
         ThingKind::Node => Part::Node(id),
@@ -61,7 +66,7 @@ fn part(target: &v1::Thing, typed: &str) -> Option<Part> {
     })
 }
 
-fn unsupported(label: &str) -> ClientError {
+fn unsupported_target_error(label: &str) -> ClientError {
     let message = format!("this command does not take {label}");
     ClientError::NotFound { message }
 }

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use crate::setup::{
-    CollectorTarget, Executor, Plan, RunArgs, SetupError, Site, finish, print_line,
+    CollectorTarget, Executor, Plan, RunArgs, SetupError, Site, print_line, report_result,
 };
 
 /// Remove Quorate from the whole cluster
@@ -29,7 +29,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    finish(uninstall(args))
+    report_result(uninstall(args))
 }
 
 fn uninstall(args: &Args) -> Result<ExitCode, SetupError> {

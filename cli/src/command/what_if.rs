@@ -65,17 +65,17 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    answer::print(ask(args), args.output.json)
+    answer::print(simulate_and_render(args), args.output.json)
 }
 
-fn ask(args: &Args) -> Result<String, ClientError> {
+fn simulate_and_render(args: &Args) -> Result<String, ClientError> {
     if args.targets.is_empty() {
-        return risks::ask(args);
+        return risks::fetch_and_render(args);
     }
 
     let client = Client::new(&args.client_args)?;
     let mut failures = Vec::new();
-    for part in targets::parts(&client, &args.cluster.name, &args.targets, &KINDS)? {
+    for part in targets::resolve_parts(&client, &args.cluster.name, &args.targets, &KINDS)? {
         failures.push(v1::Failure {
             is_mute: args.hang && matches!(part, Part::Switch(_) | Part::Interface(_)),
             part: Some(part),
@@ -90,10 +90,10 @@ fn ask(args: &Args) -> Result<String, ClientError> {
     let width = terminal::width();
     Ok(args
         .output
-        .format(&simulation, || render(&simulation, width)))
+        .format(&simulation, || render_simulation(&simulation, width)))
 }
 
-fn render(simulation: &v1::WhatIfResponse, width: Option<usize>) -> String {
+fn render_simulation(simulation: &v1::WhatIfResponse, width: Option<usize>) -> String {
     let premise = format!("Simulation: {}", terminal::escape(&simulation.premise));
     let mut text = terminal::wrap(&premise, 2, width);
 
@@ -107,5 +107,5 @@ fn render(simulation: &v1::WhatIfResponse, width: Option<usize>) -> String {
     for line in &simulation.unknowns {
         text += &terminal::wrap(&format!("  ? {}", terminal::escape(line)), 4, width);
     }
-    text + &rank::not_checked(&simulation.not_checked, width)
+    text + &rank::render_not_checked(&simulation.not_checked, width)
 }

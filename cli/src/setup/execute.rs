@@ -15,7 +15,7 @@ use serde::Deserialize;
 use super::machine::{Machine, SetupError};
 use super::plan::{Action, CollectorSettings, NameState, Plan};
 use super::site::{SHARED_DIR, Site};
-use super::source::{SOURCES, read};
+use super::source::{SOURCES, read_file};
 use crate::client::Client;
 use crate::{exit, terminal};
 
@@ -73,7 +73,7 @@ impl<'a> Executor<'a> {
         Self {
             site,
             tokens: Vec::new(),
-            cluster: site.cluster().map(str::to_owned),
+            cluster: site.cluster_id().map(str::to_owned),
         }
     }
 
@@ -132,36 +132,38 @@ impl<'a> Executor<'a> {
         let done = match action {
             Action::AddRepository(sources) => {
                 let write = r#"cat >"$1.tmp"; mv "$1.tmp" "$1""#;
-                machine.run_with(write, &[SOURCES], sources, None)
+                machine.run_with_input(write, &[SOURCES], sources, None)
             }
             Action::Install(_, Some(files)) => install_files(machine, files),
-            Action::Install(packages, None) => apt(machine, &["repository", SOURCES], packages),
-            Action::Configure(settings) => configure(machine, settings),
+            Action::Install(packages, None) => run_apt(machine, &["repository", SOURCES], packages),
+            Action::Configure(settings) => configure_collector(machine, settings),
             Action::SetUp { address } => {
                 machine.run(r#"quorate-collector init --address="$1""#, &[address])
             }
             Action::Start => machine.run("systemctl start quorate-collector.service", &[]),
             Action::Join(name) => {
                 self.join(machine, *name)?;
-                return self.check_agent(machine);
+                return self.start_agent_and_wait(machine);
             }
-            Action::CheckAgent => return self.check_agent(machine),
+            Action::CheckAgent => return self.start_agent_and_wait(machine),
             Action::EnableFrameTests => machine.run("quorate-agent frame-tests enable", &[]),
             Action::Stop => machine.run("systemctl stop quorate-collector.service", &[]),
             Action::StopAgent => machine.run("systemctl stop quorate-agent.service", &[]),
             Action::RemoveSharedDir => machine.run(REMOVE_SHARED_DIR, &[SHARED_DIR]),
             Action::RemoveRepository => machine.run(r#"rm -f "$1""#, &[SOURCES]),
-            Action::Purge(packages) => apt(machine, &["purge"], packages),
+            Action::Purge(packages) => run_apt(machine, &["purge"], packages),
         };
         done.map(drop)
     }
 
-    fn check_agent(&mut self, node: &Machine) -> Result<(), SetupError> {
+    /// Starts the node's agent, waits until it reports, and remembers the cluster's id.
+    fn start_agent_and_wait(&mut self, node: &Machine) -> Result<(), SetupError> {
         node.run("systemctl start quorate-agent.service", &[])?;
         self.cluster = Some(wait_for_report(&node.name)?);
         Ok(())
     }
 
+    /// Enrols the node at the collector with a new token, which is passed on standard input.
     fn join(&mut self, node: &Machine, name: NameState) -> Result<String, SetupError> {
         let Token { token, address, .. } = self.create_token(&node.name, name)?;
         let mut args = vec!["--node", node.name.as_str()];
@@ -171,7 +173,7 @@ impl<'a> Executor<'a> {
         args.extend(["--", address.as_str()]);
 
         let join = r#"quorate-agent join --replace "$@""#;
-        node.run_with(join, &args, format!("{token}\n").as_bytes(), None)
+        node.run_with_input(join, &args, format!("{token}\n").as_bytes(), None)
     }
 
     /// Makes a token for this one join, and waits until the collector's port is open.
@@ -187,10 +189,10 @@ impl<'a> Executor<'a> {
         let collector = self.site.collector_machine();
         let collector = collector.ok_or(SetupError::NoCollector)?;
         let create = r#"quorate-collector token create --json --for 10m "$@""#;
-        let token: Token = collector.json(create, &args)?;
+        let token: Token = collector.run_json(create, &args)?;
         self.tokens.push(token.id.clone());
 
-        retry(PORT_TIMEOUT, || connect(&token.address)).map_err(|source| {
+        retry(PORT_TIMEOUT, || probe_tcp_port(&token.address)).map_err(|source| {
             let address = terminal::escape(&token.address);
             SetupError::PortClosed { address, source }
         })?;
@@ -203,24 +205,28 @@ fn show_plan(plan: &Plan<'_>) -> bool {
     terminal::print(&(plan.render(terminal::width()) + "\n")).is_ok()
 }
 
-fn apt(machine: &Machine, mode: &[&str], packages: &[&str]) -> Result<String, SetupError> {
+fn run_apt(machine: &Machine, mode: &[&str], packages: &[&str]) -> Result<String, SetupError> {
     let args: Vec<&str> = mode.iter().chain(packages).copied().collect();
-    machine.run_with(APT, &args, &[], Some(APT_TIMEOUT))
+    machine.run_with_input(APT, &args, &[], Some(APT_TIMEOUT))
 }
 
+/// Sends the package files to the machine on standard input, and installs them with apt.
 fn install_files(machine: &Machine, files: &[PathBuf]) -> Result<String, SetupError> {
     let (mut input, mut args) = (Vec::new(), vec!["files".to_owned()]);
     for file in files {
-        let content = read(file)?;
+        let content = read_file(file)?;
         args.push(content.len().to_string());
         input.extend(content);
     }
 
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
-    machine.run_with(APT, &args, &input, Some(APT_TIMEOUT))
+    machine.run_with_input(APT, &args, &input, Some(APT_TIMEOUT))
 }
 
-fn configure(machine: &Machine, settings: &CollectorSettings) -> Result<String, SetupError> {
+fn configure_collector(
+    machine: &Machine,
+    settings: &CollectorSettings,
+) -> Result<String, SetupError> {
     let url = settings.heartbeat_url.as_deref().unwrap_or_default();
     let mut input = format!("{url}\n").into_bytes();
     input.extend(settings.config.iter().flatten());
@@ -230,19 +236,19 @@ fn configure(machine: &Machine, settings: &CollectorSettings) -> Result<String, 
     } else {
         "keep"
     };
-    machine.run_with(include_str!("configure.sh"), &[mode], &input, None)
+    machine.run_with_input(include_str!("configure.sh"), &[mode], &input, None)
 }
 
 /// Waits until the collector hears from `node`, and returns the cluster's id. Asks through this
 /// node's agent, which is the first to join.
 fn wait_for_report(node: &str) -> Result<String, SetupError> {
     let client = Client::through_agent();
-    let cluster = retry(REPORT_TIMEOUT, || cluster_of_connected(&client, node));
+    let cluster = retry(REPORT_TIMEOUT, || cluster_of_connected_node(&client, node));
     cluster.map_err(|why| SetupError::Silent { why })
 }
 
 /// Returns the id of the cluster in which `name` is connected, or the reason why there is none.
-fn cluster_of_connected(client: &Client, name: &str) -> Result<String, String> {
+fn cluster_of_connected_node(client: &Client, name: &str) -> Result<String, String> {
     let status = client.status(None, false);
     let status = status.map_err(|error| error_chain(&error))?;
 
@@ -260,7 +266,7 @@ fn cluster_of_connected(client: &Client, name: &str) -> Result<String, String> {
 }
 
 /// Tries each IP address of `address`. If all fail, returns the last error.
-fn connect(address: &str) -> io::Result<()> {
+fn probe_tcp_port(address: &str) -> io::Result<()> {
     let mut last_error = io::Error::from(io::ErrorKind::NotFound);
     for address in address.to_socket_addrs()? {
         match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
@@ -288,7 +294,7 @@ pub(crate) fn print_line(text: &str) {
 }
 
 /// Prints the error, if there is one, and returns the exit code.
-pub(crate) fn finish(result: Result<ExitCode, SetupError>) -> ExitCode {
+pub(crate) fn report_result(result: Result<ExitCode, SetupError>) -> ExitCode {
     result.unwrap_or_else(|error| {
         terminal::print_error(&error_chain(&error));
         ExitCode::from(exit::UNKNOWN)
@@ -315,7 +321,7 @@ mod tests {
             let stubs = "chgrp() { :; }; systemctl() { :; }";
             let script = format!("PATH={dir}:$PATH; {stubs}\n{script}");
             let here = Machine::new("here".to_owned(), Shell::Local);
-            let result = here.run_with(&script, &["keep"], b"new\n", None);
+            let result = here.run_with_input(&script, &["keep"], b"new\n", None);
             assert_eq!(result.is_ok(), check == "/bin/true", "{result:?}");
             assert_eq!(fs::read_to_string(secret).unwrap(), expected);
         }

@@ -179,11 +179,11 @@ impl Machine {
 
     /// Runs a script with these positional arguments, and returns its standard output.
     pub(crate) fn run(&self, script: &str, args: &[&str]) -> Result<String, SetupError> {
-        self.run_with(script, args, &[], None)
+        self.run_with_input(script, args, &[], None)
     }
 
     /// Like [`Self::run`], for a script that prints a JSON object.
-    pub(crate) fn json<T: DeserializeOwned>(
+    pub(crate) fn run_json<T: DeserializeOwned>(
         &self,
         script: &str,
         args: &[&str],
@@ -196,7 +196,7 @@ impl Machine {
 
     /// Like [`Self::run`], with standard input and another time limit. Secrets belong into `input`,
     /// because every user can see the arguments.
-    pub(super) fn run_with(
+    pub(super) fn run_with_input(
         &self,
         script: &str,
         args: &[&str],

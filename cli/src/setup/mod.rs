@@ -10,8 +10,8 @@ mod plan;
 mod site;
 mod source;
 
-pub(crate) use execute::{Executor, RunArgs, finish, print_line};
+pub(crate) use execute::{Executor, RunArgs, print_line, report_result};
 pub(crate) use machine::{Machine, SetupError};
 pub(crate) use plan::{CollectorSettings, Plan};
 pub(crate) use site::{CollectorTarget, Site};
-pub(crate) use source::{Source, read};
+pub(crate) use source::{Source, read_file};

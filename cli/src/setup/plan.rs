@@ -102,7 +102,7 @@ impl<'a> Plan<'a> {
     ) -> Result<Self, SetupError> {
         let mut plan = Self::default();
         if let Some(collector) = site.collector() {
-            check_collector(site, collector)?;
+            ensure_collector_usable(site, collector)?;
             let mut actions = install_actions(collector, &[COLLECTOR, CLI], source)?;
             if settings.config.is_some() || settings.heartbeat_url.is_some() {
                 actions.push(Action::Configure(settings.clone()));
@@ -112,7 +112,7 @@ impl<'a> Plan<'a> {
                 actions.push(Action::SetUp { address });
             }
             actions.push(Action::Start);
-            plan.add(collector, actions);
+            plan.add_stage(collector, actions);
         }
 
         for node in &site.nodes {
@@ -124,7 +124,7 @@ impl<'a> Plan<'a> {
                 install_actions(node, &[AGENT, CLI], source)?
             };
             actions.push(join_or_check(site, node));
-            plan.add(node, actions);
+            plan.add_stage(node, actions);
         }
 
         plan.notes = install_notes(site, source, settings);
@@ -140,7 +140,7 @@ impl<'a> Plan<'a> {
 
         for node in &site.nodes {
             if !node.survey.has_frame_tests {
-                self.add(node, vec![Action::EnableFrameTests, Action::CheckAgent]);
+                self.add_stage(node, vec![Action::EnableFrameTests, Action::CheckAgent]);
             }
         }
         self.notes.push(FRAME_TESTS.to_owned());
@@ -154,36 +154,36 @@ impl<'a> Plan<'a> {
             return Ok(plan);
         };
         if let Some(collector) = site.collector() {
-            check_clusters(site, collector)?;
+            ensure_no_other_cluster(site, collector)?;
             // Otherwise it would send an alert for each agent that goes.
-            if collector.has(COLLECTOR) {
-                plan.add(collector, vec![Action::Stop]);
+            if collector.has_package(COLLECTOR) {
+                plan.add_stage(collector, vec![Action::Stop]);
             }
         }
 
         // Purging can take minutes. An agent without a collector would send an alert after two, and
         // would write to /etc/pve again.
-        for node in site.nodes.iter().filter(|node| node.has(AGENT)) {
-            plan.add(node, vec![Action::StopAgent]);
+        for node in site.nodes.iter().filter(|node| node.has_package(AGENT)) {
+            plan.add_stage(node, vec![Action::StopAgent]);
         }
 
         for node in others {
-            plan.add(node, removal_actions(node, site.is_collector(node), true));
+            plan.add_stage(node, removal_actions(node, site.is_collector(node), true));
         }
         if let Some(CollectorPlace::Outside(host)) = &site.collector {
-            plan.add(host, removal_actions(host, true, false));
+            plan.add_stage(host, removal_actions(host, true, false));
         }
 
         let mut actions = removal_actions(own, site.is_collector(own), true);
         if own.survey.has_shared_dir {
             actions.insert(0, Action::RemoveSharedDir);
         }
-        plan.add(own, actions);
+        plan.add_stage(own, actions);
         plan.notes = uninstall_notes(site);
         Ok(plan)
     }
 
-    fn add(&mut self, host: &'a Host, actions: Vec<Action>) {
+    fn add_stage(&mut self, host: &'a Host, actions: Vec<Action>) {
         if !actions.is_empty() {
             self.stages.push((host, actions));
         }
@@ -217,8 +217,8 @@ impl<'a> Plan<'a> {
     }
 }
 
-/// A node joins unless it has the certificate that the collector accepts. That covers a new or
-/// reinstalled node, a revoked one, a new CA and a restored collector.
+/// Returns a check of the agent if the node has the certificate that the collector accepts, and
+/// otherwise a join.
 fn join_or_check(site: &Site, node: &Host) -> Action {
     let own = node
         .survey
@@ -229,7 +229,7 @@ fn join_or_check(site: &Site, node: &Host) -> Action {
         host.survey.is_collector_set_up && host.survey.collector_nodes.is_none()
     });
 
-    match site.known(node) {
+    match site.collector_entry(node) {
         Some(known) if own.is_some() && own == known.certificate.as_ref() => Action::CheckAgent,
         Some(known) if known.standing == "revoked" => Action::Join(NameState::Revoked),
         Some(_) => Action::Join(NameState::Taken),
@@ -239,20 +239,20 @@ fn join_or_check(site: &Site, node: &Host) -> Action {
 }
 
 /// Whether the node is enrolled in another cluster than the one that it is in now.
-fn has_moved(site: &Site, node: &Host) -> bool {
+fn is_enrolled_elsewhere(site: &Site, node: &Host) -> bool {
     let enrolment = node.survey.enrolment.as_ref();
-    enrolment.is_some_and(|enrolment| Some(enrolment.cluster.as_str()) != site.cluster())
+    enrolment.is_some_and(|enrolment| Some(enrolment.cluster.as_str()) != site.cluster_id())
 }
 
 /// Refuses a collector that the nodes cannot find, or that is not the one they already have.
-fn check_collector(site: &Site, collector: &Host) -> Result<(), SetupError> {
-    if let Some(nodes) = nodes_with(site, |node| has_other_collector(site, node, collector)) {
+fn ensure_collector_usable(site: &Site, collector: &Host) -> Result<(), SetupError> {
+    if let Some(nodes) = list_nodes_where(site, |node| has_other_collector(site, node, collector)) {
         let collector = collector.name().to_owned();
         return Err(SetupError::OtherCollector { nodes, collector });
     }
 
     if !collector.survey.is_collector_set_up
-        && let Some(nodes) = nodes_with(site, |node| !node.survey.resolves_collector)
+        && let Some(nodes) = list_nodes_where(site, |node| !node.survey.resolves_collector)
     {
         let address = site.address.clone();
         return Err(SetupError::Unresolved { nodes, address });
@@ -265,7 +265,7 @@ fn has_other_collector(site: &Site, node: &Host, collector: &Host) -> bool {
     let Some(enrolment) = &node.survey.enrolment else {
         return false;
     };
-    if has_moved(site, node) {
+    if is_enrolled_elsewhere(site, node) {
         return false;
     }
 
@@ -277,7 +277,7 @@ fn has_other_collector(site: &Site, node: &Host, collector: &Host) -> bool {
 }
 
 /// Refuses to remove a collector that another cluster may need.
-fn check_clusters(site: &Site, host: &Host) -> Result<(), SetupError> {
+fn ensure_no_other_cluster(site: &Site, host: &Host) -> Result<(), SetupError> {
     let collector = host.name().to_owned();
     let Some(known) = &host.survey.collector_nodes else {
         if host.survey.is_collector_set_up {
@@ -286,7 +286,7 @@ fn check_clusters(site: &Site, host: &Host) -> Result<(), SetupError> {
         return Ok(());
     };
 
-    let own = site.cluster();
+    let own = site.cluster_id();
     let mut clusters = known.iter().map(|node| &node.cluster);
     match clusters.find(|cluster| Some(cluster.id.as_str()) != own) {
         Some(other) => {
@@ -304,7 +304,7 @@ fn install_actions(
     source: &Source,
 ) -> Result<Vec<Action>, SetupError> {
     let mut missing = wanted.to_vec();
-    missing.retain(|package| !host.has(package));
+    missing.retain(|package| !host.has_package(package));
     if missing.is_empty() {
         return Ok(Vec::new());
     }
@@ -324,7 +324,8 @@ fn install_actions(
 /// Returns the actions that remove our collector and our agent from `host`. If a collector or an
 /// agent stays there, so do `quorate` and the repository.
 fn removal_actions(host: &Host, is_collector: bool, is_node: bool) -> Vec<Action> {
-    let service_stays = (!is_collector && host.has(COLLECTOR)) || (!is_node && host.has(AGENT));
+    let service_stays =
+        (!is_collector && host.has_package(COLLECTOR)) || (!is_node && host.has_package(AGENT));
 
     let mut packages = Vec::new();
     for (package, is_unwanted) in [
@@ -347,6 +348,7 @@ fn removal_actions(host: &Host, is_collector: bool, is_node: bool) -> Vec<Action
     actions
 }
 
+/// Returns what the admin should know before agreeing to the installation.
 fn install_notes(site: &Site, source: &Source, settings: &CollectorSettings) -> Vec<String> {
     let from = match &source.files {
         Some((dir, _)) => format!("The packages come from {}. ", dir.display()),
@@ -356,7 +358,7 @@ fn install_notes(site: &Site, source: &Source, settings: &CollectorSettings) -> 
         "{from}No network, corosync or guest is changed. At the end, the first receiver of alerts gets a test."
     )];
 
-    if let Some(limit) = collector_limit(site) {
+    if let Some(limit) = collector_placement_warning(site) {
         let advice = if settings.heartbeat_url.is_some() {
             "Your heartbeat service will tell you when the collector stops."
         } else {
@@ -366,14 +368,14 @@ fn install_notes(site: &Site, source: &Source, settings: &CollectorSettings) -> 
         notes.push(format!("{limit} {advice}"));
     }
 
-    if let Some(nodes) = nodes_with(site, |node| !node.has("lldpd")) {
+    if let Some(nodes) = list_nodes_where(site, |node| !node.has_package("lldpd")) {
         notes.push(format!(
             "lldpd is missing on {nodes}. With it, Quorate knows the switch and port of each cable: it reports a dead \
              switch by name, and finds links that share a switch. It is not installed now, because it announces the \
              node on every port. To add it at any time: `apt install lldpd`."
         ));
     }
-    if let Some(nodes) = nodes_with(site, |node| has_moved(site, node)) {
+    if let Some(nodes) = list_nodes_where(site, |node| is_enrolled_elsewhere(site, node)) {
         notes.push(format!(
             "The agent on {nodes} reported for another cluster until now. Remove it from that one with \
              `quorate-collector node revoke NODE --cluster CLUSTER`."
@@ -387,7 +389,7 @@ fn install_notes(site: &Site, source: &Source, settings: &CollectorSettings) -> 
 }
 
 /// Explains what is lost if the collector can go down with a node.
-fn collector_limit(site: &Site) -> Option<String> {
+fn collector_placement_warning(site: &Site) -> Option<String> {
     let host = site.collector()?;
     let name = host.name();
 
@@ -433,7 +435,7 @@ fn uninstall_notes(site: &Site) -> Vec<String> {
 }
 
 /// Lists the nodes that fulfil `condition`, if there are any.
-fn nodes_with(site: &Site, condition: impl Fn(&Host) -> bool) -> Option<String> {
+fn list_nodes_where(site: &Site, condition: impl Fn(&Host) -> bool) -> Option<String> {
     let nodes = site.nodes.iter().filter(|node| condition(node));
     let mut names: Vec<&str> = nodes.map(Host::name).collect();
     names.sort_unstable();

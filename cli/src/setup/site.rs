@@ -25,7 +25,7 @@ impl CollectorTarget {
     pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
         let (user, host) = text.split_once('@').unwrap_or(("root", text));
         let has_port = host.contains(':') && host.parse::<IpAddr>().is_err();
-        if !is_plain_word(user) || !is_plain_word(host) || has_port {
+        if !is_safe_ssh_word(user) || !is_safe_ssh_word(host) || has_port {
             return Err(
                 "expected NODE, HOST or USER@HOST; another ssh port goes into ~/.ssh/config",
             );
@@ -37,7 +37,7 @@ impl CollectorTarget {
 }
 
 /// Whether ssh can take this word only as a user or a host.
-fn is_plain_word(word: &str) -> bool {
+fn is_safe_ssh_word(word: &str) -> bool {
     let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "-._:".contains(letter);
     !word.is_empty() && !word.starts_with('-') && word.chars().all(is_allowed)
 }
@@ -92,7 +92,7 @@ pub(super) struct Host {
 impl Host {
     fn examine(machine: Machine, collector_name: &str) -> Result<Self, SetupError> {
         let args = [ENROLMENT, SOURCES, SHARED_DIR, collector_name];
-        match machine.json(include_str!("survey.sh"), &args) {
+        match machine.run_json(include_str!("survey.sh"), &args) {
             Ok(survey) => Ok(Self { machine, survey }),
             Err(error) => Err(SetupError::Survey {
                 machine: machine.name,
@@ -105,7 +105,7 @@ impl Host {
         &self.machine.name
     }
 
-    pub(super) fn has(&self, package: &str) -> bool {
+    pub(super) fn has_package(&self, package: &str) -> bool {
         self.survey.installed.iter().any(|name| name == package)
     }
 }
@@ -144,7 +144,7 @@ impl Site {
         let cluster_nodes = select_nodes(target, skipped)?;
         let inside = cluster_nodes
             .iter()
-            .position(|node| is_target(node, target));
+            .position(|node| is_collector_target(node, target));
 
         // Proxmox VE's nodes usually cannot resolve each other's names.
         let node_address = inside.and_then(|index| cluster_nodes.get(index)?.address());
@@ -160,7 +160,7 @@ impl Site {
                 source,
             })?;
             let machine = Machine::new(node.name.to_string(), shell);
-            nodes.push(Host::examine(machine, name_in(&address))?);
+            nodes.push(Host::examine(machine, host_name_of(&address))?);
         }
 
         let collector = match (inside, target) {
@@ -194,16 +194,16 @@ impl Site {
             .is_some_and(|collector| std::ptr::eq(collector, host))
     }
 
-    /// What the collector knows about this node of this cluster.
-    pub(super) fn known(&self, node: &Host) -> Option<&KnownNode> {
-        let cluster = self.cluster()?;
+    /// Returns the collector's entry for this node of this cluster, if it has one.
+    pub(super) fn collector_entry(&self, node: &Host) -> Option<&KnownNode> {
+        let cluster = self.cluster_id()?;
         let all = self.collector()?.survey.collector_nodes.as_ref()?;
         all.iter()
             .find(|known| known.cluster.id == cluster && known.name == node.name())
     }
 
     /// The cluster's id. Proxmox VE's CA comes first, because a node can be enrolled in its former cluster.
-    pub(super) fn cluster(&self) -> Option<&str> {
+    pub(super) fn cluster_id(&self) -> Option<&str> {
         if let Some(id) = &self.nodes.first()?.survey.cluster_id {
             return Some(id);
         }
@@ -219,13 +219,13 @@ fn select_nodes(
     target: Option<&CollectorTarget>,
     skipped: &[NodeName],
 ) -> Result<Vec<ssh::Node>, SetupError> {
-    let mut nodes = ssh::nodes()?;
+    let mut nodes = ssh::cluster_nodes()?;
     nodes.sort_by_key(|node| !node.is_local);
 
     for name in skipped {
         let can_skip = nodes
             .iter()
-            .any(|node| node.name == *name && !node.is_local && !is_target(node, target));
+            .any(|node| node.name == *name && !node.is_local && !is_collector_target(node, target));
         if !can_skip {
             let node = name.to_string();
             return Err(SetupError::CannotSkip { node });
@@ -237,7 +237,7 @@ fn select_nodes(
 }
 
 /// Whether `--collector` names this node.
-fn is_target(node: &ssh::Node, target: Option<&CollectorTarget>) -> bool {
+fn is_collector_target(node: &ssh::Node, target: Option<&CollectorTarget>) -> bool {
     target.is_some_and(|target| target.host == node.name.as_str())
 }
 
@@ -255,7 +255,7 @@ fn locate_collector(
 }
 
 /// Returns the host name in `HOST[:PORT]`, or nothing if the host is an IP address.
-fn name_in(address: &str) -> &str {
+fn host_name_of(address: &str) -> &str {
     let is_ip = |text: &str| text.starts_with('[') || text.parse::<IpAddr>().is_ok();
     let host = address.split(':').next().unwrap_or_default();
     if is_ip(address) || is_ip(host) {
@@ -271,9 +271,9 @@ mod tests {
 
     #[test]
     fn only_host_names_need_resolving() {
-        assert_eq!(name_in("quorate.example:9000"), "quorate.example");
+        assert_eq!(host_name_of("quorate.example:9000"), "quorate.example");
         for address in ["192.0.2.1", "192.0.2.1:9", "fd00::1", "[fd00::1]:9", ""] {
-            assert_eq!(name_in(address), "");
+            assert_eq!(host_name_of(address), "");
         }
     }
 

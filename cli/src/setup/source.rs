@@ -35,8 +35,8 @@ impl Source {
 
         let sources = sources.filter(|file| file.exists());
         Ok(Self {
-            files: dir.map(list).transpose()?,
-            repository: sources.as_deref().map(read).transpose()?,
+            files: dir.map(list_directory).transpose()?,
+            repository: sources.as_deref().map(read_file).transpose()?,
         })
     }
 
@@ -84,7 +84,7 @@ fn find_package(
     }
 }
 
-fn list(dir: &Path) -> Result<(PathBuf, Vec<String>), SetupError> {
+fn list_directory(dir: &Path) -> Result<(PathBuf, Vec<String>), SetupError> {
     let path = dir.to_owned();
     match file_names(dir) {
         Ok(names) => Ok((path, names)),
@@ -100,7 +100,7 @@ fn file_names(dir: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-pub(crate) fn read(path: &Path) -> Result<Vec<u8>, SetupError> {
+pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, SetupError> {
     fs::read(path).map_err(|source| SetupError::Read {
         path: path.to_owned(),
         source,

@@ -19,6 +19,7 @@ const LATE_MS: i64 = 300_000;
 /// Shown in the node column for an incident update that is not about a single node.
 const NO_NODE: &str = "-";
 
+/// Formats a history entry as its time, node, source and sentence.
 pub(super) fn render(entry: &v1::HistoryEntry, width: Option<usize>) -> String {
     let at = entry.at_unix_ms.unwrap_or(entry.stored_unix_ms);
     let node = terminal::escape(entry.node.as_deref().unwrap_or(NO_NODE));
@@ -38,7 +39,7 @@ pub(super) fn render(entry: &v1::HistoryEntry, width: Option<usize>) -> String {
         Some(_) => severity::style(entry.severity()),
         None => PLAIN,
     };
-    let time = terminal::moment(at);
+    let time = terminal::format_local_time(at);
     let line = format!("{DIM}{time}{DIM:#}  {style}{line}{style:#}");
     terminal::wrap(&line, INDENT, width)
 }

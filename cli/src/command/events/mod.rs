@@ -31,7 +31,7 @@ pub(super) enum LineLimit {
     Newest(u32),
 }
 
-pub(super) fn parse_limit(text: &str) -> Result<LineLimit, String> {
+pub(super) fn parse_line_limit(text: &str) -> Result<LineLimit, String> {
     if text == "all" {
         return Ok(LineLimit::All);
     }
@@ -43,11 +43,12 @@ pub(super) fn parse_limit(text: &str) -> Result<LineLimit, String> {
 
 impl Args {
     /// Whether to show the default view: the newest lines, with repeats merged before counting.
-    fn is_latest(&self) -> bool {
+    fn is_default_view(&self) -> bool {
         self.lines.is_none() && self.since.is_none() && !self.follow && !self.output.json
     }
 
-    fn request(&self, node: String) -> v1::ListHistoryRequest {
+    /// Builds the request for the events of `node`, or of all nodes if that is empty.
+    fn history_request(&self, node: String) -> v1::ListHistoryRequest {
         v1::ListHistoryRequest {
             cluster: self.cluster.name.clone(),
             node,
@@ -55,7 +56,7 @@ impl Args {
             last: match (self.lines, self.since) {
                 (Some(LineLimit::Newest(count)), _) => Some(count),
                 (Some(LineLimit::All), _) | (None, Some(_)) => None,
-                (None, None) if self.is_latest() => Some(MAX_READ),
+                (None, None) if self.is_default_view() => Some(MAX_READ),
                 (None, None) => Some(DEFAULT_LINES as u32),
             },
             follow: self.follow,
@@ -88,7 +89,7 @@ fn print_events(args: &Args) -> Result<io::Result<()>, ClientError> {
             } else if args.follow {
                 written = terminal::print(&line::render(entry, width));
             } else {
-                distinct.add(entry);
+                distinct.record(entry);
             }
         } else if let Some(notice) = connection_notice(&update) {
             let _ = writeln!(anstream::stderr(), "{notice}");
@@ -111,14 +112,14 @@ fn print_events(args: &Args) -> Result<io::Result<()>, ClientError> {
         }
         None => String::new(),
     };
-    client.history(args.request(node), &mut reader)?;
+    client.stream_history(args.history_request(node), &mut reader)?;
 
-    let limit = if args.is_latest() {
+    let limit = if args.is_default_view() {
         DEFAULT_LINES
     } else {
         usize::MAX
     };
-    Ok(written.and_then(|()| terminal::print(&distinct.text(limit, width))))
+    Ok(written.and_then(|()| terminal::print(&distinct.render(limit, width))))
 }
 
 /// A list of event lines in which repeats are merged. Each line appears at the position of its last
@@ -137,7 +138,9 @@ struct RepeatedLine {
 }
 
 impl DistinctLines {
-    fn add(&mut self, entry: &v1::HistoryEntry) {
+    /// Records an entry. It replaces an earlier one that differs only in long numbers, and counts
+    /// the repeat.
+    fn record(&mut self, entry: &v1::HistoryEntry) {
         self.count += 1;
         // Incident updates are never merged, so give each a unique key.
         let words = match entry.incident {
@@ -155,7 +158,7 @@ impl DistinctLines {
     }
 
     /// Formats the newest `limit` lines, oldest first.
-    fn text(self, limit: usize, width: Option<usize>) -> String {
+    fn render(self, limit: usize, width: Option<usize>) -> String {
         let mut lines: Vec<RepeatedLine> = self.lines.into_values().collect();
         lines.sort_by_key(|repeated| repeated.place);
         let merged = merge_across_nodes(lines);
@@ -226,7 +229,7 @@ mod tests {
     fn change_seen_by_several_nodes_is_one_line() {
         let mut distinct = DistinctLines::default();
         let mut emit = |node: u32, sentence: &str, second: i64| {
-            distinct.add(&v1::HistoryEntry {
+            distinct.record(&v1::HistoryEntry {
                 stored_unix_ms: second * 1_000,
                 node: Some(format!("pve-{node:02}")),
                 source: "corosync".to_owned(),
@@ -239,7 +242,7 @@ mod tests {
         }
         emit(1, "eno1 lost its carrier", 20);
         emit(2, "eno1 lost its carrier", 600);
-        let text = anstream::adapter::strip_str(&distinct.text(50, None)).to_string();
+        let text = anstream::adapter::strip_str(&distinct.render(50, None)).to_string();
         let lines: Vec<&str> = text.lines().map(|line| &line[21..]).collect();
         expect![[r#"
             pve-01..04, pve-06..08  corosync   pve-05 left
@@ -252,7 +255,7 @@ mod tests {
     fn repeated_lines_are_merged_before_the_limit() {
         let mut distinct = DistinctLines::default();
         let mut emit = |sentence: String, incident| {
-            distinct.add(&v1::HistoryEntry {
+            distinct.record(&v1::HistoryEntry {
                 node: Some("pve-01".to_owned()),
                 source: "pmxcfs".to_owned(),
                 sentence,
@@ -270,7 +273,7 @@ mod tests {
         }
         emit("#7 is over".to_owned(), Some(7));
         emit("#7 is over".to_owned(), Some(7));
-        let text = distinct.text(4, None);
+        let text = distinct.render(4, None);
         let text = anstream::adapter::strip_str(&text).to_string();
         let lines: Vec<&str> = text
             .lines()

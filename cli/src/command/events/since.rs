@@ -6,10 +6,11 @@ use jiff::{Span, Timestamp, Zoned};
 const EXPECTED: &str = "how long ago (10min, 2h, 3d) or a date and time (2026-11-21, '2026-11-21 14:00', 2026-11-21T14:00:00Z)";
 
 pub(in crate::command) fn parse(text: &str) -> Result<Timestamp, String> {
-    parse_at(text, &Zoned::now())
+    parse_relative_to(text, &Zoned::now())
 }
 
-fn parse_at(text: &str, now: &Zoned) -> Result<Timestamp, String> {
+/// Parses a timestamp, a local date and time, `yesterday`, or a duration before `now`.
+fn parse_relative_to(text: &str, now: &Zoned) -> Result<Timestamp, String> {
     if let Ok(at) = text.parse::<Timestamp>() {
         return Ok(at);
     }
@@ -40,7 +41,7 @@ mod tests {
             .parse::<Timestamp>()
             .unwrap();
         let now = now.to_zoned(TimeZone::UTC);
-        assert_eq!(parse_at(text, &now).unwrap().to_string(), expect);
+        assert_eq!(parse_relative_to(text, &now).unwrap().to_string(), expect);
     }
 
     #[test]
@@ -56,7 +57,7 @@ mod tests {
 
     #[test]
     fn invalid_time_is_rejected_with_examples() {
-        let error = parse_at("yesterdayish", &Zoned::now()).unwrap_err();
+        let error = parse_relative_to("yesterdayish", &Zoned::now()).unwrap_err();
         expect_test::expect!["how long ago (10min, 2h, 3d) or a date and time (2026-11-21, '2026-11-21 14:00', 2026-11-21T14:00:00Z)"].assert_eq(&error);
     }
 }

@@ -86,8 +86,9 @@ impl Leftovers {
     }
 }
 
-/// Starts a thread that reports an interrupting signal. If that fails, `guard` runs without it.
-pub(super) fn watch(
+/// Starts a thread that reports an interrupting signal and exits the process. Returns the handle
+/// through which the caller tells it the current stage.
+pub(super) fn spawn_signal_watcher(
     client: Client,
     cluster: String,
     is_json: bool,
@@ -101,7 +102,7 @@ pub(super) fn watch(
         let Ok(runtime) = crate::new_runtime() else {
             return;
         };
-        let name = runtime.block_on(first_signal(is_on_target));
+        let name = runtime.block_on(wait_for_signal(is_on_target));
         // Drop this runtime first, because the client creates its own.
         drop(runtime);
 
@@ -115,7 +116,7 @@ pub(super) fn watch(
 }
 
 /// Waits for the first signal and returns its name. `None` if no handler can be installed.
-async fn first_signal(is_on_target: bool) -> Option<&'static str> {
+async fn wait_for_signal(is_on_target: bool) -> Option<&'static str> {
     let mut kinds = vec![("SIGINT", SignalKind::interrupt())];
     // If `guard` runs on the node being rebooted, SIGTERM and SIGHUP are part of the planned
     // shutdown and not an interruption.

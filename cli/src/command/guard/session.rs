@@ -14,7 +14,8 @@ pub(in crate::command) struct Session {
 }
 
 impl Session {
-    /// `is_on_target` says that this machine is the node that goes down.
+    /// Creates the clients and starts the signal watcher. `is_on_target` says that this machine is
+    /// the node that goes down.
     pub(in crate::command) fn open(
         client_args: &ClientArgs,
         cluster: &str,
@@ -25,7 +26,7 @@ impl Session {
         let signal_client = Client::new(client_args)?;
 
         let leftovers = Leftovers::default();
-        let progress = interrupted::watch(
+        let progress = interrupted::spawn_signal_watcher(
             signal_client,
             cluster.to_owned(),
             is_json,
@@ -50,7 +51,7 @@ impl Session {
         args: &Args,
     ) -> Result<Option<GuardOutcome>, ClientError> {
         let mut outcome = GuardOutcome::default();
-        if self.guard(args).begin(&mut outcome)?.is_some() {
+        if self.guard(args).acquire_lease(&mut outcome)?.is_some() {
             return Ok(None);
         }
         self.progress.clear();
@@ -60,10 +61,10 @@ impl Session {
     /// Begins a maintenance, runs the command, waits for the node, and ends the maintenance.
     pub(in crate::command) fn run(&self, args: &Args) -> Result<GuardOutcome, ClientError> {
         let (guard, mut outcome) = (self.guard(args), GuardOutcome::default());
-        if let Some(held) = guard.begin(&mut outcome)? {
+        if let Some(held) = guard.acquire_lease(&mut outcome)? {
             self.progress.set_activity("its command ran");
             guard.run_command(&mut outcome);
-            guard.finish(&held, &mut outcome);
+            guard.verify_and_end_lease(&held, &mut outcome);
         }
         self.progress.clear();
         Ok(outcome)
@@ -73,7 +74,7 @@ impl Session {
     pub(in crate::command) fn resume(&self, args: &Args, held: &v1::Lease) -> GuardOutcome {
         let (guard, mut outcome) = (self.guard(args), GuardOutcome::default());
         guard.record_lease(held, &mut outcome);
-        guard.finish(held, &mut outcome);
+        guard.verify_and_end_lease(held, &mut outcome);
         self.progress.clear();
         outcome
     }

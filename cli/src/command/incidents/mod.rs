@@ -15,7 +15,7 @@ pub(super) fn render(status: &v1::GetStatusResponse) -> String {
 }
 
 /// Fetches the status with only the incidents that concern `target`.
-pub(super) fn about(
+pub(super) fn fetch_status_for(
     client: &Client,
     cluster: &str,
     target: Option<&v1::Thing>,

@@ -44,22 +44,22 @@ fn render_cluster(status: &v1::ClusterStatus, width: Option<usize>, text: &mut S
     // Closed incidents keep their order, most recently closed first.
     let mut shown: Vec<&v1::Incident> = status.incidents.iter().collect();
     shown.sort_by_key(|incident| match incident.closed_unix_ms {
-        None => severity::order(incident),
+        None => severity::incident_sort_key(incident),
         Some(_) => (true, false, std::cmp::Reverse(0), 0),
     });
     for incident in shown {
-        text.push_str(&list_entry(incident, width));
+        text.push_str(&render_list_entry(incident, width));
     }
 }
 
 /// Formats one incident for the list, where its effects are only counted.
-fn list_entry(incident: &v1::Incident, width: Option<usize>) -> String {
+fn render_list_entry(incident: &v1::Incident, width: Option<usize>) -> String {
     let explain = shell!("quorate explain {}", incident.rule);
     let mut lines = vec![format!(
         "{}; background: `{explain}`",
         describe_period(incident)
     )];
-    lines.extend(notes(incident));
+    lines.extend(status_notes(incident));
     if !incident.effects().is_empty() {
         lines.push(format!(
             "with {}: see {}",
@@ -67,16 +67,17 @@ fn list_entry(incident: &v1::Incident, width: Option<usize>) -> String {
             shell!("quorate status incident:{}", incident.number)
         ));
     }
-    for line in evidence(incident) {
+    for line in evidence_lines(incident) {
         lines.push(format!("seen on {line}"));
     }
 
-    let first = terminal::wrap(&headline(incident, 2), 4, width);
-    let mut text = styled(&first, style(incident));
+    let first = terminal::wrap(&format_headline(incident, 2), 4, width);
+    let mut text = with_style(&first, incident_style(incident));
     for line in lines {
         text += &terminal::wrap(&format!("    {line}"), INDENT, width);
     }
-    text + &terminal::remedy(&incident.remedy, width) + &terminal::undo(&incident.undo, width)
+    text + &terminal::render_remedy(&incident.remedy, width)
+        + &terminal::render_undo(&incident.undo, width)
 }
 
 /// Formats one incident in full.
@@ -86,15 +87,15 @@ pub(in crate::command) fn render_incident(
     width: Option<usize>,
 ) -> String {
     let mut lines = vec![describe_period(incident)];
-    lines.extend(notes(incident));
+    lines.extend(status_notes(incident));
     lines.push(format!(
         "found by the rule {}: `{}` says what it means",
         terminal::escape(&incident.rule),
         shell!("quorate explain {}", incident.rule)
     ));
 
-    let first = terminal::wrap(&headline(incident, 0), 2, width);
-    let mut text = styled(&first, style(incident));
+    let first = terminal::wrap(&format_headline(incident, 0), 2, width);
+    let mut text = with_style(&first, incident_style(incident));
     for line in lines {
         text += &terminal::wrap(&format!("  {line}"), 4, width);
     }
@@ -107,17 +108,17 @@ pub(in crate::command) fn render_incident(
     let remedy = terminal::remedy_steps(&incident.remedy);
     let undo = (!incident.undo.is_empty()).then(|| terminal::escape(&incident.undo));
     let history = incident.history.iter().map(|line| {
-        let time = terminal::moment(line.at_unix_ms);
+        let time = terminal::format_local_time(line.at_unix_ms);
         format!("{time}  {}", terminal::escape(&line.sentence))
     });
 
     add_section("Guests", guests, width, &mut text);
-    add_section("Evidence", evidence(incident), width, &mut text);
+    add_section("Evidence", evidence_lines(incident), width, &mut text);
     add_section("What to do", remedy, width, &mut text);
     add_section("To undo", undo, width, &mut text);
     add_section(
         "Also",
-        incident.effects().iter().map(effect),
+        incident.effects().iter().map(format_effect),
         width,
         &mut text,
     );
@@ -140,15 +141,16 @@ fn add_section(
     }
 }
 
+/// Appends a warning if the collector has incident updates that it has not saved yet.
 fn add_unsaved_note(status: &v1::ClusterStatus, width: Option<usize>, text: &mut String) {
     if status.unsaved_incident_updates > 0 {
         let line = "  newer changes are not shown: the collector has not saved them yet";
-        text.push_str(&styled(&terminal::wrap(line, 4, width), DOUBTFUL));
+        text.push_str(&with_style(&terminal::wrap(line, 4, width), DOUBTFUL));
     }
 }
 
 /// Formats a further finding: `14:00:03  warning: bond0 of pve-01..08 runs on 1 of 2 ports`.
-fn effect(finding: &v1::IncidentFinding) -> String {
+fn format_effect(finding: &v1::IncidentFinding) -> String {
     let state = if finding.is_over {
         "over".to_owned()
     } else {
@@ -156,13 +158,13 @@ fn effect(finding: &v1::IncidentFinding) -> String {
     };
     format!(
         "{}  {state}: {}",
-        terminal::moment(finding.since_unix_ms),
+        terminal::format_local_time(finding.since_unix_ms),
         terminal::escape(&finding.text().attributed())
     )
 }
 
 /// Formats an incident's first line: `#7 critical: switch sw-a is gone`.
-fn headline(incident: &v1::Incident, indent: usize) -> String {
+fn format_headline(incident: &v1::Incident, indent: usize) -> String {
     format!(
         "{}#{} {}: {}",
         " ".repeat(indent),
@@ -172,7 +174,7 @@ fn headline(incident: &v1::Incident, indent: usize) -> String {
     )
 }
 
-fn style(incident: &v1::Incident) -> Style {
+fn incident_style(incident: &v1::Incident) -> Style {
     match incident.closed_unix_ms {
         Some(_) => GOOD,
         None => severity::style(incident.severity()),
@@ -181,7 +183,7 @@ fn style(incident: &v1::Incident) -> Style {
 
 /// Formats an incident's evidence as lines like `pve-01..03: eth1: no carrier (2 s ago)`. The age
 /// is that of the oldest reading in the line.
-fn evidence(incident: &v1::Incident) -> Vec<String> {
+fn evidence_lines(incident: &v1::Incident) -> Vec<String> {
     let mut lines = Vec::new();
     for seen in group_by_words(&incident.evidence, |seen| (&seen.node, &seen.text)) {
         let ages_ms: Option<Vec<u64>> = seen.lines.iter().map(|line| line.age_ms).collect();
@@ -197,9 +199,12 @@ fn evidence(incident: &v1::Incident) -> Vec<String> {
 
 /// Formats when an incident was open: `since 2026-11-21 14:00:00, came back 2 times`.
 fn describe_period(incident: &v1::Incident) -> String {
-    let opened = terminal::moment(incident.opened_unix_ms);
+    let opened = terminal::format_local_time(incident.opened_unix_ms);
     let mut line = match incident.closed_unix_ms {
-        None => format!("since {}", terminal::moment(incident.since_unix_ms())),
+        None => format!(
+            "since {}",
+            terminal::format_local_time(incident.since_unix_ms())
+        ),
         Some(_) => format!(
             "over: began {opened}, lasted {}",
             terminal::age(incident.lasted_ms)
@@ -220,13 +225,13 @@ fn describe_period(incident: &v1::Incident) -> String {
 }
 
 /// The notes on an incident: recovering or unconfirmed, and muted.
-fn notes(incident: &v1::Incident) -> Vec<String> {
+fn status_notes(incident: &v1::Incident) -> Vec<String> {
     let muted = incident.mute.as_ref().map(mute::describe);
     let lines = [incident.why_not_found(), muted].into_iter().flatten();
     lines.map(|line| terminal::escape(&line)).collect()
 }
 
-fn styled(text: &str, style: Style) -> String {
+fn with_style(text: &str, style: Style) -> String {
     if style == PLAIN {
         return text.to_owned();
     }

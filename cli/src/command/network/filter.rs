@@ -12,8 +12,9 @@ pub(super) const KINDS: [ThingKind; 6] = [
     ThingKind::Qdevice,
 ];
 
-/// Keeps whole networks, so that the nodes can still be compared.
-pub(super) fn retain(overview: &mut v1::GetNetworkResponse, target: &v1::Thing) {
+/// Keeps only the networks, VLANs and ports that concern `target`. A network keeps all its nodes,
+/// so that they can still be compared.
+pub(super) fn narrow_to_target(overview: &mut v1::GetNetworkResponse, target: &v1::Thing) {
     overview.guest_vlans.retain(|vlan| {
         let mut ids = vlan.tag.iter().chain(&vlan.cable_vlan);
         ids.any(|id| is_vlan(target, *id))
@@ -23,8 +24,8 @@ pub(super) fn retain(overview: &mut v1::GetNetworkResponse, target: &v1::Thing) 
     overview.networks.retain(|network| {
         let mut purposes = network.purposes.iter();
         let mut attachments = network.attachments.iter();
-        purposes.any(|purpose| serves(purpose, target, &bridges))
-            || attachments.any(|attachment| uses(attachment, target))
+        purposes.any(|purpose| purpose_matches(purpose, target, &bridges))
+            || attachments.any(|attachment| attachment_uses(attachment, target))
     });
 
     let kept = &overview.networks;
@@ -44,7 +45,9 @@ fn is_vlan(target: &v1::Thing, id: u32) -> bool {
     target.kind() == ThingKind::Vlan && target.id == id.to_string()
 }
 
-fn serves(purpose: &v1::Purpose, target: &v1::Thing, bridges: &[&String]) -> bool {
+/// Whether a network with this purpose serves `target`. For a VLAN, `bridges` are the bridges that
+/// carry it.
+fn purpose_matches(purpose: &v1::Purpose, target: &v1::Thing, bridges: &[&String]) -> bool {
     match (&purpose.kind, target.kind()) {
         (Some(Kind::Storage(id)), ThingKind::Storage) => *id == target.id,
         (Some(Kind::CorosyncLink(link)), ThingKind::Link) => link.to_string() == target.id,
@@ -54,7 +57,8 @@ fn serves(purpose: &v1::Purpose, target: &v1::Thing, bridges: &[&String]) -> boo
     }
 }
 
-fn uses(attachment: &v1::Attachment, target: &v1::Thing) -> bool {
+/// Whether the node's attachment goes through the switch, port or VLAN `target`.
+fn attachment_uses(attachment: &v1::Attachment, target: &v1::Thing) -> bool {
     match target.kind() {
         ThingKind::Switch => attachment
             .ports

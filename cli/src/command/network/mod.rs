@@ -13,7 +13,7 @@ use views::network_layout::{self, Line, Tone};
 
 use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
-use crate::command::network_table::{line, table};
+use crate::command::network_table::{render_line, render_table};
 use crate::{answer, terminal};
 
 /// Show ports, bonds, MTUs and VLANs, or trace a path
@@ -68,19 +68,19 @@ enum NetworkCommand {
 pub(crate) fn run(args: &Args) -> ExitCode {
     match &args.what {
         Some(NetworkCommand::Test(options)) => {
-            let answer = test::ask(
+            let answer = test::run_tests(
                 options,
                 &args.client_args,
                 &args.cluster.name,
                 args.output.json,
             );
-            answer::print_coded(answer, args.output.json)
+            answer::print_verdict_or_error(answer, args.output.json)
         }
-        None => answer::print(ask(args), args.output.json),
+        None => answer::print(fetch_and_render(args), args.output.json),
     }
 }
 
-fn ask(args: &Args) -> Result<String, ClientError> {
+fn fetch_and_render(args: &Args) -> Result<String, ClientError> {
     let client = Client::new(&args.client_args)?;
     let mut request = v1::GetNetworkRequest {
         cluster: args.cluster.name.clone(),
@@ -97,54 +97,58 @@ fn ask(args: &Args) -> Result<String, ClientError> {
         let target = client.resolve(&request.cluster, name, &kinds)?;
         match target.kind() {
             ThingKind::Node if args.to.is_none() => request.node = target.id,
-            ThingKind::Node | ThingKind::Guest => return path::ask(args, &client, &target),
+            ThingKind::Node | ThingKind::Guest => {
+                return path::fetch_and_render(args, &client, &target);
+            }
             _ => only = Some(target),
         }
     }
 
-    let mut network = client.network(&request)?;
+    let mut network = client.get_network(&request)?;
     if let Some(target) = only {
-        filter::retain(&mut network, &target);
+        filter::narrow_to_target(&mut network, &target);
         if network.networks.is_empty() && !args.output.json {
             let words = format!(
                 "No network lists {}. `quorate network NODE` shows all ports, and `quorate network NODE STORAGE` a storage's path.",
                 target.label
             );
-            return Ok(line(&Line::plain(words), "", terminal::width()));
+            return Ok(render_line(&Line::plain(words), "", terminal::width()));
         }
     }
 
     let width = Some(terminal::table_width());
-    Ok(args.output.format(&network, || render(&network, width)))
+    Ok(args
+        .output
+        .format(&network, || render_networks(&network, width)))
 }
 
-fn render(network: &v1::GetNetworkResponse, width: Option<usize>) -> String {
-    let mut text = line(&network_layout::summary(network), "", width);
+fn render_networks(network: &v1::GetNetworkResponse, width: Option<usize>) -> String {
+    let mut text = render_line(&network_layout::summary(network), "", width);
     for node in network.nodes.iter().filter(|node| !node.is_current) {
         let shown = node.last_read_unix_ms.map_or_else(String::new, |at| {
-            format!("; its rows are from {}", terminal::moment(at))
+            format!("; its rows are from {}", terminal::format_local_time(at))
         });
         let words = format!("{} does not report its network{shown}", node.node);
-        text += &line(&Line::new(words, Tone::Unknown), "", width);
+        text += &render_line(&Line::new(words, Tone::Unknown), "", width);
     }
 
     let tables = network_layout::networks(network);
     for shown in tables.iter().chain(&network_layout::guest_vlans(network)) {
-        text += &table(shown, width);
+        text += &render_table(shown, width);
     }
     if let [node] = network.nodes.as_slice()
         && let Some(unused) = network_layout::unused_ports(node)
     {
-        text += &table(&unused, width);
+        text += &render_table(&unused, width);
     }
     if tables.iter().any(network_layout::Table::has_differences) {
         text += "\n* differs from the other nodes\n";
     }
 
-    let mut figures = network_layout::figures(network);
+    let mut figures = network_layout::echo_test_tables(network);
     figures.extend(network_layout::error_counters(network));
     for shown in &figures {
-        text += &table(shown, width);
+        text += &render_table(shown, width);
     }
     text
 }

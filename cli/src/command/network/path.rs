@@ -5,10 +5,15 @@ use views::network_layout::{self, Line, Tone};
 
 use super::Args;
 use crate::client::{Client, ClientError};
-use crate::command::network_table::{line, table};
+use crate::command::network_table::{render_line, render_table};
 use crate::terminal;
 
-pub(super) fn ask(args: &Args, client: &Client, from: &v1::Thing) -> Result<String, ClientError> {
+/// Asks the collector for the paths that start at `from`, and formats their hops.
+pub(super) fn fetch_and_render(
+    args: &Args,
+    client: &Client,
+    from: &v1::Thing,
+) -> Result<String, ClientError> {
     let mut request = v1::GetPathRequest {
         cluster: args.cluster.name.clone(),
         source: from.id.clone(),
@@ -27,19 +32,19 @@ pub(super) fn ask(args: &Args, client: &Client, from: &v1::Thing) -> Result<Stri
         };
     }
 
-    let traced = client.path(&request)?;
+    let traced = client.get_path(&request)?;
     let width = Some(terminal::table_width());
-    Ok(args.output.format(&traced, || render(&traced, width)))
+    Ok(args.output.format(&traced, || render_paths(&traced, width)))
 }
 
-fn render(traced: &v1::GetPathResponse, width: Option<usize>) -> String {
+fn render_paths(traced: &v1::GetPathResponse, width: Option<usize>) -> String {
     if traced.paths.is_empty() {
         let words = format!("{}: no path is known", traced.title);
-        return line(&Line::new(words, Tone::Unknown), "", width);
+        return render_line(&Line::new(words, Tone::Unknown), "", width);
     }
-    let mut text = line(&Line::plain(&traced.title), "", width);
-    for path in network_layout::paths(&traced.paths) {
-        text += &table(&path, width);
+    let mut text = render_line(&Line::plain(&traced.title), "", width);
+    for path in network_layout::path_tables(&traced.paths) {
+        text += &render_table(&path, width);
     }
     let limits =
         "Not checked: the inside of switches, routers and servers, and the links between them.";

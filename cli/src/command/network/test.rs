@@ -9,7 +9,7 @@ use proto::v1::{self, FrameTestState};
 use views::network_layout;
 
 use crate::client::{Client, ClientArgs, ClientError};
-use crate::command::network_table::table;
+use crate::command::network_table::render_table;
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, escape, wrap};
 use crate::{answer, exit};
 
@@ -38,7 +38,9 @@ pub(super) struct Args {
     dry_run: bool,
 }
 
-pub(super) fn ask(
+/// Starts the network tests and prints their progress until they end. Returns the exit code and the
+/// report.
+pub(super) fn run_tests(
     args: &Args,
     client_args: &ClientArgs,
     cluster: &str,
@@ -70,9 +72,9 @@ pub(super) fn ask(
     };
 
     let (code, text) = if args.dry_run {
-        (0, render_ports(&results, width))
+        (0, render_dry_run(&results, width))
     } else {
-        render(&results, width)
+        render_results(&results, width)
     };
     if is_json {
         return Ok((code, answer::to_line(&results)));
@@ -108,30 +110,30 @@ fn conclusion(results: &v1::TestNetworkResponse) -> (u8, Style, &'static str, St
     }
 }
 
-fn render(results: &v1::TestNetworkResponse, width: Option<usize>) -> (u8, String) {
+fn render_results(results: &v1::TestNetworkResponse, width: Option<usize>) -> (u8, String) {
     let (code, style, word, words) = conclusion(results);
     let mut text = wrap(&format!("{style}{word}{style:#} - {words}"), 2, width);
 
     for found in results.faults.iter().chain(&results.stops) {
-        text += &item(&sentence(found), width);
-        text += &terminal::remedy(&found.remedy, width);
+        text += &render_bullet(&finding_sentence(found), width);
+        text += &terminal::render_remedy(&found.remedy, width);
     }
     if results.faults.is_empty() {
-        text += &section("Not proven", results.unproven.iter().cloned(), width);
+        text += &render_section("Not proven", results.unproven.iter().cloned(), width);
     }
 
-    for matrix in network_layout::matrices(&results.measured) {
-        text += &table(&matrix, Some(terminal::table_width()));
+    for matrix in network_layout::all_echo_test_tables(&results.measured) {
+        text += &render_table(&matrix, Some(terminal::table_width()));
     }
 
-    let unneeded = results.unneeded_faults.iter().map(sentence);
-    text += &section("Faults in VLANs that only other nodes use", unneeded, width);
-    text += &section("Not tested", not_tested(results).into_iter(), width);
+    let unneeded = results.unneeded_faults.iter().map(finding_sentence);
+    text += &render_section("Faults in VLANs that only other nodes use", unneeded, width);
+    text += &render_section("Not tested", not_tested_lines(results).into_iter(), width);
     (code, text)
 }
 
 /// Lists the ports that frame tests have skipped, and then what else was not tested.
-fn not_tested(results: &v1::TestNetworkResponse) -> Vec<String> {
+fn not_tested_lines(results: &v1::TestNetworkResponse) -> Vec<String> {
     let mut lines = Vec::new();
     for state in [FrameTestState::Indispensable, FrameTestState::Settling] {
         let mut ports = Vec::new();
@@ -141,7 +143,7 @@ fn not_tested(results: &v1::TestNetworkResponse) -> Vec<String> {
             }
         }
         if !ports.is_empty() {
-            lines.push(format!("{}: {}", listed(&ports), explain(state)));
+            lines.push(format!("{}: {}", listed(&ports), explain_port_state(state)));
         }
     }
 
@@ -149,17 +151,17 @@ fn not_tested(results: &v1::TestNetworkResponse) -> Vec<String> {
     lines
 }
 
-fn render_ports(results: &v1::TestNetworkResponse, width: Option<usize>) -> String {
+fn render_dry_run(results: &v1::TestNetworkResponse, width: Option<usize>) -> String {
     let ports = results.ports.iter().map(|port| {
-        let state = explain(port.state());
+        let state = explain_port_state(port.state());
         format!("{} {}, as {}: {state}", port.node, port.name, port.mac)
     });
     "Nothing was sent.\n".to_owned()
-        + &section("Ports for frame tests", ports, width)
-        + &section("Not tested", results.not_tested.iter().cloned(), width)
+        + &render_section("Ports for frame tests", ports, width)
+        + &render_section("Not tested", results.not_tested.iter().cloned(), width)
 }
 
-fn explain(state: FrameTestState) -> &'static str {
+fn explain_port_state(state: FrameTestState) -> &'static str {
     match state {
         FrameTestState::Ready => "ready",
         FrameTestState::Untried => "waits for its first test",
@@ -173,20 +175,24 @@ fn explain(state: FrameTestState) -> &'static str {
     }
 }
 
-fn sentence(found: &v1::TestFinding) -> String {
+fn finding_sentence(found: &v1::TestFinding) -> String {
     match found.detail.as_str() {
         "" => found.headline.clone(),
         detail => format!("{}: {detail}", found.headline),
     }
 }
 
-fn item(words: &str, width: Option<usize>) -> String {
+fn render_bullet(words: &str, width: Option<usize>) -> String {
     wrap(&format!("  - {}", escape(words)), 4, width)
 }
 
 /// Formats a list under a heading. Returns an empty string for an empty list.
-fn section(heading: &str, items: impl Iterator<Item = String>, width: Option<usize>) -> String {
-    let items: String = items.map(|words| item(&words, width)).collect();
+fn render_section(
+    heading: &str,
+    items: impl Iterator<Item = String>,
+    width: Option<usize>,
+) -> String {
+    let items: String = items.map(|words| render_bullet(&words, width)).collect();
     if items.is_empty() {
         return items;
     }
@@ -215,7 +221,7 @@ mod tests {
 
     #[test]
     fn exit_code_is_zero_only_if_something_passed_and_the_run_finished() {
-        let code = |results: &v1::TestNetworkResponse| render(results, None).0;
+        let code = |results: &v1::TestNetworkResponse| render_results(results, None).0;
         assert_eq!(code(&v1::TestNetworkResponse::default()), 3);
         assert_eq!(code(&with_port(FrameTestState::Untried)), 3);
         let mut results = with_port(FrameTestState::Ready);
@@ -244,7 +250,7 @@ mod tests {
               pve-02  0.12 ms           0.12 ms  0.31 ms
               pve-03  0.12 ms  0.12 ms           0.31 ms
         "#]]
-        .assert_eq(&render(&results, None).1);
+        .assert_eq(&render_results(&results, None).1);
     }
 
     #[test]
@@ -266,8 +272,8 @@ mod tests {
               - pve-01 nic2: the link came up less than a minute ago
               - pve-02: no report from the agent
         "#]]
-        .assert_eq(&strip_str(&render(&results, None).1).to_string());
-        let ports = render_ports(&results, None);
+        .assert_eq(&strip_str(&render_results(&results, None).1).to_string());
+        let ports = render_dry_run(&results, None);
         assert!(ports.contains("pve-01 nic2, as 0e:71:00:00:00:01: the link"));
     }
 }

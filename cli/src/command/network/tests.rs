@@ -40,7 +40,7 @@ pub(super) fn measured(nodes: usize) -> v1::GetNetworkResponse {
 
 /// Returns the tables after the first line.
 fn tables(response: &v1::GetNetworkResponse) -> String {
-    let text = strip_str(&super::render(response, Some(80))).to_string();
+    let text = strip_str(&super::render_networks(response, Some(80))).to_string();
     assert!(text.lines().all(|line| line.len() <= 80), "{text}");
     text.split_once("\n\n").unwrap().1.to_owned()
 }

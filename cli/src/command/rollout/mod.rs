@@ -78,20 +78,22 @@ enum RolloutCommand {
 pub(crate) fn run(args: &Args) -> ExitCode {
     use v1::RolloutChange::{Cancel, Skip, Start};
     match &args.what {
-        None => show(args),
-        Some(RolloutCommand::Start { nodes, reason, .. }) => change(args, Start, nodes, reason),
+        None => show_rollout(args),
+        Some(RolloutCommand::Start { nodes, reason, .. }) => {
+            change_rollout(args, Start, nodes, reason)
+        }
         Some(RolloutCommand::Run(options)) => run::run(args, options),
-        Some(RolloutCommand::Skip { nodes, reason }) => change(args, Skip, nodes, reason),
-        Some(RolloutCommand::Cancel { reason }) => change(args, Cancel, &[], reason),
+        Some(RolloutCommand::Skip { nodes, reason }) => change_rollout(args, Skip, nodes, reason),
+        Some(RolloutCommand::Cancel { reason }) => change_rollout(args, Cancel, &[], reason),
     }
 }
 
-fn show(args: &Args) -> ExitCode {
+fn show_rollout(args: &Args) -> ExitCode {
     let request = v1::GetRolloutRequest {
         cluster: args.cluster.name.clone(),
         is_watch: false,
     };
-    let rollout = Client::new(&args.client_args).and_then(|client| client.rollout(&request));
+    let rollout = Client::new(&args.client_args).and_then(|client| client.get_rollout(&request));
 
     let width = terminal::width();
     let text = rollout.map(|rollout| {
@@ -101,7 +103,12 @@ fn show(args: &Args) -> ExitCode {
     answer::print(text, args.output.json)
 }
 
-fn change(args: &Args, change: v1::RolloutChange, nodes: &[String], reason: &str) -> ExitCode {
+fn change_rollout(
+    args: &Args,
+    change: v1::RolloutChange,
+    nodes: &[String],
+    reason: &str,
+) -> ExitCode {
     let request = v1::ChangeRolloutRequest {
         cluster: args.cluster.name.clone(),
         change: change.into(),

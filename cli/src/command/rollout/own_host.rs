@@ -11,8 +11,12 @@ use proto::v1;
 use crate::client::{Client, ClientError, own_node};
 
 /// Returns whether this machine is `node` or one of its guests.
-pub(super) fn is_on(client: &Client, cluster: &str, node: &str) -> Result<bool, ClientError> {
-    if own_node::is_named(node) {
+pub(super) fn runs_on_node(
+    client: &Client,
+    cluster: &str,
+    node: &str,
+) -> Result<bool, ClientError> {
+    if own_node::is_this_node(node) {
         return Ok(true);
     }
 
@@ -20,16 +24,16 @@ pub(super) fn is_on(client: &Client, cluster: &str, node: &str) -> Result<bool, 
         cluster: cluster.to_owned(),
         node: node.to_owned(),
     };
-    let report = match client.report(&request) {
+    let report = match client.get_report(&request) {
         // A node that has never reported gets no GO either.
         Err(ClientError::NotFound { .. }) => return Ok(false),
         other => other?,
     };
 
-    let own = own_addresses();
+    let own = own_mac_addresses();
     for aged in report.facts {
         if let Some(Ok(read)) = aged.fact.map(ReadFact::try_from)
-            && has_guest_with(&read.fact, &own)
+            && has_guest_with_mac(&read.fact, &own)
         {
             return Ok(true);
         }
@@ -37,7 +41,7 @@ pub(super) fn is_on(client: &Client, cluster: &str, node: &str) -> Result<bool, 
     Ok(false)
 }
 
-fn own_addresses() -> Vec<HardwareAddress> {
+fn own_mac_addresses() -> Vec<HardwareAddress> {
     let Ok(interfaces) = fs::read_dir("/sys/class/net") else {
         return Vec::new();
     };
@@ -55,7 +59,7 @@ fn own_addresses() -> Vec<HardwareAddress> {
 }
 
 /// Whether the fact lists a guest that has one of these addresses and is not stopped.
-fn has_guest_with(fact: &Fact, addresses: &[HardwareAddress]) -> bool {
+fn has_guest_with_mac(fact: &Fact, addresses: &[HardwareAddress]) -> bool {
     let Fact::Guests(reading) = fact else {
         return false;
     };

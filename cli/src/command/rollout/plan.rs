@@ -14,7 +14,7 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
     if rollout.state() == RolloutState::Open {
         let (owner, began) = (
             short_name(&rollout.owner),
-            terminal::moment(rollout.began_unix_ms),
+            terminal::format_local_time(rollout.began_unix_ms),
         );
         let started = format!("started by {owner} at {began} ({})", rollout.reason);
         text += &styled(PLAIN, &started, 2, width);
@@ -23,8 +23,8 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
     }
 
     text += "\n";
-    text += &node_rows(&rollout.nodes, width.or(Some(terminal::table_width())));
-    text += &later_obstacles(rollout, width);
+    text += &render_node_rows(&rollout.nodes, width.or(Some(terminal::table_width())));
+    text += &render_later_obstacles(rollout, width);
 
     if let Some(verdict) = &rollout.verdict {
         // The commands below check again.
@@ -48,10 +48,11 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
         }
     }
 
-    text + &commands(rollout)
+    text + &render_commands(rollout)
 }
 
-fn later_obstacles(rollout: &v1::Rollout, width: Option<usize>) -> String {
+/// Formats the reasons that will block the nodes after the next one, with their remedies.
+fn render_later_obstacles(rollout: &v1::Rollout, width: Option<usize>) -> String {
     let mut text = String::new();
     let obstacles = rollout.later_obstacles();
     if !obstacles.is_empty() {
@@ -65,12 +66,12 @@ fn later_obstacles(rollout: &v1::Rollout, width: Option<usize>) -> String {
         };
         let words = format!("  {nodes}: {}", reason.text().attributed());
         text += &styled(style, &words, 4, width);
-        text += &terminal::remedy(&reason.remedy, width);
+        text += &terminal::render_remedy(&reason.remedy, width);
     }
     text
 }
 
-fn node_rows(nodes: &[v1::RolloutNode], width: Option<usize>) -> String {
+fn render_node_rows(nodes: &[v1::RolloutNode], width: Option<usize>) -> String {
     let (mut name_width, mut state_width) = (0_usize, 0_usize);
     for node in nodes {
         name_width = name_width.max(node.name.len());
@@ -98,8 +99,9 @@ fn node_rows(nodes: &[v1::RolloutNode], width: Option<usize>) -> String {
     text
 }
 
-/// Commands are never wrapped, so that they can be copied.
-fn commands(rollout: &v1::Rollout) -> String {
+/// Formats the numbered commands that update the next node. They are never wrapped, so that they
+/// can be copied.
+fn render_commands(rollout: &v1::Rollout) -> String {
     if rollout.commands.is_empty() {
         return String::new();
     }
@@ -145,7 +147,7 @@ mod tests {
             detail: "word ".repeat(30),
             ..v1::RolloutNode::default()
         };
-        let text = anstream::adapter::strip_str(&node_rows(&[node], Some(80))).to_string();
+        let text = anstream::adapter::strip_str(&render_node_rows(&[node], Some(80))).to_string();
         assert!(text.lines().all(|line| line.len() <= 80), "{text}");
     }
 

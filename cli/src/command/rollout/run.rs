@@ -24,10 +24,10 @@ use super::{Args, own_host, plan};
 use crate::client::{Client, ClientError};
 use crate::command::action::ActionArg;
 use crate::command::guard::{
-    self, GuardOutcome, HELD, NOT_BACK, NOT_KNOWN, POLL_INTERVAL, Session, print_rendered,
-    print_status,
+    self, GuardOutcome, HELD, NOT_BACK, NOT_KNOWN, POLL_INTERVAL, Session, print_status,
+    print_to_stderr,
 };
-use crate::command::maintenance::seconds;
+use crate::command::maintenance::parse_duration_s;
 use crate::{exit, outcome, terminal};
 
 const PLACEHOLDER: &str = "{node}";
@@ -59,10 +59,10 @@ Exit codes:
   71  --verify failed, 72 --upgrade failed, 73 a step of --evacuate failed")]
 pub(super) struct RunArgs {
     /// The command that upgrades {node}; it can be repeated after a stop
-    #[arg(long, value_name = "COMMAND", value_parser = node_command)]
+    #[arg(long, value_name = "COMMAND", value_parser = parse_node_command)]
     upgrade: Option<String>,
     /// The command that reboots {node}; its exit code is ignored
-    #[arg(long, value_name = "COMMAND", value_parser = node_command)]
+    #[arg(long, value_name = "COMMAND", value_parser = parse_node_command)]
     reboot: String,
     /// Your test after each reboot; the next node waits until it succeeds
     #[arg(long, value_name = "COMMAND")]
@@ -74,15 +74,16 @@ pub(super) struct RunArgs {
     #[arg(long)]
     allow_warn: bool,
     /// How long to wait for a node after each command
-    #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = seconds)]
+    #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = parse_duration_s)]
     planned_s: u32,
     /// Do not ask at the start; it still asks before guests that would not start again, or that --evacuate cannot move
     #[arg(long)]
     yes: bool,
 }
 
-/// Without the placeholder, `--reboot reboot` would reboot the operator's own machine.
-fn node_command(text: &str) -> Result<String, String> {
+/// Accepts only a command that contains `{node}`, because `--reboot reboot` would reboot the
+/// operator's own machine.
+fn parse_node_command(text: &str) -> Result<String, String> {
     if text.contains(PLACEHOLDER) {
         return Ok(text.to_owned());
     }
@@ -168,12 +169,12 @@ impl<'a> Runner<'a> {
 
     /// Updates one node after the other. Returns the closing sentence when no node is left.
     fn run(&self) -> Result<String, Stop> {
-        let plan = self.rollout(false)?;
-        if let Some(sentence) = self.take_over(&plan)? {
+        let plan = self.fetch_rollout(false)?;
+        if let Some(sentence) = self.recover_earlier_evacuation(&plan)? {
             return Ok(sentence);
         }
 
-        let confirmed = BTreeSet::from_iter(pending(&plan).map(|node| node.name.clone()));
+        let confirmed = BTreeSet::from_iter(pending_nodes(&plan).map(|node| node.name.clone()));
         if confirmed.is_empty() {
             return Ok(plan.summary);
         }
@@ -183,21 +184,21 @@ impl<'a> Runner<'a> {
 
         let mut left = confirmed.clone();
         loop {
-            let rollout = self.rollout(true)?;
+            let rollout = self.fetch_rollout(true)?;
             if rollout.number != number {
-                self.restore(&rollout)?;
+                self.restore_if_finished(&rollout)?;
                 return end_after_close(&rollout, &left);
             }
             left.retain(|name| is_pending(&rollout, name));
 
             // Finish what was begun before the next node starts.
-            let leases = self.client.leases(&self.args.cluster.name)?.leases;
+            let leases = self.client.list_leases(&self.args.cluster.name)?.leases;
             if let Some(lease) = leases.iter().find(|lease| lease.is_held()) {
                 left.retain(|name| !lease.nodes.contains(name));
-                self.resume(number, lease)?;
+                self.resume_lease(number, lease)?;
                 continue;
             }
-            if self.restore(&rollout)? {
+            if self.restore_if_finished(&rollout)? {
                 continue;
             }
 
@@ -211,20 +212,20 @@ impl<'a> Runner<'a> {
 
             left.remove(&node.name);
             print_progress(&rollout, &node.name);
-            self.advance(number, node)?;
+            self.update_node(number, node)?;
         }
     }
 
-    fn rollout(&self, is_watch: bool) -> Result<v1::Rollout, ClientError> {
+    fn fetch_rollout(&self, is_watch: bool) -> Result<v1::Rollout, ClientError> {
         let cluster = self.args.cluster.name.clone();
         self.client
-            .rollout(&v1::GetRolloutRequest { cluster, is_watch })
+            .get_rollout(&v1::GetRolloutRequest { cluster, is_watch })
     }
 
     /// Shows the plan and asks the operator. Returns the pending nodes, with the manual ones last.
     fn confirm_plan(&self, rollout: &v1::Rollout) -> Result<Vec<String>, Stop> {
         let (mut automatic, mut manual, mut advice) = (Vec::new(), Vec::new(), Vec::new());
-        for node in pending(rollout) {
+        for node in pending_nodes(rollout) {
             match self.manual_steps(node)? {
                 None => automatic.push(node),
                 Some(steps) => {
@@ -234,8 +235,8 @@ impl<'a> Runner<'a> {
             }
         }
 
-        print_rendered(&plan::render(rollout, terminal::width()));
-        print_lines(&[confirmation(self.options, &automatic), advice].concat());
+        print_to_stderr(&plan::render(rollout, terminal::width()));
+        print_lines(&[describe_run(self.options, &automatic), advice].concat());
 
         if !self.options.yes {
             if !terminal::confirm("Start?") {
@@ -255,7 +256,7 @@ impl<'a> Runner<'a> {
     /// Opens a rollout of these nodes unless one is open, and returns its number.
     fn open_rollout(&self, rollout: &v1::Rollout, nodes: Vec<String>) -> Result<u64, Stop> {
         let is_open = rollout.state() == v1::RolloutState::Open;
-        if is_open && self.rollout(true)?.number != rollout.number {
+        if is_open && self.fetch_rollout(true)?.number != rollout.number {
             return Err(Stop::new(DECLINED, "it was closed meanwhile"));
         }
 
@@ -270,11 +271,11 @@ impl<'a> Runner<'a> {
         })?;
         let result = response.outcome.unwrap_or_default();
         if !result.is_done() {
-            print_rendered(&outcome::render(&result, terminal::width()));
+            print_to_stderr(&outcome::render(&result, terminal::width()));
             return Err(Stop::new(HELD, "it was not started"));
         }
 
-        match self.rollout(true)?.number {
+        match self.fetch_rollout(true)?.number {
             0 => Err(Stop::new(DECLINED, "it was closed at once")),
             number => Ok(number),
         }
@@ -293,7 +294,7 @@ impl<'a> Runner<'a> {
                  this again, or use the commands that `quorate rollout` then shows."
             )));
         }
-        if own_host::is_on(&self.client, &self.args.cluster.name, name)? {
+        if own_host::runs_on_node(&self.client, &self.args.cluster.name, name)? {
             return Ok(Some(format!(
                 "{name} hosts this command, and is left until last. Run this again on another machine, or use \
                  the commands that `quorate rollout` then shows."
@@ -307,7 +308,7 @@ impl<'a> Runner<'a> {
         &self,
         rollout: &'r v1::Rollout,
     ) -> Result<Option<&'r v1::RolloutNode>, ClientError> {
-        let mut nodes = Vec::from_iter(pending(rollout));
+        let mut nodes = Vec::from_iter(pending_nodes(rollout));
         nodes.sort_by_key(|node| {
             (
                 !self.is_evacuated(&node.name),
@@ -325,24 +326,24 @@ impl<'a> Runner<'a> {
 
     /// Ends a run that has no node left which it can update.
     fn report_manual_nodes(&self) -> Result<String, Stop> {
-        let rollout = self.rollout(false)?;
+        let rollout = self.fetch_rollout(false)?;
         let mut lines = Vec::new();
-        for node in pending(&rollout) {
+        for node in pending_nodes(&rollout) {
             lines.extend(self.manual_steps(node)?);
         }
-        if pending(&rollout).next().is_none() {
+        if pending_nodes(&rollout).next().is_none() {
             return Ok(rollout.summary);
         }
 
-        print_rendered(&plan::render(&rollout, terminal::width()));
+        print_to_stderr(&plan::render(&rollout, terminal::width()));
         print_lines(&lines);
-        let names = listed(pending(&rollout).map(|node| &node.name));
+        let names = listed(pending_nodes(&rollout).map(|node| &node.name));
         Err(Stop::new(BY_HAND, format!("{names} must be done by hand")))
     }
 
     /// Takes a node from its present state to done.
-    fn advance(&self, number: u64, node: &v1::RolloutNode) -> Result<(), Stop> {
-        let name = checked_name(&node.name)?;
+    fn update_node(&self, number: u64, node: &v1::RolloutNode) -> Result<(), Stop> {
+        let name = parse_node_name(&node.name)?;
         let is_updated = node.state() == State::Waiting;
         match node.state() {
             State::Waiting => {
@@ -380,16 +381,17 @@ impl<'a> Runner<'a> {
             }
         }
 
-        self.confirm_remaining(node)?;
+        self.confirm_remaining_guests(node)?;
         self.ensure_pending(number, node)?;
         print_status(&format!("rebooting {node}"));
         let step = self.guard_args(number, node, ActionArg::Reboot);
         require_finished(self.session.run(&step)?).map(drop)
     }
 
-    /// A question or an upgrade can take long, and another operator can cancel or skip meanwhile.
+    /// Stops the run unless `node` is still pending in the rollout `number`. Another operator can
+    /// cancel or skip at any time.
     fn ensure_pending(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
-        let rollout = self.rollout(true)?;
+        let rollout = self.fetch_rollout(true)?;
         if rollout.number == number && is_pending(&rollout, node.as_str()) {
             return Ok(());
         }
@@ -399,15 +401,15 @@ impl<'a> Runner<'a> {
     }
 
     /// Finishes a maintenance that an earlier run has left, and stops at any other.
-    fn resume(&self, number: u64, lease: &v1::Lease) -> Result<(), Stop> {
+    fn resume_lease(&self, number: u64, lease: &v1::Lease) -> Result<(), Stop> {
         let Some(name) = lease.nodes.first() else {
-            return Err(self.blocked_by(lease));
+            return Err(self.stop_for_open_lease(lease));
         };
-        let node = checked_name(name)?;
+        let node = parse_node_name(name)?;
         let evacuation = self.evacuation.as_ref();
         let is_orphaned = evacuation.is_some_and(|evacuation| evacuation.is_orphaned(&node));
 
-        match Resumption::of(lease, &reason(number), is_orphaned) {
+        match Resumption::of(lease, &lease_reason(number), is_orphaned) {
             Resumption::Wait(action) => {
                 let step = self.guard_args(number, &node, action);
                 require_finished(self.session.resume(&step, lease))?;
@@ -416,16 +418,16 @@ impl<'a> Runner<'a> {
             Resumption::Repeat => {
                 let step = self.guard_args(number, &node, ActionArg::Reboot);
                 if !self.session.abandon(&step) {
-                    return Err(self.blocked_by(lease));
+                    return Err(self.stop_for_open_lease(lease));
                 }
                 Ok(())
             }
-            Resumption::Refuse => Err(self.blocked_by(lease)),
+            Resumption::Refuse => Err(self.stop_for_open_lease(lease)),
         }
     }
 
     /// Explains that the run stops because this lease is still held.
-    fn blocked_by(&self, lease: &v1::Lease) -> Stop {
+    fn stop_for_open_lease(&self, lease: &v1::Lease) -> Stop {
         let untested = match self.options.verify {
             Some(_) => ", and run --verify for that node by hand",
             None => "",
@@ -438,6 +440,8 @@ impl<'a> Runner<'a> {
         Stop::new(HELD, why)
     }
 
+    /// Builds the `maintenance run` arguments for the upgrade or the reboot of `node` in the
+    /// rollout `number`.
     fn guard_args(&self, number: u64, node: &NodeName, action: ActionArg) -> guard::Args {
         let options = self.options;
         let fill = |command: &str| command.replace(PLACEHOLDER, node.as_str());
@@ -448,7 +452,7 @@ impl<'a> Runner<'a> {
 
         guard::Args {
             node: node.to_string(),
-            reason: reason(number),
+            reason: lease_reason(number),
             planned_s: options.planned_s,
             action,
             overrides: None,
@@ -462,14 +466,15 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Waits until the rollout counts the node as done. Commands that change nothing stop here.
-    /// Unless `is_updated`, it is enough that the node can begin.
+    /// Waits until the rollout counts the node as done, and stops the run after a timeout. Unless
+    /// `is_updated`, it is enough that the node is waiting for its update.
     fn wait_until_done(&self, number: u64, name: &str, is_updated: bool) -> Result<(), Stop> {
         let (begun, mut printed) = (Instant::now(), String::new());
         loop {
-            let rollout = self.rollout(true)?;
+            let rollout = self.fetch_rollout(true)?;
             let is_open = rollout.number == number;
-            let Some(node) = pending(&rollout).find(|node| is_open && node.name == name) else {
+            let Some(node) = pending_nodes(&rollout).find(|node| is_open && node.name == name)
+            else {
                 return Ok(());
             };
 
@@ -497,7 +502,7 @@ impl<'a> Runner<'a> {
 }
 
 /// The reason of a run's leases, by which a later run recognises them.
-fn reason(number: u64) -> String {
+fn lease_reason(number: u64) -> String {
     format!("rollout {number}")
 }
 
@@ -518,7 +523,8 @@ enum Resumption {
 }
 
 impl Resumption {
-    /// `is_orphaned` says that the run which worked on the node is known to have ended.
+    /// Decides what to do with an open lease. `is_orphaned` says that the run which worked on the
+    /// node is known to have ended.
     fn of(lease: &v1::Lease, own_reason: &str, is_orphaned: bool) -> Self {
         use v1::LeaseState::{Back, Departed, Granted, Settled, Withdrawn};
         // Two runs can use the same identity. One that was interrupted or whose test failed has left
@@ -541,24 +547,24 @@ impl Resumption {
     }
 }
 
-fn pending(rollout: &v1::Rollout) -> impl Iterator<Item = &v1::RolloutNode> {
+fn pending_nodes(rollout: &v1::Rollout) -> impl Iterator<Item = &v1::RolloutNode> {
     let nodes = rollout.nodes.iter();
     nodes.filter(|node| !matches!(node.state(), State::UpToDate | State::Done | State::Skipped))
 }
 
 fn is_pending(rollout: &v1::Rollout, name: &str) -> bool {
-    pending(rollout).any(|node| node.name == name)
+    pending_nodes(rollout).any(|node| node.name == name)
 }
 
 fn print_progress(rollout: &v1::Rollout, next: &str) {
     let nodes = rollout.nodes.iter();
     let done = nodes.filter(|node| node.state() == State::Done).count();
-    let all = done + pending(rollout).count();
+    let all = done + pending_nodes(rollout).count();
     print_status(&format!("{done} of {all} done, now {next}"));
 }
 
 /// Validates a name that goes into a shell command.
-fn checked_name(name: &str) -> Result<NodeName, Stop> {
+fn parse_node_name(name: &str) -> Result<NodeName, Stop> {
     NodeName::new(name).map_err(|error| Stop::new(NOT_KNOWN, error.to_string()))
 }
 
@@ -579,7 +585,7 @@ fn end_after_close(rollout: &v1::Rollout, left: &BTreeSet<String>) -> Result<Str
 }
 
 /// Describes what the run does to these nodes, with every guest that stops.
-fn confirmation(options: &RunArgs, nodes: &[&v1::RolloutNode]) -> Vec<String> {
+fn describe_run(options: &RunArgs, nodes: &[&v1::RolloutNode]) -> Vec<String> {
     if nodes.is_empty() {
         return Vec::new();
     }
@@ -617,6 +623,7 @@ fn confirmation(options: &RunArgs, nodes: &[&v1::RolloutNode]) -> Vec<String> {
     lines
 }
 
+/// Lists the node's guests whose fate during the reboot satisfies `has_fate`, separated by commas.
 fn guest_ids(node: &v1::RolloutNode, has_fate: impl Fn(GuestFate) -> bool) -> String {
     let guests = node.guests.iter().filter(|guest| has_fate(guest.fate()));
     Vec::from_iter(guests.map(|guest| guest.id.as_str())).join(", ")
@@ -627,6 +634,7 @@ fn might_stay_off(fate: GuestFate) -> bool {
     matches!(fate, StaysOff | Unknown | Unspecified)
 }
 
+/// Asks the operator before rebooting a node with guests that might not start again.
 fn confirm_guests_staying_off(node: &v1::RolloutNode) -> Result<(), Stop> {
     let (name, ids) = (&node.name, guest_ids(node, might_stay_off));
     let problem = format!("{ids} on {name} might not start again");
@@ -638,7 +646,7 @@ fn confirm_guests_staying_off(node: &v1::RolloutNode) -> Result<(), Stop> {
 }
 
 fn print_lines(lines: &[String]) {
-    print_rendered(&format!(
+    print_to_stderr(&format!(
         "\n{}",
         terminal::wrap_all(lines, 4, terminal::width())
     ));
@@ -688,13 +696,13 @@ mod tests {
             It stops on WARN, NO-GO and UNKNOWN. Run it again to continue.
             Guests of pve-01 that stop and start again: vm:101
             Guests of pve-01 that stop, and might stay off: ct:102, ct:103"#]]
-        .assert_eq(&confirmation(&options, &nodes).join("\n"));
+        .assert_eq(&describe_run(&options, &nodes).join("\n"));
     }
 
     #[test]
     fn command_without_the_node_is_refused() {
-        assert!(node_command("systemctl reboot").is_err());
-        assert!(node_command("ssh {node} reboot").is_ok());
+        assert!(parse_node_command("systemctl reboot").is_err());
+        assert!(parse_node_command("ssh {node} reboot").is_ok());
     }
 
     #[test]
@@ -709,9 +717,9 @@ mod tests {
                 reason: why.to_owned(),
                 ..v1::Lease::default()
             };
-            format!("{:?}", Resumption::of(&lease, &reason(1), false))
+            format!("{:?}", Resumption::of(&lease, &lease_reason(1), false))
         };
-        let own = &reason(1);
+        let own = &lease_reason(1);
         assert_eq!(of(Upgrade, Granted, "", own), "Refuse");
         assert_eq!(of(Upgrade, Back, "", own), "Refuse");
         assert_eq!(of(Reboot, Granted, "", own), "Refuse");
@@ -734,7 +742,7 @@ mod tests {
     #[test]
     fn only_own_lease_is_taken_over_after_a_kill() {
         for (why, expected) in [
-            (evacuation_reason(&reason(1)), "Repeat"),
+            (evacuation_reason(&lease_reason(1)), "Repeat"),
             ("new disk".to_owned(), "Refuse"),
         ] {
             let lease = v1::Lease {
@@ -742,7 +750,7 @@ mod tests {
                 reason: why,
                 ..v1::Lease::default()
             };
-            let resumption = Resumption::of(&lease, &reason(1), true);
+            let resumption = Resumption::of(&lease, &lease_reason(1), true);
             assert_eq!(format!("{resumption:?}"), expected);
         }
     }

@@ -9,6 +9,8 @@ use crate::terminal::{self, BAD, DOUBTFUL, PLAIN};
 
 const LEGEND: &str = "  (+ connected, - not connected, < only receives, > only sends, ? unknown)";
 
+/// Formats the matrix of each unhealthy corosync link if they fit into `width`, and lists their
+/// problems.
 pub(super) fn render(matrix: Option<&LinkMatrix>, width: usize) -> String {
     let links = matrix::unhealthy_links(matrix);
     let Some(first) = links.first() else {
@@ -18,7 +20,7 @@ pub(super) fn render(matrix: Option<&LinkMatrix>, width: usize) -> String {
     let names = first.labels().rows;
     let names = names.iter().map(|name| Cell::plain(terminal::escape(name)));
     let mut columns = vec![GridColumn::new("NODE", names)];
-    columns.extend(links.iter().map(column));
+    columns.extend(links.iter().map(matrix_column));
 
     let mut text = "\n".to_owned();
     if grid::fits_unwrapped(&columns, width) {
@@ -35,7 +37,9 @@ pub(super) fn render(matrix: Option<&LinkMatrix>, width: usize) -> String {
     text
 }
 
-fn column(link: &LinkPicture<'_>) -> GridColumn {
+/// Draws the connectivity matrix of one link as a table column, with one character for each pair of
+/// nodes.
+fn matrix_column(link: &LinkPicture<'_>) -> GridColumn {
     let labels = link.labels().columns;
 
     // The labels are written downwards.

@@ -61,10 +61,13 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         return names::run(args.client_args.clone(), cluster.to_owned());
     }
     if let Some(name) = &args.target {
-        return answer::print(thing::ask(args, cluster, name), args.output.json);
+        return answer::print(
+            thing::fetch_and_render(args, cluster, name),
+            args.output.json,
+        );
     }
 
-    let answer = ask(args);
+    let answer = fetch_and_render(args);
     let is_unanswered = matches!(
         answer,
         Err(ClientError::Unreachable { .. } | ClientError::NoIdentity { .. })
@@ -72,7 +75,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     if is_unanswered
         && !args.output.json
         && direct::is_node()
-        && let Ok(faults) = doctor::own_faults()
+        && let Ok(faults) = doctor::diagnose_own_node()
     {
         let code = answer::print_with_code(exit::UNKNOWN, &faults.text);
         // Advice about the collector would lead away from a node that is itself cut off.
@@ -86,7 +89,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 /// How long the table waits for its verdicts. They are slow when a node hangs, and the table is urgent then.
 const VERDICTS_WITHIN: Duration = Duration::from_secs(2);
 
-fn ask(args: &Args) -> Result<String, ClientError> {
+fn fetch_and_render(args: &Args) -> Result<String, ClientError> {
     let client = Client::new(&args.client_args)?;
     let answer = client.get_status(&v1::GetStatusRequest {
         cluster: args.cluster.clone().unwrap_or_default(),
@@ -99,7 +102,7 @@ fn ask(args: &Args) -> Result<String, ClientError> {
     }
 
     let reboots = match answer.clusters.as_slice() {
-        [only] => Some(client.preview(&only.id, VERDICTS_WITHIN)),
+        [only] => Some(client.preview_verdicts(&only.id, VERDICTS_WITHIN)),
         _ => None,
     };
     let text = table::StatusText {

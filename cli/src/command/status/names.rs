@@ -13,6 +13,7 @@ use crate::{answer, exit};
 /// The longest time that a press of Tab waits, whatever hangs.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Prints the names of nodes and switches for shell completion, or nothing after `TIMEOUT`.
 pub(super) fn run(client_args: ClientArgs, cluster: String) -> ExitCode {
     let (sender, receiver) = mpsc::channel();
     thread::spawn(move || {
@@ -26,15 +27,16 @@ pub(super) fn run(client_args: ClientArgs, cluster: String) -> ExitCode {
     };
 
     let mut text = String::new();
-    for target in targets.iter().filter(|target| is_harmless(&target.name)) {
+    for target in targets.iter().filter(|target| is_shell_safe(&target.name)) {
         text += &target.name;
         text += "\n";
     }
     answer::print_with_code(0, &text)
 }
 
-/// A switch chooses its own name, and bash expands the words that it offers.
-fn is_harmless(name: &str) -> bool {
+/// Whether a name is safe to offer for completion. A switch chooses its own name, and bash expands
+/// the words that it offers.
+fn is_shell_safe(name: &str) -> bool {
     name.starts_with(|letter: char| letter.is_ascii_alphanumeric())
         && name
             .chars()
@@ -47,9 +49,9 @@ mod tests {
 
     #[test]
     fn shell_code_is_not_offered() {
-        assert!(is_harmless("pve-03"));
+        assert!(is_shell_safe("pve-03"));
         for name in ["", "a$(reboot)", "a`b`", "a b", "a\nb", "--override", "a*"] {
-            assert!(!is_harmless(name), "{name}");
+            assert!(!is_shell_safe(name), "{name}");
         }
     }
 }

@@ -5,7 +5,8 @@ use proto::v1;
 
 use crate::terminal;
 
-pub(super) fn lines(store: &v1::StoreStatus, width: usize) -> String {
+/// Formats the collector's members, and the state of their PostgreSQL database.
+pub(super) fn render(store: &v1::StoreStatus, width: usize) -> String {
     let mut lines = Vec::new();
     for cluster in &store.remote_clusters {
         lines.push(format!(

@@ -29,7 +29,7 @@ pub(super) struct StatusText<'a> {
 impl StatusText<'_> {
     pub(super) fn render(&self) -> String {
         let answer = self.answer;
-        let mut text = pending_resets(answer, self.width);
+        let mut text = render_pending_resets(answer, self.width);
 
         let store = answer.store.as_ref();
         if answer.clusters.is_empty() && store.is_none_or(|store| store.remote_clusters.is_empty())
@@ -38,21 +38,24 @@ impl StatusText<'_> {
                 "no cluster has joined the collector at {}; `quorate-collector token create` there shows how",
                 answer.address()
             );
-            text += &self.line(PLAIN, &line);
+            text += &self.styled_line(PLAIN, &line);
         }
 
-        let clusters = answer.clusters.iter().map(|status| self.cluster(status));
+        let clusters = answer
+            .clusters
+            .iter()
+            .map(|status| self.render_cluster(status));
         text += &Vec::from_iter(clusters).join("\n");
 
         if !answer.collector_incidents.is_empty() {
             text += "\nQuorate itself:\n";
         }
         for incident in &answer.collector_incidents {
-            text += &self.problem(incident);
+            text += &self.render_problem(incident);
         }
 
         if let Some(store) = store {
-            text += &store::lines(store, self.width);
+            text += &store::render(store, self.width);
         }
         if let Some(at) = answer.newest_backup_unix_s {
             let age_s = self.now.as_second().saturating_sub(at).max(0);
@@ -62,43 +65,45 @@ impl StatusText<'_> {
         text
     }
 
-    fn cluster(&self, status: &v1::ClusterStatus) -> String {
+    fn render_cluster(&self, status: &v1::ClusterStatus) -> String {
         let summary = Summary::new(status, &self.answer.collector_incidents);
 
-        let mut text = self.heading(status, &summary);
+        let mut text = self.render_heading(status, &summary);
         for notice in summary.notices() {
-            text += &self.line(DOUBTFUL, &format!("  {notice}"));
+            text += &self.styled_line(DOUBTFUL, &format!("  {notice}"));
         }
 
         if !summary.problems.is_empty() || !summary.muted.is_empty() {
             text.push('\n');
         }
         for incident in &summary.problems {
-            text += &self.problem(incident);
+            text += &self.render_problem(incident);
         }
         for incident in &summary.muted {
-            text += &self.brief_incident("muted", incident);
+            text += &self.render_brief_incident("muted", incident);
         }
 
         if let Some(first) = summary.problems.first() {
             let number = first.number;
-            text += &self.line(PLAIN, &format!("  Details: `quorate status incident:{number}`. To mute: `quorate mute {number} --for 2h`."));
+            text += &self.styled_line(PLAIN, &format!("  Details: `quorate status incident:{number}`. To mute: `quorate mute {number} --for 2h`."));
         }
 
-        text += &self.nodes(status);
+        text += &self.render_node_table(status);
         text += &links::render(status.link_matrix.as_ref(), self.width);
 
         if !summary.advice.is_empty() {
             text.push('\n');
         }
         for incident in &summary.advice {
-            text += &self.brief_incident("advice", incident);
+            text += &self.render_brief_incident("advice", incident);
         }
         text
     }
 
-    fn heading(&self, status: &v1::ClusterStatus, summary: &Summary<'_>) -> String {
-        let title = title(self.answer, status);
+    /// Formats the cluster's name and headline, and below them the state of quorum, subsystems and
+    /// alerts.
+    fn render_heading(&self, status: &v1::ClusterStatus, summary: &Summary<'_>) -> String {
+        let title = cluster_title(self.answer, status);
         let headline = node_table::coloured(&summary.headline());
         let first = format!("{HEAD}{title}{HEAD:#}: {headline}");
 
@@ -117,21 +122,21 @@ impl StatusText<'_> {
             + &terminal::wrap(&second, INDENT, Some(self.width))
     }
 
-    fn nodes(&self, status: &v1::ClusterStatus) -> String {
+    fn render_node_table(&self, status: &v1::ClusterStatus) -> String {
         let mut table = NodeTable::new(status.overview());
         if table.rows.is_empty() {
             return String::new();
         }
 
-        table.add_day(&status.incidents, self.now);
+        table.add_day_column(&status.incidents, self.now);
         if let Some(reboots) = &self.reboots {
-            table.add_reboot(|node| reboot_preview(reboots, node));
+            table.add_reboot_column(|node| reboot_preview(reboots, node));
         }
-        format!("\n{}", node_table::table(&table, self.width))
+        format!("\n{}", node_table::render_table(&table, self.width))
     }
 
     /// Formats an incident, such as `#4 critical: pve-08 left the cluster`, with its remedy below.
-    fn problem(&self, incident: &v1::Incident) -> String {
+    fn render_problem(&self, incident: &v1::Incident) -> String {
         let word = severity::word(incident.severity());
         let sentence = incident.text().attributed();
         let words = if incident.is_found {
@@ -146,40 +151,41 @@ impl StatusText<'_> {
             0 => String::new(),
             number => format!("#{number} "),
         };
-        let style = node_table::style(Some(Symbol::of_incident(incident)));
-        let first = self.line(
+        let style = node_table::symbol_style(Some(Symbol::of_incident(incident)));
+        let first = self.styled_line(
             style,
-            &format!("  {}{number}{words}", terminal::symbol(style)),
+            &format!("  {}{number}{words}", terminal::status_prefix(style)),
         );
 
         match incident.why_not_found() {
-            Some(why) => first + &self.line(PLAIN, &format!("    {why}")),
-            None => first + &terminal::remedy(&incident.remedy, Some(self.width)),
+            Some(why) => first + &self.styled_line(PLAIN, &format!("    {why}")),
+            None => first + &terminal::render_remedy(&incident.remedy, Some(self.width)),
         }
     }
 
-    fn brief_incident(&self, label: &str, incident: &v1::Incident) -> String {
+    fn render_brief_incident(&self, label: &str, incident: &v1::Incident) -> String {
         let line = format!("  #{} {label}: {}", incident.number, incident.headline);
-        self.line(PLAIN, &line)
+        self.styled_line(PLAIN, &line)
     }
 
-    fn line(&self, style: Style, line: &str) -> String {
+    fn styled_line(&self, style: Style, line: &str) -> String {
         terminal::styled(style, line, INDENT * 2, Some(self.width))
     }
 }
 
 /// Returns a line for each cluster in which HA is about to reset a node. They precede all else.
-pub(super) fn pending_resets(answer: &v1::GetStatusResponse, width: usize) -> String {
+pub(super) fn render_pending_resets(answer: &v1::GetStatusResponse, width: usize) -> String {
     let mut text = String::new();
     for status in &answer.clusters {
         if let Some(reset) = &status.pending_reset {
-            let line = format!("{}: {reset}", title(answer, status));
+            let line = format!("{}: {reset}", cluster_title(answer, status));
             text += &terminal::styled(BAD, &line, INDENT, Some(width));
         }
     }
     text
 }
 
+/// Returns the cell of the REBOOT column for `node`. It is UNKNOWN if the preview lacks that node.
 fn reboot_preview(reboots: &v1::PreviewResponse, node: &str) -> Item {
     match reboots.nodes.iter().find(|preview| preview.node == node) {
         Some(preview) => Item::verdict(preview.answer.is_some().then(|| preview.answer())),
@@ -189,7 +195,7 @@ fn reboot_preview(reboots: &v1::PreviewResponse, node: &str) -> Item {
 
 /// Returns a cluster's heading: `pve`, or `pve (0b9d3a52)` if several clusters are shown, because
 /// clusters often share a name.
-fn title(answer: &v1::GetStatusResponse, status: &v1::ClusterStatus) -> String {
+fn cluster_title(answer: &v1::GetStatusResponse, status: &v1::ClusterStatus) -> String {
     let id = status.id.strip_prefix(SHA256).unwrap_or(&status.id);
     let id: String = terminal::escape(id).chars().take(ID_CHARS).collect();
 

@@ -18,24 +18,29 @@ struct TargetStatus {
     status: v1::GetStatusResponse,
 }
 
-pub(super) fn ask(args: &Args, cluster: &str, name: &str) -> Result<String, ClientError> {
+/// Resolves `name`, and formats the health and the incidents of what it names.
+pub(super) fn fetch_and_render(
+    args: &Args,
+    cluster: &str,
+    name: &str,
+) -> Result<String, ClientError> {
     let client = Client::new(&args.client_args)?;
     let target = client.resolve(cluster, name, &[])?;
     let with_closed = target.kind() == ThingKind::Incident;
-    let status = incidents::about(&client, cluster, Some(&target), with_closed)?;
+    let status = incidents::fetch_status_for(&client, cluster, Some(&target), with_closed)?;
 
     if args.output.json {
         return Ok(answer::to_line(&TargetStatus { target, status }));
     }
 
-    let mut text = table::pending_resets(&status, terminal::table_width());
+    let mut text = table::render_pending_resets(&status, terminal::table_width());
     for cluster in &status.clusters {
-        text += &render(&target, cluster, terminal::width());
+        text += &render_target(&target, cluster, terminal::width());
     }
     Ok(text)
 }
 
-fn details<'a>(target: &v1::Thing, cluster: &'a v1::ClusterStatus) -> Option<Details<'a>> {
+fn target_details<'a>(target: &v1::Thing, cluster: &'a v1::ClusterStatus) -> Option<Details<'a>> {
     match target.kind() {
         ThingKind::Node => Details::of_node(cluster, &target.id),
         ThingKind::Guest => Details::of_guest(cluster, target.id.parse().ok()?),
@@ -44,12 +49,15 @@ fn details<'a>(target: &v1::Thing, cluster: &'a v1::ClusterStatus) -> Option<Det
     }
 }
 
-fn render(target: &v1::Thing, cluster: &v1::ClusterStatus, width: Option<usize>) -> String {
-    let details = details(target, cluster);
+fn render_target(target: &v1::Thing, cluster: &v1::ClusterStatus, width: Option<usize>) -> String {
+    let details = target_details(target, cluster);
 
     let mut paragraphs = Vec::new();
     if let Some(details) = &details {
-        paragraphs.push(node_table::heading(details, terminal::table_width()));
+        paragraphs.push(node_table::render_details_heading(
+            details,
+            terminal::table_width(),
+        ));
     } else if target.kind() != ThingKind::Incident {
         let count = match cluster.incidents.len() {
             0 => "no open incident".to_owned(),
@@ -60,14 +68,14 @@ fn render(target: &v1::Thing, cluster: &v1::ClusterStatus, width: Option<usize>)
     }
 
     let mut shown = Vec::from_iter(&cluster.incidents);
-    shown.sort_by_key(|incident| severity::order(incident));
+    shown.sort_by_key(|incident| severity::incident_sort_key(incident));
     for incident in shown {
         paragraphs.push(incidents::render_incident(cluster, incident, width));
     }
 
     let mut text = paragraphs.join("\n");
     for list in details.iter().flat_map(|details| &details.lists) {
-        text += &node_table::list(list, terminal::table_width());
+        text += &node_table::render_list(list, terminal::table_width());
     }
     text
 }

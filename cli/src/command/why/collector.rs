@@ -40,7 +40,8 @@ pub(super) struct Records {
     pub(super) names: Vec<(&'static str, String)>,
 }
 
-pub(super) fn ask(args: &Args, question: &Question) -> Result<Records, ClientError> {
+/// Fetches the journal lines, incidents and outages that the collector has for a post-mortem.
+pub(super) fn fetch_records(args: &Args, question: &Question) -> Result<Records, ClientError> {
     let client = Client::new(&args.client_args)?;
     let cluster = &args.cluster.name;
     let target = super::resolve_target(&client, args)?;
@@ -61,20 +62,20 @@ pub(super) fn ask(args: &Args, question: &Question) -> Result<Records, ClientErr
     for cluster in status.clusters {
         incidents.extend(cluster.incidents);
         for node in &cluster.nodes {
-            add_node(&mut records.past, node, question.now);
+            add_node_status(&mut records.past, node, question.now);
             skews_ms.extend(NodeName::new(&node.node).ok().zip(node.skew_ms));
         }
     }
 
     let mut nodes = records.past.nodes.keys();
-    let ids = nodes.find_map(|node| node_ids(&client, cluster, node));
+    let ids = nodes.find_map(|node| fetch_corosync_ids(&client, cluster, node));
     records.past.ids = ids.unwrap_or_default();
 
     if let Some(target) = &target {
         let is_node = target.kind() == v1::ThingKind::Node;
         changes.retain(|change| is_node && target.id == change.node.as_str());
     }
-    add_unseen(&mut records, unseen::outages(&changes, &skews_ms));
+    add_late_reported_outages(&mut records, unseen::outages(&changes, &skews_ms));
     add_incidents(&mut records, &incidents, target.as_ref(), question.begins());
     Ok(Records { target, ..records })
 }
@@ -98,7 +99,7 @@ fn read_history(
             last,
             ..v1::ListHistoryRequest::default()
         };
-        client.history(request, &mut |update: HistoryUpdate<'_>| {
+        client.stream_history(request, &mut |update: HistoryUpdate<'_>| {
             if let HistoryUpdate::Entry(entry) = update
                 && let Ok(node) = NodeName::new(entry.node())
             {
@@ -120,7 +121,8 @@ fn read_history(
     Ok(changes)
 }
 
-fn add_node(past: &mut Past, status: &v1::NodeStatus, now: Timestamp) {
+/// Records the node's clock skew, and extends its last boot to `now` if its agent is connected.
+fn add_node_status(past: &mut Past, status: &v1::NodeStatus, now: Timestamp) {
     let Ok(name) = NodeName::new(&status.node) else {
         return;
     };
@@ -137,12 +139,16 @@ fn add_node(past: &mut Past, status: &v1::NodeStatus, now: Timestamp) {
 }
 
 /// Reads the corosync ids from the corosync.conf of one node.
-fn node_ids(client: &Client, cluster: &str, node: &NodeName) -> Option<BTreeMap<u32, NodeName>> {
+fn fetch_corosync_ids(
+    client: &Client,
+    cluster: &str,
+    node: &NodeName,
+) -> Option<BTreeMap<u32, NodeName>> {
     let request = v1::GetReportRequest {
         cluster: cluster.to_owned(),
         node: node.to_string(),
     };
-    for aged in client.report(&request).ok()?.facts {
+    for aged in client.get_report(&request).ok()?.facts {
         if let Some(Ok(read)) = aged.fact.map(ReadFact::try_from)
             && let Fact::CorosyncConf(files) = &*read.fact
         {
@@ -178,7 +184,7 @@ fn names_to_anonymize(
 }
 
 /// Adds what happened while the nodes could not reach the collector.
-fn add_unseen(records: &mut Records, outages: Vec<(Timestamp, String)>) {
+fn add_late_reported_outages(records: &mut Records, outages: Vec<(Timestamp, String)>) {
     let more = outages.len().saturating_sub(MAX_UNSEEN);
     records.lines.extend(outages.into_iter().take(MAX_UNSEEN));
 
@@ -188,6 +194,8 @@ fn add_unseen(records: &mut Records, outages: Vec<(Timestamp, String)>) {
     }
 }
 
+/// Adds a line for each of the first `MAX_INCIDENTS` relevant incidents, and notes on the rest and
+/// on weak points.
 fn add_incidents(
     records: &mut Records,
     incidents: &[v1::Incident],
@@ -196,7 +204,7 @@ fn add_incidents(
 ) {
     let since_ms = since.as_millisecond();
     let mut listed = Vec::from_iter(incidents);
-    listed.retain(|incident| is_listed(incident, target, since_ms));
+    listed.retain(|incident| is_relevant(incident, target, since_ms));
     listed.sort_by_key(|incident| began_unix_ms(incident));
 
     for incident in listed.iter().take(MAX_INCIDENTS) {
@@ -215,8 +223,9 @@ fn add_incidents(
     add_weak_points(records, incidents, since_ms);
 }
 
-/// An incident that is asked for by its number is always listed.
-fn is_listed(incident: &v1::Incident, target: Option<&v1::Thing>, since_ms: i64) -> bool {
+/// Whether the post-mortem lists the incident: it was asked for by number, or it is a fault that
+/// concerns `target` and was open since `since_ms`.
+fn is_relevant(incident: &v1::Incident, target: Option<&v1::Thing>, since_ms: i64) -> bool {
     if let Some(target) = target {
         if !target.incidents.contains(&incident.number) {
             return false;
@@ -249,14 +258,14 @@ fn add_weak_points(records: &mut Records, incidents: &[v1::Incident], since_ms: 
     }
 }
 
-/// The history of late events begins before their incident.
+/// Returns when the incident began. That is before it was opened if its first events arrived late.
 fn began_unix_ms(incident: &v1::Incident) -> i64 {
     let first = incident.history.first();
     let first_ms = first.map_or(i64::MAX, |line| line.at_unix_ms);
     first_ms.min(incident.opened_unix_ms)
 }
 
-/// `it lasted 3 min in 2 outages; pve-02 was reset`
+/// Describes how an incident ended: `it lasted 3 min in 2 outages; pve-02 was reset`.
 fn describe_outcome(incident: &v1::Incident) -> String {
     if incident.closed_unix_ms.is_none() {
         return format!(

@@ -70,7 +70,7 @@ pub(super) struct Journals {
 impl Journals {
     /// Finds the boots and the signs of outages since `since`.
     pub(super) fn survey(nodes: &[Node], since: Timestamp, past: &mut Past) -> Self {
-        let results = with_progress("searching the journals", nodes, |node| {
+        let results = in_parallel_with_progress("searching the journals", nodes, |node| {
             survey_node(node, since)
         });
 
@@ -89,13 +89,15 @@ impl Journals {
         journals
     }
 
-    /// Adds the lines of each node's windows.
-    pub(super) fn read_around(&self, windows: &BTreeMap<NodeName, Vec<Window>>, past: &mut Past) {
+    /// Reads each node's journal in its time windows around the outages, and adds the lines to
+    /// `past`.
+    pub(super) fn read_windows(&self, windows: &BTreeMap<NodeName, Vec<Window>>, past: &mut Past) {
         let shells = Vec::from_iter(&self.shells);
-        let outputs = with_progress("reading around the outages", &shells, |(name, shell)| {
-            let windows = windows.get(*name).into_iter().flatten();
-            run(shell, &String::from_iter(windows.map(window_queries)))
-        });
+        let outputs =
+            in_parallel_with_progress("reading around the outages", &shells, |(name, shell)| {
+                let windows = windows.get(*name).into_iter().flatten();
+                run_journal_script(shell, &String::from_iter(windows.map(window_queries)))
+            });
 
         for ((name, _), output) in shells.into_iter().zip(outputs) {
             add_output(past.nodes.entry(name.clone()).or_default(), output);
@@ -103,26 +105,28 @@ impl Journals {
     }
 }
 
+/// Connects to a node, and reads its boots, the signs of outages since `since`, and the last lines
+/// of each boot.
 fn survey_node(node: &Node, since: Timestamp) -> Result<(Shell, NodePast), SshError> {
     let shell = node.connect()?;
     let skew_ms = measure_skew_ms(&shell)?;
     let since = Timestamp::from_millisecond(since.as_millisecond() + skew_ms).unwrap_or(since);
 
-    let output = run(&shell, &survey_script(since))?;
+    let output = run_journal_script(&shell, &survey_script(since))?;
     let zone = tagged(&output.text, "zone").find_map(|name| TimeZone::get(name).ok());
     let Some(mut read) = past::parse(&output.text, &zone.unwrap_or_else(TimeZone::system)) else {
         let why = "journalctl lists no boots as JSON, which needs Proxmox VE 8 or newer";
         return Err(SshError::Failed(output.error.unwrap_or(why.to_owned())));
     };
     read.skew_ms = skew_ms;
-    read.cut_before = cut_before(&output.text);
+    read.cut_before = truncated_before(&output.text);
 
     // The last boot before the period shows how its first one came about.
     let older = read.boots.iter().rposition(|boot| boot.first < since);
     read.boots.drain(..older.unwrap_or(0));
     add_output(&mut read, Ok(output));
 
-    let boot_ends = run(&shell, &boot_end_queries(&read));
+    let boot_ends = run_journal_script(&shell, &boot_end_queries(&read));
     add_output(&mut read, boot_ends);
     Ok((shell, read))
 }
@@ -156,6 +160,8 @@ fn measure_skew_ms(shell: &Shell) -> Result<i64, SshError> {
     Ok(direct::least_skew_ms(&times, began, ended).unwrap_or(0))
 }
 
+/// Builds the script that lists the boots, and searches the journal for signs of outages since
+/// `since`.
 fn survey_script(since: Timestamp) -> String {
     let since = format!("--since @{}", since.as_second().max(0));
 
@@ -182,7 +188,7 @@ fn survey_script(since: Timestamp) -> String {
 }
 
 /// Returns the time before which markers are missing, if a search for them reached its limit.
-fn cut_before(text: &str) -> Option<Timestamp> {
+fn truncated_before(text: &str) -> Option<Timestamp> {
     let (searches, _) = text.rsplit_once("markers end\n")?;
 
     let mut cut = None;
@@ -194,6 +200,7 @@ fn cut_before(text: &str) -> Option<Timestamp> {
     cut
 }
 
+/// Builds the journal queries for the lines before and after one outage.
 fn window_queries(window: &Window) -> String {
     let [from, outage, to] = [window.from, window.outage, window.to].map(Timestamp::as_second);
     let mut script = String::new();
@@ -212,7 +219,8 @@ fn window_queries(window: &Window) -> String {
     script
 }
 
-/// journalctl stops when `head` has enough.
+/// Builds a query for the newest `limit` matching lines, oldest first. journalctl stops when `head`
+/// has enough.
 fn newest_lines_query(limit: usize, selection: &str) -> String {
     format!("j -r {selection} | head -n {limit} | tac\n")
 }
@@ -224,7 +232,7 @@ struct Output {
 }
 
 /// Runs a script at low priority, within limits of time and size. It can call journalctl as `j`.
-fn run(shell: &Shell, script: &str) -> Result<Output, SshError> {
+fn run_journal_script(shell: &Shell, script: &str) -> Result<Output, SshError> {
     let script = format!(
         "j() {{ journalctl -q --no-pager -o json --output-fields={FIELDS} \"$@\"; }}\n\
          echo begin >&2\n{script}echo 'script end'"
@@ -247,6 +255,7 @@ fn run(shell: &Shell, script: &str) -> Result<Output, SshError> {
     Ok(Output { text, error })
 }
 
+/// Adds a script's journal lines to the node's past, and keeps the first error.
 fn add_output(node: &mut NodePast, output: Result<Output, SshError>) {
     let error = match output {
         Ok(output) => {
@@ -259,7 +268,7 @@ fn add_output(node: &mut NodePast, output: Result<Output, SshError>) {
 }
 
 /// Does the work for all nodes at the same time, and shows the progress on a terminal.
-fn with_progress<N: Sync, T: Send>(
+fn in_parallel_with_progress<N: Sync, T: Send>(
     title: &str,
     nodes: &[N],
     work: impl Fn(&N) -> T + Sync,
@@ -292,7 +301,7 @@ mod tests {
 
     #[test]
     fn script_that_stops_early_or_complains_is_incomplete() {
-        let error = |script| run(&Shell::Local, script).unwrap().error;
+        let error = |script| run_journal_script(&Shell::Local, script).unwrap().error;
         assert_eq!(error("true\n"), None);
         assert_eq!(error("echo damaged >&2\n").as_deref(), Some("damaged"));
         assert!(error("exit\n").is_some());

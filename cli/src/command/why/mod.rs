@@ -75,7 +75,7 @@ pub(crate) struct Args {
     #[arg(long)]
     events: bool,
     /// Only the newest N events, up to 10000, or `all` [default: 50, or all with --since]
-    #[arg(short = 'n', long, value_name = "N", value_parser = events::parse_limit, requires = "events")]
+    #[arg(short = 'n', long, value_name = "N", value_parser = events::parse_line_limit, requires = "events")]
     pub(super) lines: Option<LineLimit>,
     /// Keep printing new events, until Ctrl-C
     #[arg(short, long, requires = "events")]
@@ -132,8 +132,11 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     }
 
     let width = terminal::table_width().min(MAX_WIDTH);
-    let report = post_mortem(args);
-    let text = report.map(|report| args.output.format(&report, || render(&report, width)));
+    let report = build_post_mortem(args);
+    let text = report.map(|report| {
+        args.output
+            .format(&report, || render_post_mortem(&report, width))
+    });
     answer::print(text, args.output.json)
 }
 
@@ -154,7 +157,8 @@ fn was_open_since(incident: &v1::Incident, since_ms: i64) -> bool {
 fn list_incidents(args: &Args) -> Result<String, ClientError> {
     let client = Client::new(&args.client_args)?;
     let target = resolve_target(&client, args)?;
-    let mut status = incidents::about(&client, &args.cluster.name, target.as_ref(), true)?;
+    let mut status =
+        incidents::fetch_status_for(&client, &args.cluster.name, target.as_ref(), true)?;
 
     let since_ms = args.since.map_or(i64::MIN, Timestamp::as_millisecond);
     for cluster in &mut status.clusters {
@@ -165,7 +169,7 @@ fn list_incidents(args: &Args) -> Result<String, ClientError> {
     Ok(args.output.format(&status, || incidents::render(&status)))
 }
 
-fn post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
+fn build_post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
     let mut question = Question {
         now: Timestamp::now(),
         since: args.since,
@@ -189,7 +193,7 @@ fn post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
         anonymizer.apply(&mut report);
     }
     if let Some(path) = args.html.clone() {
-        std::fs::write(&path, views::why::render(&report))
+        std::fs::write(&path, views::why::render_post_mortem(&report))
             .map_err(|source| WhyError::Write { path, source })?;
     }
     Ok(report)
@@ -198,10 +202,10 @@ fn post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
 /// Reads the collector, the journals or both, and sets the node that is asked about.
 fn gather_records(args: &Args, question: &mut Question) -> Result<Records, WhyError> {
     if args.local {
-        return Ok(without_collector(args, question)?);
+        return Ok(records_from_journals(args, question)?);
     }
 
-    let mut records = match collector::ask(args, question) {
+    let mut records = match collector::fetch_records(args, question) {
         Ok(records) => records,
         Err(error @ ClientError::NotFound { .. }) => return Err(WhyError::NotFound(error)),
         Err(error) => return fall_back_to_journals(args, question, &error),
@@ -215,7 +219,7 @@ fn gather_records(args: &Args, question: &mut Question) -> Result<Records, WhyEr
     }
 
     // The question can be about another cluster than this node's.
-    let is_own = own_node::name().is_ok_and(|own| records.past.nodes.contains_key(&own));
+    let is_own = own_node::node_name().is_ok_and(|own| records.past.nodes.contains_key(&own));
     match journal_nodes(args) {
         Ok(nodes) if is_own => read_journals(&nodes, question, &mut records.past),
         _ => records.notes.push(Line::new(
@@ -235,7 +239,7 @@ fn fall_back_to_journals(
     let why = error_chain(error);
     let is_installed = !matches!(error, ClientError::NoIdentity { .. });
 
-    let mut records = match without_collector(args, question) {
+    let mut records = match records_from_journals(args, question) {
         Ok(records) => records,
         Err(name @ NoJournal::OtherName(_)) if !is_installed => return Err(name.into()),
         Err(no_journal) => return Err(WhyError::Neither(why, no_journal)),
@@ -247,7 +251,8 @@ fn fall_back_to_journals(
     Ok(records)
 }
 
-fn without_collector(args: &Args, question: &mut Question) -> Result<Records, NoJournal> {
+/// Reads the nodes' journals without a collector, and sets the node that is asked about.
+fn records_from_journals(args: &Args, question: &mut Question) -> Result<Records, NoJournal> {
     let nodes = journal_nodes(args)?;
     if let Some(typed) = &args.target {
         let mut names = nodes.iter().map(|node| &node.name);
@@ -276,13 +281,15 @@ fn journal_nodes(args: &Args) -> Result<Vec<Node>, NoJournal> {
         return Err(NoJournal::NotRoot);
     }
 
-    let mut nodes = ssh::nodes()?;
+    let mut nodes = ssh::cluster_nodes()?;
     nodes.retain(|node| node.is_local || !args.local);
     Ok(nodes)
 }
 
+/// Reads the journals in two rounds: one finds the outages, and the other reads the lines around
+/// them.
 fn read_journals(nodes: &[Node], question: &Question, past: &mut Past) {
-    if let Ok(conf) = ssh::corosync_conf() {
+    if let Ok(conf) = ssh::read_corosync_conf() {
         past.ids.extend(facts::corosync_conf::names_by_id(&conf));
     }
     let journals = Journals::survey(nodes, question.read_since(), past);
@@ -292,10 +299,11 @@ fn read_journals(nodes: &[Node], question: &Question, past: &mut Past) {
     for node in nodes {
         windows.insert(node.name.clone(), outline.windows(&node.name));
     }
-    journals.read_around(&windows, past);
+    journals.read_windows(&windows, past);
 }
 
-/// `names` are those that a collector knows. A node adds those in `/etc/pve`.
+/// Builds the anonymizer from the collector's `names` and those in `/etc/pve`. Adds a note on what
+/// it does not replace.
 fn build_anonymizer(
     mut nodes: Vec<&NodeName>,
     mut names: Vec<(&'static str, String)>,
@@ -325,7 +333,7 @@ fn build_anonymizer(
     Anonymizer::new(&nodes, &names)
 }
 
-fn render(report: &PostMortem, width: usize) -> String {
+fn render_post_mortem(report: &PostMortem, width: usize) -> String {
     let mut text = terminal::styled(HEAD, &report.summary, 2, Some(width));
     for outage in &report.outages {
         let style = if outage.is_planned { HEAD } else { BAD };

@@ -68,7 +68,7 @@ fn check(text: &str, expected: Expect) {
         text.lines().all(|line| line.chars().count() <= 60),
         "{text}"
     );
-    let epoch = terminal::moment(0);
+    let epoch = terminal::format_local_time(0);
     expected.assert_eq(&text.replace(&epoch, "THEN"));
 }
 

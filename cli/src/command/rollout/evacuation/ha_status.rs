@@ -71,6 +71,7 @@ impl HaStatus {
             && self.active_guests(node).is_empty()
     }
 
+    /// Returns the HA guests on the node that are neither stopped nor in the error state.
     pub(super) fn active_guests(&self, node: &NodeName) -> Vec<GuestId> {
         let mut guests = Vec::new();
         for (id, service) in &self.service_status {
@@ -83,7 +84,7 @@ impl HaStatus {
     }
 
     /// Returns the guest's node, if HA has seen it run there or keeps it stopped.
-    pub(super) fn settled_on(&self, guest: GuestId) -> Option<&NodeName> {
+    pub(super) fn settled_node_of(&self, guest: GuestId) -> Option<&NodeName> {
         let service = self.service_status.get(&guest.to_string())?;
         let is_running = service.state == ServiceState::Started && service.running == Some(1);
         (is_running || service.state == ServiceState::Stopped).then_some(&service.node)
@@ -91,7 +92,7 @@ impl HaStatus {
 
     /// Returns a service whose move has ended on its old node. For a node in maintenance mode HA
     /// tries again within the same round, so only the id shows the failure.
-    pub(super) fn failed_since(&self, earlier: &Self) -> Option<(String, NodeName)> {
+    pub(super) fn failed_move_since(&self, earlier: &Self) -> Option<(String, NodeName)> {
         for (id, service) in &self.service_status {
             if let Some(before) = earlier.service_status.get(id)
                 && before.is_moving()

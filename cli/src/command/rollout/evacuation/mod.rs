@@ -101,10 +101,10 @@ impl Evacuation {
     }
 
     /// Reads the record of an earlier run from the first node that answers.
-    pub(crate) fn load(&self, nodes: &[NodeName]) -> Result<(), EvacuationError> {
+    pub(crate) fn load_record(&self, nodes: &[NodeName]) -> Result<(), EvacuationError> {
         let mut first_error = None;
         for node in nodes {
-            match self.proxmox.read(node, record::PATH) {
+            match self.proxmox.read_json(node, record::PATH) {
                 Ok(record) => {
                     self.cache_record(record);
                     return Ok(());
@@ -116,12 +116,12 @@ impl Evacuation {
     }
 
     /// Returns the node that has to be restored.
-    pub(crate) fn node(&self) -> Option<NodeName> {
+    pub(crate) fn evacuated_node(&self) -> Option<NodeName> {
         let record = self.record.borrow();
         record.as_ref().map(|record| record.node.clone())
     }
 
-    pub(crate) fn is_of_rollout(&self, number: u64) -> bool {
+    pub(crate) fn belongs_to_rollout(&self, number: u64) -> bool {
         let record = self.record.borrow();
         record
             .as_ref()
@@ -139,8 +139,8 @@ impl Evacuation {
     }
 
     /// Waits for the moves that an earlier run has begun. The node gets NO-GO while they last.
-    pub(crate) fn catch_up(&self, node: &NodeName) -> Result<(), EvacuationError> {
-        match self.node() {
+    pub(crate) fn wait_for_earlier_moves(&self, node: &NodeName) -> Result<(), EvacuationError> {
+        match self.evacuated_node() {
             None => Ok(()),
             Some(other) if other != *node => Err(EvacuationError::OtherNode { node: other }),
             Some(_) => {
@@ -158,13 +158,15 @@ impl Evacuation {
     pub(crate) fn perform(&self, node: &NodeName, step: &Step) -> Result<(), EvacuationError> {
         match step {
             Step::HaMaintenance => self.enter_ha_maintenance(node),
-            Step::Migrate { guest, to } => self.send_away(node, *guest, to),
+            Step::Migrate { guest, to } => self.evacuate_guest(node, *guest, to),
             Step::Noout => self.set_noout(node),
         }
     }
 
+    /// Puts the node into HA's maintenance mode, and waits until its HA guests have settled
+    /// elsewhere.
     fn enter_ha_maintenance(&self, node: &NodeName) -> Result<(), EvacuationError> {
-        let status: HaStatus = self.proxmox.read(node, ha_status::PATH)?;
+        let status: HaStatus = self.proxmox.read_json(node, ha_status::PATH)?;
         if !status.has_services() {
             return Ok(());
         }
@@ -189,25 +191,27 @@ impl Evacuation {
             status.is_drained(node)
                 && guests
                     .iter()
-                    .all(|guest| status.settled_on(*guest).is_some())
+                    .all(|guest| status.settled_node_of(*guest).is_some())
         })
     }
 
-    fn send_away(
+    /// Moves a guest off `node` if it is still there and `to` has enough free memory. The move is
+    /// recorded first.
+    fn evacuate_guest(
         &self,
         node: &NodeName,
         guest: GuestId,
         to: &NodeName,
     ) -> Result<(), EvacuationError> {
-        self.ensure_running(node, guest)?;
+        self.fail_if_guest_stopped(node, guest)?;
         if self.proxmox.guests(node)?.node_of(guest) != Some(node) {
             return Ok(());
         }
 
         // HA chooses its own destinations, so it can have used the memory that the plan counted on.
-        let status = self.proxmox.status(node, guest)?;
+        let status = self.proxmox.guest_status(node, guest)?;
         let wanted_mib = status.memory_mib;
-        let free_mib = self.proxmox.free_mib(to)?;
+        let free_mib = self.proxmox.free_memory_mib(to)?;
         if free_mib < wanted_mib {
             return Err(EvacuationError::NoMemory {
                 guest,
@@ -223,9 +227,13 @@ impl Evacuation {
         self.move_guest(guest, node, to)
     }
 
-    /// Fails if a guest is down that ran before an earlier move, which perhaps nobody watched. It does
-    /// so only once, because somebody can have stopped the guest on purpose.
-    fn ensure_running(&self, node: &NodeName, guest: GuestId) -> Result<(), EvacuationError> {
+    /// Fails if a guest that ran before its recorded move is stopped now. It fails only once,
+    /// because somebody can have stopped the guest on purpose.
+    fn fail_if_guest_stopped(
+        &self,
+        node: &NodeName,
+        guest: GuestId,
+    ) -> Result<(), EvacuationError> {
         let record = self.record.borrow().clone();
         let mut moves = record.iter().flat_map(|record| &record.moves);
         if !moves.any(|moved| moved.guest == guest && moved.should_run) {
@@ -235,7 +243,7 @@ impl Evacuation {
         let Some(host) = self.proxmox.guests(node)?.node_of(guest).cloned() else {
             return Ok(());
         };
-        if !self.proxmox.status(&host, guest)?.is_stopped() {
+        if !self.proxmox.guest_status(&host, guest)?.is_stopped() {
             return Ok(());
         }
 
@@ -247,6 +255,7 @@ impl Evacuation {
         Err(EvacuationError::Stopped { guest, node: host })
     }
 
+    /// Sets Ceph's `noout` flag and records that, unless the flag is already set.
     fn set_noout(&self, node: &NodeName) -> Result<(), EvacuationError> {
         if self.proxmox.has_noout(node)? {
             return Ok(());
@@ -273,7 +282,7 @@ impl Evacuation {
 
         if recorded.has_set_maintenance {
             print_status(&format!("ending HA's maintenance mode of {node}"));
-            let disable = record::disable_maintenance(node).to_string();
+            let disable = record::disable_maintenance_command(node).to_string();
             self.proxmox
                 .run(node, "disable HA's maintenance mode", &disable)?;
             let goal = format!("end the maintenance mode of {node}");
@@ -282,8 +291,8 @@ impl Evacuation {
         }
 
         for moved in &recorded.moves {
-            self.bring_back(node, moved.guest)?;
-            self.ensure_running(node, moved.guest)?;
+            self.move_guest_back(node, moved.guest)?;
+            self.fail_if_guest_stopped(node, moved.guest)?;
             self.update_record(node, |record| {
                 record.moves.retain(|known| known.guest != moved.guest);
             })?;
@@ -295,8 +304,9 @@ impl Evacuation {
         Ok(())
     }
 
-    /// Brings a guest back from wherever it is. HA leaves out those with `failback` off.
-    fn bring_back(&self, node: &NodeName, guest: GuestId) -> Result<(), EvacuationError> {
+    /// Moves a guest back to `node` from wherever it is. HA itself does not return guests with
+    /// `failback` off.
+    fn move_guest_back(&self, node: &NodeName, guest: GuestId) -> Result<(), EvacuationError> {
         let Some(mut from) = self.proxmox.guests(node)?.node_of(guest).cloned() else {
             return Ok(());
         };
@@ -304,7 +314,7 @@ impl Evacuation {
         // A migration of an earlier run can still be under way.
         self.proxmox.wait_for_migration(&from, self.timeout)?;
         self.wait_for_ha(node, &format!("get {guest} to run"), |status| {
-            !status.manages(guest) || status.settled_on(guest).is_some()
+            !status.manages(guest) || status.settled_node_of(guest).is_some()
         })?;
         if let Some(now) = self.proxmox.guests(node)?.node_of(guest) {
             from.clone_from(now);
@@ -327,7 +337,7 @@ impl Evacuation {
             GuestId::Container(_) => format!("restarting {guest} on {to}"),
         });
 
-        let status: HaStatus = self.proxmox.read(to, ha_status::PATH)?;
+        let status: HaStatus = self.proxmox.read_json(to, ha_status::PATH)?;
         if status.manages(guest) {
             self.move_with_ha(guest, to)
         } else {
@@ -340,7 +350,9 @@ impl Evacuation {
         self.proxmox.run(to, "ask HA for a move", &request)?;
 
         let goal = format!("move {guest} to {to}");
-        self.wait_for_ha(to, &goal, |status| status.settled_on(guest) == Some(to))
+        self.wait_for_ha(to, &goal, |status| {
+            status.settled_node_of(guest) == Some(to)
+        })
     }
 
     /// Migrates a guest, and checks that it has arrived in the state in which it left.
@@ -350,7 +362,7 @@ impl Evacuation {
         from: &NodeName,
         to: &NodeName,
     ) -> Result<(), EvacuationError> {
-        let before = self.proxmox.status(from, guest)?.state;
+        let before = self.proxmox.guest_status(from, guest)?.state;
         let failure = self.proxmox.migrate(guest, from, to, self.timeout).err();
         if failure.is_some() {
             // Perhaps only the connection was lost.
@@ -364,7 +376,7 @@ impl Evacuation {
                 None => "see the task log".to_owned(),
             };
             // Proxmox VE does not start a container again if its move fails early.
-            if let Ok(now) = self.proxmox.status(from, guest)
+            if let Ok(now) = self.proxmox.guest_status(from, guest)
                 && now.state != before
             {
                 why += &format!("; it is {} now", now.state);
@@ -372,7 +384,7 @@ impl Evacuation {
             return Err(EvacuationError::NotMoved { guest, to, why });
         }
 
-        let state = self.proxmox.status(&to, guest)?.state;
+        let state = self.proxmox.guest_status(&to, guest)?.state;
         if state != before {
             return Err(EvacuationError::ChangedState { guest, to, state });
         }
@@ -389,8 +401,8 @@ impl Evacuation {
         let begun = Instant::now();
         let (mut earlier, mut idle_rounds) = (HaStatus::default(), 0);
         loop {
-            let status: HaStatus = self.proxmox.read(node, ha_status::PATH)?;
-            if let Some((id, node)) = status.failed_since(&earlier) {
+            let status: HaStatus = self.proxmox.read_json(node, ha_status::PATH)?;
+            if let Some((id, node)) = status.failed_move_since(&earlier) {
                 return Err(EvacuationError::HaFailed { id, node });
             }
 
@@ -419,7 +431,7 @@ impl Evacuation {
     ) -> Result<(), EvacuationError> {
         let known = self.record.borrow().clone();
         let mut record = known.unwrap_or_else(|| Record::new(node));
-        record.process = Process::own();
+        record.process = Process::current();
         change(&mut record);
 
         let path = record::PATH;
@@ -431,8 +443,9 @@ impl Evacuation {
         Ok(())
     }
 
+    /// Keeps the record in memory, and updates the undo instructions that are printed after a stop.
     fn cache_record(&self, record: Option<Record>) {
-        let lines = record.as_ref().map(Record::leftovers);
+        let lines = record.as_ref().map(Record::undo_instructions);
         self.leftovers.set(lines.unwrap_or_default());
         *self.record.borrow_mut() = record;
     }

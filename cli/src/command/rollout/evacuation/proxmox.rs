@@ -49,7 +49,7 @@ impl Login for Ssh {
 }
 
 fn connect(name: &NodeName) -> Result<Shell, SshError> {
-    let nodes = ssh::nodes().unwrap_or_default();
+    let nodes = ssh::cluster_nodes().unwrap_or_default();
     match nodes.iter().find(|node| node.name == *name) {
         Some(node) => node.connect(),
         None => Ok(Shell::by_name(name)),
@@ -79,7 +79,7 @@ impl GuestId {
     }
 
     /// Returns the command that moves it without HA. A container cannot move while it runs.
-    pub(super) fn migration(self, to: &NodeName) -> ShellCommand {
+    pub(super) fn migrate_command(self, to: &NodeName) -> ShellCommand {
         match self {
             Self::Vm(number) => shell!("qm migrate {} {} --online --with-local-disks", number, to),
             Self::Container(number) => shell!("pct migrate {} {} --restart", number, to),
@@ -135,7 +135,8 @@ struct OsdMap {
 pub(super) struct Proxmox(pub(super) Box<dyn Login>);
 
 impl Proxmox {
-    /// `action` completes "cannot ..." in the error.
+    /// Runs a script as root on a node, and returns its output. `action` completes "cannot ..." in
+    /// the error.
     pub(super) fn run(
         &self,
         node: &NodeName,
@@ -151,7 +152,7 @@ impl Proxmox {
     }
 
     /// Reads a JSON file in `/etc/pve`. A missing or empty one gives the default.
-    pub(super) fn read<T: DeserializeOwned + Default>(
+    pub(super) fn read_json<T: DeserializeOwned + Default>(
         &self,
         node: &NodeName,
         path: &'static str,
@@ -161,14 +162,14 @@ impl Proxmox {
         if text.trim().is_empty() {
             return Ok(T::default());
         }
-        serde_json::from_str(&text).map_err(|_| unreadable(node, path))
+        serde_json::from_str(&text).map_err(|_| unreadable_error(node, path))
     }
 
     pub(super) fn guests(&self, node: &NodeName) -> Result<GuestList, EvacuationError> {
-        self.read(node, "/etc/pve/.vmlist")
+        self.read_json(node, "/etc/pve/.vmlist")
     }
 
-    pub(super) fn status(
+    pub(super) fn guest_status(
         &self,
         node: &NodeName,
         guest: GuestId,
@@ -179,9 +180,9 @@ impl Proxmox {
         };
         let text = self.run(node, "read a guest's status", &command.to_string())?;
 
-        let state = field(&text, "qmpstatus").or_else(|| field(&text, "status"));
-        let (Some(state), Some(bytes)) = (state, number(&text, "maxmem")) else {
-            return Err(unreadable(node, "a guest's status"));
+        let state = field_value(&text, "qmpstatus").or_else(|| field_value(&text, "status"));
+        let (Some(state), Some(bytes)) = (state, numeric_field(&text, "maxmem")) else {
+            return Err(unreadable_error(node, "a guest's status"));
         };
         Ok(GuestStatus {
             state: state.to_owned(),
@@ -189,16 +190,17 @@ impl Proxmox {
         })
     }
 
-    pub(super) fn free_mib(&self, node: &NodeName) -> Result<u64, EvacuationError> {
+    pub(super) fn free_memory_mib(&self, node: &NodeName) -> Result<u64, EvacuationError> {
         let text = self.run(node, "read the free memory", "cat /proc/meminfo")?;
-        let kib = number(&text, "MemAvailable").ok_or_else(|| unreadable(node, "meminfo"))?;
+        let kib = numeric_field(&text, "MemAvailable")
+            .ok_or_else(|| unreadable_error(node, "meminfo"))?;
         Ok(kib >> 10)
     }
 
     pub(super) fn has_noout(&self, node: &NodeName) -> Result<bool, EvacuationError> {
         let text = self.run(node, "read Ceph's flags", "ceph osd dump --format json")?;
         let map: OsdMap =
-            serde_json::from_str(&text).map_err(|_| unreadable(node, "Ceph's flags"))?;
+            serde_json::from_str(&text).map_err(|_| unreadable_error(node, "Ceph's flags"))?;
         Ok(map.flags.split(',').any(|flag| flag == "noout"))
     }
 
@@ -211,7 +213,7 @@ impl Proxmox {
         to: &NodeName,
         timeout: Duration,
     ) -> Result<(), SshError> {
-        let command = guest.migration(to);
+        let command = guest.migrate_command(to);
         let script = format!(
             "log=/run/quorate-migration.log
              setsid -w {LOCK} {command} >$log 2>&1 </dev/null && exit
@@ -236,18 +238,18 @@ impl Proxmox {
     }
 }
 
-fn unreadable(node: &NodeName, what: &'static str) -> EvacuationError {
+fn unreadable_error(node: &NodeName, what: &'static str) -> EvacuationError {
     let node = node.clone();
     EvacuationError::Unreadable { node, what }
 }
 
 /// Returns the first word after `key:` at the start of a line.
-fn field<'a>(text: &'a str, key: &str) -> Option<&'a str> {
+fn field_value<'a>(text: &'a str, key: &str) -> Option<&'a str> {
     let mut pairs = text.lines().filter_map(|line| line.split_once(':'));
     let (_, value) = pairs.find(|(name, _)| *name == key)?;
     value.split_whitespace().next()
 }
 
-fn number(text: &str, key: &str) -> Option<u64> {
-    field(text, key)?.parse().ok()
+fn numeric_field(text: &str, key: &str) -> Option<u64> {
+    field_value(text, key)?.parse().ok()
 }

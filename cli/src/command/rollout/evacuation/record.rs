@@ -42,9 +42,9 @@ pub(super) struct Process {
 }
 
 impl Process {
-    pub(super) fn own() -> Self {
+    pub(super) fn current() -> Self {
         Self {
-            host: own_node::name().ok(),
+            host: own_node::node_name().ok(),
             id: std::process::id(),
         }
     }
@@ -52,12 +52,12 @@ impl Process {
     /// Whether it is known to have ended. That can only be seen on its own machine.
     pub(super) fn has_ended(&self) -> bool {
         self.host.is_some()
-            && self.host == own_node::name().ok()
+            && self.host == own_node::node_name().ok()
             && !Path::new("/proc").join(self.id.to_string()).exists()
     }
 }
 
-pub(super) fn disable_maintenance(node: &NodeName) -> ShellCommand {
+pub(super) fn disable_maintenance_command(node: &NodeName) -> ShellCommand {
     shell!("ha-manager crm-command node-maintenance disable {}", node)
 }
 
@@ -66,7 +66,7 @@ impl Record {
         Self {
             node: node.clone(),
             rollout: 0,
-            process: Process::own(),
+            process: Process::current(),
             has_set_noout: false,
             has_set_maintenance: false,
             moves: Vec::new(),
@@ -83,8 +83,8 @@ impl Record {
         });
     }
 
-    /// Says what is left, with the commands that undo it.
-    pub(super) fn leftovers(&self) -> Vec<String> {
+    /// Returns the lines that tell an operator how to undo the recorded changes by hand.
+    pub(super) fn undo_instructions(&self) -> Vec<String> {
         let node = &self.node;
         let mut lines = vec![format!(
             "{node} has not been restored. Run this again with --evacuate to continue, or undo it by hand:"
@@ -93,12 +93,18 @@ impl Record {
             lines.push(format!("  on {node}: {UNSET_NOOUT}"));
         }
         if self.has_set_maintenance {
-            lines.push(format!("  on {node}: {}", disable_maintenance(node)));
+            lines.push(format!(
+                "  on {node}: {}",
+                disable_maintenance_command(node)
+            ));
         }
 
         for Move { guest, to, .. } in &self.moves {
             lines.push(match to {
-                Some(to) => format!("  on {to}, if {guest} is there: {}", guest.migration(node)),
+                Some(to) => format!(
+                    "  on {to}, if {guest} is there: {}",
+                    guest.migrate_command(node)
+                ),
                 None => {
                     let command = shell!("ha-manager migrate {} {}", guest, node);
                     format!("  on {node}, unless {guest} returns by itself: {command}")

@@ -158,8 +158,8 @@ impl Cluster {
 
 fn evacuate(run: &Evacuation) -> Result<(), EvacuationError> {
     let node = name("a");
-    run.load(&[name("b")])?;
-    run.catch_up(&node)?;
+    run.load_record(&[name("b")])?;
+    run.wait_for_earlier_moves(&node)?;
     run.begin(&node, 1)?;
 
     run.perform(&node, &Step::HaMaintenance)?;
@@ -171,7 +171,7 @@ fn evacuate(run: &Evacuation) -> Result<(), EvacuationError> {
 }
 
 fn restore(run: &Evacuation) -> Result<(), EvacuationError> {
-    run.load(&[name("b")])?;
+    run.load_record(&[name("b")])?;
     run.restore()
 }
 
@@ -333,7 +333,7 @@ fn only_one_node_is_evacuated() {
     let run = cluster.run();
     evacuate(&run).unwrap();
 
-    let error = run.catch_up(&name("b")).unwrap_err();
+    let error = run.wait_for_earlier_moves(&name("b")).unwrap_err();
     assert!(
         matches!(error, EvacuationError::OtherNode { .. }),
         "{error}"
@@ -342,7 +342,7 @@ fn only_one_node_is_evacuated() {
 
 #[test]
 fn living_process_is_not_replaced() {
-    let mut process = Process::own();
+    let mut process = Process::current();
     assert!(!process.has_ended());
 
     process.id = u32::MAX;

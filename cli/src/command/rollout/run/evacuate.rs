@@ -8,8 +8,8 @@ use facts::text::error_chain;
 use proto::v1::{self, RolloutNodeState as State};
 
 use super::{
-    DECLINED, Runner, Stop, checked_name, evacuation_reason, is_pending, pending, print_lines,
-    reason,
+    DECLINED, Runner, Stop, evacuation_reason, is_pending, lease_reason, parse_node_name,
+    pending_nodes, print_lines,
 };
 use crate::command::action::ActionArg;
 use crate::command::guard::{HELD, NOT_BACK, NOT_KNOWN, print_status};
@@ -25,27 +25,30 @@ impl From<EvacuationError> for Stop {
 }
 
 impl Runner<'_> {
-    /// Reads what an earlier run has left. If its rollout is over, restores the node and returns the
-    /// closing sentence: somebody who was told to run this again does not expect a new rollout.
-    pub(super) fn take_over(&self, plan: &v1::Rollout) -> Result<Option<String>, Stop> {
+    /// Loads the evacuation that an earlier run has left, and offers to undo it unless its rollout
+    /// goes on. Returns the closing sentence if no work remains.
+    pub(super) fn recover_earlier_evacuation(
+        &self,
+        plan: &v1::Rollout,
+    ) -> Result<Option<String>, Stop> {
         let Some(evacuation) = &self.evacuation else {
             return Ok(None);
         };
 
         let mut names = Vec::new();
         for node in &plan.nodes {
-            names.push(checked_name(&node.name)?);
+            names.push(parse_node_name(&node.name)?);
         }
-        evacuation.load(&names)?;
+        evacuation.load_record(&names)?;
 
-        let Some(node) = evacuation.node() else {
+        let Some(node) = evacuation.evacuated_node() else {
             return Ok(None);
         };
         print_status(&format!("an earlier run has not restored {node}"));
-        let has_work = pending(plan).next().is_some();
+        let has_work = pending_nodes(plan).next().is_some();
         let is_open = plan.state() == v1::RolloutState::Open;
-        let is_skipped = has_state(plan, node.as_str(), State::Skipped);
-        if has_work && is_open && evacuation.is_of_rollout(plan.number) && !is_skipped {
+        let is_skipped = node_has_state(plan, node.as_str(), State::Skipped);
+        if has_work && is_open && evacuation.belongs_to_rollout(plan.number) && !is_skipped {
             return Ok(None);
         }
 
@@ -57,7 +60,7 @@ impl Runner<'_> {
         if !terminal::confirm(&question) {
             return Err(Stop::new(DECLINED, "it was not confirmed"));
         }
-        self.move_back(evacuation, plan, node.as_str())?;
+        self.undo_evacuation(evacuation, plan, node.as_str())?;
 
         if has_work && is_open {
             return Ok(None);
@@ -71,17 +74,21 @@ impl Runner<'_> {
     }
 
     pub(super) fn is_evacuated(&self, name: &str) -> bool {
-        let node = self.evacuation.as_ref().and_then(Evacuation::node);
+        let node = self
+            .evacuation
+            .as_ref()
+            .and_then(Evacuation::evacuated_node);
         node.is_some_and(|node| node.as_str() == name)
     }
 
+    /// Reserves the node, moves its guests away, and ends that maintenance again.
     pub(super) fn evacuate(
         &self,
         evacuation: &Evacuation,
         number: u64,
         node: &NodeName,
     ) -> Result<(), Stop> {
-        evacuation.catch_up(node)?;
+        evacuation.wait_for_earlier_moves(node)?;
         self.ensure_pending(number, node)?;
 
         print_status(&format!("evacuating {node}"));
@@ -90,7 +97,7 @@ impl Runner<'_> {
             None => ActionArg::Reboot,
         };
         let mut maintenance = self.guard_args(number, node, action);
-        maintenance.reason = evacuation_reason(&reason(number));
+        maintenance.reason = evacuation_reason(&lease_reason(number));
         if let Some(refusal) = self.session.reserve(&maintenance)? {
             return Err(Stop(Box::new(refusal)));
         }
@@ -108,15 +115,17 @@ impl Runner<'_> {
         Ok(())
     }
 
+    /// Performs the steps of the evacuation. Before each, it checks that the node is still pending
+    /// and reserved.
     fn empty_node(
         &self,
         evacuation: &Evacuation,
         number: u64,
         node: &NodeName,
     ) -> Result<(), Stop> {
-        let planned = self.planned_node(node)?;
-        let steps = steps(&planned)?;
-        self.confirm_stops(node, planned.guests.iter().filter(|guest| !guest.can_move))?;
+        let planned = self.fetch_rollout_node(node)?;
+        let steps = evacuation_steps(&planned)?;
+        self.confirm_guest_stops(node, planned.guests.iter().filter(|guest| !guest.can_move))?;
 
         evacuation.begin(node, number)?;
         for step in &steps {
@@ -127,16 +136,17 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn planned_node(&self, name: &NodeName) -> Result<v1::RolloutNode, Stop> {
-        let mut nodes = self.rollout(true)?.nodes.into_iter();
+    fn fetch_rollout_node(&self, name: &NodeName) -> Result<v1::RolloutNode, Stop> {
+        let mut nodes = self.fetch_rollout(true)?.nodes.into_iter();
         let node = nodes.find(|node| node.name == name.as_str());
         node.ok_or_else(|| Stop::new(NOT_KNOWN, format!("{name} has left the cluster")))
     }
 
-    /// The collector withdraws the maintenance if another node goes down.
+    /// Stops the run if the evacuation's lease is gone. The collector withdraws it if another node
+    /// goes down.
     fn ensure_reserved(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
-        let own_reason = evacuation_reason(&reason(number));
-        for lease in self.client.leases(&self.args.cluster.name)?.leases {
+        let own_reason = evacuation_reason(&lease_reason(number));
+        for lease in self.client.list_leases(&self.args.cluster.name)?.leases {
             if lease.reason == own_reason && lease.state() == v1::LeaseState::Granted {
                 return Ok(());
             }
@@ -147,21 +157,21 @@ impl Runner<'_> {
     }
 
     /// Asks before the reboot stops a guest that has started or arrived since the evacuation.
-    pub(super) fn confirm_remaining(&self, node: &NodeName) -> Result<(), Stop> {
+    pub(super) fn confirm_remaining_guests(&self, node: &NodeName) -> Result<(), Stop> {
         let Some(evacuation) = &self.evacuation else {
             return Ok(());
         };
 
         let list = evacuation.guests(node)?;
-        let mut guests = self.planned_node(node)?.guests;
+        let mut guests = self.fetch_rollout_node(node)?.guests;
         guests.retain(|guest| {
             GuestId::parse(&guest.id).is_none_or(|id| list.node_of(id) == Some(node))
         });
-        self.confirm_stops(node, guests.iter())
+        self.confirm_guest_stops(node, guests.iter())
     }
 
     /// Asks about the guests whose stop no person has agreed to yet.
-    fn confirm_stops<'g>(
+    fn confirm_guest_stops<'g>(
         &self,
         node: &NodeName,
         guests: impl Iterator<Item = &'g v1::RolloutGuest>,
@@ -173,7 +183,7 @@ impl Runner<'_> {
         }
 
         print_lines(&Vec::from_iter(
-            guests.iter().copied().map(describe_staying),
+            guests.iter().copied().map(describe_staying_guest),
         ));
         let ids = Vec::from_iter(guests.iter().map(|guest| guest.id.clone()));
         let problem = format!("{} would go down with {node}", ids.join(", "));
@@ -187,11 +197,11 @@ impl Runner<'_> {
     }
 
     /// Restores the evacuated node, unless the rollout still has work on it. Returns whether it did.
-    pub(super) fn restore(&self, rollout: &v1::Rollout) -> Result<bool, Stop> {
+    pub(super) fn restore_if_finished(&self, rollout: &v1::Rollout) -> Result<bool, Stop> {
         let Some(evacuation) = &self.evacuation else {
             return Ok(false);
         };
-        let Some(name) = evacuation.node().map(|node| node.to_string()) else {
+        let Some(name) = evacuation.evacuated_node().map(|node| node.to_string()) else {
             return Ok(false);
         };
         let is_open = rollout.state() == v1::RolloutState::Open;
@@ -199,24 +209,26 @@ impl Runner<'_> {
             return Ok(false);
         }
 
-        self.move_back(evacuation, rollout, &name)?;
+        self.undo_evacuation(evacuation, rollout, &name)?;
         Ok(true)
     }
 
-    fn move_back(
+    /// Undoes the evacuation, unless a maintenance is still open or the node's last one was ended
+    /// by force.
+    fn undo_evacuation(
         &self,
         evacuation: &Evacuation,
         rollout: &v1::Rollout,
         name: &str,
     ) -> Result<(), Stop> {
-        let leases = self.client.leases(&self.args.cluster.name)?.leases;
+        let leases = self.client.list_leases(&self.args.cluster.name)?.leases;
         if let Some(lease) = leases.iter().find(|lease| lease.is_held()) {
             let why = format!("a maintenance is still open: {}", lease.sentence);
             return Err(Stop::new(HELD, why));
         }
 
         // A maintenance ends in the normal way only when its node is healthy.
-        let is_done = has_state(rollout, name, State::Done);
+        let is_done = node_has_state(rollout, name, State::Done);
         let last = leases
             .iter()
             .find(|lease| lease.nodes.iter().any(|node| node == name));
@@ -235,20 +247,21 @@ impl Runner<'_> {
     }
 }
 
-fn has_state(rollout: &v1::Rollout, name: &str, state: State) -> bool {
+fn node_has_state(rollout: &v1::Rollout, name: &str, state: State) -> bool {
     let mut nodes = rollout.nodes.iter();
     nodes.any(|node| node.name == name && node.state() == state)
 }
 
-/// Returns the steps that empty a node. Nothing that the collector has worded goes into them.
-fn steps(node: &v1::RolloutNode) -> Result<Vec<Step>, Stop> {
+/// Returns the steps that empty a node. Only validated names and guest ids from the collector go
+/// into them.
+fn evacuation_steps(node: &v1::RolloutNode) -> Result<Vec<Step>, Stop> {
     let mut steps = vec![Step::HaMaintenance];
     for guest in &node.guests {
         // HA's maintenance mode would move it anyway, or try forever.
         if guest.has_ha && !guest.can_move {
             let why = format!(
                 "{}; repair that, or move or stop it",
-                describe_obstacle(guest)
+                describe_move_obstacle(guest)
             );
             return Err(Stop::new(EVACUATION_FAILED, why));
         }
@@ -260,7 +273,7 @@ fn steps(node: &v1::RolloutNode) -> Result<Vec<Step>, Stop> {
             let why = format!("this version of quorate cannot move {}", guest.id);
             return Err(Stop::new(NOT_KNOWN, why));
         };
-        let to = checked_name(to)?;
+        let to = parse_node_name(to)?;
         steps.push(Step::Migrate { guest: id, to });
     }
 
@@ -280,7 +293,7 @@ pub(super) fn describe(nodes: &[&v1::RolloutNode]) -> Vec<String> {
     for node in nodes {
         let name = &node.name;
         for guest in &node.guests {
-            lines.push(format!("  {name}: {}", describe_guest(guest)));
+            lines.push(format!("  {name}: {}", describe_guest_move(guest)));
         }
         if node.has_osds {
             lines.push(format!("  {name}: Ceph's noout is set meanwhile"));
@@ -289,7 +302,7 @@ pub(super) fn describe(nodes: &[&v1::RolloutNode]) -> Vec<String> {
     lines
 }
 
-fn describe_guest(guest: &v1::RolloutGuest) -> String {
+fn describe_guest_move(guest: &v1::RolloutGuest) -> String {
     let id = &guest.id;
     let to = match (guest.has_ha, guest.fits_on.first()) {
         (false, Some(node)) => node.as_str(),
@@ -299,16 +312,18 @@ fn describe_guest(guest: &v1::RolloutGuest) -> String {
     match (guest.can_move, GuestId::parse(id)) {
         (true, Some(GuestId::Vm(_))) => format!("{id} migrates to {to}, and back"),
         (true, _) => format!("{id} RESTARTS on {to}, and again on its return"),
-        (false, _) if guest.has_ha => format!("{}; the run stops there", describe_obstacle(guest)),
-        (false, _) => describe_staying(guest),
+        (false, _) if guest.has_ha => {
+            format!("{}; the run stops there", describe_move_obstacle(guest))
+        }
+        (false, _) => describe_staying_guest(guest),
     }
 }
 
-fn describe_staying(guest: &v1::RolloutGuest) -> String {
+fn describe_staying_guest(guest: &v1::RolloutGuest) -> String {
     format!("{} STAYS: it {}", guest.id, guest.sentence)
 }
 
-fn describe_obstacle(guest: &v1::RolloutGuest) -> String {
+fn describe_move_obstacle(guest: &v1::RolloutGuest) -> String {
     let why = match guest.move_obstacle.as_str() {
         "" => "see `ha-manager status`",
         obstacle => obstacle,
@@ -377,12 +392,12 @@ mod tests {
             to: NodeName::new("b").unwrap(),
         };
         let expected = vec![Step::HaMaintenance, migration, Step::Noout];
-        assert_eq!(steps(&node).ok(), Some(expected));
+        assert_eq!(evacuation_steps(&node).ok(), Some(expected));
     }
 
     #[test]
     fn unmovable_ha_guest_prevents_all_steps() {
-        assert!(steps(&node(vec![guest("vm:101", true, false)])).is_err());
+        assert!(evacuation_steps(&node(vec![guest("vm:101", true, false)])).is_err());
     }
 
     #[test]
@@ -391,7 +406,7 @@ mod tests {
         bad_node.fits_on = vec!["b; reboot".to_owned()];
 
         for guest in [guest("vm:201 --force", false, true), bad_node] {
-            assert!(steps(&node(vec![guest])).is_err());
+            assert!(evacuation_steps(&node(vec![guest])).is_err());
         }
     }
 }

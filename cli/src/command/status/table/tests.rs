@@ -298,8 +298,13 @@ fn node_guest_and_switch_start_with_their_health() {
         Details::of_guest(&status, 302).unwrap(),
         Details::of_switch(&status, "sw-b").unwrap(),
     ] {
-        text += &node_table::heading(&details, 80);
-        text.extend(details.lists.iter().map(|list| node_table::list(list, 80)));
+        text += &node_table::render_details_heading(&details, 80);
+        text.extend(
+            details
+                .lists
+                .iter()
+                .map(|list| node_table::render_list(list, 80)),
+        );
     }
     expect_file!["details.txt"].assert_eq(&plain(&text, 80));
 }
