@@ -25,7 +25,7 @@ pub enum Claim {
 }
 
 /// Whether `reported` has a higher epoch than `own`, or is another collector with the same epoch.
-pub(crate) fn contests(own: &v1::Authority, reported: &v1::Authority) -> bool {
+pub(crate) fn is_rival_claim(own: &v1::Authority, reported: &v1::Authority) -> bool {
     let is_other = reported.collector != own.collector;
     reported.epoch > own.epoch || (is_other && reported.epoch == own.epoch)
 }

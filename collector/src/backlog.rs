@@ -76,7 +76,7 @@ impl Backlog {
             reserved_at: BTreeMap::new(),
             evicted: Arc::clone(&evicted),
         };
-        let mut table = self.table();
+        let mut table = self.lock_table();
         let id = table.next_id();
         table.connections.insert(id, usage);
         let backlog = Arc::clone(self);
@@ -87,7 +87,7 @@ impl Backlog {
         }
     }
 
-    fn table(&self) -> MutexGuard<'_, BacklogTable> {
+    fn lock_table(&self) -> MutexGuard<'_, BacklogTable> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -106,9 +106,9 @@ impl BacklogTable {
 
     /// Evicts connections until the reserved memory fits the budget. Spares the last connection
     /// with a reservation, because one large response is not a flood.
-    fn evict(&mut self) {
+    fn evict_until_within_budget(&mut self) {
         while self.bytes > MAX_BYTES
-            && let Some((victim, bytes)) = self.victim()
+            && let Some((victim, bytes)) = self.connection_to_evict()
             && bytes < self.bytes
             && let Some(usage) = self.remove(victim)
         {
@@ -118,7 +118,7 @@ impl BacklogTable {
 
     /// Returns the id and the bytes of the connection to evict: of the address that has reserved the
     /// most, the one with the oldest reservation.
-    fn victim(&self) -> Option<(u64, usize)> {
+    fn connection_to_evict(&self) -> Option<(u64, usize)> {
         let mut by_source = BTreeMap::<IpAddr, usize>::new();
         for usage in self.connections.values() {
             *by_source.entry(usage.source).or_default() += usage.bytes;
@@ -195,7 +195,7 @@ impl BacklogConnection {
     }
 
     fn oldest_reservation(&self) -> Option<Instant> {
-        let table = self.account.backlog.table();
+        let table = self.account.backlog.lock_table();
         let usage = table.connections.get(&self.account.id)?;
         usage.reserved_at.values().next().copied()
     }
@@ -203,7 +203,7 @@ impl BacklogConnection {
 
 impl Drop for BacklogConnection {
     fn drop(&mut self) {
-        self.account.backlog.table().remove(self.account.id);
+        self.account.backlog.lock_table().remove(self.account.id);
     }
 }
 
@@ -216,14 +216,15 @@ struct BacklogAccount {
 }
 
 impl BacklogAccount {
+    /// Charges `bytes` to this connection until the result is dropped. This can evict connections.
     fn reserve(&self, bytes: usize) -> BacklogReservation {
-        let mut table = self.backlog.table();
+        let mut table = self.backlog.lock_table();
         let id = table.next_id();
         if let Some(usage) = table.connections.get_mut(&self.id) {
             usage.reserved_at.insert(id, Instant::now());
             usage.bytes += bytes;
             table.bytes += bytes;
-            table.evict();
+            table.evict_until_within_budget();
         }
         let account = self.clone();
         BacklogReservation { account, id, bytes }
@@ -239,7 +240,7 @@ struct BacklogReservation {
 
 impl Drop for BacklogReservation {
     fn drop(&mut self) {
-        let mut table = self.account.backlog.table();
+        let mut table = self.account.backlog.lock_table();
         if let Some(usage) = table.connections.get_mut(&self.account.id) {
             usage.reserved_at.remove(&self.id);
             usage.bytes -= self.bytes;
@@ -302,7 +303,9 @@ pub(crate) struct MeteredIo<T> {
 }
 
 impl<T> MeteredIo<T> {
-    fn track<R>(&mut self, poll: Poll<R>) -> Poll<R> {
+    /// Holds a memory reservation for as long as writes to the socket are pending, and passes
+    /// `poll` through.
+    fn reserve_while_blocked<R>(&mut self, poll: Poll<R>) -> Poll<R> {
         if poll.is_ready() {
             self.blocked = None;
         } else if self.blocked.is_none() {
@@ -329,7 +332,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for MeteredIo<T> {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         let poll = Pin::new(&mut self.io).poll_write(cx, bytes);
-        self.track(poll)
+        self.reserve_while_blocked(poll)
     }
 
     fn poll_write_vectored(
@@ -338,7 +341,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for MeteredIo<T> {
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let poll = Pin::new(&mut self.io).poll_write_vectored(cx, slices);
-        self.track(poll)
+        self.reserve_while_blocked(poll)
     }
 
     /// Always true: hyper's HTTP/1.1 would otherwise copy each chunk into a buffer of its own, and so end its reservation early.
@@ -348,12 +351,12 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for MeteredIo<T> {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let poll = Pin::new(&mut self.io).poll_flush(cx);
-        self.track(poll)
+        self.reserve_while_blocked(poll)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let poll = Pin::new(&mut self.io).poll_shutdown(cx);
-        self.track(poll)
+        self.reserve_while_blocked(poll)
     }
 }
 
@@ -389,6 +392,6 @@ mod tests {
         let reservation = connection.account.reserve(MAX_BYTES * 2);
         assert!(!is_evicted(&connection).await);
         drop(reservation);
-        assert_eq!(backlog.table().bytes, 0);
+        assert_eq!(backlog.lock_table().bytes, 0);
     }
 }

@@ -17,6 +17,8 @@ pub struct Declarations {
 }
 
 impl Declarations {
+    /// Combines a cluster's state with the configured thresholds and layout into the input of the
+    /// rules.
     pub(crate) fn scene<'a>(&'a self, cluster: &'a Cluster, now: Now) -> Scene<'a> {
         Scene::new(cluster, now, &self.thresholds, &self.site)
     }

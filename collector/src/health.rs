@@ -12,7 +12,7 @@ use tonic_health::server::HealthReporter;
 const NEED_THE_LEDGER: [&str; 2] = ["", "quorate.v1.Gate"];
 
 /// Keeps the health status in step with `can_write`, which says whether the ledger is writable.
-pub(crate) async fn follow(health: HealthReporter, mut can_write: watch::Receiver<bool>) {
+pub(crate) async fn track_ledger(health: HealthReporter, mut can_write: watch::Receiver<bool>) {
     loop {
         let status = if *can_write.borrow_and_update() {
             ServingStatus::Serving

@@ -57,7 +57,7 @@ impl IdentityWatch {
     /// become writable again, so that writes there would go unnoticed.
     pub(crate) async fn run(self) -> Result<(), IdentityError> {
         let mut seen = WatchState {
-            database: self.identities.watcher()?,
+            database: self.identities.open_read_connection()?,
             version: -1,
             tokens_at: None,
             logged: 0,
@@ -74,8 +74,8 @@ impl IdentityWatch {
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             pace.tick().await;
-            self.identities.is_up_to_date()?;
-            let polled = self.update(&mut seen, Instant::now(), Timestamp::now());
+            self.identities.check_no_restart_needed()?;
+            let polled = self.poll_database(&mut seen, Instant::now(), Timestamp::now());
             if matches!(polled, Err(IdentityError::CaReplaced)) {
                 return polled;
             }
@@ -90,7 +90,9 @@ impl IdentityWatch {
         }
     }
 
-    fn update(
+    /// Closes connections with expired or revoked certificates, logs new audit entries, and opens
+    /// or closes enrolment.
+    fn poll_database(
         &self,
         seen: &mut WatchState,
         now: Instant,
@@ -102,10 +104,10 @@ impl IdentityWatch {
                 .refuse(RefusalReason::Expired, address, CONNECTION_CLOSED);
         }
 
-        let version = version(&seen.database)?;
+        let version = data_version(&seen.database)?;
         let has_changed = version != seen.version;
         if has_changed {
-            self.close_revoked()?;
+            self.close_revoked_connections()?;
             self.identities.check_ca()?;
             self.log_audit(seen)?;
             self.changes.send_modify(|changes| *changes += 1);
@@ -119,7 +121,9 @@ impl IdentityWatch {
             // for it. Ignore errors: the ledger already reports an unwritable disk.
             if seen.reserving.as_ref().is_none_or(JoinHandle::is_finished) {
                 let identities = Arc::clone(&self.identities);
-                seen.reserving = Some(spawn_blocking(move || drop(identities.keep_reserve())));
+                seen.reserving = Some(spawn_blocking(move || {
+                    drop(identities.reserve_disk_space())
+                }));
             }
             let is_open = self.identities.is_enrolment_open(wall)?;
             self.is_open.send_if_modified(|before| {
@@ -131,7 +135,7 @@ impl IdentityWatch {
         Ok(())
     }
 
-    fn close_revoked(&self) -> Result<(), IdentityError> {
+    fn close_revoked_connections(&self) -> Result<(), IdentityError> {
         let mut serials = self.connections.owners();
         serials.retain(|owner| !owner.starts_with(OWNER_PREFIX));
         for serial in self.identities.revoked_among(&serials)? {
@@ -146,7 +150,7 @@ impl IdentityWatch {
     /// Logs new audit entries, including those of commands that ran while the collector was
     /// stopped.
     fn log_audit(&self, seen: &mut WatchState) -> Result<(), IdentityError> {
-        let mut entries = self.identities.unlogged_audit()?;
+        let mut entries = self.identities.unlogged_audit_entries()?;
         entries.retain(|entry| entry.number > seen.logged);
         for AuditEntry {
             number, actor, did, ..
@@ -158,14 +162,14 @@ impl IdentityWatch {
         if let Some(newest) = entries.last() {
             let (identities, up_to) = (Arc::clone(&self.identities), newest.number);
             // If this fails, the entries are logged again after the next start.
-            drop(spawn_blocking(move || identities.logged_audit(up_to)));
+            drop(spawn_blocking(move || identities.mark_audit_logged(up_to)));
         }
         Ok(())
     }
 }
 
 /// Returns a number that changes whenever another SQLite connection has written to the database.
-fn version(database: &Connection) -> Result<i64, IdentityError> {
+fn data_version(database: &Connection) -> Result<i64, IdentityError> {
     database
         .query_row("PRAGMA data_version", [], |row| row.get(0))
         .map_err(|source| IdentityError::Database {

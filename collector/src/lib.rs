@@ -93,7 +93,7 @@ pub fn command() -> clap::Command {
 pub fn main() -> ExitCode {
     let cli = match CollectorCli::try_parse() {
         Ok(cli) => cli,
-        Err(error) => return usage(&error),
+        Err(error) => return print_usage(&error),
     };
     let done = catch_unwind(|| match &cli.command {
         CollectorCommand::Run(args) => run::run(args),
@@ -126,7 +126,7 @@ pub fn main() -> ExitCode {
 }
 
 /// Prints help, the version or a usage error, and returns the exit code for it.
-fn usage(error: &clap::Error) -> ExitCode {
+fn print_usage(error: &clap::Error) -> ExitCode {
     // If printing fails, the exit code still reports the result.
     let _ = error.print();
     match error.kind() {

@@ -57,7 +57,7 @@ pub(crate) fn start(keeper: &Keeper, declared: &Declarations) {
     let (keeper, runner) = (keeper.clone(), Runner::new(keeper, declared, true));
     tokio::spawn(async move {
         // A task of its own, so that even a panic ends the run.
-        drop(tokio::spawn(async move { runner.everything().await }).await);
+        drop(tokio::spawn(async move { runner.run_all_tests().await }).await);
         keeper.answer_cache().tests.progress().is_running = false;
     });
 }
@@ -74,13 +74,13 @@ pub(crate) async fn before_verdict(keeper: &Keeper, declared: &Declarations, req
         let mut echoed_ms = runner.keeper.answer_cache().tests.echoed_ms.lock().await;
         if echoed_ms.is_none_or(|ms| ms + REUSE_ECHOES_MS <= came_ms) {
             *echoed_ms = Some(runner.keeper.now().mono_ms);
-            runner.echoes().await;
+            runner.run_echo_tests().await;
         }
         drop(echoed_ms);
 
         if has_switch || (can_move_guests && runner.can_prove_a_move().await) {
             let since_ms = came_ms.saturating_sub(REUSE_FRAMES_MS);
-            runner.frames_unless_run_since(since_ms).await;
+            runner.run_frame_tests_if_due(since_ms).await;
         }
     });
     drop(timeout(VERDICT_TIMEOUT, run).await);
@@ -107,7 +107,7 @@ pub(crate) async fn run_periodically(keepers: &Keepers) {
                 .map(|began_ms| *began_ms);
             if began.is_ok_and(is_due) {
                 let runner = Runner::new(&keeper, keepers.declared(), false);
-                tokio::spawn(async move { runner.frames_unless_run_since(since_ms).await });
+                tokio::spawn(async move { runner.run_frame_tests_if_due(since_ms).await });
             }
         }
     }
@@ -122,43 +122,46 @@ impl Runner {
         }
     }
 
-    fn report(&self, line: String) {
+    /// Adds a line of progress, if a person started this run.
+    fn report_progress(&self, line: String) {
         let mut progress = self.keeper.answer_cache().tests.progress();
         if self.is_by_person && progress.lines.len() < MAX_LINES {
             progress.lines.push(line);
         }
     }
 
-    async fn everything(&self) {
+    /// Runs the echo tests, tries each new port, and runs the frame tests if no new port failed.
+    async fn run_all_tests(&self) {
         let mut began_ms = self.keeper.answer_cache().tests.began_ms.lock().await;
-        let nodes = self.echoes().await;
+        let nodes = self.run_echo_tests().await;
         if nodes > 0 {
-            self.report(format!(
+            self.report_progress(format!(
                 "Echo tests ran on {}.",
                 counted(nodes as u64, "node")
             ));
         }
-        if self.first_tests().await {
+        if self.test_new_ports().await {
             *began_ms = Some(self.keeper.now().mono_ms);
-            self.frames().await;
+            self.run_frame_tests().await;
         }
         self.keeper.refresh().await;
     }
 
-    /// Maintenance takes links down, which would stop the tests. So only a person tests then.
-    async fn frames_unless_run_since(&self, since_ms: u64) {
+    /// Runs the frame tests, unless a run began at or after `since_ms`. Skips them during a
+    /// maintenance, which takes links down.
+    async fn run_frame_tests_if_due(&self, since_ms: u64) {
         let mut began_ms = self.keeper.answer_cache().tests.began_ms.lock().await;
         let leases = self.keeper.view().leases.clone();
         let is_free = leases.is_some_and(|leases| leases.current().is_none());
         if is_free && began_ms.is_none_or(|ms| ms < since_ms) {
             *began_ms = Some(self.keeper.now().mono_ms);
-            self.frames().await;
+            self.run_frame_tests().await;
         }
     }
 
     /// Lets the nodes read their learnt addresses and run their echo tests. Returns the number of nodes
     /// that ran any.
-    async fn echoes(&self) -> usize {
+    async fn run_echo_tests(&self) -> usize {
         let (view, now) = (self.keeper.view(), self.keeper.now());
         let (mut steps, mut with_echoes) = (Vec::new(), Vec::new());
         for node in view.seen.fresh(now) {
@@ -176,6 +179,8 @@ impl Runner {
         with_echoes.len()
     }
 
+    /// Whether frame tests could confirm an unproven network path that a guest needs when it moves
+    /// to another node.
     async fn can_prove_a_move(&self) -> bool {
         let (view, now) = (self.keeper.view(), self.keeper.now());
         let has_frames = |tests: &NetworkTests| tests.frames.is_some();
@@ -195,7 +200,7 @@ impl Runner {
         spawn_blocking(asked).await.unwrap_or(false)
     }
 
-    async fn ports(&self, state: PortState) -> Vec<PlannedPort> {
+    async fn ports_in_state(&self, state: PortState) -> Vec<PlannedPort> {
         // The view must have what the nodes reported before their last answers.
         self.keeper.refresh().await;
         let (view, now) = (self.keeper.view(), self.keeper.now());
@@ -208,10 +213,10 @@ impl Runner {
 
     /// Tries one new port after the other. Returns `false` if one fails, even by a missing answer:
     /// the switch may have cut the node off.
-    async fn first_tests(&self) -> bool {
+    async fn test_new_ports(&self) -> bool {
         let mut done: BTreeSet<PortId> = BTreeSet::new();
         loop {
-            let mut waiting = self.ports(PortState::Untried).await;
+            let mut waiting = self.ports_in_state(PortState::Untried).await;
             waiting.retain(|port| !done.contains(&port.id));
             let Some(PlannedPort { id, mac, .. }) = waiting.first() else {
                 return true;
@@ -219,7 +224,7 @@ impl Runner {
             let ((node, port), all) = (id.clone(), done.len() + waiting.len());
             done.insert(id.clone());
             let number = done.len();
-            self.report(format!(
+            self.report_progress(format!(
                 "First test {number} of {all}: {node} {port}, as {mac}."
             ));
             let step = (node, Step::Try { port });
@@ -229,9 +234,10 @@ impl Runner {
         }
     }
 
-    async fn frames(&self) {
+    /// Has all ready ports listen, send test frames to each other, and report which ones arrived.
+    async fn run_frame_tests(&self) {
         let mut ports: BTreeMap<NodeName, BTreeSet<IfaceName>> = BTreeMap::new();
-        for PlannedPort { id, .. } in self.ports(PortState::Ready).await {
+        for PlannedPort { id, .. } in self.ports_in_state(PortState::Ready).await {
             ports.entry(id.0).or_default().insert(id.1);
         }
         if ports.len() < 2 {
@@ -251,7 +257,7 @@ impl Runner {
                 listening.insert((node.clone(), port.clone()));
             }
         }
-        self.report(format!(
+        self.report_progress(format!(
             "Sending test frames on {} of {}.",
             counted(listening.len() as u64, "port"),
             counted(listeners.len() as u64, "node")
@@ -261,7 +267,7 @@ impl Runner {
         let steps = Vec::from_iter(listeners.keys().map(|node| (node.clone(), send.clone())));
         let sent = self.ask_all(steps, SEND_TIMEOUT).await;
 
-        self.ask_all(finishing(run, listeners.keys(), &sent), STEP_TIMEOUT)
+        self.ask_all(finish_steps(run, listeners.keys(), &sent), STEP_TIMEOUT)
             .await;
         self.keeper.refresh().await;
     }
@@ -276,7 +282,7 @@ impl Runner {
         for (node, step) in steps {
             let keeper = self.keeper.clone();
             asked.spawn(async move {
-                match timeout(limit, ask(&keeper, &node, &step)).await {
+                match timeout(limit, run_step(&keeper, &node, &step)).await {
                     Ok(answer) => answer.map(|answer| (node, answer)),
                     Err(_) => Err(format!(
                         "{node} did not answer within {} s",
@@ -292,7 +298,7 @@ impl Runner {
                 Ok((node, answer)) => drop(answers.insert(node, answer)),
                 Err(why) => {
                     tracing::debug!("network test: {why}");
-                    self.report(format!("{why}."));
+                    self.report_progress(format!("{why}."));
                 }
             }
         }
@@ -300,7 +306,7 @@ impl Runner {
     }
 }
 
-async fn ask(keeper: &Keeper, node: &NodeName, step: &Step) -> Result<StepAnswer, String> {
+async fn run_step(keeper: &Keeper, node: &NodeName, step: &Step) -> Result<StepAnswer, String> {
     let step_json = serde_json::to_string(step).map_err(|error| error.to_string())?;
     let question = Question::NetworkTest(NetworkTestStep { step_json });
     let answer = keeper.ask(node, question).await;
@@ -308,9 +314,9 @@ async fn ask(keeper: &Keeper, node: &NodeName, step: &Step) -> Result<StepAnswer
     serde_json::from_str(&answer).map_err(|error| format!("{node} sent an invalid answer: {error}"))
 }
 
-/// Tells each receiver what was sent to it. A node speaks only for its own ports, and the frames of one
-/// that did not confirm them are not expected anywhere.
-fn finishing<'a>(
+/// Builds the last step of a frame test, which tells each receiver what was sent to it. A node's
+/// word counts only for frames from its own ports.
+fn finish_steps<'a>(
     run: u64,
     receivers: impl Iterator<Item = &'a NodeName>,
     sent: &BTreeMap<NodeName, StepAnswer>,
@@ -363,7 +369,7 @@ mod tests {
             senders: [name("liar")].into(),
             flows: vec![flow("liar", "a")],
         };
-        let steps = finishing(7, [name("a")].iter(), &sent);
+        let steps = finish_steps(7, [name("a")].iter(), &sent);
         assert_eq!(steps, [(name("a"), expected)]);
     }
 }

@@ -160,7 +160,7 @@ impl Collector {
     /// Returns a function that lists the current addresses of all members.
     pub fn fleet_addresses(&self) -> FleetAddresses {
         let (identities, own) = (self.identities(), self.advertised.clone());
-        Arc::new(move || identities.with_other_members(&own))
+        Arc::new(move || identities.all_member_addresses(&own))
     }
 
     /// Returns the address of the listener for agents and people.
@@ -212,7 +212,7 @@ impl Collector {
         let fleet = server()
             .layer(self.auth_layer)
             .layer(MapResponseLayer::new(move |response| {
-                with_members(response, &keepers)
+                add_members_header(response, &keepers)
             }))
             .serve_with_incoming(routes.prepare(), incoming);
 
@@ -246,7 +246,7 @@ fn bind_port(
 }
 
 /// Adds the members' addresses to a response, so that an operator's file can learn them.
-fn with_members(mut response: Response<Body>, keepers: &Keepers) -> Response<Body> {
+fn add_members_header(mut response: Response<Body>, keepers: &Keepers) -> Response<Body> {
     let placement = keepers.placement().unwrap_or_default();
     let members = placement.members.values();
     let addresses = Vec::from_iter(members.map(|state| state.member.addresses.join(" ")));
@@ -279,7 +279,7 @@ impl Enrolment {
                     failed = 0;
                     tracing::info!("{ENROLMENT_OPEN_ON} {}", self.address);
                     tokio::select! {
-                        () = self.answer(listener) => {}
+                        () = self.serve_listener(listener) => {}
                         _ = is_open.wait_for(|is_open| !*is_open) => {}
                     }
                     tracing::info!("{ENROLMENT_CLOSED}");
@@ -295,7 +295,7 @@ impl Enrolment {
         }
     }
 
-    async fn answer(&self, listener: TcpListener) {
+    async fn serve_listener(&self, listener: TcpListener) {
         let admission = EnrolmentAdmission {
             longest: Some(ENROLMENT_TIMEOUT),
         };

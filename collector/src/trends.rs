@@ -62,7 +62,7 @@ impl TrendRecorder {
 
     /// Samples one cluster. Must not be called while a save is under way.
     pub(crate) fn sample(&self, id: &ClusterId, cluster: &Cluster, now: Now) {
-        let mut clusters = self.clusters();
+        let mut clusters = self.lock_clusters();
         let recording = clusters.entry(id.clone()).or_insert_with(|| Recording {
             sampler: Sampler::default(),
             began_unix_ms: now.unix_ms,
@@ -86,7 +86,7 @@ impl TrendRecorder {
 
     /// Saves the clusters that have waited longest, and at least `wait_ms`. Returns their number.
     async fn save(&self, now_unix_ms: i64, wait_ms: u64) -> usize {
-        let due = self.due(now_unix_ms, wait_ms);
+        let due = self.due_for_saving(now_unix_ms, wait_ms);
         if due.is_empty() {
             return 0;
         }
@@ -96,7 +96,7 @@ impl TrendRecorder {
         if let Err(why) = &written {
             tracing::warn!("cannot save trends, retrying later: {why}");
         }
-        let mut clusters = self.clusters();
+        let mut clusters = self.lock_clusters();
         for id in &ids {
             if let Some(recording) = clusters.get_mut(id)
                 && !recording.finish_save(now_unix_ms, written.is_ok())
@@ -107,8 +107,10 @@ impl TrendRecorder {
         ids.len()
     }
 
-    fn due(&self, now_unix_ms: i64, wait_ms: u64) -> Vec<(ClusterId, i64, Trends)> {
-        let clusters = self.clusters();
+    /// Returns copies of the trends whose last save attempt is at least `wait_ms` old, each with
+    /// its cluster and row key. The oldest come first, and their number is limited.
+    fn due_for_saving(&self, now_unix_ms: i64, wait_ms: u64) -> Vec<(ClusterId, i64, Trends)> {
+        let clusters = self.lock_clusters();
         let mut waiting = Vec::from_iter(clusters.iter());
         // The absolute difference also ends the wait if the clock was set back.
         waiting.retain(|(_, recording)| now_unix_ms.abs_diff(recording.tried_unix_ms) >= wait_ms);
@@ -153,7 +155,7 @@ impl TrendRecorder {
     ) -> (Trends, Option<String>) {
         // Copy the memory first. If its row is completed meanwhile, this copy still stands for it.
         let mut trends = Trends::new(window.step);
-        let began_unix_ms = self.clusters().get(id).map(|recording| {
+        let began_unix_ms = self.lock_clusters().get(id).map(|recording| {
             trends.merge(&recording.trends, &window.period);
             recording.began_unix_ms
         });
@@ -183,7 +185,7 @@ impl TrendRecorder {
         merged.unwrap_or_else(|error| (Trends::new(window.step), Some(error.to_string())))
     }
 
-    fn clusters(&self) -> MutexGuard<'_, BTreeMap<ClusterId, Recording>> {
+    fn lock_clusters(&self) -> MutexGuard<'_, BTreeMap<ClusterId, Recording>> {
         self.clusters.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -277,7 +279,7 @@ mod tests {
         // The cluster has moved to the second recorder.
         record(&second, 102..108).await;
         first.save_due(at(120)).await;
-        assert!(first.clusters().is_empty());
+        assert!(first.lock_clusters().is_empty());
         assert_eq!(total(&second).await, (105, true));
     }
 

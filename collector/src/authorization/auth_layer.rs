@@ -121,7 +121,7 @@ where
             let _permit = permit;
             let response = answer.await?;
             if let Some(address) = address
-                && is_too_large(&response)
+                && is_oversized_message_error(&response)
             {
                 refusals.refuse(RefusalReason::TooLarge, address, path);
             }
@@ -132,7 +132,7 @@ where
 
 /// Returns whether this is tonic's response to an oversized message. None of our services returns
 /// the same status code.
-fn is_too_large(response: &Response<Body>) -> bool {
+fn is_oversized_message_error(response: &Response<Body>) -> bool {
     let status = Status::from_header_map(response.headers());
     status.is_some_and(|status| {
         status.code() == Code::OutOfRange && status.message().contains("too large")

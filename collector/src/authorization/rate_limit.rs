@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 const WINDOW: Duration = Duration::from_secs(60);
 /// The maximum number of tracked sources. When the table is full, a new source evicts the one with
 /// the oldest time window.
-pub(crate) const REMEMBERED: usize = 4_096;
+pub(crate) const MAX_SOURCES: usize = 4_096;
 
 /// Counts attempts per source. `K` identifies a source.
 #[derive(Debug)]
@@ -34,6 +34,8 @@ impl<K: Ord + Clone> RateLimit<K> {
         }
     }
 
+    /// Whether the source has used up its attempts in the current window. Forgets an expired
+    /// window.
     #[allow(clippy::needless_pass_by_value, reason = "same signature as `add`")]
     pub(crate) fn is_too_many(&mut self, from: K, now: Instant) -> bool {
         let Some((began, count)) = self.by_source.get(&from) else {
@@ -47,8 +49,9 @@ impl<K: Ord + Clone> RateLimit<K> {
         *count >= self.limit
     }
 
+    /// Counts one attempt of a source. If the table is full, a new source evicts the oldest.
     pub(crate) fn add(&mut self, from: K, now: Instant) {
-        if self.by_source.len() >= REMEMBERED
+        if self.by_source.len() >= MAX_SOURCES
             && !self.by_source.contains_key(&from)
             && let Some((_, first)) = self.by_age.pop_first()
         {
@@ -91,10 +94,10 @@ mod tests {
     fn number_of_tracked_sources_is_bounded() {
         let mut attempts = RateLimit::new(LIMIT);
         let begun = Instant::now();
-        for number in 0..2 * REMEMBERED as u32 {
+        for number in 0..2 * MAX_SOURCES as u32 {
             let from = IpAddr::from(number.to_be_bytes());
             attempts.add(from, begun + Duration::from_micros(number.into()));
         }
-        assert_eq!(attempts.by_source.len(), REMEMBERED);
+        assert_eq!(attempts.by_source.len(), MAX_SOURCES);
     }
 }

@@ -85,14 +85,14 @@ reasons! {
 
 /// The counters of refusals and log lines for one refusal reason.
 #[derive(Debug, Default, Clone)]
-struct Count {
+struct RefusalCount {
     total: u64,
     began: Option<Instant>,
     logged: u32,
     suppressed: u64,
 }
 
-impl Count {
+impl RefusalCount {
     /// Ends the log rate limit's time window if it has expired, and returns the number of
     /// suppressed lines, if any.
     fn end_expired_window(&mut self, now: Instant) -> Option<u64> {
@@ -107,7 +107,7 @@ impl Count {
     }
 
     /// Counts a refusal and returns whether to log it.
-    fn add(&mut self, now: Instant) -> bool {
+    fn record_refusal(&mut self, now: Instant) -> bool {
         self.total += 1;
         self.began.get_or_insert(now);
         if self.logged < MAX_LINES {
@@ -122,14 +122,14 @@ impl Count {
 /// Counts and logs all connections and requests that the running collector refuses.
 #[derive(Debug)]
 pub struct Refusals {
-    counts: Mutex<Vec<(RefusalReason, Count)>>,
+    counts: Mutex<Vec<(RefusalReason, RefusalCount)>>,
 }
 
 impl Default for Refusals {
     fn default() -> Self {
         let none = RefusalReason::ALL
             .iter()
-            .map(|reason| (*reason, Count::default()))
+            .map(|reason| (*reason, RefusalCount::default()))
             .collect();
         Self {
             counts: Mutex::new(none),
@@ -145,7 +145,7 @@ impl Refusals {
         for (counted, count) in self.lock().iter_mut() {
             if *counted == reason {
                 log_suppressed(reason, count.end_expired_window(now));
-                is_logged = count.add(now);
+                is_logged = count.record_refusal(now);
             }
         }
 
@@ -189,7 +189,7 @@ impl Refusals {
             .collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<(RefusalReason, Count)>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<(RefusalReason, RefusalCount)>> {
         self.counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -211,12 +211,12 @@ mod tests {
     #[test]
     fn flood_of_refusals_is_counted_but_not_fully_logged() {
         let begun = Instant::now();
-        let mut count = Count::default();
-        let logged = (0..5_000).filter(|_| count.add(begun)).count();
+        let mut count = RefusalCount::default();
+        let logged = (0..5_000).filter(|_| count.record_refusal(begun)).count();
         assert_eq!(logged, 20);
         assert_eq!(count.end_expired_window(begun + WINDOW / 2), None);
         assert_eq!(count.end_expired_window(begun + WINDOW), Some(4_980));
-        assert!(count.add(begun + WINDOW));
+        assert!(count.record_refusal(begun + WINDOW));
         assert_eq!(count.end_expired_window(begun + 3 * WINDOW), None);
         assert_eq!(count.total, 5_001);
     }

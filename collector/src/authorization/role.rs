@@ -228,7 +228,7 @@ impl AuthorizedCaller {
 
 /// Authorises a call of the HTTP/2 path `/SERVICE/METHOD` and determines its scope.
 pub fn authorize(peer: &Peer, path: &str, headers: &HeaderMap) -> Result<AuthorizedCaller, Status> {
-    let caller = caller(peer, headers)?;
+    let caller = caller_role(peer, headers)?;
     let called = path.trim_start_matches('/');
     match scope_of(caller, called) {
         None => Err(Status::permission_denied(format!(
@@ -256,7 +256,9 @@ fn scope_of(caller: Caller, called: &str) -> Option<Scope> {
     scopes.get(column).copied()
 }
 
-fn caller(peer: &Peer, headers: &HeaderMap) -> Result<Caller, Status> {
+/// Derives the role from the certificate. A node that sets the on-behalf-of header acts for its
+/// root user.
+fn caller_role(peer: &Peer, headers: &HeaderMap) -> Result<Caller, Status> {
     let on_behalf_of = headers.get(ON_BEHALF_OF);
     match (peer.identity.role(), on_behalf_of) {
         (Role::Node, None) => Ok(Caller::Agent),

@@ -18,18 +18,18 @@ impl Age {
     pub(super) fn encrypt(recipient: &str, to: &File) -> io::Result<(Self, File)> {
         let mut age = Command::new("age");
         age.args(["--encrypt", "--recipient", recipient]);
-        let mut child = spawn(age.stdin(Stdio::piped()).stdout(to.try_clone()?))?;
+        let mut child = spawn_age(age.stdin(Stdio::piped()).stdout(to.try_clone()?))?;
         let pipe = child.stdin.take().map(OwnedFd::from);
-        Ok((Self(child), pipe.ok_or_else(no_pipe)?.into()))
+        Ok((Self(child), pipe.ok_or_else(missing_pipe_error)?.into()))
     }
 
     /// Returns a pipe that yields `from`, decrypted with the key in the file `identity`.
     pub(super) fn decrypt(identity: &Path, from: File) -> io::Result<(Self, File)> {
         let mut age = Command::new("age");
         age.args(["--decrypt", "--identity"]).arg(identity);
-        let mut child = spawn(age.stdin(from).stdout(Stdio::piped()))?;
+        let mut child = spawn_age(age.stdin(from).stdout(Stdio::piped()))?;
         let pipe = child.stdout.take().map(OwnedFd::from);
-        Ok((Self(child), pipe.ok_or_else(no_pipe)?.into()))
+        Ok((Self(child), pipe.ok_or_else(missing_pipe_error)?.into()))
     }
 
     /// Waits for `age` to exit. Close the pipe or read it to the end first.
@@ -41,7 +41,7 @@ impl Age {
     }
 }
 
-fn spawn(age: &mut Command) -> io::Result<Child> {
+fn spawn_age(age: &mut Command) -> io::Result<Child> {
     age.spawn().map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => {
             io::Error::other("the program `age` is not installed: `apt install age`")
@@ -50,6 +50,6 @@ fn spawn(age: &mut Command) -> io::Result<Child> {
     })
 }
 
-fn no_pipe() -> io::Error {
+fn missing_pipe_error() -> io::Error {
     io::Error::other("age has no pipe")
 }

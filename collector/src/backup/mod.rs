@@ -88,7 +88,7 @@ pub fn write(
     // on failure.
     let mut temporary = tempfile::Builder::new();
     let temporary = temporary.prefix(".quorate-backup-");
-    let copies_in = if is_ours(target_dir) {
+    let copies_in = if is_safe_from_other_users(target_dir) {
         target_dir
     } else {
         Path::new(FALLBACK_TEMP_DIR)
@@ -117,11 +117,11 @@ pub fn write(
                     percent,
                 })
             })?;
-            append(&mut tar, &copy, name, now).map_err(failed)?;
+            append_file(&mut tar, &copy, name, now).map_err(failed)?;
             fs::remove_file(&copy).map_err(failed)?;
         }
     }
-    for (name, bytes) in read_ca(state_dir)? {
+    for (name, bytes) in read_ca_files(state_dir)? {
         append_bytes(&mut tar, &bytes, &name, now).map_err(failed)?;
     }
     tar.finish().map_err(failed)?;
@@ -169,14 +169,15 @@ fn check_paths(state_dir: &Path, to: &Path) -> Result<(), BackupError> {
 /// Returns whether only root and the current user can replace a directory inside `dir`.
 ///
 /// In another user's home directory, a symlink could redirect root's writes anywhere.
-fn is_ours(dir: &Path) -> bool {
+fn is_safe_from_other_users(dir: &Path) -> bool {
     let Ok(dir) = dir.canonicalize() else {
         return false;
     };
-    dir.ancestors().all(is_protected)
+    dir.ancestors().all(has_safe_permissions)
 }
 
-fn is_protected(dir: &Path) -> bool {
+/// Whether `dir` belongs to root or the current user, and is sticky or writable only by its owner.
+fn has_safe_permissions(dir: &Path) -> bool {
     let Ok(metadata) = fs::metadata(dir) else {
         return false;
     };
@@ -186,7 +187,7 @@ fn is_protected(dir: &Path) -> bool {
 }
 
 /// Reads the CA files, keyed by their names in the archive.
-fn read_ca(state_dir: &Path) -> Result<BTreeMap<String, Vec<u8>>, BackupError> {
+fn read_ca_files(state_dir: &Path) -> Result<BTreeMap<String, Vec<u8>>, BackupError> {
     let dir = state_dir.join(CA_DIR);
     let failed = |source| BackupError::Read {
         path: dir.clone(),
@@ -204,14 +205,14 @@ fn read_ca(state_dir: &Path) -> Result<BTreeMap<String, Vec<u8>>, BackupError> {
     Ok(files)
 }
 
-fn append(
+fn append_file(
     tar: &mut tar::Builder<&mut File>,
     from: &Path,
     name: &str,
     now: Timestamp,
 ) -> io::Result<()> {
     let file = File::open(from)?;
-    let mut header = header(file.metadata()?.len(), now);
+    let mut header = tar_header(file.metadata()?.len(), now);
     tar.append_data(&mut header, name, file)
 }
 
@@ -222,10 +223,10 @@ fn append_bytes(
     now: Timestamp,
 ) -> io::Result<()> {
     let size = u64::try_from(bytes.len()).map_err(io::Error::other)?;
-    tar.append_data(&mut header(size, now), name, bytes)
+    tar.append_data(&mut tar_header(size, now), name, bytes)
 }
 
-fn header(size: u64, now: Timestamp) -> tar::Header {
+fn tar_header(size: u64, now: Timestamp) -> tar::Header {
     let mut header = tar::Header::new_gnu();
     header.set_size(size);
     header.set_mode(FILE_MODE);

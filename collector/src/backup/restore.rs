@@ -18,7 +18,7 @@ use crate::ledger::sql::skip_incident_numbers;
 use crate::ledger::{LEDGER, LedgerError};
 
 /// How many incident numbers a restore skips, to avoid reusing those assigned after the backup.
-pub const GAP: u64 = 1_000;
+pub const SKIPPED_INCIDENT_NUMBERS: u64 = 1_000;
 
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
@@ -112,7 +112,7 @@ pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), Re
         path: state_dir.to_owned(),
         source,
     };
-    make_dir(state_dir).map_err(failed)?;
+    create_private_dir(state_dir).map_err(failed)?;
     let work = tempfile::Builder::new()
         .prefix(".quorate-restore-")
         .tempdir_in(state_dir)
@@ -156,16 +156,16 @@ fn prepare_restored_state(
         return Ok(());
     }
     identities
-        .raise_epoch(now)
+        .raise_epoch_after_restore(now)
         .map_err(RestoreError::Identity)?;
     drop(identities);
     // This creates the ledger if the backup has none.
-    skip_incident_numbers(&dir.join(LEDGER), GAP).map_err(RestoreError::Ledger)
+    skip_incident_numbers(&dir.join(LEDGER), SKIPPED_INCIDENT_NUMBERS).map_err(RestoreError::Ledger)
 }
 
 /// Unpacks the archive, and rejects entries that do not belong in a backup.
 fn unpack(archive: File, into: &Path) -> io::Result<()> {
-    make_dir(&into.join(CA_DIR))?;
+    create_private_dir(&into.join(CA_DIR))?;
     let mut archive = tar::Archive::new(archive);
     for entry in archive.entries()? {
         let mut entry = entry?;
@@ -207,7 +207,7 @@ fn allowed_path(path: &Path) -> Option<PathBuf> {
 }
 
 /// Creates a directory that only its owner can read. Leaves an existing one unchanged.
-fn make_dir(path: &Path) -> io::Result<()> {
+fn create_private_dir(path: &Path) -> io::Result<()> {
     fs::DirBuilder::new()
         .recursive(true)
         .mode(DIR_MODE)

@@ -7,7 +7,7 @@ use facts::name::NodeName;
 use facts::text::error_chain;
 use prost::Message as _;
 
-use super::restore::{GAP, RestoreError, open, restore};
+use super::restore::{RestoreError, SKIPPED_INCIDENT_NUMBERS, open, restore};
 use super::*;
 use crate::identity::Identities;
 use crate::ledger::decision::{Decision, DecisionId, Revision, SpoolId, TakenEvent};
@@ -121,7 +121,7 @@ async fn backup_during_writes_restores_consistently() {
     assert!(before <= snapshot.revision && snapshot.revision <= last);
     assert_eq!(
         snapshot.kept.incidents.last(),
-        GAP,
+        SKIPPED_INCIDENT_NUMBERS,
         "numbers given since are not given again"
     );
     let kept = numbers(&ledger).await;

@@ -40,7 +40,7 @@ pub enum KeepersError {
     #[error("no member decides for this cluster just now; try again in a few seconds")]
     NoDecider,
     #[error("the cluster's task did not start")]
-    NotBegun,
+    NotStarted,
 }
 
 impl From<KeepersError> for Status {
@@ -49,7 +49,7 @@ impl From<KeepersError> for Status {
             KeepersError::Elsewhere(member) => {
                 proto::redirect::to(&member.addresses, error.to_string())
             }
-            KeepersError::NoDecider | KeepersError::NotBegun => {
+            KeepersError::NoDecider | KeepersError::NotStarted => {
                 Self::unavailable(error.to_string())
             }
         }
@@ -64,13 +64,13 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// A callback that returns this collector's id and epochs for a cluster. Called when the cluster's
 /// task starts.
-pub type OwnOf = dyn Fn(&ClusterId) -> CollectorRole + Send + Sync;
+pub type RoleLookup = dyn Fn(&ClusterId) -> CollectorRole + Send + Sync;
 
 pub struct Keepers {
     ledger: Arc<dyn Ledger>,
     last_heard: Option<LastHeardFiles>,
     version: &'static str,
-    own: Box<OwnOf>,
+    own: Box<RoleLookup>,
     /// Which collector of the group handles which cluster. `None` for a standalone collector, which
     /// handles all.
     placement: Option<watch::Sender<Arc<ClusterPlacement>>>,
@@ -145,13 +145,13 @@ impl Keepers {
 
     /// Sets the store for verdicts.
     #[must_use]
-    pub fn keeping(self, verdicts: Verdicts) -> Self {
+    pub fn with_verdicts(self, verdicts: Verdicts) -> Self {
         Self { verdicts, ..self }
     }
 
     /// Sets the recorder for trends.
     #[must_use]
-    pub(crate) fn recording(self, trends: TrendRecorder) -> Self {
+    pub(crate) fn with_trend_recorder(self, trends: TrendRecorder) -> Self {
         Self { trends, ..self }
     }
 
@@ -201,7 +201,7 @@ impl Keepers {
         *self.newest_backup.borrow()
     }
 
-    pub fn was_backed_up(&self, newest: Option<Timestamp>) {
+    pub fn set_newest_backup(&self, newest: Option<Timestamp>) {
         self.newest_backup.send_replace(newest);
     }
 
@@ -236,9 +236,9 @@ impl Keepers {
         let snapshot = match member_epoch {
             // Do not make the agent wait for a store that is known to be down.
             Some(STAND_IN_EPOCH) => Err("the store cannot be reached".to_owned()),
-            _ => self.snapshot(cluster).await,
+            _ => self.read_snapshot(cluster).await,
         };
-        let remembered = self.remembered(cluster).await;
+        let remembered = self.read_last_heard_times(cluster).await;
         let mut keepers = self.keepers.write().await;
         if let Some(keeper) = keepers.get(cluster) {
             return Ok(keeper.clone());
@@ -269,18 +269,18 @@ impl Keepers {
             snapshot,
         };
 
-        let keeper = Keeper::start(options, &remembered).ok_or(KeepersError::NotBegun)?;
+        let keeper = Keeper::start(options, &remembered).ok_or(KeepersError::NotStarted)?;
         keepers.insert(cluster.clone(), keeper.clone());
         self.alert_news
             .send_modify(|owing| owing.update(&keeper.view()));
         Ok(keeper)
     }
 
-    /// Like `keeper`, for an agent. Redirects only to a member that showed it was alive after the
-    /// agent connected, because the agent may be here after that member died.
+    /// Returns the cluster's keeper for a connecting agent, or an error that redirects the agent to
+    /// a member that was alive after it connected.
     ///
-    /// Without the store nobody can take over. An agent that returns after a redirect cannot reach
-    /// its decider, so this member stands in: it sends alerts, but records and grants nothing.
+    /// If PostgreSQL is down and the agent returns after a redirect, this member stands in: it
+    /// sends alerts, but records and grants nothing.
     pub(crate) async fn keeper_or_live_decider(
         &self,
         cluster: &ClusterId,
@@ -298,11 +298,11 @@ impl Keepers {
             drop(timeout(DECIDER_TIMEOUT, settled).await);
             let now = Arc::clone(&placement.borrow());
             if let Some(placed) = now.clusters.get(cluster).filter(|placed| !placed.is_own) {
-                let has_returned = self
-                    .redirects
-                    .lock()
-                    .await
-                    .count(cluster, placed.epoch, node);
+                let has_returned =
+                    self.redirects
+                        .lock()
+                        .await
+                        .record_redirect(cluster, placed.epoch, node);
                 if has_returned && now.store_error.is_some() {
                     tracing::warn!(%cluster, %node, "standing in for the decider until the store is back");
                     self.place(|placement| placement.stand_in(cluster)).await;
@@ -313,8 +313,8 @@ impl Keepers {
         self.keeper(cluster).await
     }
 
-    /// Waits until this member has the identities that others have created so far. It only waits
-    /// for the next pulse, so unauthenticated callers put no load on the store.
+    /// Waits until the local identity.db has the changes that other members have made so far. It
+    /// only waits for the periodic sync, so unauthenticated callers put no load on PostgreSQL.
     pub(crate) async fn caught_up(&self) {
         if let Some(placement) = &self.placement {
             let (asked, mut placements) = (Some(Instant::now()), placement.subscribe());
@@ -324,6 +324,7 @@ impl Keepers {
         }
     }
 
+    /// Returns which member is in charge of each cluster, or `None` for a standalone collector.
     pub(crate) fn placement(&self) -> Option<Arc<ClusterPlacement>> {
         Some(Arc::clone(&self.placement.as_ref()?.borrow()))
     }
@@ -384,7 +385,10 @@ impl Keepers {
 
     /// Asks the database whether this collector is still in charge of the cluster. After a stall it
     /// may have missed leases that another collector granted.
-    pub(crate) async fn confirm(&self, view: &ClusterView) -> Result<(), &'static str> {
+    pub(crate) async fn confirm_still_decider(
+        &self,
+        view: &ClusterView,
+    ) -> Result<(), &'static str> {
         const AWAY: &str = "the collector's database does not answer";
         let Some(placement) = self.placement() else {
             return Ok(());
@@ -429,13 +433,14 @@ impl Keepers {
             .collect()
     }
 
+    /// Subscribes to the set of clusters that have alerts to deliver.
     pub(crate) fn alert_news(&self) -> watch::Receiver<ClustersWithPendingAlerts> {
         self.alert_news.subscribe()
     }
 
     /// Resolves after the set of collectors changes, with a random delay so that streams do not all
     /// react at once.
-    pub(crate) fn members_change(&self) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn wait_for_member_change(&self) -> impl Future<Output = ()> + use<> {
         let mut changes = self.other_members.subscribe();
         async move {
             // This cannot fail: the sender outlives every stream.
@@ -445,7 +450,8 @@ impl Keepers {
         }
     }
 
-    pub(crate) fn moves(&self) -> watch::Receiver<()> {
+    /// Returns a receiver that is notified when this member takes over or loses a cluster.
+    pub(crate) fn watch_takeovers(&self) -> watch::Receiver<()> {
         self.moves.subscribe()
     }
 
@@ -463,7 +469,7 @@ impl Keepers {
     }
 
     /// Reads a cluster's ledger. A store that hangs must not keep the keeper from starting.
-    async fn snapshot(&self, cluster: &ClusterId) -> Result<Snapshot, String> {
+    async fn read_snapshot(&self, cluster: &ClusterId) -> Result<Snapshot, String> {
         let limit = Duration::from_millis(LEDGER_SLOW_MS);
         match timeout(limit, self.ledger.snapshot(cluster)).await {
             Ok(read) => read.map_err(|error| error_chain(&error)),
@@ -471,7 +477,8 @@ impl Keepers {
         }
     }
 
-    async fn remembered(&self, cluster: &ClusterId) -> Vec<(NodeName, Timestamp)> {
+    /// Reads from disk when each node of the cluster last reported before this start.
+    async fn read_last_heard_times(&self, cluster: &ClusterId) -> Vec<(NodeName, Timestamp)> {
         let Some(last_heard) = self.last_heard.clone() else {
             return Vec::new();
         };

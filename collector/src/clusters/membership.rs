@@ -17,7 +17,7 @@ use facts::text::error_chain;
 use jiff::Timestamp;
 use tokio::time::MissedTickBehavior;
 
-pub use agreement::{NodelistVotes, TooFew, count};
+pub use agreement::{MinorityNodelist, NodelistVotes, count};
 
 use crate::clusters::keepers::Keepers;
 use crate::identity::{Identities, IdentityError};
@@ -45,7 +45,7 @@ impl<T> Default for StableValue<T> {
 
 impl<T: Clone + PartialEq> StableValue<T> {
     /// Records `answer`, and returns it once it has been unchanged for long enough.
-    fn settled(&mut self, answer: Option<T>, now: Now) -> Option<T> {
+    fn value_if_stable(&mut self, answer: Option<T>, now: Now) -> Option<T> {
         let Some(answer) = answer else {
             self.same = None;
             return None;
@@ -66,14 +66,19 @@ impl<T: Clone + PartialEq> StableValue<T> {
 #[derive(Debug, Default)]
 struct ClusterAgreement {
     agreed: StableValue<BTreeSet<NodeName>>,
-    too_few: StableValue<TooFew>,
-    logged: Option<(TooFew, u64)>,
+    too_few: StableValue<MinorityNodelist>,
+    logged: Option<(MinorityNodelist, u64)>,
 }
 
 impl ClusterAgreement {
-    /// Returns the warning to log now, if any.
-    fn due_warning(&mut self, too_few: Option<TooFew>, now: Now) -> Option<TooFew> {
-        let settled = self.too_few.settled(too_few, now)?;
+    /// Returns the warning about a missing majority, if it has lasted a minute and was not logged
+    /// before. Warnings are at least ten minutes apart.
+    fn due_warning(
+        &mut self,
+        too_few: Option<MinorityNodelist>,
+        now: Now,
+    ) -> Option<MinorityNodelist> {
+        let settled = self.too_few.value_if_stable(too_few, now)?;
         let is_logged = self.logged.as_ref().is_some_and(|(logged, at_ms)| {
             *logged == settled || now.mono_ms.saturating_sub(*at_ms) < LOG_INTERVAL_MS
         });
@@ -102,17 +107,19 @@ impl MembershipTracker {
         }
     }
 
-    /// Runs forever.
+    /// Updates the stored nodelists periodically. Never returns.
     pub async fn run(mut self) {
         let mut tick = tokio::time::interval(COUNT_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tick.tick().await;
-            self.update().await;
+            self.update_nodelists().await;
         }
     }
 
-    async fn update(&mut self) {
+    /// Stores the nodelist that a majority of each cluster reports, and revokes nodes that left
+    /// long ago. New names count at once, removals only after a minute.
+    async fn update_nodelists(&mut self) {
         let keepers = self.keepers.all().await;
         let all = self.with_identities(move |identities| {
             let mut all = Vec::new();
@@ -134,27 +141,28 @@ impl MembershipTracker {
                 tracing::warn!("cluster {cluster}: {too_few}");
             }
 
-            let settled = agreement.agreed.settled(agreed.clone(), now);
+            let settled = agreement.agreed.value_if_stable(agreed.clone(), now);
             if let Some(new) = agreed.filter(|agreed| !agreed.is_subset(&known.names)) {
-                self.add(cluster.clone(), new).await;
+                self.add_to_nodelist(cluster.clone(), new).await;
             }
             if let Some(all) = settled.filter(|all| *all != known.names || !known.others.is_empty())
             {
-                self.cut(cluster, all).await;
+                self.remove_unlisted_nodes(cluster, all).await;
             }
         }
         self.with_identities(|identities| identities.revoke_left(Timestamp::now()))
             .await;
     }
 
-    async fn add(&self, cluster: ClusterId, names: BTreeSet<NodeName>) {
+    async fn add_to_nodelist(&self, cluster: ClusterId, names: BTreeSet<NodeName>) {
         self.with_identities(move |identities| {
             identities.add_to_nodelist(&cluster, &names, Timestamp::now())
         })
         .await;
     }
 
-    async fn cut(&self, cluster: ClusterId, names: BTreeSet<NodeName>) {
+    /// Reduces the stored nodelist to `names`, and logs the nodes that have left as a result.
+    async fn remove_unlisted_nodes(&self, cluster: ClusterId, names: BTreeSet<NodeName>) {
         let id = cluster.clone();
         let left = self.with_identities(move |identities| {
             identities.cut_nodelist(&id, &names, Timestamp::now())
@@ -164,7 +172,7 @@ impl MembershipTracker {
             tracing::warn!(
                 "{} left the cluster {cluster}: most nodes no longer list it. The collector ignores it now, and \
                  revokes it in a day. If this is a mistake, put it back into /etc/pve/corosync.conf",
-                agreement::list(&left)
+                agreement::join_names(&left)
             );
         }
     }

@@ -45,6 +45,8 @@ pub(crate) struct PlacedCluster {
 }
 
 impl ClusterPlacement {
+    /// Returns the epoch at which this member took over the cluster, or `None` if it is not in
+    /// charge.
     pub(crate) fn own_epoch(&self, cluster: &ClusterId) -> Option<u64> {
         let placed = self.clusters.get(cluster)?;
         placed.is_own.then_some(placed.epoch)
@@ -63,7 +65,7 @@ impl ClusterPlacement {
         let mut addresses = decider.map_or_else(Vec::new, |member| member.addresses.clone());
 
         if self.store_error.is_some() {
-            for other in self.others() {
+            for other in self.other_members() {
                 if Some(other) != decider {
                     addresses.extend_from_slice(&other.addresses);
                 }
@@ -72,7 +74,8 @@ impl ClusterPlacement {
         addresses
     }
 
-    /// Watches a cluster in place of its decider, until the store is back.
+    /// Marks the cluster as handled by this member while PostgreSQL is down. Does nothing
+    /// otherwise.
     pub(crate) fn stand_in(&mut self, cluster: &ClusterId) {
         if self.store_error.is_some()
             && let Some(placed) = self.clusters.get_mut(cluster)
@@ -85,7 +88,7 @@ impl ClusterPlacement {
     }
 
     /// Returns all members except this one.
-    pub(crate) fn others(&self) -> impl Iterator<Item = &CollectorMember> {
+    pub(crate) fn other_members(&self) -> impl Iterator<Item = &CollectorMember> {
         let members = self.members.values().map(|state| &state.member);
         members.filter(|member| member.name != self.own)
     }

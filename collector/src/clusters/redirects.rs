@@ -21,7 +21,12 @@ pub(crate) struct RedirectCounts(BTreeMap<(ClusterId, u64, NodeName), (u32, Inst
 
 impl RedirectCounts {
     /// Counts a redirect, and returns whether the node was redirected shortly before.
-    pub(crate) fn count(&mut self, cluster: &ClusterId, epoch: u64, node: &NodeName) -> bool {
+    pub(crate) fn record_redirect(
+        &mut self,
+        cluster: &ClusterId,
+        epoch: u64,
+        node: &NodeName,
+    ) -> bool {
         let (key, now) = ((cluster.clone(), epoch, node.clone()), Instant::now());
         let times = self.0.get(&key).map_or(0, |(times, _)| *times);
         self.0.insert(key, (times.saturating_add(1), now));
@@ -32,7 +37,8 @@ impl RedirectCounts {
         self.0.retain(|(id, ..), _| id != cluster);
     }
 
-    pub(crate) fn stranded(&mut self) -> StrandedNodes {
+    /// Returns the nodes that keep coming back after redirects, and forgets old redirects.
+    pub(crate) fn stranded_nodes(&mut self) -> StrandedNodes {
         self.0
             .retain(|_, (_, last)| last.elapsed() < FORGOTTEN_AFTER);
 

@@ -62,7 +62,7 @@ impl Roster {
     pub fn new(identities: Arc<Identities>, keepers: Arc<Keepers>) -> Self {
         Self {
             identities,
-            moves: keepers.moves(),
+            moves: keepers.watch_takeovers(),
             keepers,
             rosters: BTreeMap::new(),
         }
@@ -88,8 +88,8 @@ impl Roster {
     /// Sends the clusters' tasks what has changed. Call this once before serving, so that
     /// revocations are known.
     pub async fn update_keepers(&mut self) -> Result<(), RosterError> {
-        let (nodes, reminders, backup, records) = self.known().await?;
-        self.keepers.was_backed_up(backup);
+        let (nodes, reminders, backup, records) = self.read_identities().await?;
+        self.keepers.set_newest_backup(backup);
 
         // Start the clusters side by side, because each one can wait for a ledger that hangs.
         let clusters = BTreeSet::from_iter(nodes.iter().map(|node| node.cluster.id.clone()));
@@ -110,20 +110,22 @@ impl Roster {
             };
 
             let roster = self.rosters.entry(node.cluster.id.clone()).or_default();
-            roster.update(&keeper, &node.cluster, &reminders).await;
+            roster
+                .send_name_and_reminders(&keeper, &node.cluster, &reminders)
+                .await;
             let records = records.get(&node.cluster.id).cloned().unwrap_or_default();
             if roster.records != records {
                 roster.records = records.clone();
                 keeper.set_identity_records(records).await;
             }
             if roster.nodes.insert(node.name.clone(), node.standing) != Some(node.standing) {
-                send_standing(&keeper, &node).await;
+                send_enrolment_state(&keeper, &node).await;
             }
         }
         Ok(())
     }
 
-    async fn known(&self) -> Result<Known, RosterError> {
+    async fn read_identities(&self) -> Result<Known, RosterError> {
         let identities = Arc::clone(&self.identities);
         let listed = tokio::task::spawn_blocking(move || {
             let now = Timestamp::now();
@@ -140,7 +142,14 @@ impl Roster {
 }
 
 impl ClusterRoster {
-    async fn update(&mut self, keeper: &Keeper, cluster: &KnownCluster, reminders: &[Expiry]) {
+    /// Sends the keeper its cluster's name and expiry reminders, if they changed or the keeper is
+    /// new.
+    async fn send_name_and_reminders(
+        &mut self,
+        keeper: &Keeper,
+        cluster: &KnownCluster,
+        reminders: &[Expiry],
+    ) {
         if !self
             .keeper
             .as_ref()
@@ -164,12 +173,12 @@ impl ClusterRoster {
         }
         if !sentences.iter().copied().eq(&self.reminders) {
             self.reminders = sentences.into_iter().cloned().collect();
-            keeper.ends_soon(self.reminders.clone()).await;
+            keeper.set_expiry_reminders(self.reminders.clone()).await;
         }
     }
 }
 
-async fn send_standing(keeper: &Keeper, node: &KnownNode) {
+async fn send_enrolment_state(keeper: &Keeper, node: &KnownNode) {
     match node.standing {
         EnrolmentState::Enrolled => keeper.enrolled(node.name.clone()).await,
         EnrolmentState::Left => keeper.left(node.name.clone()).await,

@@ -62,7 +62,7 @@ pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
     // The backup is valid even if its time cannot be recorded in identity.db, for example on a
     // failed disk.
     let recorded = args.config_file.open().and_then(|(_, identities)| {
-        identities.backed_up(Timestamp::now())?;
+        identities.record_backup(Timestamp::now())?;
         Ok(())
     });
     if let Err(error) = recorded {

@@ -30,14 +30,14 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         config.state_dir.display(),
         config.listen,
         config.enrolment_listen,
-        counted(site.switches.len(), "switch", "switches"),
-        counted(site.dependencies.len(), "dependency", "dependencies"),
-        counted(
+        count_with_noun(site.switches.len(), "switch", "switches"),
+        count_with_noun(site.dependencies.len(), "dependency", "dependencies"),
+        count_with_noun(
             config.thresholds().overrides.len(),
             "override of thresholds",
             "overrides of thresholds"
         ),
-        counted(receivers.len(), "receiver of alerts", "receivers of alerts"),
+        count_with_noun(receivers.len(), "receiver of alerts", "receivers of alerts"),
     ))
 }
 
@@ -64,7 +64,7 @@ fn warn_about_routes(config: &Config) {
     }
 }
 
-fn counted(count: usize, singular: &str, plural: &str) -> String {
+fn count_with_noun(count: usize, singular: &str, plural: &str) -> String {
     let what = if count == 1 { singular } else { plural };
     format!("{count} {what}")
 }

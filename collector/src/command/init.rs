@@ -4,7 +4,7 @@ use anyhow::Context as _;
 use jiff::Timestamp;
 
 use super::move_store::TargetStore;
-use super::{ConfigArg, explain};
+use super::{ConfigArg, add_permission_hint};
 use crate::addresses::HostAddress;
 use crate::config::Config;
 use crate::exit::print;
@@ -19,7 +19,7 @@ pub(crate) struct Args {
     #[command(flatten)]
     config_file: ConfigArg,
     /// Where the nodes reach this collector: HOST or HOST:PORT; can be repeated. Default: the host name
-    #[arg(long = "address", value_name = "ADDRESS", value_parser = address)]
+    #[arg(long = "address", value_name = "ADDRESS", value_parser = parse_address)]
     addresses: Vec<String>,
     /// Keep the ledger in this empty PostgreSQL database, for several members: `postgres://USER:PASSWORD@HOST/DATABASE`; `-` reads it
     /// from standard input, which keeps the password out of `ps`
@@ -27,7 +27,7 @@ pub(crate) struct Args {
     store: Option<String>,
 }
 
-fn address(text: &str) -> Result<String, String> {
+fn parse_address(text: &str) -> Result<String, String> {
     HostAddress::parse(text).map_err(|bad| bad.to_string())?;
     Ok(text.to_owned())
 }
@@ -47,10 +47,11 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         store.check_empty()?;
     }
 
-    let mut identities = Identities::init(&config.state_dir, &addresses, now).map_err(explain)?;
+    let mut identities =
+        Identities::init(&config.state_dir, &addresses, now).map_err(add_permission_hint)?;
     drop(sqlite_schema::open(&config.state_dir.join(LEDGER))?);
     if let Some(store) = store {
-        let moved = store.move_in(&config, identities);
+        let moved = store.migrate_from_sqlite(&config, identities);
         moved.context(
             "the collector is set up, but on SQLite; to try PostgreSQL again, run `quorate-collector move`",
         )?;

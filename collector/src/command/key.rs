@@ -7,7 +7,7 @@ use facts::name::NodeName;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::operator::name;
+use super::operator::parse_name;
 use super::table::table;
 use super::{ConfigArg, ListArgs, ScopeArg};
 use crate::exit::{print, print_json};
@@ -29,7 +29,7 @@ pub(crate) struct Add {
     #[command(flatten)]
     config_file: ConfigArg,
     /// A name for the key: letters, digits, '-', '_' and '.'
-    #[arg(value_parser = name)]
+    #[arg(value_parser = parse_name)]
     name: NodeName,
     /// Allow reading all that a viewer sees, including people's names. Default: only wall, badges and glance
     #[arg(long)]
@@ -43,19 +43,19 @@ pub(crate) struct Add {
 pub(crate) struct Revoke {
     #[command(flatten)]
     config_file: ConfigArg,
-    #[arg(value_parser = name)]
+    #[arg(value_parser = parse_name)]
     name: NodeName,
 }
 
 pub(crate) fn run(command: &KeyCommand) -> anyhow::Result<()> {
     match command {
-        KeyCommand::Add(args) => add(args),
-        KeyCommand::List(args) => list(args),
-        KeyCommand::Revoke(args) => revoke(args),
+        KeyCommand::Add(args) => add_key(args),
+        KeyCommand::List(args) => list_keys(args),
+        KeyCommand::Revoke(args) => revoke_keys(args),
     }
 }
 
-fn revoke(args: &Revoke) -> anyhow::Result<()> {
+fn revoke_keys(args: &Revoke) -> anyhow::Result<()> {
     let (_, identities) = args.config_file.open()?;
     let name = &args.name;
     if identities.end_access_keys(name.as_str())? == 0 {
@@ -67,7 +67,8 @@ fn revoke(args: &Revoke) -> anyhow::Result<()> {
     Ok(identities.record(&AuditActor::terminal(), &did, Timestamp::now())?)
 }
 
-fn add(args: &Add) -> anyhow::Result<()> {
+/// Creates an API key, or a wall key and a badge key, and prints example URLs with them.
+fn add_key(args: &Add) -> anyhow::Result<()> {
     let (config, identities) = args.config_file.open()?;
     let Some(page) = config.page(&identities)? else {
         bail!("keys need the page, which is off: set `web.listen` in the configuration");
@@ -81,14 +82,14 @@ fn add(args: &Add) -> anyhow::Result<()> {
 
     let uses = if args.api {
         let key = make(AccessTokenKind::Api)?;
-        for_each_cluster(&clusters, |cluster| {
+        examples_per_cluster(&clusters, |cluster| {
             format!(
                 "curl --header 'Authorization: Bearer {key}' '{address}/api/v1/status?{cluster}'"
             )
         })
     } else {
         let (wall, badge) = (make(AccessTokenKind::Wall)?, make(AccessTokenKind::Badge)?);
-        for_each_cluster(&clusters, |cluster| {
+        examples_per_cluster(&clusters, |cluster| {
             format!(
                 "For a screen:              {address}/wall/{wall}?{cluster}\n\
                  For Proxmox VE's notes:    ![pve-01]({address}/badge/{badge}/pve-01.svg?{cluster})\n\
@@ -107,7 +108,7 @@ fn add(args: &Add) -> anyhow::Result<()> {
 
 /// Formats a key's usage examples once per cluster, by calling `uses` with `cluster=ID`. Each URL
 /// names its cluster, so it stays correct when another cluster joins.
-fn for_each_cluster(clusters: &[KnownCluster], uses: impl Fn(&str) -> String) -> String {
+fn examples_per_cluster(clusters: &[KnownCluster], uses: impl Fn(&str) -> String) -> String {
     match clusters {
         [] => uses("cluster="),
         [only] => uses(&format!("cluster={}", only.id)),
@@ -130,7 +131,7 @@ struct KeyRow {
     made: Timestamp,
 }
 
-fn list(args: &ListArgs) -> anyhow::Result<()> {
+fn list_keys(args: &ListArgs) -> anyhow::Result<()> {
     let (_, identities) = args.config_file.open()?;
     let mut listed = Vec::new();
     for key in identities.access_keys()? {

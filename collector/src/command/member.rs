@@ -59,17 +59,18 @@ pub(crate) struct RemoveMemberArgs {
 
 pub(crate) fn run(command: &MemberCommand) -> Result<()> {
     match command {
-        MemberCommand::Add(args) => add(args),
-        MemberCommand::List(args) => list(args),
-        MemberCommand::Remove(args) => remove(args),
+        MemberCommand::Add(args) => add_member(args),
+        MemberCommand::List(args) => list_members(args),
+        MemberCommand::Remove(args) => remove_member(args),
     }
 }
 
-fn add(args: &AddMemberArgs) -> Result<()> {
+/// Registers a new member, and writes the backup file from which its machine is set up.
+fn add_member(args: &AddMemberArgs) -> Result<()> {
     let (config, now) = (args.config_file.read()?, Timestamp::now());
     let member = CollectorMember {
         name: args.name.to_string(),
-        addresses: config.with_ports(&args.addresses)?.fleet,
+        addresses: config.agent_addresses(&args.addresses)?.fleet,
     };
     ensure!(
         Identities::has_store(&config.state_dir),
@@ -96,7 +97,7 @@ struct MemberRow {
     clusters: Option<usize>,
 }
 
-fn list(args: &ListArgs) -> Result<()> {
+fn list_members(args: &ListArgs) -> Result<()> {
     let (_, identities) = args.config_file.open()?;
     let Some((_, store)) = identities.membership() else {
         anyhow::bail!(
@@ -107,7 +108,7 @@ fn list(args: &ListArgs) -> Result<()> {
     let seen = identities
         .catch_up()
         .map_err(anyhow::Error::from)
-        .and_then(|()| activity(store));
+        .and_then(|()| probe_members(store));
     if let Err(error) = &seen {
         note(format!("warning: {}", error_chain(error.as_ref())));
     }
@@ -129,11 +130,11 @@ fn list(args: &ListArgs) -> Result<()> {
     if args.output.json {
         return print_json(&listed);
     }
-    let rows = Vec::from_iter(listed.into_iter().map(row));
+    let rows = Vec::from_iter(listed.into_iter().map(table_row));
     print(table(["NAME", "STATE", "CLUSTERS", "ADDRESSES"], &rows))
 }
 
-fn row(member: MemberRow) -> [String; 4] {
+fn table_row(member: MemberRow) -> [String; 4] {
     let state = match member.is_alive {
         Some(true) => "up",
         Some(false) => "DOWN",
@@ -150,11 +151,12 @@ fn row(member: MemberRow) -> [String; 4] {
     ]
 }
 
-/// Returns whether each member raises its counter, and the number of its clusters.
-fn activity(store: &Postgres) -> Result<BTreeMap<String, (bool, usize)>> {
-    let before = store.transaction(SqlAccess::Read, tables::counters)?;
+/// Returns for each member whether it is alive, and the number of its clusters. Blocks for a few
+/// seconds to see whose heartbeat counter advances.
+fn probe_members(store: &Postgres) -> Result<BTreeMap<String, (bool, usize)>> {
+    let before = store.transaction(SqlAccess::Read, tables::heartbeat_counters)?;
     std::thread::sleep(PULSE_WITHIN);
-    let counters = store.transaction(SqlAccess::Read, tables::counters)?;
+    let counters = store.transaction(SqlAccess::Read, tables::heartbeat_counters)?;
     let deciders = store.transaction(SqlAccess::Read, tables::deciders)?;
 
     let mut members = BTreeMap::new();
@@ -169,7 +171,7 @@ fn activity(store: &Postgres) -> Result<BTreeMap<String, (bool, usize)>> {
     Ok(members)
 }
 
-fn remove(args: &RemoveMemberArgs) -> Result<()> {
+fn remove_member(args: &RemoveMemberArgs) -> Result<()> {
     let (name, (_, identities)) = (&args.name, args.config_file.open()?);
     let is_own = identities.membership().is_some_and(|(own, _)| own == name);
     ensure!(!is_own, "{name} is this member: remove it on another one");

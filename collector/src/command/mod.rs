@@ -45,7 +45,7 @@ impl ConfigArg {
     /// Reads the configuration. If run as root, then switches to the collector's user.
     fn read_as_owner(&self) -> anyhow::Result<Config> {
         let config = self.read()?;
-        become_owner(&config)?;
+        switch_to_state_dir_owner(&config)?;
         Ok(config)
     }
 
@@ -54,7 +54,7 @@ impl ConfigArg {
     fn open(&self) -> anyhow::Result<(Config, Identities)> {
         let config = self.read_as_owner()?;
         let identities = Identities::open(&config.state_dir);
-        let identities = identities.map_err(explain)?;
+        let identities = identities.map_err(add_permission_hint)?;
         if let Err(error) = identities.catch_up() {
             note(format!(
                 "warning: this member may lack changes of the others: {}",
@@ -77,11 +77,11 @@ struct OutputArg {
 #[derive(Debug, clap::Args)]
 struct ScopeArg {
     /// Limit it to the cluster with this id. Default: all clusters
-    #[arg(long, value_name = "ID", value_parser = cluster_id)]
+    #[arg(long, value_name = "ID", value_parser = parse_cluster_id)]
     cluster: Option<ClusterId>,
 }
 
-fn cluster_id(text: &str) -> Result<ClusterId, String> {
+fn parse_cluster_id(text: &str) -> Result<ClusterId, String> {
     ClusterId::new(text).map_err(|bad| bad.to_string())
 }
 
@@ -94,7 +94,7 @@ pub(crate) struct ListArgs {
     output: OutputArg,
 }
 
-fn become_owner(config: &Config) -> anyhow::Result<()> {
+fn switch_to_state_dir_owner(config: &Config) -> anyhow::Result<()> {
     owner::switch_to_owner(&config.state_dir).with_context(|| {
         format!(
             "cannot switch from root to the owner of {}",
@@ -104,7 +104,7 @@ fn become_owner(config: &Config) -> anyhow::Result<()> {
 }
 
 /// Adds a hint to a database error caused by missing permissions.
-fn explain(error: IdentityError) -> anyhow::Error {
+fn add_permission_hint(error: IdentityError) -> anyhow::Error {
     let is_denied = matches!(
         &error,
         IdentityError::Open { source, .. } | IdentityError::Database { source, .. }

@@ -31,20 +31,20 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args) -> Result<()> {
     let config = args.config_file.read_as_owner()?;
-    let identities = Identities::open(&config.state_dir).map_err(super::explain)?;
+    let identities = Identities::open(&config.state_dir).map_err(super::add_permission_hint)?;
     let store = TargetStore::connect(&args.to)?;
     if identities.membership().is_some() {
         ensure!(
             store.owner.as_deref() == Some(identities.id()),
             "this database does not hold this collector: copy it there with pg_dump first"
         );
-        identities.keep_store_url(&store.url)?;
+        identities.save_store_url(&store.url)?;
         return print(
             "This member uses the new URL after a restart. Do the same on the other members.",
         );
     }
 
-    store.move_in(&config, identities)?;
+    store.migrate_from_sqlite(&config, identities)?;
     print(format!(
         "This collector is on PostgreSQL now. Start it, and add members with `quorate-collector member add`.\n\
          You can delete {LEDGER}.moved in {}.",
@@ -60,6 +60,8 @@ pub(super) struct TargetStore {
 }
 
 impl TargetStore {
+    /// Connects to `url`, or to the URL on standard input if it is `-`, and warns about unsafe
+    /// settings.
     pub(super) fn connect(url: &str) -> Result<Self> {
         let url = match url {
             "-" => std::io::read_to_string(std::io::stdin())?.trim().to_owned(),
@@ -69,7 +71,10 @@ impl TargetStore {
             .context("cannot use this URL; its form is postgres://USER:PASSWORD@HOST/DATABASE")?;
 
         let asked = server.transaction(SqlAccess::Write, |sql| {
-            Ok((tables::owner(sql)?, tables::synchronous_standbys(sql)?))
+            Ok((
+                tables::owning_collector(sql)?,
+                tables::synchronous_standbys(sql)?,
+            ))
         });
         let (owner, standbys) = asked?;
         if server.is_unverified() {
@@ -94,13 +99,18 @@ impl TargetStore {
         );
         ensure!(
             self.server
-                .transaction(SqlAccess::Write, tables::can_create)?,
+                .transaction(SqlAccess::Write, tables::can_create_tables)?,
             "this user cannot create tables in the database: run `ALTER DATABASE quorate OWNER TO quorate` in PostgreSQL, with your names"
         );
         Ok(())
     }
 
-    pub(super) fn move_in(&self, config: &Config, identities: Identities) -> Result<()> {
+    /// Copies the SQLite ledger into this empty database, and makes the collector its first member.
+    pub(super) fn migrate_from_sqlite(
+        &self,
+        config: &Config,
+        identities: Identities,
+    ) -> Result<()> {
         ensure!(
             self.owner.as_deref() != Some(identities.id()),
             "an earlier move was interrupted: drop this database, create it again, and repeat. Nothing is lost"
@@ -135,7 +145,7 @@ impl TargetStore {
         });
         copied.context("cannot copy the ledger; this collector stays as it was")?;
 
-        identities.keep_store_url(&self.url)?;
+        identities.save_store_url(&self.url)?;
         identities.become_first_member(&member, Timestamp::now())?;
         drop(ledger);
         Ok(std::fs::rename(&path, path.with_added_extension("moved"))?)

@@ -45,7 +45,7 @@ pub(crate) struct RenameCluster {
 pub(crate) fn run(command: &NodeCommand) -> anyhow::Result<()> {
     let now = Timestamp::now();
     match command {
-        NodeCommand::List(args) => list(args),
+        NodeCommand::List(args) => list_nodes(args),
         NodeCommand::Revoke(args) => {
             let (config, identities) = args.config_file.open()?;
             let cluster = identities.revoke_node(&args.name, args.cluster.as_deref(), now)?;
@@ -87,18 +87,18 @@ fn lease_warning(name: &str, lease: Result<Option<Lease>, LedgerError>) -> Optio
     }
 }
 
-fn list(args: &ListArgs) -> anyhow::Result<()> {
+fn list_nodes(args: &ListArgs) -> anyhow::Result<()> {
     let (_, identities) = args.config_file.open()?;
     let nodes = identities.nodes()?;
     if args.output.json {
         return print_json(&nodes);
     }
-    let rows: Vec<[String; 4]> = nodes.into_iter().map(row).collect();
+    let rows: Vec<[String; 4]> = nodes.into_iter().map(table_row).collect();
     let heads = ["CLUSTER", "NODE", "STATE", "CLUSTER ID"];
     print(table(heads, &rows))
 }
 
-fn row(node: KnownNode) -> [String; 4] {
+fn table_row(node: KnownNode) -> [String; 4] {
     let standing = match (node.standing, node.certificate) {
         (EnrolmentState::Enrolled, Some(_)) => "enrolled",
         (EnrolmentState::Enrolled, None) => "must join again",

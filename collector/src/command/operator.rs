@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::table::table;
-use super::{ConfigArg, ListArgs, ScopeArg, become_owner, explain};
+use super::{ConfigArg, ListArgs, ScopeArg, add_permission_hint, switch_to_state_dir_owner};
 
 use crate::addresses::AgentAddresses;
 use crate::config::Config;
@@ -82,7 +82,7 @@ pub(crate) struct RootOperator {
     config_file: ConfigArg,
 }
 
-pub(super) fn name(text: &str) -> Result<NodeName, String> {
+pub(super) fn parse_name(text: &str) -> Result<NodeName, String> {
     // A person's name follows the rules for node names. Replace the error message, which mentions
     // nodes.
     NodeName::new(text).map_err(|_| "expected 1 to 63 letters, digits, '-', '_' or '.'".to_owned())
@@ -90,9 +90,9 @@ pub(super) fn name(text: &str) -> Result<NodeName, String> {
 
 pub(crate) fn run(command: &OperatorCommand) -> anyhow::Result<()> {
     match command {
-        OperatorCommand::Add(args) => add(args),
-        OperatorCommand::List(args) => list(args),
-        OperatorCommand::Root(args) => print_json(&root(args)?),
+        OperatorCommand::Add(args) => add_operator(args),
+        OperatorCommand::List(args) => list_operators(args),
+        OperatorCommand::Root(args) => print_json(&root_credentials(args)?),
         OperatorCommand::Revoke(args) => {
             let (_, identities) = args.config_file.open()?;
             let name = args.name.as_str();
@@ -136,7 +136,7 @@ impl Credentials {
     ) -> Result<Self, IdentityError> {
         Ok(Self {
             collector: identities.id().to_owned(),
-            addresses: identities.with_other_members(own),
+            addresses: identities.all_member_addresses(own),
             certificate_pem,
             key_pem,
             trust_pem: pem(identities.ca()),
@@ -144,13 +144,14 @@ impl Credentials {
     }
 }
 
-/// Runs before every `quorate` command of root, so it does not wait for the other members.
-fn root(args: &RootOperator) -> anyhow::Result<Option<Credentials>> {
+/// Returns the credentials of root on this machine, or `None` before `init`. This runs before each
+/// of root's `quorate` commands, so it does not sync with other members.
+fn root_credentials(args: &RootOperator) -> anyhow::Result<Option<Credentials>> {
     let config = Config::read(args.config_file.config.as_deref())?;
-    become_owner(&config)?;
+    switch_to_state_dir_owner(&config)?;
     let identities = match Identities::open(&config.state_dir) {
         Err(IdentityError::NotMade { .. }) => return Ok(None),
-        opened => opened.map_err(explain)?,
+        opened => opened.map_err(add_permission_hint)?,
     };
 
     // The addresses for nodes may not lead here from this machine.
@@ -171,7 +172,8 @@ fn root(args: &RootOperator) -> anyhow::Result<Option<Credentials>> {
     )?))
 }
 
-fn add(args: &AddOperator) -> anyhow::Result<()> {
+/// Issues a certificate for a person, and writes the credentials to a file or to standard output.
+fn add_operator(args: &AddOperator) -> anyhow::Result<()> {
     // Create the file first, as the calling user, so that no certificate is issued and then lost.
     let file = args.out.as_deref().map(create_private_file).transpose()?;
     let (config, identities) = args.config_file.open()?;
@@ -255,7 +257,7 @@ struct OperatorRow {
     standing: &'static str,
 }
 
-fn list(args: &ListArgs) -> anyhow::Result<()> {
+fn list_operators(args: &ListArgs) -> anyhow::Result<()> {
     let (_, identities) = args.config_file.open()?;
     let now = Timestamp::now();
     let people = identities.people()?.into_iter().map(|known| OperatorRow {

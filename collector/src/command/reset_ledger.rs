@@ -44,7 +44,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
 
     identities.record(&AuditActor::terminal(), "reset the ledger", now)?;
     let old = format!("{LEDGER}.damaged-{}", now.as_second());
-    replace(&config.state_dir, &new, &old)
+    replace_ledger_file(&config.state_dir, &new, &old)
         .with_context(|| format!("cannot replace {}", path.display()))?;
     print(format!(
         "Created an empty ledger; a running collector uses it within seconds. Maintenance, mutes, accepted \
@@ -53,7 +53,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
 }
 
 /// Renames the ledger and its auxiliary files to `old`, and puts `new` in its place.
-fn replace(state_dir: &Path, new: &Path, old: &str) -> io::Result<()> {
+fn replace_ledger_file(state_dir: &Path, new: &Path, old: &str) -> io::Result<()> {
     for suffix in ["", "-wal", "-shm"] {
         let [from, to] = [LEDGER, old].map(|name| state_dir.join(format!("{name}{suffix}")));
         match fs::rename(from, to) {

@@ -76,13 +76,14 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let (config, identities) = args.config_file.open()?;
-    log::begin();
+    log::init();
     raise_open_file_limit();
     let runtime =
         crate::process::runtime::start().context("cannot start the collector's threads")?;
     runtime.block_on(run_collector(&config, identities, &args.config_file))
 }
 
+/// Starts the listeners and all background tasks, and runs until a signal arrives or a task stops.
 async fn run_collector(
     config: &Config,
     identities: Identities,
@@ -96,10 +97,10 @@ async fn run_collector(
     let (delivery_config, transport) = (config.delivery_config(), Transport::new()?);
     let ledger = Arc::new(open_ledger(config, &identities).await?);
     let collector = Collector::bind(identities, &config.listen()).await?;
-    let _running = running::announce(&config.state_dir);
-    let http = config.http_listen.and_then(open_http);
+    let _running = running::hold_lock(&config.state_dir);
+    let http = config.http_listen.and_then(bind_http);
     let page = open_page(config, &collector, &transport);
-    let keepers = Arc::new(keepers(config, &collector, Arc::clone(&ledger)));
+    let keepers = Arc::new(build_keepers(config, &collector, Arc::clone(&ledger)));
     let mut roster = Roster::new(collector.identities(), Arc::clone(&keepers));
     roster.update_keepers().await?;
     let departures = MembershipTracker::new(collector.identities(), Arc::clone(&keepers));
@@ -146,18 +147,18 @@ async fn run_collector(
         () = departures.run() => bail!("the task that finds removed nodes stopped"),
         _ = &mut delivery => bail!("alert delivery stopped"),
         () = watchdog.run() => bail!("the task that reports to systemd stopped"),
-        failed = reload(hangup, config_file, configs_sender, &reload_failed, &systemd) => failed,
+        failed = reload_on_sighup(hangup, config_file, configs_sender, &reload_failed, &systemd) => failed,
         () = member => bail!("this member's heartbeat stopped"),
         () = page => bail!("the web server stopped"),
         () = http => bail!("the server for /healthz, /readyz and /metrics stopped"),
-        () = health::follow(health, ledger.can_write()) => bail!("the task that reports the collector's health stopped"),
+        () = health::track_ledger(health, ledger.can_write()) => bail!("the task that reports the collector's health stopped"),
         () = ledger.retain_for_ever(Retention::default()) => bail!("the task that maintains the ledger stopped"),
         () = keepers.record_trends() => bail!("the task that records trends stopped"),
         () = network_test::run_periodically(&keepers) => bail!("the task that starts network tests stopped"),
     };
     finish_delivery(delivery).await;
     save_trends(&keepers).await;
-    save_before_restart(&keepers, ended).await
+    save_alerts_on_restart(&keepers, ended).await
 }
 
 /// Lets alerts in flight arrive and be recorded, once the configuration channel is closed. Slower
@@ -178,7 +179,10 @@ async fn save_trends(keepers: &Keepers) {
 
 /// Lets the keepers save the alerts that they have only in memory, if the collector restarts because
 /// its disk is writable again. Otherwise these alerts would never be resolved.
-async fn save_before_restart(keepers: &Keepers, ended: anyhow::Result<()>) -> anyhow::Result<()> {
+async fn save_alerts_on_restart(
+    keepers: &Keepers,
+    ended: anyhow::Result<()>,
+) -> anyhow::Result<()> {
     if let Err(error) = &ended
         && let Some(ServeError::Identity(IdentityError::WritableAgain { .. })) =
             error.downcast_ref()
@@ -210,6 +214,7 @@ async fn run_member(identities: Arc<Identities>, keepers: Arc<Keepers>, ledger: 
     }
 }
 
+/// Builds the Fleet, Query, health and reflection services.
 async fn services(
     collector: &Collector,
     keepers: &Arc<Keepers>,
@@ -226,7 +231,7 @@ async fn services(
 
 /// Binds the port for health and metrics. A failure, such as a port in use, is only logged, so that
 /// monitoring continues.
-fn open_http(listen: SocketAddr) -> Option<HttpListener> {
+fn bind_http(listen: SocketAddr) -> Option<HttpListener> {
     match HttpListener::bind(listen) {
         Ok(http) => Some(http),
         Err(error) => {
@@ -258,7 +263,8 @@ fn open_page(config: &Config, collector: &Collector, transport: &Transport) -> O
     }
 }
 
-/// Serves the web UI, which calls the same gRPC services as all other clients.
+/// Adds the login service to `services`, and returns them with the future that serves the web UI.
+/// Without a web UI, that future never completes.
 fn serve_page(
     page: Option<Web>,
     collector: &Collector,
@@ -308,7 +314,7 @@ async fn serve_http(listener: Option<HttpListener>, sources: MetricSources) {
     }
 }
 
-fn keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> Keepers {
+fn build_keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> Keepers {
     let last_heard = LastHeardFiles(config.state_dir.join(LAST_HEARD));
     let identities = collector.identities();
     let is_member = identities.membership().is_some();
@@ -319,23 +325,23 @@ fn keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore>) -> 
     };
     let version = env!("CARGO_PKG_VERSION");
     let trends = TrendRecorder::new(Arc::clone(&ledger));
-    Keepers::new(ledger, Some(last_heard), version, writer_id(), own)
-        .recording(trends)
+    Keepers::new(ledger, Some(last_heard), version, random_writer_id(), own)
+        .with_trend_recorder(trends)
         .with_member_mode(is_member)
         .declaring(declarations(config))
-        .keeping(Verdicts::open(&config.state_dir.join(VERDICTS)))
+        .with_verdicts(Verdicts::open(&config.state_dir.join(VERDICTS)))
 }
 
 /// Returns the network layout and thresholds from the configuration, plus the identity of this
 /// machine.
 fn declarations(config: &Config) -> Declarations {
     let mut declarations = config.declarations();
-    Arc::make_mut(&mut declarations.site).machine = machine::this();
+    Arc::make_mut(&mut declarations.site).machine = machine::identify();
     declarations
 }
 
 /// Reloads the receivers, routes and heartbeat on each SIGHUP. An invalid file changes nothing.
-async fn reload(
+async fn reload_on_sighup(
     mut hangup: Signal,
     config_file: &ConfigArg,
     configs_sender: mpsc::Sender<DeliveryConfig>,
@@ -365,7 +371,7 @@ async fn reload(
 }
 
 /// Returns a random id for this run of the collector.
-fn writer_id() -> u64 {
+fn random_writer_id() -> u64 {
     RandomState::new().hash_one(std::process::id())
 }
 

@@ -1,8 +1,9 @@
 //! Tables for the terminal, with columns sized to their content.
 
+/// Formats the rows as a text table that fits the terminal's width.
 pub(crate) fn table<const N: usize>(heads: [&str; N], rows: &[[String; N]]) -> String {
     let size = terminal_size::terminal_size_of(std::io::stdout());
-    fitted(
+    fit_to_width(
         heads,
         rows,
         size.map_or(usize::MAX, |(width, _)| width.0.into()),
@@ -10,8 +11,8 @@ pub(crate) fn table<const N: usize>(heads: [&str; N], rows: &[[String; N]]) -> S
 }
 
 /// Formats the rows as columns, or as one paragraph each if the columns are too wide.
-fn fitted<const N: usize>(heads: [&str; N], rows: &[[String; N]], width: usize) -> String {
-    let text = columns(heads, rows);
+fn fit_to_width<const N: usize>(heads: [&str; N], rows: &[[String; N]], width: usize) -> String {
+    let text = format_columns(heads, rows);
     if text.lines().all(|line| line.chars().count() <= width) {
         return text;
     }
@@ -37,7 +38,7 @@ fn fitted<const N: usize>(heads: [&str; N], rows: &[[String; N]], width: usize) 
     lines.join("\n").trim_end().to_owned()
 }
 
-fn columns<const N: usize>(heads: [&str; N], rows: &[[String; N]]) -> String {
+fn format_columns<const N: usize>(heads: [&str; N], rows: &[[String; N]]) -> String {
     let mut widths = heads.map(|head| head.chars().count());
     for row in rows {
         for (width, cell) in widths.iter_mut().zip(row) {
@@ -67,7 +68,7 @@ mod tests {
     #[test]
     fn long_cells_fit_80_columns() {
         let name = "n".repeat(63);
-        let text = fitted(["NODE", "STATE"], &[[name.clone(), "word ".repeat(40)]], 80);
+        let text = fit_to_width(["NODE", "STATE"], &[[name.clone(), "word ".repeat(40)]], 80);
         assert!(text.lines().all(|line| line.len() <= 80), "{text}");
         assert!(text.contains(&name));
     }

@@ -54,8 +54,8 @@ pub(crate) struct RevokeToken {
 
 pub(crate) fn run(command: &TokenCommand) -> anyhow::Result<()> {
     match command {
-        TokenCommand::Create(args) => create(args),
-        TokenCommand::List(args) => list(args),
+        TokenCommand::Create(args) => create_and_print_token(args),
+        TokenCommand::List(args) => list_tokens(args),
         TokenCommand::Revoke(args) => {
             let (_, identities) = args.config_file.open()?;
             identities.revoke_token(&args.id, Timestamp::now())?;
@@ -74,9 +74,9 @@ struct NewTokenJson {
     uses: u32,
 }
 
-fn create(args: &CreateToken) -> anyhow::Result<()> {
+fn create_and_print_token(args: &CreateToken) -> anyhow::Result<()> {
     let (config, identities) = args.config_file.open()?;
-    let (new, purpose) = make(args, &identities)?;
+    let (new, purpose) = make_token(args, &identities)?;
     let mut command = join_command(&config, &identities, &new)?;
     if args.replace.is_some() {
         command.push_str(" --replace");
@@ -99,7 +99,7 @@ fn create(args: &CreateToken) -> anyhow::Result<()> {
 }
 
 /// Makes the token, and describes what it is for.
-fn make(args: &CreateToken, identities: &Identities) -> anyhow::Result<(NewToken, String)> {
+fn make_token(args: &CreateToken, identities: &Identities) -> anyhow::Result<(NewToken, String)> {
     let now = Timestamp::now();
     if let Some(name) = &args.replace {
         let node = identities.find_node(name, args.cluster.as_deref())?;
@@ -135,14 +135,14 @@ struct TokenRow {
     standing: TokenState,
 }
 
-fn list(args: &ListArgs) -> anyhow::Result<()> {
+fn list_tokens(args: &ListArgs) -> anyhow::Result<()> {
     let (_, identities) = args.config_file.open()?;
     let now = Timestamp::now();
     let tokens: Vec<TokenRow> = identities
         .tokens()?
         .into_iter()
         .map(|token| TokenRow {
-            standing: token.standing(now),
+            standing: token.state_at(now),
             token,
         })
         .collect();
@@ -150,7 +150,7 @@ fn list(args: &ListArgs) -> anyhow::Result<()> {
         return print_json(&tokens);
     }
 
-    let rows: Vec<[String; 6]> = tokens.into_iter().map(row).collect();
+    let rows: Vec<[String; 6]> = tokens.into_iter().map(table_row).collect();
     let heads = [
         "TOKEN",
         "REPLACES",
@@ -162,7 +162,7 @@ fn list(args: &ListArgs) -> anyhow::Result<()> {
     print(table(heads, &rows))
 }
 
-fn row(TokenRow { token, standing }: TokenRow) -> [String; 6] {
+fn table_row(TokenRow { token, standing }: TokenRow) -> [String; 6] {
     let standing = match standing {
         TokenState::Good => "good",
         TokenState::Expired => "expired",

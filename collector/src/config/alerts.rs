@@ -33,18 +33,18 @@ config_file::keys! {
     struct RouteRow;
     check check_route;
     /// Patterns for the names of the receivers.
-    "to" => to: Vec<Pattern> = Vec::new(), patterns;
-    "severity" => severity: Severity = Severity::Warning, severity;
-    "rules" => rules: Vec<Pattern> = Vec::new(), rules;
-    "nodes" => nodes: Vec<Pattern> = Vec::new(), patterns;
-    "clusters" => clusters: Vec<Pattern> = Vec::new(), patterns;
+    "to" => to: Vec<Pattern> = Vec::new(), parse_patterns;
+    "severity" => severity: Severity = Severity::Warning, parse_severity;
+    "rules" => rules: Vec<Pattern> = Vec::new(), parse_rule_patterns;
+    "nodes" => nodes: Vec<Pattern> = Vec::new(), parse_patterns;
+    "clusters" => clusters: Vec<Pattern> = Vec::new(), parse_patterns;
     /// If empty, the route applies every day.
-    "days" => days: Vec<Weekday> = Vec::new(), days;
-    "hours" => hours: Hours = Hours::default(), hours;
-    "zone" => zone: Zone = Zone::default(), zone;
-    "group" => group: Grouping = Grouping::Incident, grouping;
+    "days" => days: Vec<Weekday> = Vec::new(), parse_weekdays;
+    "hours" => hours: Hours = Hours::default(), parse_hours;
+    "zone" => zone: Zone = Zone::default(), parse_time_zone;
+    "group" => group: Grouping = Grouping::Incident, parse_grouping;
     /// Hours between reminders; 0 disables them.
-    "repeat_h" => repeat_h: u32 = 24, repeat;
+    "repeat_h" => repeat_h: u32 = 24, parse_repeat_hours;
     "resolved" => resolved: bool = true, yes_or_no;
 }
 
@@ -77,16 +77,18 @@ impl Config {
         }
     }
 
+    /// Builds the alert routing policy. Without configured routes, one default route leads to all
+    /// receivers.
     pub(crate) fn policy(&self) -> Policy {
         let names = self.receivers.names();
         let receivers: BTreeSet<String> = names.into_iter().map(str::to_owned).collect();
         let mut routes: Vec<Route> = self
             .routes
             .iter()
-            .map(|row| row.route(&receivers))
+            .map(|row| row.to_route(&receivers))
             .collect();
         if routes.is_empty() {
-            let to_all = RouteRow::default().route(&receivers);
+            let to_all = RouteRow::default().to_route(&receivers);
             routes.push(Route {
                 to: receivers.clone(),
                 ..to_all
@@ -110,7 +112,7 @@ impl Config {
 }
 
 impl RouteRow {
-    fn route(&self, receivers: &BTreeSet<String>) -> Route {
+    fn to_route(&self, receivers: &BTreeSet<String>) -> Route {
         let is_always = self.days.is_empty() && self.hours.from_min == self.hours.to_min;
         let times = Times {
             days: self.days.clone(),
@@ -188,12 +190,12 @@ fn check_route(row: &RouteRow) -> Vec<KeyConflict> {
     Vec::new()
 }
 
-pub(super) fn settle(value: &Value<'_>) -> Parsed<u32> {
+pub(super) fn parse_settle_ms(value: &Value<'_>) -> Parsed<u32> {
     whole_number(value, "milliseconds", &(0..=MAX_SETTLE_MS))
 }
 
 /// Parses the web UI's URL for links in alerts. An empty string means no link.
-pub(super) fn page(value: &Value<'_>) -> Parsed<String> {
+pub(super) fn parse_page_url(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "an address that begins with https:// or http://, in quotes";
     let page = text(value, ALLOWED)?;
     let is_valid = page.is_empty()
@@ -207,11 +209,11 @@ pub(super) fn page(value: &Value<'_>) -> Parsed<String> {
     }
 }
 
-pub(super) fn heartbeat_every(value: &Value<'_>) -> Parsed<u32> {
+pub(super) fn parse_heartbeat_every_s(value: &Value<'_>) -> Parsed<u32> {
     whole_number(value, "seconds", &(10..=86_400))
 }
 
-fn severity(value: &Value<'_>) -> Parsed<Severity> {
+fn parse_severity(value: &Value<'_>) -> Parsed<Severity> {
     const ALLOWED: &str = "\"info\", \"warning\" or \"critical\"";
     match text(value, ALLOWED)? {
         "info" => Ok(Severity::Info),
@@ -221,7 +223,7 @@ fn severity(value: &Value<'_>) -> Parsed<Severity> {
     }
 }
 
-fn patterns(value: &Value<'_>) -> Parsed<Vec<Pattern>> {
+fn parse_patterns(value: &Value<'_>) -> Parsed<Vec<Pattern>> {
     const ALLOWED: &str = "a list of patterns in quotes, such as [\"pve-0[1-4]\", \"lab-*\"]";
     let mut patterns = Vec::new();
     for pattern in texts(value, ALLOWED)? {
@@ -232,8 +234,8 @@ fn patterns(value: &Value<'_>) -> Parsed<Vec<Pattern>> {
 
 /// Parses a route's rule patterns. Rejects a pattern that matches no rule, because a typo would
 /// silently suppress that rule's alerts.
-fn rules(value: &Value<'_>) -> Parsed<Vec<Pattern>> {
-    let patterns = patterns(value)?;
+fn parse_rule_patterns(value: &Value<'_>) -> Parsed<Vec<Pattern>> {
+    let patterns = parse_patterns(value)?;
     for pattern in &patterns {
         if !rule::ALL.iter().any(|rule| pattern.matches(rule.name)) {
             return Err(format!(
@@ -245,7 +247,7 @@ fn rules(value: &Value<'_>) -> Parsed<Vec<Pattern>> {
     Ok(patterns)
 }
 
-fn days(value: &Value<'_>) -> Parsed<Vec<Weekday>> {
+fn parse_weekdays(value: &Value<'_>) -> Parsed<Vec<Weekday>> {
     const ALLOWED: &str =
         "a list of days: \"mon\", \"tue\", \"wed\", \"thu\", \"fri\", \"sat\", \"sun\"";
     let mut days = Vec::new();
@@ -258,38 +260,42 @@ fn days(value: &Value<'_>) -> Parsed<Vec<Weekday>> {
     Ok(days)
 }
 
-fn hours(value: &Value<'_>) -> Parsed<Hours> {
+fn parse_hours(value: &Value<'_>) -> Parsed<Hours> {
     const ALLOWED: &str = "hours such as \"08:00-18:00\", or \"22:00-06:00\" for a night";
     let hours = text(value, ALLOWED)?;
     if hours == WHOLE_DAY {
         return Ok(Hours::default());
     }
 
-    parse_hours(hours).ok_or_else(|| invalid_value(ALLOWED, format_args!("{hours:?}")))
+    parse_time_range(hours).ok_or_else(|| invalid_value(ALLOWED, format_args!("{hours:?}")))
 }
 
 /// Parses `HH:MM-HH:MM`. The two times must differ.
-fn parse_hours(range: &str) -> Option<Hours> {
+fn parse_time_range(range: &str) -> Option<Hours> {
     let (from, to) = range.split_once('-')?;
-    let from_min = minute_of_day(from)?;
-    let to_min = if to == "24:00" { 0 } else { minute_of_day(to)? };
+    let from_min = parse_minute_of_day(from)?;
+    let to_min = if to == "24:00" {
+        0
+    } else {
+        parse_minute_of_day(to)?
+    };
     (from_min != to_min).then_some(Hours { from_min, to_min })
 }
 
-fn minute_of_day(clock: &str) -> Option<i32> {
+fn parse_minute_of_day(clock: &str) -> Option<i32> {
     let (hour, minute) = clock.split_once(':')?;
-    let (hour, minute) = (two_digits(hour)?, two_digits(minute)?);
+    let (hour, minute) = (parse_two_digits(hour)?, parse_two_digits(minute)?);
     (hour < 24 && minute < 60).then_some(hour * 60 + minute)
 }
 
-fn two_digits(digits: &str) -> Option<i32> {
+fn parse_two_digits(digits: &str) -> Option<i32> {
     if digits.len() != 2 || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;
     }
     digits.parse().ok()
 }
 
-fn zone(value: &Value<'_>) -> Parsed<Zone> {
+fn parse_time_zone(value: &Value<'_>) -> Parsed<Zone> {
     const ALLOWED: &str =
         "the name of a time zone that this system knows, such as \"Europe/Vienna\" or \"UTC\"";
     let name = text(value, ALLOWED)?;
@@ -302,7 +308,7 @@ fn zone(value: &Value<'_>) -> Parsed<Zone> {
         .map_err(|_| invalid_value(ALLOWED, format_args!("{name:?}")))
 }
 
-fn grouping(value: &Value<'_>) -> Parsed<Grouping> {
+fn parse_grouping(value: &Value<'_>) -> Parsed<Grouping> {
     const ALLOWED: &str = "\"incident\", \"rule\", \"node\" or \"cluster\"";
     match text(value, ALLOWED)? {
         "incident" => Ok(Grouping::Incident),
@@ -313,6 +319,6 @@ fn grouping(value: &Value<'_>) -> Parsed<Grouping> {
     }
 }
 
-fn repeat(value: &Value<'_>) -> Parsed<u32> {
+fn parse_repeat_hours(value: &Value<'_>) -> Parsed<u32> {
     whole_number(value, "hours", &(0..=MAX_REPEAT_H))
 }

@@ -33,7 +33,7 @@ impl ConfigText {
         // A symbolic link stays one.
         let file = Self::read(&fs::canonicalize(path).unwrap_or_else(|_| path.to_owned()))?;
 
-        file.replacement()
+        file.create_replacement_file()
             .with_context(|| format!("cannot change {}; run this as root", path.display()))?;
         Ok(file)
     }
@@ -61,13 +61,13 @@ impl ConfigText {
     }
 
     /// Whether there are routes, and each one has a filter.
-    pub(crate) fn filters_all_routes(&self) -> bool {
+    pub(crate) fn are_all_routes_filtered(&self) -> bool {
         let routes = &self.config.routes;
         !routes.is_empty() && routes.iter().all(|route| route.has_filter())
     }
 
     /// Whether routes lead to this receiver, and each of them has a filter.
-    pub(crate) fn filters_routes_to(&self, name: &str) -> bool {
+    pub(crate) fn has_only_filtered_routes_to(&self, name: &str) -> bool {
         let mut routes = self
             .config
             .routes
@@ -77,10 +77,12 @@ impl ConfigText {
         routes.peek().is_some() && routes.all(|route| route.has_filter())
     }
 
-    pub(crate) fn is_public(&self) -> bool {
+    pub(crate) fn is_world_readable(&self) -> bool {
         fs::metadata(&self.path).is_ok_and(|file| file.mode() & OTHERS_READ != 0)
     }
 
+    /// Returns the configuration with this receiver appended, plus a route to it if it would get no
+    /// alerts.
     pub(crate) fn with_receiver(&self, draft: &Draft) -> anyhow::Result<Self> {
         let mut text = format!("{}\n{}", self.text, draft.to_toml());
         if let Some(name) = draft.name()
@@ -92,17 +94,17 @@ impl ConfigText {
             .context("nothing was changed, because the file would be invalid")
     }
 
-    /// Also removes the routes that name only this receiver.
+    /// Returns the configuration without this receiver, and without the routes that name only it.
     pub(crate) fn without_receiver(&self, name: &str) -> anyhow::Result<Self> {
         let receiver = self.config.receivers.find(name)?;
         let document = DeValue::Table(DeTable::parse(&self.text)?.into_inner());
 
         let kinds = document.get("receiver").map(Spanned::get_ref);
-        let mut spans = self.spans(
+        let mut spans = self.table_spans(
             kinds.and_then(|kinds| kinds.get(receiver.kind)),
             receiver.row,
         )?;
-        spans.extend(self.own_route_spans(name)?);
+        spans.extend(self.exclusive_route_spans(name)?);
 
         let (_, rest) = self.split_lines(&spans);
         Self::parse(&self.path, rest)
@@ -110,12 +112,13 @@ impl ConfigText {
     }
 
     /// Returns the text of the routes that name only this receiver.
-    pub(crate) fn own_routes(&self, name: &str) -> anyhow::Result<String> {
-        let (routes, _) = self.split_lines(&self.own_route_spans(name)?);
+    pub(crate) fn exclusive_routes_text(&self, name: &str) -> anyhow::Result<String> {
+        let (routes, _) = self.split_lines(&self.exclusive_route_spans(name)?);
         Ok(routes)
     }
 
-    fn own_route_spans(&self, name: &str) -> anyhow::Result<Vec<Range<usize>>> {
+    /// Returns the byte ranges of the `[[route]]` tables that name only this receiver.
+    fn exclusive_route_spans(&self, name: &str) -> anyhow::Result<Vec<Range<usize>>> {
         let receiver = self.config.receivers.find(name)?;
         let document = DeValue::Table(DeTable::parse(&self.text)?.into_inner());
 
@@ -126,7 +129,7 @@ impl ConfigText {
                 .iter()
                 .all(|to| to.to_string() == receiver.receiver.name())
             {
-                spans.extend(self.spans(document.get("route"), row)?);
+                spans.extend(self.table_spans(document.get("route"), row)?);
             }
         }
         Ok(spans)
@@ -151,7 +154,7 @@ impl ConfigText {
     }
 
     /// Returns the positions of the header and the values of one `[[table]]`.
-    fn spans(
+    fn table_spans(
         &self,
         rows: Option<&Spanned<DeValue<'_>>>,
         row: usize,
@@ -184,19 +187,19 @@ impl ConfigText {
         let old = Self::read(&self.path)?;
         let new = edit(&old)?;
 
-        for (file, path) in [(&old, &self.backup()), (&new, &self.path)] {
+        for (file, path) in [(&old, &self.backup_path()), (&new, &self.path)] {
             let written = file.write(path).and_then(|()| dir.sync_all());
             written.with_context(|| format!("cannot write {}", path.display()))?;
         }
         Ok(new)
     }
 
-    pub(crate) fn backup(&self) -> PathBuf {
+    pub(crate) fn backup_path(&self) -> PathBuf {
         self.path.with_added_extension("bak")
     }
 
     fn write(&self, path: &Path) -> io::Result<()> {
-        let mut file = self.replacement()?;
+        let mut file = self.create_replacement_file()?;
         file.write_all(self.text.as_bytes())?;
         file.as_file().sync_all()?;
         file.persist(path)?;
@@ -204,7 +207,7 @@ impl ConfigText {
     }
 
     /// Creates an empty file with the owner and mode of the configuration.
-    fn replacement(&self) -> io::Result<NamedTempFile> {
+    fn create_replacement_file(&self) -> io::Result<NamedTempFile> {
         let (user, group, mode) = match fs::metadata(&self.path) {
             Ok(old) => (Some(old.uid()), old.gid(), old.mode()),
             Err(_) => (None, fs::metadata(&self.config.state_dir)?.gid(), MODE),
@@ -248,11 +251,15 @@ mod tests {
         let narrow = "[[route]]\nto = ['*']\nclusters = ['lab']\n";
         let file = parse(&format!("{A}[[receiver.proxmox]]\n{own}{narrow}")).unwrap();
 
-        assert_eq!(file.own_routes("a").unwrap(), own);
-        assert!(file.filters_routes_to("proxmox"));
-        assert!(!file.filters_routes_to("a"));
-        assert!(!file.filters_all_routes());
-        assert!(file.without_receiver("a").unwrap().filters_all_routes());
+        assert_eq!(file.exclusive_routes_text("a").unwrap(), own);
+        assert!(file.has_only_filtered_routes_to("proxmox"));
+        assert!(!file.has_only_filtered_routes_to("a"));
+        assert!(!file.are_all_routes_filtered());
+        assert!(
+            file.without_receiver("a")
+                .unwrap()
+                .are_all_routes_filtered()
+        );
     }
 
     #[test]

@@ -24,7 +24,7 @@ use crate::notify::{ReceiverTables, Secret, secret};
 use crate::serve::Listen;
 use alerts::RouteRow;
 use site::{DependencyRow, OverrideRow, SwitchRow, ThresholdTable};
-use value::{addresses, socket_address};
+use value::{parse_host_addresses, parse_socket_address};
 
 const DEFAULT_FILE: &str = "/etc/quorate/collector.toml";
 /// The default of `alerts.settle_ms`: how long a problem must last before it opens an incident. The
@@ -38,36 +38,36 @@ const HTTP_PORT: u16 = 7463;
 config_file::keys! {
     check conflicts;
     "state_dir" => state_dir: PathBuf = PathBuf::from("/var/lib/quorate/collector"), absolute;
-    "listen" => listen: SocketAddr = everywhere(FLEET_PORT), socket_address;
+    "listen" => listen: SocketAddr = wildcard_address(FLEET_PORT), parse_socket_address;
     /// If empty, the addresses given to `init`.
-    "addresses" => addresses: Vec<String> = Vec::new(), addresses;
-    "enrolment.listen" => enrolment_listen: SocketAddr = everywhere(ENROLMENT_PORT), socket_address;
+    "addresses" => addresses: Vec<String> = Vec::new(), parse_host_addresses;
+    "enrolment.listen" => enrolment_listen: SocketAddr = wildcard_address(ENROLMENT_PORT), parse_socket_address;
     /// `None` disables the health and metrics endpoints.
-    "http.listen" => http_listen: Option<SocketAddr> = Some((Ipv4Addr::LOCALHOST, HTTP_PORT).into()), http::listen;
+    "http.listen" => http_listen: Option<SocketAddr> = Some((Ipv4Addr::LOCALHOST, HTTP_PORT).into()), http::parse_listen_address;
     /// `None` disables the web UI.
-    "web.listen" => web_listen: Option<SocketAddr> = Some(everywhere(WEB_PORT)), web::listen;
+    "web.listen" => web_listen: Option<SocketAddr> = Some(wildcard_address(WEB_PORT)), web::parse_listen_address;
     "web.tls" => web_tls: bool = true, yes_or_no;
     "web.certificate" => web_certificate: Option<PathBuf> = None, absolute_or_none;
     "web.key" => web_key: Option<PathBuf> = None, absolute_or_none;
-    "web.base" => web_base: String = "/quorate".to_owned(), web::base;
-    "web.frames" => web_frames: Vec<String> = Vec::new(), web::frames;
-    "web.trusted_proxies" => web_trusted_proxies: Vec<IpAddr> = Vec::new(), web::proxies;
-    "web.proxy_user" => web_proxy_user: String = String::new(), web::header;
+    "web.base" => web_base: String = "/quorate".to_owned(), web::parse_base_path;
+    "web.frames" => web_frames: Vec<String> = Vec::new(), web::parse_frame_origins;
+    "web.trusted_proxies" => web_trusted_proxies: Vec<IpAddr> = Vec::new(), web::parse_proxy_addresses;
+    "web.proxy_user" => web_proxy_user: String = String::new(), web::parse_header_name;
     "web.proxy_secret" => web_proxy_secret: Secret = Secret::Unset, secret;
     /// If empty, OpenID Connect login is disabled.
-    "oidc.issuer" => oidc_issuer: String = String::new(), web::issuer;
-    "oidc.client" => oidc_client: String = String::new(), web::word;
+    "oidc.issuer" => oidc_issuer: String = String::new(), web::parse_issuer_url;
+    "oidc.client" => oidc_client: String = String::new(), web::parse_oidc_name;
     "oidc.secret" => oidc_secret: Secret = Secret::Unset, secret;
-    "oidc.user" => oidc_user: String = "preferred_username".to_owned(), web::word;
+    "oidc.user" => oidc_user: String = "preferred_username".to_owned(), web::parse_oidc_name;
     /// The role of users that the collector does not know. `None` rejects them.
-    "oidc.newcomers" => oidc_newcomers: Option<Role> = None, web::newcomers;
+    "oidc.newcomers" => oidc_newcomers: Option<Role> = None, web::parse_newcomer_role;
     /// How long a finding must last before it opens an incident and causes an alert.
-    "alerts.settle_ms" => alerts_settle_ms: u32 = SETTLE_MS, alerts::settle;
+    "alerts.settle_ms" => alerts_settle_ms: u32 = SETTLE_MS, alerts::parse_settle_ms;
     "alerts.weekly" => alerts_weekly: bool = true, yes_or_no;
     /// The URL of the web UI. If empty, messages have no link.
-    "alerts.page" => alerts_page: String = String::new(), alerts::page;
+    "alerts.page" => alerts_page: String = String::new(), alerts::parse_page_url;
     "alerts.heartbeat_url" => heartbeat_url: Secret = Secret::Unset, secret;
-    "alerts.heartbeat_every_s" => heartbeat_every_s: u32 = 60, alerts::heartbeat_every;
+    "alerts.heartbeat_every_s" => heartbeat_every_s: u32 = 60, alerts::parse_heartbeat_every_s;
     table
     "thresholds" => thresholds: ThresholdTable;
     "receiver" => receivers: ReceiverTables;
@@ -78,6 +78,7 @@ config_file::keys! {
     "route" => routes: RouteRow;
 }
 
+/// Finds settings that are each valid, but contradict each other.
 fn conflicts(config: &Config) -> Vec<KeyConflict> {
     let mut found = site::conflicts(config);
     found.extend(config.receivers.conflicts());
@@ -87,7 +88,7 @@ fn conflicts(config: &Config) -> Vec<KeyConflict> {
 }
 
 /// Returns the wildcard address. On Linux, `[::]` also accepts IPv4.
-fn everywhere(port: u16) -> SocketAddr {
+fn wildcard_address(port: u16) -> SocketAddr {
     (Ipv6Addr::UNSPECIFIED, port).into()
 }
 
@@ -103,12 +104,13 @@ impl Config {
     /// Returns the addresses at which agents reach this machine.
     pub(crate) fn own_addresses(&self, identities: &Identities) -> anyhow::Result<AgentAddresses> {
         Ok(match self.addresses.as_slice() {
-            [] => self.with_ports(&identities.addresses()?)?,
-            configured => self.with_ports(configured)?,
+            [] => self.agent_addresses(&identities.addresses()?)?,
+            configured => self.agent_addresses(configured)?,
         })
     }
 
-    pub(crate) fn with_ports(&self, hosts: &[String]) -> Result<AgentAddresses, BadAddress> {
+    /// Parses the hosts, and adds the configured ports for agents and for enrolment.
+    pub(crate) fn agent_addresses(&self, hosts: &[String]) -> Result<AgentAddresses, BadAddress> {
         let hosts: Result<Vec<_>, _> = hosts.iter().map(|text| HostAddress::parse(text)).collect();
         Ok(AgentAddresses::new(
             &hosts?,

@@ -16,7 +16,7 @@ use health::topology::{
 use judge::scene::{Override, Thresholds};
 
 use super::Config;
-use super::value::node;
+use super::value::parse_node_name;
 use crate::declarations::Declarations;
 
 /// The maximum length of a switch name, which appears in messages.
@@ -27,16 +27,16 @@ const MAX_THRESHOLD: u32 = 1_000_000_000;
 config_file::keys! {
     struct SwitchRow;
     check check_switch;
-    "name" => name: String = String::new(), switch_name;
-    "ports" => ports: Vec<PortPattern> = Vec::new(), ports;
-    "servers" => servers: Vec<String> = Vec::new(), servers;
+    "name" => name: String = String::new(), parse_switch_name;
+    "ports" => ports: Vec<PortPattern> = Vec::new(), parse_port_patterns;
+    "servers" => servers: Vec<String> = Vec::new(), parse_servers;
 }
 
 config_file::keys! {
     struct DependencyRow;
     check check_dependency;
-    "service" => service: Option<SharedService> = None, service;
-    "on" => on: Option<ServicePlace> = None, place;
+    "service" => service: Option<SharedService> = None, parse_shared_service;
+    "on" => on: Option<ServicePlace> = None, parse_service_place;
 }
 
 /// The `[thresholds]` section of the configuration. Its keys are defined by `Thresholds`.
@@ -50,7 +50,7 @@ impl Settings for ThresholdTable {
         if !Self::KEYS.contains(&key) {
             return None;
         }
-        Some(threshold(key, value).map(|value| {
+        Some(parse_threshold(key, value).map(|value| {
             self.0.set(key, value);
         }))
     }
@@ -77,9 +77,9 @@ impl Settings for OverrideRow {
 
     fn set(&mut self, key: &str, value: &Value<'_>) -> Option<Parsed<()>> {
         let taken = match key {
-            "node" => node(value).map(|node| self.0.node = Some(node)),
-            "interface" => interface(value).map(|iface| self.0.interface = Some(iface)),
-            key if Thresholds::KEYS.contains(&key) => threshold(key, value).map(|value| {
+            "node" => parse_node_name(value).map(|node| self.0.node = Some(node)),
+            "interface" => parse_interface_name(value).map(|iface| self.0.interface = Some(iface)),
+            key if Thresholds::KEYS.contains(&key) => parse_threshold(key, value).map(|value| {
                 self.0.set(key, value);
             }),
             _ => return None,
@@ -204,7 +204,7 @@ fn check_dependency(row: &DependencyRow) -> Vec<KeyConflict> {
     found
 }
 
-fn switch_name(value: &Value<'_>) -> Parsed<String> {
+fn parse_switch_name(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "a name in quotes, of at most 100 characters";
     let name = text(value, ALLOWED)?;
     let is_name = name.trim() == name
@@ -217,7 +217,7 @@ fn switch_name(value: &Value<'_>) -> Parsed<String> {
     }
 }
 
-fn ports(value: &Value<'_>) -> Parsed<Vec<PortPattern>> {
+fn parse_port_patterns(value: &Value<'_>) -> Parsed<Vec<PortPattern>> {
     const ALLOWED: &str = "a list of ports in quotes, such as [\"pve-0[1-8]/eno1\"]";
     let mut ports = Vec::new();
     for port in texts(value, ALLOWED)? {
@@ -229,7 +229,7 @@ fn ports(value: &Value<'_>) -> Parsed<Vec<PortPattern>> {
     Ok(ports)
 }
 
-fn servers(value: &Value<'_>) -> Parsed<Vec<String>> {
+fn parse_servers(value: &Value<'_>) -> Parsed<Vec<String>> {
     const ALLOWED: &str =
         "a list of storage ids or addresses in quotes, such as [\"nas\", \"10.0.0.1\"]";
     let mut servers = Vec::new();
@@ -249,7 +249,7 @@ fn is_storage_id(name: &str) -> bool {
             .all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter))
 }
 
-fn service(value: &Value<'_>) -> Parsed<Option<SharedService>> {
+fn parse_shared_service(value: &Value<'_>) -> Parsed<Option<SharedService>> {
     const ALLOWED: &str = "\"qdevice\" or \"collector\"";
     match text(value, ALLOWED)? {
         "qdevice" => Ok(Some(SharedService::Qdevice)),
@@ -258,7 +258,7 @@ fn service(value: &Value<'_>) -> Parsed<Option<SharedService>> {
     }
 }
 
-fn place(value: &Value<'_>) -> Parsed<Option<ServicePlace>> {
+fn parse_service_place(value: &Value<'_>) -> Parsed<Option<ServicePlace>> {
     const ALLOWED: &str = "\"external\", the name of a node, or \"guest 105\"";
     let place = ServicePlace::try_from(text(value, ALLOWED)?.to_owned());
     place
@@ -266,13 +266,13 @@ fn place(value: &Value<'_>) -> Parsed<Option<ServicePlace>> {
         .map_err(|bad| format!("must be {ALLOWED}: {bad}"))
 }
 
-fn interface(value: &Value<'_>) -> Parsed<IfaceName> {
+fn parse_interface_name(value: &Value<'_>) -> Parsed<IfaceName> {
     const ALLOWED: &str = "the name of an interface in quotes";
     IfaceName::new(text(value, ALLOWED)?).map_err(|bad| format!("must be {ALLOWED}: {bad}"))
 }
 
 /// Parses a threshold. The key's suffix gives the unit.
-fn threshold(key: &str, value: &Value<'_>) -> Parsed<u32> {
+fn parse_threshold(key: &str, value: &Value<'_>) -> Parsed<u32> {
     let unit = match key.rsplit('_').next() {
         Some("us") => "microseconds".to_owned(),
         Some("ms") => "milliseconds".to_owned(),

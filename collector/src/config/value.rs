@@ -8,7 +8,7 @@ use facts::name::NodeName;
 
 use crate::addresses::HostAddress;
 
-pub(super) fn socket_address(value: &Value<'_>) -> Parsed<SocketAddr> {
+pub(super) fn parse_socket_address(value: &Value<'_>) -> Parsed<SocketAddr> {
     const ALLOWED: &str = "IP:PORT in quotes, such as \"[::]:7460\" or \"192.0.2.1:7460\"";
     let address = text(value, ALLOWED)?;
     address
@@ -16,7 +16,7 @@ pub(super) fn socket_address(value: &Value<'_>) -> Parsed<SocketAddr> {
         .map_err(|_| invalid_value(ALLOWED, format_args!("{address:?}")))
 }
 
-pub(super) fn addresses(value: &Value<'_>) -> Parsed<Vec<String>> {
+pub(super) fn parse_host_addresses(value: &Value<'_>) -> Parsed<Vec<String>> {
     const ALLOWED: &str = "a list of addresses in quotes, such as [\"quorate.example\"]";
     let mut addresses = Vec::new();
     for address in texts(value, ALLOWED)? {
@@ -26,7 +26,7 @@ pub(super) fn addresses(value: &Value<'_>) -> Parsed<Vec<String>> {
     Ok(addresses)
 }
 
-pub(super) fn node(value: &Value<'_>) -> Parsed<NodeName> {
+pub(super) fn parse_node_name(value: &Value<'_>) -> Parsed<NodeName> {
     const ALLOWED: &str = "the name of a node in quotes";
     NodeName::new(text(value, ALLOWED)?).map_err(|bad| format!("must be {ALLOWED}: {bad}"))
 }

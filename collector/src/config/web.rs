@@ -7,7 +7,7 @@ use config_file::{KeyConflict, Parsed, Value};
 use facts::identity::Role;
 
 use super::Config;
-use super::value::socket_address;
+use super::value::parse_socket_address;
 use crate::addresses::{BadAddress, HostAddress};
 use crate::identity::Identities;
 use crate::process::machine;
@@ -44,11 +44,11 @@ impl Config {
             frames: self.web_frames.clone(),
             trusted_proxies: self.web_trusted_proxies.clone(),
             proxy_login,
-            oidc: self.oidc()?,
+            oidc: self.oidc_settings()?,
         }))
     }
 
-    fn oidc(&self) -> anyhow::Result<Option<OidcSettings>> {
+    fn oidc_settings(&self) -> anyhow::Result<Option<OidcSettings>> {
         if self.oidc_issuer.is_empty() {
             return Ok(None);
         }
@@ -63,14 +63,14 @@ impl Config {
 }
 
 /// Parses the web UI's listen address. An empty string disables the web UI.
-pub(super) fn listen(value: &Value<'_>) -> Parsed<Option<SocketAddr>> {
+pub(super) fn parse_listen_address(value: &Value<'_>) -> Parsed<Option<SocketAddr>> {
     match value.as_str() {
         Some("") => Ok(None),
-        _ => socket_address(value).map(Some),
+        _ => parse_socket_address(value).map(Some),
     }
 }
 
-pub(super) fn base(value: &Value<'_>) -> Parsed<String> {
+pub(super) fn parse_base_path(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "a path such as \"/quorate\", or \"\"";
     let base = text(value, ALLOWED)?;
     if base.is_empty() || is_base_path(base) {
@@ -102,7 +102,7 @@ fn is_word(word: &str, punctuation: &[u8]) -> bool {
             .all(|byte| byte.is_ascii_alphanumeric() || punctuation.contains(&byte))
 }
 
-pub(super) fn frames(value: &Value<'_>) -> Parsed<Vec<String>> {
+pub(super) fn parse_frame_origins(value: &Value<'_>) -> Parsed<Vec<String>> {
     const ALLOWED: &str = "a list of origins in quotes, such as [\"https://home.example\"]";
     let mut frames = Vec::new();
     for origin in texts(value, ALLOWED)? {
@@ -114,7 +114,7 @@ pub(super) fn frames(value: &Value<'_>) -> Parsed<Vec<String>> {
     Ok(frames)
 }
 
-pub(super) fn proxies(value: &Value<'_>) -> Parsed<Vec<IpAddr>> {
+pub(super) fn parse_proxy_addresses(value: &Value<'_>) -> Parsed<Vec<IpAddr>> {
     const ALLOWED: &str = "a list of IP addresses in quotes, such as [\"192.0.2.7\"]";
     let mut proxies = Vec::new();
     for address in texts(value, ALLOWED)? {
@@ -127,7 +127,7 @@ pub(super) fn proxies(value: &Value<'_>) -> Parsed<Vec<IpAddr>> {
 }
 
 /// Parses a header name. An empty string means none.
-pub(super) fn header(value: &Value<'_>) -> Parsed<String> {
+pub(super) fn parse_header_name(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "the name of a header in quotes, such as \"Remote-User\"";
     let name = text(value, ALLOWED)?;
     if name.is_empty() || (name.len() <= MAX_CHARS && is_word(name, b"-")) {
@@ -140,7 +140,7 @@ pub(super) fn header(value: &Value<'_>) -> Parsed<String> {
 /// Parses the URL of the OpenID Connect issuer. An empty string disables this login.
 ///
 /// A remote issuer needs TLS, or an attacker on the path could log in as anyone.
-pub(super) fn issuer(value: &Value<'_>) -> Parsed<String> {
+pub(super) fn parse_issuer_url(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str =
         "the address of an OpenID provider, such as \"https://login.example/realms/home\"";
     let issuer = text(value, ALLOWED)?;
@@ -155,14 +155,14 @@ pub(super) fn issuer(value: &Value<'_>) -> Parsed<String> {
     }
 }
 
-pub(super) fn word(value: &Value<'_>) -> Parsed<String> {
+pub(super) fn parse_oidc_name(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "a word in quotes, as the OpenID provider has it";
     text(value, ALLOWED).map(str::to_owned)
 }
 
 /// Parses the role for OpenID Connect users that the collector does not know. An empty string means
 /// that they are rejected.
-pub(super) fn newcomers(value: &Value<'_>) -> Parsed<Option<Role>> {
+pub(super) fn parse_newcomer_role(value: &Value<'_>) -> Parsed<Option<Role>> {
     const ALLOWED: &str = "\"viewer\", \"operator\" or \"\"";
     match text(value, ALLOWED)? {
         "" => Ok(None),
@@ -172,6 +172,7 @@ pub(super) fn newcomers(value: &Value<'_>) -> Parsed<Option<Role>> {
     }
 }
 
+/// Finds web and login settings that are unsafe together, or that lack a setting they depend on.
 pub(super) fn conflicts(config: &Config) -> Vec<KeyConflict> {
     let mut found = Vec::new();
     let is_open = |listen: SocketAddr| !listen.ip().to_canonical().is_loopback();

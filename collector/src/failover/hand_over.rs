@@ -55,7 +55,8 @@ impl Outage {
     }
 }
 
-/// Runs the hand-over checks. Never returns.
+/// While PostgreSQL is unreachable, releases each cluster that another member has taken over, or
+/// whose agents this member has lost too. Never returns.
 pub(crate) async fn run(keepers: Arc<Keepers>) {
     let mut outages: BTreeMap<ClusterId, Outage> = BTreeMap::new();
     let mut round: usize = 0;
@@ -71,7 +72,8 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
             continue;
         };
         round = round.wrapping_add(1);
-        let addresses = Vec::from_iter(placement.others().flat_map(|other| &other.addresses));
+        let addresses =
+            Vec::from_iter(placement.other_members().flat_map(|other| &other.addresses));
         let Some(address) = addresses.get(round % addresses.len().max(1)) else {
             continue;
         };
@@ -80,7 +82,7 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
         for (cluster, keeper) in keepers.all().await {
             let (view, now) = (keeper.view(), Instant::now());
             let mut outage = before.get(&cluster).copied().unwrap_or(Outage::new(now));
-            let is_cut_off = outage.is_cut_off(!connected(&view).is_empty(), now);
+            let is_cut_off = outage.is_cut_off(!connected_nodes(&view).is_empty(), now);
             let unix_ms = Timestamp::now().as_millisecond();
             let is_needed = has_unsent_critical(&view.alerts, &view.incidents, unix_ms);
             if (is_cut_off && !is_needed) || !view.sends_alerts() {
@@ -90,7 +92,7 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
             outages.insert(cluster.clone(), outage);
             // Rotate so that each node eventually asks each address.
             let (own, turn) = (placement.own.clone(), round / addresses.len());
-            let found = newer_decider(keeper, own, (*address).clone(), turn);
+            let found = ask_for_newer_decider(keeper, own, (*address).clone(), turn);
             asking.spawn(async move { Some((cluster, found.await?)) });
         }
 
@@ -111,7 +113,7 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
     }
 }
 
-fn connected(view: &ClusterView) -> Vec<NodeName> {
+fn connected_nodes(view: &ClusterView) -> Vec<NodeName> {
     view.nodes
         .iter()
         .filter(|(_, node)| node.connection == ConnectionState::Connected)
@@ -119,15 +121,16 @@ fn connected(view: &ClusterView) -> Vec<NodeName> {
         .collect()
 }
 
-/// Asks one node for a newer decider. If it reports one, asks all nodes and requires a majority.
-async fn newer_decider(
+/// Has agents ask the member at `address` who is in charge, and returns that member's name if a
+/// majority reports a newer claim than ours. One node, chosen by `turn`, is asked first.
+async fn ask_for_newer_decider(
     keeper: Keeper,
     own: String,
     address: String,
     turn: usize,
 ) -> Option<String> {
     let view = keeper.view();
-    let (own, nodes) = ((view.own.member_epoch?, own), connected(&view));
+    let (own, nodes) = ((view.own.member_epoch?, own), connected_nodes(&view));
     let ask = |node| {
         let question = v1::probe::Question::WhoDecides(v1::WhoDecides {
             address: address.clone(),

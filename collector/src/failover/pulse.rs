@@ -41,7 +41,8 @@ struct MemberPulse {
     placement: ClusterPlacement,
 }
 
-/// Runs the pulse. Returns only if a pulse panics.
+/// Sends this member's heartbeat once a second, and tells `keepers` which clusters it is in charge
+/// of. Returns only after a panic.
 pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: &LedgerStore) {
     if identities.membership().is_none() {
         return std::future::pending().await;
@@ -56,7 +57,8 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: 
         placement: ClusterPlacement::default(),
     };
     let mut was_away = false;
-    while let Ok((result, same)) = spawn_blocking(move || (pulse.beat(), pulse)).await {
+    while let Ok((result, same)) = spawn_blocking(move || (pulse.sync_and_take_over(), pulse)).await
+    {
         pulse = same;
         ledger.set_can_write(result.is_ok());
         match &result {
@@ -75,7 +77,7 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: 
                         "cannot use the store: {why}; this member only sends alerts, for the nodes that report to it"
                     );
                 }
-                pulse.liveness.store_was_away();
+                pulse.liveness.restart_timeouts();
                 let record = |placement: &mut ClusterPlacement| {
                     if placement.members.is_empty() {
                         // On an error the next pulse tries again.
@@ -88,7 +90,7 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: 
         }
         was_away = result.is_err();
         sleep(EVERY).await;
-        pulse.stranded = keepers.redirects.lock().await.stranded();
+        pulse.stranded = keepers.redirects.lock().await.stranded_nodes();
     }
 }
 
@@ -121,7 +123,9 @@ fn local_placement(identities: &Identities) -> Result<ClusterPlacement> {
 }
 
 impl MemberPulse {
-    fn beat(&mut self) -> Result<()> {
+    /// Syncs the identities, increments this member's heartbeat counter, reads who is in charge of
+    /// each cluster, and takes over those that fall to this member.
+    fn sync_and_take_over(&mut self) -> Result<()> {
         let (identities, began) = (Arc::clone(&self.identities), Instant::now());
         let (own, store) = identities
             .membership()
@@ -135,7 +139,7 @@ impl MemberPulse {
             "the member {own} was removed: stop this collector"
         );
 
-        let owner = store.transaction(SqlAccess::Write, tables::owner)?;
+        let owner = store.transaction(SqlAccess::Write, tables::owning_collector)?;
         ensure!(
             owner == Some((identities.id().to_owned(), tables::FORMAT)),
             "the database belongs to another collector, or to a newer version of Quorate"
@@ -143,10 +147,10 @@ impl MemberPulse {
 
         let (run, mut counters, mut deciders, standbys) =
             store.transaction(SqlAccess::Write, |sql| {
-                let run = tables::raise_counter(sql, own, self.run)?;
+                let run = tables::increment_heartbeat(sql, own, self.run)?;
                 Ok((
                     run,
-                    tables::counters(sql)?,
+                    tables::heartbeat_counters(sql)?,
                     tables::deciders(sql)?,
                     tables::synchronous_standbys(sql)?,
                 ))
@@ -158,7 +162,7 @@ impl MemberPulse {
         self.run = run;
 
         counters.retain(|name, _| members.iter().any(|member| member.name == *name));
-        let raised = self.liveness.record(counters);
+        let raised = self.liveness.record_heartbeats(counters);
         let last_began = self.last_began.replace(began);
         let mut next = ClusterPlacement {
             own: own.to_owned(),
@@ -188,7 +192,7 @@ impl MemberPulse {
             next.clusters.insert(cluster.id, placed);
         }
 
-        self.take_clusters(store, &mut next)?;
+        self.take_over_clusters(store, &mut next)?;
         self.placement = next;
         Ok(())
     }
@@ -203,7 +207,9 @@ impl MemberPulse {
         Ok(nodes.iter().filter(|node| voters.contains(node)).count() * 2 > voters.len())
     }
 
-    fn take_clusters(&mut self, store: &Postgres, next: &mut ClusterPlacement) -> Result<()> {
+    /// Takes over the clusters that have no live decider, that cannot reach theirs, or that move
+    /// here for load balancing, and records them in `next`.
+    fn take_over_clusters(&mut self, store: &Postgres, next: &mut ClusterPlacement) -> Result<()> {
         let mut wanted = Vec::new();
         self.balanced.retain(|_, at| at.elapsed() < BALANCE_AGAIN);
         for (id, placed) in &mut next.clusters {
@@ -234,7 +240,7 @@ impl MemberPulse {
 
         Ok(store.transaction(SqlAccess::Write, |sql| {
             for (id, placed) in wanted {
-                if tables::take(sql, id.as_str(), placed.epoch, &next.own)? {
+                if tables::take_over_cluster(sql, id.as_str(), placed.epoch, &next.own)? {
                     tracing::info!(cluster = %id, from = placed.decider, "taking over");
                     placed.decider.clone_from(&next.own);
                     placed.epoch += 1;

@@ -23,13 +23,13 @@ pub(crate) fn create(sql: &dyn Sql, collector: &str) -> SqlResult<()> {
 }
 
 /// Whether the user can create tables. Since PostgreSQL 15, `GRANT ALL` on the database is not enough.
-pub(crate) fn can_create(sql: &dyn Sql) -> SqlResult<bool> {
+pub(crate) fn can_create_tables(sql: &dyn Sql) -> SqlResult<bool> {
     let select = "SELECT count(*) WHERE has_schema_privilege(current_schema(), 'CREATE')";
     Ok(sql.count(select, &[])? == 1)
 }
 
 /// Returns the id of the collector that owns the database, and the schema version.
-pub(crate) fn owner(sql: &dyn Sql) -> SqlResult<Option<(String, u64)>> {
+pub(crate) fn owning_collector(sql: &dyn Sql) -> SqlResult<Option<(String, u64)>> {
     if sql.count("SELECT count(to_regclass('collector'))", &[])? == 0 {
         return Ok(None);
     }
@@ -39,7 +39,7 @@ pub(crate) fn owner(sql: &dyn Sql) -> SqlResult<Option<(String, u64)>> {
 
 /// Increments a collector's heartbeat counter and returns the number of its current run (process
 /// start). Pass 0 as `run` on the first call. Returns 0 if a later run has started.
-pub(super) fn raise_counter(sql: &dyn Sql, member: &str, run: u64) -> SqlResult<u64> {
+pub(super) fn increment_heartbeat(sql: &dyn Sql, member: &str, run: u64) -> SqlResult<u64> {
     sql.count(
         "INSERT INTO pulse VALUES (?1, 1, 1) ON CONFLICT (member) DO UPDATE
          SET run = CASE ?2 WHEN 0 THEN pulse.run + 1 ELSE ?2 END, counter = pulse.counter + 1
@@ -48,7 +48,7 @@ pub(super) fn raise_counter(sql: &dyn Sql, member: &str, run: u64) -> SqlResult<
     )
 }
 
-pub(crate) fn counters(sql: &dyn Sql) -> SqlResult<BTreeMap<String, u64>> {
+pub(crate) fn heartbeat_counters(sql: &dyn Sql) -> SqlResult<BTreeMap<String, u64>> {
     sql.query("SELECT member, counter FROM pulse", &[])?
         .iter()
         .map(|row| Ok((row.get(0)?, row.count(1)?)))
@@ -66,7 +66,12 @@ pub(crate) fn deciders(sql: &dyn Sql) -> SqlResult<BTreeMap<String, (String, u64
 
 /// Takes over a cluster by raising its epoch. Returns `false` if the epoch is no longer
 /// `seen_epoch` or another transaction is writing for the cluster.
-pub(super) fn take(sql: &dyn Sql, cluster: &str, seen_epoch: u64, member: &str) -> SqlResult<bool> {
+pub(super) fn take_over_cluster(
+    sql: &dyn Sql,
+    cluster: &str,
+    seen_epoch: u64,
+    member: &str,
+) -> SqlResult<bool> {
     if seen_epoch == 0 {
         sql.execute(
             "INSERT INTO head VALUES (?1, 0, 0, 0, 0, 0) ON CONFLICT DO NOTHING",

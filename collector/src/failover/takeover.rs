@@ -30,8 +30,8 @@ pub(super) enum TakeReason {
 
 impl Liveness {
     /// Records the latest heartbeat counters and returns the collectors whose counter advanced.
-    pub(super) fn record(&mut self, counters: BTreeMap<String, u64>) -> Vec<String> {
-        let living: Vec<String> = self.living().cloned().collect();
+    pub(super) fn record_heartbeats(&mut self, counters: BTreeMap<String, u64>) -> Vec<String> {
+        let living: Vec<String> = self.live_members().cloned().collect();
         let before = std::mem::take(&mut self.counters);
         let mut raised = Vec::new();
         for (name, counter) in counters {
@@ -46,7 +46,7 @@ impl Liveness {
             self.counters.insert(name, (counter, unchanged_for));
         }
 
-        self.steady_for = if self.living().eq(&living) {
+        self.steady_for = if self.live_members().eq(&living) {
             self.steady_for.saturating_add(1)
         } else {
             0
@@ -56,7 +56,7 @@ impl Liveness {
 
     /// Restarts the timeout of all live collectors after a database outage, which may have stopped
     /// their heartbeats too.
-    pub(super) fn store_was_away(&mut self) {
+    pub(super) fn restart_timeouts(&mut self) {
         for (_, unchanged_for) in self.counters.values_mut() {
             if *unchanged_for < DEAD_AFTER {
                 *unchanged_for = 0;
@@ -65,10 +65,10 @@ impl Liveness {
     }
 
     pub(super) fn is_alive(&self, member: &str) -> bool {
-        self.living().any(|name| name == member)
+        self.live_members().any(|name| name == member)
     }
 
-    fn living(&self) -> impl Iterator<Item = &String> {
+    fn live_members(&self) -> impl Iterator<Item = &String> {
         let living = self
             .counters
             .iter()
@@ -91,7 +91,7 @@ impl Liveness {
         }
 
         let best = self
-            .living()
+            .live_members()
             .max_by_key(|name| fingerprint(format!("{cluster} {name}").as_bytes()))?;
         if best != own {
             None
@@ -111,7 +111,8 @@ mod tests {
     fn pulses(liveness: &mut Liveness, counters: std::ops::Range<u64>) {
         for counter in counters {
             let all = [("a", counter), ("b", counter), ("c", 7)];
-            liveness.record(all.map(|(name, counter)| (name.to_owned(), counter)).into());
+            liveness
+                .record_heartbeats(all.map(|(name, counter)| (name.to_owned(), counter)).into());
         }
     }
 
@@ -140,7 +141,7 @@ mod tests {
     fn store_outage_restarts_liveness_timeout() {
         let mut liveness = Liveness::default();
         pulses(&mut liveness, 0..5);
-        liveness.store_was_away();
+        liveness.restart_timeouts();
         pulses(&mut liveness, 5..9);
         assert!(liveness.is_alive("c"));
     }

@@ -5,39 +5,43 @@ use judge::lease::accepted::Acceptance;
 use proto::v1;
 use tonic::Status;
 
-use crate::grpc::lease::line;
+use crate::grpc::lease::parse_single_line;
 use crate::keeper::state::LeaseRequest;
 
-pub(crate) fn accept(request: &v1::AcceptRequest, by: String) -> Result<LeaseRequest, Status> {
+pub(crate) fn parse_accept_request(
+    request: &v1::AcceptRequest,
+    by: String,
+) -> Result<LeaseRequest, Status> {
     Ok(LeaseRequest::Accept(AcceptRequest {
-        kind: line("kind", &request.kind)?,
-        subject: line("subject", &request.subject)?,
+        kind: parse_single_line("kind", &request.kind)?,
+        subject: parse_single_line("subject", &request.subject)?,
         until_unix_ms: request.until_unix_ms,
-        reason: reason(&request.reason)?,
+        reason: reason_or_default(&request.reason)?,
         by,
     }))
 }
 
-/// A verdict quotes the reason of an acceptance, so there always is one.
-fn reason(text: &str) -> Result<String, Status> {
+/// Validates the reason for an acceptance. An empty one gets a placeholder, because verdicts quote
+/// it.
+fn reason_or_default(text: &str) -> Result<String, Status> {
     if text.trim().is_empty() {
         return Ok("no reason given".to_owned());
     }
-    line("reason", text)
+    parse_single_line("reason", text)
 }
 
-pub(crate) fn revoke(
+pub(crate) fn parse_revoke_request(
     request: &v1::RevokeAcceptanceRequest,
     by: String,
 ) -> Result<LeaseRequest, Status> {
     Ok(LeaseRequest::RevokeAcceptance {
-        kind: line("kind", &request.kind)?,
-        subject: line("subject", &request.subject)?,
+        kind: parse_single_line("kind", &request.kind)?,
+        subject: parse_single_line("subject", &request.subject)?,
         by,
     })
 }
 
-pub(crate) fn message(acceptance: &Acceptance) -> v1::Acceptance {
+pub(crate) fn acceptance_message(acceptance: &Acceptance) -> v1::Acceptance {
     v1::Acceptance {
         kind: acceptance.kind.name().to_owned(),
         subject: Some((&acceptance.subject).into()),

@@ -19,7 +19,7 @@ use views::convert::IntoMessage as _;
 use crate::authorization::role::{AuthorizedCaller, authorized_caller};
 use crate::grpc::accepted;
 use crate::grpc::gate::GateService;
-use crate::grpc::lease::{LeaseView, line};
+use crate::grpc::lease::{LeaseView, parse_single_line};
 use crate::identity::node::KnownCluster;
 use crate::keeper::handle::Keeper;
 use crate::keeper::state::{AlertAnswer, LeaseRequest};
@@ -44,7 +44,7 @@ impl AlertsService {
     }
 
     /// Passes a request to the task that owns the cluster, and logs it with its result.
-    async fn change(
+    async fn apply_mute_request(
         &self,
         caller: &AuthorizedCaller,
         cluster: &KnownCluster,
@@ -65,7 +65,7 @@ impl AlertsService {
             MuteRequest::End { incident } => ("unmute", *incident, "not muted any more".to_owned()),
         };
 
-        let outcome = match keeper.alerts(request).await {
+        let outcome = match keeper.change_mute(request).await {
             Some(AlertAnswer::Done) => RequestOutcome::done(format!("#{number} is {state}")),
             Some(AlertAnswer::Refused(refusal)) => RequestOutcome::refused(refusal.to_string()),
             Some(AlertAnswer::NotNow(why)) => RequestOutcome::unknown(why),
@@ -81,7 +81,7 @@ impl AlertsService {
     }
 
     /// Revokes acceptances. Stops at the first failure, and returns its outcome.
-    async fn revoke(
+    async fn revoke_acceptances(
         &self,
         caller: &AuthorizedCaller,
         cluster: &KnownCluster,
@@ -96,7 +96,7 @@ impl AlertsService {
             };
             let response = self
                 .gate
-                .change(caller, cluster, ("revoke", &named), revoke)
+                .change_lease(caller, cluster, ("revoke", &named), revoke)
                 .await?;
 
             // A refusal means that the acceptance has already ended.
@@ -108,13 +108,15 @@ impl AlertsService {
         Ok(None)
     }
 
-    async fn begin(
+    /// Mutes an incident. If requested, also accepts its warnings, so that they no longer affect
+    /// verdicts.
+    async fn begin_mute(
         &self,
         caller: &AuthorizedCaller,
         request: v1::MuteRequest,
     ) -> Result<v1::Outcome, Status> {
         let cluster = self.gate.authorize(caller, &request.cluster, &[])?;
-        let reason = line("reason", &request.reason)?;
+        let reason = parse_single_line("reason", &request.reason)?;
         let keeper = match self.gate.serving_keeper(&cluster).await {
             Ok(keeper) => keeper,
             Err(why) => return Ok(RequestOutcome::from(why).into_message()),
@@ -123,9 +125,9 @@ impl AlertsService {
         let (incident, until_unix_ms) = (request.incident, request.until_unix_ms);
         let mut warnings = BTreeSet::new();
         if request.accept {
-            let found = self
-                .gate
-                .at_leases(keeper.clone(), move |known| Ok(acceptable(known, incident)));
+            let found = self.gate.with_lease_view(keeper.clone(), move |known| {
+                Ok(acceptable_warnings(known, incident))
+            });
             match found.await? {
                 Ok(found) => warnings = found,
                 Err(why) => return Ok(RequestOutcome::refused(why).into_message()),
@@ -141,10 +143,12 @@ impl AlertsService {
         };
         let begin = MuteRequest::Begin(new);
         let dropped = dropped_acceptances(&keeper, &begin);
-        if let Some(failure) = self.revoke(caller, &cluster, &dropped).await? {
+        if let Some(failure) = self.revoke_acceptances(caller, &cluster, &dropped).await? {
             return Ok(failure);
         }
-        let mut outcome = self.change(caller, &cluster, &keeper, begin).await;
+        let mut outcome = self
+            .apply_mute_request(caller, &cluster, &keeper, begin)
+            .await;
 
         for (kind, subject) in warnings {
             if !outcome.is_done() {
@@ -158,10 +162,10 @@ impl AlertsService {
                 until_unix_ms,
                 reason: request.reason.clone(),
             };
-            let accept = accepted::accept(&accept, caller.name())?;
+            let accept = accepted::parse_accept_request(&accept, caller.name())?;
             let response = self
                 .gate
-                .change(caller, &cluster, ("accept", &named), accept)
+                .change_lease(caller, &cluster, ("accept", &named), accept)
                 .await?;
 
             let mut next = response.outcome.unwrap_or_default();
@@ -180,7 +184,8 @@ impl AlertsService {
         Ok(outcome)
     }
 
-    async fn end(
+    /// Revokes the acceptances that came with an incident's mute, and then ends the mute.
+    async fn end_mute(
         &self,
         caller: &AuthorizedCaller,
         request: v1::UnmuteRequest,
@@ -196,13 +201,16 @@ impl AlertsService {
             .alerts
             .mutes_about(incident, &view.incidents, keeper.now().unix_ms)
         {
-            if let Some(failure) = self.revoke(caller, &cluster, &mute.accepted).await? {
+            if let Some(failure) = self
+                .revoke_acceptances(caller, &cluster, &mute.accepted)
+                .await?
+            {
                 return Ok(failure);
             }
         }
 
         Ok(self
-            .change(caller, &cluster, &keeper, MuteRequest::End { incident })
+            .apply_mute_request(caller, &cluster, &keeper, MuteRequest::End { incident })
             .await)
     }
 }
@@ -214,7 +222,7 @@ impl Alerts for AlertsService {
         request: Request<v1::MuteRequest>,
     ) -> Result<Response<v1::MuteResponse>, Status> {
         let outcome = Some(
-            self.begin(&authorized_caller(&request)?, request.into_inner())
+            self.begin_mute(&authorized_caller(&request)?, request.into_inner())
                 .await?,
         );
         Ok(Response::new(v1::MuteResponse { outcome }))
@@ -225,13 +233,14 @@ impl Alerts for AlertsService {
         request: Request<v1::UnmuteRequest>,
     ) -> Result<Response<v1::MuteResponse>, Status> {
         let outcome = Some(
-            self.end(&authorized_caller(&request)?, request.into_inner())
+            self.end_mute(&authorized_caller(&request)?, request.into_inner())
                 .await?,
         );
         Ok(Response::new(v1::MuteResponse { outcome }))
     }
 
-    /// Fails if this collector does not serve the cluster, because an empty list would mislead.
+    /// Lists the current mutes and accepted warnings. Fails if this collector does not serve the
+    /// cluster, because an empty list would mislead.
     async fn list_mutes(
         &self,
         request: Request<v1::ListMutesRequest>,
@@ -256,7 +265,7 @@ impl Alerts for AlertsService {
             acceptances: leases
                 .accepted()
                 .at(now_unix_ms)
-                .map(accepted::message)
+                .map(accepted::acceptance_message)
                 .collect(),
         }))
     }
@@ -280,7 +289,7 @@ fn dropped_acceptances(keeper: &Keeper, request: &MuteRequest) -> BTreeSet<(Reas
 }
 
 /// Returns the warnings of an incident that can be accepted, or why there are none.
-fn acceptable(
+fn acceptable_warnings(
     known: &LeaseView<'_>,
     number: u64,
 ) -> Result<BTreeSet<(ReasonKind, Element)>, String> {

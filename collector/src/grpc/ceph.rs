@@ -49,8 +49,9 @@ pub(crate) enum Reuse {
     Never,
 }
 
-/// Returns Ceph's answers for this request. The result is empty if there is nothing to ask.
-pub(crate) async fn answers(
+/// Runs Ceph's `ok-to-stop` for the daemons that the request takes down. The result is empty if
+/// there are none.
+pub(crate) async fn ask_ok_to_stop(
     keeper: &Keeper,
     declared: &Declarations,
     request: &Request,
@@ -82,6 +83,7 @@ pub(crate) async fn answers(
     answers
 }
 
+/// Returns the `ok-to-stop` questions that the request needs, and the nodes that can answer them.
 async fn questions_for(
     keeper: &Keeper,
     declared: &Declarations,
@@ -97,6 +99,7 @@ async fn questions_for(
     asking.await.ok().flatten()
 }
 
+/// Whether any node reports something other than that Ceph is absent.
 fn may_have_ceph(view: &ClusterView) -> bool {
     view.nodes
         .values()
@@ -112,7 +115,7 @@ async fn ask_or_reuse(
     reuse: Reuse,
 ) -> Vec<CephAnswer> {
     let (came_ms, until) = (keeper.now().mono_ms, Instant::now() + ALL_NODES);
-    let cache = keeper.answer_cache().of_ceph(question.what);
+    let cache = keeper.answer_cache().ceph_answers(question.what);
     let Ok(mut cache) = timeout_at(until, cache.lock()).await else {
         let timed_out = |node: &NodeName| CephAnswer {
             question,
@@ -129,14 +132,14 @@ async fn ask_or_reuse(
         let is_usable = match reuse {
             Reuse::Never => cached.began_ms > came_ms,
             // One failure must not turn all checks of the next seconds into UNKNOWN.
-            Reuse::Recent => cached.done_ms > came_ms || is_settled(&cached.answers),
+            Reuse::Recent => cached.done_ms > came_ms || is_conclusive(&cached.answers),
         };
         if is_usable {
             return cached.answers.clone();
         }
     }
 
-    let answers = ask(keeper, &question, of, until).await;
+    let answers = ask_until_agreed(keeper, &question, of, until).await;
     cache.retain(|cached| cached.question != question);
     if cache.len() >= MAX_CACHED {
         cache.remove(0);
@@ -151,7 +154,7 @@ async fn ask_or_reuse(
 }
 
 /// Asks nodes until two give the same answer. Returns all answers and failures.
-async fn ask(
+async fn ask_until_agreed(
     keeper: &Keeper,
     question: &CephQuestion,
     of: &[NodeName],
@@ -159,8 +162,8 @@ async fn ask(
 ) -> Vec<CephAnswer> {
     let (mut answers, mut running) = (Vec::new(), JoinSet::new());
     let (mut unasked, mut slow) = (of.iter(), 0);
-    while agreeing(&answers) < NEEDED {
-        let wanted = (NEEDED + slow).saturating_sub(agreeing(&answers) + running.len());
+    while agreeing_count(&answers) < NEEDED {
+        let wanted = (NEEDED + slow).saturating_sub(agreeing_count(&answers) + running.len());
         for node in unasked.by_ref().take(wanted) {
             running.spawn(ask_node(
                 keeper.clone(),
@@ -180,12 +183,12 @@ async fn ask(
 }
 
 /// Whether enough nodes agree, or none has failed.
-fn is_settled(answers: &[CephAnswer]) -> bool {
-    agreeing(answers) >= NEEDED || answers.iter().all(|answer| answer.said.is_ok())
+fn is_conclusive(answers: &[CephAnswer]) -> bool {
+    agreeing_count(answers) >= NEEDED || answers.iter().all(|answer| answer.said.is_ok())
 }
 
 /// Returns the size of the largest group of equal answers.
-fn agreeing(answers: &[CephAnswer]) -> usize {
+fn agreeing_count(answers: &[CephAnswer]) -> usize {
     let replies = Vec::from_iter(
         answers
             .iter()
@@ -207,7 +210,7 @@ async fn ask_node(
     until: Instant,
 ) -> CephAnswer {
     let asked_at_ms = keeper.now().mono_ms;
-    let said = match timeout_at(until, keeper.ask(&node, probe(&question))).await {
+    let said = match timeout_at(until, keeper.ask(&node, ok_to_stop_probe(&question))).await {
         Ok(Ok(json)) => serde_json::from_str::<OkToStop>(&json)
             .map_err(|error| format!("cannot read the answer of {node}: {error}")),
         Ok(Err(error)) => Err(error.to_string()),
@@ -221,7 +224,7 @@ async fn ask_node(
     }
 }
 
-fn probe(question: &CephQuestion) -> v1::probe::Question {
+fn ok_to_stop_probe(question: &CephQuestion) -> v1::probe::Question {
     let kind = match question.what {
         CephDaemons::Mon => v1::ceph_ok_to_stop::Kind::Mon,
         CephDaemons::Osd => v1::ceph_ok_to_stop::Kind::Osd,

@@ -62,7 +62,7 @@ impl Enrol {
     }
 
     /// Runs the enrolment on a blocking thread, because it writes to disk.
-    async fn apply(
+    async fn issue_certificate(
         &self,
         applicant: Applicant,
         client: UnauthenticatedClient,
@@ -73,17 +73,25 @@ impl Enrol {
         applied.map_err(|_| Status::internal("internal error in the collector; its log says why"))
     }
 
-    fn failures(&self) -> MutexGuard<'_, RateLimit> {
+    fn lock_failures(&self) -> MutexGuard<'_, RateLimit> {
         self.failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn refuse(&self, client: UnauthenticatedClient, node: &str, refused: &NotEnrolled) -> Status {
-        let (reason, status) = refusal_answer(refused);
+    /// Logs a failed enrolment and returns the status for the client. A failure that is the
+    /// client's fault counts against its rate limit.
+    fn log_refusal(
+        &self,
+        client: UnauthenticatedClient,
+        node: &str,
+        refused: &NotEnrolled,
+    ) -> Status {
+        let (reason, status) = reason_and_status(refused);
         let why = error_chain(refused);
         if status.code() == Code::Internal {
             tracing::error!("{node:?} at {} cannot enrol: {why}", client.address);
         } else {
-            self.failures().add(source(client.address), Instant::now());
+            self.lock_failures()
+                .add(source(client.address), Instant::now());
             let more = format!("{node:?} wants to enrol: {why}");
             self.refusals.refuse(reason, client.address, more);
         }
@@ -100,7 +108,7 @@ impl Enrolment for Enrol {
         let client = request.extensions().get::<UnauthenticatedClient>().copied();
         let client = client.ok_or_else(|| Status::internal("cannot identify the caller"))?;
         let from = source(client.address);
-        if self.failures().is_too_many(from, Instant::now()) {
+        if self.lock_failures().is_too_many(from, Instant::now()) {
             self.refusals
                 .refuse(RefusalReason::TooManyFailures, client.address, "");
             return Err(Status::resource_exhausted(
@@ -111,7 +119,7 @@ impl Enrolment for Enrol {
         let request = request.into_inner();
         let node: String = request.node.chars().take(MAX_NAME_BYTES).collect();
         let applicant = applicant(request).inspect_err(|status| {
-            self.failures().add(from, Instant::now());
+            self.lock_failures().add(from, Instant::now());
             let (reason, more) = match status.code() {
                 Code::Unauthenticated => (RefusalReason::Token, "the token is malformed"),
                 _ => (RefusalReason::BadRequest, status.message()),
@@ -120,8 +128,8 @@ impl Enrolment for Enrol {
             self.refusals.refuse(reason, client.address, more);
         })?;
 
-        let issued = self.apply(applicant, client).await?;
-        let issued = issued.map_err(|refused| self.refuse(client, &node, &refused))?;
+        let issued = self.issue_certificate(applicant, client).await?;
+        let issued = issued.map_err(|refused| self.log_refusal(client, &node, &refused))?;
 
         let credentials = v1::Credentials {
             chain: vec![issued.der],
@@ -129,14 +137,14 @@ impl Enrolment for Enrol {
         };
         Ok(Response::new(v1::EnrolResponse {
             credentials: Some(credentials),
-            addresses: self.identities.with_other_members(&self.advertised),
+            addresses: self.identities.all_member_addresses(&self.advertised),
             authority: Some(self.identities.authority()),
         }))
     }
 }
 
 /// Returns the refusal reason for the log and the status for the client.
-fn refusal_answer(refused: &NotEnrolled) -> (RefusalReason, Status) {
+fn reason_and_status(refused: &NotEnrolled) -> (RefusalReason, Status) {
     match refused {
         NotEnrolled::OtherCa
         | NotEnrolled::OtherNode { .. }
@@ -178,16 +186,16 @@ pub fn applicant(request: v1::EnrolRequest) -> Result<Applicant, Status> {
     let cluster = request
         .cluster
         .ok_or_else(|| Status::invalid_argument("cluster: it is missing"))?;
-    bounded("cluster.id", &cluster.id)?;
+    check_name_length("cluster.id", &cluster.id)?;
     let id = ClusterId::new(cluster.id)
         .map_err(|bad| Status::invalid_argument(format!("cluster.id: {bad}")))?;
-    bounded("cluster.name", &cluster.name)?;
+    check_name_length("cluster.name", &cluster.name)?;
     if cluster.name.contains(is_unprintable) {
         return Err(Status::invalid_argument("cluster.name: it is not one line"));
     }
 
-    let node = node_name("node", request.node)?;
-    let nodelist = nodelist(request.nodelist)?;
+    let node = parse_node_name("node", request.node)?;
+    let nodelist = parse_nodelist(request.nodelist)?;
     if !nodelist.is_empty() && !nodelist.contains(&node) {
         return Err(Status::invalid_argument(format!(
             "nodelist: {} is not in it",
@@ -219,25 +227,27 @@ pub fn applicant(request: v1::EnrolRequest) -> Result<Applicant, Status> {
 }
 
 /// Parses the node names of a cluster.
-fn nodelist(names: Vec<String>) -> Result<BTreeSet<NodeName>, Status> {
+fn parse_nodelist(names: Vec<String>) -> Result<BTreeSet<NodeName>, Status> {
     if names.len() > MAX_NODES {
         return Err(Status::invalid_argument(format!(
             "nodelist: {} names are more than {MAX_NODES}",
             names.len()
         )));
     }
-    let names = names.into_iter().map(|name| node_name("nodelist", name));
+    let names = names
+        .into_iter()
+        .map(|name| parse_node_name("nodelist", name));
     names.collect()
 }
 
 /// Parses a node name from the request field `field`.
-pub(crate) fn node_name(field: &str, name: String) -> Result<NodeName, Status> {
-    bounded(field, &name)?;
+pub(crate) fn parse_node_name(field: &str, name: String) -> Result<NodeName, Status> {
+    check_name_length(field, &name)?;
     NodeName::new(name).map_err(|bad| Status::invalid_argument(format!("{field}: {bad}")))
 }
 
 /// Rejects a name that is too long to echo in errors and logs.
-pub(crate) fn bounded(field: &str, name: &str) -> Result<(), Status> {
+pub(crate) fn check_name_length(field: &str, name: &str) -> Result<(), Status> {
     if name.len() <= MAX_NAME_BYTES {
         return Ok(());
     }

@@ -10,13 +10,13 @@ use crate::clusters::keepers::Keepers;
 use crate::keeper::handle::Keeper;
 
 /// Returns the handle to the only cluster with this id or name that the caller can see.
-pub(super) async fn cluster(
+pub(super) async fn single_keeper(
     keepers: &Keepers,
     caller: &AuthorizedCaller,
     wanted: &str,
 ) -> Result<Keeper, Status> {
-    let mut found = clusters(keepers, caller, wanted).await;
-    if elsewhere(keepers, caller, wanted, found.len())?
+    let mut found = matching_keepers(keepers, caller, wanted).await;
+    if store_status_or_redirect(keepers, caller, wanted, found.len())?
         .is_some_and(|store| !store.remote_clusters.is_empty())
     {
         return Err(Status::failed_precondition(
@@ -26,7 +26,7 @@ pub(super) async fn cluster(
 
     match (found.pop(), found.is_empty()) {
         (Some(keeper), true) => Ok(keeper),
-        (Some(last), false) => Err(Status::failed_precondition(ambiguity(
+        (Some(last), false) => Err(Status::failed_precondition(ambiguity_message(
             &found, &last, wanted,
         ))),
         (None, _) => Err(Status::not_found(format!(
@@ -35,9 +35,10 @@ pub(super) async fn cluster(
     }
 }
 
-/// Returns the group's collectors and the matching clusters that the other collectors handle. If
-/// exactly one cluster matches there and none `here`, redirects the caller.
-pub(super) fn elsewhere(
+/// Returns the members, and the matching clusters that other members handle; `None` for a
+/// standalone collector. `here` counts the local matches: if the only match is remote, the error
+/// redirects the caller.
+pub(super) fn store_status_or_redirect(
     keepers: &Keepers,
     caller: &AuthorizedCaller,
     wanted: &str,
@@ -57,7 +58,7 @@ pub(super) fn elsewhere(
         )));
     }
 
-    let store = placement.status(|id, name| is_wanted(caller, wanted, id, name));
+    let store = placement.status(|id, name| is_visible_match(caller, wanted, id, name));
     if let (0, [only]) = (here, store.remote_clusters.as_slice())
         && let Ok(id) = ClusterId::new(only.id.as_str())
     {
@@ -66,7 +67,9 @@ pub(super) fn elsewhere(
     Ok(Some(store))
 }
 
-pub(super) async fn clusters(
+/// Returns the local clusters with this id or name that the caller can see. An empty `wanted`
+/// matches all.
+pub(super) async fn matching_keepers(
     keepers: &Keepers,
     caller: &AuthorizedCaller,
     wanted: &str,
@@ -74,7 +77,7 @@ pub(super) async fn clusters(
     // Include clusters that this collector just took over, whose tasks may not be running yet.
     if let Some(placement) = keepers.placement() {
         for (id, placed) in &placement.clusters {
-            if placed.is_own && is_wanted(caller, wanted, id, &placed.name) {
+            if placed.is_own && is_visible_match(caller, wanted, id, &placed.name) {
                 drop(keepers.keeper(id).await);
             }
         }
@@ -82,19 +85,19 @@ pub(super) async fn clusters(
 
     let mut found = Vec::new();
     for (id, keeper) in keepers.all().await {
-        if is_wanted(caller, wanted, &id, &keeper.view().name) {
+        if is_visible_match(caller, wanted, &id, &keeper.view().name) {
             found.push(keeper);
         }
     }
     found
 }
 
-fn is_wanted(caller: &AuthorizedCaller, wanted: &str, id: &ClusterId, name: &str) -> bool {
+fn is_visible_match(caller: &AuthorizedCaller, wanted: &str, id: &ClusterId, name: &str) -> bool {
     caller.may_see(id) && ["", id.as_str(), name].contains(&wanted)
 }
 
 /// Formats the error for an ambiguous cluster. It lists the name and id of each match.
-fn ambiguity(found: &[Keeper], last: &Keeper, wanted: &str) -> String {
+fn ambiguity_message(found: &[Keeper], last: &Keeper, wanted: &str) -> String {
     let mut names = Vec::new();
     for keeper in found.iter().chain([last]) {
         let view = keeper.view();

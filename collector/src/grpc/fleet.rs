@@ -111,6 +111,7 @@ impl Fleet for FleetService {
         Ok(Response::new(Box::pin(messages)))
     }
 
+    /// Tells an agent which member is in charge of its cluster, and at which epoch.
     async fn get_decider(
         &self,
         request: Request<v1::GetDeciderRequest>,
@@ -161,12 +162,14 @@ impl From<Status> for StreamStop {
 }
 
 impl AgentStream {
+    /// Validates the agent's Hello, then passes its messages to the cluster's keeper until the
+    /// stream ends.
     async fn run(
         mut self: Box<Self>,
         to_agent: mpsc::Sender<ToAgent>,
         without_hello: OwnedSemaphorePermit,
     ) {
-        let members = self.keepers.members_change();
+        let members = self.keepers.wait_for_member_change();
         // Boxed, so that the task does not hold this future's memory for the life of the stream.
         let greeted = Box::pin(self.read_hello()).await;
         drop(without_hello);
@@ -177,7 +180,7 @@ impl AgentStream {
                 // cluster's task ends it.
                 if let Some(mailbox) = Box::pin(keeper.open(greeting, to_agent)).await {
                     tokio::select! {
-                        () = self.read(intake, &keeper, &mailbox) => {}
+                        () = self.forward_messages(intake, &keeper, &mailbox) => {}
                         // The set of collectors changed. Make the agent reconnect, so that it gets
                         // their new addresses.
                         () = members => mailbox.end(Status::unavailable("the collector's members changed")).await,
@@ -185,13 +188,14 @@ impl AgentStream {
                 }
             }
             Err(why) => {
-                let why = self.log(why);
+                let why = self.log_stream_end(why);
                 // Ignore the error: the agent may have disconnected.
                 let _ = to_agent.try_send(Err(why));
             }
         }
     }
 
+    /// Waits for the agent's first message, validates it, and finds the keeper of its cluster.
     async fn read_hello(&mut self) -> Result<(Keeper, Greeting), StreamStop> {
         let first = timeout(HELLO_WITHIN, self.messages.message()).await;
         let first = first.map_err(|_| StreamRefusal::NoHello)??;
@@ -220,7 +224,14 @@ impl AgentStream {
         Ok((keeper, greeting))
     }
 
-    async fn read(&mut self, mut intake: Intake, keeper: &Keeper, mailbox: &MailboxSender) {
+    /// Decodes the agent's messages and queues them for the keeper, until either side ends the
+    /// stream.
+    async fn forward_messages(
+        &mut self,
+        mut intake: Intake,
+        keeper: &Keeper,
+        mailbox: &MailboxSender,
+    ) {
         loop {
             let message = tokio::select! {
                 message = self.messages.message() => message,
@@ -244,7 +255,7 @@ impl AgentStream {
                     }
                 }
                 Err(why) => {
-                    let why = self.log(why);
+                    let why = self.log_stream_end(why);
                     return mailbox.end(why).await;
                 }
             }
@@ -252,10 +263,10 @@ impl AgentStream {
     }
 
     /// Logs why the stream ends and returns the status for the agent.
-    fn log(&self, why: StreamStop) -> Status {
+    fn log_stream_end(&self, why: StreamStop) -> Status {
         let (cluster, node) = (&self.cluster, self.node.as_str());
         let (reason, status) = match why {
-            StreamStop::Refused(refusal) => (reason(&refusal), Status::from(&refusal)),
+            StreamStop::Refused(refusal) => (refusal_category(&refusal), Status::from(&refusal)),
             StreamStop::Status(status) if status.code() == Code::OutOfRange => {
                 (Some(RefusalReason::TooLarge), status)
             }
@@ -288,7 +299,7 @@ impl AgentStream {
 
 /// Returns the category under which a refusal is counted and logged, or `None` if the stream ends
 /// for another reason.
-fn reason(refusal: &StreamRefusal) -> Option<RefusalReason> {
+fn refusal_category(refusal: &StreamRefusal) -> Option<RefusalReason> {
     match refusal {
         StreamRefusal::NoHello
         | StreamRefusal::SecondHello

@@ -21,7 +21,7 @@ use crate::authorization::role::{AuthorizedCaller, authorized_caller};
 use crate::clusters::keepers::Keepers;
 use crate::grpc::accepted;
 use crate::grpc::ceph::Reuse;
-use crate::grpc::enrol::{bounded, node_name};
+use crate::grpc::enrol::{check_name_length, parse_node_name};
 use crate::grpc::judged_verdict::{self, JudgedVerdict, basis};
 use crate::grpc::lease::{self, LeaseView};
 use crate::grpc::preview::Preview;
@@ -86,6 +86,7 @@ impl GateService {
         Ok(cluster)
     }
 
+    /// Finds the cluster, and checks that the caller's certificate covers it and the nodes.
     fn check_scope(
         &self,
         caller: &AuthorizedCaller,
@@ -98,8 +99,8 @@ impl GateService {
                 nodes.len()
             )));
         }
-        bounded("cluster", cluster)?;
-        let nodes = node_names(nodes)?;
+        check_name_length("cluster", cluster)?;
+        let nodes = parse_node_names(nodes)?;
 
         let own = caller.peer.identity.cluster();
         let cluster = match own {
@@ -146,7 +147,7 @@ impl GateService {
 
         keeper.refresh().await;
         let view = keeper.view();
-        if let Err(why) = self.keepers.confirm(&view).await {
+        if let Err(why) = self.keepers.confirm_still_decider(&view).await {
             let remedy = "ask again in a moment; `quorate status` shows the members".to_owned();
             return Err(Unavailable::new(
                 ReasonKind::AuthorityUnsettled,
@@ -178,7 +179,8 @@ impl GateService {
         ))
     }
 
-    /// Like `judging_keeper`, but fails with a gRPC status. Used for list requests.
+    /// Returns the cluster's keeper for a list request, or `FAILED_PRECONDITION` if this collector
+    /// does not decide for the cluster.
     async fn listing_keeper(&self, cluster: &KnownCluster) -> Result<Keeper, Status> {
         self.judging_keeper(cluster).await.map_err(|unknown| {
             let why = format!("cannot list maintenance here: {unknown}");
@@ -186,24 +188,26 @@ impl GateService {
         })
     }
 
-    async fn verdict(
+    /// Asks the nodes for fresh data, and judges whether the requested work is safe. Stores the
+    /// verdict unless the client is only watching.
+    async fn judge_check(
         &self,
         cluster: &KnownCluster,
         check: v1::CheckRequest,
         asker: String,
     ) -> Result<Verdict, Status> {
-        let wanted = judged_verdict::request(node_names(&check.nodes)?, &check)?;
+        let wanted = judged_verdict::parse_check_request(parse_node_names(&check.nodes)?, &check)?;
         let keeper = match self.judging_keeper(cluster).await {
             Ok(keeper) => keeper,
             Err(why) => return Ok(Verdict::unknown(&wanted, why)),
         };
         let declared = self.keepers.declared();
-        lookup::check_parts(&keeper, declared, wanted.parts().collect()).await?;
+        lookup::check_elements_exist(&keeper, declared, wanted.parts().collect()).await?;
 
         let fresh_answers = if check.is_watch {
             node_questions::ask_without_ceph(&keeper).await
         } else {
-            node_questions::ask(&keeper, declared, &wanted, Reuse::Recent).await
+            node_questions::collect_fresh_answers(&keeper, declared, &wanted, Reuse::Recent).await
         };
         // Asking the nodes can take seconds, in which another collector may have taken over.
         let keeper = match self.judging_keeper(cluster).await {
@@ -233,13 +237,13 @@ impl GateService {
                 verdict,
                 basis,
             };
-            Ok(judged.keep(&keepers, id, &view))
+            Ok(judged.store(&keepers, id, &view))
         };
         run_blocking(judge).await
     }
 
     /// Runs `look` on the current leases, on a blocking thread.
-    pub(crate) async fn at_leases<T: Send + 'static>(
+    pub(crate) async fn with_lease_view<T: Send + 'static>(
         &self,
         keeper: Keeper,
         look: impl FnOnce(&LeaseView<'_>) -> Result<T, Status> + Send + 'static,
@@ -256,6 +260,7 @@ impl GateService {
         run_blocking(look).await
     }
 
+    /// Logs a request with its result. A successful change also goes to the audit log.
     pub(crate) async fn log(
         &self,
         caller: &AuthorizedCaller,
@@ -269,7 +274,7 @@ impl GateService {
 
     /// Passes a lease request to the cluster's task and logs the result. `verb` and `named` are the
     /// action and its objects in the log line.
-    pub(super) async fn change(
+    pub(super) async fn change_lease(
         &self,
         caller: &AuthorizedCaller,
         cluster: &KnownCluster,
@@ -278,7 +283,7 @@ impl GateService {
     ) -> Result<v1::LeaseResponse, Status> {
         let response = match self.judging_keeper(cluster).await {
             Ok(keeper) => self.decide_lease(keeper, cluster, ask).await?,
-            Err(why) => lease::response(LeaseAnswer::unknown(ask.to_judge(), why), None),
+            Err(why) => lease::lease_response(LeaseAnswer::unknown(ask.to_judge(), why), None),
         };
         if let Some(verdict) = &response.verdict {
             self.given.count(verdict.answer());
@@ -288,6 +293,7 @@ impl GateService {
         Ok(response)
     }
 
+    /// Validates a lease request, has the keeper decide it, and stores the verdict if there is one.
     async fn decide_lease(
         &self,
         keeper: Keeper,
@@ -299,8 +305,13 @@ impl GateService {
 
         // Ask the nodes first: the cluster's task decides synchronously and cannot wait for them.
         if let LeaseRequest::Begin(begin) = &mut ask {
-            begin.fresh_answers =
-                node_questions::ask(&keeper, declared, &begin.request, Reuse::Never).await;
+            begin.fresh_answers = node_questions::collect_fresh_answers(
+                &keeper,
+                declared,
+                &begin.request,
+                Reuse::Never,
+            )
+            .await;
         }
 
         let (asker, to_judge) = (ask.asker().to_owned(), ask.to_judge().cloned());
@@ -322,7 +333,7 @@ impl GateService {
                     verdict,
                     basis: *basis,
                 };
-                answer.verdict = Some(judged.keep(&keepers, id, leases.view));
+                answer.verdict = Some(judged.store(&keepers, id, leases.view));
             }
             // The record of a lease that has just ended is saved a moment later.
             if let Some(ended) = &mut answer.lease
@@ -331,20 +342,20 @@ impl GateService {
                 ended.differences = differences(&leases.scene(), ended);
             }
             let lease = answer.lease.as_ref().map(|lease| leases.message(lease));
-            Ok(lease::response(answer, lease))
+            Ok(lease::lease_response(answer, lease))
         };
-        self.at_leases(keeper, respond).await
+        self.with_lease_view(keeper, respond).await
     }
 }
 
-fn node_names(names: &[String]) -> Result<Vec<NodeName>, Status> {
+fn parse_node_names(names: &[String]) -> Result<Vec<NodeName>, Status> {
     names
         .iter()
-        .map(|name| node_name("nodes", name.clone()))
+        .map(|name| parse_node_name("nodes", name.clone()))
         .collect()
 }
 
-fn nodes_of(part: &Element) -> Vec<String> {
+fn node_names_in(part: &Element) -> Vec<String> {
     match part {
         Element::Node(node) => vec![node.to_string()],
         _ => Vec::new(),
@@ -352,10 +363,10 @@ fn nodes_of(part: &Element) -> Vec<String> {
 }
 
 /// Returns the names of all nodes, switches and networks in the request.
-fn named_parts(check: &v1::CheckRequest) -> Result<Vec<String>, Status> {
+fn target_names(check: &v1::CheckRequest) -> Result<Vec<String>, Status> {
     let mut named = check.nodes.clone();
     for switch in &check.switches {
-        bounded("switches", switch)?;
+        check_name_length("switches", switch)?;
         named.push(format!("switch {switch}"));
     }
     for link in &check.networks {
@@ -382,10 +393,10 @@ impl Gate for GateService {
         let caller = authorized_caller(&request)?;
         let check = request.into_inner();
         let cluster = self.authorize(&caller, &check.cluster, &check.nodes)?;
-        let named = named_parts(&check)?;
+        let named = target_names(&check)?;
 
         let is_watch = check.is_watch;
-        let verdict = self.verdict(&cluster, check, caller.name()).await?;
+        let verdict = self.judge_check(&cluster, check, caller.name()).await?;
         let verdict = v1::Verdict::from_model(verdict);
         if !is_watch {
             self.given.count(verdict.answer());
@@ -395,6 +406,7 @@ impl Gate for GateService {
         Ok(Response::new(verdict))
     }
 
+    /// Returns for each node the answer that a request to reboot it would get now.
     async fn preview(
         &self,
         request: Request<v1::PreviewRequest>,
@@ -419,7 +431,7 @@ impl Gate for GateService {
                 fresh_answers,
                 why_not,
             };
-            Ok(preview.reboots())
+            Ok(preview.reboot_previews())
         };
         run_blocking(judge).await.map(Response::new)
     }
@@ -432,10 +444,11 @@ impl Gate for GateService {
         let begin = request.into_inner();
         let check = begin.check.clone().unwrap_or_default();
         let cluster = self.authorize(&caller, &check.cluster, &check.nodes)?;
-        let named = named_parts(&check)?;
+        let named = target_names(&check)?;
 
-        let ask = lease::begin(begin, node_names(&check.nodes)?, caller.name())?;
-        let response = self.change(&caller, &cluster, ("begin", &named), ask);
+        let ask =
+            lease::parse_begin_request(begin, parse_node_names(&check.nodes)?, caller.name())?;
+        let response = self.change_lease(&caller, &cluster, ("begin", &named), ask);
         response.await.map(Response::new)
     }
 
@@ -445,11 +458,11 @@ impl Gate for GateService {
     ) -> Result<Response<v1::LeaseResponse>, Status> {
         let caller = authorized_caller(&request)?;
         let end = request.into_inner();
-        let of = lease::leased_part(end.node, end.switch)?;
+        let of = lease::parse_lease_target(end.node, end.switch)?;
         let named = [of.to_string()];
-        let cluster = self.authorize(&caller, &end.cluster, &nodes_of(&of))?;
-        let ask = lease::end(of, caller.name(), end.not_rebooted);
-        let response = self.change(&caller, &cluster, ("end", &named), ask);
+        let cluster = self.authorize(&caller, &end.cluster, &node_names_in(&of))?;
+        let ask = lease::end_request(of, caller.name(), end.not_rebooted);
+        let response = self.change_lease(&caller, &cluster, ("end", &named), ask);
         response.await.map(Response::new)
     }
 
@@ -459,15 +472,15 @@ impl Gate for GateService {
     ) -> Result<Response<v1::LeaseResponse>, Status> {
         let caller = authorized_caller(&request)?;
         let request = request.into_inner();
-        let of = lease::leased_part(request.node, request.switch)?;
+        let of = lease::parse_lease_target(request.node, request.switch)?;
         let named = [of.to_string()];
-        let cluster = self.authorize(&caller, &request.cluster, &nodes_of(&of))?;
+        let cluster = self.authorize(&caller, &request.cluster, &node_names_in(&of))?;
         let ask = LeaseRequest::Break {
             of,
             by: caller.name(),
-            reason: lease::reason(&request.reason)?,
+            reason: lease::parse_required_reason(&request.reason)?,
         };
-        let response = self.change(&caller, &cluster, ("break", &named), ask);
+        let response = self.change_lease(&caller, &cluster, ("break", &named), ask);
         response.await.map(Response::new)
     }
 
@@ -480,11 +493,11 @@ impl Gate for GateService {
         let nodes = [request.node];
         let cluster = self.authorize(&caller, &request.cluster, &nodes)?;
         let ask = LeaseRequest::AddNote {
-            node: node_name("node", nodes[0].clone())?,
+            node: parse_node_name("node", nodes[0].clone())?,
             by: caller.name(),
-            text: lease::line("text", &request.text)?,
+            text: lease::parse_single_line("text", &request.text)?,
         };
-        let response = self.change(&caller, &cluster, ("add a note to", &nodes), ask);
+        let response = self.change_lease(&caller, &cluster, ("add a note to", &nodes), ask);
         response.await.map(Response::new)
     }
 
@@ -496,8 +509,8 @@ impl Gate for GateService {
         let request = request.into_inner();
         let cluster = self.authorize(&caller, &request.cluster, &[])?;
         let named = [format!("{} of {}", request.kind, request.subject)];
-        let ask = accepted::accept(&request, caller.name())?;
-        let response = self.change(&caller, &cluster, ("accept", &named), ask);
+        let ask = accepted::parse_accept_request(&request, caller.name())?;
+        let response = self.change_lease(&caller, &cluster, ("accept", &named), ask);
         let outcome = response.await?.outcome;
         Ok(Response::new(v1::AcceptanceResponse { outcome }))
     }
@@ -510,8 +523,8 @@ impl Gate for GateService {
         let request = request.into_inner();
         let cluster = self.authorize(&caller, &request.cluster, &[])?;
         let named = [format!("{} of {}", request.kind, request.subject)];
-        let ask = accepted::revoke(&request, caller.name())?;
-        let response = self.change(&caller, &cluster, ("revoke", &named), ask);
+        let ask = accepted::parse_revoke_request(&request, caller.name())?;
+        let response = self.change_lease(&caller, &cluster, ("revoke", &named), ask);
         let outcome = response.await?.outcome;
         Ok(Response::new(v1::AcceptanceResponse { outcome }))
     }
@@ -525,7 +538,7 @@ impl Gate for GateService {
         let caller = authorized_caller(&request)?;
         let cluster = self.authorize(&caller, &request.into_inner().cluster, &[])?;
         let keeper = self.listing_keeper(&cluster).await?;
-        let list = self.at_leases(keeper, |leases| leases.list()).await?;
+        let list = self.with_lease_view(keeper, |leases| leases.list()).await?;
         Ok(Response::new(list))
     }
 
@@ -539,12 +552,17 @@ impl Gate for GateService {
         let keeper = self.listing_keeper(&cluster).await?;
         let mut answers = rollout::PlanAnswers::default();
         if !request.is_watch {
-            let waiting = self.at_leases(keeper.clone(), rollout::waiting).await?;
-            answers = rollout::ask(&keeper, self.keepers.declared(), waiting).await;
+            let waiting = self
+                .with_lease_view(keeper.clone(), rollout::waiting_nodes)
+                .await?;
+            answers =
+                rollout::collect_plan_answers(&keeper, self.keepers.declared(), waiting).await;
         }
         // Asking the nodes can take seconds, in which another collector may have taken over.
         let keeper = self.listing_keeper(&cluster).await?;
-        let message = self.at_leases(keeper, move |known| rollout::message(known, &answers));
+        let message = self.with_lease_view(keeper, move |known| {
+            rollout::rollout_message(known, &answers)
+        });
         message.await.map(Response::new)
     }
 
@@ -555,9 +573,9 @@ impl Gate for GateService {
         let caller = authorized_caller(&request)?;
         let request = request.into_inner();
         let cluster = self.authorize(&caller, &request.cluster, &request.nodes)?;
-        let ask = rollout::change(&request, caller.name())?;
+        let ask = rollout::parse_change_request(&request, caller.name())?;
         let named = [format!("the rollout ({})", request.reason.trim())];
-        let response = self.change(&caller, &cluster, ("change", &named), ask);
+        let response = self.change_lease(&caller, &cluster, ("change", &named), ask);
         let outcome = response.await?.outcome;
         Ok(Response::new(v1::ChangeRolloutResponse { outcome }))
     }
@@ -578,7 +596,7 @@ impl Gate for GateService {
             tracing::info!("{who} started the network tests of the cluster {name:?}");
             crate::network_test::start(&keeper, &declared);
         }
-        let response = network_test::response(keeper, declared).await;
+        let response = network_test::test_response(keeper, declared).await;
         response.map(Response::new)
     }
 }

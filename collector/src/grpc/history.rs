@@ -59,14 +59,15 @@ impl From<LedgerError> for HistoryStop {
 
 impl HistoryReader {
     pub(crate) async fn run(self, keeper: Keeper) {
-        if let Err(HistoryStop::Failed(why)) = self.read(keeper).await {
+        if let Err(HistoryStop::Failed(why)) = self.stream_history(keeper).await {
             let _ = self.parts.send(Err(why)).await;
         }
     }
 
-    async fn read(&self, keeper: Keeper) -> Result<(), HistoryStop> {
+    /// Sends the stored history and, if the caller follows it, each new entry.
+    async fn stream_history(&self, keeper: Keeper) -> Result<(), HistoryStop> {
         let mut views = keeper.views();
-        let mut place = self.start().await?;
+        let mut place = self.start_cursor().await?;
         self.send(Item::Start(place)).await?;
         loop {
             // Note the ledger's position before reading, so that entries written meanwhile are not
@@ -89,7 +90,7 @@ impl HistoryReader {
     }
 
     /// Returns the cursor after which the stream starts.
-    async fn start(&self) -> Result<v1::HistoryCursor, HistoryStop> {
+    async fn start_cursor(&self) -> Result<v1::HistoryCursor, HistoryStop> {
         let HistoryRequest {
             node,
             since_unix_ms,
@@ -129,25 +130,25 @@ impl HistoryReader {
         let mut events = Pages::new(place.event, MAX_EVENTS_READ);
         let mut steps = Pages::new(place.step, MAX_STEPS_READ);
         loop {
-            if events.is_due() {
+            if events.needs_next_page() {
                 let wanted = EventsWanted {
                     cluster: self.cluster.clone(),
                     node: self.wanted.node.clone(),
                     after: events.read_up_to,
                     limit: MAX_EVENTS_READ,
                 };
-                events.put(self.ledger.events(&wanted).await?, |kept| kept.place);
+                events.set_page(self.ledger.events(&wanted).await?, |kept| kept.place);
             }
-            if steps.is_due() {
+            if steps.needs_next_page() {
                 let page = self.ledger.steps(&self.cluster, steps.read_up_to).await?;
-                steps.put(page, |kept| kept.place);
+                steps.set_page(page, |kept| kept.place);
             }
 
             let entry = match (events.page.front(), steps.page.front()) {
                 (None, None) => return Ok(place),
                 (Some(event), step) if step.is_none_or(|step| is_before(event, step)) => {
                     place.event = event.place;
-                    let entry = of_event(event);
+                    let entry = event_entry(event);
                     events.page.pop_front();
                     entry?
                 }
@@ -156,7 +157,7 @@ impl HistoryReader {
                     let of = self.wanted.node.as_ref();
                     let entry = of
                         .is_none_or(|node| step.is_about(node))
-                        .then(|| of_step(step));
+                        .then(|| incident_entry(step));
                     steps.page.pop_front();
                     entry
                 }
@@ -194,11 +195,12 @@ impl<T> Pages<T> {
         }
     }
 
-    fn is_due(&self) -> bool {
+    fn needs_next_page(&self) -> bool {
         self.page.is_empty() && !self.is_at_end
     }
 
-    fn put(&mut self, page: Vec<T>, place: impl Fn(&T) -> u64) {
+    /// Stores a page that was just read. `place` returns an item's position in the ledger.
+    fn set_page(&mut self, page: Vec<T>, place: impl Fn(&T) -> u64) {
         self.is_at_end = page.len() < self.full;
         self.read_up_to = page.last().map_or(self.read_up_to, place);
         self.page = page.into();
@@ -229,15 +231,17 @@ fn cursor_for_last(newest: &Newest, last: Option<usize>) -> v1::HistoryCursor {
         };
         // At equal times, the incident change counts as newer than the event.
         if order == Ordering::Greater {
-            place.event = take(&mut events, place.event);
+            place.event = pop_cursor(&mut events, place.event);
         } else {
-            place.step = take(&mut steps, place.step);
+            place.step = pop_cursor(&mut steps, place.step);
         }
     }
     place
 }
 
-fn take(marks: &mut &[HistoryMark], place: u64) -> u64 {
+/// Removes the first mark, and returns the position just before it. Returns `place` if there is
+/// none.
+fn pop_cursor(marks: &mut &[HistoryMark], place: u64) -> u64 {
     let Some((first, rest)) = marks.split_first() else {
         return place;
     };
@@ -246,7 +250,7 @@ fn take(marks: &mut &[HistoryMark], place: u64) -> u64 {
 }
 
 /// Converts an event to an entry. Returns `None` for an event number that was skipped.
-fn of_event(kept: &KeptEvent) -> Result<Option<v1::HistoryEntry>, HistoryStop> {
+fn event_entry(kept: &KeptEvent) -> Result<Option<v1::HistoryEntry>, HistoryStop> {
     let event = v1::Event::decode(kept.event.body.as_slice()).map_err(|error| {
         HistoryStop::Failed(Status::data_loss(format!(
             "the event at place {} is not readable: {error}",
@@ -273,7 +277,7 @@ fn of_event(kept: &KeptEvent) -> Result<Option<v1::HistoryEntry>, HistoryStop> {
     }))
 }
 
-fn of_step(kept: &KeptStep) -> v1::HistoryEntry {
+fn incident_entry(kept: &KeptStep) -> v1::HistoryEntry {
     let opening = kept.opening_details();
     let happened = HistoryLine::of_step(&kept.step, opening);
     let said = kept.step.step.details().or(opening);

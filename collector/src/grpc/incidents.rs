@@ -23,11 +23,11 @@ pub(crate) fn incidents(view: &ClusterView, with_closed: bool, now: Now) -> Vec<
 
     incidents
         .iter()
-        .map(|incident| message(view, incident, now))
+        .map(|incident| incident_message(view, incident, now))
         .collect()
 }
 
-/// Returns the resets that open incidents predict.
+/// Returns the node resets (self-fencing) that open incidents predict.
 pub(crate) fn pending_reset(view: &ClusterView) -> Option<v1::PendingReset> {
     let mut predictions = Vec::new();
     for fault in view.incidents.open() {
@@ -66,7 +66,7 @@ pub(crate) fn collector_incident(fault: &Fault, findings: &[Finding]) -> v1::Inc
     }
 }
 
-fn message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1::Incident {
+fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1::Incident {
     let (cause, lead) = (
         incident.line_of(incident.cause),
         incident.line_of(incident.lead),
@@ -99,7 +99,7 @@ fn message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1::Inciden
         number: incident.number,
         former_numbers: incident.former_numbers(),
         rule: incident.cause.rule.name.to_owned(),
-        nodes: nodes(view, incident),
+        nodes: affected_nodes(view, incident),
         subject: Some((&incident.cause.subject).into()),
         severity: v1::Severity::from_model(lead.severity(&view.found)).into(),
         people: views::convert::people(&text),
@@ -107,17 +107,20 @@ fn message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1::Inciden
         detail: text.details(),
         guests: views::convert::guests(&text),
         onset: incident.onset(),
-        findings: lines.iter().map(|line| finding(view, line)).collect(),
+        findings: lines
+            .iter()
+            .map(|line| finding_message(view, line))
+            .collect(),
         opened_unix_ms: incident.opened_unix_ms(),
         closed_unix_ms: incident.closed_unix_ms(),
         recurrences: u32::try_from(periods.len().saturating_sub(1)).unwrap_or(u32::MAX),
         history: history.collect(),
         is_found,
         unconfirmed: unconfirmed.filter(|_| !is_found).cloned(),
-        recovery: recovery(view, &lead).filter(|_| !is_found),
+        recovery: recovery_text(view, &lead).filter(|_| !is_found),
         evidence: found
             .as_ref()
-            .map(|found| evidence(view, found, now))
+            .map(|found| evidence_messages(view, found, now))
             .unwrap_or_default(),
         remedy,
         undo: found.map(|found| found.undo).unwrap_or_default(),
@@ -125,14 +128,15 @@ fn message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1::Inciden
             .alerts
             .mute_of(incident, &view.found, now.unix_ms)
             .map(mute_message),
-        deliveries: deliveries(&view.alerts, incident),
+        deliveries: alert_deliveries(&view.alerts, incident),
         periods,
         lasted_ms: impact.lasted_ms.unsigned_abs(),
         cost: impact.cost.to_string(),
     }
 }
 
-fn finding(view: &ClusterView, line: &Line<'_>) -> v1::IncidentFinding {
+/// Converts a fault, together with the same fault on other nodes, to one protobuf message.
+fn finding_message(view: &ClusterView, line: &Line<'_>) -> v1::IncidentFinding {
     let text = line.text(&view.found);
     let subjects = line.faults.iter().map(|fault| (&fault.subject).into());
     v1::IncidentFinding {
@@ -147,8 +151,8 @@ fn finding(view: &ClusterView, line: &Line<'_>) -> v1::IncidentFinding {
     }
 }
 
-/// Returns the nodes that the incident affects. Those of an open one leave out what is over.
-fn nodes(view: &ClusterView, incident: &Incident<'_>) -> Vec<String> {
+/// Returns the nodes that the incident affects. For an open incident, only its open faults count.
+fn affected_nodes(view: &ClusterView, incident: &Incident<'_>) -> Vec<String> {
     let mut nodes = BTreeSet::new();
     for fault in &incident.faults {
         if fault.is_open() == incident.is_open() {
@@ -159,8 +163,8 @@ fn nodes(view: &ClusterView, incident: &Incident<'_>) -> Vec<String> {
     nodes.iter().map(ToString::to_string).collect()
 }
 
-/// Returns the good news, once all faults of the line have recovered.
-fn recovery(view: &ClusterView, line: &Line<'_>) -> Option<String> {
+/// Returns the sentence that says what works again, once all faults in `line` have recovered.
+fn recovery_text(view: &ClusterView, line: &Line<'_>) -> Option<String> {
     let has_recovered = line.faults.iter().all(|fault| match fault.close_reason {
         Some(why) => why == CloseReason::NotFoundAnyMore,
         None => view.recovering.contains(&fault.id),
@@ -169,7 +173,7 @@ fn recovery(view: &ClusterView, line: &Line<'_>) -> Option<String> {
 }
 
 /// The alerts about an incident. Pending ones come last.
-fn deliveries(alerts: &Alerts, incident: &Incident<'_>) -> Vec<v1::AlertDelivery> {
+fn alert_deliveries(alerts: &Alerts, incident: &Incident<'_>) -> Vec<v1::AlertDelivery> {
     let mut deliveries = Vec::new();
     for fault in &incident.faults {
         for delivery in alerts.deliveries(fault.id) {
@@ -219,7 +223,7 @@ fn alert_kind(kind: MessageKind) -> v1::AlertKind {
     }
 }
 
-fn evidence(view: &ClusterView, found: &Finding, now: Now) -> Vec<v1::Evidence> {
+fn evidence_messages(view: &ClusterView, found: &Finding, now: Now) -> Vec<v1::Evidence> {
     let mut messages = Vec::new();
     for seen in &found.evidence {
         let node = view.nodes.get(&seen.node);

@@ -12,24 +12,27 @@ use tonic::Status;
 
 use crate::clusters::keepers::Keepers;
 use crate::declarations::Declarations;
-use crate::grpc::what_if::network;
+use crate::grpc::what_if::parse_corosync_link;
 use crate::keeper::Now;
 use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::view::ClusterView;
 use crate::verdicts::{GivenVerdict, VerdictRequest};
 
 /// Parses a check request. An action that this version does not know is an error.
-pub(crate) fn request(nodes: Vec<NodeName>, check: &v1::CheckRequest) -> Result<Request, Status> {
-    let mut request = Request::of_nodes(nodes, action(check.action)?);
+pub(crate) fn parse_check_request(
+    nodes: Vec<NodeName>,
+    check: &v1::CheckRequest,
+) -> Result<Request, Status> {
+    let mut request = Request::of_nodes(nodes, parse_action(check.action)?);
     let switches = check.switches.iter().cloned().map(Element::Switch);
     request.elements.extend(switches);
     for link in &check.networks {
-        request.elements.insert(network(*link)?);
+        request.elements.insert(parse_corosync_link(*link)?);
     }
     Ok(request)
 }
 
-fn action(action: i32) -> Result<Action, Status> {
+fn parse_action(action: i32) -> Result<Action, Status> {
     Ok(match v1::Action::try_from(action) {
         Ok(v1::Action::Reboot | v1::Action::Unspecified) => Action::Reboot,
         Ok(v1::Action::Shutdown) => Action::Shutdown,
@@ -76,7 +79,12 @@ pub(crate) struct JudgedVerdict {
 
 impl JudgedVerdict {
     /// Stores the verdict and returns it with its id.
-    pub(crate) fn keep(self, keepers: &Keepers, cluster: ClusterId, view: &ClusterView) -> Verdict {
+    pub(crate) fn store(
+        self,
+        keepers: &Keepers,
+        cluster: ClusterId,
+        view: &ClusterView,
+    ) -> Verdict {
         let id = keepers.verdicts().keep(GivenVerdict {
             cluster,
             asker: self.asker,

@@ -16,7 +16,7 @@ use views::convert::FromModel;
 use views::convert::IntoMessage;
 
 use crate::declarations::Declarations;
-use crate::grpc::enrol::{bounded, node_name};
+use crate::grpc::enrol::{check_name_length, parse_node_name};
 use crate::grpc::judged_verdict;
 use crate::keeper::Now;
 use crate::keeper::fresh_answers::FreshAnswers;
@@ -26,13 +26,13 @@ use crate::keeper::view::ClusterView;
 const MAX_REQUEST_ID: usize = 64;
 
 /// Parses and validates a request to begin a lease.
-pub(crate) fn begin(
+pub(crate) fn parse_begin_request(
     request: v1::BeginRequest,
     nodes: Vec<NodeName>,
     owner: String,
 ) -> Result<LeaseRequest, Status> {
     let check = request.check.unwrap_or_default();
-    let asked = judged_verdict::request(nodes, &check)?;
+    let asked = judged_verdict::parse_check_request(nodes, &check)?;
     let is_nodes_or_one_switch = match (asked.nodes.is_empty(), asked.elements.len()) {
         (false, count) => count == 0,
         (true, count) => count == 1 && check.networks.is_empty(),
@@ -52,18 +52,18 @@ pub(crate) fn begin(
     };
 
     Ok(LeaseRequest::Begin(BeginLease {
-        overrides: overrides(&request.r#override, &check)?,
+        overrides: parse_override(&request.r#override, &check)?,
         request: asked,
         owner,
-        reason: reason(&request.reason)?,
+        reason: parse_required_reason(&request.reason)?,
         planned_s,
         waits_for_end: request.waits_for_end,
-        request_id: request_id(request.request_id)?,
+        request_id: check_request_id(request.request_id)?,
         fresh_answers: FreshAnswers::default(),
     }))
 }
 
-fn request_id(text: String) -> Result<String, Status> {
+fn check_request_id(text: String) -> Result<String, Status> {
     let is_id = text.len() <= MAX_REQUEST_ID && text.chars().all(|c| c.is_ascii_alphanumeric());
     if is_id {
         return Ok(text);
@@ -74,11 +74,11 @@ fn request_id(text: String) -> Result<String, Status> {
 }
 
 /// Parses the node or switch that identifies a lease.
-pub(crate) fn leased_part(node: String, switch: String) -> Result<Element, Status> {
+pub(crate) fn parse_lease_target(node: String, switch: String) -> Result<Element, Status> {
     if switch.is_empty() {
-        return Ok(Element::Node(node_name("node", node)?));
+        return Ok(Element::Node(parse_node_name("node", node)?));
     }
-    bounded("switch", &switch)?;
+    check_name_length("switch", &switch)?;
     if node.is_empty() {
         return Ok(Element::Switch(switch));
     }
@@ -86,7 +86,7 @@ pub(crate) fn leased_part(node: String, switch: String) -> Result<Element, Statu
     Err(Status::invalid_argument(why))
 }
 
-pub(crate) fn end(of: Element, by: String, not_rebooted: bool) -> LeaseRequest {
+pub(crate) fn end_request(of: Element, by: String, not_rebooted: bool) -> LeaseRequest {
     let reboot = if not_rebooted {
         Reboot::NotDone
     } else {
@@ -96,14 +96,15 @@ pub(crate) fn end(of: Element, by: String, not_rebooted: bool) -> LeaseRequest {
 }
 
 /// Parses a reason. It is required, so that the action can be explained later.
-pub(crate) fn reason(text: &str) -> Result<String, Status> {
+pub(crate) fn parse_required_reason(text: &str) -> Result<String, Status> {
     if text.trim().is_empty() {
         return Err(Status::invalid_argument("reason: it is required"));
     }
-    line("reason", text)
+    parse_single_line("reason", text)
 }
 
-pub(crate) fn line(field: &str, text: &str) -> Result<String, Status> {
+/// Trims a text from a request, and rejects it if it is too long or has unprintable characters.
+pub(crate) fn parse_single_line(field: &str, text: &str) -> Result<String, Status> {
     let text = text.trim();
     if text.chars().count() > MAX_REASON || text.chars().any(is_unprintable) {
         return Err(Status::invalid_argument(format!(
@@ -114,7 +115,7 @@ pub(crate) fn line(field: &str, text: &str) -> Result<String, Status> {
 }
 
 /// Parses the override field, which must be empty or repeat the names in the request.
-fn overrides(typed: &str, check: &v1::CheckRequest) -> Result<bool, Status> {
+fn parse_override(typed: &str, check: &v1::CheckRequest) -> Result<bool, Status> {
     if typed.is_empty() {
         return Ok(false);
     }
@@ -130,7 +131,7 @@ fn overrides(typed: &str, check: &v1::CheckRequest) -> Result<bool, Status> {
 
 /// Builds the response to a lease request. `lease` is the answer's lease, already converted with
 /// [`LeaseView::message`].
-pub(crate) fn response(answer: LeaseAnswer, lease: Option<v1::Lease>) -> v1::LeaseResponse {
+pub(crate) fn lease_response(answer: LeaseAnswer, lease: Option<v1::Lease>) -> v1::LeaseResponse {
     v1::LeaseResponse {
         outcome: Some(answer.outcome.into_message()),
         verdict: answer.verdict.map(IntoMessage::into_message),
@@ -147,7 +148,7 @@ pub(crate) struct LeaseView<'a> {
 
 impl LeaseView<'_> {
     /// Returns the leases, or an error if they could not be read from the ledger.
-    pub(crate) fn decided(&self) -> Result<&lease::Leases, Status> {
+    pub(crate) fn known_leases(&self) -> Result<&lease::Leases, Status> {
         self.view.leases.as_deref().ok_or_else(|| {
             Status::failed_precondition(
                 "cannot read what is in maintenance; the collector's log says why",
@@ -155,8 +156,10 @@ impl LeaseView<'_> {
         })
     }
 
+    /// Lists the current lease, the past ones from newest to oldest, and the shutdowns without a
+    /// lease.
     pub(crate) fn list(&self) -> Result<v1::ListLeasesResponse, Status> {
-        let leases = self.decided()?;
+        let leases = self.known_leases()?;
         let all = leases.current().into_iter().chain(leases.over().rev());
         let unplanned =
             UnplannedShutdown::all(&self.view.incidents, leases, &self.view.seen, self.now);
@@ -172,19 +175,20 @@ impl LeaseView<'_> {
             .with_leases(self.view.leases.as_deref())
     }
 
-    /// Compares an open lease's nodes with their present state. A past lease has its own record.
+    /// Returns how the lease's nodes differ from their state before the maintenance. For a finished
+    /// lease, returns what was recorded when it ended.
     pub(crate) fn differences(&self, lease: &Lease) -> Vec<v1::Difference> {
         let found = if lease.state.is_over() {
             lease.differences.clone()
         } else {
             differences(&self.scene(), lease)
         };
-        found.into_iter().map(difference).collect()
+        found.into_iter().map(difference_message).collect()
     }
 
-    /// Returns what keeps an open lease from ending: revoked nodes, and all that has not recovered.
-    /// The second value is since when nothing has been missing.
-    fn recovery(&self, lease: &Lease) -> (Vec<v1::PendingRecovery>, Option<u64>) {
+    /// Returns what keeps an open lease from ending: revoked nodes, and whatever has not recovered.
+    /// The second value is the monotonic time since which everything has been healthy.
+    fn pending_recoveries(&self, lease: &Lease) -> (Vec<v1::PendingRecovery>, Option<u64>) {
         let mut waiting_for = Vec::new();
         if lease.state.is_over() {
             return (waiting_for, None);
@@ -207,7 +211,7 @@ impl LeaseView<'_> {
     }
 
     pub(crate) fn message(&self, lease: &Lease) -> v1::Lease {
-        let (waiting_for, healthy_since_ms) = self.recovery(lease);
+        let (waiting_for, healthy_since_ms) = self.pending_recoveries(lease);
         let grant = &lease.grant;
         let overridden = grant.overrode.as_ref().map(|verdict| verdict.answer);
         v1::Lease {
@@ -219,7 +223,7 @@ impl LeaseView<'_> {
             reason: grant.reason.clone(),
             began_unix_ms: lease.began_unix_ms,
             planned_s: grant.planned_s,
-            state: state(lease.state).into(),
+            state: lease_state_message(lease.state).into(),
             is_overdue: lease.is_overdue,
             overridden: overridden.map(|answer| v1::Answer::from_model(answer).into()),
             sentence: lease.sentence(),
@@ -232,7 +236,7 @@ impl LeaseView<'_> {
     }
 }
 
-fn state(state: LeaseState) -> v1::LeaseState {
+fn lease_state_message(state: LeaseState) -> v1::LeaseState {
     match state {
         LeaseState::Granted => v1::LeaseState::Granted,
         LeaseState::Withdrawn => v1::LeaseState::Withdrawn,
@@ -244,7 +248,7 @@ fn state(state: LeaseState) -> v1::LeaseState {
     }
 }
 
-fn difference(found: lease::Difference) -> v1::Difference {
+fn difference_message(found: lease::Difference) -> v1::Difference {
     v1::Difference {
         node: found.node.to_string(),
         sentence: found.sentence,

@@ -18,9 +18,9 @@ const MAX_NAMES: usize = 256;
 const MAX_NAME_BYTES: usize = 512;
 const MAX_MATCHES: usize = 200;
 
-/// Checks that the named parts exist. Fails with `NOT_FOUND` and a suggestion for the
-/// first that does not.
-pub(crate) async fn check_parts(
+/// Checks that the cluster has these nodes, switches or links. Fails with `NOT_FOUND` and a
+/// suggestion for the first that it lacks.
+pub(crate) async fn check_elements_exist(
     keeper: &Keeper,
     declared: &Declarations,
     parts: Vec<Element>,
@@ -58,9 +58,10 @@ pub(crate) async fn check_lease_request(
         // Only a current problem can be accepted, and it can outlive its node.
         LeaseRequest::Accept(_) | LeaseRequest::RevokeAcceptance { .. } => return Ok(()),
     };
-    check_parts(keeper, declared, parts).await
+    check_elements_exist(keeper, declared, parts).await
 }
 
+/// Resolves names to nodes, switches, guests, incidents and so on, or searches for a partial name.
 pub(crate) fn find_things(
     view: &ClusterView,
     declared: &Declarations,
@@ -94,7 +95,7 @@ pub(crate) fn find_things(
     if request.is_search {
         let mut found = index.search(names.first().map_or("", String::as_str));
         found.retain(|item| is_wanted(item.kind));
-        response.things = found.iter().take(MAX_MATCHES).map(message).collect();
+        response.things = found.iter().take(MAX_MATCHES).map(thing_message).collect();
         response.omitted =
             u32::try_from(found.len().saturating_sub(MAX_MATCHES)).unwrap_or(u32::MAX);
         return Ok(response);
@@ -106,16 +107,16 @@ pub(crate) fn find_things(
             .map_err(|error| Status::not_found(error.to_string()))?;
         let own = incidents
             .iter()
-            .filter(|incident| concerns(incident, &item, view));
+            .filter(|incident| is_incident_about(incident, &item, view));
         response.things.push(v1::Thing {
             incidents: own.map(|incident| incident.number).collect(),
-            ..message(&item)
+            ..thing_message(&item)
         });
     }
     Ok(response)
 }
 
-fn concerns(incident: &Incident<'_>, item: &NamedItem, view: &ClusterView) -> bool {
+fn is_incident_about(incident: &Incident<'_>, item: &NamedItem, view: &ClusterView) -> bool {
     if item.kind == Kind::Incident {
         return item.id == incident.number.to_string();
     }
@@ -140,7 +141,7 @@ fn concerns(incident: &Incident<'_>, item: &NamedItem, view: &ClusterView) -> bo
     false
 }
 
-fn message(item: &NamedItem) -> v1::Thing {
+fn thing_message(item: &NamedItem) -> v1::Thing {
     v1::Thing {
         kind: wire_kind(item.kind).into(),
         id: item.id.clone(),

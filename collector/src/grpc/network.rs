@@ -28,7 +28,8 @@ pub(crate) fn network(
     Ok(response)
 }
 
-pub(crate) fn path(
+/// Traces the network path from the requested source, to one destination if the request names it.
+pub(crate) fn trace_path(
     view: &ClusterView,
     declared: &Declarations,
     wanted: &v1::GetPathRequest,

@@ -11,8 +11,9 @@ use crate::declarations::Declarations;
 use crate::grpc::query::run_blocking;
 use crate::keeper::handle::Keeper;
 
-/// Returns the progress of the run that a person started. Unless it is under way, adds the results.
-pub(super) async fn response(
+/// Returns the progress of the network test that an operator started, and its results once it has
+/// finished.
+pub(super) async fn test_response(
     keeper: Keeper,
     declared: Declarations,
 ) -> Result<v1::TestNetworkResponse, Status> {
@@ -33,16 +34,16 @@ pub(super) async fn response(
         let measured = MeasuredNetwork::all(&scene);
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
 
-        let mut faults = Vec::from_iter(summary.faults.iter().map(fault));
+        let mut faults = Vec::from_iter(summary.faults.iter().map(finding_message));
         faults.extend(broken_networks(&scene, &summary.faults));
 
         Ok(v1::TestNetworkResponse {
             echo_paths_passed: count(summary.echoes_passed),
             frame_paths_passed: count(summary.frames_passed),
             faults,
-            unneeded_faults: summary.unneeded.iter().map(fault).collect(),
-            stops: summary.stops.iter().map(fault).collect(),
-            ports: summary.ports.iter().map(port).collect(),
+            unneeded_faults: summary.unneeded.iter().map(finding_message).collect(),
+            stops: summary.stops.iter().map(finding_message).collect(),
+            ports: summary.ports.iter().map(port_message).collect(),
             not_tested: summary.not_tested,
             unproven: summary.unproven,
             measured: measured.iter().map(IntoMessage::into_message).collect(),
@@ -52,7 +53,7 @@ pub(super) async fn response(
     .await
 }
 
-fn fault(finding: &Finding) -> v1::TestFinding {
+fn finding_message(finding: &Finding) -> v1::TestFinding {
     v1::TestFinding {
         subject: Some((&finding.subject).into()),
         headline: finding.text.headline.clone(),
@@ -61,7 +62,7 @@ fn fault(finding: &Finding) -> v1::TestFinding {
     }
 }
 
-fn port(port: &PlannedPort) -> v1::FrameTestPort {
+fn port_message(port: &PlannedPort) -> v1::FrameTestPort {
     let state = match port.state {
         PortState::Ready => v1::FrameTestState::Ready,
         PortState::Untried => v1::FrameTestState::Untried,

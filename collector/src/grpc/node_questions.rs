@@ -27,18 +27,21 @@ const ETC_PVE_WITHIN: Duration = Duration::from_secs(4);
 /// The timeout for the check of guests. The agent answers after 5.5 s, and the client waits 10 s.
 const GUESTS_WITHIN: Duration = Duration::from_secs(7);
 
-pub(crate) async fn ask(
+/// Runs the live checks for a verdict concurrently: Ceph's `ok-to-stop`, `/etc/pve`, the network
+/// tests and the guests.
+pub(crate) async fn collect_fresh_answers(
     keeper: &Keeper,
     declared: &Declarations,
     request: &Request,
     reuse: Reuse,
 ) -> FreshAnswers {
-    let ceph = ceph::answers(keeper, declared, request, reuse);
+    let ceph = ceph::ask_ok_to_stop(keeper, declared, request, reuse);
     let tests = network_test::before_verdict(keeper, declared, request);
     let guests = check_guests(keeper, |node| {
         request.action.stops_guests() && request.nodes.contains(node)
     });
-    let (ceph, mut hanging, (), late) = tokio::join!(ceph, hanging(keeper), tests, guests);
+    let (ceph, mut hanging, (), late) =
+        tokio::join!(ceph, find_hanging_pmxcfs(keeper), tests, guests);
 
     for node in late {
         if !hanging.iter().any(|found| found.nodes.contains(&node)) {
@@ -48,12 +51,12 @@ pub(crate) async fn ask(
     FreshAnswers { ceph, hanging }
 }
 
-/// Like `ask`, but skips Ceph, the network tests and the guests. They are rate-limited, so callers that poll must not use up
-/// the quota of one-time callers.
+/// Checks only whether `/etc/pve` hangs on any node. The checks of Ceph, the network and the guests
+/// are rate-limited, so callers that poll skip them.
 pub(crate) async fn ask_without_ceph(keeper: &Keeper) -> FreshAnswers {
     FreshAnswers {
         ceph: Vec::new(),
-        hanging: hanging(keeper).await,
+        hanging: find_hanging_pmxcfs(keeper).await,
     }
 }
 
@@ -64,10 +67,10 @@ pub(crate) async fn check_guests(
     is_wanted: impl Fn(&NodeName) -> bool,
 ) -> Vec<NodeName> {
     let mut asked = JoinSet::new();
-    for node in with_pmxcfs(keeper).into_iter().filter(is_wanted) {
+    for node in nodes_with_pmxcfs(keeper).into_iter().filter(is_wanted) {
         let keeper = keeper.clone();
         asked.spawn(async move {
-            let is_late = timeout(GUESTS_WITHIN, are_guests_late(&keeper, &node)).await;
+            let is_late = timeout(GUESTS_WITHIN, is_guest_check_late(&keeper, &node)).await;
             is_late.unwrap_or(true).then_some(node)
         });
     }
@@ -77,10 +80,11 @@ pub(crate) async fn check_guests(
     late
 }
 
-/// All callers that arrived before the node was asked share the result.
-async fn are_guests_late(keeper: &Keeper, node: &NodeName) -> bool {
+/// Has the node check its guests, and returns whether it did not finish in time. Callers that
+/// arrived before the node was asked share the result.
+async fn is_guest_check_late(keeper: &Keeper, node: &NodeName) -> bool {
     let arrived_ms = keeper.now().mono_ms;
-    let last = keeper.answer_cache().of_guests(node).await;
+    let last = keeper.answer_cache().last_guest_check(node).await;
     let mut last = last.lock().await;
     if let Some((asked_ms, is_late)) = *last
         && arrived_ms < asked_ms
@@ -89,7 +93,7 @@ async fn are_guests_late(keeper: &Keeper, node: &NodeName) -> bool {
     }
 
     let asked_ms = keeper.now().mono_ms;
-    // A failure gets a finding from `hanging`, or shows in the node's reports.
+    // A failure gets a finding from `find_hanging_pmxcfs`, or shows in the node's reports.
     let answer = keeper
         .ask(node, Question::CheckGuests(CheckGuests {}))
         .await;
@@ -100,7 +104,7 @@ async fn are_guests_late(keeper: &Keeper, node: &NodeName) -> bool {
 
 /// Returns a finding for each node whose `/etc/pve` hangs. All callers that arrived before the
 /// nodes were asked share the result.
-async fn hanging(keeper: &Keeper) -> Vec<Finding> {
+async fn find_hanging_pmxcfs(keeper: &Keeper) -> Vec<Finding> {
     let arrived_ms = keeper.now().mono_ms;
     let mut last = keeper.answer_cache().hanging.lock().await;
     if let Some((asked_at_ms, found)) = &*last
@@ -111,7 +115,7 @@ async fn hanging(keeper: &Keeper) -> Vec<Finding> {
 
     let asked_at_ms = keeper.now().mono_ms;
     let mut asked = JoinSet::new();
-    for node in with_pmxcfs(keeper) {
+    for node in nodes_with_pmxcfs(keeper) {
         asked.spawn(check_etc_pve(keeper.clone(), node));
     }
     let found: Vec<Finding> = asked.join_all().await.into_iter().flatten().collect();
@@ -139,7 +143,7 @@ async fn check_etc_pve(keeper: Keeper, node: NodeName) -> Option<Finding> {
 }
 
 /// Returns the nodes that could read the member list, which pmxcfs generates.
-fn with_pmxcfs(keeper: &Keeper) -> Vec<NodeName> {
+fn nodes_with_pmxcfs(keeper: &Keeper) -> Vec<NodeName> {
     let view = keeper.view();
     let mut nodes = Vec::new();
     for (name, node) in &view.nodes {

@@ -30,24 +30,24 @@ pub(crate) struct Preview<'a> {
 }
 
 impl Preview<'_> {
-    pub(crate) fn reboots(&self) -> v1::PreviewResponse {
+    pub(crate) fn reboot_previews(&self) -> v1::PreviewResponse {
         let mut nodes = Vec::new();
         for node in self.view.nodes.keys() {
             nodes.push(v1::RebootPreview {
                 node: node.to_string(),
-                answer: self.reboot(node).preview().map(i32::from),
+                answer: self.judge_reboot(node).preview().map(i32::from),
             });
         }
         v1::PreviewResponse { nodes }
     }
 
-    /// Judges each node, and then each switch.
+    /// Returns for each node, and then each switch, whether it is safe to take down now.
     pub(crate) fn take_downs(&self) -> Vec<TakeDown> {
         let mut take_downs = Vec::new();
         for node in self.view.nodes.keys() {
             take_downs.push(TakeDown {
                 target: TakeDownTarget::Node(node.to_string()),
-                answer: self.reboot(node),
+                answer: self.judge_reboot(node),
             });
         }
 
@@ -67,10 +67,11 @@ impl Preview<'_> {
         take_downs
     }
 
-    fn reboot(&self, node: &NodeName) -> TakeDownAnswer {
+    fn judge_reboot(&self, node: &NodeName) -> TakeDownAnswer {
         self.judge(Request::of_nodes([node.clone()], Action::Reboot))
     }
 
+    /// Judges a request without asking Ceph. Returns `Ask` if only Ceph's answer is missing.
     fn judge(&self, request: Request) -> TakeDownAnswer {
         let answers = self.fresh_answers.clone();
         let verdict = match &self.why_not {
@@ -85,6 +86,7 @@ impl Preview<'_> {
     }
 }
 
+/// Whether the verdict is UNKNOWN only because Ceph was not asked.
 fn lacks_only_ceph(verdict: &Verdict) -> bool {
     let mut unknowns = verdict.reasons_for(Answer::Unknown).peekable();
 

@@ -29,9 +29,9 @@ use crate::declarations::Declarations;
 use crate::grpc::history;
 use crate::grpc::incidents::{incidents, pending_reset};
 use crate::grpc::lookup::find_things;
-use crate::grpc::network::{network, path};
+use crate::grpc::network::{network, trace_path};
 use crate::grpc::receivers::{self, ReceiverHealth, Receivers};
-use crate::grpc::trends::trends;
+use crate::grpc::trends::trends_response;
 use crate::grpc::what_if::{risks, what_if};
 use crate::keeper::Now;
 use crate::keeper::handle::Keeper;
@@ -74,8 +74,9 @@ impl Query for QueryService {
         let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let request = request.into_inner();
         let wanted = request.cluster.clone();
-        let found = find_cluster::clusters(&self.keepers, &caller, &wanted).await;
-        let store = find_cluster::elsewhere(&self.keepers, &caller, &wanted, found.len())?;
+        let found = find_cluster::matching_keepers(&self.keepers, &caller, &wanted).await;
+        let store =
+            find_cluster::store_status_or_redirect(&self.keepers, &caller, &wanted, found.len())?;
         if found.is_empty()
             && !wanted.is_empty()
             && store.iter().all(|store| store.remote_clusters.is_empty())
@@ -116,7 +117,7 @@ impl Query for QueryService {
     ) -> Result<Response<v1::FindThingsResponse>, Status> {
         let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
+        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         keeper.refresh().await;
 
         let declared = self.keepers.declared().clone();
@@ -133,7 +134,7 @@ impl Query for QueryService {
     ) -> Result<Response<v1::GetReportResponse>, Status> {
         let caller = authorized_caller(&request)?;
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
+        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         let name = known_node(&keeper, &wanted.node)?;
         let view = keeper.view();
         let node = view
@@ -160,7 +161,7 @@ impl Query for QueryService {
     ) -> Result<Response<v1::GetNetworkResponse>, Status> {
         let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
+        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
         let trace = move || {
             let _permit = permit;
@@ -175,11 +176,11 @@ impl Query for QueryService {
     ) -> Result<Response<v1::GetPathResponse>, Status> {
         let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
+        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
         let trace = move || {
             let _permit = permit;
-            path(&keeper.view(), &declared, &wanted, keeper.now())
+            trace_path(&keeper.view(), &declared, &wanted, keeper.now())
         };
         run_blocking(trace).await.map(Response::new)
     }
@@ -190,7 +191,7 @@ impl Query for QueryService {
     ) -> Result<Response<v1::WhatIfResponse>, Status> {
         let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
+        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
         let simulate = move || {
             let _permit = permit;
@@ -205,7 +206,7 @@ impl Query for QueryService {
     ) -> Result<Response<v1::GetVerdictResponse>, Status> {
         let caller = authorized_caller(&request)?;
         let v1::GetVerdictRequest { cluster, id } = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &caller, &cluster).await?;
+        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &cluster).await?;
         let cluster = keeper.view().cluster.clone();
         let read = self.keepers.verdicts().read(cluster, id.clone()).await;
         let json = read.map_err(|error| verdicts_unavailable(&error))?;
@@ -222,7 +223,7 @@ impl Query for QueryService {
     ) -> Result<Response<v1::ListVerdictsResponse>, Status> {
         let caller = authorized_caller(&request)?;
         let v1::ListVerdictsRequest { cluster, limit } = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &caller, &cluster).await?;
+        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &cluster).await?;
         let cluster = keeper.view().cluster.clone();
 
         let limit = if limit == 0 { VERDICTS_LISTED } else { limit };
@@ -244,7 +245,7 @@ impl Query for QueryService {
     ) -> Result<Response<v1::ListRisksResponse>, Status> {
         let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
+        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         let declared = self.keepers.declared().clone();
         let simulate = move || {
             let _permit = permit;
@@ -259,12 +260,12 @@ impl Query for QueryService {
     ) -> Result<Response<v1::GetTrendsResponse>, Status> {
         let caller = authorized_caller(&request)?;
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
+        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         let node = match wanted.node.as_str() {
             "" => None,
             name => Some(known_node(&keeper, name)?),
         };
-        let answer = trends(self.keepers.trends(), &keeper, node.as_ref(), &wanted);
+        let answer = trends_response(self.keepers.trends(), &keeper, node.as_ref(), &wanted);
         Ok(Response::new(answer.await))
     }
 
@@ -276,10 +277,10 @@ impl Query for QueryService {
     ) -> Result<Response<Self::ListEventsStream>, Status> {
         let caller = authorized_caller(&request)?;
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
+        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         let node = match wanted.node.as_str() {
             "" => None,
-            name => Some(node_name(name)?),
+            name => Some(parse_node_name(name)?),
         };
 
         let (events, answered) = mpsc::channel(MAX_UNSENT);
@@ -305,7 +306,7 @@ impl Query for QueryService {
     ) -> Result<Response<Self::ListHistoryStream>, Status> {
         let caller = authorized_caller(&request)?;
         let wanted = request.into_inner();
-        let keeper = find_cluster::cluster(&self.keepers, &caller, &wanted.cluster).await?;
+        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
         let node = match wanted.node.as_str() {
             "" => None,
             name => Some(known_node(&keeper, name)?),
@@ -340,7 +341,7 @@ impl Query for QueryService {
 /// Parses a node name and checks that the node exists. A typo must not look like a node without
 /// data.
 fn known_node(keeper: &Keeper, name: &str) -> Result<NodeName, Status> {
-    let node = node_name(name)?;
+    let node = parse_node_name(name)?;
     let view = keeper.view();
     if view.nodes.contains_key(&node) {
         return Ok(node);
@@ -356,6 +357,7 @@ struct EventListing {
 }
 
 impl EventListing {
+    /// Sends the stored events and, with `follow`, each new one until the caller disconnects.
     async fn run(mut self, keeper: Keeper, follow: bool) {
         let mut views = keeper.views();
         loop {
@@ -417,7 +419,7 @@ fn stored_event(kept: &KeptEvent) -> Result<v1::StoredEvent, Status> {
     })
 }
 
-fn node_name(name: &str) -> Result<NodeName, Status> {
+fn parse_node_name(name: &str) -> Result<NodeName, Status> {
     NodeName::new(name).map_err(|error| Status::invalid_argument(format!("node: {error}")))
 }
 
@@ -463,8 +465,8 @@ pub(crate) fn cluster_status(
             None => view.steps_waiting as u64,
         },
         ledger_error,
-        receivers: receivers::messages(receivers, view),
-        undelivered_alerts: receivers::undelivered(view),
+        receivers: receivers::receiver_messages(receivers, view),
+        undelivered_alerts: receivers::undelivered_count(view),
         ..cluster_health(&health)
     }
 }
@@ -497,7 +499,7 @@ fn node_status(health: &Health<'_>, name: &NodeName, node: &NodeView, now: Now) 
         votes: votes.own,
         total_votes: votes.total,
         quorum: votes.needed,
-        links: corosync.map(links).unwrap_or_default(),
+        links: corosync.map(link_statuses).unwrap_or_default(),
         events_stored: node.events_kept,
         dropped: node.dropped,
         ..node_health(health, name)
@@ -510,7 +512,7 @@ fn verdicts_unavailable(error: &VerdictsError) -> Status {
 
 /// Returns the links for which corosync lists the individual peers. A peer in an unknown state does
 /// not count as connected.
-fn links(corosync: &Corosync) -> Vec<v1::LinkStatus> {
+fn link_statuses(corosync: &Corosync) -> Vec<v1::LinkStatus> {
     let mut links = Vec::new();
     for (link, (connected, all)) in knet::peer_counts(corosync) {
         links.push(v1::LinkStatus {

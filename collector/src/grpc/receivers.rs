@@ -39,11 +39,15 @@ impl ReceiverHealth {
 pub type Receivers = Arc<dyn Fn() -> Vec<ReceiverHealth> + Send + Sync>;
 
 /// The receivers, each with the number of this cluster's alerts that wait for it.
-pub(crate) fn messages(receivers: &[ReceiverHealth], view: &ClusterView) -> Vec<v1::Receiver> {
+pub(crate) fn receiver_messages(
+    receivers: &[ReceiverHealth],
+    view: &ClusterView,
+) -> Vec<v1::Receiver> {
     let mut messages = Vec::new();
     for health in receivers {
         messages.push(v1::Receiver {
-            pending: alerts(view).map(|alerts| alerts.pending_for(&health.name).count() as u64),
+            pending: known_alerts(view)
+                .map(|alerts| alerts.pending_for(&health.name).count() as u64),
             ..health.message()
         });
     }
@@ -51,12 +55,12 @@ pub(crate) fn messages(receivers: &[ReceiverHealth], view: &ClusterView) -> Vec<
 }
 
 /// The number of this cluster's alerts that were given up.
-pub(crate) fn undelivered(view: &ClusterView) -> Option<u64> {
-    alerts(view).map(|alerts| alerts.given_up)
+pub(crate) fn undelivered_count(view: &ClusterView) -> Option<u64> {
+    known_alerts(view).map(|alerts| alerts.given_up)
 }
 
 /// Returns the alerts, or `None` if the ledger could not be read. `view.leases` shows that, because
 /// both are read together.
-fn alerts(view: &ClusterView) -> Option<&Alerts> {
+fn known_alerts(view: &ClusterView) -> Option<&Alerts> {
     view.leases.as_ref().map(|_| &*view.alerts)
 }

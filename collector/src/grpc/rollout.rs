@@ -18,9 +18,9 @@ use views::convert::IntoMessage;
 
 use crate::declarations::Declarations;
 use crate::grpc::ceph::{self, Reuse};
-use crate::grpc::enrol::node_name;
+use crate::grpc::enrol::parse_node_name;
 use crate::grpc::judged_verdict::basis;
-use crate::grpc::lease::{LeaseView, reason};
+use crate::grpc::lease::{LeaseView, parse_required_reason};
 use crate::grpc::node_questions;
 use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::handle::Keeper;
@@ -29,7 +29,7 @@ use crate::keeper::state::LeaseRequest;
 /// The time for asking Ceph about all nodes. The CLI waits 10 s.
 const CEPH_WITHIN: Duration = Duration::from_secs(7);
 
-pub(crate) fn change(
+pub(crate) fn parse_change_request(
     request: &v1::ChangeRolloutRequest,
     by: String,
 ) -> Result<LeaseRequest, Status> {
@@ -41,10 +41,10 @@ pub(crate) fn change(
             return Err(Status::invalid_argument("change: it is missing or unknown"));
         }
     };
-    let reason = reason(&request.reason)?;
+    let reason = parse_required_reason(&request.reason)?;
     let mut nodes = Vec::new();
     for name in &request.nodes {
-        nodes.push(node_name("nodes", name.clone())?);
+        nodes.push(parse_node_name("nodes", name.clone())?);
     }
 
     Ok(LeaseRequest::Rollout(RolloutRequest {
@@ -63,13 +63,14 @@ pub(crate) struct PlanAnswers {
     ceph: BTreeMap<NodeName, Vec<CephAnswer>>,
 }
 
-fn upgrade(node: &NodeName) -> Request {
+fn upgrade_request(node: &NodeName) -> Request {
     Request::of_nodes([node.clone()], Action::Upgrade)
 }
 
-/// Returns the waiting nodes, in the order of work. None can go down during a maintenance.
-pub(crate) fn waiting(known: &LeaseView<'_>) -> Result<Vec<NodeName>, Status> {
-    let leases = known.decided()?;
+/// Returns the nodes that still need their update, in order. The list is empty during a
+/// maintenance, because no other node can go down then.
+pub(crate) fn waiting_nodes(known: &LeaseView<'_>) -> Result<Vec<NodeName>, Status> {
+    let leases = known.known_leases()?;
     if leases.current().is_some() {
         return Ok(Vec::new());
     }
@@ -82,8 +83,9 @@ pub(crate) fn waiting(known: &LeaseView<'_>) -> Result<Vec<NodeName>, Status> {
         .collect())
 }
 
-/// Asks the nodes for their latest changes, and Ceph about one of `nodes` after the other.
-pub(crate) async fn ask(
+/// Runs the live checks for a rollout plan: `/etc/pve`, failed ssh logins, and Ceph's `ok-to-stop`
+/// for as many of `nodes` as time allows.
+pub(crate) async fn collect_plan_answers(
     keeper: &Keeper,
     declared: &Declarations,
     nodes: Vec<NodeName>,
@@ -92,8 +94,8 @@ pub(crate) async fn ask(
     let of_ceph = async {
         let mut all = BTreeMap::new();
         for node in nodes {
-            let request = upgrade(&node);
-            let asked = ceph::answers(keeper, declared, &request, Reuse::Recent);
+            let request = upgrade_request(&node);
+            let asked = ceph::ask_ok_to_stop(keeper, declared, &request, Reuse::Recent);
             let Ok(answers) = timeout_at(until, asked).await else {
                 break;
             };
@@ -108,6 +110,7 @@ pub(crate) async fn ask(
     PlanAnswers { common, ceph }
 }
 
+/// Whether the node reports an ssh login to another node that does not work.
 fn has_failed_login(keeper: &Keeper, declared: &Declarations, node: &NodeName) -> bool {
     let view = keeper.view();
     let Some(node) = declared.scene(&view.seen, keeper.now()).node(node) else {
@@ -117,8 +120,12 @@ fn has_failed_login(keeper: &Keeper, declared: &Declarations, node: &NodeName) -
         .is_some_and(|logins| logins.values().any(|login| *login != Login::Works))
 }
 
-pub(crate) fn message(known: &LeaseView<'_>, answers: &PlanAnswers) -> Result<v1::Rollout, Status> {
-    let (leases, scene) = (known.decided()?, known.scene());
+/// Builds the rollout's plan and progress, with a verdict for each node that waits for its update.
+pub(crate) fn rollout_message(
+    known: &LeaseView<'_>,
+    answers: &PlanAnswers,
+) -> Result<v1::Rollout, Status> {
+    let (leases, scene) = (known.known_leases()?, known.scene());
     let progress = Progress::new(&scene, &known.view.found, leases);
 
     let mut verdicts = BTreeMap::new();
@@ -186,7 +193,7 @@ fn judge_upgrade(known: &LeaseView<'_>, answers: &PlanAnswers, node: &NodeName) 
     basis(
         known.view,
         known.declared,
-        upgrade(node),
+        upgrade_request(node),
         "",
         known.now,
         fresh,
@@ -207,7 +214,8 @@ fn obstacles(verdict: &Verdict, leases: &Leases) -> Vec<v1::Reason> {
     obstacles
 }
 
-/// `verdict` is set for a waiting node.
+/// Describes one node's progress in the rollout. `verdict` is set only while the node waits for its
+/// update.
 fn node_message(
     known: &LeaseView<'_>,
     progress: &Progress<'_>,
@@ -253,13 +261,13 @@ fn node_message(
         obstacles: verdict
             .map(|verdict| obstacles(verdict, leases))
             .unwrap_or_default(),
-        guests: guests.iter().map(guest).collect(),
+        guests: guests.iter().map(guest_message).collect(),
         differences,
         has_osds,
     }
 }
 
-fn guest(guest: &PlannedGuest) -> v1::RolloutGuest {
+fn guest_message(guest: &PlannedGuest) -> v1::RolloutGuest {
     let fate = match (&guest.outcome.fate, &guest.outcome.obstacle) {
         (Fate::Moves(Transfer::Live), _) => v1::GuestFate::Migrates,
         (Fate::Moves(_) | Fate::Frozen | Fate::StartsAtBoot, None) => v1::GuestFate::Restarts,

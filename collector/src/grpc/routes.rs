@@ -24,8 +24,8 @@ pub async fn routes(
     let (health, health_service) = tonic_health::server::health_reporter();
     let fleet = FleetService::service(Arc::clone(&keepers), addresses, refusals);
     let query = QueryService::service(keepers, receivers);
-    serving(&health, &fleet).await;
-    serving(&health, &query).await;
+    mark_serving(&health, &fleet).await;
+    mark_serving(&health, &query).await;
     let reflection = || {
         tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(proto::DESCRIPTORS)
@@ -40,7 +40,7 @@ pub async fn routes(
     Ok((routes, health))
 }
 
-async fn serving<S: tonic::server::NamedService>(
+async fn mark_serving<S: tonic::server::NamedService>(
     health: &tonic_health::server::HealthReporter,
     _service: &S,
 ) {

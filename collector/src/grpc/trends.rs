@@ -20,7 +20,7 @@ const STORE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Equal changes of several nodes within this time are listed as one.
 const SAME_CHANGE_MS: i64 = 120_000;
 
-pub(super) async fn trends(
+pub(super) async fn trends_response(
     recorder: &TrendRecorder,
     keeper: &Keeper,
     node: Option<&NodeName>,
@@ -34,16 +34,17 @@ pub(super) async fn trends(
         trends.nodes.retain(|name, _| name == node);
     }
 
-    let marks = marks(&view, node, now_ms);
-    let cut = incidents_cut(&view.incidents).max(view.leases.as_deref().and_then(leases_cut));
+    let marks = incident_and_maintenance_marks(&view, node, now_ms);
+    let cut = incidents_kept_since_ms(&view.incidents)
+        .max(view.leases.as_deref().and_then(leases_kept_since_ms));
     v1::GetTrendsResponse {
         error,
         marks_cut_unix_ms: cut.filter(|cut| *cut > request.from_unix_ms),
-        ..message(&trends, &window, marks)
+        ..trends_message(&trends, &window, marks)
     }
 }
 
-fn message(
+fn trends_message(
     trends: &Trends,
     window: &Window,
     mut marks: Vec<v1::TrendMark>,
@@ -53,16 +54,23 @@ fn message(
         from_unix_ms: from_ms,
         step_length_s: window.step * 60,
         steps: window.steps(),
-        changes: changes(trends),
+        changes: merged_setting_changes(trends),
         ..v1::GetTrendsResponse::default()
     };
 
     for (name, node) in &trends.nodes {
-        response
-            .series
-            .extend(node.series.iter().map(|own| series(name, own, window)));
+        response.series.extend(
+            node.series
+                .iter()
+                .map(|own| series_message(name, own, window)),
+        );
         for (from, to) in &node.backups {
-            marks.push(mark(TrendMarkKind::Backup, *from, *to, name.to_string()));
+            marks.push(trend_mark(
+                TrendMarkKind::Backup,
+                *from,
+                *to,
+                name.to_string(),
+            ));
         }
         if node.is_truncated {
             response.truncated_nodes.push(name.to_string());
@@ -75,7 +83,7 @@ fn message(
     response
 }
 
-fn series(node: &NodeName, series: &Series, window: &Window) -> v1::TrendSeries {
+fn series_message(node: &NodeName, series: &Series, window: &Window) -> v1::TrendSeries {
     let metric = match series.metric {
         Metric::LatencyUs => v1::Metric::LatencyUs,
         Metric::LossPermille => v1::Metric::LossPermille,
@@ -101,7 +109,9 @@ fn series(node: &NodeName, series: &Series, window: &Window) -> v1::TrendSeries 
     }
 }
 
-fn changes(trends: &Trends) -> Vec<v1::SettingChange> {
+/// Lists the setting changes in time order. The same change on several nodes within two minutes
+/// becomes one entry.
+fn merged_setting_changes(trends: &Trends) -> Vec<v1::SettingChange> {
     let mut all: Vec<(&SettingChange, &NodeName)> = Vec::new();
     for (name, node) in &trends.nodes {
         all.extend(node.changes.iter().map(|change| (change, name)));
@@ -143,7 +153,11 @@ fn is_same_change(listed: &v1::SettingChange, change: &SettingChange) -> bool {
 }
 
 /// Marks the faults that concern the node, and all maintenance, which affects every node.
-fn marks(view: &ClusterView, node: Option<&NodeName>, now_ms: i64) -> Vec<v1::TrendMark> {
+fn incident_and_maintenance_marks(
+    view: &ClusterView,
+    node: Option<&NodeName>,
+    now_ms: i64,
+) -> Vec<v1::TrendMark> {
     let mut marks = Vec::new();
     for incident in view.incidents.all() {
         let is_concerned = incident.faults.iter().any(|fault| {
@@ -162,7 +176,7 @@ fn marks(view: &ClusterView, node: Option<&NodeName>, now_ms: i64) -> Vec<v1::Tr
             let to_ms = to_ms.unwrap_or(now_ms);
             marks.push(v1::TrendMark {
                 incident: Some(incident.number),
-                ..mark(TrendMarkKind::Incident, from_ms, to_ms, headline.clone())
+                ..trend_mark(TrendMarkKind::Incident, from_ms, to_ms, headline.clone())
             });
         }
     }
@@ -187,7 +201,7 @@ fn maintenance_mark(lease: &Lease, now_ms: i64) -> v1::TrendMark {
         label.push_str(", in progress");
         to_ms = now_ms;
     }
-    mark(
+    trend_mark(
         TrendMarkKind::Maintenance,
         lease.began_unix_ms,
         to_ms,
@@ -196,7 +210,7 @@ fn maintenance_mark(lease: &Lease, now_ms: i64) -> v1::TrendMark {
 }
 
 /// Returns the time before which closed faults may have been dropped from memory.
-fn incidents_cut(incidents: &Incidents) -> Option<i64> {
+fn incidents_kept_since_ms(incidents: &Incidents) -> Option<i64> {
     if incidents.closed().count() < MAX_CLOSED {
         return None;
     }
@@ -204,12 +218,17 @@ fn incidents_cut(incidents: &Incidents) -> Option<i64> {
 }
 
 /// Returns the time before which finished leases were dropped from memory.
-fn leases_cut(leases: &Leases) -> Option<i64> {
+fn leases_kept_since_ms(leases: &Leases) -> Option<i64> {
     let oldest = leases.over().next()?;
     (oldest.number > 1).then_some(oldest.began_unix_ms)
 }
 
-fn mark(kind: TrendMarkKind, from_unix_ms: i64, to_unix_ms: i64, label: String) -> v1::TrendMark {
+fn trend_mark(
+    kind: TrendMarkKind,
+    from_unix_ms: i64,
+    to_unix_ms: i64,
+    label: String,
+) -> v1::TrendMark {
     v1::TrendMark {
         kind: kind.into(),
         from_unix_ms,
@@ -253,11 +272,11 @@ mod tests {
                 });
             }
             assert_eq!(
-                incidents_cut(&incidents).is_none(),
+                incidents_kept_since_ms(&incidents).is_none(),
                 (day as usize) < MAX_CLOSED
             );
         }
-        assert_eq!(incidents_cut(&incidents), Some(unix_ms(3 * DAY)));
+        assert_eq!(incidents_kept_since_ms(&incidents), Some(unix_ms(3 * DAY)));
     }
 
     #[test]
@@ -277,8 +296,8 @@ mod tests {
                 after: "1500".to_owned(),
             });
         }
-        let too_old = mark(TrendMarkKind::Maintenance, 0, 1, "pve-09".to_owned());
-        let answer = message(&trends, &window, vec![too_old]);
+        let too_old = trend_mark(TrendMarkKind::Maintenance, 0, 1, "pve-09".to_owned());
+        let answer = trends_message(&trends, &window, vec![too_old]);
         assert_eq!((answer.step_length_s, answer.steps), (300, 289));
         assert_eq!(answer.series[0].steps, [2]);
         let marks = Vec::from_iter(answer.marks.iter().map(|it| it.label.as_str()));

@@ -25,12 +25,12 @@ pub(crate) fn what_if(
     now: Now,
 ) -> Result<v1::WhatIfResponse, Status> {
     let hypothesis = Hypothesis {
-        failures: parse(failures)?,
+        failures: parse_failures(failures)?,
     };
     let scene = declared.scene(&view.seen, now);
     let nodes = Vec::from_iter(scene.nodes());
 
-    let outcome = present(&scene)?
+    let outcome = build_simulation(&scene)?
         .simulate(&hypothesis)
         .map_err(|error| Status::not_found(error.to_string()))?;
     Ok(Forecaster::new(&scene, &nodes)
@@ -47,7 +47,7 @@ pub(crate) fn risks(
 ) -> Result<v1::ListRisksResponse, Status> {
     let scene = declared.scene(&view.seen, now);
     let nodes = Vec::from_iter(scene.nodes());
-    let mut present = present(&scene)?;
+    let mut present = build_simulation(&scene)?;
     let mut forecaster = Forecaster::new(&scene, &nodes);
 
     let depth = if with_pairs {
@@ -67,22 +67,24 @@ pub(crate) fn risks(
 
 /// Builds the simulation of the cluster's current state. Fails if too little is known about the
 /// cluster.
-fn present(scene: &Scene<'_>) -> Result<WhatIf, Status> {
+fn build_simulation(scene: &Scene<'_>) -> Result<WhatIf, Status> {
     scene
         .what_if()
         .map_err(|error| Status::failed_precondition(error.to_string()))
 }
 
 /// Parses and sorts the failures, so that their order in the request does not change the answer.
-fn parse(failures: &[v1::Failure]) -> Result<Vec<Failure>, Status> {
+fn parse_failures(failures: &[v1::Failure]) -> Result<Vec<Failure>, Status> {
     let sorted: Result<BTreeSet<_>, _> = failures.iter().map(Failure::try_from).collect();
-    sorted.map(Vec::from_iter).map_err(|error| invalid(&error))
+    sorted
+        .map(Vec::from_iter)
+        .map_err(|error| invalid_argument(&error))
 }
 
-pub(crate) fn network(link: u32) -> Result<Element, Status> {
-    Element::try_from(&v1::failure::Part::Network(link)).map_err(|error| invalid(&error))
+pub(crate) fn parse_corosync_link(link: u32) -> Result<Element, Status> {
+    Element::try_from(&v1::failure::Part::Network(link)).map_err(|error| invalid_argument(&error))
 }
 
-fn invalid(error: &BadFailure) -> Status {
+fn invalid_argument(error: &BadFailure) -> Status {
     Status::invalid_argument(error.to_string())
 }

@@ -41,7 +41,7 @@ pub(crate) enum AccessTokenKind {
 }
 
 impl AccessTokenKind {
-    pub(crate) fn word(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Link => "link",
             Self::Session => "session",
@@ -82,19 +82,19 @@ impl Identities {
             .lifetime()
             .map(|lifetime| now.as_second().saturating_add_unsigned(lifetime.as_secs()));
 
-        self.borrow_from_reserve();
+        self.free_disk_space_for_login();
         self.write(|changes| {
             let sql = "DELETE FROM access_token WHERE not_after_unix_s <= ?1";
             changes.execute(sql, params![now.as_second()]).doing(SAVING)?;
 
             let sql = "INSERT INTO access_token VALUES (?1, ?2, ?3, ?4, ?5)";
             changes
-                .execute(sql, params![hash(&secret), kind.word(), holder, now.as_second(), not_after])
+                .execute(sql, params![hash_secret(&secret), kind.as_str(), holder, now.as_second(), not_after])
                 .doing(SAVING)?;
 
             let sql = "DELETE FROM access_token WHERE rowid IN (
                            SELECT rowid FROM access_token WHERE kind = ?1 AND holder = ?2 ORDER BY rowid DESC LIMIT -1 OFFSET ?3)";
-            changes.execute(sql, params![kind.word(), holder, MAX_PER_HOLDER]).doing(SAVING)
+            changes.execute(sql, params![kind.as_str(), holder, MAX_PER_HOLDER]).doing(SAVING)
         })?;
         Ok(secret)
     }
@@ -111,7 +111,7 @@ impl Identities {
         self.reader()
             .query_row(
                 sql,
-                params![hash(secret), kind.word(), now.as_second()],
+                params![hash_secret(secret), kind.as_str(), now.as_second()],
                 |row| row.get(0),
             )
             .optional()
@@ -125,10 +125,10 @@ impl Identities {
         kind: AccessTokenKind,
         secret: &str,
     ) -> Result<bool, IdentityError> {
-        self.borrow_from_reserve();
+        self.free_disk_space_for_login();
         self.write(|changes| {
             let sql = "DELETE FROM access_token WHERE secret_hash = ?1 AND kind = ?2";
-            let ended = changes.execute(sql, params![hash(secret), kind.word()]);
+            let ended = changes.execute(sql, params![hash_secret(secret), kind.as_str()]);
             ended.map(|ended| ended > 0).doing("ending an access token")
         })
     }
@@ -148,7 +148,7 @@ impl Identities {
 
     /// Deletes all keys with this name, in any cluster, and returns their number.
     pub(crate) fn end_access_keys(&self, name: &str) -> Result<usize, IdentityError> {
-        self.use_reserve();
+        self.free_reserved_disk_space();
         self.write(|changes| {
             let sql = "DELETE FROM access_token WHERE kind IN ('wall', 'badge', 'api') AND substr(holder, -length(?1)) = ?1";
             let ended = changes.execute(sql, params![format!("/{name}")]);
@@ -157,14 +157,14 @@ impl Identities {
     }
 }
 
-/// Ends every way into the page, including passwords.
-pub(super) fn end_all(changes: &Connection) -> Result<(), IdentityError> {
+/// Deletes all login links, sessions, keys and passwords of the web UI.
+pub(super) fn delete_tokens_and_passwords(changes: &Connection) -> Result<(), IdentityError> {
     let ended = changes.execute_batch("DELETE FROM access_token; DELETE FROM password");
     ended.doing("ending the access tokens")
 }
 
 /// Hashes a secret. With 192 random bits, a slow hash is unnecessary.
-fn hash(secret: &str) -> [u8; 32] {
+fn hash_secret(secret: &str) -> [u8; 32] {
     fingerprint(secret.as_bytes())
 }
 
@@ -251,7 +251,7 @@ mod tests {
             .make_access_token(AccessTokenKind::Api, "viewer/script", now)
             .unwrap();
         assert_eq!(tokens.access_keys().unwrap().len(), 1);
-        tokens.raise_epoch(now).unwrap();
+        tokens.raise_epoch_after_restore(now).unwrap();
         assert_eq!(tokens.access_keys().unwrap(), []);
     }
 }

@@ -139,17 +139,17 @@ impl Identities {
 
     /// Returns the entries from `since` on, oldest first.
     pub fn audit_log(&self, since: Timestamp) -> Result<Vec<AuditEntry>, IdentityError> {
-        entries(&self.reader(), "at_unix_s >= ?1", since.as_second())
+        query_entries(&self.reader(), "at_unix_s >= ?1", since.as_second())
     }
 
     /// Returns the audit entries that were not yet written to the process log.
-    pub(crate) fn unlogged_audit(&self) -> Result<Vec<AuditEntry>, IdentityError> {
+    pub(crate) fn unlogged_audit_entries(&self) -> Result<Vec<AuditEntry>, IdentityError> {
         let after = "number > max(?1, (SELECT logged FROM audit_position))";
-        entries(&self.reader(), after, 0)
+        query_entries(&self.reader(), after, 0)
     }
 
     /// Marks the audit entries up to this number as written to the process log.
-    pub(crate) fn logged_audit(&self, up_to: i64) -> Result<(), IdentityError> {
+    pub(crate) fn mark_audit_logged(&self, up_to: i64) -> Result<(), IdentityError> {
         self.write_local(|changes| {
             let sql = "UPDATE audit_position SET logged = ?1";
             changes.execute(sql, params![up_to]).doing(WRITING)?;
@@ -161,7 +161,8 @@ impl Identities {
 const READING: &str = "reading the audit log";
 const WRITING: &str = "writing the audit log";
 
-/// Whether an entry that even a viewer can cause is still within its hourly limit.
+/// Whether the actor has fewer than `MAX_LOGINS_PER_HOUR` entries with the text `did` in the last
+/// hour. The limit keeps a viewer from flooding the audit log.
 pub(super) fn is_within_hourly_limit(
     changes: &Connection,
     actor: &AuditActor,
@@ -182,8 +183,13 @@ pub(super) fn append(
     now: Timestamp,
 ) -> Result<(), IdentityError> {
     let sql = "INSERT INTO audit (at_unix_s, who, origin, did) VALUES (?1, ?2, ?3, ?4)";
-    let from = actor.from.as_deref().map(one_line);
-    let row = params![now.as_second(), one_line(&actor.who), from, one_line(did)];
+    let from = actor.from.as_deref().map(sanitize_text);
+    let row = params![
+        now.as_second(),
+        sanitize_text(&actor.who),
+        from,
+        sanitize_text(did)
+    ];
     changes.execute(sql, row).doing(WRITING)?;
 
     let sql = "DELETE FROM audit WHERE number <= (SELECT max(number) FROM audit) - ?1";
@@ -192,11 +198,12 @@ pub(super) fn append(
 }
 
 /// Escapes and truncates a text. It can quote an agent, which must not be able to add a line.
-fn one_line(text: &str) -> String {
+fn sanitize_text(text: &str) -> String {
     escape_unprintable(text).chars().take(MAX_CHARS).collect()
 }
 
-fn entries(
+/// Returns the audit entries that match the SQL `condition`, with `from` bound to `?1`.
+fn query_entries(
     connection: &Connection,
     condition: &str,
     from: i64,

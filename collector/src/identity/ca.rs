@@ -118,14 +118,14 @@ impl Ca {
         collector: &str,
     ) -> Result<CertificateDer<'static>, IdentityError> {
         let dir = state_dir.join(DIR);
-        super::make_dir(&dir)?;
+        super::create_private_dir(&dir)?;
 
         let signing_failed = |source| CaError::Sign {
             what: "the CA's certificate",
             source,
         };
         let key = KeyPair::generate().map_err(signing_failed)?;
-        let mut params = valid_until(NEVER);
+        let mut params = params_valid_until(NEVER);
         // Each CA has its own name, so that a certificate of an earlier one fails as an unknown issuer.
         let name = format!("Quorate collector {collector} {}", to_hex(&random::<4>()?));
         params.distinguished_name = common_name(&name);
@@ -133,14 +133,15 @@ impl Ca {
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = params.self_signed(&key).map_err(signing_failed)?;
 
-        write(&dir.join(KEY), &key.serialize_pem(), 0o600)?;
-        write(&dir.join(CERTIFICATE), &certificate.pem(), 0o644)?;
+        write_synced(&dir.join(KEY), &key.serialize_pem(), 0o600)?;
+        write_synced(&dir.join(CERTIFICATE), &certificate.pem(), 0o644)?;
         // Sync, so that a power cut cannot leave a database without its CA.
         let synced = fs::File::open(&dir).and_then(|dir| dir.sync_all());
         synced.map_err(|source| CaError::Write { path: dir, source })?;
         Ok(certificate.der().clone())
     }
 
+    /// Loads the CA's private key, and checks that it belongs to the certificate `der`.
     pub(super) fn read(state_dir: &Path, der: CertificateDer<'static>) -> Result<Self, CaError> {
         let path = state_dir.join(DIR).join(KEY);
         let text = fs::read_to_string(&path).map_err(|source| CaError::Read {
@@ -173,7 +174,7 @@ impl Ca {
         };
         let uri = identity.to_string().try_into().map_err(signing_failed)?;
 
-        let mut params = valid_until(not_after);
+        let mut params = params_valid_until(not_after);
         params.subject_alt_names = vec![SanType::URI(uri)];
         params.distinguished_name = common_name(identity.name().as_str());
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
@@ -189,7 +190,7 @@ impl Ca {
             source,
         };
         let key = KeyPair::generate().map_err(signing_failed)?;
-        let mut params = valid_until(NEVER);
+        let mut params = params_valid_until(NEVER);
         let name = SERVER_NAME.try_into().map_err(signing_failed)?;
         params.subject_alt_names = vec![SanType::DnsName(name)];
         params.distinguished_name = common_name(SERVER_NAME);
@@ -205,6 +206,7 @@ impl Ca {
         ))
     }
 
+    /// Signs a certificate for `key`, with a random serial number.
     fn issue(
         &self,
         mut params: CertificateParams,
@@ -243,7 +245,7 @@ impl PublicKeyData for ProvenKey {
 }
 
 /// Returns the parameters of a certificate that is valid from 1970 until `not_after`.
-fn valid_until(not_after: Timestamp) -> CertificateParams {
+fn params_valid_until(not_after: Timestamp) -> CertificateParams {
     let epoch = rcgen::date_time_ymd(1970, 1, 1);
     let mut params = CertificateParams::default();
     params.not_before = epoch;
@@ -264,7 +266,7 @@ fn common_name(name: &str) -> DistinguishedName {
     distinguished
 }
 
-pub(super) fn write(path: &Path, text: &str, mode: u32) -> Result<(), CaError> {
+pub(super) fn write_synced(path: &Path, text: &str, mode: u32) -> Result<(), CaError> {
     let written = OpenOptions::new()
         .write(true)
         .create(true)

@@ -68,7 +68,8 @@ impl Identities {
         self.add_person_as(&AuditActor::terminal(), identity, now)
     }
 
-    /// Like `add_person`, with an explicit actor for the audit log.
+    /// Creates a key and a certificate for a person, and revokes that person's certificates with
+    /// other rights. The audit log names `actor`.
     pub(crate) fn add_person_as(
         &self,
         actor: &AuditActor,
@@ -84,12 +85,12 @@ impl Identities {
         let issued = self.write_audited(actor, now, |changes| {
             let not_after = now.checked_add(PERSON_LIFETIME).unwrap_or(NEVER);
             let issued = self.signer()?.sign(identity, &key, not_after)?;
-            store(changes, identity, &issued, hash, None, now)?;
+            store_certificate(changes, identity, &issued, hash, None, now)?;
 
             let mut did = format!("made a certificate for {identity}: {issued}");
             for older in overridden_by(changes, identity)? {
                 revoke(changes, &older, "other rights", now)?;
-                password::forget_revoked(changes)?;
+                password::delete_for_revoked_people(changes)?;
                 did = format!("{did}; revoked {older}");
             }
             Ok::<_, IdentityError>((issued, Some(did)))
@@ -99,11 +100,11 @@ impl Identities {
 
     /// Returns the certificates of operators and viewers, ordered by identity.
     pub fn people(&self) -> Result<Vec<StoredCertificate>, IdentityError> {
-        people(&self.reader())
+        query_people(&self.reader())
     }
 
-    /// Returns the unrevoked identities that have this name, but other rights in one of its
-    /// clusters.
+    /// Returns the unrevoked identities that a certificate for `new` replaces: those with the same
+    /// name, but other rights in one of its clusters.
     pub(crate) fn overridden_by(
         &self,
         new: &Identity,
@@ -113,7 +114,7 @@ impl Identities {
 
     /// Revokes all certificates of a person and returns how many were revoked.
     pub fn revoke_person(&self, name: &str, now: Timestamp) -> Result<usize, IdentityError> {
-        self.use_reserve();
+        self.free_reserved_disk_space();
         self.write_audited(&AuditActor::terminal(), now, |changes| {
             // Names can contain '_', a wildcard in LIKE, so compare the suffix literally.
             let sql = "UPDATE certificate SET revoked_unix_s = ?1, revoked_why = 'operator revoke'
@@ -122,7 +123,7 @@ impl Identities {
             let revoked = changes
                 .execute(sql, params![now.as_second(), format!("/{name}")])
                 .doing("revoking a certificate")?;
-            password::forget_revoked(changes)?;
+            password::delete_for_revoked_people(changes)?;
             let did = format!("revoked the certificates of {name}");
             Ok((revoked, (revoked > 0).then_some(did)))
         })
@@ -153,7 +154,7 @@ pub(crate) fn new_file_command(person: &Identity) -> ShellCommand {
     command.words("--out FILE")
 }
 
-fn people(connection: &Connection) -> Result<Vec<StoredCertificate>, IdentityError> {
+fn query_people(connection: &Connection) -> Result<Vec<StoredCertificate>, IdentityError> {
     let sql = format!(
         "SELECT {COLUMNS} FROM certificate WHERE identity NOT LIKE 'quorate://%/node/%' ORDER BY identity, made_unix_s"
     );
@@ -162,12 +163,14 @@ fn people(connection: &Connection) -> Result<Vec<StoredCertificate>, IdentityErr
     rows.into_iter().map(parse_certificate).collect()
 }
 
+/// Returns the unrevoked identities with the same name as `new`, but other rights in one of its
+/// clusters.
 fn overridden_by(
     connection: &Connection,
     new: &Identity,
 ) -> Result<BTreeSet<Identity>, IdentityError> {
     let mut overridden = BTreeSet::new();
-    for certificate in people(connection)? {
+    for certificate in query_people(connection)? {
         if certificate.revoked.is_some() {
             continue;
         }
@@ -181,7 +184,7 @@ fn overridden_by(
     Ok(overridden)
 }
 
-pub(super) fn store(
+pub(super) fn store_certificate(
     changes: &Transaction<'_>,
     identity: &Identity,
     issued: &IssuedCertificate,
@@ -242,8 +245,8 @@ fn parse_certificate(
     Ok(StoredCertificate {
         serial,
         identity: parse_identity(identity)?,
-        not_after: time(not_after)?,
-        revoked: revoked.map(time).transpose()?,
+        not_after: parse_timestamp(not_after)?,
+        revoked: revoked.map(parse_timestamp).transpose()?,
     })
 }
 
@@ -254,7 +257,7 @@ pub(super) fn parse_identity(text: String) -> Result<Identity, IdentityError> {
     })
 }
 
-pub(super) fn time(unix_s: i64) -> Result<Timestamp, IdentityError> {
+pub(super) fn parse_timestamp(unix_s: i64) -> Result<Timestamp, IdentityError> {
     Timestamp::from_second(unix_s).map_err(|_| IdentityError::Damaged {
         what: "time",
         text: unix_s.to_string(),

@@ -18,7 +18,8 @@ use super::audit::AuditActor;
 use super::ca::{NEVER, ProvenKey};
 use super::certificate::{self, IssuedCertificate};
 use super::node::{
-    EnrolmentState, KnownCluster, add_cluster, clusters, nodes_of, set_standing, standing_of,
+    EnrolmentState, KnownCluster, add_cluster, enrolment_state_of, nodes_of, query_clusters,
+    set_enrolment_state,
 };
 use super::nodelist::{self, MAX_NODES};
 use super::token::{self, Token, TokenState};
@@ -87,6 +88,7 @@ pub enum NotEnrolled {
 }
 
 impl Identities {
+    /// Exchanges a node's join token for a client certificate, in one transaction.
     pub fn enrol(
         &self,
         applicant: &Applicant,
@@ -110,7 +112,7 @@ impl Identities {
 
             check_token(&token, applicant, now)?;
             self.check_authority(applicant)?;
-            check_cluster(changes, &token, applicant, now)?;
+            check_or_add_cluster(changes, &token, applicant, now)?;
             check_name_is_free(changes, &token, &identity, applicant)?;
             check_node_limit(changes, &identity)?;
 
@@ -119,10 +121,10 @@ impl Identities {
             check_key_is_not_revoked(changes, key)?;
 
             spend_token(changes, &token, applicant)?;
-            token::revoke_unused(changes, &cluster.id, node, now)?;
-            set_standing(changes, &identity, EnrolmentState::Enrolled, now)?;
+            token::revoke_replacement_tokens(changes, &cluster.id, node, now)?;
+            set_enrolment_state(changes, &identity, EnrolmentState::Enrolled, now)?;
             let issued = self.signer()?.sign(&identity, key, NEVER)?;
-            certificate::store(
+            certificate::store_certificate(
                 changes,
                 &identity,
                 &issued,
@@ -161,7 +163,7 @@ fn already_issued(
     now: Timestamp,
 ) -> Result<Option<IssuedCertificate>, IdentityError> {
     if matches!(
-        token.standing(now),
+        token.state_at(now),
         TokenState::Expired | TokenState::Revoked
     ) {
         return Ok(None);
@@ -184,7 +186,7 @@ fn already_issued(
 /// reveal which clusters and nodes exist.
 fn check_token(token: &Token, applicant: &Applicant, now: Timestamp) -> Result<(), NotEnrolled> {
     let id = token.id.clone();
-    match token.standing(now) {
+    match token.state_at(now) {
         TokenState::Good => {}
         TokenState::Expired => return Err(NotEnrolled::ExpiredToken { id }),
         TokenState::UsedUp => return Err(NotEnrolled::UsedUpToken { id }),
@@ -204,16 +206,16 @@ fn check_token(token: &Token, applicant: &Applicant, now: Timestamp) -> Result<(
     Ok(())
 }
 
-/// Adds the cluster if it is new. A token that names no cluster opens no known one: it may have been
-/// given to the owner of another cluster.
-fn check_cluster(
+/// Adds the applicant's cluster if it is new. Joining a known cluster needs a token that names it,
+/// because any other token may belong to the owner of another cluster.
+fn check_or_add_cluster(
     changes: &Transaction<'_>,
     token: &Token,
     applicant: &Applicant,
     now: Timestamp,
 ) -> Result<(), NotEnrolled> {
     let claimed = &applicant.cluster;
-    let known = clusters(changes)?;
+    let known = query_clusters(changes)?;
     if known.iter().any(|cluster| cluster.id == claimed.id) {
         return match token.cluster {
             Some(_) => Ok(()),
@@ -242,7 +244,7 @@ fn check_cluster(
     }
 
     add_cluster(changes, claimed, now)?;
-    Ok(nodelist::add(changes, &claimed.id, &nodes)?)
+    Ok(nodelist::insert_names(changes, &claimed.id, &nodes)?)
 }
 
 fn check_name_is_free(
@@ -252,7 +254,7 @@ fn check_name_is_free(
     applicant: &Applicant,
 ) -> Result<(), NotEnrolled> {
     let is_free = matches!(
-        standing_of(changes, identity)?,
+        enrolment_state_of(changes, identity)?,
         None | Some(EnrolmentState::Removed)
     );
     if is_free || token.replaces.as_ref() == Some(&applicant.node) {

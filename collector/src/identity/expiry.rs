@@ -6,7 +6,7 @@
 use facts::identity::{ClusterId, Identity};
 use jiff::{SignedDuration, Timestamp};
 
-use super::certificate::{new_file_command, parse_identity, time};
+use super::certificate::{new_file_command, parse_identity, parse_timestamp};
 use super::{DatabaseContext, Identities, IdentityError, query_all};
 
 const SOON: SignedDuration = SignedDuration::from_hours(30 * 24);
@@ -21,16 +21,18 @@ pub struct Expiry {
 }
 
 impl Identities {
+    /// Returns reminders about certificates and tokens that expire within 30 days, and about an old
+    /// backup.
     pub fn reminders(&self, now: Timestamp) -> Result<Vec<Expiry>, IdentityError> {
         let soon = now.saturating_add(SOON).unwrap_or(Timestamp::MAX);
         let mut reminders = self.expiring_people(now, soon)?;
         reminders.extend(self.expiring_tokens(now, soon)?);
-        reminders.extend(self.old_backup(now)?);
+        reminders.extend(self.outdated_backup_reminder(now)?);
         Ok(reminders)
     }
 
     /// Reports an outdated backup. There is no reminder if no backup was ever made.
-    fn old_backup(&self, now: Timestamp) -> Result<Option<Expiry>, IdentityError> {
+    fn outdated_backup_reminder(&self, now: Timestamp) -> Result<Option<Expiry>, IdentityError> {
         let Some(newest) = self.newest_backup()? else {
             return Ok(None);
         };
@@ -43,7 +45,7 @@ impl Identities {
             cluster: None,
             sentence: format!(
                 "the newest backup of the collector is from {}: make one with `quorate-collector backup FILE`",
-                day(newest)
+                format_date(newest)
             ),
         }))
     }
@@ -68,7 +70,7 @@ impl Identities {
                 sentence: format!(
                     "{}'s file for `quorate` expires on {}: make a new one with `{}`",
                     identity.name(),
-                    day(until),
+                    format_date(until),
                     new_file_command(&identity)
                 ),
             });
@@ -92,13 +94,15 @@ impl Identities {
                 cluster: None,
                 sentence: format!(
                     "the token {id} expires on {}: make a new one with `quorate-collector token create`",
-                    day(until)
+                    format_date(until)
                 ),
             });
         }
         Ok(reminders)
     }
 
+    /// Runs `sql` with `now` and `soon` as its parameters, and returns each row's name and expiry
+    /// time.
     fn expiring_rows(
         &self,
         sql: &str,
@@ -113,13 +117,13 @@ impl Identities {
 
         let mut expiring = Vec::new();
         for (text, until) in rows {
-            expiring.push((text, time(until)?));
+            expiring.push((text, parse_timestamp(until)?));
         }
         Ok(expiring)
     }
 }
 
-fn day(at: Timestamp) -> String {
+fn format_date(at: Timestamp) -> String {
     at.strftime("%Y-%m-%d").to_string()
 }
 
@@ -147,7 +151,7 @@ mod tests {
         let [only] = after(340).try_into().unwrap();
         expect!["anna's file for `quorate` expires on 2028-01-15: make a new one with `quorate-collector operator add anna --out FILE`"].assert_eq(&only);
         assert_eq!(after(366), [""; 0]);
-        identities.backed_up(now).unwrap();
+        identities.record_backup(now).unwrap();
         assert_eq!(after(29), [""; 0]);
         let [backup] = after(30).try_into().unwrap();
         expect!["the newest backup of the collector is from 2027-01-15: make one with `quorate-collector backup FILE`"].assert_eq(&backup);

@@ -89,6 +89,7 @@ impl Identities {
     }
 }
 
+/// Returns whether the account is bound to this OpenID user. Fails if either is bound elsewhere.
 fn is_bound(
     connection: &Connection,
     name: &IdentityName,

@@ -41,7 +41,7 @@ impl Identities {
             return Ok(());
         };
         loop {
-            let position = replica::position(&*self.reader())?;
+            let position = replica::last_change(&*self.reader())?;
             let Some(changes) = replica.fetch(&position)? else {
                 // The list in PostgreSQL has lost changes. Any write repairs it.
                 return self.write(|_| Ok(()));
@@ -73,7 +73,7 @@ impl Identities {
     }
 
     /// Returns `own`, followed by the addresses of the other members.
-    pub(crate) fn with_other_members(&self, own: &AgentAddresses) -> Vec<String> {
+    pub(crate) fn all_member_addresses(&self, own: &AgentAddresses) -> Vec<String> {
         let mut all = own.fleet.clone();
         let Some((own_name, _)) = self.membership() else {
             return all;
@@ -95,7 +95,7 @@ impl Identities {
         now: Timestamp,
     ) -> Result<(), IdentityError> {
         self.write_audited(&AuditActor::terminal(), now, |changes| {
-            insert(&**changes, member)?;
+            upsert_member(&**changes, member)?;
             Ok(((), Some(format!("added the member {}", member.name))))
         })
     }
@@ -110,15 +110,15 @@ impl Identities {
         })
     }
 
-    pub(crate) fn keep_store_url(&self, url: &str) -> Result<(), IdentityError> {
+    pub(crate) fn save_store_url(&self, url: &str) -> Result<(), IdentityError> {
         let path = self.state_dir().join(CA_DIR).join(URL_FILE);
-        Ok(ca::write(&path, url, 0o600)?)
+        Ok(ca::write_synced(&path, url, 0o600)?)
     }
 
     /// Writes a new key for the replicated changes. Takes effect on the next `open`.
     pub(super) fn make_store_key(&self) -> Result<(), IdentityError> {
         let path = self.state_dir().join(CA_DIR).join(KEY_FILE);
-        Ok(ca::write(&path, &to_hex(&random::<32>()?), 0o600)?)
+        Ok(ca::write_synced(&path, &to_hex(&random::<32>()?), 0o600)?)
     }
 
     /// Turns this standalone collector into the first member of a replicated one, using the
@@ -130,7 +130,7 @@ impl Identities {
     ) -> Result<(), IdentityError> {
         self.make_store_key()?;
         self.write_audited(&AuditActor::terminal(), now, |changes| {
-            insert(&**changes, member)?;
+            upsert_member(&**changes, member)?;
             changes.query("INSERT INTO replica VALUES (?1)", params![member.name])?;
             let did = format!("moved to PostgreSQL, as the member {}", member.name);
             Ok(((), Some(did)))
@@ -160,7 +160,7 @@ impl Identities {
     }
 }
 
-fn insert(changes: &dyn Sql, member: &CollectorMember) -> SqlResult<()> {
+fn upsert_member(changes: &dyn Sql, member: &CollectorMember) -> SqlResult<()> {
     changes.execute(
         "INSERT INTO member VALUES (?1, ?2) ON CONFLICT (name) DO UPDATE SET addresses = ?2",
         params![member.name, member.addresses.join(" ")],

@@ -27,6 +27,8 @@ pub(super) struct MemberKey {
 }
 
 impl MemberKey {
+    /// Derives the members' Ed25519 key and its self-signed certificate from the shared replication
+    /// key.
     pub(super) fn derive(shared: &hmac::Key) -> Result<Self, CaError> {
         let seed = hmac::sign(shared, LABEL);
         let key = PrivatePkcs8KeyDer::from([PKCS8_PREFIX, seed.as_ref()].concat());
@@ -38,7 +40,7 @@ impl MemberKey {
         Ok(Self { certificate, key })
     }
 
-    fn is_in(&self, certificate: &CertificateDer<'_>) -> bool {
+    fn matches_certificate(&self, certificate: &CertificateDer<'_>) -> bool {
         let Ok(shown) = ParsedCertificate::try_from(certificate) else {
             return false;
         };
@@ -53,7 +55,7 @@ impl Identities {
     /// Whether the certificate has the members' public key. The handshake proves its possession.
     pub(crate) fn is_member_certificate(&self, certificate: &CertificateDer<'_>) -> bool {
         let replica = self.replica.as_ref();
-        replica.is_some_and(|replica| replica.member_key.is_in(certificate))
+        replica.is_some_and(|replica| replica.member_key.matches_certificate(certificate))
     }
 
     /// Returns the configuration for connecting to another member, or `None` for a standalone
@@ -82,8 +84,8 @@ mod tests {
         let of = |key: &str| {
             MemberKey::derive(&hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes())).unwrap()
         };
-        assert!(of("ours").is_in(&of("ours").certificate));
-        assert!(!of("ours").is_in(&of("theirs").certificate));
-        assert!(!of("ours").is_in(&CertificateDer::from(vec![1, 2, 3])));
+        assert!(of("ours").matches_certificate(&of("ours").certificate));
+        assert!(!of("ours").matches_certificate(&of("theirs").certificate));
+        assert!(!of("ours").matches_certificate(&CertificateDer::from(vec![1, 2, 3])));
     }
 }

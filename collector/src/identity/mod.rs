@@ -150,9 +150,9 @@ impl Identities {
         addresses: &[String],
         now: Timestamp,
     ) -> Result<Self, IdentityError> {
-        make_dir(state_dir)?;
+        create_private_dir(state_dir)?;
         let path = state_dir.join(DATABASE);
-        make_file(&path)?;
+        create_private_file(&path)?;
         let mut writer = connect(&path, OpenFlags::default())?;
         schema::prepare(&mut writer, &path)?;
 
@@ -160,13 +160,13 @@ impl Identities {
         let changes = writer
             .transaction_with_behavior(TransactionBehavior::Immediate)
             .doing("beginning")?;
-        if schema::collector(&changes)?.is_some() {
+        if schema::read_collector_record(&changes)?.is_some() {
             return Err(IdentityError::MadeAlready {
                 path: state_dir.to_owned(),
             });
         }
 
-        let id = uuid()?;
+        let id = random_uuid()?;
         let ca = Ca::make(state_dir, &id)?;
         let sql =
             "INSERT INTO collector (one, id, epoch, ca, made_unix_s) VALUES (1, ?1, 1, ?2, ?3)";
@@ -196,7 +196,7 @@ impl Identities {
         let without_creating = OpenFlags::default() & !OpenFlags::SQLITE_OPEN_CREATE;
         let mut writer = connect(&path, without_creating)?;
         schema::prepare(&mut writer, &path)?;
-        let own = schema::collector(&writer)?.ok_or_else(not_made)?;
+        let own = schema::read_collector_record(&writer)?.ok_or_else(not_made)?;
         Ok(Self {
             own,
             replica: replica::IdentityReplica::open(state_dir, &writer)?,
@@ -204,7 +204,7 @@ impl Identities {
             read_only: writer
                 .is_readonly("main")
                 .doing("checking that it is writable")?
-                .then(|| read_only::stamp(&path)),
+                .then(|| read_only::modification_stamp(&path)),
             writer: Mutex::new(writer),
             path,
         })
@@ -227,7 +227,7 @@ impl Identities {
 
     /// Fails if another process or member has replaced the CA.
     pub(crate) fn check_ca(&self) -> Result<(), IdentityError> {
-        match schema::collector(&self.reader())? {
+        match schema::read_collector_record(&self.reader())? {
             Some(stored) if stored.ca != self.own.ca => Err(IdentityError::CaReplaced),
             _ => Ok(()),
         }
@@ -235,7 +235,7 @@ impl Identities {
 
     /// Raises the epoch after a restore, above any that this collector or a copy of it has had.
     /// Also ends all access tokens and passwords: some may have been revoked since the backup.
-    pub(crate) fn raise_epoch(&self, now: Timestamp) -> Result<(), IdentityError> {
+    pub(crate) fn raise_epoch_after_restore(&self, now: Timestamp) -> Result<(), IdentityError> {
         self.write_audited(&AuditActor::terminal(), now, |changes| {
             changes
                 .execute(
@@ -243,13 +243,13 @@ impl Identities {
                     params![now.as_second()],
                 )
                 .doing("raising the epoch")?;
-            access_token::end_all(changes)?;
+            access_token::delete_tokens_and_passwords(changes)?;
             Ok(((), Some("restored a backup".to_owned())))
         })
     }
 
     /// Records that a backup was made.
-    pub fn backed_up(&self, now: Timestamp) -> Result<(), IdentityError> {
+    pub fn record_backup(&self, now: Timestamp) -> Result<(), IdentityError> {
         self.write_audited(&AuditActor::terminal(), now, |changes| {
             changes
                 .execute(
@@ -267,7 +267,7 @@ impl Identities {
             .reader()
             .query_row(sql, [], |row| row.get(0))
             .doing("reading the time of the last backup")?;
-        at.map(certificate::time).transpose()
+        at.map(certificate::parse_timestamp).transpose()
     }
 
     /// Returns the epoch, a number that increases with each restore from a backup.
@@ -295,12 +295,13 @@ impl Identities {
     }
 
     /// Fails if the disk was read-only or full on opening and has become writable.
-    pub(crate) fn is_up_to_date(&self) -> Result<(), IdentityError> {
+    pub(crate) fn check_no_restart_needed(&self) -> Result<(), IdentityError> {
         let Some(stamp_at_opening) = self.read_only else {
             return Ok(());
         };
 
-        if !read_only::is_unwritable(&self.path) || read_only::stamp(&self.path) != stamp_at_opening
+        if !read_only::is_unwritable(&self.path)
+            || read_only::modification_stamp(&self.path) != stamp_at_opening
         {
             let path = self.path.clone();
             return Err(IdentityError::WritableAgain { path });
@@ -309,7 +310,7 @@ impl Identities {
     }
 
     /// Opens a separate read-only connection, for example to poll for changes.
-    pub(crate) fn watcher(&self) -> Result<Connection, IdentityError> {
+    pub(crate) fn open_read_connection(&self) -> Result<Connection, IdentityError> {
         connect(&self.path, OpenFlags::SQLITE_OPEN_READ_ONLY)
     }
 
@@ -332,7 +333,8 @@ impl Identities {
         })
     }
 
-    /// Like `write`, without replicating to other members.
+    /// Runs `work` in a transaction on the local identity.db, without replicating it to other
+    /// members.
     fn write_local<T, E: From<IdentityError>>(
         &self,
         work: impl FnOnce(&Transaction<'_>) -> Result<T, E>,
@@ -361,23 +363,23 @@ fn query_all<T>(
 
 /// Opens the database. On a full or read-only disk, tries to open it at least for reading.
 fn connect(path: &Path, flags: OpenFlags) -> Result<Connection, IdentityError> {
-    let mut opened = Connection::open_with_flags(path, flags).and_then(configure);
+    let mut opened = Connection::open_with_flags(path, flags).and_then(configure_connection);
     // Even reading needs space, for the index of the write-ahead log.
-    if opened.is_err() && reserve::release(path) {
-        opened = Connection::open_with_flags(path, flags).and_then(configure);
+    if opened.is_err() && reserve::release_if_disk_full(path) {
+        opened = Connection::open_with_flags(path, flags).and_then(configure_connection);
     }
-    if opened.is_err() && read_only::is_closed(path) {
-        opened = read_only::open(path).and_then(configure);
+    if opened.is_err() && read_only::can_open_immutable(path) {
+        opened = read_only::open_immutable(path).and_then(configure_connection);
     }
 
     let path = path.to_owned();
     match opened {
-        Err(source) if reserve::is_full(&path) => Err(IdentityError::Full { path, source }),
+        Err(source) if reserve::is_disk_full(&path) => Err(IdentityError::Full { path, source }),
         opened => opened.map_err(|source| IdentityError::Open { path, source }),
     }
 }
 
-fn configure(connection: Connection) -> rusqlite::Result<Connection> {
+fn configure_connection(connection: Connection) -> rusqlite::Result<Connection> {
     connection.busy_timeout(BUSY_TIMEOUT)?;
     keep_query_plans(&connection)?;
     connection.execute_batch("PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON;")?;
@@ -387,7 +389,7 @@ fn configure(connection: Connection) -> rusqlite::Result<Connection> {
 }
 
 /// Creates a directory that only its owner can read.
-fn make_dir(path: &Path) -> Result<(), IdentityError> {
+fn create_private_dir(path: &Path) -> Result<(), IdentityError> {
     use std::os::unix::fs::DirBuilderExt as _;
     std::fs::DirBuilder::new()
         .recursive(true)
@@ -401,7 +403,7 @@ fn make_dir(path: &Path) -> Result<(), IdentityError> {
 
 /// Creates the file with mode 0600; SQLite would make it world-readable. Its auxiliary files
 /// inherit the mode.
-fn make_file(path: &Path) -> Result<(), IdentityError> {
+fn create_private_file(path: &Path) -> Result<(), IdentityError> {
     use std::os::unix::fs::OpenOptionsExt as _;
     let made = std::fs::OpenOptions::new()
         .append(true)
@@ -425,7 +427,7 @@ pub(crate) fn random<const N: usize>() -> Result<[u8; N], IdentityError> {
 }
 
 /// A random UUID (RFC 9562, version 4).
-fn uuid() -> Result<String, IdentityError> {
+fn random_uuid() -> Result<String, IdentityError> {
     let mut number = u128::from_be_bytes(random::<16>()?);
     number = number & !(0xf << 76) | 4 << 76;
     number = number & !(0x3 << 62) | 2 << 62;

@@ -10,7 +10,7 @@ use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
 use serde::Serialize;
 
 use super::audit::AuditActor;
-use super::certificate::{time, valid_fingerprint};
+use super::certificate::{parse_timestamp, valid_fingerprint};
 use super::{DatabaseContext, Identities, IdentityError, query_all};
 
 /// The enrolment state of a node.
@@ -81,7 +81,7 @@ pub enum NodeError {
 
 impl Identities {
     pub fn clusters(&self) -> Result<Vec<KnownCluster>, IdentityError> {
-        clusters(&self.reader())
+        query_clusters(&self.reader())
     }
 
     /// Finds the cluster with this id or name. An empty `text` selects the only cluster.
@@ -112,9 +112,9 @@ impl Identities {
     pub fn nodes(&self) -> Result<Vec<KnownNode>, IdentityError> {
         let mut all = Vec::new();
         // Open a new connection: TLS handshakes use the shared one and would have to wait.
-        let mut reader = self.watcher()?;
+        let mut reader = self.open_read_connection()?;
         let reader = reader.transaction().doing("listing nodes")?;
-        for cluster in clusters(&reader)? {
+        for cluster in query_clusters(&reader)? {
             for (name, standing, since) in nodes_of(&reader, &cluster.id)? {
                 let identity = Identity::node(cluster.id.clone(), name.clone());
                 all.push(KnownNode {
@@ -171,7 +171,7 @@ impl Identities {
     }
 }
 
-pub(super) fn standing_of(
+pub(super) fn enrolment_state_of(
     connection: &Connection,
     identity: &Identity,
 ) -> Result<Option<EnrolmentState>, IdentityError> {
@@ -186,10 +186,10 @@ pub(super) fn standing_of(
         )
         .optional()
         .doing("looking up a node")?;
-    word.map(parse_standing).transpose()
+    word.map(parse_enrolment_state).transpose()
 }
 
-pub(super) fn set_standing(
+pub(super) fn set_enrolment_state(
     changes: &Transaction<'_>,
     identity: &Identity,
     standing: EnrolmentState,
@@ -210,14 +210,14 @@ pub(super) fn set_standing(
     Ok(())
 }
 
-pub(super) fn clusters(connection: &Connection) -> Result<Vec<KnownCluster>, IdentityError> {
+pub(super) fn query_clusters(connection: &Connection) -> Result<Vec<KnownCluster>, IdentityError> {
     let sql = "SELECT id, name FROM cluster ORDER BY name, id";
     let rows = query_all(connection, sql, [], |row| <(String, String)>::try_from(row))
         .doing("listing clusters")?;
 
     let mut clusters = Vec::new();
     for (id, name) in rows {
-        let id = cluster_id(id)?;
+        let id = parse_cluster_id(id)?;
         clusters.push(KnownCluster { id, name });
     }
     Ok(clusters)
@@ -249,12 +249,16 @@ pub(super) fn nodes_of(
 
     let mut nodes = Vec::new();
     for (name, word, since) in rows.doing("listing nodes")? {
-        nodes.push((node_name(name)?, parse_standing(word)?, time(since)?));
+        nodes.push((
+            parse_node_name(name)?,
+            parse_enrolment_state(word)?,
+            parse_timestamp(since)?,
+        ));
     }
     Ok(nodes)
 }
 
-fn parse_standing(word: String) -> Result<EnrolmentState, IdentityError> {
+fn parse_enrolment_state(word: String) -> Result<EnrolmentState, IdentityError> {
     let known = EnrolmentState::ALL
         .into_iter()
         .find(|known| known.as_str() == word);
@@ -264,14 +268,14 @@ fn parse_standing(word: String) -> Result<EnrolmentState, IdentityError> {
     })
 }
 
-pub(super) fn node_name(text: String) -> Result<NodeName, IdentityError> {
+pub(super) fn parse_node_name(text: String) -> Result<NodeName, IdentityError> {
     NodeName::new(text.clone()).map_err(|_| IdentityError::Damaged {
         what: "name of a node",
         text,
     })
 }
 
-pub(super) fn cluster_id(text: String) -> Result<ClusterId, IdentityError> {
+pub(super) fn parse_cluster_id(text: String) -> Result<ClusterId, IdentityError> {
     ClusterId::new(text.clone()).map_err(|_| IdentityError::Damaged {
         what: "id of a cluster",
         text,

@@ -14,7 +14,7 @@ use rusqlite::{Connection, Transaction, params};
 
 use super::audit::AuditActor;
 use super::certificate::revoke;
-use super::node::{self, EnrolmentState, set_standing, standing_of};
+use super::node::{self, EnrolmentState, enrolment_state_of, set_enrolment_state};
 use super::{DatabaseContext, Identities, IdentityError, query_all};
 
 /// The maximum size of a cluster. corosync's own limit is at most 384.
@@ -39,6 +39,7 @@ pub struct Nodelist {
 }
 
 impl Identities {
+    /// Returns the cluster's stored nodelist, and which enrolled nodes are in it.
     pub fn nodelist(&self, cluster: &ClusterId) -> Result<Nodelist, IdentityError> {
         let reader = self.reader();
         let names = listed_names(&reader, cluster)?;
@@ -73,11 +74,11 @@ impl Identities {
         now: Timestamp,
     ) -> Result<(), IdentityError> {
         self.write(|changes| {
-            add(changes, cluster, names)?;
+            insert_names(changes, cluster, names)?;
             for name in names {
                 let identity = Identity::node(cluster.clone(), name.clone());
-                if standing_of(changes, &identity)? == Some(EnrolmentState::Left) {
-                    set_standing(changes, &identity, EnrolmentState::Enrolled, now)?;
+                if enrolment_state_of(changes, &identity)? == Some(EnrolmentState::Left) {
+                    set_enrolment_state(changes, &identity, EnrolmentState::Enrolled, now)?;
                 }
             }
             Ok(())
@@ -111,7 +112,7 @@ impl Identities {
                 let is_new = !before.contains(&name) && now < grace_ends;
                 if standing == EnrolmentState::Enrolled && !names.contains(&name) && !is_new {
                     let identity = Identity::node(cluster.clone(), name.clone());
-                    set_standing(changes, &identity, EnrolmentState::Left, now)?;
+                    set_enrolment_state(changes, &identity, EnrolmentState::Left, now)?;
                     left.push(name);
                 }
             }
@@ -122,15 +123,15 @@ impl Identities {
     /// Revokes the nodes whose grace period after leaving has expired.
     pub fn revoke_left(&self, now: Timestamp) -> Result<Vec<Identity>, IdentityError> {
         let before = now.saturating_sub(REVOKED_AFTER).unwrap_or(Timestamp::MIN);
-        if left_before(&self.reader(), before)?.is_empty() {
+        if nodes_that_left_before(&self.reader(), before)?.is_empty() {
             return Ok(Vec::new());
         }
 
         self.write_audited(&AuditActor::collector(), now, |changes| {
-            let gone = left_before(changes, before)?;
+            let gone = nodes_that_left_before(changes, before)?;
             for identity in &gone {
                 revoke(changes, identity, "not in the nodelist any more", now)?;
-                set_standing(changes, identity, EnrolmentState::Removed, now)?;
+                set_enrolment_state(changes, identity, EnrolmentState::Removed, now)?;
             }
 
             let names: Vec<String> = gone.iter().map(ToString::to_string).collect();
@@ -141,7 +142,7 @@ impl Identities {
     }
 }
 
-pub(super) fn add(
+pub(super) fn insert_names(
     changes: &Transaction<'_>,
     cluster: &ClusterId,
     names: &BTreeSet<NodeName>,
@@ -164,10 +165,13 @@ fn listed_names(
     let sql = "SELECT name FROM nodelist WHERE cluster = ?1";
     let rows: Vec<String> = query_all(connection, sql, [cluster.as_str()], |row| row.get(0))
         .doing("looking up a nodelist")?;
-    rows.into_iter().map(node::node_name).collect()
+    rows.into_iter().map(node::parse_node_name).collect()
 }
 
-fn left_before(connection: &Connection, before: Timestamp) -> Result<Vec<Identity>, IdentityError> {
+fn nodes_that_left_before(
+    connection: &Connection,
+    before: Timestamp,
+) -> Result<Vec<Identity>, IdentityError> {
     let sql = "SELECT cluster, name FROM node WHERE standing = 'left' AND since_unix_s <= ?1";
     let rows = query_all(connection, sql, [before.as_second()], |row| {
         <(String, String)>::try_from(row)
@@ -176,8 +180,8 @@ fn left_before(connection: &Connection, before: Timestamp) -> Result<Vec<Identit
     let mut nodes = Vec::new();
     for (cluster, name) in rows.doing("looking for nodes that left")? {
         nodes.push(Identity::node(
-            node::cluster_id(cluster)?,
-            node::node_name(name)?,
+            node::parse_cluster_id(cluster)?,
+            node::parse_node_name(name)?,
         ));
     }
     Ok(nodes)

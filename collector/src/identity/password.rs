@@ -27,7 +27,7 @@ pub(crate) struct StoredPassword {
 
 impl Identities {
     pub(crate) fn password(&self, name: &str) -> Result<Option<StoredPassword>, IdentityError> {
-        stored(&self.reader(), name)
+        query_password(&self.reader(), name)
     }
 
     pub(crate) fn has_password(&self, identity: &Identity) -> bool {
@@ -47,7 +47,7 @@ impl Identities {
         };
 
         let hash = PasswordHash::new(&stored.hash).map_err(hash_error)?;
-        let verified = hasher(&self.pepper()?)?.verify_password(typed.as_bytes(), &hash);
+        let verified = argon2_hasher(&self.pepper()?)?.verify_password(typed.as_bytes(), &hash);
         Ok(verified.is_ok().then_some(stored))
     }
 
@@ -66,9 +66,9 @@ impl Identities {
         let (name, identity) = (person.identity.name().as_str(), person.identity.to_string());
         let actor = person.actor();
 
-        self.borrow_from_reserve();
+        self.free_disk_space_for_login();
         self.write_audited(&actor, now, |changes| {
-            if replaces.is_some() && stored(changes, name)?.as_ref() != replaces {
+            if replaces.is_some() && query_password(changes, name)?.as_ref() != replaces {
                 return Ok((false, None));
             }
 
@@ -92,7 +92,8 @@ impl Identities {
 
     fn hash_password(&self, password: &str) -> Result<String, IdentityError> {
         let salt = random::<SALT_BYTES>()?;
-        let hash = hasher(&self.pepper()?)?.hash_password_with_salt(password.as_bytes(), &salt);
+        let hash =
+            argon2_hasher(&self.pepper()?)?.hash_password_with_salt(password.as_bytes(), &salt);
         Ok(hash.map_err(hash_error)?.to_string())
     }
 
@@ -103,8 +104,9 @@ impl Identities {
     }
 }
 
-/// The default cost is the one that OWASP recommends: 19 MiB and two passes.
-fn hasher(pepper: &[u8]) -> Result<Argon2<'_>, IdentityError> {
+/// Returns an Argon2id hasher keyed with `pepper`, at the cost that OWASP recommends: 19 MiB and
+/// two passes.
+fn argon2_hasher(pepper: &[u8]) -> Result<Argon2<'_>, IdentityError> {
     Argon2::new_with_secret(
         pepper,
         Algorithm::Argon2id,
@@ -118,7 +120,10 @@ pub(crate) fn hash_error(error: impl std::fmt::Display) -> IdentityError {
     IdentityError::Hash(error.to_string())
 }
 
-fn stored(connection: &Connection, name: &str) -> Result<Option<StoredPassword>, IdentityError> {
+fn query_password(
+    connection: &Connection,
+    name: &str,
+) -> Result<Option<StoredPassword>, IdentityError> {
     let sql = "SELECT identity, hash FROM password WHERE name = ?1";
     let row = connection.query_row(sql, [name], |row| <(String, String)>::try_from(row));
     let Some((text, hash)) = row.optional().doing("looking up a password")? else {
@@ -130,7 +135,7 @@ fn stored(connection: &Connection, name: &str) -> Result<Option<StoredPassword>,
 }
 
 /// Deletes the passwords of revoked people, so that a new certificate does not bring one back.
-pub(super) fn forget_revoked(changes: &Connection) -> Result<(), IdentityError> {
+pub(super) fn delete_for_revoked_people(changes: &Connection) -> Result<(), IdentityError> {
     let sql = "DELETE FROM password WHERE identity NOT IN (SELECT identity FROM certificate WHERE revoked_unix_s IS NULL)";
     changes.execute_batch(sql).doing("deleting passwords")
 }
@@ -184,7 +189,7 @@ mod tests {
     #[test]
     fn restore_and_new_ca_end_passwords() {
         let (dir, identities, anna) = with_password();
-        identities.raise_epoch(NOW).unwrap();
+        identities.raise_epoch_after_restore(NOW).unwrap();
         assert!(!identities.has_password(&anna.identity));
 
         assert!(identities.set_password(&anna, "second", None, NOW).unwrap());

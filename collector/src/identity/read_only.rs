@@ -14,19 +14,19 @@ use super::reserve;
 /// The database's modification time and the length of its log. Every write changes one of them.
 pub(super) type Stamp = (Option<SystemTime>, u64);
 
-pub(super) fn stamp(path: &Path) -> Stamp {
+pub(super) fn modification_stamp(path: &Path) -> Stamp {
     let modified = path.metadata().and_then(|file| file.modified());
-    (modified.ok(), log_bytes(path))
+    (modified.ok(), wal_bytes(path))
 }
 
-fn log_bytes(path: &Path) -> u64 {
+fn wal_bytes(path: &Path) -> u64 {
     let mut log = path.as_os_str().to_owned();
     log.push("-wal");
     fs::metadata(log).map_or(0, |log| log.len())
 }
 
 pub(super) fn is_unwritable(path: &Path) -> bool {
-    reserve::is_full(path) || is_on_read_only_disk(path)
+    reserve::is_disk_full(path) || is_on_read_only_disk(path)
 }
 
 /// Returns whether `path` is on a read-only file system. This tries to write, because newer kernels
@@ -47,11 +47,11 @@ fn is_on_read_only_disk(path: &Path) -> bool {
 ///
 /// SQLite opens a WAL database only if it can write, or if the log exists (after a writer was
 /// killed). Without a log, the file is complete and can be opened as immutable.
-pub(super) fn is_closed(path: &Path) -> bool {
-    is_unwritable(path) && log_bytes(path) == 0
+pub(super) fn can_open_immutable(path: &Path) -> bool {
+    is_unwritable(path) && wal_bytes(path) == 0
 }
 
-pub(super) fn open(path: &Path) -> Result<Connection, rusqlite::Error> {
+pub(super) fn open_immutable(path: &Path) -> Result<Connection, rusqlite::Error> {
     let mut uri = String::from("file:");
     for c in path.to_string_lossy().chars() {
         match c {

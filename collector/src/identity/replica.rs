@@ -51,7 +51,7 @@ impl IdentityReplica {
             std::fs::read_to_string(&path).map_err(|source| CaError::Read { path, source })
         };
 
-        row_changes::record(writer)?;
+        row_changes::start_recording(writer)?;
         let key = hmac::Key::new(hmac::HMAC_SHA256, read(KEY_FILE)?.trim().as_bytes());
         Ok(Some(Self {
             member: row.get(0)?,
@@ -72,7 +72,7 @@ impl IdentityReplica {
             sql.script("LOCK TABLE identity_change IN EXCLUSIVE MODE")?;
 
             // Repair the list if it has lost changes that this member still has.
-            let (shared_position, local_position) = (position(sql)?, position(copy)?);
+            let (shared_position, local_position) = (last_change(sql)?, last_change(copy)?);
             if has_change(copy, &shared_position)? {
                 sql.insert("identity_change", &changes_after(copy, shared_position.0)?)?;
             }
@@ -81,7 +81,7 @@ impl IdentityReplica {
             }
 
             loop {
-                let missed = changes_after(sql, position(copy)?.0)?;
+                let missed = changes_after(sql, last_change(copy)?.0)?;
                 if let Err(error) = self.apply(copy, &missed) {
                     return Ok(Err(error.into()));
                 }
@@ -92,21 +92,23 @@ impl IdentityReplica {
 
             let done = work();
             if done.is_ok() {
-                self.publish(sql, copy)?;
+                self.publish_changes(sql, copy)?;
             }
             Ok(done)
         });
         written.map_err(IdentityError::from)?
     }
 
-    fn publish(&self, sql: &dyn Sql, copy: &Connection) -> SqlResult<()> {
-        let body = row_changes::take(copy)?;
+    /// Signs the changes recorded on the local database `copy`, and appends them as one entry to
+    /// the lists in PostgreSQL and in `copy`.
+    fn publish_changes(&self, sql: &dyn Sql, copy: &Connection) -> SqlResult<()> {
+        let body = row_changes::take_statements(copy)?;
         if body.is_empty() {
             return Ok(());
         }
-        let (last, before) = position(copy)?;
+        let (last, before) = last_change(copy)?;
         let number = last + 1;
-        let mac = hmac::sign(&self.key, &signed_text(number, &before, &body));
+        let mac = hmac::sign(&self.key, &mac_input(number, &before, &body));
         append_change(sql, number, &body, mac.as_ref(), KEPT_CHANGES)?;
         append_change(copy, number, &body, mac.as_ref(), KEPT_IN_COPY)
     }
@@ -126,7 +128,7 @@ impl IdentityReplica {
     /// that it already has.
     pub(super) fn apply(&self, copy: &Connection, changes: &[SqlRow]) -> Result<(), IdentityError> {
         for change in changes {
-            let (last, before) = position(copy)?;
+            let (last, before) = last_change(copy)?;
             if change.get::<i64>(0)? <= last {
                 continue;
             }
@@ -134,17 +136,17 @@ impl IdentityReplica {
             let number = last + 1;
             let body: String = change.get(1)?;
             let mac: Vec<u8> = change.get(2)?;
-            hmac::verify(&self.key, &signed_text(number, &before, &body), &mac)
+            hmac::verify(&self.key, &mac_input(number, &before, &body), &mac)
                 .map_err(|_| IdentityError::BrokenList { number })?;
             copy.script(&body)?;
             append_change(copy, number, &body, &mac, KEPT_IN_COPY)?;
         }
-        row_changes::take(copy)?;
+        row_changes::take_statements(copy)?;
         Ok(())
     }
 }
 
-fn signed_text(number: i64, mac_before: &[u8], body: &str) -> Vec<u8> {
+fn mac_input(number: i64, mac_before: &[u8], body: &str) -> Vec<u8> {
     [&number.to_be_bytes(), mac_before, body.as_bytes()].concat()
 }
 
@@ -156,7 +158,7 @@ fn changes_after(sql: &dyn Sql, after: i64) -> SqlResult<Vec<SqlRow>> {
 }
 
 /// Returns the number and MAC of the last change in a database, either the shared or the local one.
-pub(super) fn position(list: &dyn Sql) -> SqlResult<(i64, Vec<u8>)> {
+pub(super) fn last_change(list: &dyn Sql) -> SqlResult<(i64, Vec<u8>)> {
     let last = "SELECT number, mac FROM identity_change ORDER BY number DESC LIMIT 1";
     match list.query(last, &[])?.pop() {
         Some(row) => Ok((row.get(0)?, row.get(1)?)),
@@ -164,6 +166,7 @@ pub(super) fn position(list: &dyn Sql) -> SqlResult<(i64, Vec<u8>)> {
     }
 }
 
+/// Appends a change to the list, and deletes all but the newest `kept`.
 fn append_change(list: &dyn Sql, number: i64, body: &str, mac: &[u8], kept: i64) -> SqlResult<()> {
     list.execute(
         "INSERT INTO identity_change VALUES (?1, ?2, ?3)",

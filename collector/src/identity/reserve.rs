@@ -16,7 +16,7 @@ const SIZE: u64 = BLOCKS << 16;
 
 impl Identities {
     /// Creates the placeholder file if it is missing and the disk has twice its size free.
-    pub(crate) fn keep_reserve(&self) -> io::Result<()> {
+    pub(crate) fn reserve_disk_space(&self) -> io::Result<()> {
         let path = self.path.with_file_name(FILE);
         let is_complete = path.metadata().is_ok_and(|file| file.len() == SIZE);
         if is_complete || free_bytes(&self.path)? < 2 * SIZE {
@@ -33,18 +33,19 @@ impl Identities {
     }
 
     /// Deletes the placeholder file if the disk is full, to make room for a write.
-    pub(super) fn use_reserve(&self) {
-        release(&self.path);
+    pub(super) fn free_reserved_disk_space(&self) {
+        release_if_disk_full(&self.path);
     }
 
-    /// Releases enough of the reserve for one small write if the disk is full, so that people can
-    /// still log in. Half of it stays for revocations.
-    pub(super) fn borrow_from_reserve(&self) {
+    /// If the disk is full, shrinks the placeholder file enough for one small write, so that people
+    /// can still log in. Half of the file stays for revocations.
+    pub(super) fn free_disk_space_for_login(&self) {
         // If this fails, the database reports the full disk.
         let _ = release_one_block(&self.path);
     }
 }
 
+/// Shrinks the placeholder file by one block if the disk is full, but never below half its size.
 fn release_one_block(database: &Path) -> io::Result<()> {
     let block = SIZE / BLOCKS;
     if free_bytes(database)? >= block {
@@ -62,14 +63,14 @@ fn release_one_block(database: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Releases the reserve next to `database` if the disk is full. Returns whether it did.
-pub(super) fn release(database: &Path) -> bool {
+/// Deletes the placeholder file next to `database` if the disk is full. Returns whether it did.
+pub(super) fn release_if_disk_full(database: &Path) -> bool {
     free_bytes(database).is_ok_and(|free| free < SIZE)
         && remove_file(database.with_file_name(FILE)).is_ok()
 }
 
 /// Returns whether the disk has too little space to rely on.
-pub(super) fn is_full(database: &Path) -> bool {
+pub(super) fn is_disk_full(database: &Path) -> bool {
     free_bytes(database).is_ok_and(|free| free < SIZE / 4)
 }
 

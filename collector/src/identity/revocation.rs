@@ -10,7 +10,7 @@ use rusqlite::params;
 use super::audit::AuditActor;
 use super::ca::Ca;
 use super::certificate::revoke;
-use super::node::{EnrolmentState, KnownCluster, NodeError, set_standing};
+use super::node::{EnrolmentState, KnownCluster, NodeError, set_enrolment_state};
 use super::{DatabaseContext, Identities, IdentityError, access_token, token};
 
 /// The revocation reason for the certificate of a revoked node.
@@ -27,11 +27,11 @@ impl Identities {
         let node = self.find_node(name, cluster)?;
         let identity = Identity::node(node.cluster.id.clone(), node.name.clone());
 
-        self.use_reserve();
+        self.free_reserved_disk_space();
         self.write_audited(&AuditActor::terminal(), now, |changes| {
             revoke(changes, &identity, NODE_REVOKE, now)?;
-            token::revoke_unused(changes, &node.cluster.id, &node.name, now)?;
-            set_standing(changes, &identity, EnrolmentState::Revoked, now)?;
+            token::revoke_replacement_tokens(changes, &node.cluster.id, &node.name, now)?;
+            set_enrolment_state(changes, &identity, EnrolmentState::Revoked, now)?;
 
             let did = format!("revoked the node {name} of the cluster {}", node.cluster);
             Ok((node.cluster, Some(did)))
@@ -43,7 +43,7 @@ impl Identities {
     ///
     /// This does not need the old key, so it can be repeated after an interruption.
     pub fn replace_ca(self, now: Timestamp) -> Result<(), IdentityError> {
-        self.use_reserve();
+        self.free_reserved_disk_space();
         self.write_audited(&AuditActor::terminal(), now, |changes| {
             let sql = "UPDATE certificate SET revoked_unix_s = ?1, revoked_why = 'new CA'
                        WHERE revoked_unix_s IS NULL";
@@ -54,7 +54,7 @@ impl Identities {
             changes
                 .execute(sql, [now.as_second()])
                 .doing("revoking all tokens")?;
-            access_token::end_all(changes)?;
+            access_token::delete_tokens_and_passwords(changes)?;
 
             let ca = Ca::make(self.state_dir(), self.id())?;
             changes
@@ -73,7 +73,7 @@ impl Identities {
     pub fn identity_records(&self) -> Result<BTreeMap<ClusterId, IdentityRecords>, IdentityError> {
         const READING: &str = "listing revoked nodes";
         // Do not use the shared reader, or handshakes would have to wait.
-        let reader = self.watcher()?;
+        let reader = self.open_read_connection()?;
         let sql = "SELECT identity, max(revoked_unix_s) FROM certificate WHERE revoked_why = ?1 GROUP BY identity";
         let mut query = reader.prepare(sql).doing(READING)?;
         let rows = query.query_map(params![NODE_REVOKE], |row| <(String, i64)>::try_from(row));

@@ -19,7 +19,8 @@ const FILE: &str = "root.pem";
 const RENEWED_BEFORE: SignedDuration = SignedDuration::from_hours(30 * 24);
 
 impl Identities {
-    /// Returns root's certificate and key as one PEM text.
+    /// Returns root's certificate and key as one PEM text. Issues new ones if the saved ones are
+    /// missing, revoked or about to expire.
     pub(crate) fn root_pem(&self, now: Timestamp) -> Result<String, IdentityError> {
         let path = self.state_dir().join(FILE);
         // An unreadable file is replaced.
@@ -35,7 +36,7 @@ impl Identities {
 
         let (issued, key) = self.add_person(&Identity::collector_root(), now)?;
         let text = pem(&issued.der) + &key.serialize_pem();
-        match save(self.state_dir(), &path, &text) {
+        match save_atomically(self.state_dir(), &path, &text) {
             Ok(()) => Ok(text),
             Err(source) => Err(IdentityError::MakeDir { path, source }),
         }
@@ -43,7 +44,7 @@ impl Identities {
 }
 
 /// Replaces the file at once, with mode 0600. Several commands can do that at the same time.
-fn save(dir: &Path, path: &Path, text: &str) -> io::Result<()> {
+fn save_atomically(dir: &Path, path: &Path, text: &str) -> io::Result<()> {
     let mut file = tempfile::NamedTempFile::new_in(dir)?;
     file.write_all(text.as_bytes())?;
     file.persist(path)?;

@@ -21,7 +21,7 @@ struct Column {
 }
 
 /// Starts recording this connection's changes. Rows keep their rowid, which orders them by age.
-pub(super) fn record(writer: &Connection) -> SqlResult<()> {
+pub(super) fn start_recording(writer: &Connection) -> SqlResult<()> {
     // Only temporary triggers run. A stored one can only come from a thief of the members' key, and
     // could undo the revocations of a new CA.
     writer.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_TRIGGER, false)?;
@@ -51,7 +51,7 @@ fn create_triggers(writer: &Connection, columns: &[Column]) -> SqlResult<()> {
     let (mut names, mut values) = (Vec::new(), Vec::new());
     for column in columns {
         names.push(format!("\"{}\"", column.name));
-        values.push(literal(&column.name, &column.kind));
+        values.push(literal_expression(&column.name, &column.kind));
     }
     let names = names.join(",");
     let values = values.join(" || ',' || ");
@@ -73,7 +73,7 @@ fn create_triggers(writer: &Connection, columns: &[Column]) -> SqlResult<()> {
 
 /// Builds an expression that renders a new value as an SQL literal. `quote` alone would truncate
 /// text at a NUL.
-fn literal(column: &str, kind: &str) -> String {
+fn literal_expression(column: &str, kind: &str) -> String {
     match kind {
         "TEXT" => format!("'CAST(' || quote(CAST(NEW.\"{column}\" AS BLOB)) || ' AS TEXT)'"),
         _ => format!("quote(NEW.\"{column}\")"),
@@ -81,7 +81,7 @@ fn literal(column: &str, kind: &str) -> String {
 }
 
 /// Returns and clears the recorded statements.
-pub(super) fn take(writer: &Connection) -> SqlResult<String> {
+pub(super) fn take_statements(writer: &Connection) -> SqlResult<String> {
     let rows = writer.query("SELECT statement || ';' FROM changed ORDER BY rowid", &[])?;
     writer.script("DELETE FROM changed")?;
     rows.iter().map(|row| row.get::<String>(0)).collect()
@@ -98,8 +98,11 @@ mod tests {
             CREATE TRIGGER keep BEFORE DELETE ON token BEGIN SELECT RAISE(IGNORE); END";
         writer.script(planted).unwrap();
 
-        record(&writer).unwrap();
+        start_recording(&writer).unwrap();
         writer.script("DELETE FROM token").unwrap();
-        assert_eq!(take(&writer).unwrap(), "DELETE FROM token WHERE rowid = 1;");
+        assert_eq!(
+            take_statements(&writer).unwrap(),
+            "DELETE FROM token WHERE rowid = 1;"
+        );
     }
 }

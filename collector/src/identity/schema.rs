@@ -13,7 +13,7 @@ const TABLES: &str = include_str!("../../schema/identity.sql");
 
 /// Creates the tables if they are missing.
 pub(super) fn prepare(connection: &mut Connection, path: &Path) -> Result<(), IdentityError> {
-    let found = stored_format(connection)?;
+    let found = schema_version(connection)?;
     if found > FORMAT {
         return Err(IdentityError::Newer {
             path: path.to_owned(),
@@ -32,7 +32,7 @@ pub(super) fn prepare(connection: &mut Connection, path: &Path) -> Result<(), Id
         .transaction_with_behavior(TransactionBehavior::Immediate)
         .doing("making the tables")?;
     // Another process may have made them meanwhile.
-    let found = stored_format(&changes)?;
+    let found = schema_version(&changes)?;
     if found >= FORMAT {
         return Ok(());
     }
@@ -43,7 +43,7 @@ pub(super) fn prepare(connection: &mut Connection, path: &Path) -> Result<(), Id
     changes.commit().doing("making the tables")
 }
 
-fn stored_format(connection: &Connection) -> Result<i64, IdentityError> {
+fn schema_version(connection: &Connection) -> Result<i64, IdentityError> {
     connection
         .query_row("PRAGMA user_version", [], |row| row.get(0))
         .doing("reading its format")
@@ -59,7 +59,9 @@ pub(super) struct CollectorRecord {
 }
 
 /// Reads the collector's record. Returns `None` before `init`.
-pub(super) fn collector(connection: &Connection) -> Result<Option<CollectorRecord>, IdentityError> {
+pub(super) fn read_collector_record(
+    connection: &Connection,
+) -> Result<Option<CollectorRecord>, IdentityError> {
     connection
         .query_row("SELECT id, epoch, ca FROM collector", [], |row| {
             Ok(CollectorRecord {

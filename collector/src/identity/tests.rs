@@ -51,7 +51,7 @@ fn enrol(
 #[test]
 fn generated_id_is_a_uuid() {
     for _ in 0..100 {
-        let id = uuid().unwrap();
+        let id = random_uuid().unwrap();
         assert!(facts::identity::is_uuid(&id), "{id}");
         assert_eq!(id.as_bytes()[14], b'4');
         assert!(b"89ab".contains(&id.as_bytes()[19]), "{id}");

@@ -14,7 +14,7 @@ use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
 use serde::Serialize;
 
 use super::audit::AuditActor;
-use super::certificate::time;
+use super::certificate::parse_timestamp;
 use super::{DatabaseContext, Identities, IdentityError, query_all, random};
 
 /// The default lifetime of a token.
@@ -50,7 +50,7 @@ pub struct Token {
 }
 
 impl Token {
-    pub fn standing(&self, now: Timestamp) -> TokenState {
+    pub fn state_at(&self, now: Timestamp) -> TokenState {
         if self.revoked.is_some() {
             TokenState::Revoked
         } else if self.not_after <= now {
@@ -132,7 +132,7 @@ impl Identities {
         let sql = "INSERT INTO token (id, secret_hash, cluster, replaces, made_unix_s, not_after_unix_s, uses_left)
                    VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)";
         self.write_audited(&AuditActor::terminal(), now, |changes| {
-            forget_old(changes, now)?;
+            delete_long_expired(changes, now)?;
             let row = params![
                 new.id,
                 new.token.secret_hash(),
@@ -155,7 +155,7 @@ impl Identities {
     }
 
     pub fn revoke_token(&self, id: &str, now: Timestamp) -> Result<(), TokenError> {
-        self.use_reserve();
+        self.free_reserved_disk_space();
         self.write_audited(&AuditActor::terminal(), now, |changes| {
             let sql =
                 "UPDATE token SET revoked_unix_s = coalesce(revoked_unix_s, ?1) WHERE id = ?2";
@@ -185,7 +185,7 @@ impl Identities {
 }
 
 /// Revokes the tokens that could still replace this node.
-pub(super) fn revoke_unused(
+pub(super) fn revoke_replacement_tokens(
     changes: &Transaction<'_>,
     cluster: &ClusterId,
     node: &NodeName,
@@ -217,7 +217,7 @@ pub(super) fn find(
 
 /// Deletes tokens that expired long ago. Clients notice no difference, because expired and unknown
 /// tokens get the same error.
-fn forget_old(changes: &Transaction<'_>, now: Timestamp) -> Result<(), IdentityError> {
+fn delete_long_expired(changes: &Transaction<'_>, now: Timestamp) -> Result<(), IdentityError> {
     changes
         .execute(
             "DELETE FROM token WHERE not_after_unix_s < ?1",
@@ -241,10 +241,10 @@ fn parse_token(
 ) -> Result<Token, IdentityError> {
     Ok(Token {
         id,
-        replaces: replaces.map(super::node::node_name).transpose()?,
-        cluster: cluster.map(super::node::cluster_id).transpose()?,
-        not_after: time(not_after)?,
+        replaces: replaces.map(super::node::parse_node_name).transpose()?,
+        cluster: cluster.map(super::node::parse_cluster_id).transpose()?,
+        not_after: parse_timestamp(not_after)?,
         uses_left,
-        revoked: revoked.map(time).transpose()?,
+        revoked: revoked.map(parse_timestamp).transpose()?,
     })
 }

@@ -106,7 +106,7 @@ struct TickQueue {
 
 impl TickQueue {
     /// Returns a permit if one is free, and otherwise joins the queue.
-    fn join(&mut self) -> Option<OwnedSemaphorePermit> {
+    fn try_acquire_or_queue(&mut self) -> Option<OwnedSemaphorePermit> {
         if self.waiting.is_some() {
             return None;
         }
@@ -153,6 +153,8 @@ struct Actor {
 static STREAMS: AtomicU64 = AtomicU64::new(1);
 
 impl Actor {
+    /// Runs the event loop: feeds commands, agent messages, ledger responses and timeouts to the
+    /// state machine, and carries out its outputs.
     async fn run(
         mut self,
         mut commands: mpsc::Receiver<KeeperCommand>,
@@ -163,7 +165,7 @@ impl Actor {
         let mut timer = std::pin::pin!(sleep_until(self.clock.start));
         loop {
             let (mut first_stream, mut permit) = (None, None);
-            let wake = self.wake_at();
+            let wake = self.next_wake_up();
             if let Some(wake) = wake {
                 timer.as_mut().reset(wake);
             }
@@ -179,16 +181,16 @@ impl Actor {
                         break;
                     }
                     None => break,
-                    Some(command) => self.command(command),
+                    Some(command) => self.handle_command(command),
                 },
-                Some(answer) = answers.recv() => self.ledger_answered(answer),
+                Some(answer) = answers.recv() => self.handle_ledger_answer(answer),
                 Some(stream) = ready.recv() => first_stream = Some(stream),
                 () = &mut timer, if wake.is_some() => {}
             }
 
             let mut is_routine = first_stream.is_some();
             if let Ok(answer) = answers.try_recv() {
-                self.ledger_answered(answer);
+                self.handle_ledger_answer(answer);
                 is_routine = false;
             }
 
@@ -197,7 +199,7 @@ impl Actor {
                 let Some(stream) = first_stream.take().or_else(|| ready.try_recv().ok()) else {
                     break;
                 };
-                is_routine &= self.message(stream);
+                is_routine &= self.handle_next_message(stream);
                 is_busy = handled > 0;
             }
 
@@ -208,7 +210,7 @@ impl Actor {
             let delay_ms = if ready.is_empty() { 0 } else { TICK_LATE_MS };
             let deadline_ms = self.state.deadline_ms();
             if deadline_ms.is_some_and(|at_ms| at_ms + delay_ms <= now.mono_ms) {
-                permit = permit.or_else(|| self.tick_queue.join());
+                permit = permit.or_else(|| self.tick_queue.try_acquire_or_queue());
                 if permit.is_some() {
                     self.state.tick(now);
                     (is_busy, is_routine) = (true, false);
@@ -232,22 +234,23 @@ impl Actor {
         }
         let streams: Vec<StreamId> = self.streams.keys().copied().collect();
         for stream in streams {
-            self.end(stream, &StreamRefusal::Ends);
+            self.end_stream(stream, &StreamRefusal::Ends);
         }
     }
 
-    /// Returns when to wake up if nothing arrives. While the actor waits for a permit, that wakes it.
-    fn wake_at(&self) -> Option<Instant> {
+    /// Returns when to wake up if nothing arrives. Timeouts do not count while the actor waits for
+    /// a permit to run them.
+    fn next_wake_up(&self) -> Option<Instant> {
         let deadline_ms = if self.tick_queue.waiting.is_some() {
             None
         } else {
             self.state.deadline_ms()
         };
         let wake_ms = deadline_ms.into_iter().chain(self.publish_at_ms).min()?;
-        Some(self.clock.instant(wake_ms))
+        Some(self.clock.instant_at(wake_ms))
     }
 
-    fn command(&mut self, command: KeeperCommand) {
+    fn handle_command(&mut self, command: KeeperCommand) {
         // Publish the latest heartbeats before anything is decided.
         self.publish_view();
         let now = self.clock.now();
@@ -256,7 +259,7 @@ impl Actor {
                 greeting,
                 to_agent,
                 opened,
-            } => self.open(&greeting, to_agent, opened, now),
+            } => self.open_stream(&greeting, to_agent, opened, now),
             KeeperCommand::Ask {
                 node,
                 question,
@@ -266,8 +269,8 @@ impl Actor {
                 // Sending fails only if the caller has stopped waiting.
                 Err(error) => drop(answer.send(Err(error))),
             },
-            KeeperCommand::Lease { ask, answer } => self.lease(&ask, answer, now),
-            KeeperCommand::Alerts { ask, answer } => self.alerts(&ask, answer, now),
+            KeeperCommand::Lease { ask, answer } => self.handle_lease_request(&ask, answer, now),
+            KeeperCommand::Alerts { ask, answer } => self.handle_mute_request(&ask, answer, now),
             KeeperCommand::Settled(step) => self.state.settled(*step, now),
             KeeperCommand::SetPolicy(policy) => self.state.set_policy(policy),
             KeeperCommand::SetName(name) => self.state.set_name(&name),
@@ -276,7 +279,7 @@ impl Actor {
             KeeperCommand::Revoked(node) => self.state.revoked(&node),
             KeeperCommand::Forgotten(node) => self.state.forgotten(&node),
             KeeperCommand::IdentityRecords(records) => self.state.set_identity_records(records),
-            KeeperCommand::EndsSoon(sentences) => self.state.ends_soon(sentences),
+            KeeperCommand::EndsSoon(sentences) => self.state.set_expiry_reminders(sentences),
             // Sending fails only if the caller has stopped waiting.
             KeeperCommand::Ping(taken) => drop(taken.send(())),
             KeeperCommand::Refresh(done) => {
@@ -288,7 +291,12 @@ impl Actor {
         }
     }
 
-    fn lease(&mut self, ask: &LeaseRequest, answer: oneshot::Sender<LeaseAnswer>, now: Now) {
+    fn handle_lease_request(
+        &mut self,
+        ask: &LeaseRequest,
+        answer: oneshot::Sender<LeaseAnswer>,
+        now: Now,
+    ) {
         self.questions = self.questions.wrapping_add(1);
         match self.state.lease(self.questions, ask, now) {
             Ok(()) => drop(self.leases_asked.insert(self.questions, answer)),
@@ -297,16 +305,21 @@ impl Actor {
         }
     }
 
-    fn alerts(&mut self, ask: &MuteRequest, answer: oneshot::Sender<AlertAnswer>, now: Now) {
+    fn handle_mute_request(
+        &mut self,
+        ask: &MuteRequest,
+        answer: oneshot::Sender<AlertAnswer>,
+        now: Now,
+    ) {
         self.questions = self.questions.wrapping_add(1);
-        match self.state.ask_alerts(self.questions, ask, now) {
+        match self.state.request_mute_change(self.questions, ask, now) {
             None => drop(self.alerts_asked.insert(self.questions, answer)),
             // Sending fails only if the caller has stopped waiting.
             Some(answered) => drop(answer.send(answered)),
         }
     }
 
-    fn open(
+    fn open_stream(
         &mut self,
         greeting: &Greeting,
         to_agent: mpsc::Sender<ToAgent>,
@@ -336,7 +349,7 @@ impl Actor {
     }
 
     /// Handles a stream's next message and returns whether it was a heartbeat.
-    fn message(&mut self, stream: StreamId) -> bool {
+    fn handle_next_message(&mut self, stream: StreamId) -> bool {
         let now = self.clock.now();
         let Some(handle) = self.streams.get_mut(&stream) else {
             return false;
@@ -364,18 +377,18 @@ impl Actor {
                 }
                 self.state.closed(stream);
             }
-            MailboxItem::Closed => self.close(stream),
+            MailboxItem::Closed => self.close_stream(stream),
         }
         false
     }
 
-    fn close(&mut self, stream: StreamId) {
+    fn close_stream(&mut self, stream: StreamId) {
         self.streams.remove(&stream);
         self.paused.remove(&stream);
         self.state.closed(stream);
     }
 
-    fn ledger_answered(&mut self, answer: LedgerAnswer) {
+    fn handle_ledger_answer(&mut self, answer: LedgerAnswer) {
         let now = self.clock.now();
         match answer {
             LedgerAnswer::Appended(appended) => self.state.appended(appended, now),
@@ -386,8 +399,8 @@ impl Actor {
     fn carry_out_outputs(&mut self) {
         while let Some(output) = self.state.next_output() {
             match output {
-                Output::Send { stream, message } => self.send(stream, message),
-                Output::End { stream, refusal } => self.end(stream, &refusal),
+                Output::Send { stream, message } => self.send_to_agent(stream, message),
+                Output::End { stream, refusal } => self.end_stream(stream, &refusal),
                 Output::Ledger(request) => self.ask_ledger(request),
                 Output::Answered { question, answer } => {
                     if let Some(asked) = self.asked.remove(&question) {
@@ -412,21 +425,23 @@ impl Actor {
         }
     }
 
-    fn send(&mut self, stream: StreamId, message: v1::CollectorMessage) {
+    /// Queues a message for an agent. Ends the stream if the agent has stopped reading.
+    fn send_to_agent(&mut self, stream: StreamId, message: v1::CollectorMessage) {
         let Some(handle) = self.streams.get(&stream) else {
             return;
         };
         match handle.to_agent.try_send(Ok(Box::new(message))) {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Full(_)) => {
-                self.end(stream, &StreamRefusal::DoesNotRead);
+                self.end_stream(stream, &StreamRefusal::DoesNotRead);
                 self.state.closed(stream);
             }
-            Err(mpsc::error::TrySendError::Closed(_)) => self.close(stream),
+            Err(mpsc::error::TrySendError::Closed(_)) => self.close_stream(stream),
         }
     }
 
-    fn end(&mut self, stream: StreamId, refusal: &StreamRefusal) {
+    /// Ends a stream, and sends its agent the reason as the final gRPC status.
+    fn end_stream(&mut self, stream: StreamId, refusal: &StreamRefusal) {
         self.paused.remove(&stream);
         if let Some(handle) = self.streams.remove(&stream) {
             tracing::warn!(stream = stream.0, "stream ended: {refusal}");
@@ -499,6 +514,8 @@ impl Actor {
         }
     }
 
+    /// Publishes the cluster's state if it has changed, wakes alert delivery if needed, and
+    /// periodically saves when each node last reported.
     fn publish_view(&mut self) {
         self.publish_at_ms = None;
         let Some(view) = self.state.view(self.clock.now()) else {

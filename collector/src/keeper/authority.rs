@@ -10,7 +10,7 @@ use facts::name::NodeName;
 use proto::v1;
 
 use super::{CollectorRole, LONE_CONTEST_COOLDOWN_MS, LONE_CONTEST_MS, Now};
-use crate::authority::contests;
+use crate::authority::is_rival_claim;
 
 #[derive(Debug, Default)]
 pub(super) struct AuthorityTracker {
@@ -29,7 +29,7 @@ impl AuthorityTracker {
         reported: Option<v1::Authority>,
         own: &CollectorRole,
     ) {
-        match reported.filter(|reported| contests(&own.authority(), reported)) {
+        match reported.filter(|reported| is_rival_claim(&own.authority(), reported)) {
             Some(rival) => drop(self.rivals.insert(node.clone(), rival)),
             None => self.forget(node),
         }

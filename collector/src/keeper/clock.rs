@@ -32,11 +32,12 @@ impl BootClock {
         }
     }
 
-    pub(super) fn welcomed(&mut self, mono_ms: u64) {
+    pub(super) fn record_welcome_sent(&mut self, mono_ms: u64) {
         self.welcomed_ms = Some(mono_ms);
     }
 
-    /// Records the arrival of a message.
+    /// Updates the offset between the clocks from a message that was sent at the node's uptime
+    /// `boottime_ms` and arrived at the collector's `mono_ms`.
     pub(super) fn record_arrival(&mut self, mono_ms: u64, boottime_ms: u64) {
         let difference = mono_ms.cast_signed() - boottime_ms.cast_signed();
         if mono_ms >= self.bucket_began_ms.saturating_add(BUCKET_MS) {
@@ -53,21 +54,21 @@ impl BootClock {
         }
     }
 
-    pub(super) fn round_trip(&mut self, round_trip_us: u32) {
+    pub(super) fn record_round_trip(&mut self, round_trip_us: u32) {
         if round_trip_us > 0 {
             self.max_transit_ms = Some(i64::from(round_trip_us.div_ceil(1000)));
         }
     }
 
     /// Returns how much longer a message took to arrive than the fastest recent one.
-    pub(super) fn waited_ms(&self, mono_ms: u64, boottime_ms: u64) -> i64 {
+    pub(super) fn extra_delay_ms(&self, mono_ms: u64, boottime_ms: u64) -> i64 {
         let difference = mono_ms.cast_signed() - boottime_ms.cast_signed();
         difference - self.smallest_ms.min(self.smallest_before_ms)
     }
 
     /// Converts an uptime to the collector's clock. The result is negative for times before the
     /// collector started.
-    pub(super) fn read_at_ms(&self, boottime_ms: u64) -> i64 {
+    pub(super) fn to_collector_ms(&self, boottime_ms: u64) -> i64 {
         let difference = self.smallest_ms.min(self.smallest_before_ms);
         boottime_ms.cast_signed() + difference - self.max_transit_ms.unwrap_or_default()
     }
@@ -81,19 +82,19 @@ mod tests {
     fn delayed_message_does_not_look_fresh() {
         // The node booted when the collector's clock was at 1000; a message needs 2 ms.
         let mut clock = BootClock::new(6_002, 5_000);
-        clock.round_trip(4_000);
+        clock.record_round_trip(4_000);
         // This message is read and sent at uptime 6000, but arrives 40 s late.
         clock.record_arrival(47_000, 6_000);
-        let read_at = clock.read_at_ms(6_000);
+        let read_at = clock.to_collector_ms(6_000);
         assert!((6_990..=7_000).contains(&read_at), "{read_at}");
     }
 
     #[test]
     fn reply_to_welcome_bounds_transit_time_until_a_round_trip_is_known() {
         let mut clock = BootClock::new(6_500, 5_000);
-        clock.welcomed(6_500);
+        clock.record_welcome_sent(6_500);
         clock.record_arrival(7_500, 6_000);
-        assert!(clock.read_at_ms(6_000) <= 7_000);
+        assert!(clock.to_collector_ms(6_000) <= 7_000);
     }
 
     #[test]
@@ -103,7 +104,7 @@ mod tests {
             // The node's clock loses 60 ms a minute.
             clock.record_arrival(1_000 + minute * 60_000, minute * 59_940);
         }
-        let age = 1_000 + 60 * 60_000 - clock.read_at_ms(60 * 59_940);
+        let age = 1_000 + 60 * 60_000 - clock.to_collector_ms(60 * 59_940);
         assert!((0..=660).contains(&age), "{age}");
     }
 }

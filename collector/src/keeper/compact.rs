@@ -20,6 +20,8 @@ static ABSENT: LazyLock<Vec<Arc<Fact>>> = LazyLock::new(|| {
         .collect()
 });
 
+/// Returns a copy of the fact that uses less memory, by sharing "absent" values and cmap strings
+/// between nodes.
 pub(super) fn compact(fact: &Fact) -> Arc<Fact> {
     if let Some(absent) = ABSENT.iter().find(|absent| ***absent == *fact) {
         return Arc::clone(absent);

@@ -105,11 +105,11 @@ impl Events {
         }
     }
 
-    pub(super) fn kept_row(&self, node: &NodeName, spool: SpoolId) -> SpoolRow {
+    pub(super) fn persisted_spool(&self, node: &NodeName, spool: SpoolId) -> SpoolRow {
         self.kept.spool(node, spool)
     }
 
-    pub(super) fn events_kept(&self, node: &NodeName) -> u64 {
+    pub(super) fn persisted_event_count(&self, node: &NodeName) -> u64 {
         self.kept.spools_of(node).map(|(_, row)| row.events).sum()
     }
 
@@ -117,11 +117,13 @@ impl Events {
         self.revision
     }
 
+    /// Returns the ledger position of the last persisted event.
     pub(super) fn last_place(&self) -> u64 {
         self.kept.last_place
     }
 
-    pub(super) fn superseded(&self) -> Option<u64> {
+    /// Returns the epoch of the writer that has taken over the ledger, if any.
+    pub(super) fn superseding_epoch(&self) -> Option<u64> {
         self.superseded
     }
 
@@ -130,12 +132,12 @@ impl Events {
     }
 
     /// Whether the ledger fails, or belongs to another writer now.
-    fn is_stuck(&self, now: Now) -> bool {
+    fn cannot_write(&self, now: Now) -> bool {
         self.superseded.is_some() || self.write_error(now).is_some()
     }
 
     /// Records that the first read of the ledger failed. Nothing is written until one succeeds.
-    pub(super) fn first_read_failed(&mut self, why: &str, now: Now) {
+    pub(super) fn record_failed_first_read(&mut self, why: &str, now: Now) {
         self.steps = PendingSteps::provisional(self.writer ^ now.unix_ms.cast_unsigned());
         self.write_error = Some(why.to_owned());
         self.is_unread = true;
@@ -159,22 +161,22 @@ impl Events {
         }
     }
 
-    pub(super) fn opened(&mut self, stream: StreamId, node: &NodeName, spool: SpoolId) {
-        let is_known = self.kept_row(node, spool).up_to > 0;
+    pub(super) fn open_queue(&mut self, stream: StreamId, node: &NodeName, spool: SpoolId) {
+        let is_known = self.persisted_spool(node, spool).up_to > 0;
         let queue = Queue::new((node.clone(), spool), is_known);
         self.queues.insert(stream, queue);
     }
 
     /// Drops the queued events of a closed stream. The agent still has them and sends them again.
-    pub(super) fn closed(&mut self, stream: StreamId) {
+    pub(super) fn close_queue(&mut self, stream: StreamId) {
         self.queues.remove(&stream);
     }
 
     /// Returns whether to read more messages from a stream. A full event queue pauses the stream,
     /// but only while the ledger is writable.
-    pub(super) fn wants(&self, stream: StreamId, now: Now) -> bool {
+    pub(super) fn can_accept_more(&self, stream: StreamId, now: Now) -> bool {
         let is_full = self.queues.get(&stream).is_some_and(Queue::is_full);
-        !is_full || self.is_stuck(now)
+        !is_full || self.cannot_write(now)
     }
 
     /// Queues a stream's events. If all are already persisted, returns the event number to
@@ -187,12 +189,12 @@ impl Events {
         skew_ms: Option<i64>,
         now: Now,
     ) -> Result<Option<u64>, StreamRefusal> {
-        let is_stuck = self.is_stuck(now);
+        let is_stuck = self.cannot_write(now);
         let Some(row) = self.queues.get(&stream).map(|queue| queue.row.clone()) else {
             return Ok(None);
         };
-        let kept_up_to = self.kept_row(&row.0, row.1).up_to;
-        let mut taken = self.last_taken(&row);
+        let kept_up_to = self.persisted_spool(&row.0, row.1).up_to;
+        let mut taken = self.last_accepted_number(&row);
         let Some(queue) = self.queues.get_mut(&stream) else {
             return Ok(None);
         };
@@ -227,9 +229,9 @@ impl Events {
     }
 
     /// Returns the last event number that is persisted, in flight or queued.
-    fn last_taken(&self, row: &Row) -> u64 {
+    fn last_accepted_number(&self, row: &Row) -> u64 {
         let (node, spool) = row;
-        let mut last = self.kept_row(node, *spool).up_to;
+        let mut last = self.persisted_spool(node, *spool).up_to;
 
         if let Some(decision) = self.decision_in_flight() {
             for event in &decision.events {
@@ -353,7 +355,7 @@ impl Events {
 
     /// Handles the response to an append. Returns the event sources (node and spool) that have
     /// newly persisted events.
-    pub(super) fn appended(&mut self, appended: AppendOutcome, now: Now) -> Vec<Row> {
+    pub(super) fn handle_append_outcome(&mut self, appended: AppendOutcome, now: Now) -> Vec<Row> {
         let Some(PendingDecision {
             decision: Some(decision),
             phase,
@@ -377,14 +379,14 @@ impl Events {
                 self.write_error = Some(why);
                 *phase = Phase::Read { at_ms: now.mono_ms };
             }
-            AppendOutcome::NotLeader { epoch } => self.give_up(epoch),
+            AppendOutcome::NotLeader { epoch } => self.yield_to_newer_writer(epoch),
         }
         Vec::new()
     }
 
     /// Handles the response to a read. Returns the event sources (node and spool) that have newly
     /// persisted events.
-    pub(super) fn read(
+    pub(super) fn handle_read_result(
         &mut self,
         read: Result<(Vec<LedgerRecord>, Snapshot), String>,
         now: Now,
@@ -412,7 +414,7 @@ impl Events {
                 // succeeded.
                 self.finish_append(&own);
             }
-            self.give_up(snapshot.epoch);
+            self.yield_to_newer_writer(snapshot.epoch);
             return Vec::new();
         }
 
@@ -474,7 +476,7 @@ impl Events {
 
         let mut events = Vec::new();
         if let Some(batch) = pending.decision {
-            self.lose(batch.leases.clone(), batch.alerts.clone());
+            self.record_lost_steps(batch.leases.clone(), batch.alerts.clone());
             events.clone_from(&batch.events);
         }
         let decision = self.new_decision(events, DecidedSteps::default());
@@ -484,9 +486,10 @@ impl Events {
         });
     }
 
+    /// Drops the queued lease and alert changes, and records that they will never be written.
     fn lose_queued_steps(&mut self) {
         let (leases, alerts) = (self.steps.take_leases(), self.steps.take_alerts());
-        self.lose(leases, alerts);
+        self.record_lost_steps(leases, alerts);
     }
 
     /// Records that a batch is on disk, and returns the sources of its events.
@@ -509,23 +512,23 @@ impl Events {
     }
 
     /// Drops all that is not written, because a writer with a higher `epoch` has taken over.
-    fn give_up(&mut self, epoch: u64) {
+    fn yield_to_newer_writer(&mut self, epoch: u64) {
         self.superseded = Some(epoch);
 
         if let Some(pending) = self.in_flight.take()
             && let Some(batch) = pending.decision
         {
-            self.lose(batch.leases.clone(), batch.alerts.clone());
+            self.record_lost_steps(batch.leases.clone(), batch.alerts.clone());
         }
         self.lose_queued_steps();
         for queue in self.queues.values_mut() {
-            queue.lose_all();
+            queue.drop_all();
         }
     }
 
     /// Returns the streams whose events were dropped and can now be accepted.
     pub(super) fn streams_to_restart(&self, now: Now) -> Vec<StreamId> {
-        if self.is_stuck(now) {
+        if self.cannot_write(now) {
             return Vec::new();
         }
 

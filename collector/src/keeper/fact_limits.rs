@@ -54,14 +54,18 @@ impl FactSizes {
     }
 
     /// Records the size of a fact. If it exceeds a limit, removes its entry and returns the reason.
-    pub(super) fn take(&mut self, family: Family, bytes: usize) -> Result<(), String> {
+    pub(super) fn try_record(&mut self, family: Family, bytes: usize) -> Result<(), String> {
         self.0.remove(&family);
         if bytes > MAX_FAMILY_BYTES {
-            return Err(not_kept("this family", bytes, MAX_FAMILY_BYTES));
+            return Err(over_limit_message("this family", bytes, MAX_FAMILY_BYTES));
         }
         let all = self.0.values().sum::<usize>() + bytes;
         if all > MAX_NODE_BYTES {
-            return Err(not_kept("the facts of this node", all, MAX_NODE_BYTES));
+            return Err(over_limit_message(
+                "the facts of this node",
+                all,
+                MAX_NODE_BYTES,
+            ));
         }
         self.0.insert(family, bytes);
         Ok(())
@@ -69,7 +73,7 @@ impl FactSizes {
 }
 
 /// Formats the error for facts that exceed a limit.
-pub(super) fn not_kept(whose: &str, bytes: usize, max_bytes: usize) -> String {
+pub(super) fn over_limit_message(whose: &str, bytes: usize, max_bytes: usize) -> String {
     format!(
         "dropped: {whose} would take {} MiB of memory, and the limit is {} MiB",
         bytes.div_ceil(1 << 20),

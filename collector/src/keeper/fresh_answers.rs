@@ -87,11 +87,13 @@ impl NetworkTestRuns {
 }
 
 impl AnswerCache {
-    pub(crate) async fn of_guests(&self, node: &NodeName) -> LastAsked {
+    /// Returns the shared record of when this node last checked its guests, and whether it was
+    /// late.
+    pub(crate) async fn last_guest_check(&self, node: &NodeName) -> LastAsked {
         Arc::clone(self.guests.lock().await.entry(node.clone()).or_default())
     }
 
-    pub(crate) fn of_ceph(&self, what: CephDaemons) -> &Mutex<Vec<CachedAnswers>> {
+    pub(crate) fn ceph_answers(&self, what: CephDaemons) -> &Mutex<Vec<CachedAnswers>> {
         match what {
             CephDaemons::Mon => &self.mons,
             CephDaemons::Osd => &self.osds,

@@ -55,7 +55,7 @@ impl CollectorClock {
         }
     }
 
-    pub(super) fn instant(&self, mono_ms: u64) -> Instant {
+    pub(super) fn instant_at(&self, mono_ms: u64) -> Instant {
         self.start + Duration::from_millis(mono_ms)
     }
 }
@@ -270,7 +270,7 @@ impl Keeper {
 
     /// Requests a mute or its end, and waits until it is on disk. `None` means the
     /// outcome is unknown.
-    pub async fn alerts(&self, ask: MuteRequest) -> Option<AlertAnswer> {
+    pub async fn change_mute(&self, ask: MuteRequest) -> Option<AlertAnswer> {
         let (answer, wait) = oneshot::channel();
         let ask = Box::new(ask);
         self.commands
@@ -322,7 +322,7 @@ impl Keeper {
 
     /// Sets the warnings about items, such as certificates, that expire within a month and do not
     /// renew automatically.
-    pub async fn ends_soon(&self, sentences: Vec<String>) {
+    pub async fn set_expiry_reminders(&self, sentences: Vec<String>) {
         self.send(KeeperCommand::EndsSoon(sentences)).await;
     }
 
@@ -351,6 +351,7 @@ impl Keeper {
         self.begin_stop().await.await.unwrap_or_default()
     }
 
+    /// Tells the actor to stop, and returns the receiver for its unsaved alert changes.
     async fn begin_stop(&self) -> oneshot::Receiver<Vec<AlertTransition>> {
         self.is_stopped.store(true, Ordering::Release);
         let (unsaved, wait) = oneshot::channel();

@@ -44,7 +44,7 @@ pub fn check(
     node: &NodeName,
     own_version: &str,
 ) -> Result<Greeting, StreamRefusal> {
-    let boottime_ms = boottime(message.boottime_ms)?;
+    let boottime_ms = check_uptime(message.boottime_ms)?;
     let Some(v1::agent_message::Message::Hello(hello)) = message.message else {
         return Err(StreamRefusal::NoHello);
     };
@@ -128,7 +128,7 @@ fn check_spool_range(first: u64, next: u64) -> Result<(), StreamRefusal> {
     Ok(())
 }
 
-pub(super) fn boottime(boottime_ms: u64) -> Result<u64, StreamRefusal> {
+pub(super) fn check_uptime(boottime_ms: u64) -> Result<u64, StreamRefusal> {
     if boottime_ms > MAX_BOOTTIME_MS {
         let why = format!("{boottime_ms} ms is not a plausible uptime");
         return Err(StreamRefusal::field("boottime_ms", why));

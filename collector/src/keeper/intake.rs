@@ -21,7 +21,7 @@ use v1::event::Event;
 use super::Now;
 use super::compact::compact;
 use super::fact_limits::{FactSizes, MAX_FACTS, memory_bytes};
-use super::hello::{MAX_NUMBER, boottime, quoted};
+use super::hello::{MAX_NUMBER, check_uptime, quoted};
 use super::late_events::LateEventKind;
 use super::refusal::StreamRefusal;
 use super::{MAX_EVENT_BYTES, MAX_EVENTS};
@@ -118,23 +118,26 @@ impl Intake {
         }
     }
 
+    /// Validates and decodes one message of the agent, which arrived at `at`.
     pub fn take(
         &mut self,
         message: v1::AgentMessage,
         at: Now,
     ) -> Result<ArrivedMessage, StreamRefusal> {
-        let boottime_ms = boottime(message.boottime_ms)?;
+        let boottime_ms = check_uptime(message.boottime_ms)?;
         let mut ask_report = None;
         let decoded = match message.message {
             Some(Message::Hello(_)) => return Err(StreamRefusal::SecondHello),
             Some(Message::Report(report)) => {
-                DecodedMessage::Facts(self.report(report, boottime_ms)?)
+                DecodedMessage::Facts(self.decode_report(report, boottime_ms)?)
             }
-            Some(Message::Delta(delta)) => self.delta(delta, boottime_ms, &mut ask_report)?,
+            Some(Message::Delta(delta)) => {
+                self.decode_delta(delta, boottime_ms, &mut ask_report)?
+            }
             Some(Message::Heartbeat(heartbeat)) => {
-                DecodedMessage::Heartbeat(self.heartbeat(&heartbeat, &mut ask_report)?)
+                DecodedMessage::Heartbeat(self.decode_heartbeat(&heartbeat, &mut ask_report)?)
             }
-            Some(Message::Events(events)) => DecodedMessage::Events(self.events(events)?),
+            Some(Message::Events(events)) => DecodedMessage::Events(self.decode_events(events)?),
             Some(Message::ProbeAnswer(answer)) => DecodedMessage::Answer {
                 id: answer.id,
                 answer: match answer.answer {
@@ -154,8 +157,12 @@ impl Intake {
         })
     }
 
-    fn report(&mut self, report: v1::Report, sent_ms: u64) -> Result<FactsMessage, StreamRefusal> {
-        check_count("report.facts", &report.facts)?;
+    fn decode_report(
+        &mut self,
+        report: v1::Report,
+        sent_ms: u64,
+    ) -> Result<FactsMessage, StreamRefusal> {
+        check_fact_count("report.facts", &report.facts)?;
         self.revision = Some(report.revision);
         self.is_asked = false;
         self.sizes.clear();
@@ -169,13 +176,15 @@ impl Intake {
         Ok(facts)
     }
 
-    fn delta(
+    /// Decodes the facts that changed. If the delta builds on another revision than ours, drops it
+    /// and sets `ask` to the reason for requesting a full report.
+    fn decode_delta(
         &mut self,
         delta: v1::Delta,
         sent_ms: u64,
         ask: &mut Option<String>,
     ) -> Result<DecodedMessage, StreamRefusal> {
-        check_count("delta.facts", &delta.facts)?;
+        check_fact_count("delta.facts", &delta.facts)?;
         if delta.revision <= delta.base {
             let why = format!(
                 "{} must be greater than base, {}",
@@ -205,13 +214,14 @@ impl Intake {
         Ok(DecodedMessage::Facts(facts))
     }
 
+    /// Decodes one fact into `facts`. One that is of an unknown kind or too large is counted.
     fn add_fact(&mut self, wire: v1::Fact, sent_ms: u64, facts: &mut FactsMessage) {
         let Ok(family) = proto::fact::family(wire.family) else {
             facts.unknown = facts.unknown.saturating_add(1);
             return;
         };
         let bytes = memory_bytes(&wire);
-        let decoded = match self.sizes.take(family, bytes) {
+        let decoded = match self.sizes.try_record(family, bytes) {
             Ok(()) => self.parse_fact(family, wire, sent_ms, bytes),
             Err(why) => {
                 facts.too_large += 1;
@@ -221,6 +231,7 @@ impl Intake {
         facts.facts.push(decoded);
     }
 
+    /// Parses a fact. An invalid one becomes a failed reading with the reason.
     fn parse_fact(
         &self,
         family: Family,
@@ -237,7 +248,7 @@ impl Intake {
         if read_ms > sent_ms {
             let why =
                 format!("{about} was read at {read_ms} ms, after it was sent, at {sent_ms} ms");
-            return failed(family, malformed(why), sent_ms);
+            return failed_fact(family, malformed(why), sent_ms);
         }
 
         match ReadFact::try_from(wire) {
@@ -254,7 +265,7 @@ impl Intake {
                     (BadFact::Value { .. }, Some(source)) => source.to_string(),
                     _ => error.to_string(),
                 };
-                failed(
+                failed_fact(
                     family,
                     malformed(format!("{about} is not understood: {why}")),
                     read_ms,
@@ -263,7 +274,9 @@ impl Intake {
         }
     }
 
-    fn heartbeat(
+    /// Validates a heartbeat. If its revision shows a missed update, sets `ask` to the reason for
+    /// requesting a full report.
+    fn decode_heartbeat(
         &mut self,
         wire: &v1::Heartbeat,
         ask: &mut Option<String>,
@@ -308,7 +321,7 @@ impl Intake {
         })
     }
 
-    fn events(&self, wire: v1::Events) -> Result<Vec<NewEvent>, StreamRefusal> {
+    fn decode_events(&self, wire: v1::Events) -> Result<Vec<NewEvent>, StreamRefusal> {
         if wire.spool_id != self.spool.0 {
             let why = "it is not the one in hello; begin a new stream for a new spool";
             return Err(StreamRefusal::field("events.spool_id", why));
@@ -343,7 +356,7 @@ impl DecodedFact {
     pub(super) fn too_large(family: Family, why: String, read_at_boottime_ms: u64) -> Self {
         Self {
             is_understood: true,
-            ..failed(
+            ..failed_fact(
                 family,
                 ReadError::new(ReadErrorKind::TooLarge, why),
                 read_at_boottime_ms,
@@ -380,7 +393,7 @@ fn check_event(mut event: v1::Event) -> Result<NewEvent, StreamRefusal> {
     })
 }
 
-fn check_count(field: &'static str, facts: &[v1::Fact]) -> Result<(), StreamRefusal> {
+fn check_fact_count(field: &'static str, facts: &[v1::Fact]) -> Result<(), StreamRefusal> {
     if facts.len() > MAX_FACTS {
         let why = format!("{} are more than {MAX_FACTS}", facts.len());
         return Err(StreamRefusal::field(field, why));
@@ -392,7 +405,7 @@ fn malformed(detail: impl Into<String>) -> ReadError {
     ReadError::new(ReadErrorKind::Malformed, detail)
 }
 
-fn failed(family: Family, error: ReadError, read_at_boottime_ms: u64) -> DecodedFact {
+fn failed_fact(family: Family, error: ReadError, read_at_boottime_ms: u64) -> DecodedFact {
     let bytes = error.detail.len();
     let fact = ReadFact {
         fact: Arc::new(family.failed(error)),

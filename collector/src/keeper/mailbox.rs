@@ -85,21 +85,21 @@ impl MailboxSender {
             arrived: Box::new(arrived),
             _room: room,
         };
-        self.put(message).await
+        self.send_and_wake(message).await
     }
 
     /// Ends the stream with this status, after all queued messages.
     pub async fn end(&self, why: Status) {
         // If the mailbox is closed, the stream has already ended.
-        let _ = self.put(MailboxMessage::End(why)).await;
+        let _ = self.send_and_wake(MailboxMessage::End(why)).await;
     }
 
-    async fn put(&self, message: MailboxMessage) -> bool {
+    async fn send_and_wake(&self, message: MailboxMessage) -> bool {
         let Some(messages) = &self.messages else {
             return false;
         };
         let is_sent = messages.send(message).await.is_ok();
-        self.enqueue();
+        self.wake_actor();
         is_sent
     }
 
@@ -110,7 +110,8 @@ impl MailboxSender {
         }
     }
 
-    fn enqueue(&self) {
+    /// Puts this stream into the actor's ready queue, unless it is already there.
+    fn wake_actor(&self) {
         if !self.is_queued.swap(true, Ordering::AcqRel) {
             // Sending fails only if the actor has stopped.
             let _ = self.ready.send(self.stream);
@@ -121,7 +122,7 @@ impl MailboxSender {
 impl Drop for MailboxSender {
     fn drop(&mut self) {
         self.messages = None;
-        self.enqueue();
+        self.wake_actor();
     }
 }
 

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use proto::v1;
 
 use super::clock::BootClock;
-use super::fact_limits::not_kept;
+use super::fact_limits::over_limit_message;
 use super::hello::{Greeting, is_newer};
 use super::intake::{DecodedFact, FactsMessage, HeartbeatMessage};
 use super::view::NodeView;
@@ -81,7 +81,7 @@ pub(super) struct NodeState {
 }
 
 impl NodeState {
-    /// Records a newly accepted stream.
+    /// Records a newly accepted stream, and drops the node's facts if it has rebooted.
     pub(super) fn opened(&mut self, id: StreamId, greeting: &Greeting, now: Now) {
         self.stream = Some(OpenStream {
             id,
@@ -108,13 +108,15 @@ impl NodeState {
             }
         }
         if let Some((_, clock)) = &mut self.boot {
-            clock.welcomed(now.mono_ms);
+            clock.record_welcome_sent(now.mono_ms);
         }
         self.note_heard(now);
-        self.remember_opening(greeting, now);
+        self.detect_cloned_agent(greeting, now);
     }
 
-    fn remember_opening(&mut self, greeting: &Greeting, now: Now) {
+    /// Records a new stream, and marks the node as cloned if its streams alternate between running
+    /// agents.
+    fn detect_cloned_agent(&mut self, greeting: &Greeting, now: Now) {
         let since = now.mono_ms.saturating_sub(CLONE_WITHIN_MS);
         self.openings
             .push_back((now.mono_ms, greeting.instance.clone()));
@@ -136,7 +138,7 @@ impl NodeState {
 
     /// Detects that the agent's event numbers went backwards. `kept_up_to` is the number of its
     /// last persisted event when the stream opened.
-    pub(super) fn compare_spool(&mut self, greeting: &Greeting, kept_up_to: u64) {
+    pub(super) fn detect_reused_event_numbers(&mut self, greeting: &Greeting, kept_up_to: u64) {
         let next = greeting.spool_next;
         self.reused_event = (next <= kept_up_to).then_some(next);
     }
@@ -187,7 +189,7 @@ impl NodeState {
             let bytes = self.fact_bytes() + decoded.bytes;
             if bytes > max_bytes {
                 left_out += 1;
-                let why = not_kept("the facts of this node", bytes, max_bytes);
+                let why = over_limit_message("the facts of this node", bytes, max_bytes);
                 decoded = DecodedFact::too_large(family, why, decoded.fact.read_at_boottime_ms);
             }
 
@@ -213,14 +215,15 @@ impl NodeState {
         self.skew_ms.or(self.reported_skew_ms)
     }
 
-    pub(super) fn heartbeat(
+    /// Updates the facts' ages, the clock skew and the agent's status from a heartbeat.
+    pub(super) fn apply_heartbeat(
         &mut self,
         heartbeat: &HeartbeatMessage,
         now: Now,
         sent_boottime_ms: u64,
     ) {
         if let Some((_, clock)) = &mut self.boot {
-            clock.round_trip(heartbeat.round_trip_us);
+            clock.record_round_trip(heartbeat.round_trip_us);
         }
 
         for (family, age_s) in &heartbeat.ages_s {
@@ -238,13 +241,14 @@ impl NodeState {
         }
     }
 
+    /// Estimates from a heartbeat how far the node's wall clock is ahead of the collector's.
     fn update_skew(&mut self, heartbeat: &HeartbeatMessage, now: Now, sent_boottime_ms: u64) {
         // Assume that the transit time is half the round trip, and do not count queueing delay as
         // clock skew.
         let waited = self
             .boot
             .as_ref()
-            .map(|(_, clock)| clock.waited_ms(now.mono_ms, sent_boottime_ms));
+            .map(|(_, clock)| clock.extra_delay_ms(now.mono_ms, sent_boottime_ms));
         let min_skew_ms =
             heartbeat.unix_ms.saturating_add(waited.unwrap_or_default()) - now.unix_ms;
         let round_trip_ms = i64::from(heartbeat.round_trip_us / 1000);
@@ -297,7 +301,9 @@ impl NodeState {
         }
     }
 
-    fn publish_facts(&mut self, booted_at_ms: i64) -> Arc<BTreeMap<Family, HeldFact>> {
+    /// Returns the facts with their read times on the collector's clock. The result is cached until
+    /// they change.
+    fn shared_facts(&mut self, booted_at_ms: i64) -> Arc<BTreeMap<Family, HeldFact>> {
         if let Some((at_ms, facts)) = &self.published
             && *at_ms == booted_at_ms
         {
@@ -320,7 +326,7 @@ impl NodeState {
         let booted_at_ms = self
             .boot
             .as_ref()
-            .map_or(i64::MIN, |(_, clock)| clock.read_at_ms(0));
+            .map_or(i64::MIN, |(_, clock)| clock.to_collector_ms(0));
         NodeView {
             connection: self.connection_state(),
             heard_at_ms: self.heard_ms,
@@ -331,7 +337,7 @@ impl NodeState {
                 .as_ref()
                 .map_or_else(String::new, |(id, _)| id.clone()),
             booted_at_ms,
-            facts: self.publish_facts(booted_at_ms),
+            facts: self.shared_facts(booted_at_ms),
             events_kept,
             dropped: self.dropped,
         }

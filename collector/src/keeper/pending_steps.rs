@@ -39,6 +39,7 @@ pub(crate) struct PendingSteps {
 }
 
 impl PendingSteps {
+    /// Starts from the persisted state `kept`, with no pending changes.
     pub(super) fn after(kept: &LedgerState) -> Self {
         Self {
             waiting: Vec::new(),
@@ -51,7 +52,8 @@ impl PendingSteps {
         }
     }
 
-    /// Starts from an empty state, because the stored one is unknown.
+    /// Starts from an empty state while the ledger cannot be read. Incidents and alerts get
+    /// temporary numbers from a range that `random` selects.
     pub(crate) fn provisional(random: u64) -> Self {
         let last = FIRST_PROVISIONAL + random % PROVISIONAL_RANGES * PROVISIONAL_RANGE;
         Self::after(&LedgerState {
@@ -61,7 +63,7 @@ impl PendingSteps {
         })
     }
 
-    /// Moves provisional steps on top of the stored state.
+    /// Replays the changes made while the ledger was unreadable on top of the stored state `kept`.
     ///
     /// A fault that is open there too continues in its stored incident. Its provisional thread
     /// remains, so that each alert that went out is resolved.
@@ -111,6 +113,7 @@ impl PendingSteps {
         &self.leases_ahead
     }
 
+    /// Applies lease changes in memory, and queues them for the ledger.
     pub(super) fn decide_leases(&mut self, steps: Vec<lease::LeaseTransition>) {
         for step in &steps {
             self.leases_ahead.apply(step);
@@ -128,13 +131,14 @@ impl PendingSteps {
         &self.alerts_ahead
     }
 
+    /// Applies alert changes in memory, and queues them for the ledger.
     pub(crate) fn decide_alerts(&mut self, steps: Vec<alert::AlertTransition>) {
         let ahead = Arc::make_mut(&mut self.alerts_ahead);
         for step in &steps {
             ahead.apply(step);
         }
         self.waiting_alerts.extend(steps);
-        self.compact();
+        self.compact_if_full();
     }
 
     /// Takes the queued alert changes for the next append to the ledger.
@@ -147,19 +151,20 @@ impl PendingSteps {
         &self.ahead
     }
 
-    pub(super) fn waiting(&self) -> usize {
+    pub(super) fn queued_incident_count(&self) -> usize {
         self.waiting.len()
     }
 
+    /// Applies incident changes in memory, and queues them for the ledger.
     pub(crate) fn decide(&mut self, steps: Vec<IncidentTransition>) {
         for step in &steps {
             Arc::make_mut(&mut self.ahead).apply(step);
         }
         self.waiting.extend(steps);
-        self.compact();
+        self.compact_if_full();
     }
 
-    /// Queues the steps for late events.
+    /// Queues the incident changes for journal lines that arrived late.
     pub(super) fn add_late_lines(&mut self, lines: &[LateLine], now: Now) {
         let steps = late::steps(&self.ahead, lines, now.unix_ms);
         self.decide(steps);
@@ -172,7 +177,7 @@ impl PendingSteps {
     }
 
     /// Drops history if too many steps are queued. Refusing new steps instead would stop alerts.
-    fn compact(&mut self) {
+    fn compact_if_full(&mut self) {
         if self.waiting.len() + self.waiting_alerts.len() < self.compact_at {
             return;
         }
@@ -238,6 +243,7 @@ impl PendingSteps {
     }
 }
 
+/// Whether the alert is the opening or the latest message about its incident for any receiver.
 fn is_first_or_last_of_thread(alerts: &Alerts, alert: &PendingMessage) -> bool {
     let is_first = alert.message.kind == MessageKind::Opened;
     alert

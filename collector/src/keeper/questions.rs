@@ -42,6 +42,8 @@ pub(super) struct PendingQuestions {
 }
 
 impl PendingQuestions {
+    /// Registers a question to a node, and returns the message to send. Fails if the node has too
+    /// many unanswered ones.
     pub(super) fn ask(
         &mut self,
         node: &NodeName,
@@ -72,7 +74,7 @@ impl PendingQuestions {
     }
 
     /// Resolves a question. Returns `None` if it is not pending or was sent on another stream.
-    pub(super) fn answered(
+    pub(super) fn resolve(
         &mut self,
         stream: StreamId,
         id: u64,
@@ -90,7 +92,7 @@ impl PendingQuestions {
     }
 
     /// Fails the questions that were sent on a stream that has ended.
-    pub(super) fn ended(&mut self, stream: StreamId) -> Vec<Answered> {
+    pub(super) fn fail_for_stream(&mut self, stream: StreamId) -> Vec<Answered> {
         self.waiting
             .extract_if(.., |_, waiting| waiting.stream == stream)
             .map(|(id, PendingQuestion { node, .. })| (id, Err(QuestionError::Ended { node })))

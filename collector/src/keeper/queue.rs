@@ -75,7 +75,7 @@ impl Queue {
     }
 
     /// Drops all queued events and counts them as lost.
-    pub(super) fn lose_all(&mut self) {
+    pub(super) fn drop_all(&mut self) {
         self.lost = self.lost.saturating_add(self.events.len() as u64);
         self.events.clear();
         self.late_lines.clear();

@@ -67,7 +67,8 @@ impl RuleEngine {
         let seen = node_facts(view);
         let before = self.cluster.nodes.get(node);
         let is_known = before.is_some();
-        self.schedule.has_news |= before.is_some_and(|before| is_news(&before.seen, &seen, now));
+        self.schedule.has_news |=
+            before.is_some_and(|before| should_trigger_rules(&before.seen, &seen, now));
         self.schedule.note_node_reported(now.mono_ms);
 
         self.cluster.apply(node, seen, now);
@@ -116,8 +117,9 @@ impl RuleEngine {
         self.schedule.has_news = true;
     }
 
-    /// Makes the next run restore the baselines of open incidents again, and soon.
-    pub(super) fn recall_again(&mut self) {
+    /// Schedules a run of the rules that first restores, from the open incidents, what the cluster
+    /// looked like before them.
+    pub(super) fn schedule_baseline_restore(&mut self) {
         self.has_recalled = false;
         self.schedule.has_news = true;
     }
@@ -136,7 +138,7 @@ impl RuleEngine {
         leases: Option<&Leases>,
         now: Now,
     ) -> RuleDecisions {
-        let mut runs_rules = self.schedule.begin_turn(now.mono_ms);
+        let mut runs_rules = self.schedule.record_wake_up(now.mono_ms);
         if !self.has_recalled
             && let Some(incidents) = incidents
         {
@@ -197,7 +199,7 @@ impl RuleEngine {
     }
 
     /// Returns for how long the conditions for ending the current maintenance lease have been met.
-    pub(super) fn well_for_ms(&self, now: Now) -> Option<u64> {
+    pub(super) fn healthy_for_ms(&self, now: Now) -> Option<u64> {
         self.lease_watch.well_for_ms(now.mono_ms)
     }
 
@@ -211,10 +213,12 @@ impl RuleEngine {
         Arc::clone(&self.seen)
     }
 
+    /// Returns the faults that are still open although their element works again.
     pub(super) fn recovering(&self, incidents: &Incidents) -> BTreeSet<FaultId> {
         self.watch.recovering(incidents, &self.found)
     }
 
+    /// Returns the faults that are no longer found but cannot close yet, each with the reason.
     pub(super) fn unconfirmed(&self) -> BTreeMap<FaultId, String> {
         self.watch.unconfirmed()
     }
@@ -245,7 +249,7 @@ pub(crate) fn votes_of(view: &ClusterView, now: Now) -> Vec<votes::PartitionVote
 
 /// Returns whether an update should trigger the rules. A heartbeat that only refreshes ages does
 /// not: thousands of agents send one every two seconds.
-fn is_news(before: &NodeFacts, seen: &NodeFacts, now: Now) -> bool {
+fn should_trigger_rules(before: &NodeFacts, seen: &NodeFacts, now: Now) -> bool {
     // Skip the agent's first `Hello` since the collector started: its report follows and triggers
     // the rules.
     if before.heard_at_ms.is_none()
@@ -267,11 +271,11 @@ fn is_news(before: &NodeFacts, seen: &NodeFacts, now: Now) -> bool {
         mono_ms: before.heard_at_ms.unwrap_or_default(),
         ..now
     };
-    freshness(before, then).ne(freshness(seen, now))
+    fresh_flags(before, then).ne(fresh_flags(seen, now))
 }
 
 /// Returns for each of the node's facts whether it is fresh at this time.
-fn freshness(node: &NodeFacts, at: Now) -> impl Iterator<Item = bool> {
+fn fresh_flags(node: &NodeFacts, at: Now) -> impl Iterator<Item = bool> {
     node.facts
         .iter()
         .map(move |(family, held)| held.age_ms(at) <= limit_ms(*family))

@@ -42,6 +42,8 @@ pub(super) struct RuleSchedule {
 }
 
 impl RuleSchedule {
+    /// Returns when the rules or alerts are next due, or `None` for a quiet cluster. More `nodes`
+    /// mean a slightly longer wait after a change.
     pub(super) fn deadline_ms(&self, nodes: usize) -> Option<u64> {
         let soon_ms = self.turn_ms + ((nodes / NODES_PER_MS) as u64 + 1).min(MAX_RULE_DELAY_MS);
         let due = [
@@ -56,7 +58,7 @@ impl RuleSchedule {
     }
 
     /// Records a wake-up at `now_ms` and returns whether the rules should run now.
-    pub(super) fn begin_turn(&mut self, now_ms: u64) -> bool {
+    pub(super) fn record_wake_up(&mut self, now_ms: u64) -> bool {
         self.turn_ms = now_ms;
         let has_settled = self.settled_ms.is_some_and(|at_ms| at_ms <= now_ms);
         let runs = std::mem::take(&mut self.has_news)
@@ -76,13 +78,15 @@ impl RuleSchedule {
         self.awake_until_ms = now_ms + AWAKE_FOR_MS;
     }
 
-    /// Records an update that contains only measurements. These already waited a minute on the
-    /// node, so they do not trigger the rules.
-    pub(super) fn took_measures(&mut self, had_news: bool) {
+    /// Records an update that contains only measurements, which must not trigger the rules.
+    /// `had_news` is the value of `has_news` before the update.
+    pub(super) fn record_measurement_update(&mut self, had_news: bool) {
         self.has_news = had_news;
         self.has_measures = true;
     }
 
+    /// Schedules the rules if they have not run for `QUIET_EVERY_MS`. A quiet cluster has no timer,
+    /// so its nodes' messages drive this.
     pub(super) fn note_node_reported(&mut self, now_ms: u64) {
         self.has_news |= now_ms >= self.rules_ms + QUIET_EVERY_MS;
     }
@@ -104,7 +108,7 @@ mod tests {
         let (mut last_ms, mut runs) = (0, 0);
         while let Some(at_ms) = schedule.deadline_ms(8) {
             last_ms = at_ms;
-            runs += u32::from(schedule.begin_turn(at_ms));
+            runs += u32::from(schedule.record_wake_up(at_ms));
         }
         assert_eq!((last_ms, runs), (62_000, 6));
         schedule.note_node_reported(89_000);

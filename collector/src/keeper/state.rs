@@ -136,28 +136,29 @@ impl KeeperState {
     /// Marks a node as enrolled, undoing `revoked`. Called at the start and for each enrolment.
     pub fn enrolled(&mut self, name: &NodeName) {
         self.left.remove(name);
-        self.node(name).is_revoked = false;
-        self.touch(name);
+        self.node_mut(name).is_revoked = false;
+        self.mark_changed(name);
     }
 
     /// Sets when a node last reported before this collector started.
     pub fn remembered(&mut self, name: &NodeName, before: Timestamp) {
-        self.node(name).before = Some(before);
-        self.touch(name);
+        self.node_mut(name).before = Some(before);
+        self.mark_changed(name);
     }
 
+    /// Marks a node as revoked, and ends its stream.
     pub fn revoked(&mut self, name: &NodeName) {
         self.left.remove(name);
-        let node = self.node(name);
+        let node = self.node_mut(name);
         node.is_revoked = true;
         node.contests = None;
         node.cloned_ms = None;
         self.deciding.forget(name);
 
         if let Some(stream) = self.stream_id(name) {
-            self.end(stream, StreamRefusal::Revoked { node: name.clone() });
+            self.end_stream(stream, StreamRefusal::Revoked { node: name.clone() });
         }
-        self.touch(name);
+        self.mark_changed(name);
     }
 
     /// Sets the revocations.
@@ -178,38 +179,39 @@ impl KeeperState {
     pub fn opened(&mut self, stream: StreamId, greeting: &Greeting, now: Now) {
         let name = &greeting.node;
         if self.has_left(name, now) {
-            return self.end(stream, StreamRefusal::Left { node: name.clone() });
+            return self.end_stream(stream, StreamRefusal::Left { node: name.clone() });
         }
         self.streams.insert(stream, name.clone());
-        if self.node(name).is_revoked {
-            return self.end(stream, StreamRefusal::Revoked { node: name.clone() });
+        if self.node_mut(name).is_revoked {
+            return self.end_stream(stream, StreamRefusal::Revoked { node: name.clone() });
         }
         if let Some(older) = self.stream_id(name) {
-            self.end(older, StreamRefusal::Newer { node: name.clone() });
+            self.end_stream(older, StreamRefusal::Newer { node: name.clone() });
         }
 
         self.deciding
             .record(name, greeting.authority.clone(), &self.own);
         let contests = self.deciding.rival_of(name).cloned();
-        let kept = self.events.kept_row(name, greeting.spool);
-        self.events.opened(stream, name, greeting.spool);
-        let node = self.node(name);
+        let kept = self.events.persisted_spool(name, greeting.spool);
+        self.events.open_queue(stream, name, greeting.spool);
+        let node = self.node_mut(name);
         node.contests = contests;
-        node.compare_spool(greeting, kept.up_to);
+        node.detect_reused_event_numbers(greeting, kept.up_to);
         node.opened(stream, greeting, now);
 
         self.check_authority(now);
-        self.welcome(stream, greeting, kept.up_to);
-        self.touch(name);
+        self.send_welcome(stream, greeting, kept.up_to);
+        self.mark_changed(name);
     }
 
+    /// Applies one decoded message from an agent: facts, a heartbeat, events or an answer.
     pub fn message(&mut self, stream: StreamId, arrived: ArrivedMessage, now: Now) {
         let Some(name) = self.streams.get(&stream).cloned() else {
             return;
         };
-        self.node(&name)
+        self.node_mut(&name)
             .note_message(arrived.at, arrived.boottime_ms);
-        self.touch(&name);
+        self.mark_changed(&name);
         if let Some(why) = arrived.ask_report {
             self.send(stream, Message::SendReport(v1::SendReport { why }));
         }
@@ -220,40 +222,48 @@ impl KeeperState {
                 // trigger the rules.
                 self.update_node_views(now);
                 let had_news = self.rules.schedule.has_news;
-                self.take_facts(&name, facts, arrived.at, arrived.boottime_ms);
-                self.touch(&name);
+                self.store_facts(&name, facts, arrived.at, arrived.boottime_ms);
+                self.mark_changed(&name);
                 self.update_node_views(now);
-                self.rules.schedule.took_measures(had_news);
+                self.rules.schedule.record_measurement_update(had_news);
             }
             DecodedMessage::Facts(facts) => {
-                self.take_facts(&name, facts, arrived.at, arrived.boottime_ms);
+                self.store_facts(&name, facts, arrived.at, arrived.boottime_ms);
             }
             DecodedMessage::Heartbeat(heartbeat) => {
-                let node = self.node(&name);
-                node.heartbeat(&heartbeat, arrived.at, arrived.boottime_ms);
+                let node = self.node_mut(&name);
+                node.apply_heartbeat(&heartbeat, arrived.at, arrived.boottime_ms);
                 self.answer_heartbeat(stream, &name, &heartbeat, now);
             }
-            DecodedMessage::Events(events) => self.take_events(stream, &name, events, now),
+            DecodedMessage::Events(events) => self.enqueue_events(stream, &name, events, now),
             DecodedMessage::Answer { id, answer } => {
-                let answered = self.questions.answered(stream, id, answer);
+                let answered = self.questions.resolve(stream, id, answer);
                 self.output_answers(answered);
             }
             DecodedMessage::Nothing => {}
         }
     }
 
-    fn take_events(&mut self, stream: StreamId, name: &NodeName, events: Vec<NewEvent>, now: Now) {
-        self.count_too_large(&events);
+    /// Queues an agent's events for the ledger. Acknowledges them at once if they are already
+    /// stored.
+    fn enqueue_events(
+        &mut self,
+        stream: StreamId,
+        name: &NodeName,
+        events: Vec<NewEvent>,
+        now: Now,
+    ) {
+        self.count_oversized_events(&events);
         let Some(open) = self.open_stream(name) else {
             return;
         };
         let (first, spool) = (open.spool_first, open.spool);
-        let skew_ms = self.node(name).skew_ms();
+        let skew_ms = self.node_mut(name).skew_ms();
 
         match self.events.enqueue(stream, first, events, skew_ms, now) {
             Ok(Some(up_to)) => self.acknowledge_events(stream, spool.0, up_to),
             Ok(None) => {}
-            Err(refusal) => self.end(stream, refusal),
+            Err(refusal) => self.end_stream(stream, refusal),
         }
         self.ask_ledger(now);
     }
@@ -282,7 +292,7 @@ impl KeeperState {
 
     /// Returns whether a stream's next message can be processed now.
     pub fn wants(&self, stream: StreamId, now: Now) -> bool {
-        self.events.wants(stream, now)
+        self.events.can_accept_more(stream, now)
     }
 
     /// Handles all deadlines that have passed.
@@ -330,7 +340,7 @@ impl KeeperState {
 
         self.has_changed = false;
         self.update_node_views(now);
-        let incidents = self.events.incidents_shown(now);
+        let incidents = self.events.incidents_for_view(now);
         Some(ClusterView {
             cluster: self.cluster.clone(),
             name: self.name.clone(),
@@ -343,12 +353,12 @@ impl KeeperState {
             recovering: self.rules.recovering(&incidents),
             unconfirmed: self.rules.unconfirmed(),
             incidents,
-            leases: self.events.leases_kept(),
+            leases: self.events.persisted_leases(),
             alerts: self.alerts_to_deliver(now),
-            alerts_kept: self.events.alerts_kept(),
+            alerts_kept: self.events.persisted_alerts(),
             are_alerts_kept: self.events.write_error(now).is_none(),
-            well_since_ms: self.well_since_ms(now),
-            steps_waiting: self.events.steps_waiting(),
+            well_since_ms: self.healthy_since_ms(now),
+            steps_waiting: self.events.unsaved_incident_step_count(),
             revision: self.events.revision(),
             last_place: self.events.last_place(),
             too_large: self.too_large,
@@ -363,7 +373,7 @@ impl KeeperState {
             let Some(node) = self.nodes.get_mut(&name) else {
                 continue;
             };
-            let view = node.view(self.events.events_kept(&name));
+            let view = node.view(self.events.persisted_event_count(&name));
 
             self.rules.set_cloned(&name, node.cloned_ms.is_some());
             // A revoked node never reports again, so its findings could never be seen to clear.
@@ -400,6 +410,7 @@ impl KeeperState {
         }
     }
 
+    /// Runs the rules, and queues the resulting incident, lease and alert changes for the ledger.
     fn evaluate(&mut self, now: Now) {
         let (incidents, leases) = (self.events.incidents(), self.events.leases());
         let decided = self.rules.evaluate(incidents, leases, now);
@@ -407,14 +418,16 @@ impl KeeperState {
             self.rules.schedule.stay_awake(now.mono_ms);
         }
 
-        self.events.decide(decided.incidents);
+        self.events.queue_incident_steps(decided.incidents);
         self.events.decide_leases(decided.leases);
         self.decide_alerts(now);
         self.has_changed = true;
     }
 
+    /// Returns whether this collector is in charge of the cluster, is contested by another, or was
+    /// replaced.
     fn claim(&self) -> Claim {
-        if self.events.superseded().is_some() {
+        if self.events.superseding_epoch().is_some() {
             Claim::Superseded
         } else if self.deciding.is_contested() {
             Claim::Contested
@@ -423,32 +436,34 @@ impl KeeperState {
         }
     }
 
+    /// Applies a node's timeouts, and ends its stream if it has been silent for too long.
     fn tick_node(&mut self, name: &NodeName, now: Now) {
-        if let Some(dead) = self.node(name).tick(now) {
+        if let Some(dead) = self.node_mut(name).tick(now) {
             let seconds = SILENT_STREAM_ENDS_MS / 1000;
-            self.end(dead, StreamRefusal::Silent { seconds });
+            self.end_stream(dead, StreamRefusal::Silent { seconds });
         }
-        self.touch(name);
+        self.mark_changed(name);
     }
 
-    fn end(&mut self, stream: StreamId, refusal: StreamRefusal) {
+    fn end_stream(&mut self, stream: StreamId, refusal: StreamRefusal) {
         self.drop_stream(stream);
         self.outputs.push_back(Output::End { stream, refusal });
     }
 
+    /// Forgets a stream with its queued events, and fails the questions that were sent on it.
     fn drop_stream(&mut self, stream: StreamId) {
-        self.events.closed(stream);
-        let ended = self.questions.ended(stream);
+        self.events.close_queue(stream);
+        let ended = self.questions.fail_for_stream(stream);
         self.output_answers(ended);
 
         let Some(name) = self.streams.remove(&stream) else {
             return;
         };
-        let node = self.node(&name);
+        let node = self.node_mut(&name);
         if node.stream.as_ref().is_some_and(|open| open.id == stream) {
             node.closed();
         }
-        self.touch(&name);
+        self.mark_changed(&name);
     }
 
     fn output_answers(&mut self, answers: impl IntoIterator<Item = Answered>) {
@@ -466,11 +481,11 @@ impl KeeperState {
         Some(self.open_stream(name)?.id)
     }
 
-    fn node(&mut self, name: &NodeName) -> &mut NodeState {
+    fn node_mut(&mut self, name: &NodeName) -> &mut NodeState {
         self.nodes.entry(name.clone()).or_default()
     }
 
-    fn touch(&mut self, name: &NodeName) {
+    fn mark_changed(&mut self, name: &NodeName) {
         self.changed.insert(name.clone());
         self.has_changed = true;
     }

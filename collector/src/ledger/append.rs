@@ -13,6 +13,8 @@ use super::read::{lock_head, spools};
 use super::retention::EventShare;
 use crate::sql_backend::sql::{DatabaseError, Sql, SqlResult, SqlRow, number};
 
+/// Writes a batch of events and changes, unless the ledger has a newer epoch or is not at the
+/// `expected` revision.
 pub(super) fn append(
     sql: &dyn Sql,
     cluster: &ClusterId,
@@ -107,7 +109,7 @@ fn insert_events(
 
     sql.insert("event", &rows)?;
     for (node, share) in shares {
-        share.keep(sql, cluster, node)?;
+        share.add_to_stored_totals(sql, cluster, node)?;
     }
 
     for (key @ (node, spool), row) in &kept.spools {
@@ -142,14 +144,14 @@ fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<
                 number(step.fault),
                 step.at_unix_ms,
                 closes,
-                json(step)?
+                to_json(step)?
             ],
         )?;
     }
     for step in &decision.leases {
         sql.execute(
             &insert_into("lease_step", "?2"),
-            params![cluster, json(step)?],
+            params![cluster, to_json(step)?],
         )?;
     }
     for step in &decision.alerts {
@@ -159,12 +161,12 @@ fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<
         );
         sql.execute(
             &insert_into("alert_step", "?2, ?3, ?4, ?5"),
-            params![cluster, step.at_unix_ms, message, head, json(step)?],
+            params![cluster, step.at_unix_ms, message, head, to_json(step)?],
         )?;
     }
     Ok(())
 }
 
-fn json(step: &impl serde::Serialize) -> SqlResult<String> {
+fn to_json(step: &impl serde::Serialize) -> SqlResult<String> {
     serde_json::to_string(step).map_err(DatabaseError::row)
 }

@@ -236,7 +236,7 @@ impl SpoolRow {
         let is_new = event.last > self.up_to;
         if is_new {
             self.up_to = event.last;
-            self.events = self.events.saturating_add(event.count());
+            self.events = self.events.saturating_add(event.real_event_count());
             self.last_place = place;
         }
         is_new
@@ -245,7 +245,7 @@ impl SpoolRow {
 
 impl TakenEvent {
     /// Returns 1 for a real event and 0 for a range of missing events.
-    pub fn count(&self) -> u64 {
+    pub fn real_event_count(&self) -> u64 {
         use prost::Message as _;
         use proto::v1::event::Event as Kind;
 

@@ -19,15 +19,17 @@ const STEPS: &str = "
             ORDER BY opening.place LIMIT 1)
     FROM transition AS step";
 
+/// Returns one page of incident changes after the ledger position `after`, oldest first.
 pub(super) fn steps(sql: &dyn Sql, cluster: &str, after: u64) -> SqlResult<Vec<KeptStep>> {
     let select =
         format!("{STEPS} WHERE cluster = ?1 AND place > ?2 ORDER BY place LIMIT {MAX_STEPS_READ}");
     sql.query(&select, params![cluster, number(after)])?
         .iter()
-        .map(step)
+        .map(parse_step_row)
         .collect()
 }
 
+/// Returns the ledger positions of the newest events and incident changes that match the query.
 pub(super) fn newest(sql: &dyn Sql, wanted: &NewestWanted) -> SqlResult<Newest> {
     let (cluster, node) = (wanted.cluster.as_str(), wanted.node.as_ref());
     let event_time = |row: &SqlRow| {
@@ -38,20 +40,20 @@ pub(super) fn newest(sql: &dyn Sql, wanted: &NewestWanted) -> SqlResult<Newest> 
         Ok(fits.then_some(row.get(1)?))
     };
     let step_time = |row: &SqlRow| {
-        let kept = step(row)?;
+        let kept = parse_step_row(row)?;
         Ok(node
             .is_none_or(|node| kept.is_about(node))
             .then_some(kept.step.at_unix_ms))
     };
 
     Ok(Newest {
-        events: marks(
+        events: scan_newest_first(
             sql,
             wanted,
             "SELECT place, kept_unix_ms, node FROM event",
             event_time,
         )?,
-        steps: marks(sql, wanted, STEPS, step_time)?,
+        steps: scan_newest_first(sql, wanted, STEPS, step_time)?,
         last_event: head(sql, cluster)?.last_place,
         last_step: sql.count(
             "SELECT MAX(place) FROM transition WHERE cluster = ?1",
@@ -62,7 +64,7 @@ pub(super) fn newest(sql: &dyn Sql, wanted: &NewestWanted) -> SqlResult<Newest> 
 
 /// Scans the rows of `select` from newest to oldest. The first column must be the ledger position.
 /// `time_of` returns the time of a matching row and `None` for any other.
-fn marks(
+fn scan_newest_first(
     sql: &dyn Sql,
     wanted: &NewestWanted,
     select: &str,
@@ -92,11 +94,11 @@ fn marks(
             .map_err(|error| first_error = Some(error))
             .ok()?
     });
-    let marks = wanted.marks(pages.flatten());
+    let marks = wanted.apply_limits(pages.flatten());
     first_error.map_or(Ok(marks), Err)
 }
 
-fn step(row: &SqlRow) -> SqlResult<KeptStep> {
+fn parse_step_row(row: &SqlRow) -> SqlResult<KeptStep> {
     Ok(KeptStep {
         place: row.count(0)?,
         step: row.json(1)?,

@@ -158,7 +158,10 @@ pub struct HistoryMark {
 
 impl NewestWanted {
     /// Applies the time and count limits to the matching entries.
-    fn marks(&self, newest_first: impl IntoIterator<Item = HistoryMark>) -> Vec<HistoryMark> {
+    fn apply_limits(
+        &self,
+        newest_first: impl IntoIterator<Item = HistoryMark>,
+    ) -> Vec<HistoryMark> {
         let is_in_time = |mark: &HistoryMark| {
             self.since_unix_ms
                 .is_none_or(|since| mark.kept_unix_ms >= since)

@@ -24,9 +24,10 @@ pub(super) struct Head {
     pub(super) last_fault: u64,
 }
 
+/// Reads the cluster's revision, epoch and last assigned numbers. All are zero for a new cluster.
 pub(super) fn head(sql: &dyn Sql, cluster: &str) -> SqlResult<Head> {
     let select = "SELECT revision, epoch, last_place, last_incident, last_fault FROM head WHERE cluster = ?1";
-    head_of(&sql.query(select, params![cluster])?)
+    parse_head(&sql.query(select, params![cluster])?)
 }
 
 /// Reads the cluster's row in the `head` table and locks out other writers until the transaction
@@ -34,10 +35,10 @@ pub(super) fn head(sql: &dyn Sql, cluster: &str) -> SqlResult<Head> {
 pub(super) fn lock_head(sql: &dyn Sql, cluster: &str) -> SqlResult<Head> {
     let lock = "INSERT INTO head VALUES (?1, 0, 0, 0, 0, 0) ON CONFLICT (cluster) DO UPDATE SET epoch = head.epoch
                 RETURNING revision, epoch, last_place, last_incident, last_fault";
-    head_of(&sql.query(lock, params![cluster])?)
+    parse_head(&sql.query(lock, params![cluster])?)
 }
 
-fn head_of(rows: &[SqlRow]) -> SqlResult<Head> {
+fn parse_head(rows: &[SqlRow]) -> SqlResult<Head> {
     let Some(row) = rows.first() else {
         return Ok(Head::default());
     };
@@ -50,6 +51,7 @@ fn head_of(rows: &[SqlRow]) -> SqlResult<Head> {
     })
 }
 
+/// Returns the revision, epoch and id of the batches appended after a revision, oldest first.
 pub(super) fn records(
     sql: &dyn Sql,
     cluster: &str,
@@ -74,15 +76,16 @@ pub(super) fn records(
     Ok(records)
 }
 
+/// Rebuilds a cluster's incidents, leases and alerts by replaying their stored changes.
 pub(super) fn snapshot(sql: &dyn Sql, cluster: &str) -> SqlResult<Snapshot> {
     let head = head(sql, cluster)?;
     let incidents = Incidents::after(head.last_incident, head.last_fault);
     let kept = LedgerState {
         spools: spools(sql, cluster)?,
         last_place: head.last_place,
-        incidents: fold(sql, cluster, "transition", incidents, Incidents::apply)?,
+        incidents: replay_steps(sql, cluster, "transition", incidents, Incidents::apply)?,
         leases: leases(sql, cluster)?,
-        alerts: fold(sql, cluster, "alert_step", Alerts::default(), Alerts::apply)?,
+        alerts: replay_steps(sql, cluster, "alert_step", Alerts::default(), Alerts::apply)?,
     };
     Ok(Snapshot {
         revision: head.revision,
@@ -91,10 +94,12 @@ pub(super) fn snapshot(sql: &dyn Sql, cluster: &str) -> SqlResult<Snapshot> {
     })
 }
 
+/// Rebuilds a cluster's leases by replaying their stored changes.
 pub(super) fn leases(sql: &dyn Sql, cluster: &str) -> SqlResult<Arc<Leases>> {
-    fold(sql, cluster, "lease_step", Leases::default(), Leases::apply)
+    replay_steps(sql, cluster, "lease_step", Leases::default(), Leases::apply)
 }
 
+/// Returns how far the events of each agent's spool file are stored.
 pub(super) fn spools(
     sql: &dyn Sql,
     cluster: &str,
@@ -108,13 +113,16 @@ pub(super) fn spools(
             events: row.count(3)?,
             last_place: row.count(4)?,
         };
-        spools.insert((node(row.get(0)?)?, SpoolId(row.get(1)?)), summary);
+        spools.insert(
+            (parse_node_name(row.get(0)?)?, SpoolId(row.get(1)?)),
+            summary,
+        );
     }
     Ok(spools)
 }
 
 /// Applies all changes stored in `table` to the state `sum`, in order.
-fn fold<T, S: serde::de::DeserializeOwned>(
+fn replay_steps<T, S: serde::de::DeserializeOwned>(
     sql: &dyn Sql,
     cluster: &str,
     table: &str,
@@ -149,7 +157,7 @@ pub(super) fn events(sql: &dyn Sql, wanted: &EventsWanted) -> SqlResult<Vec<Kept
     let mut events = Vec::new();
     for row in rows {
         let event = TakenEvent {
-            node: node(row.get(1)?)?,
+            node: parse_node_name(row.get(1)?)?,
             spool: SpoolId(row.get(2)?),
             number: row.count(3)?,
             last: row.count(4)?,
@@ -164,6 +172,6 @@ pub(super) fn events(sql: &dyn Sql, wanted: &EventsWanted) -> SqlResult<Vec<Kept
     Ok(events)
 }
 
-fn node(name: String) -> SqlResult<NodeName> {
+fn parse_node_name(name: String) -> SqlResult<NodeName> {
     NodeName::new(name).map_err(DatabaseError::row)
 }

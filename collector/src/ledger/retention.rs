@@ -18,7 +18,7 @@ const MAX_REMOVED_AT_ONCE: u64 = 5_000;
 /// The storage overhead of an event, in addition to its body.
 const ROW_BYTES: u64 = 100;
 /// The most that the clock is trusted to advance between two hourly retention runs.
-const BELIEVED_MS: i64 = 86_400_000;
+const MAX_CLOCK_ADVANCE_MS: i64 = 86_400_000;
 
 /// The limits on the age and number of events and on the file size. The first one reached applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,6 +64,7 @@ pub(super) struct EventShare {
 }
 
 impl EventShare {
+    /// Counts one event of `body` bytes, stored at the ledger position `place`.
     pub(super) fn add(&mut self, body: usize, place: u64) {
         if self.events == 0 {
             self.first_place = place;
@@ -73,7 +74,12 @@ impl EventShare {
     }
 
     /// Adds these counts to the node's stored totals.
-    pub(super) fn keep(&self, sql: &dyn Sql, cluster: &str, node: &NodeName) -> SqlResult<()> {
+    pub(super) fn add_to_stored_totals(
+        &self,
+        sql: &dyn Sql,
+        cluster: &str,
+        node: &NodeName,
+    ) -> SqlResult<()> {
         sql.execute(
             "INSERT INTO event_share VALUES (?1, ?2, ?3, ?4, ?5)
              ON CONFLICT (cluster, node) DO UPDATE SET events = event_share.events + ?3, bytes = event_share.bytes + ?4",
@@ -84,7 +90,7 @@ impl EventShare {
 
 /// Deletes one batch of a cluster's old or excess entries and returns the number of deleted events.
 /// Call it again until it returns 0.
-pub(super) fn retain(
+pub(super) fn delete_expired_batch(
     sql: &dyn Sql,
     cluster: &str,
     retention: Retention,
@@ -94,7 +100,7 @@ pub(super) fn retain(
     let oldest_ms = now_unix_ms.saturating_sub(max_age_ms);
     let revision = lock_head(sql, cluster)?.revision.0;
 
-    let too_old = remove(
+    let too_old = delete_events(
         sql,
         cluster,
         "SELECT place FROM (SELECT place, kept_unix_ms FROM event WHERE cluster = ?1 ORDER BY place LIMIT ?2) AS oldest
@@ -106,7 +112,7 @@ pub(super) fn retain(
     let events = sql.count(count, params![cluster])?;
     let too_many = match events.saturating_sub(retention.max_events) {
         0 => 0,
-        excess => remove_oldest(sql, cluster, "events", excess)?,
+        excess => delete_oldest_events(sql, cluster, "events", excess)?,
     };
 
     sql.execute(FORGET_INCIDENTS, params![cluster, oldest_ms])?;
@@ -115,12 +121,12 @@ pub(super) fn retain(
         "DELETE FROM decision WHERE cluster = ?1 AND revision <= ?2",
         params![cluster, number(revision.saturating_sub(KEPT_DECISIONS))],
     )?;
-    super::trends::retain(sql, cluster, now_unix_ms)?;
+    super::trends::delete_and_downsample(sql, cluster, now_unix_ms)?;
     Ok(too_old + too_many)
 }
 
 /// If the ledger is too large, deletes events of the largest node in the largest cluster.
-pub(super) fn shrink(sql: &dyn Sql, max_bytes: u64) -> SqlResult<u64> {
+pub(super) fn shrink_if_too_large(sql: &dyn Sql, max_bytes: u64) -> SqlResult<u64> {
     if !is_too_large(sql, max_bytes)? {
         return Ok(0);
     }
@@ -131,11 +137,11 @@ pub(super) fn shrink(sql: &dyn Sql, max_bytes: u64) -> SqlResult<u64> {
     };
     let cluster: String = row.get(0)?;
     lock_head(sql, &cluster)?;
-    remove_oldest(sql, &cluster, "bytes", MAX_REMOVED_AT_ONCE)
+    delete_oldest_events(sql, &cluster, "bytes", MAX_REMOVED_AT_ONCE)
 }
 
 /// Deletes the oldest events of the node with the highest value in `column` of `event_share`.
-fn remove_oldest(sql: &dyn Sql, cluster: &str, column: &str, limit: u64) -> SqlResult<u64> {
+fn delete_oldest_events(sql: &dyn Sql, cluster: &str, column: &str, limit: u64) -> SqlResult<u64> {
     let largest = format!(
         "SELECT node, first_place FROM event_share WHERE cluster = ?1 ORDER BY {column} DESC LIMIT 1"
     );
@@ -143,7 +149,7 @@ fn remove_oldest(sql: &dyn Sql, cluster: &str, column: &str, limit: u64) -> SqlR
         return Ok(0);
     };
     let (node, first): (String, i64) = (row.get(0)?, row.get(1)?);
-    remove(
+    delete_events(
         sql,
         cluster,
         "SELECT place FROM event WHERE cluster = ?1 AND node = ?2 AND place >= ?3 ORDER BY place LIMIT ?4",
@@ -153,7 +159,12 @@ fn remove_oldest(sql: &dyn Sql, cluster: &str, column: &str, limit: u64) -> SqlR
 
 /// Deletes the events that the SQL query `places` selects and subtracts them from their nodes'
 /// totals.
-fn remove(sql: &dyn Sql, cluster: &str, places: &str, wanted: &[&dyn ToSql]) -> SqlResult<u64> {
+fn delete_events(
+    sql: &dyn Sql,
+    cluster: &str,
+    places: &str,
+    wanted: &[&dyn ToSql],
+) -> SqlResult<u64> {
     let delete = format!(
         "DELETE FROM event WHERE cluster = ?1 AND place IN ({places}) RETURNING node, CAST(LENGTH(body) AS BIGINT), place"
     );
@@ -184,12 +195,13 @@ fn remove(sql: &dyn Sql, cluster: &str, places: &str, wanted: &[&dyn ToSql]) -> 
     Ok(gone.len() as u64)
 }
 
-/// Returns the current time for retention, at most `BELIEVED_MS` after that of the last call.
-pub(super) fn believed(sql: &dyn Sql, now_unix_ms: i64) -> SqlResult<i64> {
+/// Returns `now_unix_ms`, limited to one day after the result of the last call. A clock that jumps
+/// ahead must not delete the whole history.
+pub(super) fn clamp_clock_advance(sql: &dyn Sql, now_unix_ms: i64) -> SqlResult<i64> {
     let advance = "INSERT INTO retention VALUES (1, ?1) ON CONFLICT (one) DO UPDATE SET looked_unix_ms =
                        CASE WHEN ?1 < retention.looked_unix_ms + ?2 THEN ?1 ELSE retention.looked_unix_ms + ?2 END
                    RETURNING looked_unix_ms";
-    sql.count(advance, params![now_unix_ms, BELIEVED_MS])
+    sql.count(advance, params![now_unix_ms, MAX_CLOCK_ADVANCE_MS])
         .map(number)
 }
 

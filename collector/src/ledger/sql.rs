@@ -20,7 +20,9 @@ use super::append::append;
 use super::decision::{Decision, KeptEvent, KeptStep, LedgerRecord, Revision};
 use super::history::{newest, steps};
 use super::read::{events, head, records, snapshot};
-use super::retention::{Retention, believed, is_too_large, retain, shrink};
+use super::retention::{
+    Retention, clamp_clock_advance, delete_expired_batch, is_too_large, shrink_if_too_large,
+};
 use super::sqlite_schema as schema;
 use super::trends::{self, StoredTrends, TrendRow};
 use super::writer::{Writer, WriterProgress};
@@ -120,7 +122,7 @@ impl SqlLedger {
         if self.jobs.is_closed() {
             Writer::Gone
         } else {
-            self.work.standing()
+            self.work.state()
         }
     }
 
@@ -128,7 +130,7 @@ impl SqlLedger {
     /// returns 0.
     pub async fn retain(&self, retention: Retention, now_unix_ms: i64) -> Result<u64, LedgerError> {
         let mut removed = self
-            .write(move |sql| shrink(sql, retention.max_bytes))
+            .write(move |sql| shrink_if_too_large(sql, retention.max_bytes))
             .await?;
         if removed > 0 {
             return Ok(removed);
@@ -139,7 +141,9 @@ impl SqlLedger {
             .await?;
         for row in clusters {
             removed += self
-                .write(move |sql| retain(sql, &row.get::<String>(0)?, retention, now_unix_ms))
+                .write(move |sql| {
+                    delete_expired_batch(sql, &row.get::<String>(0)?, retention, now_unix_ms)
+                })
                 .await?;
         }
         Ok(removed)
@@ -149,9 +153,9 @@ impl SqlLedger {
     pub async fn retain_for_ever(&self, retention: Retention) {
         loop {
             let now_unix_ms = jiff::Timestamp::now().as_millisecond();
-            match self.believed(now_unix_ms).await {
+            match self.clamp_clock_advance(now_unix_ms).await {
                 Ok(now_unix_ms) => {
-                    let kept_small = self.keep_small(retention, now_unix_ms);
+                    let kept_small = self.enforce_retention(retention, now_unix_ms);
                     // Ignore the result: the size check runs forever, so this always ends by
                     // timeout.
                     let _ = tokio::time::timeout(RETAIN_EVERY, kept_small).await;
@@ -166,11 +170,14 @@ impl SqlLedger {
 
     /// Returns `now_unix_ms`, limited to one day after the result of the last call. A clock that
     /// jumps ahead must not delete the whole history.
-    pub(super) async fn believed(&self, now_unix_ms: i64) -> Result<i64, LedgerError> {
-        self.write(move |sql| believed(sql, now_unix_ms)).await
+    pub(super) async fn clamp_clock_advance(&self, now_unix_ms: i64) -> Result<i64, LedgerError> {
+        self.write(move |sql| clamp_clock_advance(sql, now_unix_ms))
+            .await
     }
 
-    async fn keep_small(&self, retention: Retention, now_unix_ms: i64) {
+    /// Deletes old and excess events, and does so again whenever the ledger grows too large. Never
+    /// returns.
+    async fn enforce_retention(&self, retention: Retention, now_unix_ms: i64) {
         loop {
             match self.retain(retention, now_unix_ms).await {
                 Ok(0) => self.wait_until_too_large(retention.max_bytes).await,
@@ -231,6 +238,7 @@ impl SqlLedger {
         answered.await.map_err(|_| gone())?
     }
 
+    /// Runs `query` in a read transaction on a blocking thread. At most `MAX_READERS` run at once.
     async fn read_with<T: Send + 'static>(
         &self,
         query: impl FnOnce(&dyn Sql) -> SqlResult<T> + Send + 'static,
@@ -243,7 +251,7 @@ impl SqlLedger {
         let engine = Arc::clone(&self.engine);
         tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            check_file(&engine)?;
+            check_file_not_replaced(&engine)?;
             engine
                 .transaction(SqlAccess::Read, query)
                 .map_err(|source| LedgerError::Read { source })
@@ -334,7 +342,7 @@ fn run_writer(
     progress: &WriterProgress,
 ) {
     while let Some(mut job) = waiting.blocking_recv() {
-        let _busy = progress.begin();
+        let _busy = progress.begin_job();
 
         let mut together = Vec::new();
         loop {
@@ -352,13 +360,13 @@ fn run_writer(
         }
 
         if !together.is_empty() {
-            commit(engine, together);
+            commit_appends(engine, together);
         }
     }
 }
 
 /// Fails if the open file is no longer the ledger. SQLite would go on writing to a deleted one.
-fn check_file(engine: &DatabaseEngine) -> Result<(), LedgerError> {
+fn check_file_not_replaced(engine: &DatabaseEngine) -> Result<(), LedgerError> {
     let DatabaseEngine::Sqlite(file) = engine else {
         return Ok(());
     };
@@ -372,7 +380,7 @@ fn check_file(engine: &DatabaseEngine) -> Result<(), LedgerError> {
 }
 
 /// Writes the appends in one transaction, and answers each.
-fn commit(engine: &DatabaseEngine, jobs: Vec<AppendJob>) {
+fn commit_appends(engine: &DatabaseEngine, jobs: Vec<AppendJob>) {
     let append_all = |sql: &dyn Sql| {
         let mut all = Vec::new();
         for job in &jobs {
@@ -386,7 +394,7 @@ fn commit(engine: &DatabaseEngine, jobs: Vec<AppendJob>) {
         }
         Ok(all)
     };
-    let written = match check_file(engine) {
+    let written = match check_file_not_replaced(engine) {
         Ok(()) => engine
             .transaction(SqlAccess::Write, append_all)
             .map_err(|error| error_chain(&error)),

@@ -43,7 +43,7 @@ pub(crate) fn existing(path: &Path) -> Result<Metadata, LedgerError> {
 /// Opens or creates the file for writing, and migrates it to the newest schema version.
 pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
     let failed = |source: rusqlite::Error| match source.sqlite_error_code() {
-        Some(ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt) => damaged(path, &source),
+        Some(ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt) => damaged_error(path, &source),
         _ => LedgerError::Open {
             path: path.to_owned(),
             source,
@@ -88,13 +88,13 @@ pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
     // A killed writer can leave unsynced data, which is readable but would not survive a power cut.
     match connection.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)") {
         // There is no space for a checkpoint, so sync the log itself.
-        Err(error) if error.sqlite_error_code() == Some(ErrorCode::DiskFull) => sync_log(path)?,
+        Err(error) if error.sqlite_error_code() == Some(ErrorCode::DiskFull) => sync_wal(path)?,
         written_back => written_back.map_err(failed)?,
     }
     Ok(connection)
 }
 
-fn sync_log(path: &Path) -> Result<(), LedgerError> {
+fn sync_wal(path: &Path) -> Result<(), LedgerError> {
     let mut name = path.as_os_str().to_owned();
     name.push("-wal");
     let path = PathBuf::from(name);
@@ -103,7 +103,7 @@ fn sync_log(path: &Path) -> Result<(), LedgerError> {
         .map_err(|source| LedgerError::Sync { path, source })
 }
 
-fn damaged(path: &Path, error: &rusqlite::Error) -> LedgerError {
+fn damaged_error(path: &Path, error: &rusqlite::Error) -> LedgerError {
     LedgerError::Damaged {
         path: path.to_owned(),
         what: error.to_string(),

@@ -93,7 +93,7 @@ impl LedgerStore {
     /// Enforces the retention limits. Never returns.
     pub async fn retain_for_ever(&self, retention: Retention) {
         loop {
-            match self.file().await {
+            match self.get_or_reopen().await {
                 Ok(file) => file.retain_for_ever(retention).await,
                 Err(_) => tokio::time::sleep(RETRY_EVERY).await,
             }
@@ -101,7 +101,7 @@ impl LedgerStore {
     }
 
     pub async fn save_trends(&self, rows: Vec<TrendRow>) -> Result<(), LedgerError> {
-        self.file().await?.save_trends(rows).await
+        self.get_or_reopen().await?.save_trends(rows).await
     }
 
     /// Returns the stored trends that overlap a period.
@@ -110,10 +110,11 @@ impl LedgerStore {
         cluster: &ClusterId,
         period: &Range<Minutes>,
     ) -> Result<Vec<StoredTrends>, LedgerError> {
-        self.file().await?.trends(cluster, period).await
+        self.get_or_reopen().await?.trends(cluster, period).await
     }
 
-    async fn file(&self) -> Result<Arc<SqlLedger>, LedgerError> {
+    /// Returns the open ledger. If it is closed, first tries to open it again when a retry is due.
+    async fn get_or_reopen(&self) -> Result<Arc<SqlLedger>, LedgerError> {
         let mut state = self.state.lock().await;
         if let StoreState::Closed {
             retry_at, rejected, ..
@@ -121,7 +122,7 @@ impl LedgerStore {
             && *retry_at <= Instant::now()
         {
             *retry_at = Instant::now() + RETRY_EVERY;
-            if rejected.is_none() || *rejected != modified(&self.path) {
+            if rejected.is_none() || *rejected != modification_time(&self.path) {
                 *state = state_after_opening(&self.path, open(&self.path).await);
                 self.set_can_write(matches!(&*state, StoreState::Open(_)));
             }
@@ -132,6 +133,8 @@ impl LedgerStore {
         }
     }
 
+    /// Updates `can_write` from an append's outcome, and remembers the append if its outcome is
+    /// unknown.
     async fn record_append(&self, cluster: &ClusterId, id: DecisionId, outcome: &AppendOutcome) {
         let is_unknown = matches!(outcome, AppendOutcome::Unknown { .. });
         let mut in_doubt = self.in_doubt.lock().await;
@@ -159,10 +162,12 @@ async fn open(path: &Path) -> Result<SqlLedger, LedgerError> {
     })
 }
 
-fn modified(path: &Path) -> Option<SystemTime> {
+fn modification_time(path: &Path) -> Option<SystemTime> {
     existing(path).ok()?.modified().ok()
 }
 
+/// Converts the result of opening the ledger to a state. A damaged or too new file gets its
+/// modification time noted, so that it is retried only after it changes.
 fn state_after_opening(path: &Path, opened: Result<SqlLedger, LedgerError>) -> StoreState {
     match opened {
         Ok(file) => StoreState::Open(Arc::new(file)),
@@ -170,7 +175,7 @@ fn state_after_opening(path: &Path, opened: Result<SqlLedger, LedgerError>) -> S
             why: error_chain(&error),
             retry_at: Instant::now() + RETRY_EVERY,
             rejected: match error {
-                LedgerError::Damaged { .. } | LedgerError::Newer { .. } => modified(path),
+                LedgerError::Damaged { .. } | LedgerError::Newer { .. } => modification_time(path),
                 _ => None,
             },
         },
@@ -187,7 +192,7 @@ impl Ledger for LedgerStore {
         decision: Arc<Decision>,
     ) -> AppendOutcome {
         let id = decision.id;
-        let appended = match self.file().await {
+        let appended = match self.get_or_reopen().await {
             Ok(file) => file.append(cluster, expected, epoch, decision).await,
             Err(error) => AppendOutcome::Unknown {
                 why: error.to_string(),
@@ -202,7 +207,7 @@ impl Ledger for LedgerStore {
         cluster: &ClusterId,
         after: Revision,
     ) -> Result<Vec<LedgerRecord>, LedgerError> {
-        let records = self.file().await?.read(cluster, after).await?;
+        let records = self.get_or_reopen().await?.read(cluster, after).await?;
 
         let is_found = |(doubted, id): &mut (ClusterId, DecisionId)| {
             doubted == cluster && records.iter().any(|record| record.id == *id)
@@ -215,23 +220,23 @@ impl Ledger for LedgerStore {
     }
 
     async fn snapshot(&self, cluster: &ClusterId) -> Result<Snapshot, LedgerError> {
-        self.file().await?.snapshot(cluster).await
+        self.get_or_reopen().await?.snapshot(cluster).await
     }
 
     async fn epoch(&self, cluster: &ClusterId) -> Result<u64, LedgerError> {
-        self.file().await?.epoch(cluster).await
+        self.get_or_reopen().await?.epoch(cluster).await
     }
 
     async fn events(&self, wanted: &EventsWanted) -> Result<Vec<KeptEvent>, LedgerError> {
-        self.file().await?.events(wanted).await
+        self.get_or_reopen().await?.events(wanted).await
     }
 
     async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<KeptStep>, LedgerError> {
-        self.file().await?.steps(cluster, after).await
+        self.get_or_reopen().await?.steps(cluster, after).await
     }
 
     async fn newest(&self, wanted: &NewestWanted) -> Result<Newest, LedgerError> {
-        self.file().await?.newest(wanted).await
+        self.get_or_reopen().await?.newest(wanted).await
     }
 }
 
@@ -299,7 +304,7 @@ mod tests {
         let bytes = std::fs::read(&path).unwrap();
 
         let store = LedgerStore::open(&path).await;
-        let error = store.file().await.unwrap_err().to_string();
+        let error = store.get_or_reopen().await.unwrap_err().to_string();
         assert!(error.contains("format 99"), "{error}");
         assert!(!*store.can_write().borrow());
         assert_eq!(std::fs::read(&path).unwrap(), bytes);

@@ -180,11 +180,11 @@ impl Memory {
         let steps = cluster.steps.iter().rev();
         let steps = steps.filter(|kept| of.is_none_or(|node| kept.is_about(node)));
         Ok(Newest {
-            events: wanted.marks(events.map(|kept| HistoryMark {
+            events: wanted.apply_limits(events.map(|kept| HistoryMark {
                 place: kept.place,
                 kept_unix_ms: kept.event.kept_unix_ms,
             })),
-            steps: wanted.marks(steps.map(|kept| HistoryMark {
+            steps: wanted.apply_limits(steps.map(|kept| HistoryMark {
                 place: kept.place,
                 kept_unix_ms: kept.step.at_unix_ms,
             })),

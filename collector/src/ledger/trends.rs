@@ -33,7 +33,7 @@ pub struct TrendRow {
 }
 
 impl TrendRow {
-    /// Returns `None` if there is nothing to store.
+    /// Encodes trends as compressed JSON. Returns `None` if they are empty.
     pub fn new(cluster: &str, began_unix_ms: i64, trends: &Trends) -> Option<Self> {
         let period = trends.period()?;
         // Encoding cannot fail: all keys are names or numbers, and the output is in memory.
@@ -97,10 +97,10 @@ pub(super) fn read(
         "to_minute > ?2 AND from_minute < ?3 ORDER BY began_unix_ms DESC LIMIT {MAX_ROWS_READ}"
     );
     let wanted = params![cluster.as_str(), period.start, period.end];
-    select(sql, &condition, wanted)
+    query_rows(sql, &condition, wanted)
 }
 
-fn select(
+fn query_rows(
     sql: &dyn Sql,
     condition: &str,
     wanted: &[&dyn rusqlite::ToSql],
@@ -119,7 +119,11 @@ fn select(
 
 /// Deletes the rows that are too old, and joins the rows of an old day into one with a longer step.
 /// The caller has locked the cluster.
-pub(super) fn retain(sql: &dyn Sql, cluster: &str, now_unix_ms: i64) -> SqlResult<()> {
+pub(super) fn delete_and_downsample(
+    sql: &dyn Sql,
+    cluster: &str,
+    now_unix_ms: i64,
+) -> SqlResult<()> {
     let now = minutes(now_unix_ms);
     // The condition on the key spares the search all newer rows.
     let oldest = now.saturating_sub(MAX_AGE);
@@ -134,7 +138,7 @@ pub(super) fn retain(sql: &dyn Sql, cluster: &str, now_unix_ms: i64) -> SqlResul
          ORDER BY began_unix_ms LIMIT {MAX_ROWS_FOLDED}"
     );
     let wanted = params![cluster, unix_ms(midnight), midnight];
-    let rows = select(sql, &condition, wanted)?;
+    let rows = query_rows(sql, &condition, wanted)?;
 
     let mut day = Trends::new(COARSE_STEP);
     for row in &rows {

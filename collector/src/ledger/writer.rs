@@ -28,12 +28,12 @@ pub(super) struct WriterProgress {
 pub(super) struct JobGuard<'a>(&'a WriterProgress);
 
 impl WriterProgress {
-    pub(super) fn begin(&self) -> JobGuard<'_> {
+    pub(super) fn begin_job(&self) -> JobGuard<'_> {
         self.begun.fetch_add(1, Ordering::SeqCst);
         JobGuard(self)
     }
 
-    pub(super) fn standing(&self) -> Writer {
+    pub(super) fn state(&self) -> Writer {
         // Load `ended` before `begun`. A job that ends between the loads then counts as running,
         // and a running job never counts as ended.
         let ended = self.ended.load(Ordering::SeqCst);
@@ -59,12 +59,12 @@ mod tests {
     #[test]
     fn each_job_has_a_new_number() {
         let work = WriterProgress::default();
-        assert_eq!(work.standing(), Writer::Idle);
-        let piece = work.begin();
-        assert_eq!(work.standing(), Writer::Busy(1));
+        assert_eq!(work.state(), Writer::Idle);
+        let piece = work.begin_job();
+        assert_eq!(work.state(), Writer::Busy(1));
         drop(piece);
-        assert_eq!(work.standing(), Writer::Idle);
-        let _again = work.begin();
-        assert_eq!(work.standing(), Writer::Busy(2));
+        assert_eq!(work.state(), Writer::Idle);
+        let _again = work.begin_job();
+        assert_eq!(work.state(), Writer::Busy(2));
     }
 }

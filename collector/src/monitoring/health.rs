@@ -6,20 +6,20 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 
-use super::listener::line;
+use super::listener::plain_text_response;
 use super::metrics::MetricsHandler;
 
 /// Liveness: any response shows that the collector runs.
 pub(super) async fn healthz() -> Response {
-    line(StatusCode::OK, "alive: the collector answers")
+    plain_text_response(StatusCode::OK, "alive: the collector answers")
 }
 
 /// Readiness: a collector with an unwritable ledger still monitors, but persists nothing.
 pub(super) async fn readyz(State(handler): State<Arc<MetricsHandler>>) -> Response {
     if handler.can_write() {
-        return line(StatusCode::OK, "ready: the ledger can be written");
+        return plain_text_response(StatusCode::OK, "ready: the ledger can be written");
     }
-    line(
+    plain_text_response(
         StatusCode::SERVICE_UNAVAILABLE,
         "not ready: cannot write the ledger, so events are not saved and maintenance cannot begin; see the collector's log",
     )

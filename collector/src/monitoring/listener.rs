@@ -75,7 +75,7 @@ impl HttpListener {
                         backlog: Arc::clone(&backlog),
                         refusals: Arc::clone(&refusals),
                     };
-                    tokio::spawn(connection.answer(tcp, router.clone()));
+                    tokio::spawn(connection.serve_one_request(tcp, router.clone()));
                 }
                 Err(error) if is_connection_error(&error) => {}
                 Err(error) => {
@@ -95,7 +95,7 @@ struct HttpConnection {
 }
 
 impl HttpConnection {
-    async fn answer(self, tcp: TcpStream, router: Router) {
+    async fn serve_one_request(self, tcp: TcpStream, router: Router) {
         let refuse = |reason, more: &str| self.refusals.refuse(reason, self.address, more);
         let owner = source(self.address).to_string();
         let (_entry, closed, evicted) = self.connections.enter(owner, self.address, None);
@@ -132,14 +132,14 @@ pub(super) fn routes(handler: Arc<MetricsHandler>) -> Router {
     Router::new()
         .route("/healthz", get(health::healthz))
         .route("/readyz", get(health::readyz))
-        .route("/metrics", get(metrics::answer))
-        .method_not_allowed_fallback(only_get)
+        .route("/metrics", get(metrics::serve_metrics))
+        .method_not_allowed_fallback(method_not_allowed)
         .fallback(not_found)
         .with_state(handler)
 }
 
 /// Builds an uncacheable response with one line of text.
-pub(super) fn line(status: StatusCode, text: &str) -> Response {
+pub(super) fn plain_text_response(status: StatusCode, text: &str) -> Response {
     let headers = [
         (header::CONTENT_TYPE, "text/plain; charset=utf-8"),
         (header::CACHE_CONTROL, "no-store"),
@@ -148,15 +148,15 @@ pub(super) fn line(status: StatusCode, text: &str) -> Response {
 }
 
 async fn not_found() -> Response {
-    line(
+    plain_text_response(
         StatusCode::NOT_FOUND,
         "not found; try /healthz, /readyz or /metrics",
     )
 }
 
-async fn only_get() -> Response {
+async fn method_not_allowed() -> Response {
     let text = "use GET or HEAD";
-    let mut response = line(StatusCode::METHOD_NOT_ALLOWED, text);
+    let mut response = plain_text_response(StatusCode::METHOD_NOT_ALLOWED, text);
     let allow = header::HeaderValue::from_static("GET, HEAD");
     response.headers_mut().insert(header::ALLOW, allow);
     response

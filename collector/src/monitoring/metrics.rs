@@ -23,7 +23,7 @@ use axum::response::{IntoResponse as _, Response};
 use jiff::Timestamp;
 use tokio::sync::{Mutex, watch};
 
-use super::listener::line;
+use super::listener::plain_text_response;
 use crate::authorization::refusal::Refusals;
 use crate::clusters::keepers::Keepers;
 use crate::grpc::receivers::Receivers;
@@ -58,7 +58,7 @@ impl MetricsHandler {
     /// Returns the handler, and a future that must be polled while the handler is in use.
     pub(super) fn new(sources: MetricSources) -> (Arc<Self>, impl Future<Output = ()>) {
         let (size, ledger_bytes) = watch::channel(None);
-        let measuring = ledger_size::measure(sources.ledger.clone(), size);
+        let measuring = ledger_size::measure_periodically(sources.ledger.clone(), size);
         let handler = Self {
             sources,
             started: Timestamp::now(),
@@ -74,7 +74,7 @@ impl MetricsHandler {
     }
 
     /// Renders all metrics. Returns `None` during shutdown, or if rendering panics.
-    async fn text(&self) -> Option<String> {
+    async fn render(&self) -> Option<String> {
         let mut reader = Arc::clone(&self.reader).lock_owned().await;
         let mut snapshot = self.snapshot().await;
         let declared = self.sources.keepers.declared().clone();
@@ -83,11 +83,12 @@ impl MetricsHandler {
         // The lock is held until rendering ends, even if the client has gone.
         let written = tokio::task::spawn_blocking(move || {
             reader.read(&mut snapshot.clusters, &declared, Instant::now());
-            text(&snapshot)
+            render_snapshot(&snapshot)
         });
         written.await.ok()
     }
 
+    /// Copies the current state of the collector and its clusters, without the elements.
     async fn snapshot(&self) -> MetricsSnapshot {
         let keepers = &self.sources.keepers;
 
@@ -110,7 +111,7 @@ impl MetricsHandler {
     }
 }
 
-fn text(snapshot: &MetricsSnapshot) -> String {
+fn render_snapshot(snapshot: &MetricsSnapshot) -> String {
     let mut text = String::new();
     for family in table::ALL {
         family.write(snapshot, &mut text);
@@ -118,10 +119,10 @@ fn text(snapshot: &MetricsSnapshot) -> String {
     text
 }
 
-pub(super) async fn answer(State(handler): State<Arc<MetricsHandler>>) -> Response {
-    let Some(text) = handler.text().await else {
+pub(super) async fn serve_metrics(State(handler): State<Arc<MetricsHandler>>) -> Response {
+    let Some(text) = handler.render().await else {
         let why = "cannot render the metrics; this is a bug, please report it";
-        return line(StatusCode::INTERNAL_SERVER_ERROR, why);
+        return plain_text_response(StatusCode::INTERNAL_SERVER_ERROR, why);
     };
     let headers = [
         (

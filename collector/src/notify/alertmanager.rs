@@ -18,8 +18,13 @@ use config_file::KeyConflict;
 use judge::finding::Severity;
 use serde_json::{Value as Json, json};
 
-use super::parts::{PLAIN_BYTES, bearer, fitted, http, lines, link, plain_lines, rfc3339, set};
-use super::row::{missing, name, user_with_password, web_address, word};
+use super::parts::{
+    PLAIN_BYTES, bearer_header, escape_to_fit, format_rfc3339, json_request, message_lines,
+    plain_lines, set_field, valid_link,
+};
+use super::row::{
+    check_user_and_password, missing_keys, parse_name, parse_one_line, parse_web_address,
+};
 use super::{
     Chat, ChatRequest, OutgoingMessage, Receiver, Secret, SecretError, SecretText, secret,
 };
@@ -33,21 +38,21 @@ const ANNOTATION_BYTES: usize = 8_000;
 
 config_file::keys! {
     struct AlertmanagerRow;
-    check check_row;
-    "name" => name: String = String::new(), name;
-    "server" => server: String = String::new(), web_address, IfNeeded("Server, such as http://127.0.0.1:9093");
-    "user" => user: String = String::new(), word, Optional("User, if the server needs a login");
+    check key_conflicts;
+    "name" => name: String = String::new(), parse_name;
+    "server" => server: String = String::new(), parse_web_address, IfNeeded("Server, such as http://127.0.0.1:9093");
+    "user" => user: String = String::new(), parse_one_line, Optional("User, if the server needs a login");
     "password" => password: Secret = Secret::Unset, secret, IfNeeded("Password");
     /// A bearer token, instead of `user` and `password`.
     "token" => token: Secret = Secret::Unset, secret;
 }
 
-fn check_row(row: &AlertmanagerRow) -> Vec<KeyConflict> {
-    let mut found = missing(&[
+fn key_conflicts(row: &AlertmanagerRow) -> Vec<KeyConflict> {
+    let mut found = missing_keys(&[
         ("name", !row.name.is_empty()),
         ("server", !row.server.is_empty()),
     ]);
-    found.extend(user_with_password(&row.user, &row.password));
+    found.extend(check_user_and_password(&row.user, &row.password));
     if row.token.is_set() && row.password.is_set() {
         found.push(KeyConflict::new(
             "token",
@@ -76,7 +81,7 @@ impl Receiver for AlertmanagerRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         use base64::Engine as _;
         let login = if self.token.is_set() {
             Login::Token(self.token.reveal(&self.name, "token")?)
@@ -99,20 +104,20 @@ impl Chat for Alertmanager {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let headers = match &self.login {
             Login::None => Vec::new(),
-            Login::Token(token) => vec![bearer(token)],
+            Login::Token(token) => vec![bearer_header(token)],
             Login::Password(_, credentials) => {
                 vec![("authorization", format!("Basic {}", credentials.get()))]
             }
         };
         let url = format!("{}/api/v2/alerts", self.server);
-        Some(http("POST", url, headers, &alerts(sending)))
+        Some(json_request("POST", url, headers, &alerts_json(sending)))
     }
 
     fn repeats_every(&self) -> Option<Duration> {
         Some(REPEAT)
     }
 
-    fn shows_what_is_open(&self) -> bool {
+    fn lists_open_incidents(&self) -> bool {
         true
     }
 
@@ -125,21 +130,22 @@ impl Chat for Alertmanager {
     }
 }
 
-fn alerts(sending: &OutgoingMessage<'_>) -> Json {
+/// Builds the request body: the alert, and after an escalation also the end of the less severe one.
+fn alerts_json(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
     let ends = if message.kind.is_end() {
         message.at_unix_ms
     } else {
         sending.now_unix_ms.saturating_add(AHEAD_MS)
     };
-    let mut alerts = vec![alert(sending, message.severity, ends)];
+    let mut alerts = vec![alert_json(sending, message.severity, ends)];
 
     let is_fresh = sending.now_unix_ms.saturating_sub(message.at_unix_ms) < ENDING_MS;
     if message.kind == MessageKind::Worse
         && is_fresh
         && let Some(before) = severity_below(message.severity)
     {
-        alerts.push(alert(sending, before, message.at_unix_ms));
+        alerts.push(alert_json(sending, before, message.at_unix_ms));
     }
     Json::Array(alerts)
 }
@@ -152,27 +158,27 @@ fn severity_below(severity: Severity) -> Option<Severity> {
     }
 }
 
-fn alert(sending: &OutgoingMessage<'_>, severity: Severity, ends_unix_ms: i64) -> Json {
+fn alert_json(sending: &OutgoingMessage<'_>, severity: Severity, ends_unix_ms: i64) -> Json {
     let message = sending.message;
     let mut alert = json!({
-        "labels": labels(message, severity),
+        "labels": alert_labels(message, severity),
         "annotations": {
-            "summary": fitted(&message.text.attributed(), ANNOTATION_BYTES, PLAIN_BYTES),
-            "description": plain_lines(&lines(sending), ANNOTATION_BYTES, PLAIN_BYTES),
+            "summary": escape_to_fit(&message.text.attributed(), ANNOTATION_BYTES, PLAIN_BYTES),
+            "description": plain_lines(&message_lines(sending), ANNOTATION_BYTES, PLAIN_BYTES),
         },
-        "startsAt": rfc3339(message.began_unix_ms),
+        "startsAt": format_rfc3339(message.began_unix_ms),
         // Alertmanager rejects an alert that ends before it starts.
-        "endsAt": rfc3339(ends_unix_ms.max(message.began_unix_ms.saturating_add(1))),
+        "endsAt": format_rfc3339(ends_unix_ms.max(message.began_unix_ms.saturating_add(1))),
     });
-    if let Some(link) = link(message) {
-        set(&mut alert, "generatorURL", json!(link));
+    if let Some(link) = valid_link(message) {
+        set_field(&mut alert, "generatorURL", json!(link));
     }
     alert
 }
 
 /// Builds the labels, which identify an alert. Alertmanager notifies again only if a label changes.
-fn labels(message: &Message, severity: Severity) -> Json {
-    let label = |text: &str| fitted(text, LABEL_BYTES, PLAIN_BYTES);
+fn alert_labels(message: &Message, severity: Severity) -> Json {
+    let label = |text: &str| escape_to_fit(text, LABEL_BYTES, PLAIN_BYTES);
     let mut labels = json!({
         "alertname": label(&message.rule),
         "cluster": label(&message.cluster),
@@ -186,7 +192,7 @@ fn labels(message: &Message, severity: Severity) -> Json {
     // severity: for example, lost quorum after a dead switch.
     let rules = BTreeSet::from_iter(message.alarms.iter().map(|alarm| alarm.rule));
     if rules.len() > 1 {
-        set(&mut labels, "alarms", json!(rules.len().to_string()));
+        set_field(&mut labels, "alarms", json!(rules.len().to_string()));
     }
     labels
 }
@@ -206,12 +212,12 @@ mod tests {
             is_countdown: false,
         };
         message.alarms.insert(alarm(1, "pmxcfs-silent"));
-        let before = labels(&message, message.severity);
+        let before = alert_labels(&message, message.severity);
 
         message.alarms.insert(alarm(2, "pmxcfs-silent"));
-        assert_eq!(labels(&message, message.severity), before);
+        assert_eq!(alert_labels(&message, message.severity), before);
         message.alarms.insert(alarm(3, "corosync-quorum-lost"));
-        assert_ne!(labels(&message, message.severity), before);
+        assert_ne!(alert_labels(&message, message.severity), before);
     }
 
     #[test]

@@ -39,7 +39,7 @@ impl DeliveryBackoff {
 
     /// Counts a failed attempt and returns the time of the next one. The interval runs from the
     /// start of the attempt, so a timeout is not followed by a pause.
-    pub(super) fn failed(
+    pub(super) fn record_failure(
         &mut self,
         started: Instant,
         now: Instant,
@@ -50,7 +50,7 @@ impl DeliveryBackoff {
         // The simulation seeds this generator.
         #[cfg(test)]
         let random = fastrand::u64(..);
-        let interval = interval(self.failures, random);
+        let interval = retry_interval(self.failures, random);
         self.failures = self.failures.saturating_add(1);
         self.failing_since.get_or_insert(started);
         let retry_after = retry_after.unwrap_or_default().min(MAX_RETRY_AFTER);
@@ -59,7 +59,7 @@ impl DeliveryBackoff {
 }
 
 /// Returns the retry interval, which doubles with each failure and has 20 % of jitter.
-fn interval(failures: u32, random: u64) -> Duration {
+fn retry_interval(failures: u32, random: u64) -> Duration {
     let interval = FIRST
         .saturating_mul(1 << failures.min(16))
         .min(MAX_INTERVAL);
@@ -73,17 +73,17 @@ mod tests {
 
     #[test]
     fn interval_doubles_up_to_a_limit_with_jitter() {
-        assert_eq!(interval(0, 20), Duration::from_secs(1));
-        assert_eq!(interval(1, 20), Duration::from_secs(2));
-        assert_eq!(interval(60, 20), MAX_INTERVAL);
-        assert_eq!(interval(0, 0), Duration::from_millis(800));
-        assert_eq!(interval(0, 40), Duration::from_millis(1_200));
+        assert_eq!(retry_interval(0, 20), Duration::from_secs(1));
+        assert_eq!(retry_interval(1, 20), Duration::from_secs(2));
+        assert_eq!(retry_interval(60, 20), MAX_INTERVAL);
+        assert_eq!(retry_interval(0, 0), Duration::from_millis(800));
+        assert_eq!(retry_interval(0, 40), Duration::from_millis(1_200));
     }
 
     #[test]
     fn retry_after_is_honoured_up_to_a_limit() {
         let (mut backoff, now) = (DeliveryBackoff::default(), Instant::now());
-        let mut pause = |retry_after| backoff.failed(now, now, Some(retry_after)) - now;
+        let mut pause = |retry_after| backoff.record_failure(now, now, Some(retry_after)) - now;
         assert_eq!(pause(Duration::from_secs(30)), Duration::from_secs(30));
         assert_eq!(pause(Duration::from_hours(48)), MAX_RETRY_AFTER);
     }

@@ -85,15 +85,15 @@ impl CollectorWatch {
         Vec::from_iter(open.map(|fault| collector_incident(fault, &self.found)))
     }
 
-    pub(super) fn record(&mut self, step: AlertStep, at_unix_ms: i64) {
+    pub(super) fn record_step(&mut self, step: AlertStep, at_unix_ms: i64) {
         self.steps
             .decide_alerts(vec![AlertTransition { at_unix_ms, step }]);
     }
 
     /// Takes over the messages of a stand-in that has stopped, with their keys and threads.
-    pub(super) fn adopt(&mut self, steps: Vec<AlertTransition>, unix_ms: i64) {
+    pub(super) fn adopt_stand_in_alerts(&mut self, steps: Vec<AlertTransition>, unix_ms: i64) {
         for step in steps.into_iter().filter(|step| step.message() != 0) {
-            self.record(step.step, unix_ms);
+            self.record_step(step.step, unix_ms);
         }
     }
 
@@ -110,14 +110,14 @@ impl CollectorWatch {
         self.steps.decide(transitions);
 
         // Without a receiver, the planner only follows the clock and gives up old messages.
-        self.plan(&BTreeSet::new(), &Policy::default(), input);
-        for (receiver, routes) in input.policy.by_receiver() {
-            self.send_routed(receiver, &routes, input);
-            self.send_probe(receiver, input);
+        self.run_planner(&BTreeSet::new(), &Policy::default(), input);
+        for (receiver, routes) in input.policy.routes_by_receiver() {
+            self.plan_routed_messages(receiver, &routes, input);
+            self.plan_probe(receiver, input);
         }
 
         if input.record.store_error.is_none() {
-            self.end_adopted(input);
+            self.end_adopted_threads(input);
         }
         self.drop_removed_receivers(input);
         self.steps.drop_history();
@@ -125,7 +125,7 @@ impl CollectorWatch {
     }
 
     /// Plans the messages that a receiver gets by its routes. The faults affect every cluster.
-    fn send_routed(&mut self, receiver: &str, routes: &[&Route], input: &WatchInput<'_>) {
+    fn plan_routed_messages(&mut self, receiver: &str, routes: &[&Route], input: &WatchInput<'_>) {
         let mut own_routes = Vec::new();
         for route in routes {
             own_routes.push(Route {
@@ -135,14 +135,14 @@ impl CollectorWatch {
             });
         }
 
-        self.send(receiver, own_routes, input, |fault| {
+        self.plan_for_receiver(receiver, own_routes, input, |fault| {
             let is_for_another_member = is_seen_by_all_members(fault) && !input.is_first_member;
-            !is_about(fault, receiver) && !is_for_another_member
+            !is_about_receiver(fault, receiver) && !is_for_another_member
         });
     }
 
     /// Tells a receiver of its own fault if it has nothing else to send, to find out whether it works again.
-    fn send_probe(&mut self, receiver: &str, input: &WatchInput<'_>) {
+    fn plan_probe(&mut self, receiver: &str, input: &WatchInput<'_>) {
         let failure = input.record.failing_receivers.get(receiver);
         if !failure.is_some_and(|failure| failure.needs_probe) {
             return;
@@ -159,13 +159,13 @@ impl CollectorWatch {
             repeat_ms: Some(PROBE_EVERY_MS),
             sends_resolved: true,
         };
-        self.send(receiver, vec![route], input, |fault| {
-            is_about(fault, receiver)
+        self.plan_for_receiver(receiver, vec![route], input, |fault| {
+            is_about_receiver(fault, receiver)
         });
     }
 
     /// Plans one receiver's messages as if the incidents that `is_wanted` rejects were muted.
-    fn send(
+    fn plan_for_receiver(
         &mut self,
         receiver: &str,
         routes: Vec<Route>,
@@ -180,10 +180,11 @@ impl CollectorWatch {
             routes,
             ..Policy::default()
         };
-        self.plan(&muted, &policy, input);
+        self.run_planner(&muted, &policy, input);
     }
 
-    fn plan(&mut self, muted: &BTreeSet<FaultId>, policy: &Policy, input: &WatchInput<'_>) {
+    /// Runs the alert planner on the collector's own incidents, and queues the resulting steps.
+    fn run_planner(&mut self, muted: &BTreeSet<FaultId>, policy: &Policy, input: &WatchInput<'_>) {
         let alert_input = AlertInput {
             incidents: self.steps.ahead(),
             findings: &self.found,
@@ -198,7 +199,7 @@ impl CollectorWatch {
 
         // The planner does not know the incidents of a stand-in, and would call them resolved.
         steps.retain(|transition| match &transition.step {
-            AlertStep::Pending(pending) => is_own(&pending.message),
+            AlertStep::Pending(pending) => is_about_collector(&pending.message),
             _ => true,
         });
         self.steps.decide_alerts(steps);
@@ -206,11 +207,11 @@ impl CollectorWatch {
 
     /// Ends the threads of former stand-ins, once a deciding member reports in threads of its own.
     /// The fault may persist, so this is no RESOLVED.
-    fn end_adopted(&mut self, input: &WatchInput<'_>) {
+    fn end_adopted_threads(&mut self, input: &WatchInput<'_>) {
         let alerts = self.alerts();
         for receiver in &input.policy.receivers {
             for (head, thread) in alerts.threads_of(receiver) {
-                if thread.is_over || is_own(&thread.last) {
+                if thread.is_over || is_about_collector(&thread.last) {
                     continue;
                 }
 
@@ -231,40 +232,42 @@ impl CollectorWatch {
                         ..Message::clone(&thread.last)
                     },
                 };
-                self.record(AlertStep::Pending(Box::new(pending)), input.now.unix_ms);
+                self.record_step(AlertStep::Pending(Box::new(pending)), input.now.unix_ms);
             }
         }
     }
 
+    /// Drops the pending messages of receivers that are no longer configured.
     fn drop_removed_receivers(&mut self, input: &WatchInput<'_>) {
         for pending in self.alerts().pending() {
             for receiver in pending.to.difference(&input.policy.receivers) {
                 let (id, receiver) = (pending.id, receiver.clone());
-                self.record(AlertStep::Overtaken { id, receiver }, input.now.unix_ms);
+                self.record_step(AlertStep::Overtaken { id, receiver }, input.now.unix_ms);
             }
         }
     }
 }
 
 /// Whether the message is about the collector, and not about a cluster.
-pub(super) fn is_own(message: &Message) -> bool {
+pub(super) fn is_about_collector(message: &Message) -> bool {
     message.cluster_id.starts_with(ID_PREFIX)
 }
 
 /// Returns a message as a receiver gets it. No command takes the number of one of the collector's incidents.
 pub(super) fn for_delivery(message: &Message) -> Message {
     let mut message = message.clone();
-    if is_own(&message) {
+    if is_about_collector(&message) {
         message.incident = 0;
     }
     message
 }
 
-fn is_about(fault: &Fault, receiver: &str) -> bool {
+fn is_about_receiver(fault: &Fault, receiver: &str) -> bool {
     matches!(&fault.subject, Element::Collector(CollectorPart::Receiver(name)) if name == receiver)
 }
 
-/// The store is not among these: without it, the members cannot agree on who reports.
+/// Whether every member of the collector finds this fault, so that only one should report it. A
+/// store fault does not count: without the store, they cannot agree on who reports.
 fn is_seen_by_all_members(fault: &Fault) -> bool {
     matches!(
         fault.subject,

@@ -11,11 +11,11 @@ use config_file::value::{absolute_or_none, invalid_value, texts};
 use config_file::{Parsed, Value};
 
 use super::message_json::message_json;
-use super::parts::{PLAIN_BYTES, fitted};
-use super::row::{missing, name, yes_or_no};
+use super::parts::{PLAIN_BYTES, escape_to_fit};
+use super::row::{missing_keys, parse_bool, parse_name};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, ProgramCall, Receiver,
-    SecretError, later,
+    SecretError, retry_later,
 };
 
 const MAX_ARGUMENTS: usize = 64;
@@ -24,22 +24,22 @@ const VARIABLE_BYTES: usize = 4_000;
 
 config_file::keys! {
     struct CommandRow;
-    check check_row;
-    "name" => name: String = String::new(), name;
+    check key_conflicts;
+    "name" => name: String = String::new(), parse_name;
     "program" => program: Option<PathBuf> = None, absolute_or_none, IfNeeded("Absolute path of the program");
-    "arguments" => arguments: Vec<String> = Vec::new(), arguments, Optional("Arguments, separated by commas");
+    "arguments" => arguments: Vec<String> = Vec::new(), parse_arguments, Optional("Arguments, separated by commas");
     /// Whether to send a message when the description of an open incident changes.
-    "changes" => changes: bool = false, yes_or_no;
+    "changes" => changes: bool = false, parse_bool;
 }
 
-fn check_row(row: &CommandRow) -> Vec<config_file::KeyConflict> {
-    missing(&[
+fn key_conflicts(row: &CommandRow) -> Vec<config_file::KeyConflict> {
+    missing_keys(&[
         ("name", !row.name.is_empty()),
         ("program", row.program.is_some()),
     ])
 }
 
-fn arguments(value: &Value<'_>) -> Parsed<Vec<String>> {
+fn parse_arguments(value: &Value<'_>) -> Parsed<Vec<String>> {
     const ALLOWED: &str =
         "a list of at most 64 arguments in quotes; no secrets: others on this machine see them";
     let arguments = texts(value, ALLOWED)?;
@@ -61,7 +61,7 @@ impl Receiver for CommandRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         let wrong = |why| SecretError::Wrong {
             receiver: self.name.clone(),
             key: "program",
@@ -86,8 +86,9 @@ impl Chat for CommandChat {
             return None;
         }
 
-        let variable =
-            |text: &str| fitted(text, VARIABLE_BYTES, PLAIN_BYTES).replace(['\n', '\0'], " ");
+        let variable = |text: &str| {
+            escape_to_fit(text, VARIABLE_BYTES, PLAIN_BYTES).replace(['\n', '\0'], " ")
+        };
         let environment = BTreeMap::from([
             ("QUORATE_KIND", message.kind.name().to_owned()),
             ("QUORATE_SEVERITY", message.severity.to_string()),
@@ -104,10 +105,11 @@ impl Chat for CommandChat {
         }))
     }
 
+    /// Treats the exit code 0 as delivered, and retries after any other.
     fn read(&self, _sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
         match answer.status {
             0 => DeliveryOutcome::Delivered { receipt: None },
-            _ => later(answer),
+            _ => retry_later(answer),
         }
     }
 
@@ -140,7 +142,7 @@ mod tests {
             program: Some(PathBuf::from("/no/such")),
             ..CommandRow::default()
         };
-        let error = row.open().unwrap_err().to_string();
+        let error = row.build_client().unwrap_err().to_string();
         expect![[r#"`program` of receiver "page" does not exist"#]].assert_eq(&error);
     }
 }

@@ -90,6 +90,8 @@ impl DeliveryService {
         }
     }
 
+    /// Starts one supervised worker per receiver, with its previous outbox if it has one, and the
+    /// heartbeat.
     fn start_workers(
         &self,
         config: DeliveryConfig,
@@ -151,12 +153,14 @@ struct Supervisor {
 }
 
 impl Supervisor {
+    /// Opens the receiver and runs its worker until it is stopped, restarting it after a panic.
+    /// Returns the outbox for the next worker.
     async fn run(self, mut outbox: Outbox) -> Outbox {
         let mut stops = self.stops.clone();
         let mut pause = Duration::ZERO;
         loop {
             let receiver = tokio::select! {
-                receiver = self.open(pause) => Arc::new(receiver),
+                receiver = self.open_with_retries(pause) => Arc::new(receiver),
                 _ = stops.wait_for(|stops| *stops) => return outbox,
             };
             self.health
@@ -178,14 +182,14 @@ impl Supervisor {
             }
 
             let why = "its worker crashed; this is a bug, please report it";
-            self.health.failed(&self.name, why, false);
+            self.health.record_failure(&self.name, why, false);
             outbox = Outbox::new(&self.name);
             pause = REOPEN_AFTER;
         }
     }
 
     /// Waits for `pause`, and then tries to open the receiver until that succeeds.
-    async fn open(&self, mut pause: Duration) -> OpenReceiver {
+    async fn open_with_retries(&self, mut pause: Duration) -> OpenReceiver {
         loop {
             sleep(pause).await;
             pause = REOPEN_AFTER;
@@ -207,7 +211,7 @@ impl Supervisor {
 
             match opened.ok().flatten() {
                 Some(Ok(receiver)) => {
-                    if self.health.opened(&self.name) {
+                    if self.health.record_opened(&self.name) {
                         tracing::info!(receiver = self.name, "receiver enabled again");
                     }
                     return receiver;
@@ -219,7 +223,7 @@ impl Supervisor {
     }
 
     fn disable(&self, why: &str) {
-        if self.health.disabled(&self.name, why) {
+        if self.health.record_disabled(&self.name, why) {
             tracing::error!(receiver = self.name, "receiver disabled, retrying: {why}");
         }
     }

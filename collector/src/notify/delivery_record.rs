@@ -37,7 +37,7 @@ pub(crate) struct DeliveryRecord {
 
 impl DeliveryRecord {
     pub(crate) fn new(state_dir: Option<&Path>, receiver: &OpenReceiver) -> Self {
-        let settings = format!("{} {:?}", receiver.place, receiver.chat.secrets());
+        let settings = format!("{} {:?}", receiver.config_hash, receiver.chat.secrets());
         Self {
             path: state_dir.map(|dir| dir.join(DIR).join(&receiver.name)),
             destination: to_hex(&fingerprint(settings.as_bytes())),
@@ -68,7 +68,7 @@ impl DeliveryRecord {
     }
 
     /// Records a delivery, and saves it in the background.
-    pub(super) fn delivered(self: Arc<Self>, unix_ms: i64) {
+    pub(super) fn record_delivery(self: Arc<Self>, unix_ms: i64) {
         self.last_unix_ms.store(unix_ms, SeqCst);
         self.is_failing.store(false, SeqCst);
         let is_due = unix_ms.abs_diff(self.saved_unix_ms.load(SeqCst)) >= SAVE_EVERY_MS;
@@ -89,7 +89,7 @@ impl DeliveryRecord {
     }
 
     /// Deletes the file at the first failure, so that a restart does not show the receiver as ok.
-    pub(super) fn failed(self: Arc<Self>) {
+    pub(super) fn record_failure(self: Arc<Self>) {
         if !self.is_failing.swap(true, SeqCst) {
             self.delete();
         }

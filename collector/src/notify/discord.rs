@@ -12,13 +12,14 @@ use alerts::alert::MessageLine;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
-    MARKDOWN, PLAIN, SendMode, Tone, at, body, delivered, fitted, fitted_lines, http, lines, link,
-    path_segment, seconds, send_mode, set, utf16,
+    MARKDOWN, PLAIN, SendMode, Tone, delivered_outcome, encode_path_segment, escape_lines_to_fit,
+    escape_to_fit, json_at, json_body, json_request, json_seconds, message_lines, send_mode,
+    set_field, utf16_len, valid_link,
 };
-use super::row::{SecretUrl, missing, name};
+use super::row::{SecretUrl, missing_keys, parse_name};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    by_status, later, secret, summary,
+    outcome_by_status, response_summary, retry_later, secret,
 };
 
 const CONTENT_CHARS: usize = 1_900;
@@ -33,13 +34,13 @@ const THREAD_ERRORS: [u64; 2] = [50_083, 220_001];
 
 config_file::keys! {
     struct DiscordRow;
-    check check_row;
-    "name" => name: String = String::new(), name;
+    check key_conflicts;
+    "name" => name: String = String::new(), parse_name;
     "url" => url: Secret = Secret::Unset, secret, IfNeeded("Webhook URL, from the channel's Integrations");
 }
 
-fn check_row(row: &DiscordRow) -> Vec<config_file::KeyConflict> {
-    missing(&[("name", !row.name.is_empty()), ("url", row.url.is_set())])
+fn key_conflicts(row: &DiscordRow) -> Vec<config_file::KeyConflict> {
+    missing_keys(&[("name", !row.name.is_empty()), ("url", row.url.is_set())])
 }
 
 #[derive(Debug)]
@@ -52,7 +53,7 @@ impl Receiver for DiscordRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         let url = SecretUrl::reveal(&self.url, &self.name)?;
         Ok(Box::new(Discord { url }))
     }
@@ -69,13 +70,14 @@ impl Discord {
 }
 
 impl Chat for Discord {
+    /// Builds the request that posts a new message, or edits the incident's first one.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let (url, query) = self.split_url();
-        let payload = payload(sending);
+        let payload = message_payload(sending);
         Some(match send_mode(sending)? {
             SendMode::New => {
                 let query = query.map_or(String::new(), |query| format!("&{query}"));
-                http(
+                json_request(
                     "POST",
                     format!("{url}?wait=true{query}"),
                     Vec::new(),
@@ -84,32 +86,35 @@ impl Chat for Discord {
             }
             SendMode::Edit(first) => {
                 let query = query.map_or(String::new(), |query| format!("?{query}"));
-                let url = format!("{url}/messages/{}{query}", path_segment(first));
-                http("PATCH", url, Vec::new(), &payload)
+                let url = format!("{url}/messages/{}{query}", encode_path_segment(first));
+                json_request("PATCH", url, Vec::new(), &payload)
             }
         })
     }
 
+    /// Maps Discord's response to a delivery outcome.
     fn read(&self, sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
-        let reply = body(answer);
-        let code = at(&reply, "/code").as_u64();
+        let reply = json_body(answer);
+        let code = json_at(&reply, "/code").as_u64();
         match answer.status {
-            200..=299 => delivered(sending, at(&reply, "/id").as_str().map(str::to_owned)),
+            200..=299 => {
+                delivered_outcome(sending, json_at(&reply, "/id").as_str().map(str::to_owned))
+            }
             404 if code == Some(UNKNOWN_MESSAGE) => DeliveryOutcome::FirstIsGone,
-            400 if code.is_some_and(|code| THREAD_ERRORS.contains(&code)) => later(answer),
+            400 if code.is_some_and(|code| THREAD_ERRORS.contains(&code)) => retry_later(answer),
             429 => match rate_limit_delay(answer, &reply) {
                 Some(after) => DeliveryOutcome::Later {
                     after: Some(after),
-                    why: summary(answer),
+                    why: response_summary(answer),
                 },
-                None => later(answer),
+                None => retry_later(answer),
             },
-            _ => by_status(answer),
+            _ => outcome_by_status(answer),
         }
     }
 
     /// Returns the minimum time between requests. Discord allows five in two seconds per webhook.
-    fn pause(&self) -> Duration {
+    fn min_request_interval(&self) -> Duration {
         Duration::from_millis(500)
     }
 
@@ -123,7 +128,7 @@ impl Chat for Discord {
 
 /// Returns how long Discord asks to wait. The body takes precedence over the header.
 fn rate_limit_delay(answer: &ChatAnswer, json: &Json) -> Option<Duration> {
-    if let Some(delay) = seconds(at(json, "/retry_after")) {
+    if let Some(delay) = json_seconds(json_at(json, "/retry_after")) {
         return Some(delay);
     }
 
@@ -131,36 +136,36 @@ fn rate_limit_delay(answer: &ChatAnswer, json: &Json) -> Option<Duration> {
     Duration::try_from_secs_f64(header.trim().parse().ok()?).ok()
 }
 
-fn payload(sending: &OutgoingMessage<'_>) -> Json {
+fn message_payload(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
     let mut embed = json!({
         "title": format!("Incident {}", message.incident),
         "color": Tone::from_message(message).rgb(),
-        "fields": fields(&lines(sending)),
+        "fields": embed_fields(&message_lines(sending)),
     });
-    if let Some(link) = link(message) {
-        set(&mut embed, "url", json!(link));
+    if let Some(link) = valid_link(message) {
+        set_field(&mut embed, "url", json!(link));
     }
     json!({
         // Set `content` because notifications show it. For an embed alone, some clients show
         // nothing.
-        "content": fitted(&message.summary(), CONTENT_CHARS, MARKDOWN),
+        "content": escape_to_fit(&message.summary(), CONTENT_CHARS, MARKDOWN),
         "embeds": [embed],
         "allowed_mentions": {"parse": []},
     })
 }
 
 /// Converts lines to embed fields. A field's value must not be empty.
-fn fields(lines: &[MessageLine]) -> Vec<Json> {
-    let shared = fitted_lines(lines, FIELDS_CHARS, 0, MARKDOWN);
+fn embed_fields(lines: &[MessageLine]) -> Vec<Json> {
+    let shared = escape_lines_to_fit(lines, FIELDS_CHARS, 0, MARKDOWN);
     let mut fields = Vec::new();
     for (line, (label, words)) in lines.iter().zip(shared) {
-        let words = match utf16(&words) {
+        let words = match utf16_len(&words) {
             0 => "…".to_owned(),
-            long if long > FIELD_CHARS => fitted(&line.words, FIELD_CHARS, MARKDOWN),
+            long if long > FIELD_CHARS => escape_to_fit(&line.words, FIELD_CHARS, MARKDOWN),
             _ => words,
         };
-        let name = fitted(label, FIELD_CHARS, PLAIN);
+        let name = escape_to_fit(label, FIELD_CHARS, PLAIN);
         fields.push(json!({"name": name, "value": words, "inline": false}));
     }
     fields

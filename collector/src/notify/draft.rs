@@ -24,7 +24,7 @@ impl Draft {
             kind,
             keys: Row::DECLARED,
             literals: Literals::new(),
-            check: check::<Row>,
+            check: check_literals::<Row>,
         }
     }
 
@@ -40,8 +40,8 @@ impl Draft {
             return Err("must be one line without control characters".to_owned());
         }
 
-        let literal = self.literal(key, typed);
-        self.accepts(key, &literal)?;
+        let literal = self.to_toml_literal(key, typed);
+        self.check_literal(key, &literal)?;
         self.literals.insert(key.name, literal);
         Ok(())
     }
@@ -78,23 +78,23 @@ impl Draft {
     }
 
     /// Converts what a person typed to a value in TOML's syntax.
-    fn literal(&self, key: &DeclaredKey, typed: &str) -> String {
+    fn to_toml_literal(&self, key: &DeclaredKey, typed: &str) -> String {
         if is_secret(key) {
-            return quoted(typed);
+            return toml_string(typed);
         }
 
-        if self.accepts(key, "[]").is_ok() {
+        if self.check_literal(key, "[]").is_ok() {
             return list_literal(typed);
         }
 
         match Value::parse(typed).map(toml::Spanned::into_inner) {
             Ok(Value::String(_)) => typed.to_owned(),
-            Ok(_) if self.accepts(key, &quoted(typed)).is_err() => typed.to_owned(),
-            _ => quoted(typed),
+            Ok(_) if self.check_literal(key, &toml_string(typed)).is_err() => typed.to_owned(),
+            _ => toml_string(typed),
         }
     }
 
-    fn accepts(&self, key: &DeclaredKey, literal: &str) -> Parsed<()> {
+    fn check_literal(&self, key: &DeclaredKey, literal: &str) -> Parsed<()> {
         (self.check)(&Literals::from([(key.name, literal.to_owned())])).map(drop)
     }
 }
@@ -113,17 +113,18 @@ fn list_literal(typed: &str) -> String {
                 .split(',')
                 .map(str::trim)
                 .filter(|item| !item.is_empty());
-            format!("[{}]", Vec::from_iter(items.map(quoted)).join(", "))
+            format!("[{}]", Vec::from_iter(items.map(toml_string)).join(", "))
         }
     }
 }
 
-/// Without control characters, a JSON string is also a TOML string.
-fn quoted(text: &str) -> String {
+/// Quotes text as a TOML string. Without control characters, a JSON string is also valid TOML.
+fn toml_string(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-fn check<Row: Settings>(literals: &Literals) -> Parsed<Vec<KeyConflict>> {
+/// Parses the values into a receiver's row, and returns the keys that are missing or conflict.
+fn check_literals<Row: Settings>(literals: &Literals) -> Parsed<Vec<KeyConflict>> {
     let mut row = Row::default();
     for (key, literal) in literals {
         let value = Value::parse(literal).map_err(|error| error.message().to_owned())?;

@@ -7,9 +7,10 @@
 use serde_json::json;
 
 use super::parts::{
-    PLAIN_BYTES, Tone, http, is_news, lead_line, lines, link, plain_lines, set, title,
+    PLAIN_BYTES, Tone, is_worth_posting, json_request, lead_line, message_lines, plain_lines,
+    set_field, title_and_lead, valid_link,
 };
-use super::row::{missing, name, web_address};
+use super::row::{missing_keys, parse_name, parse_web_address};
 use super::{
     Chat, ChatRequest, OutgoingMessage, Receiver, Secret, SecretError, SecretText, secret,
 };
@@ -20,14 +21,14 @@ const LINES_BYTES: usize = 8_000;
 
 config_file::keys! {
     struct GotifyRow;
-    check check_row;
-    "name" => name: String = String::new(), name;
-    "server" => server: String = String::new(), web_address, IfNeeded("Server, as https://HOST");
+    check key_conflicts;
+    "name" => name: String = String::new(), parse_name;
+    "server" => server: String = String::new(), parse_web_address, IfNeeded("Server, as https://HOST");
     "token" => token: Secret = Secret::Unset, secret, IfNeeded("Application token");
 }
 
-fn check_row(row: &GotifyRow) -> Vec<config_file::KeyConflict> {
-    missing(&[
+fn key_conflicts(row: &GotifyRow) -> Vec<config_file::KeyConflict> {
+    missing_keys(&[
         ("name", !row.name.is_empty()),
         ("server", !row.server.is_empty()),
         ("token", row.token.is_set()),
@@ -45,7 +46,7 @@ impl Receiver for GotifyRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         Ok(Box::new(Gotify {
             server: self.server.clone(),
             token: self.token.reveal(&self.name, "token")?,
@@ -56,17 +57,21 @@ impl Receiver for GotifyRow {
 impl Chat for Gotify {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let message = sending.message;
-        if !is_news(message) {
+        if !is_worth_posting(message) {
             return None;
         }
 
-        let (title, lead) = title(message, TITLE_BYTES, PLAIN_BYTES);
+        let (title, lead) = title_and_lead(message, TITLE_BYTES, PLAIN_BYTES);
         let mut text = lead_line(lead.as_deref(), HEADLINE_BYTES, PLAIN_BYTES, "\n");
-        text.push_str(&plain_lines(&lines(sending), LINES_BYTES, PLAIN_BYTES));
+        text.push_str(&plain_lines(
+            &message_lines(sending),
+            LINES_BYTES,
+            PLAIN_BYTES,
+        ));
 
         let mut extras = json!({"client::display": {"contentType": "text/plain"}});
-        if let Some(link) = link(message) {
-            set(
+        if let Some(link) = valid_link(message) {
+            set_field(
                 &mut extras,
                 "client::notification",
                 json!({"click": {"url": link}}),
@@ -76,11 +81,11 @@ impl Chat for Gotify {
         let payload = json!({
             "title": title,
             "message": text,
-            "priority": priority(Tone::from_message(message)),
+            "priority": priority_for_tone(Tone::from_message(message)),
             "extras": extras,
         });
         let headers = vec![("x-gotify-key", self.token.get().to_owned())];
-        Some(http(
+        Some(json_request(
             "POST",
             format!("{}/message", self.server),
             headers,
@@ -94,7 +99,7 @@ impl Chat for Gotify {
 }
 
 /// Returns a priority from 0 to 10. Android plays a sound from 4 and is more insistent from 8.
-fn priority(tone: Tone) -> u8 {
+fn priority_for_tone(tone: Tone) -> u8 {
     match tone {
         Tone::Critical => 8,
         Tone::Warning => 5,

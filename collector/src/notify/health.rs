@@ -86,29 +86,29 @@ impl DeliveryHealth {
     }
 
     /// Sends a test message, which counts like an alert.
-    pub(crate) async fn test(&self, name: &str, transport: &Transport) -> Result<(), String> {
-        let receiver = self.open_receiver(name)?;
+    pub(crate) async fn send_test(&self, name: &str, transport: &Transport) -> Result<(), String> {
+        let receiver = self.enabled_receiver(name)?;
         let result = test_message::send(&receiver, transport).await;
 
         // A reload may have changed the destination meanwhile.
-        if !Arc::ptr_eq(&receiver, &self.open_receiver(name)?) {
+        if !Arc::ptr_eq(&receiver, &self.enabled_receiver(name)?) {
             return result;
         }
         match &result {
             Ok(()) => {
-                self.delivered(name);
+                self.record_delivery(name);
             }
             // No worker retries a test, so a probe must find out when the receiver works again.
             Err(why) => {
-                if self.failed(name, why, false) {
-                    self.idle(name);
+                if self.record_failure(name, why, false) {
+                    self.record_idle(name);
                 }
             }
         }
         result
     }
 
-    fn open_receiver(&self, name: &str) -> Result<Arc<OpenReceiver>, String> {
+    fn enabled_receiver(&self, name: &str) -> Result<Arc<OpenReceiver>, String> {
         let known = self.lock();
         let state = known.get(name).ok_or("it was removed")?;
         match (&state.open, &state.failure) {
@@ -119,22 +119,22 @@ impl DeliveryHealth {
     }
 
     /// Records a delivery. Returns whether the receiver was failing before.
-    pub(super) fn delivered(&self, name: &str) -> bool {
+    pub(super) fn record_delivery(&self, name: &str) -> bool {
         if let Some(record) = self.lock().get(name).and_then(|state| state.record.clone()) {
-            record.delivered(wall_clock::unix_ms());
+            record.record_delivery(wall_clock::unix_ms());
         }
-        self.recovered(name)
+        self.record_recovery(name)
     }
 
     /// Records that the receiver does not fail. Returns whether it did before.
-    pub(super) fn recovered(&self, name: &str) -> bool {
+    pub(super) fn record_recovery(&self, name: &str) -> bool {
         self.update_failure(name, |failure| failure.take().is_some())
     }
 
     /// Records a failure. Returns whether it is the first one since the last delivery.
-    pub(super) fn failed(&self, name: &str, why: &str, is_critical: bool) -> bool {
+    pub(super) fn record_failure(&self, name: &str, why: &str, is_critical: bool) -> bool {
         if let Some(record) = self.lock().get(name).and_then(|state| state.record.clone()) {
-            record.failed();
+            record.record_failure();
         }
         self.update_failure(name, |failure| {
             let is_first = failure.is_none();
@@ -144,7 +144,7 @@ impl DeliveryHealth {
     }
 
     /// Records that the receiver cannot be opened. Returns whether that is new.
-    pub(super) fn disabled(&self, name: &str, why: &str) -> bool {
+    pub(super) fn record_disabled(&self, name: &str, why: &str) -> bool {
         if let Some(state) = self.lock().get_mut(name) {
             (state.open, state.record) = (None, None);
         }
@@ -157,14 +157,14 @@ impl DeliveryHealth {
     }
 
     /// Records that the receiver was opened. Returns whether it was disabled before.
-    pub(super) fn opened(&self, name: &str) -> bool {
+    pub(super) fn record_opened(&self, name: &str) -> bool {
         self.update_failure(name, |failure| {
             failure.take_if(|failure| failure.is_disabled).is_some()
         })
     }
 
     /// Records that the receiver's worker has nothing to send.
-    pub(super) fn idle(&self, name: &str) {
+    pub(super) fn record_idle(&self, name: &str) {
         if let Some(state) = self.lock().get_mut(name)
             && let Some(failure) = &mut state.failure
         {
@@ -180,6 +180,7 @@ impl DeliveryHealth {
             .collect()
     }
 
+    /// Returns the health of every configured receiver, for the API and the metrics.
     pub(crate) fn all(&self) -> Vec<ReceiverHealth> {
         let mut all = Vec::new();
         for (name, state) in self.lock().iter() {

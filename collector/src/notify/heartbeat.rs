@@ -37,7 +37,7 @@ impl Heartbeat {
             let why = match reason_to_pause(check).await {
                 Some(why) => Some(format!("heartbeat paused: {why}")),
                 None => {
-                    let failure = self.call(transport).await.err();
+                    let failure = self.send_heartbeat(transport).await.err();
                     failure.map(|why| format!("heartbeat failed: {why}"))
                 }
             };
@@ -51,7 +51,7 @@ impl Heartbeat {
         }
     }
 
-    async fn call(&self, transport: &Transport) -> Result<(), String> {
+    async fn send_heartbeat(&self, transport: &Transport) -> Result<(), String> {
         // The URL is read for each call, so an unreadable one stops only the heartbeat.
         let heartbeat = self.clone();
         let url = spawn_blocking(move || heartbeat.reveal_url()).await;
@@ -93,7 +93,7 @@ async fn reason_to_pause(check: &SelfCheck) -> Option<String> {
         if !view.sends_alerts() {
             return Some(format!("another collector has taken over cluster {name}"));
         }
-        if !policy.covers([name, view.cluster.as_str()]) {
+        if !policy.routes_quorum_loss([name, view.cluster.as_str()]) {
             return Some(format!("no route sends a loss of quorum in cluster {name}"));
         }
         if has_no_connected_node(view) {
@@ -155,15 +155,15 @@ mod tests {
         check.health.set_receivers([("ops", "webhook")]);
         assert_eq!(reason().await, "");
 
-        check.health.disabled("ops", "no secret");
+        check.health.record_disabled("ops", "no secret");
         assert_eq!(reason().await, "alerts do not reach receiver ops");
-        check.health.opened("ops");
-        check.health.failed("ops", "answered 503", false);
+        check.health.record_opened("ops");
+        check.health.record_failure("ops", "answered 503", false);
         assert_eq!(reason().await, "");
         // Only the monotonic clock advances here.
         tokio::time::sleep(RECEIVER_RESTART).await;
         assert_eq!(reason().await, "alerts do not reach receiver ops");
-        check.health.delivered("ops");
+        check.health.record_delivery("ops");
 
         let mut misspelt = policy(&["ops"]);
         misspelt.routes[0].clusters = vec![Pattern::new("pev").unwrap()];

@@ -15,12 +15,13 @@ use lettre::message::{Mailbox, Message as Email, MultiPart, SinglePart};
 use alerts::alert::MessageLine;
 
 use super::parts::{
-    HTML_BYTES, PLAIN_BYTES, Tone, fitted, fitted_lines, is_news, lines, link, plain_lines,
+    HTML_BYTES, PLAIN_BYTES, Tone, escape_lines_to_fit, escape_to_fit, is_worth_posting,
+    message_lines, plain_lines, valid_link,
 };
-use super::row::{missing, name, user_with_password, word};
+use super::row::{check_user_and_password, missing_keys, parse_name, parse_one_line};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, Mail, MailSecurity, MailServer,
-    OutgoingMessage, Receiver, Secret, SecretError, later, secret, summary,
+    OutgoingMessage, Receiver, Secret, SecretError, response_summary, retry_later, secret,
 };
 
 /// The delay after a failed login, because mail servers lock accounts after many failures. A reload
@@ -35,26 +36,26 @@ const MAX_TO: usize = 50;
 
 config_file::keys! {
     struct MailRow;
-    check check_row;
-    "name" => name: String = String::new(), name;
-    "server" => server: String = String::new(), word, IfNeeded("Host name of the mail server");
+    check key_conflicts;
+    "name" => name: String = String::new(), parse_name;
+    "server" => server: String = String::new(), parse_one_line, IfNeeded("Host name of the mail server");
     /// 0 selects 587, 465 or 25, depending on `security`.
-    "port" => port: u16 = 0, port, Optional("Port (Enter: 587, for tls 465, for none 25)");
-    "security" => security: MailSecurity = MailSecurity::StartTls, security, Optional("Encryption: starttls, tls or none (Enter: starttls)");
-    "user" => user: String = String::new(), word, Optional("User, if the server needs a login");
+    "port" => port: u16 = 0, parse_port, Optional("Port (Enter: 587, for tls 465, for none 25)");
+    "security" => security: MailSecurity = MailSecurity::StartTls, parse_security, Optional("Encryption: starttls, tls or none (Enter: starttls)");
+    "user" => user: String = String::new(), parse_one_line, Optional("User, if the server needs a login");
     "password" => password: Secret = Secret::Unset, secret, IfNeeded("Password");
-    "from" => from: Option<Mailbox> = None, mailbox, IfNeeded("Sender's address");
-    "to" => to: Vec<Mailbox> = Vec::new(), mailboxes, IfNeeded("Recipients, separated by commas");
+    "from" => from: Option<Mailbox> = None, parse_optional_mailbox, IfNeeded("Sender's address");
+    "to" => to: Vec<Mailbox> = Vec::new(), parse_mailboxes, IfNeeded("Recipients, separated by commas");
 }
 
-fn check_row(row: &MailRow) -> Vec<KeyConflict> {
-    let mut found = missing(&[
+fn key_conflicts(row: &MailRow) -> Vec<KeyConflict> {
+    let mut found = missing_keys(&[
         ("name", !row.name.is_empty()),
         ("server", !row.server.is_empty()),
         ("from", row.from.is_some()),
         ("to", !row.to.is_empty()),
     ]);
-    found.extend(user_with_password(&row.user, &row.password));
+    found.extend(check_user_and_password(&row.user, &row.password));
     if row.security == MailSecurity::None && !row.user.is_empty() {
         let why = "is \"none\": a password would be sent in the clear; \"starttls\" and \"tls\" encrypt it";
         found.push(KeyConflict::new("security", why));
@@ -62,12 +63,12 @@ fn check_row(row: &MailRow) -> Vec<KeyConflict> {
     found
 }
 
-fn port(value: &Value<'_>) -> Parsed<u16> {
+fn parse_port(value: &Value<'_>) -> Parsed<u16> {
     let port = config_file::value::whole_number(value, "a port", &(0..=u32::from(u16::MAX)))?;
     u16::try_from(port).map_err(|_| invalid_value("a port", port))
 }
 
-fn security(value: &Value<'_>) -> Parsed<MailSecurity> {
+fn parse_security(value: &Value<'_>) -> Parsed<MailSecurity> {
     const ALLOWED: &str = "\"starttls\", \"tls\" or \"none\"";
     match text(value, ALLOWED)? {
         "starttls" => Ok(MailSecurity::StartTls),
@@ -80,7 +81,7 @@ fn security(value: &Value<'_>) -> Parsed<MailSecurity> {
 const MAILBOX: &str =
     "an address in quotes, such as \"ops@example.com\" or \"Quorate <quorate@example.com>\"";
 
-fn mailbox(value: &Value<'_>) -> Parsed<Option<Mailbox>> {
+fn parse_optional_mailbox(value: &Value<'_>) -> Parsed<Option<Mailbox>> {
     let text = text(value, MAILBOX)?;
     if text.is_empty() {
         return Ok(None);
@@ -88,7 +89,7 @@ fn mailbox(value: &Value<'_>) -> Parsed<Option<Mailbox>> {
     parse_mailbox(text, MAILBOX).map(Some)
 }
 
-fn mailboxes(value: &Value<'_>) -> Parsed<Vec<Mailbox>> {
+fn parse_mailboxes(value: &Value<'_>) -> Parsed<Vec<Mailbox>> {
     const ALLOWED: &str = "a list of at most 50 addresses in quotes, such as [\"ops@example.com\"]";
     let mut boxes = Vec::new();
     for address in texts(value, ALLOWED)? {
@@ -122,7 +123,7 @@ impl Receiver for MailRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         let login = if self.user.is_empty() {
             None
         } else {
@@ -159,11 +160,11 @@ impl Receiver for MailRow {
 
 impl Chat for MailChat {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
-        if !is_news(sending.message) {
+        if !is_worth_posting(sending.message) {
             return None;
         }
         // This cannot fail: addresses and headers were validated earlier.
-        let email = self.email(sending).ok()?;
+        let email = self.build_email(sending).ok()?;
         Some(ChatRequest::Mail(Box::new(Mail {
             server: self.server.clone(),
             from: self.from.email.clone(),
@@ -172,21 +173,22 @@ impl Chat for MailChat {
         })))
     }
 
+    /// Maps the SMTP reply code to a delivery outcome.
     fn read(&self, _sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
         match answer.status {
             200..=299 => DeliveryOutcome::Delivered { receipt: None },
             530 | 534 | 535 | 538 => DeliveryOutcome::Later {
                 after: Some(AFTER_FAILED_LOGIN),
-                why: summary(answer),
+                why: response_summary(answer),
             },
             500..=599 => DeliveryOutcome::Refused {
-                why: summary(answer),
+                why: response_summary(answer),
             },
-            _ => later(answer),
+            _ => retry_later(answer),
         }
     }
 
-    fn pause(&self) -> Duration {
+    fn min_request_interval(&self) -> Duration {
         Duration::from_secs(1)
     }
 
@@ -199,14 +201,16 @@ impl Chat for MailChat {
 }
 
 impl MailChat {
-    fn email(&self, sending: &OutgoingMessage<'_>) -> Result<Email, lettre::error::Error> {
+    fn build_email(&self, sending: &OutgoingMessage<'_>) -> Result<Email, lettre::error::Error> {
         let message = sending.message;
         let at = Duration::from_millis(u64::try_from(sending.now_unix_ms).unwrap_or_default());
         let thread = self.message_id("thread", sending.thread);
         let mut builder = Email::builder()
             .from(self.from.clone())
             .date(UNIX_EPOCH + at)
-            .subject(fitted(&message.summary(), SUBJECT_BYTES, PLAIN_BYTES).replace('\n', " "))
+            .subject(
+                escape_to_fit(&message.summary(), SUBJECT_BYTES, PLAIN_BYTES).replace('\n', " "),
+            )
             .message_id(Some(self.message_id("message", sending.key)))
             .in_reply_to(thread.clone())
             .references(thread)
@@ -216,7 +220,7 @@ impl MailChat {
             builder = builder.to(to.clone());
         }
 
-        let boundary = format!("quorate-{}", safe_key(sending.key));
+        let boundary = format!("quorate-{}", mime_safe_key(sending.key));
         let parts = MultiPart::alternative()
             .boundary(boundary)
             .singlepart(
@@ -236,7 +240,7 @@ impl MailChat {
     fn message_id(&self, what: &str, of: &str) -> String {
         format!(
             "<quorate.{what}.{}@{}>",
-            safe_key(of),
+            mime_safe_key(of),
             self.from.email.domain()
         )
     }
@@ -248,7 +252,7 @@ fn raw_header(name: &'static str, value: &str) -> HeaderValue {
 
 /// Converts a key to at most 60 characters that are valid in an id and in a MIME boundary.
 /// Different keys give different results.
-fn safe_key(key: &str) -> String {
+fn mime_safe_key(key: &str) -> String {
     let is_safe = key.len() <= 60
         && key
             .bytes()
@@ -263,22 +267,22 @@ fn safe_key(key: &str) -> String {
 }
 
 fn plain_body(sending: &OutgoingMessage<'_>) -> String {
-    let headline = fitted(&sending.message.summary(), HEADLINE_BYTES, PLAIN_BYTES);
-    let below = plain_lines(&lines(sending), LINES_BYTES, PLAIN_BYTES);
+    let headline = escape_to_fit(&sending.message.summary(), HEADLINE_BYTES, PLAIN_BYTES);
+    let below = plain_lines(&message_lines(sending), LINES_BYTES, PLAIN_BYTES);
     format!("{headline}\n\n{below}\n")
 }
 
 fn html_body(sending: &OutgoingMessage<'_>) -> String {
     let message = sending.message;
-    let headline = fitted(&message.summary(), HEADLINE_BYTES, HTML_BYTES);
+    let headline = escape_to_fit(&message.summary(), HEADLINE_BYTES, HTML_BYTES);
     let colour = Tone::from_message(message).hex();
     let mut html = format!(
         "<!DOCTYPE html>\n<html><body style=\"font-family: sans-serif\">\n\
          <p style=\"border-left: 6px solid {colour}; padding-left: 10px\"><b>{headline}</b></p>\n<table cellpadding=\"4\">\n"
     );
 
-    let link = link(message).map(|link| fitted(link, usize::MAX, HTML_BYTES));
-    for (label, words) in fitted_lines(&lines(sending), LINES_BYTES, 0, HTML_BYTES) {
+    let link = valid_link(message).map(|link| escape_to_fit(link, usize::MAX, HTML_BYTES));
+    for (label, words) in escape_lines_to_fit(&message_lines(sending), LINES_BYTES, 0, HTML_BYTES) {
         let words = match &link {
             Some(link) if label == MessageLine::LINK_LABEL => {
                 format!("<a href=\"{link}\">{link}</a>")
@@ -327,8 +331,11 @@ mod tests {
 
     #[test]
     fn unsafe_keys_are_hashed_to_distinct_ids() {
-        assert_eq!(safe_key("a-1"), "a-1");
-        let (one, other) = (safe_key("a@b>\r\nBcc: x"), safe_key("a@b>\r\nBcc: y"));
+        assert_eq!(mime_safe_key("a-1"), "a-1");
+        let (one, other) = (
+            mime_safe_key("a@b>\r\nBcc: x"),
+            mime_safe_key("a@b>\r\nBcc: y"),
+        );
         assert_eq!((one.len(), one == other), (40, false));
     }
 }

@@ -10,13 +10,14 @@ use serde_json::{Value as Json, json};
 use alerts::alert::MessageLine;
 
 use super::parts::{
-    HTML_BYTES, PLAIN_BYTES, SendMode, Tone, at, bearer, body, delivered, fitted, fitted_lines,
-    http, lines, link, path_segment, plain_lines, send_mode, set,
+    HTML_BYTES, PLAIN_BYTES, SendMode, Tone, bearer_header, delivered_outcome, encode_path_segment,
+    escape_lines_to_fit, escape_to_fit, json_at, json_body, json_request, message_lines,
+    plain_lines, send_mode, set_field, valid_link,
 };
-use super::row::{missing, name, web_address, word};
+use super::row::{missing_keys, parse_name, parse_one_line, parse_web_address};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, by_status, later, secret, summary,
+    SecretText, outcome_by_status, response_summary, retry_later, secret,
 };
 
 /// The size limit of the headline. It is low because an edit contains the text twice, and JSON
@@ -26,16 +27,16 @@ const LINES_BYTES: usize = 4_000;
 
 config_file::keys! {
     struct MatrixRow;
-    check check_row;
-    "name" => name: String = String::new(), name;
-    "homeserver" => homeserver: String = String::new(), web_address, IfNeeded("Homeserver, as https://HOST");
+    check key_conflicts;
+    "name" => name: String = String::new(), parse_name;
+    "homeserver" => homeserver: String = String::new(), parse_web_address, IfNeeded("Homeserver, as https://HOST");
     "token" => token: Secret = Secret::Unset, secret, IfNeeded("Access token");
     /// `!id:server`, not an alias.
-    "room_id" => room_id: String = String::new(), word, IfNeeded("Room id, as !ID:SERVER");
+    "room_id" => room_id: String = String::new(), parse_one_line, IfNeeded("Room id, as !ID:SERVER");
 }
 
-fn check_row(row: &MatrixRow) -> Vec<config_file::KeyConflict> {
-    let mut found = missing(&[
+fn key_conflicts(row: &MatrixRow) -> Vec<config_file::KeyConflict> {
+    let mut found = missing_keys(&[
         ("name", !row.name.is_empty()),
         ("homeserver", !row.homeserver.is_empty()),
         ("token", row.token.is_set()),
@@ -60,7 +61,7 @@ impl Receiver for MatrixRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         Ok(Box::new(Matrix {
             homeserver: self.homeserver.clone(),
             token: self.token.reveal(&self.name, "token")?,
@@ -70,20 +71,22 @@ impl Receiver for MatrixRow {
 }
 
 impl Chat for Matrix {
+    /// Builds the request that sends a room message: a new one, a reply, or an edit of the
+    /// incident's first one.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
-        let mut content = content(sending);
+        let mut content = event_content(sending);
         match (send_mode(sending)?, sending.first) {
             (SendMode::Edit(first), _) => {
                 let new = content.clone();
-                set(&mut content, "m.new_content", new);
-                set(
+                set_field(&mut content, "m.new_content", new);
+                set_field(
                     &mut content,
                     "m.relates_to",
                     json!({"rel_type": "m.replace", "event_id": first}),
                 );
             }
             (SendMode::New, Some(first)) => {
-                set(
+                set_field(
                     &mut content,
                     "m.relates_to",
                     json!({"m.in_reply_to": {"event_id": first}}),
@@ -95,33 +98,40 @@ impl Chat for Matrix {
         let url = format!(
             "{}/_matrix/client/v3/rooms/{}/send/m.room.message/{}",
             self.homeserver,
-            path_segment(&self.room_id),
-            path_segment(sending.key),
+            encode_path_segment(&self.room_id),
+            encode_path_segment(sending.key),
         );
-        Some(http("PUT", url, vec![bearer(&self.token)], &content))
+        Some(json_request(
+            "PUT",
+            url,
+            vec![bearer_header(&self.token)],
+            &content,
+        ))
     }
 
+    /// Maps the homeserver's response to a delivery outcome.
     fn read(&self, sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
-        let reply = body(answer);
+        let reply = json_body(answer);
         match (
             answer.status,
-            at(&reply, "/errcode").as_str().unwrap_or_default(),
+            json_at(&reply, "/errcode").as_str().unwrap_or_default(),
         ) {
-            (200..=299, _) => {
-                delivered(sending, at(&reply, "/event_id").as_str().map(str::to_owned))
-            }
-            (_, "M_LIMIT_EXCEEDED") => match at(&reply, "/retry_after_ms").as_u64() {
+            (200..=299, _) => delivered_outcome(
+                sending,
+                json_at(&reply, "/event_id").as_str().map(str::to_owned),
+            ),
+            (_, "M_LIMIT_EXCEEDED") => match json_at(&reply, "/retry_after_ms").as_u64() {
                 Some(ms) => DeliveryOutcome::Later {
                     after: Some(std::time::Duration::from_millis(ms)),
-                    why: summary(answer),
+                    why: response_summary(answer),
                 },
-                None => later(answer),
+                None => retry_later(answer),
             },
             // Synapse returns this error for an unknown event.
             (400, "M_UNKNOWN") if sending.first.is_some() => DeliveryOutcome::FirstIsGone,
             // A problem with the room or the account, not with the message.
-            (400, "M_INVALID_PARAM" | "M_UNKNOWN") => later(answer),
-            _ => by_status(answer),
+            (400, "M_INVALID_PARAM" | "M_UNKNOWN") => retry_later(answer),
+            _ => outcome_by_status(answer),
         }
     }
 
@@ -130,21 +140,23 @@ impl Chat for Matrix {
     }
 }
 
-fn content(sending: &OutgoingMessage<'_>) -> Json {
+fn event_content(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
-    let lines = lines(sending);
+    let lines = message_lines(sending);
     let headline = message.summary();
     let mut html = format!(
         "<font color=\"{}\"><b>{}</b></font>",
         Tone::from_message(message).hex(),
-        fitted(&headline, HEADLINE_BYTES, HTML_BYTES)
+        escape_to_fit(&headline, HEADLINE_BYTES, HTML_BYTES)
     );
 
-    let link = link(message).filter(|link| link.len() <= LINES_BYTES / 4);
-    for (label, words) in fitted_lines(&lines, LINES_BYTES, "<br><i>:</i> ".len(), HTML_BYTES) {
+    let link = valid_link(message).filter(|link| link.len() <= LINES_BYTES / 4);
+    for (label, words) in
+        escape_lines_to_fit(&lines, LINES_BYTES, "<br><i>:</i> ".len(), HTML_BYTES)
+    {
         let words = match link {
             Some(link) if label == MessageLine::LINK_LABEL => {
-                let link = fitted(link, usize::MAX, HTML_BYTES);
+                let link = escape_to_fit(link, usize::MAX, HTML_BYTES);
                 format!("<a href=\"{link}\">open the incident</a>")
             }
             _ => words.replace('\n', "<br>"),
@@ -154,7 +166,7 @@ fn content(sending: &OutgoingMessage<'_>) -> Json {
 
     let body = format!(
         "{}\n{}",
-        fitted(&headline, HEADLINE_BYTES, PLAIN_BYTES),
+        escape_to_fit(&headline, HEADLINE_BYTES, PLAIN_BYTES),
         plain_lines(&lines, LINES_BYTES, PLAIN_BYTES)
     );
     json!({

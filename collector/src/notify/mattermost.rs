@@ -10,13 +10,16 @@ use config_file::KeyConflict;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
-    MARKDOWN, NO_MENTIONS, SendMode, Tone, at, bearer, body, delivered, fitted, fitted_lines, http,
-    is_news, lead_line, lines, link, path_segment, send_mode, set, title,
+    MARKDOWN, NO_MENTIONS, SendMode, Tone, bearer_header, delivered_outcome, encode_path_segment,
+    escape_lines_to_fit, escape_to_fit, is_worth_posting, json_at, json_body, json_request,
+    lead_line, message_lines, send_mode, set_field, title_and_lead, valid_link,
 };
-use super::row::{SecretUrl, missing, name, url_or_token, web_address, word};
+use super::row::{
+    SecretUrl, check_url_or_token, missing_keys, parse_name, parse_one_line, parse_web_address,
+};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, by_status, later, secret,
+    SecretText, outcome_by_status, retry_later, secret,
 };
 
 const TITLE_CHARS: usize = 300;
@@ -25,23 +28,23 @@ const LINES_CHARS: usize = 8_000;
 
 config_file::keys! {
     struct MattermostRow;
-    check check_row;
-    "name" => name: String = String::new(), name;
+    check key_conflicts;
+    "name" => name: String = String::new(), parse_name;
     /// The URL of an incoming webhook.
     "url" => url: Secret = Secret::Unset, secret, Optional("URL of an incoming webhook (Enter: use a token instead)");
     /// A bot's token. Requires `server` and `channel_id`.
     "token" => token: Secret = Secret::Unset, secret, IfNeeded("Bot token");
-    "server" => server: String = String::new(), web_address, IfNeeded("Server, as https://HOST");
-    "channel_id" => channel_id: String = String::new(), word, IfNeeded("Channel id");
+    "server" => server: String = String::new(), parse_web_address, IfNeeded("Server, as https://HOST");
+    "channel_id" => channel_id: String = String::new(), parse_one_line, IfNeeded("Channel id");
 }
 
-fn check_row(row: &MattermostRow) -> Vec<KeyConflict> {
-    let mut found = missing(&[("name", !row.name.is_empty())]);
+fn key_conflicts(row: &MattermostRow) -> Vec<KeyConflict> {
+    let mut found = missing_keys(&[("name", !row.name.is_empty())]);
     let with_token = &[
         ("server", !row.server.is_empty()),
         ("channel_id", !row.channel_id.is_empty()),
     ];
-    found.extend(url_or_token(&row.url, &row.token, with_token));
+    found.extend(check_url_or_token(&row.url, &row.token, with_token));
     found
 }
 
@@ -60,7 +63,7 @@ impl Receiver for MattermostRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         if self.url.is_set() {
             let url = SecretUrl::reveal(&self.url, &self.name)?;
             return Ok(Box::new(Mattermost::Webhook(url)));
@@ -74,13 +77,16 @@ impl Receiver for MattermostRow {
 }
 
 impl Chat for Mattermost {
+    /// Builds the request that creates a post, or edits the incident's first one. A webhook cannot
+    /// edit.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
-        let attachments = attachments(sending);
+        let attachments = attachments_json(sending);
         let (server, token, channel_id) = match self {
             Self::Webhook(url) => {
-                let is_sent = is_news(sending.message);
+                let is_sent = is_worth_posting(sending.message);
                 let payload = json!({"attachments": attachments});
-                return is_sent.then(|| http("POST", url.get().to_owned(), Vec::new(), &payload));
+                return is_sent
+                    .then(|| json_request("POST", url.get().to_owned(), Vec::new(), &payload));
             }
             Self::Bot {
                 server,
@@ -89,41 +95,42 @@ impl Chat for Mattermost {
             } => (server, token, channel_id),
         };
 
-        let headers = vec![bearer(token)];
+        let headers = vec![bearer_header(token)];
         Some(match send_mode(sending)? {
             SendMode::New => {
                 let post = json!({"channel_id": channel_id, "message": "", "props": {"attachments": attachments}});
-                http("POST", format!("{server}/api/v4/posts"), headers, &post)
+                json_request("POST", format!("{server}/api/v4/posts"), headers, &post)
             }
             SendMode::Edit(first) => {
                 let patch = json!({"message": "", "props": {"attachments": attachments}});
-                let url = format!("{server}/api/v4/posts/{}/patch", path_segment(first));
-                http("PUT", url, headers, &patch)
+                let url = format!("{server}/api/v4/posts/{}/patch", encode_path_segment(first));
+                json_request("PUT", url, headers, &patch)
             }
         })
     }
 
+    /// Maps Mattermost's response to a delivery outcome.
     fn read(&self, sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
-        let reply = body(answer);
+        let reply = json_body(answer);
         if matches!(self, Self::Bot { .. }) && (200..=299).contains(&answer.status) {
-            return delivered(sending, at(&reply, "/id").as_str().map(str::to_owned));
+            return delivered_outcome(sending, json_at(&reply, "/id").as_str().map(str::to_owned));
         }
 
         let is_edit = matches!(self, Self::Bot { .. })
             && matches!(send_mode(sending), Some(SendMode::Edit(_)));
         let is_too_late =
-            at(&reply, "/id") == "api.post.update_post.permissions_time_limit.app_error";
+            json_at(&reply, "/id") == "api.post.update_post.permissions_time_limit.app_error";
         if is_edit && (answer.status == 404 || is_too_late) {
             return DeliveryOutcome::FirstIsGone;
         }
 
-        let error = at(&reply, "/id").as_str().unwrap_or_default();
+        let error = json_at(&reply, "/id").as_str().unwrap_or_default();
         match error.strip_prefix("web.incoming_webhook.") {
             // A problem with the webhook or its channel, not with the message.
             Some(cause) if !cause.starts_with("text") && !cause.starts_with("parse") => {
-                later(answer)
+                retry_later(answer)
             }
-            _ => by_status(answer),
+            _ => outcome_by_status(answer),
         }
     }
 
@@ -135,27 +142,27 @@ impl Chat for Mattermost {
     }
 }
 
-fn attachments(sending: &OutgoingMessage<'_>) -> Json {
+fn attachments_json(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
-    let (title, lead) = title(message, TITLE_CHARS, MARKDOWN);
+    let (title, lead) = title_and_lead(message, TITLE_CHARS, MARKDOWN);
     let mut text = lead_line(lead.as_deref(), HEADLINE_CHARS, MARKDOWN, "\n");
-    text.push_str(&markdown_lines(&lines(sending)));
+    text.push_str(&markdown_lines(&message_lines(sending)));
 
     let mut attachment = json!({
         // The text of notifications. It is not parsed as Markdown.
-        "fallback": fitted(&message.summary(), TITLE_CHARS, NO_MENTIONS),
+        "fallback": escape_to_fit(&message.summary(), TITLE_CHARS, NO_MENTIONS),
         "color": Tone::from_message(message).hex(),
         "title": title,
         "text": text,
     });
-    if let Some(link) = link(message) {
-        set(&mut attachment, "title_link", json!(link));
+    if let Some(link) = valid_link(message) {
+        set_field(&mut attachment, "title_link", json!(link));
     }
     json!([attachment])
 }
 
 fn markdown_lines(lines: &[MessageLine]) -> String {
-    let rendered = fitted_lines(lines, LINES_CHARS, "**:**   \n".len(), MARKDOWN);
+    let rendered = escape_lines_to_fit(lines, LINES_CHARS, "**:**   \n".len(), MARKDOWN);
     let rendered = rendered
         .into_iter()
         .map(|(label, words)| format!("**{label}:** {words}"));

@@ -6,7 +6,7 @@
 use serde_json::{Value as Json, json};
 
 use super::OutgoingMessage;
-use super::parts::{PLAIN_BYTES, fitted, rfc3339};
+use super::parts::{PLAIN_BYTES, escape_to_fit, format_rfc3339};
 
 const VERSION: u32 = 1;
 /// The limit for each text field, far above the length of any real sentence.
@@ -19,8 +19,8 @@ pub(super) fn message_json(sending: &OutgoingMessage<'_>) -> Json {
     for person in message.text.people.iter().take(MAX_TEXTS) {
         people.push(json!({
             "action": person.action,
-            "name": limited(&person.name),
-            "reason": limited(&person.reason),
+            "name": truncated_text(&person.name),
+            "reason": truncated_text(&person.reason),
         }));
     }
 
@@ -29,39 +29,39 @@ pub(super) fn message_json(sending: &OutgoingMessage<'_>) -> Json {
         "delivery": sending.key,
         "thread": sending.thread,
         "kind": message.kind.name(),
-        "cluster": {"id": limited(&message.cluster_id), "name": limited(&message.cluster)},
+        "cluster": {"id": truncated_text(&message.cluster_id), "name": truncated_text(&message.cluster)},
         "incident": {
             "number": message.incident,
-            "rule": limited(&message.rule),
-            "subject": limited(&message.subject),
+            "rule": truncated_text(&message.rule),
+            "subject": truncated_text(&message.subject),
             "severity": message.severity.to_string(),
-            "headline": limited(&message.text.title()),
-            "detail": limited(&message.text.details()),
+            "headline": truncated_text(&message.text.title()),
+            "detail": truncated_text(&message.text.details()),
             "guests": views::convert::guests(&message.text),
             "people": people,
-            "began": rfc3339(message.began_unix_ms),
-            "at": rfc3339(message.at_unix_ms),
+            "began": format_rfc3339(message.began_unix_ms),
+            "at": format_rfc3339(message.at_unix_ms),
             "explains": message.explains,
         },
-        "summary": limited(&message.summary()),
-        "quorum": limited(&message.quorum),
-        "evidence": limited_list(&message.evidence),
-        "others": limited_list(&message.others),
-        "remedy": limited_list(&message.remedy),
-        "link": limited(&message.link),
+        "summary": truncated_text(&message.summary()),
+        "quorum": truncated_text(&message.quorum),
+        "evidence": truncated_texts(&message.evidence),
+        "others": truncated_texts(&message.others),
+        "remedy": truncated_texts(&message.remedy),
+        "link": truncated_text(&message.link),
         "recorded": sending.is_recorded,
     })
 }
 
-fn limited(text: &str) -> String {
-    fitted(text, TEXT_BYTES, PLAIN_BYTES)
+fn truncated_text(text: &str) -> String {
+    escape_to_fit(text, TEXT_BYTES, PLAIN_BYTES)
 }
 
-fn limited_list(texts: &[String]) -> Vec<String> {
+fn truncated_texts(texts: &[String]) -> Vec<String> {
     texts
         .iter()
         .take(MAX_TEXTS)
-        .map(|text| limited(text))
+        .map(|text| truncated_text(text))
         .collect()
 }
 

@@ -233,23 +233,23 @@ pub(crate) trait Chat: Send + Sync + std::fmt::Debug {
 
     /// Interprets the response.
     fn read(&self, _sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
-        by_status(answer)
+        outcome_by_status(answer)
     }
 
     /// The minimum time between two requests.
-    fn pause(&self) -> Duration {
+    fn min_request_interval(&self) -> Duration {
         Duration::from_millis(100)
     }
 
     /// Whether the service lists open incidents. If so, it gets a closing message for every
     /// incident, even when other services get none.
-    fn shows_what_is_open(&self) -> bool {
+    fn lists_open_incidents(&self) -> bool {
         false
     }
 
     /// Whether the service notifies only once per thread. Each worsening then starts another
     /// thread there, and the end of the incident ends all of them.
-    fn notifies_once(&self) -> bool {
+    fn notifies_once_per_thread(&self) -> bool {
         false
     }
 
@@ -268,38 +268,39 @@ pub(crate) trait Receiver: std::fmt::Debug {
     fn name(&self) -> &str;
 
     /// Loads the secrets and returns a receiver that is ready to send.
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError>;
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError>;
 }
 
 /// The default interpretation of an HTTP status.
-pub(crate) fn by_status(answer: &ChatAnswer) -> DeliveryOutcome {
+pub(crate) fn outcome_by_status(answer: &ChatAnswer) -> DeliveryOutcome {
     match answer.status {
         200..=299 => DeliveryOutcome::Delivered { receipt: None },
         // The message itself is invalid or too long.
         400 | 411 | 413 | 414 | 415 | 422 | 431 => DeliveryOutcome::Refused {
-            why: summary(answer),
+            why: response_summary(answer),
         },
         // The service is busy, or a person must fix a key, URL or channel. The message is not at
         // fault.
-        _ => later(answer),
+        _ => retry_later(answer),
     }
 }
 
-pub(crate) fn later(answer: &ChatAnswer) -> DeliveryOutcome {
+/// Builds the outcome that retries the message, after the service's `Retry-After` if it sent one.
+pub(crate) fn retry_later(answer: &ChatAnswer) -> DeliveryOutcome {
     DeliveryOutcome::Later {
-        after: retry_after(answer),
-        why: summary(answer),
+        after: parse_retry_after(answer),
+        why: response_summary(answer),
     }
 }
 
 /// Parses `Retry-After` as seconds, possibly fractional. A date is ignored, so the backoff applies.
-pub(crate) fn retry_after(answer: &ChatAnswer) -> Option<Duration> {
+pub(crate) fn parse_retry_after(answer: &ChatAnswer) -> Option<Duration> {
     let seconds: f64 = answer.headers.get("retry-after")?.trim().parse().ok()?;
     Duration::try_from_secs_f64(seconds).ok()
 }
 
 /// Formats the status and the start of the body. The body must already be masked.
-pub(crate) fn summary(answer: &ChatAnswer) -> String {
+pub(crate) fn response_summary(answer: &ChatAnswer) -> String {
     let body = answer.body.trim();
     if body.is_empty() {
         return format!("answered {}", answer.status);

@@ -9,9 +9,10 @@ use config_file::KeyConflict;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
-    PLAIN_BYTES, Tone, bearer, http, is_news, lead_line, lines, link, plain_lines, set, title,
+    PLAIN_BYTES, Tone, bearer_header, is_worth_posting, json_request, lead_line, message_lines,
+    plain_lines, set_field, title_and_lead, valid_link,
 };
-use super::row::{missing, name, web_address};
+use super::row::{missing_keys, parse_name, parse_web_address};
 use super::{
     Chat, ChatRequest, OutgoingMessage, Receiver, Secret, SecretError, SecretText, secret,
 };
@@ -22,17 +23,17 @@ const LINES_BYTES: usize = 1_500;
 
 config_file::keys! {
     struct NtfyRow;
-    check check_row;
-    "name" => name: String = String::new(), name;
-    "server" => server: String = "https://ntfy.sh".to_owned(), web_address, Optional("Server (Enter: https://ntfy.sh)");
+    check key_conflicts;
+    "name" => name: String = String::new(), parse_name;
+    "server" => server: String = "https://ntfy.sh".to_owned(), parse_web_address, Optional("Server (Enter: https://ntfy.sh)");
     "topic" => topic: Secret = Secret::Unset, secret, IfNeeded("Topic");
     /// The access token for a protected topic.
     "token" => token: Secret = Secret::Unset, secret, Optional("Access token, if the topic is protected");
 }
 
 /// Checks the required keys. The topic is a secret, because anyone who knows it can read it.
-fn check_row(row: &NtfyRow) -> Vec<KeyConflict> {
-    missing(&[
+fn key_conflicts(row: &NtfyRow) -> Vec<KeyConflict> {
+    missing_keys(&[
         ("name", !row.name.is_empty()),
         ("server", !row.server.is_empty()),
         ("topic", row.topic.is_set()),
@@ -51,7 +52,7 @@ impl Receiver for NtfyRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         let topic = self.topic.reveal(&self.name, "topic")?;
         let is_topic = topic.get().len() <= 64
             && topic
@@ -77,10 +78,10 @@ impl Receiver for NtfyRow {
 
 impl Chat for Ntfy {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
-        let headers = self.token.iter().map(bearer).collect();
-        let payload = self.payload(sending);
-        is_news(sending.message)
-            .then(|| http("POST", format!("{}/", self.server), headers, &payload))
+        let headers = self.token.iter().map(bearer_header).collect();
+        let payload = self.message_payload(sending);
+        is_worth_posting(sending.message)
+            .then(|| json_request("POST", format!("{}/", self.server), headers, &payload))
     }
 
     fn secrets(&self) -> Vec<&str> {
@@ -90,11 +91,15 @@ impl Chat for Ntfy {
 }
 
 impl Ntfy {
-    fn payload(&self, sending: &OutgoingMessage<'_>) -> Json {
+    fn message_payload(&self, sending: &OutgoingMessage<'_>) -> Json {
         let message = sending.message;
-        let (title, lead) = title(message, TITLE_BYTES, PLAIN_BYTES);
+        let (title, lead) = title_and_lead(message, TITLE_BYTES, PLAIN_BYTES);
         let mut text = lead_line(lead.as_deref(), HEADLINE_BYTES, PLAIN_BYTES, "\n");
-        text.push_str(&plain_lines(&lines(sending), LINES_BYTES, PLAIN_BYTES));
+        text.push_str(&plain_lines(
+            &message_lines(sending),
+            LINES_BYTES,
+            PLAIN_BYTES,
+        ));
 
         let (priority, tag) = priority_and_tag(Tone::from_message(message));
         let mut payload = json!({
@@ -104,8 +109,8 @@ impl Ntfy {
             "priority": priority,
             "tags": [tag],
         });
-        if let Some(link) = link(message) {
-            set(&mut payload, "click", json!(link));
+        if let Some(link) = valid_link(message) {
+            set_field(&mut payload, "click", json!(link));
         }
         payload
     }

@@ -22,7 +22,7 @@ use crate::keeper::view::ClusterView;
 pub(super) type Origin = Option<ClusterId>;
 
 /// Identifies a message. The time is included because ids are reused after a lost decision.
-type Key = (Origin, MessageId, i64);
+type MessageKey = (Origin, MessageId, i64);
 
 /// The next message to one receiver.
 #[derive(Debug, Clone)]
@@ -50,7 +50,7 @@ pub(crate) struct Outbox {
     /// The alerts about the collector itself.
     own: Arc<Alerts>,
     /// Messages that were delivered or abandoned, but that the ledger still lists as pending.
-    settled: BTreeSet<Key>,
+    settled: BTreeSet<MessageKey>,
     /// Receipts that the ledger does not show yet.
     receipts: BTreeMap<(Origin, Number), String>,
     /// Threads whose next message keeps failing.
@@ -82,7 +82,7 @@ enum Priority {
 
 impl Priority {
     /// The priority of a thread after one more pending message.
-    fn with(self, message: &Message) -> Self {
+    fn including(self, message: &Message) -> Self {
         match (message.kind, message.severity) {
             (kind, _) if kind.is_end() && self == Self::Critical => Self::CriticalUpdate,
             (_, Severity::Info | Severity::Warning) => self,
@@ -95,7 +95,7 @@ impl Priority {
 }
 
 /// The place of a thread in the outbox. The lowest one goes first.
-type Place = (u64, Priority, u64);
+type SortKey = (u64, Priority, u64);
 
 /// The alerts of one origin.
 #[derive(Clone, Copy)]
@@ -108,11 +108,12 @@ struct Queue<'a> {
 }
 
 impl Queue<'_> {
-    fn key(&self, alert: &PendingMessage) -> Key {
+    fn key(&self, alert: &PendingMessage) -> MessageKey {
         (self.cluster.cloned(), alert.id, alert.message.at_unix_ms)
     }
 }
 
+/// Returns the alert queue of each cluster, and then that of the collector itself.
 fn queues<'a>(own: &'a Alerts, views: &'a [Arc<ClusterView>]) -> impl Iterator<Item = Queue<'a>> {
     let own = Queue {
         cluster: None,
@@ -153,20 +154,20 @@ impl Outbox {
     pub(crate) fn next(&mut self, views: &[Arc<ClusterView>]) -> Option<NextMessage> {
         self.forget_recorded(views);
         let (_, queue, alert) = self
-            .heads(views)
-            .min_by_key(|(place, _, alert)| (*place, alert.message.at_unix_ms))?;
-        Some(self.merged(queue, alert))
+            .next_per_origin(views)
+            .min_by_key(|(sort_key, _, alert)| (*sort_key, alert.message.at_unix_ms))?;
+        Some(self.merge_thread(queue, alert))
     }
 
     /// Merges the first pending message of a thread with those that follow it, up to an end.
     ///
     /// The result has the key of the newest one that notifies. An earlier attempt may have arrived
     /// unconfirmed, and a receiver that drops repeated keys must not drop the worse news.
-    fn merged(&self, queue: Queue<'_>, oldest: &Arc<PendingMessage>) -> NextMessage {
+    fn merge_thread(&self, queue: Queue<'_>, oldest: &Arc<PendingMessage>) -> NextMessage {
         let (mut alert, mut replaced) = (Arc::clone(oldest), Vec::new());
         let (mut content, mut kind) = (&oldest.message, oldest.message.kind);
         let mut is_over = false;
-        for later in self.pending(queue) {
+        for later in self.unsent(queue) {
             if oldest.message.kind.is_end() {
                 break;
             }
@@ -213,8 +214,8 @@ impl Outbox {
         views: &[Arc<ClusterView>],
         count: usize,
     ) -> BTreeSet<ClusterId> {
-        let mut heads = Vec::from_iter(self.heads(views));
-        heads.sort_by_key(|(place, _, alert)| (*place, alert.message.at_unix_ms));
+        let mut heads = Vec::from_iter(self.next_per_origin(views));
+        heads.sort_by_key(|(sort_key, _, alert)| (*sort_key, alert.message.at_unix_ms));
         heads
             .iter()
             .take(count)
@@ -222,42 +223,48 @@ impl Outbox {
             .collect()
     }
 
-    fn pending<'a>(&'a self, queue: Queue<'a>) -> impl Iterator<Item = &'a Arc<PendingMessage>> {
+    /// The queue's pending messages for this receiver, without those that were just delivered or
+    /// abandoned.
+    fn unsent<'a>(&'a self, queue: Queue<'a>) -> impl Iterator<Item = &'a Arc<PendingMessage>> {
         let pending = queue.alerts.pending_for(&self.receiver);
         pending.filter(move |alert| queue.is_sending && !self.settled.contains(&queue.key(alert)))
     }
 
     /// The next message of each origin. Within one, the order of decisions counts, not their time.
-    fn heads<'a>(
+    fn next_per_origin<'a>(
         &'a self,
         views: &'a [Arc<ClusterView>],
-    ) -> impl Iterator<Item = (Place, Queue<'a>, &'a Arc<PendingMessage>)> {
-        queues(&self.own, views).filter_map(move |queue| self.head(queue))
+    ) -> impl Iterator<Item = (SortKey, Queue<'a>, &'a Arc<PendingMessage>)> {
+        queues(&self.own, views).filter_map(move |queue| self.next_in_queue(queue))
     }
 
     /// Returns the first pending message of the queue's most urgent thread.
-    fn head<'a>(&'a self, queue: Queue<'a>) -> Option<(Place, Queue<'a>, &'a Arc<PendingMessage>)> {
+    fn next_in_queue<'a>(
+        &'a self,
+        queue: Queue<'a>,
+    ) -> Option<(SortKey, Queue<'a>, &'a Arc<PendingMessage>)> {
         let mut threads = BTreeMap::new();
-        for alert in self.pending(queue) {
+        for alert in self.unsent(queue) {
             let thread = threads.entry(alert.head);
             let (priority, _) = thread.or_insert((Priority::Normal, alert));
-            *priority = priority.with(&alert.message);
+            *priority = priority.including(&alert.message);
         }
 
         threads
             .into_values()
-            .map(|(priority, alert)| (self.place(queue, alert, priority), queue, alert))
-            .min_by_key(|(place, _, alert)| (*place, alert.id))
+            .map(|(priority, alert)| (self.sort_key(queue, alert, priority), queue, alert))
+            .min_by_key(|(sort_key, _, alert)| (*sort_key, alert.id))
     }
 
-    fn place(&self, queue: Queue<'_>, alert: &PendingMessage, priority: Priority) -> Place {
+    /// Returns the position of the message's thread in the sending order; the lowest goes first.
+    fn sort_key(&self, queue: Queue<'_>, alert: &PendingMessage, priority: Priority) -> SortKey {
         let demotion = self.demoted.get(&(queue.cluster.cloned(), alert.head));
         let turn = demotion.map_or(0, |demotion| demotion.turn);
         (if self.goes_by_turn { turn } else { 0 }, priority, turn)
     }
 
     /// Returns the clusters that the outbox has state for. [`Self::next`] needs their views.
-    pub(super) fn clusters(&self) -> impl Iterator<Item = &ClusterId> {
+    pub(super) fn tracked_clusters(&self) -> impl Iterator<Item = &ClusterId> {
         let settled = self.settled.iter().map(|(cluster, ..)| cluster);
         let threads = self.receipts.keys().chain(self.demoted.keys());
         settled.chain(threads.map(|(cluster, _)| cluster)).flatten()
@@ -279,6 +286,8 @@ impl Outbox {
         all
     }
 
+    /// Marks a message as delivered or abandoned, so that it is not sent again before the ledger
+    /// records that.
     pub(crate) fn settle<'a>(
         &mut self,
         cluster: impl Into<Option<&'a ClusterId>>,
@@ -306,7 +315,7 @@ impl Outbox {
 
     /// Lets every second attempt after a failure ignore priorities, so that a poisoned critical
     /// message does not block all warnings. Under a rate limit, priority alone decides.
-    pub(super) fn alternate(&mut self, is_rate_limited: bool) {
+    pub(super) fn alternate_order(&mut self, is_rate_limited: bool) {
         self.goes_by_turn = !self.goes_by_turn && !is_rate_limited;
     }
 

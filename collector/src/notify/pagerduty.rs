@@ -10,11 +10,14 @@ use judge::finding::Severity;
 use proto::hex::to_hex;
 use serde_json::{Map, Value as Json, json};
 
-use super::parts::{PLAIN, PLAIN_BYTES, fitted, fitted_lines, http, lines, link, rfc3339, set};
-use super::row::{missing, name, web_address};
+use super::parts::{
+    PLAIN, PLAIN_BYTES, escape_lines_to_fit, escape_to_fit, format_rfc3339, json_request,
+    message_lines, set_field, valid_link,
+};
+use super::row::{missing_keys, parse_name, parse_web_address};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, by_status, later, secret,
+    SecretText, outcome_by_status, retry_later, secret,
 };
 
 const SUMMARY_CHARS: usize = 1_024;
@@ -24,15 +27,15 @@ const WORD_BYTES: usize = 512;
 
 config_file::keys! {
     struct PagerDutyRow;
-    check check_row;
-    "name" => name: String = String::new(), name;
+    check key_conflicts;
+    "name" => name: String = String::new(), parse_name;
     "routing_key" => routing_key: Secret = Secret::Unset, secret, IfNeeded("Integration key (Events API v2)");
     /// For accounts in Europe, `https://events.eu.pagerduty.com`.
-    "api" => api: String = "https://events.pagerduty.com".to_owned(), web_address, Optional("API, for Europe https://events.eu.pagerduty.com (Enter: US)");
+    "api" => api: String = "https://events.pagerduty.com".to_owned(), parse_web_address, Optional("API, for Europe https://events.eu.pagerduty.com (Enter: US)");
 }
 
-fn check_row(row: &PagerDutyRow) -> Vec<config_file::KeyConflict> {
-    missing(&[
+fn key_conflicts(row: &PagerDutyRow) -> Vec<config_file::KeyConflict> {
+    missing_keys(&[
         ("name", !row.name.is_empty()),
         ("routing_key", row.routing_key.is_set()),
         ("api", !row.api.is_empty()),
@@ -50,7 +53,7 @@ impl Receiver for PagerDutyRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         Ok(Box::new(PagerDuty {
             api: self.api.clone(),
             routing_key: self.routing_key.reveal(&self.name, "routing_key")?,
@@ -59,6 +62,7 @@ impl Receiver for PagerDutyRow {
 }
 
 impl Chat for PagerDuty {
+    /// Builds the event that triggers or resolves the PagerDuty alert.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let message = sending.message;
         let is_end = match message.kind {
@@ -78,18 +82,18 @@ impl Chat for PagerDuty {
             "dedup_key": dedup_key(sending.thread),
         });
         if !is_end {
-            set(&mut event, "client", json!("Quorate"));
-            set(&mut event, "payload", payload(sending));
-            if let Some(link) = link(message) {
-                set(&mut event, "client_url", json!(link));
-                set(
+            set_field(&mut event, "client", json!("Quorate"));
+            set_field(&mut event, "payload", event_payload(sending));
+            if let Some(link) = valid_link(message) {
+                set_field(&mut event, "client_url", json!(link));
+                set_field(
                     &mut event,
                     "links",
                     json!([{"href": link, "text": "the incident"}]),
                 );
             }
         }
-        Some(http(
+        Some(json_request(
             "POST",
             format!("{}/v2/enqueue", self.api),
             Vec::new(),
@@ -97,21 +101,22 @@ impl Chat for PagerDuty {
         ))
     }
 
+    /// Maps PagerDuty's response to a delivery outcome.
     fn read(&self, _sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
         match answer.status {
             // The routing key is in the body, so a wrong key also causes a 400.
             400 if answer.body.contains("routing_key") || answer.body.contains("routing key") => {
-                later(answer)
+                retry_later(answer)
             }
-            _ => by_status(answer),
+            _ => outcome_by_status(answer),
         }
     }
 
-    fn shows_what_is_open(&self) -> bool {
+    fn lists_open_incidents(&self) -> bool {
         true
     }
 
-    fn notifies_once(&self) -> bool {
+    fn notifies_once_per_thread(&self) -> bool {
         true
     }
 
@@ -129,11 +134,13 @@ fn dedup_key(thread: &str) -> String {
     to_hex(digest.as_ref())
 }
 
-fn payload(sending: &OutgoingMessage<'_>) -> Json {
+fn event_payload(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
-    let word = |text: &str| fitted(text, WORD_BYTES, PLAIN_BYTES);
+    let word = |text: &str| escape_to_fit(text, WORD_BYTES, PLAIN_BYTES);
     let mut details = Map::new();
-    for (label, words) in fitted_lines(&lines(sending), DETAILS_BYTES, 0, PLAIN_BYTES) {
+    for (label, words) in
+        escape_lines_to_fit(&message_lines(sending), DETAILS_BYTES, 0, PLAIN_BYTES)
+    {
         // A label can repeat: there are up to three lines of evidence.
         match details.get_mut(label) {
             Some(Json::String(before)) => {
@@ -153,14 +160,14 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
         &message.cluster
     };
     json!({
-        "summary": fitted(&message.summary(), SUMMARY_CHARS, PLAIN),
+        "summary": escape_to_fit(&message.summary(), SUMMARY_CHARS, PLAIN),
         "source": word(source),
         "severity": match message.severity {
             Severity::Critical => "critical",
             Severity::Warning => "warning",
             Severity::Info => "info",
         },
-        "timestamp": rfc3339(message.at_unix_ms),
+        "timestamp": format_rfc3339(message.at_unix_ms),
         "component": word(&message.subject),
         "group": word(&message.cluster),
         "class": word(&message.rule),

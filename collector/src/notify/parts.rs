@@ -49,7 +49,7 @@ impl Tone {
 }
 
 /// Returns the lines below the headline, with a note if the message is not in the ledger.
-pub(super) fn lines(sending: &OutgoingMessage<'_>) -> Vec<MessageLine> {
+pub(super) fn message_lines(sending: &OutgoingMessage<'_>) -> Vec<MessageLine> {
     let mut lines = sending.message.lines();
     lines.truncate(MAX_LINES - 1);
     if !sending.is_recorded {
@@ -83,7 +83,7 @@ pub(super) fn send_mode<'a>(sending: &OutgoingMessage<'a>) -> Option<SendMode<'a
 }
 
 /// Whether the message is important enough to post on a service that cannot edit.
-pub(super) fn is_news(message: &Message) -> bool {
+pub(super) fn is_worth_posting(message: &Message) -> bool {
     !matches!(message.kind, MessageKind::Changed | MessageKind::Joined)
 }
 
@@ -97,13 +97,13 @@ pub(super) struct Format {
 
 /// Returns the length in UTF-16 units, as JavaScript and Java count. Never less than the number of
 /// characters.
-pub(super) fn utf16(text: &str) -> usize {
+pub(super) fn utf16_len(text: &str) -> usize {
     text.chars().map(char::len_utf16).sum()
 }
 
 pub(super) const PLAIN: Format = Format {
     escape: |_| None,
-    size: utf16,
+    size: utf16_len,
 };
 
 pub(super) const PLAIN_BYTES: Format = Format {
@@ -114,7 +114,7 @@ pub(super) const PLAIN_BYTES: Format = Format {
 /// Plain text with `@` mentions disabled.
 pub(super) const NO_MENTIONS: Format = Format {
     escape: |c| (c == '@').then_some("@\u{200b}"),
-    size: utf16,
+    size: utf16_len,
 };
 
 pub(super) const HTML: Format = Format {
@@ -125,7 +125,7 @@ pub(super) const HTML: Format = Format {
         '"' => Some("&quot;"),
         _ => None,
     },
-    size: utf16,
+    size: utf16_len,
 };
 
 /// HTML with `@` mentions disabled.
@@ -159,12 +159,12 @@ pub(super) const MARKDOWN: Format = Format {
         '@' => Some("@\u{200b}"),
         _ => None,
     },
-    size: utf16,
+    size: utf16_len,
 };
 
 /// Escapes the text and truncates it to `room`, ending with `…`. An escape is never split. Terminal
 /// control and text direction characters become spaces.
-pub(super) fn fitted(text: &str, room: usize, format: Format) -> String {
+pub(super) fn escape_to_fit(text: &str, room: usize, format: Format) -> String {
     let mut whole = String::new();
     let mut size = 0;
     // The length to truncate to if a `…` must follow.
@@ -199,7 +199,7 @@ pub(super) fn fitted(text: &str, room: usize, format: Format) -> String {
 
 /// Returns the largest length limit per text with which all texts fit into `room`. Long texts are
 /// thus truncated and short ones stay whole.
-pub(super) fn fair_share(room: usize, sizes: &[usize]) -> usize {
+pub(super) fn max_size_per_text(room: usize, sizes: &[usize]) -> usize {
     let (mut enough, mut too_much) = (0, room + 1);
     while enough + 1 < too_much {
         let middle = enough.midpoint(too_much);
@@ -215,7 +215,7 @@ pub(super) fn fair_share(room: usize, sizes: &[usize]) -> usize {
 
 /// Escapes and truncates the lines so that together they fit into `room`. `around` is the size of
 /// the markup added to each line.
-pub(super) fn fitted_lines(
+pub(super) fn escape_lines_to_fit(
     lines: &[MessageLine],
     room: usize,
     around: usize,
@@ -223,22 +223,22 @@ pub(super) fn fitted_lines(
 ) -> Vec<(&'static str, String)> {
     let mut sizes = Vec::new();
     for line in lines {
-        let escaped = fitted(&line.words, usize::MAX, format);
+        let escaped = escape_to_fit(&line.words, usize::MAX, format);
         sizes.push((format.size)(line.label) + around + (format.size)(&escaped));
     }
-    let max_size = fair_share(room, &sizes);
+    let max_size = max_size_per_text(room, &sizes);
 
     let mut cut = Vec::new();
     for line in lines {
         let room = max_size.saturating_sub((format.size)(line.label) + around);
-        cut.push((line.label, fitted(&line.words, room, format)));
+        cut.push((line.label, escape_to_fit(&line.words, room, format)));
     }
     cut
 }
 
 /// Formats the lines as `label: text`, one per line.
 pub(super) fn plain_lines(lines: &[MessageLine], room: usize, format: Format) -> String {
-    let fitted = fitted_lines(lines, room, ": \n".len(), format);
+    let fitted = escape_lines_to_fit(lines, room, ": \n".len(), format);
     let rendered: Vec<String> = fitted
         .into_iter()
         .map(|(label, words)| format!("{label}: {words}"))
@@ -248,38 +248,42 @@ pub(super) fn plain_lines(lines: &[MessageLine], room: usize, format: Format) ->
 
 /// Returns the title, truncated to `room`, and the first line of the body. That line is the detail,
 /// or the whole summary if the title did not fit.
-pub(super) fn title(message: &Message, room: usize, format: Format) -> (String, Option<String>) {
+pub(super) fn title_and_lead(
+    message: &Message,
+    room: usize,
+    format: Format,
+) -> (String, Option<String>) {
     let title = message.title();
-    let fits = (format.size)(&fitted(&title, usize::MAX, format)) <= room;
+    let fits = (format.size)(&escape_to_fit(&title, usize::MAX, format)) <= room;
     let lead = if fits {
         message.text.body()
     } else {
         message.summary()
     };
     (
-        fitted(&title, room, format),
+        escape_to_fit(&title, room, format),
         Some(lead).filter(|lead| !lead.is_empty()),
     )
 }
 
-/// Returns the first line of the body, as [`title`] returned it, with `end` appended. Without such a
+/// Returns the first line of the body, as [`title_and_lead`] returned it, with `end` appended. Without such a
 /// line, the result is empty.
 pub(super) fn lead_line(lead: Option<&str>, room: usize, format: Format, end: &str) -> String {
     match lead {
-        Some(lead) => fitted(lead, room, format) + end,
+        Some(lead) => escape_to_fit(lead, room, format) + end,
         None => String::new(),
     }
 }
 
 /// Formats a time as in RFC 3339.
-pub(super) fn rfc3339(unix_ms: i64) -> String {
+pub(super) fn format_rfc3339(unix_ms: i64) -> String {
     jiff::Timestamp::from_millisecond(unix_ms)
         .unwrap_or(jiff::Timestamp::UNIX_EPOCH)
         .to_string()
 }
 
 /// Returns the message's link if it is a plain HTTP or HTTPS URL.
-pub(super) fn link(message: &Message) -> Option<&str> {
+pub(super) fn valid_link(message: &Message) -> Option<&str> {
     const MAX_BYTES: usize = 1_500;
     let link = message.link.as_str();
     let is_web = link.starts_with("https://") || link.starts_with("http://");
@@ -290,7 +294,7 @@ pub(super) fn link(message: &Message) -> Option<&str> {
     (is_web && is_plain).then_some(link)
 }
 
-pub(super) fn http(
+pub(super) fn json_request(
     method: &'static str,
     url: String,
     headers: Vec<(&'static str, String)>,
@@ -306,29 +310,32 @@ pub(super) fn http(
     })
 }
 
-pub(super) fn bearer(token: &SecretText) -> (&'static str, String) {
+pub(super) fn bearer_header(token: &SecretText) -> (&'static str, String) {
     ("authorization", format!("Bearer {}", token.get()))
 }
 
 /// Parses the body as JSON. Returns `null` if it is invalid.
-pub(super) fn body(answer: &ChatAnswer) -> Json {
+pub(super) fn json_body(answer: &ChatAnswer) -> Json {
     serde_json::from_str(&answer.body).unwrap_or_default()
 }
 
 /// Returns the value at a JSON pointer, or `null` if there is none.
-pub(super) fn at<'a>(json: &'a Json, pointer: &str) -> &'a Json {
+pub(super) fn json_at<'a>(json: &'a Json, pointer: &str) -> &'a Json {
     json.pointer(pointer).unwrap_or(&Json::Null)
 }
 
 /// Sets a field of a JSON object.
-pub(super) fn set(json: &mut Json, name: &str, value: Json) {
+pub(super) fn set_field(json: &mut Json, name: &str, value: Json) {
     if let Some(fields) = json.as_object_mut() {
         fields.insert(name.to_owned(), value);
     }
 }
 
 /// Builds a `Delivered` outcome. After an edit, it carries the id of the edited message.
-pub(super) fn delivered(sending: &OutgoingMessage<'_>, receipt: Option<String>) -> DeliveryOutcome {
+pub(super) fn delivered_outcome(
+    sending: &OutgoingMessage<'_>,
+    receipt: Option<String>,
+) -> DeliveryOutcome {
     let receipt = match send_mode(sending) {
         Some(SendMode::Edit(first)) => Some(first.to_owned()),
         _ => receipt,
@@ -337,12 +344,12 @@ pub(super) fn delivered(sending: &OutgoingMessage<'_>, receipt: Option<String>) 
 }
 
 /// Reads a JSON number as a duration in seconds.
-pub(super) fn seconds(value: &Json) -> Option<Duration> {
+pub(super) fn json_seconds(value: &Json) -> Option<Duration> {
     Duration::try_from_secs_f64(value.as_f64()?).ok()
 }
 
 /// Percent-encodes the text as a single URL path segment.
-pub(super) fn path_segment(text: &str) -> String {
+pub(super) fn encode_path_segment(text: &str) -> String {
     let mut segment = String::new();
     for byte in text.bytes() {
         if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
@@ -361,7 +368,7 @@ mod tests {
     #[test]
     fn truncation_never_splits_an_escape() {
         let check = |text: &str, room, format: Format, expect: &str| {
-            let fitted = fitted(text, room, format);
+            let fitted = escape_to_fit(text, room, format);
             assert_eq!(fitted, expect);
             assert!((format.size)(&fitted) <= room, "{fitted}");
         };
@@ -379,24 +386,24 @@ mod tests {
 
     #[test]
     fn long_texts_are_truncated_first() {
-        assert_eq!(fair_share(100, &[10, 10]), 100);
-        assert_eq!(fair_share(100, &[10, 200, 300]), 45);
-        assert_eq!(fair_share(2, &[9, 9, 9]), 0);
-        assert_eq!(fair_share(9, &[]), 9);
+        assert_eq!(max_size_per_text(100, &[10, 10]), 100);
+        assert_eq!(max_size_per_text(100, &[10, 200, 300]), 45);
+        assert_eq!(max_size_per_text(2, &[9, 9, 9]), 0);
+        assert_eq!(max_size_per_text(9, &[]), 9);
     }
 
     #[test]
     fn key_is_encoded_as_one_path_segment() {
-        assert_eq!(path_segment("a/b c:ä~1"), "a%2Fb%20c%3A%C3%A4~1");
+        assert_eq!(encode_path_segment("a/b c:ä~1"), "a%2Fb%20c%3A%C3%A4~1");
     }
 
     #[test]
     fn only_plain_web_urls_are_links() {
         let mut message = crate::notify::sample::switch_down();
-        assert_eq!(link(&message), Some(message.link.as_str()));
+        assert_eq!(valid_link(&message), Some(message.link.as_str()));
         for bad in ["", "javascript:alert(1)", "https://a/|b>", "https://a b"] {
             message.link = bad.to_owned();
-            assert_eq!(link(&message), None);
+            assert_eq!(valid_link(&message), None);
         }
     }
 }

@@ -6,9 +6,11 @@ use std::time::Duration;
 use facts::notification::{MAX_TEXT_BYTES, MAX_TITLE_BYTES, Notification, NotificationSeverity};
 use judge::finding::Severity;
 
-use super::collector_watch::is_own;
-use super::parts::{PLAIN_BYTES, is_news, lead_line, lines, plain_lines, title};
-use super::row::name;
+use super::collector_watch::is_about_collector;
+use super::parts::{
+    PLAIN_BYTES, is_worth_posting, lead_line, message_lines, plain_lines, title_and_lead,
+};
+use super::row::parse_name;
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, NodeCall, OutgoingMessage, Receiver,
     SecretError, sample,
@@ -26,7 +28,7 @@ const AFTER_FAILURE: Duration = Duration::from_secs(15);
 
 config_file::keys! {
     struct ProxmoxRow;
-    "name" => name: String = "proxmox".to_owned(), name;
+    "name" => name: String = "proxmox".to_owned(), parse_name;
 }
 
 impl Receiver for ProxmoxRow {
@@ -34,7 +36,7 @@ impl Receiver for ProxmoxRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         Ok(Box::new(Proxmox))
     }
 }
@@ -45,13 +47,17 @@ struct Proxmox;
 impl Chat for Proxmox {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let message = sending.message;
-        if !is_news(message) {
+        if !is_worth_posting(message) {
             return None;
         }
 
-        let (title, lead) = title(message, MAX_TITLE_BYTES, PLAIN_BYTES);
+        let (title, lead) = title_and_lead(message, MAX_TITLE_BYTES, PLAIN_BYTES);
         let mut text = lead_line(lead.as_deref(), HEADLINE_BYTES, PLAIN_BYTES, "\n\n");
-        text.push_str(&plain_lines(&lines(sending), LINES_BYTES, PLAIN_BYTES));
+        text.push_str(&plain_lines(
+            &message_lines(sending),
+            LINES_BYTES,
+            PLAIN_BYTES,
+        ));
 
         // RESOLVED keeps the incident's severity, so that it reaches the same targets.
         let severity = match message.severity {
@@ -59,7 +65,7 @@ impl Chat for Proxmox {
             Severity::Warning => NotificationSeverity::Warning,
             Severity::Info => NotificationSeverity::Info,
         };
-        let has_cluster = !is_own(message) && message.cluster_id != sample::CLUSTER_ID;
+        let has_cluster = !is_about_collector(message) && message.cluster_id != sample::CLUSTER_ID;
         Some(ChatRequest::Node(NodeCall {
             cluster_id: has_cluster.then(|| message.cluster_id.clone()),
             notification: Notification {
@@ -70,6 +76,7 @@ impl Chat for Proxmox {
         }))
     }
 
+    /// Maps the node's answer to a delivery outcome. A test fails if it missed any target.
     fn read(&self, sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
         let why = answer.body.clone();
         let is_test = sending.message.cluster_id == sample::CLUSTER_ID;
@@ -86,8 +93,8 @@ impl Chat for Proxmox {
         }
     }
 
-    /// Keeps below the agent's rate limit.
-    fn pause(&self) -> Duration {
+    /// Returns the minimum time between requests, which stays within the agent's rate limit.
+    fn min_request_interval(&self) -> Duration {
         Duration::from_secs(2)
     }
 

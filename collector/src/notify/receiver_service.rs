@@ -87,7 +87,7 @@ impl Delivery for ReceiverService {
         // A slow test goes on after the answer, and its result still counts.
         let (health, transport) = (Arc::clone(&self.health), self.transport.clone());
         let tested = name.to_owned();
-        let test = tokio::spawn(async move { health.test(&tested, &transport).await });
+        let test = tokio::spawn(async move { health.send_test(&tested, &transport).await });
         let error = match timeout(ANSWER_WITHIN, test).await {
             Ok(Ok(result)) => result.err(),
             Ok(Err(_)) => Some("sending crashed; this is a bug, please report it".to_owned()),

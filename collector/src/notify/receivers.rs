@@ -14,7 +14,7 @@ pub(crate) struct OpenReceiver {
     pub(crate) chat: Box<dyn Chat>,
     /// A hash of the receiver's configuration. It changes with the service, server or channel,
     /// because a stored message id is valid only where it was issued.
-    pub(crate) place: String,
+    pub(crate) config_hash: String,
 }
 
 /// One configured receiver, with its kind and its position in the configuration.
@@ -34,7 +34,7 @@ impl std::fmt::Debug for ReceiverRow<'_> {
 }
 
 impl ReceiverRow<'_> {
-    fn place(&self) -> String {
+    fn config_hash(&self) -> String {
         let row = format!("{} {:?}", self.kind, self.receiver);
         let digest = ring::digest::digest(&ring::digest::SHA256, row.as_bytes());
         let bytes = digest.as_ref().iter().take(6);
@@ -45,8 +45,8 @@ impl ReceiverRow<'_> {
         Ok(OpenReceiver {
             name: self.receiver.name().to_owned(),
             kind: self.kind,
-            chat: self.receiver.open()?,
-            place: self.place(),
+            chat: self.receiver.build_client()?,
+            config_hash: self.config_hash(),
         })
     }
 }

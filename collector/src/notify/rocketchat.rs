@@ -12,13 +12,16 @@ use serde_json::{Value as Json, json};
 use alerts::alert::MessageLine;
 
 use super::parts::{
-    Format, SendMode, Tone, at, body, delivered, fitted, fitted_lines, http, is_news, lead_line,
-    lines, link, send_mode, set, title, utf16,
+    Format, SendMode, Tone, delivered_outcome, escape_lines_to_fit, escape_to_fit,
+    is_worth_posting, json_at, json_body, json_request, lead_line, message_lines, send_mode,
+    set_field, title_and_lead, utf16_len, valid_link,
 };
-use super::row::{SecretUrl, missing, name, url_or_token, web_address, word};
+use super::row::{
+    SecretUrl, check_url_or_token, missing_keys, parse_name, parse_one_line, parse_web_address,
+};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, later, secret, summary,
+    SecretText, response_summary, retry_later, secret,
 };
 
 const HEADLINE_CHARS: usize = 1_000;
@@ -39,30 +42,30 @@ const MARKUP: Format = Format {
         '$' => Some("$\u{200b}"),
         _ => None,
     },
-    size: utf16,
+    size: utf16_len,
 };
 
 config_file::keys! {
     struct RocketChatRow;
-    check check_row;
-    "name" => name: String = String::new(), name;
+    check key_conflicts;
+    "name" => name: String = String::new(), parse_name;
     /// The URL of an incoming webhook.
     "url" => url: Secret = Secret::Unset, secret, Optional("URL of an incoming webhook (Enter: use a token instead)");
     /// A user's token. Requires `user_id`, `server` and `channel`.
     "token" => token: Secret = Secret::Unset, secret, IfNeeded("Personal access token");
-    "user_id" => user_id: String = String::new(), word, IfNeeded("User id of that token");
-    "server" => server: String = String::new(), web_address, IfNeeded("Server, as https://HOST");
-    "channel" => channel: String = String::new(), word, IfNeeded("Channel, such as #alerts");
+    "user_id" => user_id: String = String::new(), parse_one_line, IfNeeded("User id of that token");
+    "server" => server: String = String::new(), parse_web_address, IfNeeded("Server, as https://HOST");
+    "channel" => channel: String = String::new(), parse_one_line, IfNeeded("Channel, such as #alerts");
 }
 
-fn check_row(row: &RocketChatRow) -> Vec<KeyConflict> {
-    let mut found = missing(&[("name", !row.name.is_empty())]);
+fn key_conflicts(row: &RocketChatRow) -> Vec<KeyConflict> {
+    let mut found = missing_keys(&[("name", !row.name.is_empty())]);
     let with_token = &[
         ("user_id", !row.user_id.is_empty()),
         ("server", !row.server.is_empty()),
         ("channel", !row.channel.is_empty()),
     ];
-    found.extend(url_or_token(&row.url, &row.token, with_token));
+    found.extend(check_url_or_token(&row.url, &row.token, with_token));
     found
 }
 
@@ -82,7 +85,7 @@ impl Receiver for RocketChatRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         if self.url.is_set() {
             let url = SecretUrl::reveal(&self.url, &self.name)?;
             return Ok(Box::new(RocketChat::Webhook(url)));
@@ -97,12 +100,15 @@ impl Receiver for RocketChatRow {
 }
 
 impl Chat for RocketChat {
+    /// Builds the request that posts a message, or edits the incident's first one. A webhook cannot
+    /// edit.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let (server, token, user_id, channel) = match self {
             Self::Webhook(url) => {
-                let is_sent = is_news(sending.message);
+                let is_sent = is_worth_posting(sending.message);
                 let url = url.get().to_owned();
-                return is_sent.then(|| http("POST", url, Vec::new(), &with_attachment(sending)));
+                return is_sent
+                    .then(|| json_request("POST", url, Vec::new(), &attachment_payload(sending)));
             }
             Self::User {
                 server,
@@ -128,14 +134,14 @@ impl Chat for RocketChat {
             SendMode::New => {
                 let mut post = json!({"channel": channel, "text": text, "parseUrls": false});
                 if let Some((_, id)) = sending.first.and_then(|first| first.split_once('/')) {
-                    set(&mut post, "tmid", json!(id));
+                    set_field(&mut post, "tmid", json!(id));
                     // Also show the reply in the channel.
-                    set(&mut post, "tshow", json!(true));
+                    set_field(&mut post, "tshow", json!(true));
                 }
                 ("chat.postMessage", post)
             }
         };
-        Some(http(
+        Some(json_request(
             "POST",
             format!("{server}/api/v1/{method}"),
             headers,
@@ -143,27 +149,28 @@ impl Chat for RocketChat {
         ))
     }
 
+    /// Maps Rocket.Chat's response to a delivery outcome.
     fn read(&self, sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
-        let reply = body(answer);
-        let error = at(&reply, "/error").as_str().unwrap_or_default();
-        let ids = at(&reply, "/message/rid")
+        let reply = json_body(answer);
+        let error = json_at(&reply, "/error").as_str().unwrap_or_default();
+        let ids = json_at(&reply, "/message/rid")
             .as_str()
-            .zip(at(&reply, "/message/_id").as_str());
+            .zip(json_at(&reply, "/message/_id").as_str());
         let is_hook = matches!(self, Self::Webhook(_));
 
         match answer.status {
             200..=299 if is_hook => DeliveryOutcome::Delivered { receipt: None },
-            200 if *at(&reply, "/success") == true => {
-                delivered(sending, ids.map(|(room, id)| format!("{room}/{id}")))
+            200 if *json_at(&reply, "/success") == true => {
+                delivered_outcome(sending, ids.map(|(room, id)| format!("{room}/{id}")))
             }
             _ if error.contains("error-message-size-exceeded") => DeliveryOutcome::Refused {
-                why: summary(answer),
+                why: response_summary(answer),
             },
             // Rocket.Chat returns 400 for most errors, including wrong rooms and users. If the
             // first message is the cause, a new message succeeds. Otherwise the new message fails
             // in the same way.
             400 if !is_hook && sending.first.is_some() => DeliveryOutcome::FirstIsGone,
-            _ => later(answer),
+            _ => retry_later(answer),
         }
     }
 
@@ -176,29 +183,30 @@ impl Chat for RocketChat {
 }
 
 /// Builds a message with a coloured attachment, for messages that are never edited.
-fn with_attachment(sending: &OutgoingMessage<'_>) -> Json {
+fn attachment_payload(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
-    let (title, lead) = title(message, TITLE_CHARS, MARKUP);
+    let (title, lead) = title_and_lead(message, TITLE_CHARS, MARKUP);
     let mut text = lead_line(lead.as_deref(), HEADLINE_CHARS, MARKUP, "\n");
     text.push_str(&markdown_lines(sending));
 
     let mut attachment =
         json!({"color": Tone::from_message(message).hex(), "title": title, "text": text});
-    if let Some(link) = link(message) {
-        set(&mut attachment, "title_link", json!(link));
+    if let Some(link) = valid_link(message) {
+        set_field(&mut attachment, "title_link", json!(link));
     }
     json!({"attachments": [attachment]})
 }
 
 /// Builds the message text. The headline has no markup, because phones would show it literally.
 fn message_text(sending: &OutgoingMessage<'_>) -> String {
-    let headline = fitted(&sending.message.summary(), HEADLINE_CHARS, MARKUP);
+    let headline = escape_to_fit(&sending.message.summary(), HEADLINE_CHARS, MARKUP);
     format!("{headline}\n{}", markdown_lines(sending))
 }
 
 fn markdown_lines(sending: &OutgoingMessage<'_>) -> String {
-    let link = link(sending.message);
-    let rendered = fitted_lines(&lines(sending), LINES_CHARS, "**: \n".len(), MARKUP);
+    let link = valid_link(sending.message);
+    let rendered =
+        escape_lines_to_fit(&message_lines(sending), LINES_CHARS, "**: \n".len(), MARKUP);
     let rendered = rendered.into_iter().map(|(label, words)| match link {
         // Rocket.Chat links a URL automatically if it is not escaped.
         Some(link) if label == MessageLine::LINK_LABEL => format!("*page*: {link}"),

@@ -76,7 +76,7 @@ fn check_web_address(text: &str) -> Result<(), &'static str> {
 
 /// Parses a non-secret URL and removes trailing slashes. An empty string means unset. Credentials
 /// are rejected, because they would be printed.
-pub(super) fn web_address(value: &Value<'_>) -> Parsed<String> {
+pub(super) fn parse_web_address(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str =
         "an address in quotes that begins with https:// or http://, with no password in it";
     let address = text(value, ALLOWED)?;
@@ -96,7 +96,7 @@ pub(super) fn web_address(value: &Value<'_>) -> Parsed<String> {
 }
 
 /// Parses a receiver's name, which is used in routes and in the log.
-pub(super) fn name(value: &Value<'_>) -> Parsed<String> {
+pub(super) fn parse_name(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "a name in quotes: at most 64 letters, digits and -";
     let name = text(value, ALLOWED)?;
     let is_name = (1..=MAX_NAME_CHARS).contains(&name.len())
@@ -110,7 +110,7 @@ pub(super) fn name(value: &Value<'_>) -> Parsed<String> {
 
 /// Parses a service's name, id or channel: one line without surrounding whitespace. An empty string
 /// means unset.
-pub(super) fn word(value: &Value<'_>) -> Parsed<String> {
+pub(super) fn parse_one_line(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "one line of at most 256 characters in quotes";
     // Ids such as that of a Telegram chat look like numbers.
     if let Some(number) = value.as_integer() {
@@ -126,7 +126,7 @@ pub(super) fn word(value: &Value<'_>) -> Parsed<String> {
     }
 }
 
-pub(super) fn yes_or_no(value: &Value<'_>) -> Parsed<bool> {
+pub(super) fn parse_bool(value: &Value<'_>) -> Parsed<bool> {
     const ALLOWED: &str = "true or false";
     value
         .as_bool()
@@ -134,12 +134,12 @@ pub(super) fn yes_or_no(value: &Value<'_>) -> Parsed<bool> {
 }
 
 /// Returns a conflict for each key that is not set.
-pub(super) fn missing(keys: &[(&'static str, bool)]) -> Vec<KeyConflict> {
-    unset(keys, "is missing")
+pub(super) fn missing_keys(keys: &[(&'static str, bool)]) -> Vec<KeyConflict> {
+    conflicts_for_unset(keys, "is missing")
 }
 
 /// Returns a conflict if only one of `user` and `password` is set.
-pub(super) fn user_with_password(user: &str, password: &Secret) -> Option<KeyConflict> {
+pub(super) fn check_user_and_password(user: &str, password: &Secret) -> Option<KeyConflict> {
     let missing_key = match (user.is_empty(), password.is_set()) {
         (true, true) => "user",
         (false, false) => "password",
@@ -149,14 +149,14 @@ pub(super) fn user_with_password(user: &str, password: &Secret) -> Option<KeyCon
     Some(KeyConflict::new(missing_key, why))
 }
 
-fn unset(keys: &[(&'static str, bool)], why: &str) -> Vec<KeyConflict> {
+fn conflicts_for_unset(keys: &[(&'static str, bool)], why: &str) -> Vec<KeyConflict> {
     let unset = keys.iter().filter(|(_, is_set)| !is_set);
     unset.map(|(key, _)| KeyConflict::new(key, why)).collect()
 }
 
 /// Checks that exactly one of `url` (a webhook) and `token` is set. A token also requires the keys
 /// in `with_token`.
-pub(super) fn url_or_token(
+pub(super) fn check_url_or_token(
     url: &Secret,
     token: &Secret,
     with_token: &[(&'static str, bool)],
@@ -170,7 +170,7 @@ pub(super) fn url_or_token(
             "token",
             "is missing: set it, or set `url`",
         )],
-        (false, true) => unset(with_token, "is missing: `token` needs it"),
+        (false, true) => conflicts_for_unset(with_token, "is missing: `token` needs it"),
         (true, false) => Vec::new(),
     }
 }

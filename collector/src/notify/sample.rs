@@ -45,7 +45,7 @@ pub(crate) fn switch_down() -> Message {
         ],
         explains: 15,
         others: vec!["corosync link 1 of pve-03 is down".to_owned()],
-        ..sample(
+        ..sample_message(
             rule::network::switch_down::RULE,
             "switch sw-b",
             Severity::Critical,
@@ -62,7 +62,7 @@ pub(crate) fn node_down() -> Message {
     Message {
         quorum: "7 of 8 votes, 5 needed, can lose 2 nodes".to_owned(),
         evidence: vec!["pve-01: pve-03 is not in the membership, 31 s ago".to_owned()],
-        ..sample(
+        ..sample_message(
             rule::corosync::corosync_node_left::RULE,
             "pve-03",
             Severity::Critical,
@@ -79,7 +79,7 @@ pub(crate) fn quorum_lost() -> Message {
     Message {
         quorum: "4 of 8 votes, 5 needed".to_owned(),
         evidence: vec!["pve-01: Activity blocked, 2 s ago".to_owned()],
-        ..sample(
+        ..sample_message(
             rule::corosync::corosync_quorum_lost::RULE,
             "the cluster",
             Severity::Critical,
@@ -96,7 +96,7 @@ pub(crate) fn bond_degraded() -> Message {
     Message {
         quorum: "8 of 8 votes, 5 needed, can lose 3 nodes".to_owned(),
         evidence: vec!["pve-04: bond0: eno2 MII Status: down, 2 s ago".to_owned()],
-        ..sample(
+        ..sample_message(
             rule::bond::bond_degraded::RULE,
             "bond0 of pve-04",
             Severity::Warning,
@@ -106,7 +106,13 @@ pub(crate) fn bond_degraded() -> Message {
     }
 }
 
-fn sample(rule: RuleId, subject: &str, severity: Severity, text: Text, remedy: &str) -> Message {
+fn sample_message(
+    rule: RuleId,
+    subject: &str,
+    severity: Severity,
+    text: Text,
+    remedy: &str,
+) -> Message {
     Message {
         kind: MessageKind::Opened,
         cluster: "test".to_owned(),

@@ -168,8 +168,12 @@ pub(crate) fn secret(value: &Value<'_>) -> Parsed<Secret> {
 
     match text.split_once(':') {
         Some(("file", path)) if path.starts_with('/') => Ok(Secret::File(PathBuf::from(path))),
-        Some(("env", name)) if is_name(name) => Ok(Secret::Environment(name.to_owned())),
-        Some(("credential", name)) if is_name(name) => Ok(Secret::Credential(name.to_owned())),
+        Some(("env", name)) if is_variable_or_credential_name(name) => {
+            Ok(Secret::Environment(name.to_owned()))
+        }
+        Some(("credential", name)) if is_variable_or_credential_name(name) => {
+            Ok(Secret::Credential(name.to_owned()))
+        }
         // Do not quote the value: it may be the secret, with a typo in its prefix.
         Some(("file" | "env" | "credential", _)) => Err(invalid_value(
             ALLOWED,
@@ -180,7 +184,7 @@ pub(crate) fn secret(value: &Value<'_>) -> Parsed<Secret> {
 }
 
 /// Whether the text can name an environment variable or a systemd credential.
-fn is_name(text: &str) -> bool {
+fn is_variable_or_credential_name(text: &str) -> bool {
     !text.is_empty()
         && !text.starts_with('.')
         && text

@@ -57,7 +57,7 @@ impl SelfCheck {
         loop {
             let adopted = self.keepers.take_stand_in_alerts().await;
             if !adopted.is_empty() {
-                own.send_modify(|own| own.adopt(adopted, clock.now().unix_ms));
+                own.send_modify(|own| own.adopt_stand_in_alerts(adopted, clock.now().unix_ms));
             }
 
             self.update(name.trim_end(), &id, &clock).await;
@@ -70,11 +70,12 @@ impl SelfCheck {
         }
     }
 
+    /// Checks the collector once, and publishes its open incidents and any new alerts about them.
     async fn update(&self, name: &str, id: &str, clock: &CollectorClock) {
         let views = self.keepers.views().await;
         let (placement, policy) = (self.keepers.placement(), self.policy());
         let input = WatchInput {
-            record: &self.record(&views, placement.as_deref(), &policy),
+            record: &self.collector_record(&views, placement.as_deref(), &policy),
             is_first_member: placement.as_deref().is_none_or(is_first_live_member),
             policy: &policy,
             name,
@@ -108,7 +109,9 @@ impl SelfCheck {
         None
     }
 
-    fn record(
+    /// Gathers the input of the rules about the collector: its store, members, routes and failing
+    /// receivers.
+    fn collector_record(
         &self,
         views: &[Arc<ClusterView>],
         placement: Option<&ClusterPlacement>,
@@ -140,7 +143,7 @@ impl SelfCheck {
         record.unmatched_routes = policy.unmatched_clusters(&clusters);
 
         for (name, failure) in self.health.failures() {
-            let has_critical = failure.is_critical || waits_with_critical_alert(views, &name);
+            let has_critical = failure.is_critical || has_pending_critical_alert(views, &name);
             let receiver = FailingReceiver {
                 why: cut(&failure.why, MAX_ERROR_CHARS),
                 is_disabled: failure.is_disabled,
@@ -153,13 +156,14 @@ impl SelfCheck {
     }
 }
 
-fn waits_with_critical_alert(views: &[Arc<ClusterView>], receiver: &str) -> bool {
+fn has_pending_critical_alert(views: &[Arc<ClusterView>], receiver: &str) -> bool {
     views
         .iter()
         .flat_map(|view| view.alerts.pending())
         .any(|alert| alert.message.severity == Severity::Critical && alert.to.contains(receiver))
 }
 
+/// Whether this member's name sorts first among the members that are alive.
 fn is_first_live_member(placement: &ClusterPlacement) -> bool {
     let first = placement.members.iter().find(|(_, member)| member.is_alive);
     first.is_none_or(|(name, _)| *name == placement.own)
@@ -199,12 +203,14 @@ impl StateFile {
         }
         if self.writing.is_none() && json != self.saved {
             let path = self.path.clone();
-            self.writing = Some(spawn_blocking(move || write(&path, &json).map(|()| json)));
+            self.writing = Some(spawn_blocking(move || {
+                write_atomically(&path, &json).map(|()| json)
+            }));
         }
     }
 }
 
-fn write(path: &Path, json: &[u8]) -> Option<()> {
+fn write_atomically(path: &Path, json: &[u8]) -> Option<()> {
     let mut file = tempfile::NamedTempFile::new_in(path.parent()?).ok()?;
     file.write_all(json).ok()?;
     file.as_file().sync_all().ok()?;

@@ -15,13 +15,16 @@ use config_file::KeyConflict;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
-    Format, SendMode, Tone, at, bearer, body, delivered, fitted, fitted_lines, http, is_news,
-    lines, link, send_mode, set, title, utf16,
+    Format, SendMode, Tone, bearer_header, delivered_outcome, escape_lines_to_fit, escape_to_fit,
+    is_worth_posting, json_at, json_body, json_request, message_lines, send_mode, set_field,
+    title_and_lead, utf16_len, valid_link,
 };
-use super::row::{SecretUrl, missing, name, url_or_token, web_address, word};
+use super::row::{
+    SecretUrl, check_url_or_token, missing_keys, parse_name, parse_one_line, parse_web_address,
+};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, by_status, later, secret, summary,
+    SecretText, outcome_by_status, response_summary, retry_later, secret,
 };
 
 const HEADER_CHARS: usize = 150;
@@ -35,33 +38,33 @@ const MRKDWN: Format = Format {
         '>' => Some("&gt;"),
         _ => None,
     },
-    size: utf16,
+    size: utf16_len,
 };
 
 /// The format of `plain_text` fields. Slack does not parse them, but mentions are disabled anyway
 /// in case that changes.
 const PLAIN_TEXT: Format = Format {
     escape: |c| (c == '<').then_some("<\u{200b}"),
-    size: utf16,
+    size: utf16_len,
 };
 
 config_file::keys! {
     struct SlackRow;
-    check check_row;
-    "name" => name: String = String::new(), name;
+    check key_conflicts;
+    "name" => name: String = String::new(), parse_name;
     /// The URL of an incoming webhook.
     "url" => url: Secret = Secret::Unset, secret, Optional("URL of an incoming webhook (Enter: use a token instead)");
     /// An app's token, `xoxb-…`, with the scope `chat:write`.
     "token" => token: Secret = Secret::Unset, secret, IfNeeded("App token with the scope chat:write (xoxb-...)");
-    "channel" => channel: String = String::new(), word, IfNeeded("Channel, such as #alerts");
-    "api" => api: String = "https://slack.com/api".to_owned(), web_address;
+    "channel" => channel: String = String::new(), parse_one_line, IfNeeded("Channel, such as #alerts");
+    "api" => api: String = "https://slack.com/api".to_owned(), parse_web_address;
 }
 
-fn check_row(row: &SlackRow) -> Vec<KeyConflict> {
-    let mut found = missing(&[("name", !row.name.is_empty())]);
+fn key_conflicts(row: &SlackRow) -> Vec<KeyConflict> {
+    let mut found = missing_keys(&[("name", !row.name.is_empty())]);
     let with_token = &[("channel", !row.channel.is_empty())];
-    found.extend(url_or_token(&row.url, &row.token, with_token));
-    found.extend(missing(&[("api", !row.api.is_empty())]));
+    found.extend(check_url_or_token(&row.url, &row.token, with_token));
+    found.extend(missing_keys(&[("api", !row.api.is_empty())]));
     if row.url.is_set() && !row.channel.is_empty() {
         let why = "conflicts with `url`: an incoming webhook has its own channel";
         found.push(KeyConflict::new("channel", why));
@@ -84,7 +87,7 @@ impl Receiver for SlackRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         if self.url.is_set() {
             let url = SecretUrl::reveal(&self.url, &self.name)?;
             return Ok(Box::new(Slack::Webhook(url)));
@@ -98,12 +101,15 @@ impl Receiver for SlackRow {
 }
 
 impl Chat for Slack {
+    /// Builds the request that posts a message, or edits the incident's first one. A webhook cannot
+    /// edit.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
-        let mut payload = payload(sending);
+        let mut payload = message_payload(sending);
         let (api, token, channel) = match self {
             Self::Webhook(url) => {
-                let is_sent = is_news(sending.message);
-                return is_sent.then(|| http("POST", url.get().to_owned(), Vec::new(), &payload));
+                let is_sent = is_worth_posting(sending.message);
+                return is_sent
+                    .then(|| json_request("POST", url.get().to_owned(), Vec::new(), &payload));
             }
             Self::App {
                 api,
@@ -115,49 +121,51 @@ impl Chat for Slack {
         let method = match (send_mode(sending)?, sending.first) {
             (SendMode::Edit(first), _) => {
                 let (channel, ts) = first.split_once('/').unwrap_or((channel, first));
-                set(&mut payload, "channel", json!(channel));
-                set(&mut payload, "ts", json!(ts));
+                set_field(&mut payload, "channel", json!(channel));
+                set_field(&mut payload, "ts", json!(ts));
                 "chat.update"
             }
             (SendMode::New, first) => {
-                set(&mut payload, "channel", json!(channel));
-                set(&mut payload, "unfurl_links", json!(false));
+                set_field(&mut payload, "channel", json!(channel));
+                set_field(&mut payload, "unfurl_links", json!(false));
                 if let Some((_, ts)) = first.and_then(|first| first.split_once('/')) {
-                    set(&mut payload, "thread_ts", json!(ts));
+                    set_field(&mut payload, "thread_ts", json!(ts));
                     // Without this, a reply notifies only the followers of the thread.
-                    set(&mut payload, "reply_broadcast", json!(true));
+                    set_field(&mut payload, "reply_broadcast", json!(true));
                 }
                 "chat.postMessage"
             }
         };
-        Some(http(
+        Some(json_request(
             "POST",
             format!("{api}/{method}"),
-            vec![bearer(token)],
+            vec![bearer_header(token)],
             &payload,
         ))
     }
 
+    /// Maps Slack's response to a delivery outcome. The Web API reports most errors in the body of
+    /// a 200 response.
     fn read(&self, sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
         if matches!(self, Self::Webhook(_)) || answer.status != 200 {
             return match (answer.status, answer.body.trim()) {
                 // A problem with the webhook, not with the message.
-                (400, "user_not_found") => later(answer),
-                _ => by_status(answer),
+                (400, "user_not_found") => retry_later(answer),
+                _ => outcome_by_status(answer),
             };
         }
 
-        let reply = body(answer);
-        if at(&reply, "/ok") == true {
-            let receipt = at(&reply, "/channel")
+        let reply = json_body(answer);
+        if json_at(&reply, "/ok") == true {
+            let receipt = json_at(&reply, "/channel")
                 .as_str()
-                .zip(at(&reply, "/ts").as_str());
-            return delivered(
+                .zip(json_at(&reply, "/ts").as_str());
+            return delivered_outcome(
                 sending,
                 receipt.map(|(channel, ts)| format!("{channel}/{ts}")),
             );
         }
-        match at(&reply, "/error").as_str().unwrap_or_default() {
+        match json_at(&reply, "/error").as_str().unwrap_or_default() {
             "message_not_found"
             | "thread_not_found"
             | "cant_update_message"
@@ -172,15 +180,15 @@ impl Chat for Slack {
             | "invalid_arguments"
             | "invalid_json"
             | "json_not_object" => DeliveryOutcome::Refused {
-                why: summary(answer),
+                why: response_summary(answer),
             },
             // A rate limit, a key or channel that a person must fix, a Slack outage, or an unknown
             // error.
-            _ => later(answer),
+            _ => retry_later(answer),
         }
     }
 
-    fn pause(&self) -> Duration {
+    fn min_request_interval(&self) -> Duration {
         Duration::from_secs(1)
     }
 
@@ -192,20 +200,20 @@ impl Chat for Slack {
     }
 }
 
-fn payload(sending: &OutgoingMessage<'_>) -> Json {
+fn message_payload(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
-    let (header, lead) = title(message, HEADER_CHARS, PLAIN_TEXT);
+    let (header, lead) = title_and_lead(message, HEADER_CHARS, PLAIN_TEXT);
     let mut blocks = Vec::new();
     if let Some(lead) = lead {
-        let text = fitted(&lead, SECTION_CHARS, PLAIN_TEXT);
+        let text = escape_to_fit(&lead, SECTION_CHARS, PLAIN_TEXT);
         blocks.push(json!({"type": "section", "text": {"type": "plain_text", "text": text, "emoji": false}}));
     }
 
-    let lines = lines(sending);
-    blocks.push(json!({"type": "section", "text": {"type": "mrkdwn", "text": markdown_lines(&lines, link(message)), "verbatim": true}}));
+    let lines = message_lines(sending);
+    blocks.push(json!({"type": "section", "text": {"type": "mrkdwn", "text": markdown_lines(&lines, valid_link(message)), "verbatim": true}}));
     json!({
         // The text of notifications. In a message with blocks it appears nowhere else.
-        "text": fitted(&message.summary(), FALLBACK_CHARS, MRKDWN),
+        "text": escape_to_fit(&message.summary(), FALLBACK_CHARS, MRKDWN),
         "blocks": [{"type": "header", "text": {"type": "plain_text", "text": header, "emoji": false}}],
         "attachments": [{"color": Tone::from_message(message).hex(), "blocks": blocks}],
     })
@@ -213,9 +221,9 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
 
 /// Formats the lines with bold labels, and the incident's page as a link.
 fn markdown_lines(lines: &[MessageLine], link: Option<&str>) -> String {
-    let link_size = link.map_or(0, |link| utf16(link) + "<|open>".len());
+    let link_size = link.map_or(0, |link| utf16_len(link) + "<|open>".len());
     let room = SECTION_CHARS - link_size;
-    let rendered = fitted_lines(lines, room, "*:* \n".len(), MRKDWN);
+    let rendered = escape_lines_to_fit(lines, room, "*:* \n".len(), MRKDWN);
     let rendered = rendered.into_iter().map(|(label, words)| match link {
         // A link is Slack markup, so it is not escaped like text.
         Some(link) if label == MessageLine::LINK_LABEL => {

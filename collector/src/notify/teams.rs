@@ -9,12 +9,13 @@
 use serde_json::{Value as Json, json};
 
 use super::parts::{
-    PLAIN_BYTES, Tone, at, body, fitted, fitted_lines, http, is_news, lines, link, set,
+    PLAIN_BYTES, Tone, escape_lines_to_fit, escape_to_fit, is_worth_posting, json_at, json_body,
+    json_request, message_lines, set_field, valid_link,
 };
-use super::row::{SecretUrl, missing, name};
+use super::row::{SecretUrl, missing_keys, parse_name};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    by_status, later, secret,
+    outcome_by_status, retry_later, secret,
 };
 
 /// The size limit of the headline before JSON escaping, which at most doubles it.
@@ -23,13 +24,13 @@ const LINES_BYTES: usize = 8_000;
 
 config_file::keys! {
     struct TeamsRow;
-    check check_row;
-    "name" => name: String = String::new(), name;
+    check key_conflicts;
+    "name" => name: String = String::new(), parse_name;
     "url" => url: Secret = Secret::Unset, secret, IfNeeded("Webhook URL, from the Workflows app");
 }
 
-fn check_row(row: &TeamsRow) -> Vec<config_file::KeyConflict> {
-    missing(&[("name", !row.name.is_empty()), ("url", row.url.is_set())])
+fn key_conflicts(row: &TeamsRow) -> Vec<config_file::KeyConflict> {
+    missing_keys(&[("name", !row.name.is_empty()), ("url", row.url.is_set())])
 }
 
 #[derive(Debug)]
@@ -42,7 +43,7 @@ impl Receiver for TeamsRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         let url = SecretUrl::reveal(&self.url, &self.name)?;
         Ok(Box::new(Teams { url }))
     }
@@ -50,23 +51,29 @@ impl Receiver for TeamsRow {
 
 impl Chat for Teams {
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
-        if !is_news(sending.message) {
+        if !is_worth_posting(sending.message) {
             return None;
         }
         let url = self.url.get().to_owned();
-        Some(http("POST", url, Vec::new(), &payload(sending)))
+        Some(json_request(
+            "POST",
+            url,
+            Vec::new(),
+            &card_payload(sending),
+        ))
     }
 
+    /// Maps the workflow's response to a delivery outcome.
     fn read(&self, _sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
-        match at(&body(answer), "/error/code").as_str() {
+        match json_at(&json_body(answer), "/error/code").as_str() {
             // A problem with the flow (disabled or deleted), not with the message.
-            Some(code) if code.starts_with("Workflow") => later(answer),
-            _ => by_status(answer),
+            Some(code) if code.starts_with("Workflow") => retry_later(answer),
+            _ => outcome_by_status(answer),
         }
     }
 
     /// Returns the minimum time between requests. A Teams workflow accepts 100 per minute.
-    fn pause(&self) -> std::time::Duration {
+    fn min_request_interval(&self) -> std::time::Duration {
         std::time::Duration::from_secs(1)
     }
 
@@ -75,18 +82,19 @@ impl Chat for Teams {
     }
 }
 
-fn payload(sending: &OutgoingMessage<'_>) -> Json {
+fn card_payload(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
-    let headline = fitted(&message.summary(), HEADLINE_BYTES, PLAIN_BYTES);
+    let headline = escape_to_fit(&message.summary(), HEADLINE_BYTES, PLAIN_BYTES);
 
     let run = json!({"type": "TextRun", "text": headline, "weight": "bolder", "size": "medium"});
     let mut card_body = vec![json!({
         "type": "Container",
-        "style": style(Tone::from_message(message)),
+        "style": container_style(Tone::from_message(message)),
         "bleed": true,
         "items": [rich_text(&[run])],
     })];
-    for (label, words) in fitted_lines(&lines(sending), LINES_BYTES, 0, PLAIN_BYTES) {
+    for (label, words) in escape_lines_to_fit(&message_lines(sending), LINES_BYTES, 0, PLAIN_BYTES)
+    {
         card_body.push(rich_text(&[
             json!({"type": "TextRun", "text": format!("{label}: "), "weight": "bolder"}),
             json!({"type": "TextRun", "text": words}),
@@ -101,8 +109,8 @@ fn payload(sending: &OutgoingMessage<'_>) -> Json {
         "msteams": {"width": "Full"},
         "body": card_body,
     });
-    if let Some(link) = link(message) {
-        set(
+    if let Some(link) = valid_link(message) {
+        set_field(
             &mut card,
             "actions",
             json!([{"type": "Action.OpenUrl", "title": "Open the incident", "url": link}]),
@@ -123,7 +131,7 @@ fn rich_text(runs: &[Json]) -> Json {
 }
 
 /// Returns the container style for Teams' own red, amber, blue or green.
-fn style(tone: Tone) -> &'static str {
+fn container_style(tone: Tone) -> &'static str {
     match tone {
         Tone::Critical => "attention",
         Tone::Warning => "warning",

@@ -9,13 +9,14 @@ use std::time::Duration;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
-    HTML, HTML_NO_MENTIONS, SendMode, at, body, delivered, fitted, fitted_lines, http, lines, link,
-    seconds, send_mode, set, utf16,
+    HTML, HTML_NO_MENTIONS, SendMode, delivered_outcome, escape_lines_to_fit, escape_to_fit,
+    json_at, json_body, json_request, json_seconds, message_lines, send_mode, set_field, utf16_len,
+    valid_link,
 };
-use super::row::{missing, name, web_address, word};
+use super::row::{missing_keys, parse_name, parse_one_line, parse_web_address};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, later, secret, summary,
+    SecretText, response_summary, retry_later, secret,
 };
 
 const HEADLINE_CHARS: usize = 1_000;
@@ -25,24 +26,24 @@ const LINES_CHARS: usize = 3_000;
 
 config_file::keys! {
     struct TelegramRow;
-    check check_row;
-    "name" => name: String = String::new(), name;
+    check key_conflicts;
+    "name" => name: String = String::new(), parse_name;
     "token" => token: Secret = Secret::Unset, secret, IfNeeded("Bot token, from @BotFather");
     /// A number, or `@channel`.
-    "chat_id" => chat_id: String = String::new(), word, IfNeeded("Chat id: a number, or @channel");
+    "chat_id" => chat_id: String = String::new(), parse_one_line, IfNeeded("Chat id: a number, or @channel");
     /// The topic, in a group that has topics.
-    "topic_id" => topic_id: Option<u32> = None, topic_id;
-    "api" => api: String = "https://api.telegram.org".to_owned(), web_address;
+    "topic_id" => topic_id: Option<u32> = None, parse_topic_id;
+    "api" => api: String = "https://api.telegram.org".to_owned(), parse_web_address;
 }
 
 /// Parses a topic id. 0 means unset, so that the example configuration can list the key.
-fn topic_id(value: &config_file::Value<'_>) -> config_file::Parsed<Option<u32>> {
+fn parse_topic_id(value: &config_file::Value<'_>) -> config_file::Parsed<Option<u32>> {
     let number = config_file::value::whole_number(value, "the topic", &(0..=u32::MAX))?;
     Ok((number > 0).then_some(number))
 }
 
-fn check_row(row: &TelegramRow) -> Vec<config_file::KeyConflict> {
-    missing(&[
+fn key_conflicts(row: &TelegramRow) -> Vec<config_file::KeyConflict> {
+    missing_keys(&[
         ("name", !row.name.is_empty()),
         ("token", row.token.is_set()),
         ("chat_id", !row.chat_id.is_empty()),
@@ -63,7 +64,7 @@ impl Receiver for TelegramRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         let token = self.token.reveal(&self.name, "token")?;
         let is_token = token
             .get()
@@ -86,27 +87,28 @@ impl Receiver for TelegramRow {
 }
 
 impl Chat for Telegram {
+    /// Builds the request that sends a message, or edits the incident's first one.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let mut payload = json!({
             "chat_id": self.chat_id,
-            "text": text(sending),
+            "text": message_html(sending),
             "parse_mode": "HTML",
             "link_preview_options": {"is_disabled": true},
         });
         let method = match send_mode(sending)? {
             SendMode::Edit(first) => {
-                set(&mut payload, "message_id", message_id(first));
+                set_field(&mut payload, "message_id", message_id_json(first));
                 "editMessageText"
             }
             SendMode::New => {
                 if let Some(topic) = self.topic_id {
-                    set(&mut payload, "message_thread_id", json!(topic));
+                    set_field(&mut payload, "message_thread_id", json!(topic));
                 }
                 if let Some(first) = sending.first {
-                    set(
+                    set_field(
                         &mut payload,
                         "reply_parameters",
-                        json!({"message_id": message_id(first), "allow_sending_without_reply": true}),
+                        json!({"message_id": message_id_json(first), "allow_sending_without_reply": true}),
                     );
                 }
                 "sendMessage"
@@ -114,28 +116,29 @@ impl Chat for Telegram {
         };
 
         let url = format!("{}/bot{}/{method}", self.api, self.token.get());
-        Some(http("POST", url, Vec::new(), &payload))
+        Some(json_request("POST", url, Vec::new(), &payload))
     }
 
+    /// Maps the Bot API's response to a delivery outcome.
     fn read(&self, sending: &OutgoingMessage<'_>, answer: &ChatAnswer) -> DeliveryOutcome {
-        let reply = body(answer);
-        if at(&reply, "/ok") == true {
-            let id = at(&reply, "/result/message_id").as_i64();
-            return delivered(sending, id.map(|id| id.to_string()));
+        let reply = json_body(answer);
+        if json_at(&reply, "/ok") == true {
+            let id = json_at(&reply, "/result/message_id").as_i64();
+            return delivered_outcome(sending, id.map(|id| id.to_string()));
         }
-        if let Some(after) = seconds(at(&reply, "/parameters/retry_after")) {
+        if let Some(after) = json_seconds(json_at(&reply, "/parameters/retry_after")) {
             return DeliveryOutcome::Later {
                 after: Some(after),
-                why: summary(answer),
+                why: response_summary(answer),
             };
         }
 
-        let why = at(&reply, "/description")
+        let why = json_at(&reply, "/description")
             .as_str()
             .unwrap_or_default()
             .to_ascii_lowercase();
         match answer.status {
-            400 if why.contains("message is not modified") => delivered(sending, None),
+            400 if why.contains("message is not modified") => delivered_outcome(sending, None),
             400 if why.contains("message to edit not found")
                 || why.contains("message can't be edited")
                 || why.contains("message_id_invalid") =>
@@ -149,15 +152,15 @@ impl Chat for Telegram {
                     || answer.status == 413 =>
             {
                 DeliveryOutcome::Refused {
-                    why: summary(answer),
+                    why: response_summary(answer),
                 }
             }
             // A missing chat, a removed bot or a closed topic: a person must fix these.
-            _ => later(answer),
+            _ => retry_later(answer),
         }
     }
 
-    fn pause(&self) -> Duration {
+    fn min_request_interval(&self) -> Duration {
         Duration::from_secs(3)
     }
 
@@ -167,24 +170,25 @@ impl Chat for Telegram {
 }
 
 /// Converts a stored message id back to the number that Telegram expects.
-fn message_id(receipt: &str) -> Json {
+fn message_id_json(receipt: &str) -> Json {
     receipt
         .parse::<i64>()
         .map_or_else(|_| json!(receipt), |id| json!(id))
 }
 
-fn text(sending: &OutgoingMessage<'_>) -> String {
-    let headline = fitted(&sending.message.summary(), HEADLINE_CHARS, HTML_NO_MENTIONS);
+fn message_html(sending: &OutgoingMessage<'_>) -> String {
+    let headline = escape_to_fit(&sending.message.summary(), HEADLINE_CHARS, HTML_NO_MENTIONS);
     let mut text = format!("<b>{headline}</b>");
 
-    let link = link(sending.message);
+    let link = valid_link(sending.message);
     let link_size = link.map_or(0, |link| {
-        utf16(&fitted(link, usize::MAX, HTML)) + "\n<a href=\"\">open the incident</a>".len()
+        utf16_len(&escape_to_fit(link, usize::MAX, HTML))
+            + "\n<a href=\"\">open the incident</a>".len()
     });
 
-    let mut details = lines(sending);
+    let mut details = message_lines(sending);
     details.retain(|line| link.is_none() || !line.is_link);
-    for (label, words) in fitted_lines(
+    for (label, words) in escape_lines_to_fit(
         &details,
         LINES_CHARS - link_size.min(LINES_CHARS),
         "\n<i>:</i> ".len(),
@@ -193,7 +197,7 @@ fn text(sending: &OutgoingMessage<'_>) -> String {
         text.push_str(&format!("\n<i>{label}:</i> {words}"));
     }
     if let Some(link) = link {
-        let link = fitted(link, usize::MAX, HTML);
+        let link = escape_to_fit(link, usize::MAX, HTML);
         text.push_str(&format!("\n<a href=\"{link}\">open the incident</a>"));
     }
     text

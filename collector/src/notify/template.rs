@@ -26,6 +26,7 @@ pub(super) struct Template {
 }
 
 impl Template {
+    /// Loads a template file, and checks it by rendering every sample message.
     pub(super) fn read(
         path: &Path,
         content_type: &str,
@@ -76,7 +77,7 @@ impl Template {
     }
 
     /// Renders the body. Returns an error message for an unknown field or any other failure.
-    pub(super) fn fill(&self, fields: &Json) -> Result<String, String> {
+    pub(super) fn render_body(&self, fields: &Json) -> Result<String, String> {
         let template = self.engine.get_template(&self.name);
         let body = template
             .and_then(|template| template.render(Serde(fields)))
@@ -107,7 +108,7 @@ impl Template {
                     ..whole.clone()
                 };
                 for message in [&whole, &bare] {
-                    self.fill(&message_json(&trial(message)))?;
+                    self.render_body(&message_json(&sample_outgoing_message(message)))?;
                 }
             }
         }
@@ -115,7 +116,7 @@ impl Template {
     }
 }
 
-fn trial(message: &Message) -> OutgoingMessage<'_> {
+fn sample_outgoing_message(message: &Message) -> OutgoingMessage<'_> {
     OutgoingMessage {
         message,
         key: "trial",
@@ -137,7 +138,7 @@ mod tests {
 
     fn made(text: &str, content_type: &str) -> Result<String, String> {
         let template = Template::new("sms.json".to_owned(), text.to_owned(), content_type)?;
-        template.fill(&message_json(&sending(&message(MessageKind::Opened), None)))
+        template.render_body(&message_json(&sending(&message(MessageKind::Opened), None)))
     }
 
     #[test]
@@ -160,7 +161,7 @@ mod tests {
         let fields = message_json(&sending(&evil, None));
         let fill = |text: &str, content_type| {
             let template = Template::new("t".to_owned(), text.to_owned(), content_type).unwrap();
-            template.fill(&fields).unwrap()
+            template.render_body(&fields).unwrap()
         };
         for json in [
             "application/json",

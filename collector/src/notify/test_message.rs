@@ -6,7 +6,7 @@ use super::receivers::OpenReceiver;
 use super::{DeliveryOutcome, OutgoingMessage, SecretMask, Transport, sample};
 use crate::wall_clock;
 
-/// Makes one attempt. The error has no secrets.
+/// Sends the test message once, without retries. The error contains no secrets.
 pub(crate) async fn send(receiver: &OpenReceiver, transport: &Transport) -> Result<(), String> {
     let now_unix_ms = wall_clock::unix_ms();
     // Each test has its own thread, because some services notify only once for a thread.

@@ -22,7 +22,7 @@ impl<R: Receiver + config_file::Settings> Try<R> {
         let row = format!("name = 'ops'\n{row}");
         let row: R = config_file::parse(std::path::Path::new("row.toml"), &row).unwrap();
         Self {
-            chat: row.open().unwrap(),
+            chat: row.build_client().unwrap(),
             _row: std::marker::PhantomData,
         }
     }

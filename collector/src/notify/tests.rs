@@ -368,7 +368,7 @@ fn message_missing_from_the_ledger_includes_a_note() {
             ChatRequest::Command(command) => command.input.clone(),
             ChatRequest::Node(call) => call.notification.text.clone(),
         };
-        let last = parts::lines(&sending).pop().unwrap();
+        let last = parts::message_lines(&sending).pop().unwrap();
         assert!(!message.lines().contains(&last));
         // Some chats escape an apostrophe.
         let is_shown = last.words.split('\'').all(|part| text.contains(part))

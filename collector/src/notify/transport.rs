@@ -53,14 +53,14 @@ impl Transport {
         // same: the program has only one.
         let _ = rustls::crypto::ring::default_provider().install_default();
 
-        let trusting = client().build();
+        let trusting = http_client_builder().build();
         let has_no_ca_certificates = trusting.is_err();
         if let Err(error) = &trusting {
             let why = "HTTPS alerts disabled: no CA certificates installed";
             tracing::warn!("{}", with_causes(why, error));
         }
         let http = trusting
-            .or_else(|_| client().tls_certs_only([]).build())
+            .or_else(|_| http_client_builder().tls_certs_only([]).build())
             .map_err(TransportError::Client)?;
         Ok(Self {
             http,
@@ -79,7 +79,7 @@ impl Transport {
     /// Sends a request. The error is a message for people and contains no secret and no URL.
     pub(crate) async fn send(&self, request: &ChatRequest) -> Result<ChatAnswer, String> {
         match request {
-            ChatRequest::Http(request) => self.http(request).await,
+            ChatRequest::Http(request) => self.send_http(request).await,
             ChatRequest::Mail(mail) => mail::deliver(mail).await,
             ChatRequest::Command(command) => program::deliver(command, program::TIMEOUT).await,
             ChatRequest::Node(call) => match &self.keepers {
@@ -92,7 +92,7 @@ impl Transport {
         }
     }
 
-    async fn http(&self, request: &HttpRequest) -> Result<ChatAnswer, String> {
+    async fn send_http(&self, request: &HttpRequest) -> Result<ChatAnswer, String> {
         #[cfg(test)]
         if let Some((delay, answer)) =
             SIMULATED_SERVER.with_borrow(|server| Some(server.as_ref()?(request)))
@@ -103,7 +103,9 @@ impl Transport {
 
         let lacks_ca = self.has_no_ca_certificates && request.url.starts_with("https:");
         // The certificates may have been installed since the start.
-        let trusting = lacks_ca.then(|| client().build().ok()).flatten();
+        let trusting = lacks_ca
+            .then(|| http_client_builder().build().ok())
+            .flatten();
         let failed = |error: reqwest::Error| {
             let why = if error.is_timeout() {
                 "timed out after 10 s"
@@ -167,7 +169,7 @@ async fn read_answer(mut response: reqwest::Response) -> ChatAnswer {
     }
 }
 
-fn client() -> reqwest::ClientBuilder {
+fn http_client_builder() -> reqwest::ClientBuilder {
     reqwest::Client::builder()
         .timeout(HTTP_TIMEOUT)
         .redirect(reqwest::redirect::Policy::none())

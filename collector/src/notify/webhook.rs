@@ -13,7 +13,7 @@ use proto::hex::to_hex;
 use ring::hmac;
 
 use super::message_json::message_json;
-use super::row::{SecretUrl, missing, name, yes_or_no};
+use super::row::{SecretUrl, missing_keys, parse_bool, parse_name};
 use super::template::Template;
 use super::{
     Chat, ChatRequest, HttpRequest, OutgoingMessage, Receiver, Secret, SecretError, SecretText,
@@ -25,21 +25,21 @@ const JSON: &str = "application/json; charset=utf-8";
 
 config_file::keys! {
     struct WebhookRow;
-    check check_row;
-    "name" => name: String = String::new(), name;
+    check key_conflicts;
+    "name" => name: String = String::new(), parse_name;
     "url" => url: Secret = Secret::Unset, secret, IfNeeded("URL");
     /// The signing key. If unset, requests are not signed.
     "key" => key: Secret = Secret::Unset, secret, Optional("Key, if requests are to be signed");
     /// Whether to send a message when the description of an open incident changes.
-    "changes" => changes: bool = false, yes_or_no;
+    "changes" => changes: bool = false, parse_bool;
     /// The template for the body. `None` sends the documented JSON.
     "template" => template: Option<PathBuf> = None, absolute_or_none;
     /// The media type of the template's output.
-    "content_type" => content_type: String = JSON.to_owned(), content_type;
+    "content_type" => content_type: String = JSON.to_owned(), parse_content_type;
 }
 
-fn check_row(row: &WebhookRow) -> Vec<KeyConflict> {
-    let mut found = missing(&[("name", !row.name.is_empty()), ("url", row.url.is_set())]);
+fn key_conflicts(row: &WebhookRow) -> Vec<KeyConflict> {
+    let mut found = missing_keys(&[("name", !row.name.is_empty()), ("url", row.url.is_set())]);
     if row.template.is_none() && row.content_type != JSON {
         let why = "needs `template`: set that, or remove this key";
         found.push(KeyConflict::new("content_type", why));
@@ -47,7 +47,7 @@ fn check_row(row: &WebhookRow) -> Vec<KeyConflict> {
     found
 }
 
-fn content_type(value: &Value<'_>) -> Parsed<String> {
+fn parse_content_type(value: &Value<'_>) -> Parsed<String> {
     const ALLOWED: &str = "a media type in quotes, such as \"text/plain; charset=utf-8\"";
     let content_type = text(value, ALLOWED)?;
     let is_media_type = content_type.contains('/')
@@ -75,7 +75,7 @@ impl Receiver for WebhookRow {
         &self.name
     }
 
-    fn open(&self) -> Result<Box<dyn Chat>, SecretError> {
+    fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
         let key = self.key.reveal_if_set(&self.name, "key")?;
         if let Some(key) = &key
             && key.get().len() < MIN_KEY_BYTES
@@ -105,15 +105,15 @@ impl Chat for Webhook {
             return None;
         }
 
-        let (content_type, body) = self.body(sending);
+        let (content_type, body) = self.content_type_and_body(sending);
         let timestamp = sending.now_unix_ms.div_euclid(1_000).to_string();
         let mut headers = vec![
             ("content-type", content_type.to_owned()),
-            ("quorate-delivery", header_value(sending.key)),
+            ("quorate-delivery", sanitize_header_value(sending.key)),
             ("quorate-timestamp", timestamp.clone()),
         ];
         if let Some(key) = &self.key {
-            headers.push(("quorate-signature", signature(key, &timestamp, &body)));
+            headers.push(("quorate-signature", hmac_signature(key, &timestamp, &body)));
         }
         Some(ChatRequest::Http(HttpRequest {
             method: "POST",
@@ -132,12 +132,12 @@ impl Chat for Webhook {
 impl Webhook {
     /// Returns the content type and body. If the template fails, falls back to the documented JSON
     /// so that the message is not lost.
-    fn body(&self, sending: &OutgoingMessage<'_>) -> (&str, String) {
+    fn content_type_and_body(&self, sending: &OutgoingMessage<'_>) -> (&str, String) {
         let fields = message_json(sending);
         let Some(template) = &self.template else {
             return (JSON, fields.to_string());
         };
-        match template.fill(&fields) {
+        match template.render_body(&fields) {
             Ok(body) => (&self.content_type, body),
             Err(why) => {
                 tracing::warn!("the template failed, sending plain JSON: {why}");
@@ -147,14 +147,14 @@ impl Webhook {
     }
 }
 
-fn signature(key: &SecretText, timestamp: &str, body: &str) -> String {
+fn hmac_signature(key: &SecretText, timestamp: &str, body: &str) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA256, key.get().as_bytes());
     let tag = hmac::sign(&key, format!("{timestamp}.{body}").as_bytes());
     format!("v1={}", to_hex(tag.as_ref()))
 }
 
 /// Replaces the characters that are not safe in a header value.
-fn header_value(key: &str) -> String {
+fn sanitize_header_value(key: &str) -> String {
     key.chars()
         .map(|c| if c.is_ascii_graphic() { c } else { '_' })
         .collect()
@@ -199,7 +199,7 @@ mod tests {
     #[test]
     fn signature_matches_openssl() {
         // printf '1795356202.{}' | openssl dgst -sha256 -hmac 0123456789abcdef
-        let signature = signature(&SecretText::new("0123456789abcdef"), "1795356202", "{}");
+        let signature = hmac_signature(&SecretText::new("0123456789abcdef"), "1795356202", "{}");
         assert_eq!(
             signature,
             "v1=3e9a1ee36f996d1ae9940ab9caccd4235569332ea620cc89002848ed5ff6db81"

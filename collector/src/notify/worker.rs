@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::backoff::DeliveryBackoff;
-use super::collector_watch::{for_delivery, is_own};
+use super::collector_watch::{for_delivery, is_about_collector};
 use super::health::DeliveryHealth;
 use super::outbox::{NextMessage, Origin, Outbox};
 use super::receivers::OpenReceiver;
@@ -76,7 +76,7 @@ struct WorkerState {
     backoff: DeliveryBackoff,
     refusals: BTreeMap<(Origin, MessageId), u32>,
     /// The earliest time for the next request.
-    free_at: Instant,
+    next_request_at: Instant,
 }
 
 impl<S: RequestSender> Worker<S> {
@@ -87,17 +87,17 @@ impl<S: RequestSender> Worker<S> {
             outbox,
             backoff: DeliveryBackoff::default(),
             refusals: BTreeMap::new(),
-            free_at: Instant::now(),
+            next_request_at: Instant::now(),
         };
-        let mut repeat_at = self.next_repeat();
+        let mut repeat_at = self.next_repeat_at();
         let mut own = self.health.collector.subscribe();
 
         // The next message is chosen after the pause, because a critical one can arrive during it.
-        while self.sleep_unless_stopped(state.free_at).await {
+        while self.sleep_unless_stopped(state.next_request_at).await {
             // A poisoned message keeps the worker busy indefinitely, and open alerts must not
             // expire meanwhile.
             if state.backoff.is_failing() && repeat_at.is_some_and(|at| at <= Instant::now()) {
-                repeat_at = self.repeat_all().await;
+                repeat_at = self.resend_all_open_alerts().await;
             }
 
             own.mark_unchanged();
@@ -109,29 +109,29 @@ impl<S: RequestSender> Worker<S> {
                 continue;
             }
 
-            self.health.idle(&self.receiver.name);
+            self.health.record_idle(&self.receiver.name);
             tokio::select! {
                 changed = self.news.changed() => if changed.is_err() {
                     break;
                 },
                 _ = own.changed() => {}
                 _ = self.stops.changed() => {}
-                () = sleep_until_some(repeat_at) => repeat_at = self.repeat_all().await,
+                () = sleep_until_some(repeat_at) => repeat_at = self.resend_all_open_alerts().await,
             }
         }
         state.outbox
     }
 
-    fn next_repeat(&self) -> Option<Instant> {
+    fn next_repeat_at(&self) -> Option<Instant> {
         let every = self.receiver.chat.repeats_every();
         every.map(|every| Instant::now() + every)
     }
 
     /// Resends the open alerts of all clusters and returns when to do so again.
-    async fn repeat_all(&self) -> Option<Instant> {
-        let pause = self.repeat(&self.keepers.views().await).await;
+    async fn resend_all_open_alerts(&self) -> Option<Instant> {
+        let pause = self.resend_open_alerts(&self.keepers.views().await).await;
         let retry_at = pause.map(|pause| Instant::now() + pause);
-        retry_at.or_else(|| self.next_repeat())
+        retry_at.or_else(|| self.next_repeat_at())
     }
 
     /// Delivers up to `BATCH` messages. Stops at a failure, because the next message to try may
@@ -143,8 +143,8 @@ impl<S: RequestSender> Worker<S> {
         let deadline = Instant::now() + BATCH_TIME;
         for _ in 0..BATCH {
             if state.backoff.is_failing()
-                || state.free_at > deadline
-                || !self.sleep_unless_stopped(state.free_at).await
+                || state.next_request_at > deadline
+                || !self.sleep_unless_stopped(state.next_request_at).await
                 || !self.deliver_next(state, &next).await
             {
                 break;
@@ -156,7 +156,7 @@ impl<S: RequestSender> Worker<S> {
     async fn deliver_next(&self, state: &mut WorkerState, clusters: &BTreeSet<ClusterId>) -> bool {
         let clusters = clusters
             .iter()
-            .chain(state.outbox.clusters())
+            .chain(state.outbox.tracked_clusters())
             .cloned()
             .collect();
         let views = self.keepers.views_of(&clusters).await;
@@ -164,7 +164,7 @@ impl<S: RequestSender> Worker<S> {
         state.outbox.set_own_alerts(own);
 
         for (cluster, alert) in state.outbox.superseded(&views) {
-            self.skip(state, &cluster, &alert).await;
+            self.skip_superseded(state, &cluster, &alert).await;
         }
 
         let Some(mut next) = state.outbox.next(&views) else {
@@ -175,14 +175,15 @@ impl<S: RequestSender> Worker<S> {
         true
     }
 
+    /// Updates a message that had to wait, so that it describes the cluster's current state.
     async fn bring_up_to_date(&self, next: &mut NextMessage) {
         if next.is_over {
             return next.message.mark_as_over();
         }
         let Some(cluster) = &next.cluster else {
             // Nothing can confirm the message of a former stand-in.
-            if !is_own(&next.message) {
-                next.message.state_age(wall_clock::unix_ms());
+            if !is_about_collector(&next.message) {
+                next.message.add_age_if_outdated(wall_clock::unix_ms());
             }
             return;
         };
@@ -202,22 +203,24 @@ impl<S: RequestSender> Worker<S> {
         });
     }
 
+    /// Sends one message and acts on the outcome: records the delivery, schedules a retry or gives
+    /// up.
     async fn deliver(&self, state: &mut WorkerState, next: NextMessage) {
         let first = next
             .first
             .as_deref()
-            .and_then(|first| self.message_id_in(first));
+            .and_then(|first| self.message_id_from_receipt(first));
         let started = Instant::now();
-        let mut outcome = self.send(&next, first).await;
+        let mut outcome = self.send_to_threads(&next, first).await;
         if outcome == Some(DeliveryOutcome::FirstIsGone) {
             // A change to a deleted message is useless. Any other kind is sent as a new message.
             outcome = match next.message.kind {
                 MessageKind::Changed => None,
-                _ => self.send(&next, None).await,
+                _ => self.send_to_threads(&next, None).await,
             };
         }
         if outcome.is_some() {
-            state.free_at = Instant::now() + self.receiver.chat.pause();
+            state.next_request_at = Instant::now() + self.receiver.chat.min_request_interval();
         }
 
         match outcome {
@@ -225,7 +228,7 @@ impl<S: RequestSender> Worker<S> {
             Some(DeliveryOutcome::Delivered { receipt }) => {
                 state.backoff.reset();
                 state.outbox.restore_order();
-                if self.health.delivered(&self.receiver.name) {
+                if self.health.record_delivery(&self.receiver.name) {
                     tracing::info!(receiver = self.receiver.name, "alert delivery works again");
                 }
                 self.record_delivery(state, &next, receipt).await;
@@ -233,7 +236,7 @@ impl<S: RequestSender> Worker<S> {
             Some(DeliveryOutcome::Unwanted { why }) => {
                 tracing::info!(receiver = self.receiver.name, "alert not passed on: {why}");
                 state.backoff.reset();
-                self.health.recovered(&self.receiver.name);
+                self.health.record_recovery(&self.receiver.name);
                 self.record_delivery(state, &next, None).await;
             }
             Some(DeliveryOutcome::Later { after, why }) => {
@@ -258,9 +261,13 @@ impl<S: RequestSender> Worker<S> {
     }
 
     /// Sends a message. Returns `None` if the service skips it.
-    async fn send(&self, next: &NextMessage, first: Option<&str>) -> Option<DeliveryOutcome> {
+    async fn send_to_threads(
+        &self,
+        next: &NextMessage,
+        first: Option<&str>,
+    ) -> Option<DeliveryOutcome> {
         let mut outcome = None;
-        for thread in self.threads(next) {
+        for thread in self.thread_keys(next) {
             let sending = OutgoingMessage {
                 message: &for_delivery(&next.message),
                 key: &next.alert.key(&self.receiver.name),
@@ -269,7 +276,7 @@ impl<S: RequestSender> Worker<S> {
                 is_recorded: next.is_recorded,
                 now_unix_ms: wall_clock::unix_ms(),
             };
-            outcome = self.attempt(&sending).await;
+            outcome = self.attempt_delivery(&sending).await;
             if !matches!(outcome, Some(DeliveryOutcome::Delivered { .. })) {
                 break;
             }
@@ -277,9 +284,10 @@ impl<S: RequestSender> Worker<S> {
         outcome
     }
 
-    /// The service's threads that a message goes to; see [`super::Chat::notifies_once`].
-    fn threads(&self, next: &NextMessage) -> Vec<String> {
-        if !self.receiver.chat.notifies_once() {
+    /// Returns the keys of the service's threads that a message goes to; see
+    /// [`super::Chat::notifies_once_per_thread`].
+    fn thread_keys(&self, next: &NextMessage) -> Vec<String> {
+        if !self.receiver.chat.notifies_once_per_thread() {
             return vec![next.alert.thread()];
         }
         if next.message.kind.is_end() {
@@ -293,11 +301,11 @@ impl<S: RequestSender> Worker<S> {
 
     /// Builds a request, sends it and interprets the response. Returns `None` if the service skips
     /// the message.
-    async fn attempt(&self, sending: &OutgoingMessage<'_>) -> Option<DeliveryOutcome> {
+    async fn attempt_delivery(&self, sending: &OutgoingMessage<'_>) -> Option<DeliveryOutcome> {
         let chat = &self.receiver.chat;
         let is_wanted = match sending.message.kind {
-            MessageKind::Closed => chat.shows_what_is_open(),
-            MessageKind::Weekly | MessageKind::Progress => !chat.shows_what_is_open(),
+            MessageKind::Closed => chat.lists_open_incidents(),
+            MessageKind::Weekly | MessageKind::Progress => !chat.lists_open_incidents(),
             _ => true,
         };
         if !is_wanted {
@@ -308,16 +316,16 @@ impl<S: RequestSender> Worker<S> {
         // stop all others.
         let built = catch_unwind(AssertUnwindSafe(|| chat.request(sending)));
         let Ok(request) = built else {
-            return Some(worker_crashed());
+            return Some(crash_outcome());
         };
 
-        let answer = match self.exchange(&request?).await {
+        let answer = match self.send_request(&request?).await {
             Ok(answer) => SecretMask::new(&**chat).answer(answer),
             Err(why) => return Some(DeliveryOutcome::Later { after: None, why }),
         };
 
         let read = catch_unwind(AssertUnwindSafe(|| chat.read(sending, &answer)));
-        let mut outcome = read.unwrap_or_else(|_| worker_crashed());
+        let mut outcome = read.unwrap_or_else(|_| crash_outcome());
         // A delay marks a rate limit, so a 429 gets one even if the service names none.
         if answer.status == 429
             && let DeliveryOutcome::Later { after, .. } = &mut outcome
@@ -328,7 +336,7 @@ impl<S: RequestSender> Worker<S> {
     }
 
     /// Sends a request. Abandons it soon after the worker is stopped.
-    async fn exchange(&self, request: &ChatRequest) -> Result<ChatAnswer, String> {
+    async fn send_request(&self, request: &ChatRequest) -> Result<ChatAnswer, String> {
         let abandoned = async {
             let mut stops = self.stops.clone();
             drop(stops.wait_for(|stops| *stops).await);
@@ -362,26 +370,34 @@ impl<S: RequestSender> Worker<S> {
         }
     }
 
+    /// Removes a delivered message from the outbox, and records that in the ledger with its
+    /// receipt.
     async fn record_delivery(
         &self,
         state: &mut WorkerState,
         next: &NextMessage,
         receipt: Option<String>,
     ) {
-        let receipt = receipt.map(|receipt| format!("{} {receipt}", self.receiver.place));
-        self.settle(state, next, receipt.as_deref()).await;
+        let receipt = receipt.map(|receipt| format!("{} {receipt}", self.receiver.config_hash));
+        self.remove_from_outbox(state, next, receipt.as_deref())
+            .await;
         let step = AlertStep::Delivered {
             id: next.alert.id,
             receiver: self.receiver.name.clone(),
             receipt,
         };
-        self.record(&next.cluster, step).await;
+        self.record_step(&next.cluster, step).await;
     }
 
     /// Removes a message from the outbox, with those that it stands for.
-    async fn settle(&self, state: &mut WorkerState, next: &NextMessage, receipt: Option<&str>) {
+    async fn remove_from_outbox(
+        &self,
+        state: &mut WorkerState,
+        next: &NextMessage,
+        receipt: Option<&str>,
+    ) {
         for alert in &next.replaced {
-            self.skip(state, &next.cluster, alert).await;
+            self.skip_superseded(state, &next.cluster, alert).await;
         }
         state.outbox.settle(&next.cluster, &next.alert, receipt);
         state
@@ -389,11 +405,17 @@ impl<S: RequestSender> Worker<S> {
             .remove(&(next.cluster.clone(), next.alert.id));
     }
 
-    async fn skip(&self, state: &mut WorkerState, cluster: &Origin, alert: &PendingMessage) {
+    /// Drops a message without sending it, because a newer one replaces it.
+    async fn skip_superseded(
+        &self,
+        state: &mut WorkerState,
+        cluster: &Origin,
+        alert: &PendingMessage,
+    ) {
         state.outbox.settle(cluster, alert, None);
         state.refusals.remove(&(cluster.clone(), alert.id));
         let (id, receiver) = (alert.id, self.receiver.name.clone());
-        self.record(cluster, AlertStep::Overtaken { id, receiver })
+        self.record_step(cluster, AlertStep::Overtaken { id, receiver })
             .await;
     }
 
@@ -402,17 +424,19 @@ impl<S: RequestSender> Worker<S> {
             receiver = self.receiver.name,
             incident = next.alert.message.incident,
             "giving up on an alert: {}",
-            self.masked(&why)
+            self.mask_secrets(&why)
         );
-        self.settle(state, next, None).await;
+        self.remove_from_outbox(state, next, None).await;
         let step = AlertStep::GivenUp {
             id: next.alert.id,
             receiver: self.receiver.name.clone(),
-            why: self.masked(&why),
+            why: self.mask_secrets(&why),
         };
-        self.record(&next.cluster, step).await;
+        self.record_step(&next.cluster, step).await;
     }
 
+    /// Backs off after a failed attempt, and marks the receiver as failing. If the failure
+    /// persists, other threads go first.
     fn schedule_retry(
         &self,
         state: &mut WorkerState,
@@ -422,16 +446,16 @@ impl<S: RequestSender> Worker<S> {
         why: &str,
     ) {
         let now = Instant::now();
-        let retry_at = state.backoff.failed(started, now, retry_after);
-        state.free_at = state.free_at.max(retry_at);
-        state.outbox.alternate(retry_after.is_some());
+        let retry_at = state.backoff.record_failure(started, now, retry_after);
+        state.next_request_at = state.next_request_at.max(retry_at);
+        state.outbox.alternate_order(retry_after.is_some());
         if state.backoff.is_persistent(now) || state.outbox.was_demoted(next) {
             state.outbox.demote(next);
         }
-        let why = self.masked(why);
+        let why = self.mask_secrets(why);
         if self
             .health
-            .failed(&self.receiver.name, &why, is_critical(&next.message))
+            .record_failure(&self.receiver.name, &why, is_open_critical(&next.message))
         {
             tracing::error!(
                 receiver = self.receiver.name,
@@ -452,7 +476,7 @@ impl<S: RequestSender> Worker<S> {
 
     /// Resends the open alerts, for services whose alerts expire. After a failure, returns the pause
     /// before the next attempt.
-    async fn repeat(&self, views: &[Arc<ClusterView>]) -> Option<Duration> {
+    async fn resend_open_alerts(&self, views: &[Arc<ClusterView>]) -> Option<Duration> {
         let now_unix_ms = wall_clock::unix_ms();
         let own = self.health.collector.borrow().alerts();
         let mut origins = Vec::new();
@@ -482,14 +506,14 @@ impl<S: RequestSender> Worker<S> {
                     first: thread
                         .receipt
                         .as_deref()
-                        .and_then(|first| self.message_id_in(first)),
+                        .and_then(|first| self.message_id_from_receipt(first)),
                     is_recorded,
                     now_unix_ms,
                 };
 
-                let (after, why) = match self.attempt(&sending).await {
+                let (after, why) = match self.attempt_delivery(&sending).await {
                     Some(DeliveryOutcome::Delivered { .. }) => {
-                        self.health.delivered(&self.receiver.name);
+                        self.health.record_delivery(&self.receiver.name);
                         continue;
                     }
                     None
@@ -499,9 +523,12 @@ impl<S: RequestSender> Worker<S> {
                     Some(DeliveryOutcome::Later { after, why }) => (after, why),
                     Some(DeliveryOutcome::Refused { why }) => (None, why),
                 };
-                let why = self.masked(&why);
-                self.health
-                    .failed(&self.receiver.name, &why, is_critical(&thread.last));
+                let why = self.mask_secrets(&why);
+                self.health.record_failure(
+                    &self.receiver.name,
+                    &why,
+                    is_open_critical(&thread.last),
+                );
                 // Open alerts expire, so a long `Retry-After` gets no more than the usual interval.
                 let every = self.receiver.chat.repeats_every()?;
                 return Some(after.unwrap_or_default().max(REPEAT_RETRY).min(every));
@@ -512,16 +539,18 @@ impl<S: RequestSender> Worker<S> {
 
     /// Extracts the service's own message id from a stored receipt. Returns `None` if the receiver
     /// has since been reconfigured to another channel or service.
-    fn message_id_in<'a>(&self, receipt: &'a str) -> Option<&'a str> {
-        let (place, receipt) = receipt.split_once(' ')?;
-        (place == self.receiver.place).then_some(receipt)
+    fn message_id_from_receipt<'a>(&self, receipt: &'a str) -> Option<&'a str> {
+        let (config_hash, receipt) = receipt.split_once(' ')?;
+        (config_hash == self.receiver.config_hash).then_some(receipt)
     }
 
-    async fn record(&self, cluster: &Origin, step: AlertStep) {
+    /// Passes a step to the owner of the alert: the cluster's keeper, or the watch of the collector
+    /// itself.
+    async fn record_step(&self, cluster: &Origin, step: AlertStep) {
         let Some(cluster) = cluster else {
             let now_unix_ms = wall_clock::unix_ms();
             let own = &self.health.collector;
-            return own.send_modify(|own| own.record(step, now_unix_ms));
+            return own.send_modify(|own| own.record_step(step, now_unix_ms));
         };
         if let Some(keeper) = self.keepers.running(cluster).await {
             keeper.settled(step).await;
@@ -529,7 +558,7 @@ impl<S: RequestSender> Worker<S> {
     }
 
     /// Masks secrets, because a service can echo the request.
-    fn masked(&self, text: &str) -> String {
+    fn mask_secrets(&self, text: &str) -> String {
         SecretMask::new(&*self.receiver.chat).hide(text)
     }
 }
@@ -542,11 +571,11 @@ fn thread_key(alert: &PendingMessage, number: u32) -> String {
     }
 }
 
-fn is_critical(message: &Message) -> bool {
+fn is_open_critical(message: &Message) -> bool {
     message.severity == Severity::Critical && !message.kind.is_end()
 }
 
-fn worker_crashed() -> DeliveryOutcome {
+fn crash_outcome() -> DeliveryOutcome {
     DeliveryOutcome::Refused {
         why: "sending it panicked; this is a bug, please report it".to_owned(),
     }

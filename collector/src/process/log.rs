@@ -34,15 +34,15 @@ const MAX_LEVEL: Level = Level::INFO;
 const MAX_BYTES: usize = 48 << 10;
 
 /// Installs the global log subscriber.
-pub(crate) fn begin() {
+pub(crate) fn init() {
     match JournalSocket::open() {
         Some(journal) => registry().with(journal).init(),
-        None => lines_to(io::stderr).init(),
+        None => line_subscriber(io::stderr).init(),
     }
 }
 
 /// Builds a subscriber that writes one line per event.
-fn lines_to<W>(writer: W) -> impl Subscriber + Send + Sync
+fn line_subscriber<W>(writer: W) -> impl Subscriber + Send + Sync
 where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
@@ -80,10 +80,10 @@ impl JournalSocket {
         if !is_journal() {
             return None;
         }
-        Self::at(Path::new(JOURNAL)).ok()
+        Self::connect(Path::new(JOURNAL)).ok()
     }
 
-    fn at(path: &Path) -> io::Result<Self> {
+    fn connect(path: &Path) -> io::Result<Self> {
         let socket = UnixDatagram::unbound()?;
         // Test whether the journal is listening by sending an empty entry, which it ignores.
         socket.send_to(b"", path)?;
@@ -109,9 +109,9 @@ impl<S: Subscriber> Layer<S> for JournalSocket {
         let _ = EscapedFields.format_fields(Writer::new(&mut line), event);
 
         let mut entry = JournalEntry::default();
-        entry.add("PRIORITY", priority(*event.metadata().level()));
+        entry.add("PRIORITY", syslog_priority(*event.metadata().level()));
         entry.add("SYSLOG_IDENTIFIER", NAME);
-        entry.add("MESSAGE", cut(&line));
+        entry.add("MESSAGE", truncate_field(&line));
         event.record(&mut entry);
         // If the journal rejects the entry, there is nowhere to report that.
         let _ = self.socket.send_to(&entry.bytes, &self.path);
@@ -119,7 +119,7 @@ impl<S: Subscriber> Layer<S> for JournalSocket {
 }
 
 /// Maps a level to its syslog(3) priority.
-fn priority(level: Level) -> &'static str {
+fn syslog_priority(level: Level) -> &'static str {
     match level {
         Level::ERROR => "3",
         Level::WARN => "4",
@@ -128,7 +128,7 @@ fn priority(level: Level) -> &'static str {
     }
 }
 
-fn cut(text: &str) -> &str {
+fn truncate_field(text: &str) -> &str {
     let mut end = text.len().min(MAX_BYTES);
     while !text.is_char_boundary(end) {
         end -= 1;
@@ -158,7 +158,7 @@ impl Visit for JournalEntry {
         // `MESSAGE` already contains the message, with all fields.
         if field.name() != "message" {
             let name = format!("QUORATE_{}", field.name().to_ascii_uppercase());
-            self.add(&name, cut(&escape_unprintable(value)));
+            self.add(&name, truncate_field(&escape_unprintable(value)));
         }
     }
 
@@ -194,7 +194,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("socket");
         let journald = UnixDatagram::bind(&path).unwrap();
-        let journal = JournalSocket::at(&path).unwrap();
+        let journal = JournalSocket::connect(&path).unwrap();
         with_default(registry().with(journal), || {
             tracing::debug!("nobody asked for it");
             tracing::warn!(cluster = %"lab\nnewline", node = "pve-03", "stream ended: {}", "gone");
@@ -219,7 +219,7 @@ mod tests {
     #[test]
     fn untrusted_text_cannot_add_a_log_line() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        with_default(lines_to(file.reopen().unwrap()), || {
+        with_default(line_subscriber(file.reopen().unwrap()), || {
             tracing::warn!(node = %"a\r\nb", "refused: {}", "x\nINFO root\u{202e}\u{2028}");
         });
         let log = std::fs::read_to_string(file.path()).unwrap();
@@ -232,9 +232,9 @@ mod tests {
 
     #[test]
     fn truncates_at_a_character_boundary() {
-        assert_eq!(cut("short"), "short");
+        assert_eq!(truncate_field("short"), "short");
         let long = format!("x{}", "ü".repeat(MAX_BYTES));
-        let cut = cut(&long);
+        let cut = truncate_field(&long);
         assert!(cut.len() <= MAX_BYTES && cut.len() > MAX_BYTES - 2);
     }
 }

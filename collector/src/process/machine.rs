@@ -14,7 +14,7 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 const INTERFACES: &str = "/sys/class/net";
 
 /// Describes this machine. Unreadable values are omitted and then match no node.
-pub(crate) fn this() -> CollectorMachine {
+pub(crate) fn identify() -> CollectorMachine {
     let boot_id = fs::read_to_string(BOOT_ID).ok();
     let mut hardware_addresses = BTreeSet::new();
     for interface in fs::read_dir(INTERFACES).into_iter().flatten().flatten() {

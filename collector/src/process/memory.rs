@@ -22,18 +22,19 @@ pub(crate) struct MemoryFull {
     limit_mib: u64,
 }
 
+/// Fails if the collector uses too much of its memory limit to accept another node.
 pub(crate) fn check_room() -> Result<(), MemoryFull> {
     static HAD_ROOM: Mutex<Option<Instant>> = Mutex::new(None);
     let mut had_room = HAD_ROOM.lock().unwrap_or_else(PoisonError::into_inner);
     if had_room.is_none_or(|at| at.elapsed() >= CHECK_EVERY) {
-        check(|path| std::fs::read_to_string(path).ok())?;
+        check_usage(|path| std::fs::read_to_string(path).ok())?;
         *had_room = Some(Instant::now());
     }
     Ok(())
 }
 
 /// Compares memory use with the limits. Unreadable limits are ignored.
-fn check(read: impl Fn(&Path) -> Option<String>) -> Result<(), MemoryFull> {
+fn check_usage(read: impl Fn(&Path) -> Option<String>) -> Result<(), MemoryFull> {
     let used_mib = kib_field_in_mib(&read, "/proc/self/status", "RssAnon:");
     let (Some(used_mib), Some(limit_mib)) = (used_mib, lowest_limit_mib(&read)) else {
         return Ok(());
@@ -48,10 +49,12 @@ fn check(read: impl Fn(&Path) -> Option<String>) -> Result<(), MemoryFull> {
     Ok(())
 }
 
+/// Returns the lowest of the machine's memory and the `memory.max` of this process's cgroup and its
+/// parents.
 fn lowest_limit_mib(read: &impl Fn(&Path) -> Option<String>) -> Option<u64> {
     let mut limits = Vec::from_iter(kib_field_in_mib(read, "/proc/meminfo", "MemTotal:"));
 
-    let group = field(read, "/proc/self/cgroup", "0::").unwrap_or_default();
+    let group = word_after_key(read, "/proc/self/cgroup", "0::").unwrap_or_default();
     let group = format!("/sys/fs/cgroup{group}");
     for dir in Path::new(&group).ancestors() {
         if let Some(text) = read(&dir.join("memory.max"))
@@ -64,12 +67,16 @@ fn lowest_limit_mib(read: &impl Fn(&Path) -> Option<String>) -> Option<u64> {
 }
 
 fn kib_field_in_mib(read: &impl Fn(&Path) -> Option<String>, file: &str, key: &str) -> Option<u64> {
-    let kib: u64 = field(read, file, key)?.parse().ok()?;
+    let kib: u64 = word_after_key(read, file, key)?.parse().ok()?;
     Some(kib >> 10)
 }
 
 /// Returns the first word after `key` in a file.
-fn field(read: &impl Fn(&Path) -> Option<String>, file: &str, key: &str) -> Option<String> {
+fn word_after_key(
+    read: &impl Fn(&Path) -> Option<String>,
+    file: &str,
+    key: &str,
+) -> Option<String> {
     let text = read(Path::new(file))?;
     let (_, rest) = text.split_once(key)?;
     rest.split_whitespace().next().map(str::to_owned)
@@ -82,7 +89,7 @@ mod tests {
     #[test]
     fn parent_cgroup_limit_applies_if_below_machine_memory() {
         let with = |used_mib: u64| {
-            check(|path| {
+            check_usage(|path| {
                 Some(match path.to_str()? {
                     "/proc/self/cgroup" => {
                         "0::/system.slice/quorate-collector.service\n".to_owned()

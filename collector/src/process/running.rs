@@ -21,8 +21,9 @@ const WHOLE_FILE: libc::flock = libc::flock {
     l_pid: 0,
 };
 
-/// Holds the lock until the result is dropped. The collector also runs without it.
-pub(crate) fn announce(state_dir: &Path) -> Option<File> {
+/// Locks a file in the state directory until the result is dropped, so that commands can find this
+/// process. The collector also runs if that fails.
+pub(crate) fn hold_lock(state_dir: &Path) -> Option<File> {
     let file = File::options()
         .append(true)
         .create(true)
@@ -33,7 +34,8 @@ pub(crate) fn announce(state_dir: &Path) -> Option<File> {
     Some(file)
 }
 
-pub(crate) fn find(state_dir: &Path) -> Option<Pid> {
+/// Returns the id of the process that holds the collector's lock file, if any.
+pub(crate) fn collector_pid(state_dir: &Path) -> Option<Pid> {
     let file = File::open(state_dir.join(FILE)).ok()?;
     let mut lock = WHOLE_FILE;
     fcntl(&file, FcntlArg::F_GETLK(&mut lock)).ok()?;

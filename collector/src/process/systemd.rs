@@ -125,7 +125,7 @@ impl SystemdWatchdog {
         if writer == Writer::Gone {
             return Err(CollectorHang::WriterEnded);
         }
-        if self.writing.is_late(writer, Instant::now()) && self.disk.writes().await {
+        if self.writing.is_stalled(writer, Instant::now()) && self.disk.accepts_writes().await {
             return Err(CollectorHang::WriterHangs);
         }
         Ok(())
@@ -195,7 +195,9 @@ struct WriterWatch {
 }
 
 impl WriterWatch {
-    fn is_late(&mut self, writer: Writer, now: Instant) -> bool {
+    /// Records the writer's state, and returns whether it has been on the same job for
+    /// `WRITER_TIMEOUT`.
+    fn is_stalled(&mut self, writer: Writer, now: Instant) -> bool {
         let Writer::Busy(job) = writer else {
             self.job = None;
             return false;
@@ -231,11 +233,11 @@ impl StateDisk {
     }
 
     /// Whether a file can be written and synced to the disk within the timeout.
-    async fn writes(&mut self) -> bool {
+    async fn accepts_writes(&mut self) -> bool {
         let file = self.file.clone();
         let trial = self
             .trial
-            .get_or_insert_with(|| spawn_blocking(move || write(&file).is_ok()));
+            .get_or_insert_with(|| spawn_blocking(move || write_test_file(&file).is_ok()));
         let Ok(tried) = timeout(self.time_limit, trial).await else {
             return false;
         };
@@ -244,7 +246,7 @@ impl StateDisk {
     }
 }
 
-fn write(file: &Path) -> std::io::Result<()> {
+fn write_test_file(file: &Path) -> std::io::Result<()> {
     use std::io::Write as _;
     let mut opened = std::fs::File::create(file)?;
     opened.write_all(b"quorate")?;
@@ -264,21 +266,25 @@ mod tests {
         let mut writing = WriterWatch::default();
         let began = Instant::now();
         let late = began + WRITER_TIMEOUT;
-        assert!(!writing.is_late(Writer::Busy(1), began));
-        assert!(!writing.is_late(Writer::Busy(1), late - TICK));
+        assert!(!writing.is_stalled(Writer::Busy(1), began));
+        assert!(!writing.is_stalled(Writer::Busy(1), late - TICK));
         // The writer is slow, but it makes progress.
-        assert!(!writing.is_late(Writer::Busy(2), late));
-        assert!(writing.is_late(Writer::Busy(2), late + WRITER_TIMEOUT));
-        assert!(!writing.is_late(Writer::Idle, late + WRITER_TIMEOUT));
-        assert!(!writing.is_late(Writer::Busy(2), late + WRITER_TIMEOUT));
+        assert!(!writing.is_stalled(Writer::Busy(2), late));
+        assert!(writing.is_stalled(Writer::Busy(2), late + WRITER_TIMEOUT));
+        assert!(!writing.is_stalled(Writer::Idle, late + WRITER_TIMEOUT));
+        assert!(!writing.is_stalled(Writer::Busy(2), late + WRITER_TIMEOUT));
     }
 
     #[tokio::test]
     async fn disk_check_fails_if_write_fails() {
         let dir = tempfile::tempdir().unwrap();
-        assert!(StateDisk::new(dir.path()).writes().await);
+        assert!(StateDisk::new(dir.path()).accepts_writes().await);
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
-        assert!(!StateDisk::new(&dir.path().join("gone")).writes().await);
+        assert!(
+            !StateDisk::new(&dir.path().join("gone"))
+                .accepts_writes()
+                .await
+        );
     }
 
     /// A FIFO without a reader simulates a stalled disk: opening it blocks.
@@ -289,8 +295,8 @@ mod tests {
         disk.time_limit = Duration::from_millis(20);
         let mode = nix::sys::stat::Mode::S_IRWXU;
         nix::unistd::mkfifo(&disk.file, mode).unwrap();
-        assert!(!disk.writes().await);
-        assert!(!disk.writes().await);
+        assert!(!disk.accepts_writes().await);
+        assert!(!disk.accepts_writes().await);
         // The disk recovers, and the single test write completes.
         let path = disk.file.clone();
         let mut text = String::new();

@@ -74,6 +74,8 @@ impl Postgres {
         self.tls.is_unverified()
     }
 
+    /// Runs `work` in a transaction on a pooled connection. After an error, all pooled connections
+    /// are dropped.
     pub(crate) fn transaction<T>(
         &self,
         access: SqlAccess,
@@ -91,7 +93,7 @@ impl Postgres {
         let done = connection.script(begin).and_then(|()| work(&connection));
         let done = done.and_then(|done| connection.script(end).map(|()| done));
 
-        let mut idle = self.idle();
+        let mut idle = self.lock_idle();
         if done.is_err() {
             // Drop the idle connections too: they lead to the same server, which may have failed.
             idle.clear();
@@ -102,18 +104,18 @@ impl Postgres {
     }
 
     fn take_idle(&self) -> Option<PostgresConnection> {
-        let mut idle = self.idle();
+        let mut idle = self.lock_idle();
         idle.retain(|connection| !connection.client.is_closed());
         idle.pop()
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<PostgresConnection>> {
+    fn lock_idle(&self) -> MutexGuard<'_, Vec<PostgresConnection>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn connect(&self) -> SqlResult<PostgresConnection> {
         let config = self.config.clone();
-        let tls = MakeRustlsConnect::new(self.tls.client()?);
+        let tls = MakeRustlsConnect::new(self.tls.client_config()?);
         let connection = wait_for(async move {
             let (client, socket) = config.connect(tls).await?;
             Ok(PostgresConnection {
@@ -123,7 +125,7 @@ impl Postgres {
             })
         });
         let connection = connection.map_err(|error| match error {
-            DatabaseError::Postgres(error) => connect_error(error),
+            DatabaseError::Postgres(error) => classify_connect_error(error),
             other => other,
         })?;
         connection.script(SESSION)?;
@@ -132,7 +134,7 @@ impl Postgres {
 }
 
 /// Tells the usual reasons for a failed connection apart.
-fn connect_error(error: tokio_postgres::Error) -> DatabaseError {
+fn classify_connect_error(error: tokio_postgres::Error) -> DatabaseError {
     let refusals = [
         SqlState::INVALID_PASSWORD,
         SqlState::INVALID_AUTHORIZATION_SPECIFICATION,
@@ -167,6 +169,7 @@ impl Drop for PostgresConnection {
 }
 
 impl PostgresConnection {
+    /// Returns the cached prepared statement, or prepares it with `?1` rewritten to `$1`.
     fn prepare(&self, statement: &str, types: Vec<Type>) -> SqlResult<Statement> {
         if let Some(prepared) = self.prepared.borrow().get(statement) {
             return Ok(prepared.clone());

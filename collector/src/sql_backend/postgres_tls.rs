@@ -35,7 +35,8 @@ enum Check {
 }
 
 impl Check {
-    fn of(mode: Option<&str>, roots: Option<&str>) -> Result<Self, &'static str> {
+    /// Chooses how to verify the server from the URL's `sslmode` and `sslrootcert`.
+    fn from_ssl_options(mode: Option<&str>, roots: Option<&str>) -> Result<Self, &'static str> {
         let checks_name = match mode {
             Some("disable") => return Ok(Self::Plain),
             None | Some("verify-full") => true,
@@ -90,7 +91,8 @@ impl PostgresTls {
         let mut config: Config =
             format!("{login}{location}{separator}{}", rest.join("&")).parse()?;
 
-        let mut check = Check::of(mode.as_deref(), roots.as_deref()).map_err(DatabaseError::Url)?;
+        let mut check = Check::from_ssl_options(mode.as_deref(), roots.as_deref())
+            .map_err(DatabaseError::Url)?;
         let is_socket = |host: &Host| matches!(host, Host::Unix(_));
         let is_local =
             config.get_hostaddrs().is_empty() && config.get_hosts().iter().all(is_socket);
@@ -110,7 +112,7 @@ impl PostgresTls {
         self.check == Check::Unverified
     }
 
-    pub(super) fn client(&self) -> SqlResult<ClientConfig> {
+    pub(super) fn client_config(&self) -> SqlResult<ClientConfig> {
         if let Some(client) = self.client.get() {
             return Ok(client.clone());
         }

@@ -50,14 +50,14 @@ impl<T> Handshakes<T> {
     }
 
     /// Registers a handshake and returns the one that it evicts, if any.
-    pub(super) fn enter(&mut self, from: IpAddr, handshake: T) -> Option<T> {
+    pub(super) fn register(&mut self, from: IpAddr, handshake: T) -> Option<T> {
         let from_same_source = self.by_source.get(&from);
         let victim = match from_same_source {
             Some(same) if same.len() >= self.max_per_client => same.first().copied(),
             _ if self.open.len() >= self.max => self.oldest(),
             _ => None,
         };
-        let victim = victim.and_then(|number| self.leave(number));
+        let victim = victim.and_then(|number| self.remove(number));
 
         self.open.insert(self.next, (from, handshake));
         self.by_source.entry(from).or_default().insert(self.next);
@@ -66,7 +66,7 @@ impl<T> Handshakes<T> {
     }
 
     /// Removes a handshake that succeeded or failed.
-    pub(super) fn leave(&mut self, number: u64) -> Option<T> {
+    pub(super) fn remove(&mut self, number: u64) -> Option<T> {
         let (from, handshake) = self.open.remove(&number)?;
         if let Some(same) = self.by_source.get_mut(&from) {
             same.remove(&number);
@@ -79,7 +79,7 @@ impl<T> Handshakes<T> {
 
     /// Evicts the oldest handshake, to free a file descriptor.
     pub(super) fn drop_oldest(&mut self) -> Option<T> {
-        self.oldest().and_then(|number| self.leave(number))
+        self.oldest().and_then(|number| self.remove(number))
     }
 
     fn oldest(&self) -> Option<u64> {
@@ -98,24 +98,24 @@ mod tests {
     #[test]
     fn per_address_limit_evicts_only_handshakes_of_that_address() {
         let mut handshakes = Handshakes::new(4, 3);
-        assert_eq!(handshakes.enter(from("192.0.2.1"), "good"), None);
+        assert_eq!(handshakes.register(from("192.0.2.1"), "good"), None);
         for slow in ["slow 1", "slow 2", "slow 3"] {
-            assert_eq!(handshakes.enter(from("192.0.2.2"), slow), None);
+            assert_eq!(handshakes.register(from("192.0.2.2"), slow), None);
         }
         assert_eq!(
-            handshakes.enter(from("192.0.2.2"), "slow 4"),
+            handshakes.register(from("192.0.2.2"), "slow 4"),
             Some("slow 1")
         );
-        assert_eq!(handshakes.leave(0), Some("good"));
-        assert_eq!(handshakes.leave(0), None);
+        assert_eq!(handshakes.remove(0), Some("good"));
+        assert_eq!(handshakes.remove(0), None);
     }
 
     #[test]
     fn total_limit_evicts_the_oldest_handshake() {
         let mut handshakes = Handshakes::new(2, 2);
-        assert_eq!(handshakes.enter(from("192.0.2.1"), 1), None);
-        assert_eq!(handshakes.enter(from("192.0.2.2"), 2), None);
-        assert_eq!(handshakes.enter(from("192.0.2.3"), 3), Some(1));
+        assert_eq!(handshakes.register(from("192.0.2.1"), 1), None);
+        assert_eq!(handshakes.register(from("192.0.2.2"), 2), None);
+        assert_eq!(handshakes.register(from("192.0.2.3"), 3), Some(1));
         assert_eq!(handshakes.drop_oldest(), Some(2));
         assert_eq!(handshakes.next_number(), 3);
     }

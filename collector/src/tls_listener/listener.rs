@@ -30,7 +30,7 @@ use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::identity::Identities;
 
 /// The timeout for a handshake.
-const HANDSHAKE: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of handshakes started before yielding to other tasks. Thousands at once would
 /// all time out, and would starve the connected agents.
 const HANDSHAKES_PER_ROUND: usize = 8;
@@ -55,7 +55,7 @@ type WaitingClient = (TcpStream, SocketAddr, Instant);
 /// A client that is allowed to connect.
 #[derive(Debug)]
 pub struct AdmittedClient<G> {
-    pub guest: G,
+    pub client: G,
     /// The key of the connection in the connection table.
     pub owner: String,
     /// The time at which the connection must end.
@@ -67,22 +67,22 @@ pub struct AdmittedClient<G> {
 pub struct Refusal {
     pub reason: RefusalReason,
     /// Details for the log. Can be empty.
-    pub more: String,
+    pub detail: String,
 }
 
 /// Decides which clients can connect, and for how long.
 pub trait Admission: Send + Sync + 'static {
-    type Guest: Clone + Send + Sync + 'static;
+    type Client: Clone + Send + Sync + 'static;
 
     /// Identifies the client, or refuses it.
     fn admit(
         &self,
         certificates: Option<&[CertificateDer<'_>]>,
         address: SocketAddr,
-    ) -> Result<AdmittedClient<Self::Guest>, Refusal>;
+    ) -> Result<AdmittedClient<Self::Client>, Refusal>;
 
     /// The maximum lifetime of any connection.
-    fn longest(&self) -> Option<Duration>;
+    fn max_lifetime(&self) -> Option<Duration>;
 
     /// Sees a connection before its handshake, and within the handshake's limits. Returns `None`
     /// if it has answered the client itself.
@@ -98,14 +98,14 @@ pub struct PeerAdmission {
 }
 
 impl Admission for PeerAdmission {
-    type Guest = Peer;
+    type Client = Peer;
 
     fn admit(
         &self,
         certificates: Option<&[CertificateDer<'_>]>,
         address: SocketAddr,
     ) -> Result<AdmittedClient<Peer>, Refusal> {
-        let refused = |reason, more| Refusal { reason, more };
+        let refused = |reason, detail| Refusal { reason, detail };
         let Some(shown) = certificates.and_then(<[_]>::first) else {
             return Err(refused(RefusalReason::NoCertificate, String::new()));
         };
@@ -124,13 +124,13 @@ impl Admission for PeerAdmission {
             address,
         };
         Ok(AdmittedClient {
-            guest: peer,
+            client: peer,
             owner: known.serial,
             not_after: Some(known.not_after),
         })
     }
 
-    fn longest(&self) -> Option<Duration> {
+    fn max_lifetime(&self) -> Option<Duration> {
         None
     }
 }
@@ -142,7 +142,7 @@ pub struct EnrolmentAdmission {
 }
 
 impl Admission for EnrolmentAdmission {
-    type Guest = UnauthenticatedClient;
+    type Client = UnauthenticatedClient;
 
     fn admit(
         &self,
@@ -150,13 +150,13 @@ impl Admission for EnrolmentAdmission {
         address: SocketAddr,
     ) -> Result<AdmittedClient<UnauthenticatedClient>, Refusal> {
         Ok(AdmittedClient {
-            guest: UnauthenticatedClient { address },
+            client: UnauthenticatedClient { address },
             owner: source(address).to_string(),
             not_after: None,
         })
     }
 
-    fn longest(&self) -> Option<Duration> {
+    fn max_lifetime(&self) -> Option<Duration> {
         self.longest
     }
 }
@@ -226,7 +226,7 @@ struct TlsListener<H: Admission> {
     refusals: Arc<Refusals>,
     handshakes: Mutex<Handshakes<(AbortHandle, SocketAddr)>>,
     recent: Mutex<RateLimit>,
-    established: mpsc::Sender<Connection<H::Guest>>,
+    established: mpsc::Sender<Connection<H::Client>>,
 }
 
 /// Starts accepting connections on `listener`.
@@ -236,7 +236,7 @@ pub fn open<H: Admission>(
     admission: H,
     connections: Arc<Connections>,
     refusals: Arc<Refusals>,
-) -> Incoming<H::Guest> {
+) -> Incoming<H::Client> {
     let (sender, established) = mpsc::channel(MAX_ESTABLISHED);
     let this = Arc::new(TlsListener {
         admission,
@@ -257,6 +257,7 @@ pub fn open<H: Admission>(
 }
 
 impl<H: Admission> TlsListener<H> {
+    /// Accepts TCP connections forever, and queues them for their handshakes.
     async fn accept(&self, listener: TcpListener, queue: mpsc::Sender<WaitingClient>) {
         loop {
             match listener.accept().await {
@@ -316,13 +317,14 @@ impl<H: Admission> TlsListener<H> {
             let this = Arc::clone(self);
             let task = tokio::spawn(async move {
                 this.handshake(tcp, address).await;
-                this.handshakes().leave(number);
+                this.handshakes().remove(number);
             });
-            handshakes.enter(source(address), (task.abort_handle(), address))
+            handshakes.register(source(address), (task.abort_handle(), address))
         };
         self.evict(evicted);
     }
 
+    /// Aborts a handshake that had to make room for a newer one, and logs the refusal.
     fn evict(&self, evicted: Option<(AbortHandle, SocketAddr)>) {
         if let Some((task, address)) = evicted {
             task.abort();
@@ -330,6 +332,7 @@ impl<H: Admission> TlsListener<H> {
         }
     }
 
+    /// Performs one TLS handshake, admits the client, and passes the connection to the server.
     async fn handshake(&self, tcp: TcpStream, address: SocketAddr) {
         // If this fails, the connection only has more latency.
         let _ = tcp.set_nodelay(true);
@@ -337,12 +340,12 @@ impl<H: Admission> TlsListener<H> {
             let tcp = self.admission.intercept(tcp).await?;
             Some(self.tls.accept(tcp).await)
         });
-        let tls = match timeout(HANDSHAKE, handshake).await {
+        let tls = match timeout(HANDSHAKE_TIMEOUT, handshake).await {
             Ok(None) => return,
             Ok(Some(Ok(tls))) => tls,
             Ok(Some(Err(error))) => {
-                let (reason, more) = refusal_for(&error);
-                return self.refusals.refuse(reason, address, more);
+                let (reason, detail) = refusal_for(&error);
+                return self.refusals.refuse(reason, address, detail);
             }
             Err(_) => return self.refusals.refuse(RefusalReason::TooSlow, address, ""),
         };
@@ -357,13 +360,13 @@ impl<H: Admission> TlsListener<H> {
             self.refusals
                 .refuse(RefusalReason::TooManyConnections, evicted, "");
         }
-        if let Some(longest) = self.admission.longest() {
+        if let Some(longest) = self.admission.max_lifetime() {
             self.close_after(longest, entry.number());
         }
 
         let connection = Connection {
             tls,
-            guest: admitted.guest,
+            client: admitted.client,
             closed,
             is_closed: false,
             _entry: entry,
@@ -378,21 +381,23 @@ impl<H: Admission> TlsListener<H> {
         let _ = self.established.send(connection).await;
     }
 
+    /// Checks the client's certificate. Logs the refusal and returns `None` if it is not admitted.
     fn admit(
         &self,
         tls: &TlsStream<TcpStream>,
         address: SocketAddr,
-    ) -> Option<AdmittedClient<H::Guest>> {
+    ) -> Option<AdmittedClient<H::Client>> {
         let certificates = tls.get_ref().1.peer_certificates();
         match self.admission.admit(certificates, address) {
             Ok(admitted) => Some(admitted),
-            Err(Refusal { reason, more }) => {
-                self.refusals.refuse(reason, address, more);
+            Err(Refusal { reason, detail }) => {
+                self.refusals.refuse(reason, address, detail);
                 None
             }
         }
     }
 
+    /// Closes the connection with this number once `longest` has passed.
     fn close_after(&self, longest: Duration, number: u64) {
         let connections = Arc::clone(&self.connections);
         let refusals = Arc::clone(&self.refusals);
@@ -444,14 +449,14 @@ fn refusal_for(error: &io::Error) -> (RefusalReason, String) {
         _ => RefusalReason::NotTls,
     };
 
-    let more = match reason {
+    let detail = match reason {
         RefusalReason::OtherCa
         | RefusalReason::TlsVersion
         | RefusalReason::NotTrusted
         | RefusalReason::NotTls => tls.to_string(),
         _ => String::new(),
     };
-    (reason, more)
+    (reason, detail)
 }
 
 /// An established TLS connection. Its reads and writes fail once the collector closes it, for
@@ -459,23 +464,25 @@ fn refusal_for(error: &io::Error) -> (RefusalReason, String) {
 #[derive(Debug)]
 pub struct Connection<G> {
     tls: TlsStream<TcpStream>,
-    guest: G,
+    client: G,
     closed: oneshot::Receiver<()>,
     is_closed: bool,
     _entry: ConnectionEntry,
 }
 
 impl<G> Connection<G> {
-    pub(super) fn with_guest<H>(self, guest: H) -> Connection<H> {
+    pub(super) fn with_client<H>(self, client: H) -> Connection<H> {
         Connection {
             tls: self.tls,
-            guest,
+            client,
             closed: self.closed,
             is_closed: self.is_closed,
             _entry: self._entry,
         }
     }
 
+    /// Fails if the collector has closed this connection. Otherwise arranges a wake-up for when it
+    /// does.
     fn check_open(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         if !self.is_closed {
             self.is_closed = Pin::new(&mut self.closed).poll(cx).is_ready();
@@ -525,6 +532,6 @@ impl<G: Clone + Send + Sync + 'static> Connected for Connection<G> {
     type ConnectInfo = G;
 
     fn connect_info(&self) -> G {
-        self.guest.clone()
+        self.client.clone()
     }
 }

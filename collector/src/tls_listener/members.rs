@@ -27,7 +27,7 @@ pub(crate) enum FleetClient {
 pub(crate) struct FleetAdmission(pub(crate) PeerAdmission);
 
 impl Admission for FleetAdmission {
-    type Guest = FleetClient;
+    type Client = FleetClient;
 
     fn admit(
         &self,
@@ -37,7 +37,7 @@ impl Admission for FleetAdmission {
         let shown = certificates.and_then(<[_]>::first);
         if shown.is_some_and(|shown| self.0.identities.is_member_certificate(shown)) {
             return Ok(AdmittedClient {
-                guest: FleetClient::Member(UnauthenticatedClient { address }),
+                client: FleetClient::Member(UnauthenticatedClient { address }),
                 // Each open page has its own connection, so the limit per owner must not apply.
                 owner: format!("{OWNER_PREFIX}{address}"),
                 not_after: None,
@@ -45,14 +45,14 @@ impl Admission for FleetAdmission {
         }
         let peer = self.0.admit(certificates, address)?;
         Ok(AdmittedClient {
-            guest: FleetClient::Peer(peer.guest),
+            client: FleetClient::Peer(peer.client),
             owner: peer.owner,
             not_after: peer.not_after,
         })
     }
 
-    fn longest(&self) -> Option<Duration> {
-        self.0.longest()
+    fn max_lifetime(&self) -> Option<Duration> {
+        self.0.max_lifetime()
     }
 }
 
@@ -67,10 +67,10 @@ pub(crate) fn divert(
             Err(error) => return Some(Err(error)),
         };
         match connection.connect_info() {
-            FleetClient::Peer(peer) => Some(Ok(connection.with_guest(peer))),
+            FleetClient::Peer(peer) => Some(Ok(connection.with_client(peer))),
             FleetClient::Member(member) => {
                 // If the page is disabled or busy, the connection closes and the member retries.
-                drop(page.as_ref()?.try_send(connection.with_guest(member)));
+                drop(page.as_ref()?.try_send(connection.with_client(member)));
                 None
             }
         }

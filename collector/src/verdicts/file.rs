@@ -133,6 +133,7 @@ impl VerdictFile {
         })
     }
 
+    /// Stores a verdict with its inputs. Deletes old verdicts first if a cleanup is due.
     pub(super) fn keep(&mut self, id: &str, given: &GivenVerdict) -> Result<(), VerdictsError> {
         let at_unix_ms = given.basis.now.unix_ms;
         // Also clean up if the clock was set back.
@@ -145,13 +146,14 @@ impl VerdictFile {
         let path = self.path.clone();
         let failed = |source| failed(&path, source);
         let transaction = self.connection.transaction().map_err(failed)?;
-        let pieces = write(&transaction, id, given, before).map_err(|error| match error {
-            NotWritten::File(source) => failed(source),
-            NotWritten::Json(source) => VerdictsError::Damaged {
-                id: id.to_owned(),
-                what: source.to_string(),
-            },
-        })?;
+        let pieces =
+            insert_verdict(&transaction, id, given, before).map_err(|error| match error {
+                NotWritten::File(source) => failed(source),
+                NotWritten::Json(source) => VerdictsError::Damaged {
+                    id: id.to_owned(),
+                    what: source.to_string(),
+                },
+            })?;
         transaction.commit().map_err(failed)?;
 
         // Cache the pieces only after the commit, when they are certain to be in the file.
@@ -160,6 +162,7 @@ impl VerdictFile {
         Ok(())
     }
 
+    /// Returns a stored verdict as JSON, with its deduplicated inputs filled in.
     pub(super) fn read(
         &self,
         cluster: &ClusterId,
@@ -189,12 +192,12 @@ impl VerdictFile {
             let Some(piece) = slot.as_i64() else {
                 continue;
             };
-            *slot = self.piece(piece).map_err(damaged)?;
+            *slot = self.read_piece(piece).map_err(damaged)?;
         }
         Ok(Some(json.to_string()))
     }
 
-    fn piece(&self, id: i64) -> Result<Value, String> {
+    fn read_piece(&self, id: i64) -> Result<Value, String> {
         let body: String = self
             .connection
             .query_row("SELECT body FROM piece WHERE id = ?1", [id], |row| {
@@ -233,7 +236,7 @@ impl VerdictFile {
         (self.tidied_unix_ms, self.new) = (now_unix_ms, 0);
         // Clear the cache, because the cleanup can delete the rows that it refers to.
         self.pieces.clear();
-        let tidied = tidy(&mut self.connection, now_unix_ms, max_bytes);
+        let tidied = delete_old_verdicts(&mut self.connection, now_unix_ms, max_bytes);
         tidied.map_err(|source| failed(&self.path, source))
     }
 }
@@ -252,7 +255,7 @@ enum NotWritten {
 }
 
 /// Writes a verdict and returns the deduplicated inputs that it refers to.
-fn write(
+fn insert_verdict(
     transaction: &Transaction<'_>,
     id: &str,
     given: &GivenVerdict,
@@ -316,6 +319,7 @@ fn write(
     Ok(pieces)
 }
 
+/// Updates the last-used time of a stored verdict input, at most once an hour.
 fn mark_used(
     transaction: &Transaction<'_>,
     mut known: StoredPiece,
@@ -330,6 +334,7 @@ fn mark_used(
     Ok(known)
 }
 
+/// Stores a verdict input unless an equal one exists, and returns its row id.
 fn insert_piece(
     transaction: &Transaction<'_>,
     json: &Value,
@@ -365,7 +370,9 @@ fn piece_slots(basis: &mut Value) -> Vec<&mut Value> {
     slots
 }
 
-fn tidy(
+/// Deletes the verdicts older than 30 days, and then the oldest ones until the data fits
+/// `max_bytes`.
+fn delete_old_verdicts(
     connection: &mut Connection,
     now_unix_ms: i64,
     max_bytes: i64,
@@ -374,7 +381,7 @@ fn tidy(
     connection.execute("DELETE FROM verdict WHERE at_unix_ms < ?1", [oldest_ms])?;
     let mut before = i64::MAX;
     loop {
-        forget_pieces(connection, now_unix_ms)?;
+        delete_unused_pieces(connection, now_unix_ms)?;
         let bytes = used_bytes(connection)?;
         // Also stop if the size no longer drops. Only recently used pieces remain then, and later
         // cleanups delete them.
@@ -394,7 +401,7 @@ fn tidy(
 }
 
 /// Deletes unused pieces. A piece's time of last use lags its newest verdict by at most an hour.
-fn forget_pieces(connection: &Connection, now_unix_ms: i64) -> Result<(), rusqlite::Error> {
+fn delete_unused_pieces(connection: &Connection, now_unix_ms: i64) -> Result<(), rusqlite::Error> {
     let oldest: Option<i64> =
         connection.query_row("SELECT MIN(at_unix_ms) FROM verdict", [], |row| row.get(0))?;
     let unused_ms = oldest

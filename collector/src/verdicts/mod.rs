@@ -161,7 +161,7 @@ struct VerdictStore {
 
 impl VerdictStore {
     fn open(path: &Path) -> Self {
-        match Self::begin(path) {
+        match Self::try_open(path) {
             Ok(verdicts) => verdicts,
             Err(error) => {
                 tracing::error!("verdicts are not kept: {}", error_chain(&error));
@@ -170,12 +170,12 @@ impl VerdictStore {
         }
     }
 
-    fn begin(path: &Path) -> Result<Self, VerdictsError> {
+    fn try_open(path: &Path) -> Result<Self, VerdictsError> {
         let file = VerdictFile::open(path)?;
         let (jobs, waiting) = sync_channel(MAX_WAITING);
         thread::Builder::new()
             .name("verdicts".to_owned())
-            .spawn(move || work(file, &waiting))
+            .spawn(move || run_jobs(file, &waiting))
             .map_err(VerdictsError::Writer)?;
         Ok(Self {
             jobs: Some(jobs),
@@ -183,11 +183,13 @@ impl VerdictStore {
         })
     }
 
+    /// Queues a verdict for the writer thread and returns its id, or an empty string if it will not
+    /// be stored.
     fn keep(&self, given: GivenVerdict) -> String {
         let Some(jobs) = &self.jobs else {
             return String::new();
         };
-        let id = id(given.basis.now.unix_ms);
+        let id = new_verdict_id(given.basis.now.unix_ms);
         if jobs
             .try_send(VerdictJob::Keep(id.clone(), Box::new(given)))
             .is_ok()
@@ -206,7 +208,7 @@ impl VerdictStore {
 
     async fn read(&self, cluster: ClusterId, id: String) -> Result<Option<String>, VerdictsError> {
         let (answer, wait) = oneshot::channel();
-        self.ask(VerdictJob::Read {
+        self.queue_job(VerdictJob::Read {
             cluster,
             id,
             answer,
@@ -221,7 +223,7 @@ impl VerdictStore {
     ) -> Result<Vec<VerdictLine>, VerdictsError> {
         let (answer, wait) = oneshot::channel();
         let limit = limit.min(MAX_LISTED);
-        self.ask(VerdictJob::List {
+        self.queue_job(VerdictJob::List {
             cluster,
             limit,
             answer,
@@ -229,19 +231,20 @@ impl VerdictStore {
         wait.await.map_err(|_| VerdictsError::NotKept)?
     }
 
-    fn ask(&self, job: VerdictJob) -> Result<(), VerdictsError> {
+    fn queue_job(&self, job: VerdictJob) -> Result<(), VerdictsError> {
         let jobs = self.jobs.as_ref().ok_or(VerdictsError::NotKept)?;
         jobs.try_send(job).map_err(|_| VerdictsError::NotKept)
     }
 }
 
 /// Creates a unique id that sorts by time: the milliseconds and a random suffix.
-fn id(now_unix_ms: i64) -> String {
+fn new_verdict_id(now_unix_ms: i64) -> String {
     let random = RandomState::new().hash_one(now_unix_ms) & 0xf_ffff;
     format!("{now_unix_ms:011x}{random:05x}")
 }
 
-fn work(mut file: VerdictFile, waiting: &Receiver<VerdictJob>) {
+/// Runs the thread that owns the file: stores, reads and lists verdicts until the queue closes.
+fn run_jobs(mut file: VerdictFile, waiting: &Receiver<VerdictJob>) {
     let mut is_failing = false;
     while let Ok(job) = waiting.recv() {
         match job {

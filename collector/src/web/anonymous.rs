@@ -6,6 +6,7 @@
 use proto::v1::{ClusterStatus, Lease};
 use views::take_down::{TakeDown, TakeDownAnswer};
 
+/// Clears people's names and their stated reasons from the data of a wall screen.
 pub(super) fn hide_people(
     leases: &mut [Lease],
     status: &mut ClusterStatus,

@@ -16,13 +16,14 @@ use super::maker::PageMaker;
 use super::openapi;
 use super::reader::LOCAL_ADDRESS;
 use super::server::WebServer;
-use super::target::{last_value, values};
+use super::target::{last_query_value, query_values};
 use super::validator::etag;
-use super::visitor::bearer;
+use super::visitor::bearer_key;
 use crate::authorization::peer::Peer;
 use crate::identity::access_token::AccessTokenKind;
 
-pub(super) async fn show(
+/// Handles `GET /api/v1/NAME`: authenticates the caller, and returns that endpoint's JSON.
+pub(super) async fn serve_api(
     State(server): State<Arc<WebServer>>,
     Path(name): Path<String>,
     uri: Uri,
@@ -39,18 +40,18 @@ pub(super) async fn show(
     let query = uri.query().unwrap_or_default();
     let Some(peer) = server.api_caller(&parts, query, &name) else {
         let why = "no login: send a key of `quorate-collector key add NAME --api` as `Authorization: Bearer KEY`";
-        return failure(StatusCode::UNAUTHORIZED, why);
+        return json_error_response(StatusCode::UNAUTHORIZED, why);
     };
 
     let maker = server
-        .page_maker(&peer, &last_value(query, "cluster"))
+        .page_maker(&peer, &last_query_value(query, "cluster"))
         .await;
     if let Err(status) = maker.check_cluster() {
-        return failure(http_code(&status), status.message());
+        return json_error_response(http_code(&status), status.message());
     }
     let text = match render_json(&server, &maker, &name, query).await {
         Ok(text) => text,
-        Err(status) => return failure(http_code(&status), status.message()),
+        Err(status) => return json_error_response(http_code(&status), status.message()),
     };
 
     let tag = etag([text.as_str()]);
@@ -78,15 +79,15 @@ impl WebServer {
     /// access to the glance only and can be in the URL. Other keys cannot, because proxies log
     /// URLs.
     pub(super) fn api_caller(&self, parts: &Parts, query: &str, name: &str) -> Option<Peer> {
-        if let Some(key) = bearer(&parts.headers) {
+        if let Some(key) = bearer_key(&parts.headers) {
             return self
                 .key_holder(AccessTokenKind::Api, key, LOCAL_ADDRESS)
                 .or_else(|| self.wall_caller(key, name));
         }
-        if let Some(key) = values(query, "key").pop() {
+        if let Some(key) = query_values(query, "key").pop() {
             return self.wall_caller(&key, name);
         }
-        Some(self.visitor(parts)?.peer)
+        Some(self.authenticate_visitor(parts)?.peer)
     }
 
     /// Returns the holder of a wall key, if that key opens the endpoint `name`.
@@ -106,7 +107,7 @@ async fn render_json(
     let cluster = maker.cluster_id();
     let (gate, alerts) = (&mut maker.services.gate(), &mut maker.services.alerts());
     Ok(match name {
-        "glance" => json::to_line(&glance(&maker.status().await?)),
+        "glance" => json::to_line(&glance_summary(&maker.status().await?)),
         "status" | "incidents" => {
             let request = v1::GetStatusRequest {
                 cluster,
@@ -120,21 +121,21 @@ async fn render_json(
             })
         }
         "network" => {
-            let node = last_value(query, "node");
+            let node = last_query_value(query, "node");
             let request = v1::GetNetworkRequest { cluster, node };
             json::to_line(maker.services.query().get_network(request).await?.get_ref())
         }
         "risks" => json::to_line(maker.risks()?),
         "what-if" => {
-            let failures = views::failure::from_words(&values(query, "down"));
+            let failures = views::failure::from_words(&query_values(query, "down"));
             let request = v1::WhatIfRequest { cluster, failures };
             json::to_line(maker.services.query().what_if(request).await?.get_ref())
         }
         "check" => {
             let request = v1::CheckRequest {
                 cluster,
-                nodes: values(query, "node"),
-                switches: values(query, "switch"),
+                nodes: query_values(query, "node"),
+                switches: query_values(query, "switch"),
                 ..v1::CheckRequest::default()
             };
             if request.nodes.is_empty() && request.switches.is_empty() {
@@ -159,14 +160,16 @@ async fn render_json(
         _ => {
             let why = format!(
                 "there is no {name:?}; there are {}",
-                openapi::names().join(", ")
+                openapi::endpoint_names().join(", ")
             );
             return Err(Status::not_found(why));
         }
     })
 }
 
-fn glance(status: &v1::ClusterStatus) -> v1::Glance {
+/// Reduces a cluster's status to the ten flat fields of the `glance` endpoint. Muted incidents do
+/// not count.
+fn glance_summary(status: &v1::ClusterStatus) -> v1::Glance {
     let mut open = Vec::from_iter(&status.incidents);
     open.retain(|incident| incident.closed_unix_ms.is_none() && incident.mute.is_none());
     let severities = [
@@ -207,7 +210,7 @@ fn json_response(code: StatusCode, text: String) -> Response {
     (code, [(CONTENT_TYPE, "application/json")], text).into_response()
 }
 
-fn failure(code: StatusCode, why: &str) -> Response {
+fn json_error_response(code: StatusCode, why: &str) -> Response {
     json_response(code, json::error_line(why))
 }
 
@@ -221,7 +224,7 @@ mod tests {
             mute: Some(v1::Mute::default()),
             ..v1::Incident::default()
         };
-        let glance = glance(&v1::ClusterStatus {
+        let glance = glance_summary(&v1::ClusterStatus {
             incidents: vec![muted],
             ..v1::ClusterStatus::default()
         });

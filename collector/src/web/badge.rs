@@ -16,7 +16,7 @@ use super::server::WebServer;
 use crate::identity::access_token::AccessTokenKind;
 
 /// Handles `/badge/KEY/pve-01.svg`.
-pub(super) async fn show(
+pub(super) async fn serve_badge(
     State(server): State<Arc<WebServer>>,
     Path((key, picture)): Path<(String, String)>,
     Query(asked): Query<ClusterQuery>,

@@ -17,6 +17,7 @@ use crate::authorization::refusal::RefusalReason;
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
+/// Middleware that rejects unknown host names and cross-site writes, and adds the security headers.
 pub(super) async fn protect_browser(
     State(server): State<Arc<WebServer>>,
     request: Request,

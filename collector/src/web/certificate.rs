@@ -65,7 +65,7 @@ type FileTexts = [Vec<u8>; 2];
 
 impl CertificateFiles {
     /// Uses the certificate and key files named in the configuration.
-    pub(crate) fn named(certificate: PathBuf, key: PathBuf) -> Self {
+    pub(crate) fn configured(certificate: PathBuf, key: PathBuf) -> Self {
         Self {
             certificate,
             key,
@@ -74,7 +74,10 @@ impl CertificateFiles {
     }
 
     /// Uses the self-signed certificate. If it does not exist yet, creates it for `names`.
-    pub(crate) fn own(state_dir: &Path, names: Vec<String>) -> Result<Self, PageCertificateError> {
+    pub(crate) fn self_signed(
+        state_dir: &Path,
+        names: Vec<String>,
+    ) -> Result<Self, PageCertificateError> {
         let path = state_dir.join(SELF_SIGNED_FILE);
         if !path.exists() {
             write_self_signed(&path, names)?;
@@ -128,7 +131,7 @@ impl CertificateFiles {
 }
 
 /// Creates a self-signed certificate that never expires. People trust it only by its fingerprint.
-fn self_signed(names: Vec<String>) -> Result<String, rcgen::Error> {
+fn generate_self_signed_pem(names: Vec<String>) -> Result<String, rcgen::Error> {
     let mut params = CertificateParams::new(names)?;
     params.distinguished_name = DistinguishedName::new();
     params
@@ -139,7 +142,7 @@ fn self_signed(names: Vec<String>) -> Result<String, rcgen::Error> {
 }
 
 fn write_self_signed(path: &Path, names: Vec<String>) -> Result<(), PageCertificateError> {
-    let text = self_signed(names).map_err(PageCertificateError::Make)?;
+    let text = generate_self_signed_pem(names).map_err(PageCertificateError::Make)?;
     create_private_file(path, &text).map_err(|source| PageCertificateError::Write {
         path: path.to_owned(),
         source,
@@ -236,7 +239,8 @@ mod tests {
     #[test]
     fn self_signed_certificate_is_created_once() {
         let dir = tempfile::tempdir().unwrap();
-        let own = |name: &str| CertificateFiles::own(dir.path(), vec![name.to_owned()]).unwrap();
+        let own =
+            |name: &str| CertificateFiles::self_signed(dir.path(), vec![name.to_owned()]).unwrap();
         let first = own("quorate.example").fingerprint().unwrap().unwrap();
         assert_eq!(first.split(':').count(), 32);
         assert_eq!(own("other.example").fingerprint().unwrap(), Some(first));

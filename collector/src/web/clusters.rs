@@ -37,29 +37,29 @@ impl WebServer {
 
     /// Returns the cluster that this identity means by `wanted`, if there is exactly one.
     pub(super) fn cluster_id(&self, identity: &Identity, wanted: &str) -> Option<ClusterId> {
-        let cluster = find(&self.clusters_of(identity).ok()?, wanted).ok()??;
+        let cluster = find_cluster(&self.clusters_of(identity).ok()?, wanted).ok()??;
         ClusterId::new(cluster.id.as_str()).ok()
     }
 
     /// Whether this member watches the cluster. A standalone collector watches all.
-    pub(super) fn watches(&self, cluster: &ClusterId) -> bool {
+    pub(super) fn watches_cluster(&self, cluster: &ClusterId) -> bool {
         self.outlooks.keepers().member_epoch(cluster).is_ok()
     }
 
     /// Returns the data sources for a cluster's pages, or `None` if its keeper is unavailable.
-    pub(super) async fn sources(&self, cluster: &Cluster) -> Option<PageSources> {
+    pub(super) async fn page_sources(&self, cluster: &Cluster) -> Option<PageSources> {
         let cluster = node::KnownCluster {
             id: ClusterId::new(cluster.id.as_str()).ok()?,
             name: cluster.name.clone(),
         };
         let keeper = self.outlooks.keepers().keeper(&cluster.id).await.ok()?;
-        Some(PageSources::new(&keeper, self.outlooks.of(cluster)))
+        Some(PageSources::new(&keeper, self.outlooks.subscribe(cluster)))
     }
 }
 
 /// Finds the cluster with this id, or the only one with this name. An empty `wanted` selects the
 /// only cluster. Returns `None` if there is no cluster yet.
-pub(super) fn find(clusters: &[Cluster], wanted: &str) -> Result<Option<Cluster>, Status> {
+pub(super) fn find_cluster(clusters: &[Cluster], wanted: &str) -> Result<Option<Cluster>, Status> {
     // Ids come first. Nodes choose the name, so a name must not shadow another cluster's id.
     if let Some(by_id) = clusters.iter().find(|cluster| cluster.id == wanted) {
         return Ok(Some(by_id.clone()));
@@ -83,7 +83,7 @@ pub(super) fn find(clusters: &[Cluster], wanted: &str) -> Result<Option<Cluster>
 /// Redirects to the first cluster if there are several and the URL names none. Only the start page
 /// and the wall screen redirect: a node name or incident number can mean something else in another
 /// cluster.
-pub(super) fn first_cluster(page: &RenderedPage, target: &Target) -> Option<Redirect> {
+pub(super) fn redirect_to_first_cluster(page: &RenderedPage, target: &Target) -> Option<Redirect> {
     if page.cluster.is_some() || !target.cluster.is_empty() {
         return None;
     }
@@ -112,7 +112,7 @@ mod tests {
             cluster("4", "1"),
         ];
         let id = |clusters: &[Cluster], wanted| {
-            find(clusters, wanted)
+            find_cluster(clusters, wanted)
                 .map(|found| found.map(|it| it.id))
                 .ok()
         };

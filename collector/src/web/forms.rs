@@ -67,17 +67,17 @@ impl<'a> Submission<'a> {
         };
         if submission.form.token != submission.visitor.form_token {
             let why = "this form belongs to another login: reload the page and try again";
-            return Err(submission.refused(&Status::permission_denied(why)));
+            return Err(submission.refusal_response(&Status::permission_denied(why)));
         }
         match submission.maker.check_cluster() {
             Ok(()) => Ok(submission),
-            Err(status) => Err(submission.refused(&status)),
+            Err(status) => Err(submission.refusal_response(&status)),
         }
     }
 
-    fn refused(&self, status: &Status) -> Response {
-        let page = self.maker.finished(Err(status.clone()));
-        self.server.answer(&page, &self.visitor, "")
+    fn refusal_response(&self, status: &Status) -> Response {
+        let page = self.maker.finish_page(Err(status.clone()));
+        self.server.page_response(&page, &self.visitor, "")
     }
 
     /// Returns the form's target as the `node` and `switch` fields of a gRPC request.
@@ -101,7 +101,7 @@ impl<'a> Submission<'a> {
                 return Redirect::to(&self.maker.links.maintenance()).into_response();
             }
             Ok(answer) => answer,
-            Err(status) => return self.refused(&status),
+            Err(status) => return self.refusal_response(&status),
         };
         let wanted = BeginForm {
             target: self.form.target.clone(),
@@ -109,9 +109,9 @@ impl<'a> Submission<'a> {
             minutes: self.form.minutes.clone(),
             reason: self.form.reason.clone(),
         };
-        let page = self.maker.maintenance(&wanted, Some(&answer)).await;
-        let page = self.maker.finished(page);
-        self.server.answer(&page, &self.visitor, "")
+        let page = self.maker.maintenance_page(&wanted, Some(&answer)).await;
+        let page = self.maker.finish_page(page);
+        self.server.page_response(&page, &self.visitor, "")
     }
 
     /// Redirects to the incident on success, or shows the error.
@@ -120,8 +120,8 @@ impl<'a> Submission<'a> {
             Ok(outcome) if outcome.is_done() => {
                 Redirect::to(&self.maker.links.incident(number)).into_response()
             }
-            Ok(outcome) => self.refused(&Status::failed_precondition(outcome.to_string())),
-            Err(status) => self.refused(&status),
+            Ok(outcome) => self.refusal_response(&Status::failed_precondition(outcome.to_string())),
+            Err(status) => self.refusal_response(&status),
         }
     }
 }
@@ -148,7 +148,7 @@ pub(super) async fn begin_maintenance(
         }),
         reason: submission.form.reason.clone(),
         planned_s: minutes.saturating_mul(60),
-        r#override: confirmation(&submission, &switch.unwrap_or_default()),
+        r#override: override_confirmation(&submission, &switch.unwrap_or_default()),
         ..v1::BeginRequest::default()
     };
     let answer = submission.maker.services.gate().begin(request).await;
@@ -159,7 +159,7 @@ pub(super) async fn begin_maintenance(
 
 /// Returns the confirmation that the user typed to force maintenance. If that is the switch's name,
 /// returns the switch's id instead, which the service expects.
-fn confirmation(submission: &Submission<'_>, switch: &str) -> String {
+fn override_confirmation(submission: &Submission<'_>, switch: &str) -> String {
     let typed = submission.form.r#override.trim();
     for target in submission.maker.take_down_targets() {
         if let TakeDownTarget::Switch { id, name } = target

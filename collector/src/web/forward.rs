@@ -23,7 +23,7 @@ use tower::ServiceExt as _;
 use super::forms::MAX_BODY_BYTES;
 use super::reader::LOCAL_ADDRESS;
 use super::server::WebServer;
-use super::target::{Target, last_value, values};
+use super::target::{Target, last_query_value, query_values};
 use crate::authorization::peer::{Peer, UnauthenticatedClient};
 use crate::identity::access_token::AccessTokenKind;
 
@@ -41,7 +41,7 @@ const OUTCOME_UNKNOWN: &str = "the member that decides for this cluster did not 
 struct Forwarded;
 
 /// Adapts the page's routes to the requests that other members forward.
-pub(super) fn accept(router: Router) -> Router {
+pub(super) fn accept_forwarded(router: Router) -> Router {
     router.layer(map_request(|mut request: Request| async move {
         let client = request.headers().get(CLIENT);
         if let Some(address) = client.and_then(|client| client.to_str().ok()?.parse().ok()) {
@@ -62,7 +62,7 @@ pub(super) fn accept(router: Router) -> Router {
 
 /// Middleware that forwards a request if another member watches its cluster. If none answers, the
 /// local handler shows why.
-pub(super) async fn to_decider(
+pub(super) async fn forward_to_decider(
     State(server): State<Arc<WebServer>>,
     request: Request,
     next: Next,
@@ -72,17 +72,17 @@ pub(super) async fn to_decider(
     }
 
     let (parts, body) = request.into_parts();
-    let mut caller = server.caller(&parts);
+    let mut caller = server.caller_and_cluster(&parts);
     if caller.is_none() {
         // The session or key may have been created on another member just now.
         server.outlooks.keepers().caught_up().await;
-        caller = server.caller(&parts);
+        caller = server.caller_and_cluster(&parts);
     }
     let Some((peer, wanted)) = caller else {
         return next.run(Request::from_parts(parts, body)).await;
     };
     let cluster = server.cluster_id(&peer.identity, &wanted);
-    let Some(cluster) = cluster.filter(|cluster| !server.watches(cluster)) else {
+    let Some(cluster) = cluster.filter(|cluster| !server.watches_cluster(cluster)) else {
         return next.run(Request::from_parts(parts, body)).await;
     };
 
@@ -108,19 +108,28 @@ pub(super) async fn to_decider(
 
 impl WebServer {
     /// Authenticates a request as its handler will, and returns the cluster that it names.
-    fn caller(&self, parts: &Parts) -> Option<(Peer, String)> {
+    fn caller_and_cluster(&self, parts: &Parts) -> Option<(Peer, String)> {
         let path = parts.uri.path().strip_prefix(&self.settings.base)?;
         let query = parts.uri.query().unwrap_or_default();
-        let of_page = |target: Target| Some((self.reader(parts, &target)?.peer, target.cluster));
+        let of_page = |target: Target| {
+            Some((
+                self.authenticate_reader(parts, &target)?.peer,
+                target.cluster,
+            ))
+        };
         let peer = match path.split('/').collect::<Vec<_>>().as_slice() {
-            ["", "live"] => return of_page(Target::of_page(&values(query, "page").pop()?)?),
-            ["", "settings"] => self.visitor(parts)?.peer,
+            ["", "live"] => {
+                return of_page(Target::from_path_and_query(
+                    &query_values(query, "page").pop()?,
+                )?);
+            }
+            ["", "settings"] => self.authenticate_visitor(parts)?.peer,
             ["", "badge", key, _] => self.key_holder(AccessTokenKind::Badge, key, LOCAL_ADDRESS)?,
             ["", "api", "v1", name] => self.api_caller(parts, query, name)?,
             _ if parts.method.is_safe() => return of_page(Target::parse(path, query)?),
-            _ => self.visitor(parts)?.peer,
+            _ => self.authenticate_visitor(parts)?.peer,
         };
-        Some((peer, last_value(query, "cluster")))
+        Some((peer, last_query_value(query, "cluster")))
     }
 
     /// Returns the other member's response, or `None` if no other member has handled the request.
@@ -134,9 +143,9 @@ impl WebServer {
         };
 
         let deadline = Instant::now() + TAKEOVER_TIMEOUT;
-        while !self.watches(cluster) && Instant::now() < deadline {
+        while !self.watches_cluster(cluster) && Instant::now() < deadline {
             for address in self.outlooks.keepers().placement()?.addresses_for(cluster) {
-                if let Some(response) = send(&address, &tls, parts, body).await {
+                if let Some(response) = send_to_member(&address, &tls, parts, body).await {
                     return Some(response);
                 }
             }
@@ -149,7 +158,7 @@ impl WebServer {
 /// Sends a request to one member. Returns `None` if it is safe to try again.
 ///
 /// Each request has its own connection, so a browser that does not read stalls no other.
-async fn send(
+async fn send_to_member(
     address: &str,
     tls: &Arc<ClientConfig>,
     parts: &Parts,

@@ -25,7 +25,7 @@ use views::live::{ALIVE, ALIVE_EVERY_MS, REGION};
 use views::region::Layout;
 use views::{Page, Region};
 
-use super::pages::PageMemory;
+use super::pages::PageCache;
 use super::reader::shared_reader;
 use super::server::WebServer;
 use super::shared::{SharedReceiver, SharedSender};
@@ -64,7 +64,7 @@ pub(super) struct RenderedPage {
     /// Whether the reader is an operator and can use the forms.
     pub(super) can_act: bool,
     pub(super) code: StatusCode,
-    pub(super) made: Instant,
+    pub(super) rendered_at: Instant,
 }
 
 impl Page for RenderedPage {
@@ -86,18 +86,24 @@ impl Page for RenderedPage {
 }
 
 impl WebServer {
-    pub(super) fn live_page(self: &Arc<Self>, key: &PageKey) -> SharedReceiver<RenderedPage> {
+    /// Subscribes to the renderings of a page. The first subscriber starts the task that renders
+    /// it.
+    pub(super) fn subscribe_to_page(
+        self: &Arc<Self>,
+        key: &PageKey,
+    ) -> SharedReceiver<RenderedPage> {
         let (server, wanted) = (Arc::clone(self), key.clone());
         let work = |sender| async move { server.keep_rendering(&wanted, &sender).await };
         self.live_pages.subscribe(key, work)
     }
 
+    /// Renders a page again whenever its data changes, and at least once per keep-alive interval.
     async fn keep_rendering(&self, key: &PageKey, sender: &SharedSender<RenderedPage>) {
         let Some(rights) = shared_reader(&key.rights) else {
             return;
         };
 
-        let mut memory = PageMemory::default();
+        let mut cache = PageCache::default();
         let started = Instant::now();
         loop {
             let (cluster, place) = (&key.target.cluster, &key.target.place);
@@ -109,7 +115,7 @@ impl WebServer {
                 }
                 _ => self.page_maker(&rights, cluster).await,
             };
-            let page = maker.page(&key.target, &mut memory).await;
+            let page = maker.render_page(&key.target, &mut cache).await;
 
             let lacks_outlook = maker.sources.is_some() && maker.outlook.is_none();
             let is_early =
@@ -139,15 +145,15 @@ pub(super) struct LiveQuery {
 }
 
 /// Streams the changes of one page for as long as the reader has access.
-pub(super) async fn live(
+pub(super) async fn stream_page_updates(
     State(server): State<Arc<WebServer>>,
     Query(query): Query<LiveQuery>,
     parts: Parts,
 ) -> Response {
-    let Some(target) = Target::of_page(&query.page) else {
+    let Some(target) = Target::from_path_and_query(&query.page) else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let Some(reader) = server.reader(&parts, &target) else {
+    let Some(reader) = server.authenticate_reader(&parts, &target) else {
         return StatusCode::UNAUTHORIZED.into_response();
     };
 
@@ -157,7 +163,7 @@ pub(super) async fn live(
     let has_moved = move |server: &WebServer| {
         cluster
             .as_ref()
-            .is_some_and(|cluster| !server.watches(cluster))
+            .is_some_and(|cluster| !server.watches_cluster(cluster))
     };
     if has_moved(&server) {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
@@ -167,7 +173,7 @@ pub(super) async fn live(
         Ok(permit) => permit,
         Err(refused) => return refused.into_response(),
     };
-    let page = server.live_page(&PageKey {
+    let page = server.subscribe_to_page(&PageKey {
         rights: reader.rights,
         target: target.clone(),
     });
@@ -185,7 +191,8 @@ pub(super) async fn live(
                 checked = Instant::now();
                 identities.mark_unchanged();
             }
-            !has_moved(&server) && (!is_due || server.reader(&parts, &target).is_some())
+            !has_moved(&server)
+                && (!is_due || server.authenticate_reader(&parts, &target).is_some())
         };
         send_changes(page, is_still_allowed, events).await;
     });

@@ -31,12 +31,12 @@ use crate::identity::access_token::{AccessTokenKind, SESSION_LIFETIME};
 use crate::tls_listener::handshakes::source;
 
 /// Returns the login page, which unauthenticated visitors get in place of any other page.
-pub(super) fn not_logged_in(server: &WebServer) -> Response {
-    login_failed(server, StatusCode::UNAUTHORIZED, "")
+pub(super) fn login_required_page(server: &WebServer) -> Response {
+    login_error_page(server, StatusCode::UNAUTHORIZED, "")
 }
 
 /// Returns the login page with an error message.
-pub(super) fn login_failed(server: &WebServer, code: StatusCode, why: &str) -> Response {
+pub(super) fn login_error_page(server: &WebServer, code: StatusCode, why: &str) -> Response {
     login_page(
         server,
         code,
@@ -56,11 +56,12 @@ struct LoginFields<'a> {
     why: &'a str,
 }
 
-pub(super) async fn show_help(State(server): State<Arc<WebServer>>) -> Response {
-    login_failed(&server, StatusCode::OK, "")
+pub(super) async fn show_login_page(State(server): State<Arc<WebServer>>) -> Response {
+    login_error_page(&server, StatusCode::OK, "")
 }
 
-pub(super) async fn show(
+/// Shows the page of a login link, with the button that uses it up.
+pub(super) async fn show_link_page(
     State(server): State<Arc<WebServer>>,
     origin: Origin,
     Path(link): Path<String>,
@@ -68,7 +69,7 @@ pub(super) async fn show(
     server.await_token(AccessTokenKind::Link, &link).await;
     match server.link_owner(&link, origin) {
         Ok(Some(person)) => link_page(&server, StatusCode::OK, &link, &person, ""),
-        Ok(None) => link_is_gone(&server),
+        Ok(None) => expired_link_page(&server),
         Err(error) => logins_unavailable(&error),
     }
 }
@@ -89,8 +90,8 @@ fn link_page(
     login_page(server, code, fields)
 }
 
-fn link_is_gone(server: &WebServer) -> Response {
-    login_failed(
+fn expired_link_page(server: &WebServer) -> Response {
+    login_error_page(
         server,
         StatusCode::UNAUTHORIZED,
         "This link was used or has expired.",
@@ -133,7 +134,7 @@ pub(super) fn logins_unavailable(error: &IdentityError) -> Response {
 }
 
 /// Logs in with a link, and sets the password if the form has one.
-pub(super) async fn log_in(
+pub(super) async fn log_in_with_link(
     State(server): State<Arc<WebServer>>,
     origin: Origin,
     Path(link): Path<String>,
@@ -155,18 +156,27 @@ pub(super) async fn log_in(
     };
     let password = match form.new_password(&person) {
         Ok(password) => password,
-        Err(error) => return link_page(&server, error.code(), &link, &person, &error.to_string()),
+        Err(error) => {
+            return link_page(
+                &server,
+                error.http_status(),
+                &link,
+                &person,
+                &error.to_string(),
+            );
+        }
     };
 
-    match server.redeem(&link, &person, password).await {
-        Ok(Some(session)) => logged_in(&server, &session, origin),
+    match server.redeem_link(&link, &person, password).await {
+        Ok(Some(session)) => redirect_with_session(&server, &session, origin),
         Ok(None) => refuse_link(&server, origin),
         Err(error) => logins_unavailable(&error),
     }
 }
 
+/// Counts and logs a login with an invalid link, and returns the error page.
 fn refuse_link(server: &WebServer, origin: Origin) -> Response {
-    if server.is_guessing(origin) {
+    if server.has_too_many_failed_logins(origin) {
         return StatusCode::TOO_MANY_REQUESTS.into_response();
     }
 
@@ -174,29 +184,29 @@ fn refuse_link(server: &WebServer, origin: Origin) -> Response {
     server
         .refusals
         .refuse(RefusalReason::Token, origin.address, "login at the page");
-    link_is_gone(server)
+    expired_link_page(server)
 }
 
-pub(super) async fn with_password(
+pub(super) async fn log_in_with_password(
     State(server): State<Arc<WebServer>>,
     origin: Origin,
     Form(form): Form<PasswordForm>,
 ) -> Response {
-    match server.password_session(&form, origin).await {
-        Ok(session) => logged_in(&server, &session, origin),
+    match server.open_password_session(&form, origin).await {
+        Ok(session) => redirect_with_session(&server, &session, origin),
         Err(error) => {
             let fields = LoginFields {
                 operator: &form.name,
                 why: &error.to_string(),
                 ..LoginFields::default()
             };
-            login_page(&server, error.code(), fields)
+            login_page(&server, error.http_status(), fields)
         }
     }
 }
 
-fn logged_in(server: &WebServer, session: &str, origin: Origin) -> Response {
-    let cookie = server.cookie(session, SESSION_LIFETIME.as_secs(), origin);
+fn redirect_with_session(server: &WebServer, session: &str, origin: Origin) -> Response {
+    let cookie = server.session_cookie(session, SESSION_LIFETIME.as_secs(), origin);
     let start_page = format!("{}/", server.settings.base);
     ([(SET_COOKIE, cookie)], Redirect::to(&start_page)).into_response()
 }
@@ -208,19 +218,19 @@ pub(super) async fn log_out(
 ) -> Response {
     if let Some(secret) = server.session_secret(&headers)
         && server.await_token(AccessTokenKind::Session, secret).await
-        && let Err(error) = server.end_token(AccessTokenKind::Session, secret)
+        && let Err(error) = server.delete_token(AccessTokenKind::Session, secret)
     {
         tracing::error!("cannot end a session: {}", error_chain(&error));
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     }
-    let cookie = server.cookie("", 0, origin);
+    let cookie = server.session_cookie("", 0, origin);
     let login = format!("{}/login", server.settings.base);
     ([(SET_COOKIE, cookie)], Redirect::to(&login)).into_response()
 }
 
 impl WebServer {
     /// Whether too many logins from this address have failed.
-    pub(super) fn is_guessing(&self, origin: Origin) -> bool {
+    pub(super) fn has_too_many_failed_logins(&self, origin: Origin) -> bool {
         let attempts = self.failed_logins.lock();
         let mut attempts = attempts.unwrap_or_else(PoisonError::into_inner);
         let is_too_many = attempts.is_too_many(source(origin.address), Instant::now());
@@ -240,14 +250,14 @@ impl WebServer {
 
     /// Returns whether a token is valid. Waits for it in case another member has just created it.
     async fn await_token(&self, kind: AccessTokenKind, secret: &str) -> bool {
-        if self.holder(kind, secret).is_none() {
+        if self.token_holder(kind, secret).is_none() {
             self.outlooks.keepers().caught_up().await;
         }
-        self.holder(kind, secret).is_some()
+        self.token_holder(kind, secret).is_some()
     }
 
     /// Deletes a token. On a member, this waits for PostgreSQL.
-    fn end_token(&self, kind: AccessTokenKind, secret: &str) -> Result<bool, IdentityError> {
+    fn delete_token(&self, kind: AccessTokenKind, secret: &str) -> Result<bool, IdentityError> {
         block_in_place(|| self.identities.end_access_token(kind, secret))
     }
 
@@ -256,18 +266,19 @@ impl WebServer {
         let holder =
             self.identities
                 .access_token_holder(AccessTokenKind::Link, link, Timestamp::now())?;
-        Ok(holder.and_then(|serial| self.person(origin.address, |known| known.serial == serial)))
+        Ok(holder
+            .and_then(|serial| self.find_person(origin.address, |known| known.serial == serial)))
     }
 
     /// Consumes the link and creates a session.
-    async fn redeem(
+    async fn redeem_link(
         &self,
         link: &str,
         person: &Peer,
         password: Option<String>,
     ) -> Result<Option<String>, IdentityError> {
         // If two requests use the link at once, only one succeeds.
-        if !self.end_token(AccessTokenKind::Link, link)? {
+        if !self.delete_token(AccessTokenKind::Link, link)? {
             return Ok(None);
         }
         if let Some(password) = password
@@ -290,9 +301,9 @@ impl WebServer {
         Ok(session)
     }
 
-    pub(super) fn cookie(&self, secret: &str, lifetime_s: u64, origin: Origin) -> String {
+    pub(super) fn session_cookie(&self, secret: &str, lifetime_s: u64, origin: Origin) -> String {
         let base = &self.settings.base;
         let path = if base.is_empty() { "/" } else { base };
-        origin.cookie(&self.cookie_name(), secret, lifetime_s, path)
+        origin.set_cookie_value(&self.cookie_name(), secret, lifetime_s, path)
     }
 }

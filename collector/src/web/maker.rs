@@ -52,11 +52,11 @@ impl WebServer {
         let cluster = known
             .as_ref()
             .map_err(Status::clone)
-            .and_then(|known| clusters::find(known, wanted));
+            .and_then(|known| clusters::find_cluster(known, wanted));
         let clusters = known.unwrap_or_default();
 
         let mut sources = match &cluster {
-            Ok(Some(cluster)) => self.sources(cluster).await,
+            Ok(Some(cluster)) => self.page_sources(cluster).await,
             _ => None,
         };
         let outlook = match &mut sources {
@@ -71,7 +71,7 @@ impl WebServer {
             _ => String::new(),
         };
         PageMaker {
-            services: self.services.of(reader),
+            services: self.services.for_peer(reader),
             links: Links {
                 base: self.settings.base.clone(),
                 cluster: id_in_links,

@@ -23,9 +23,9 @@ use facts::identity::Role;
 use facts::text::error_chain;
 use serde::Deserialize;
 
-use super::login::{login_failed, logins_unavailable};
+use super::login::{login_error_page, logins_unavailable};
 use super::server::WebServer;
-use super::visitor::{Origin, cookie};
+use super::visitor::{Origin, cookie_value};
 use crate::identity::access_token::SESSION_LIFETIME;
 use crate::identity::random;
 use crate::notify::SecretText;
@@ -61,7 +61,7 @@ pub(super) struct ProviderAnswer {
 }
 
 /// Starts a login by redirecting to the provider.
-pub(super) async fn begin(State(server): State<Arc<WebServer>>, origin: Origin) -> Response {
+pub(super) async fn begin_login(State(server): State<Arc<WebServer>>, origin: Origin) -> Response {
     let Some(provider) = &server.provider else {
         return StatusCode::NOT_FOUND.into_response();
     };
@@ -70,17 +70,20 @@ pub(super) async fn begin(State(server): State<Arc<WebServer>>, origin: Origin) 
         Err(error) => return logins_unavailable(&error),
     };
 
-    match provider.login_address(&server.attempt(&secret)).await {
+    match provider
+        .authorization_url(&server.login_attempt(&secret))
+        .await
+    {
         Ok(address) => {
             let cookie = server.login_cookie(&secret, LOGIN_TIMEOUT_S, origin);
             ([(SET_COOKIE, cookie)], Redirect::to(&address)).into_response()
         }
-        Err(error) => provider_failed(&server, &error),
+        Err(error) => provider_error_page(&server, &error),
     }
 }
 
 /// Completes a login when the provider redirects back.
-pub(super) async fn finish(
+pub(super) async fn finish_login(
     State(server): State<Arc<WebServer>>,
     origin: Origin,
     headers: HeaderMap,
@@ -89,36 +92,36 @@ pub(super) async fn finish(
     let Some(provider) = &server.provider else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    if server.is_guessing(origin) {
+    if server.has_too_many_failed_logins(origin) {
         return StatusCode::TOO_MANY_REQUESTS.into_response();
     }
 
-    let secret = cookie(&headers, &server.login_cookie_name());
-    let attempt = secret.map(|secret| server.attempt(secret));
+    let secret = cookie_value(&headers, &server.login_cookie_name());
+    let attempt = secret.map(|secret| server.login_attempt(secret));
     let Some(attempt) = attempt.filter(|attempt| attempt.state == answer.state) else {
         server.count_failed_login(origin);
         let why =
             "This login expired, or began in another browser or at another address. Log in again.";
-        return login_failed(&server, StatusCode::BAD_REQUEST, why);
+        return login_error_page(&server, StatusCode::BAD_REQUEST, why);
     };
     if answer.code.is_empty() {
         tracing::info!(
             "the provider refused a login: {}",
             answer.error.escape_debug()
         );
-        return login_failed(
+        return login_error_page(
             &server,
             StatusCode::FORBIDDEN,
             "The provider did not log you in.",
         );
     }
 
-    let account = match provider.user_of(&attempt, &answer.code).await {
+    let account = match provider.exchange_code(&attempt, &answer.code).await {
         Ok((user, name)) => server.account_of(user, &name, origin.address).await,
         Err(OidcError::UnverifiedMail(address)) => Err(NoAccount::UnverifiedMail(address)),
         Err(error) => {
             server.count_failed_login(origin);
-            return provider_failed(&server, &error);
+            return provider_error_page(&server, &error);
         }
     };
     let person = match account {
@@ -130,7 +133,7 @@ pub(super) async fn finish(
         Err(error) => return logins_unavailable(&error),
     };
 
-    let session_cookie = server.cookie(&session, SESSION_LIFETIME.as_secs(), origin);
+    let session_cookie = server.session_cookie(&session, SESSION_LIFETIME.as_secs(), origin);
     let cookies = [
         (SET_COOKIE, session_cookie),
         (SET_COOKIE, server.login_cookie("", 0, origin)),
@@ -144,14 +147,14 @@ pub(super) async fn finish(
 }
 
 /// Logs the cause and shows a page which says that the provider login failed.
-fn provider_failed(server: &WebServer, error: &OidcError) -> Response {
+fn provider_error_page(server: &WebServer, error: &OidcError) -> Response {
     tracing::error!("a login by the provider failed: {}", error_chain(error));
     let why = "The login by the provider failed. The collector's log says why.";
-    login_failed(server, StatusCode::BAD_GATEWAY, why)
+    login_error_page(server, StatusCode::BAD_GATEWAY, why)
 }
 
 impl WebServer {
-    fn attempt(&self, secret: &str) -> LoginAttempt {
+    fn login_attempt(&self, secret: &str) -> LoginAttempt {
         LoginAttempt::new(secret, format!("{}/oidc/back", self.settings.address()))
     }
 
@@ -161,6 +164,6 @@ impl WebServer {
 
     fn login_cookie(&self, secret: &str, lifetime_s: u64, origin: Origin) -> String {
         let path = format!("{}/oidc", self.settings.base);
-        origin.cookie(&self.login_cookie_name(), secret, lifetime_s, &path)
+        origin.set_cookie_value(&self.login_cookie_name(), secret, lifetime_s, &path)
     }
 }

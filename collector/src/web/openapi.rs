@@ -7,7 +7,7 @@ use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
 /// One endpoint of the API.
-struct ApiRow {
+struct ApiEndpoint {
     name: &'static str,
     summary: &'static str,
     /// The repeatable query parameters and their value patterns. Every endpoint also takes
@@ -16,13 +16,13 @@ struct ApiRow {
     schema: fn(&mut SchemaGenerator) -> Schema,
 }
 
-const fn row(
+const fn endpoint(
     name: &'static str,
     summary: &'static str,
     parameters: &'static [(&'static str, &'static str)],
     schema: fn(&mut SchemaGenerator) -> Schema,
-) -> ApiRow {
-    ApiRow {
+) -> ApiEndpoint {
+    ApiEndpoint {
         name,
         summary,
         parameters,
@@ -36,62 +36,62 @@ const SWITCH: &str = "^[ -~]{1,64}$";
 const FAILURE: &str = "^([A-Za-z0-9._-]{1,63}|(mute:)?(switch|lacp):[ -~]{1,64}|(mute:)?port:[A-Za-z0-9._-]{1,63}/[A-Za-z0-9._-]{1,15}|link:[0-7]|\
                        vlan:[1-9][0-9]{0,2}|device:qdevice|(mute:)?switches:unknown)$";
 
-const ENDPOINTS: &[ApiRow] = &[
-    row(
+const ENDPOINTS: &[ApiEndpoint] = &[
+    endpoint(
         "glance",
         "The cluster in ten flat fields",
         &[],
         SchemaGenerator::subschema_for::<v1::Glance>,
     ),
-    row(
+    endpoint(
         "status",
         "As `quorate status --json`",
         &[],
         SchemaGenerator::subschema_for::<v1::GetStatusResponse>,
     ),
-    row(
+    endpoint(
         "incidents",
         "As `quorate why --incidents --json`",
         &[],
         SchemaGenerator::subschema_for::<v1::GetStatusResponse>,
     ),
-    row(
+    endpoint(
         "network",
         "As `quorate network --json`",
         &[("node", NODE)],
         SchemaGenerator::subschema_for::<v1::GetNetworkResponse>,
     ),
-    row(
+    endpoint(
         "risks",
         "As `quorate what-if --json`",
         &[],
         SchemaGenerator::subschema_for::<v1::ListRisksResponse>,
     ),
-    row(
+    endpoint(
         "what-if",
         "As `quorate what-if --json`; `down` as in the page's addresses",
         &[("down", FAILURE)],
         SchemaGenerator::subschema_for::<v1::WhatIfResponse>,
     ),
-    row(
+    endpoint(
         "check",
         "As `quorate check --json`, of all that is named together",
         &[("node", NODE), ("switch", SWITCH)],
         SchemaGenerator::subschema_for::<v1::Verdict>,
     ),
-    row(
+    endpoint(
         "maintenance",
         "As `quorate maintenance list --json`",
         &[],
         SchemaGenerator::subschema_for::<v1::ListLeasesResponse>,
     ),
-    row(
+    endpoint(
         "rollout",
         "As `quorate rollout --json`, without asking Ceph",
         &[],
         SchemaGenerator::subschema_for::<v1::Rollout>,
     ),
-    row(
+    endpoint(
         "mutes",
         "As `quorate mute --json`",
         &[],
@@ -109,7 +109,7 @@ const ERRORS: &[(&str, &str)] = &[
     ("503", "There is no answer now"),
 ];
 
-pub(super) fn names() -> Vec<&'static str> {
+pub(super) fn endpoint_names() -> Vec<&'static str> {
     ENDPOINTS.iter().map(|row| row.name).collect()
 }
 
@@ -120,7 +120,7 @@ pub(super) fn document(base: &str) -> Value {
         settings.definitions_path = "/components/schemas".into();
     });
     let mut schemas = settings.into_generator();
-    let error = content(&schemas.subschema_for::<v1::ErrorResponse>());
+    let error = json_content(&schemas.subschema_for::<v1::ErrorResponse>());
 
     let mut paths = Map::new();
     for row in ENDPOINTS {
@@ -141,7 +141,7 @@ pub(super) fn document(base: &str) -> Value {
 }
 
 /// Describes one endpoint.
-fn path_item(row: &ApiRow, schema: &Schema, error: &Value) -> Value {
+fn path_item(row: &ApiEndpoint, schema: &Schema, error: &Value) -> Value {
     let mut parameters = vec![json!({
         "name": "cluster", "in": "query", "schema": { "type": "string" },
         "description": "By name or id; not needed where there is only one"
@@ -153,7 +153,7 @@ fn path_item(row: &ApiRow, schema: &Schema, error: &Value) -> Value {
     }
 
     let mut responses = Map::new();
-    let success = json!({ "description": row.summary, "content": content(schema) });
+    let success = json!({ "description": row.summary, "content": json_content(schema) });
     responses.insert("200".to_owned(), success);
     for (code, description) in ERRORS {
         let failure = json!({ "description": description, "content": error });
@@ -168,6 +168,6 @@ fn path_item(row: &ApiRow, schema: &Schema, error: &Value) -> Value {
     } })
 }
 
-fn content(schema: &Schema) -> Value {
+fn json_content(schema: &Schema) -> Value {
     json!({ "application/json": { "schema": schema } })
 }

@@ -52,7 +52,7 @@ const _: () = assert!(
 /// do.
 #[derive(Debug)]
 pub(super) struct VerdictOutlook {
-    judged: Instant,
+    computed_at: Instant,
     take_downs: Vec<TakeDown>,
     /// The simulated effect of each single failure, or the reason why the simulation is not
     /// possible.
@@ -63,14 +63,14 @@ pub(super) struct VerdictOutlook {
 
 impl VerdictOutlook {
     /// Returns when this snapshot was computed. The time also serves as its id.
-    pub(super) fn judged(&self) -> Instant {
-        self.judged
+    pub(super) fn computed_at(&self) -> Instant {
+        self.computed_at
     }
 
     /// Returns, for each node and switch, whether it is safe to take down. If this snapshot is too
     /// old, the answers are `Unknown`.
     pub(super) fn take_downs(&self) -> Vec<TakeDown> {
-        let is_valid = self.judged.elapsed() < Duration::from_millis(VALID_MS.into());
+        let is_valid = self.computed_at.elapsed() < Duration::from_millis(VALID_MS.into());
         let mut take_downs = self.take_downs.clone();
         if !is_valid {
             for take_down in &mut take_downs {
@@ -100,7 +100,7 @@ impl Outlooks {
     }
 
     /// Subscribes to a cluster's outlook. It is recomputed while any receiver exists, and a little longer.
-    pub(super) fn of(&self, cluster: KnownCluster) -> SharedReceiver<VerdictOutlook> {
+    pub(super) fn subscribe(&self, cluster: KnownCluster) -> SharedReceiver<VerdictOutlook> {
         let gate = Arc::clone(&self.gate);
         let key = cluster.id.clone();
         self.shared.subscribe(&key, |sender| async move {
@@ -118,14 +118,14 @@ impl OutlookTask {
     async fn run(self, sender: &SharedSender<VerdictOutlook>) {
         let (answers_sender, fresh_answers) = watch::channel(None);
         tokio::join!(
-            self.keep_asking(&answers_sender),
-            self.keep_judging(fresh_answers, sender)
+            self.keep_polling_etc_pve(&answers_sender),
+            self.keep_recomputing(fresh_answers, sender)
         );
     }
 
     /// Asks the nodes periodically whether `/etc/pve` responds. This is a separate loop, so that
     /// recomputing after a change does not wait for them.
-    async fn keep_asking(&self, answers_sender: &watch::Sender<Option<FreshAnswers>>) {
+    async fn keep_polling_etc_pve(&self, answers_sender: &watch::Sender<Option<FreshAnswers>>) {
         loop {
             if let Ok(keeper) = self.gate.judging_keeper(&self.cluster).await {
                 let fresh_answers = node_questions::ask_without_ceph(&keeper).await;
@@ -139,7 +139,8 @@ impl OutlookTask {
         }
     }
 
-    async fn keep_judging(
+    /// Recomputes and publishes the outlook after each change of the cluster, and periodically.
+    async fn keep_recomputing(
         &self,
         mut fresh_answers: watch::Receiver<Option<FreshAnswers>>,
         sender: &SharedSender<VerdictOutlook>,
@@ -159,7 +160,9 @@ impl OutlookTask {
             let (started, version) = (Instant::now(), PageVersion::of(&view));
             let answers = fresh_answers.borrow().clone().unwrap_or_default();
 
-            let outlook = self.judge(keeper.now(), view, answers, why_not).await;
+            let outlook = self
+                .compute_outlook(keeper.now(), view, answers, why_not)
+                .await;
             sender.send_replace(Some(Arc::new(outlook)));
 
             sleep((started.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE)).await;
@@ -172,7 +175,7 @@ impl OutlookTask {
 
     /// Computes which nodes and switches are safe to take down. If `why_not` is set, this collector
     /// cannot decide, and every verdict is UNKNOWN for that reason.
-    async fn judge(
+    async fn compute_outlook(
         &self,
         now: Now,
         view: Arc<ClusterView>,
@@ -180,7 +183,7 @@ impl OutlookTask {
         why_not: Option<Unavailable>,
     ) -> VerdictOutlook {
         let declared = self.gate.keepers.declared().clone();
-        let judged = Instant::now();
+        let computed_at = Instant::now();
         let outlook = run_blocking(move || {
             let preview = Preview {
                 view: &view,
@@ -190,7 +193,7 @@ impl OutlookTask {
                 why_not,
             };
             Ok(VerdictOutlook {
-                judged,
+                computed_at,
                 take_downs: preview.take_downs(),
                 risks: risks(&view, &declared, false, now),
                 network: network(&view, &declared, "", now)?,
@@ -205,7 +208,7 @@ impl VerdictOutlook {
     /// Creates an empty outlook for a computation that failed.
     fn unknown(why: Status) -> Self {
         Self {
-            judged: Instant::now(),
+            computed_at: Instant::now(),
             take_downs: Vec::new(),
             risks: Err(why),
             network: v1::GetNetworkResponse::default(),

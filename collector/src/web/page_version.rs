@@ -72,6 +72,7 @@ impl PageSources {
         self.outlook.borrow_and_update().clone()
     }
 
+    /// Waits until the cluster's displayed state or its outlook has changed.
     pub(super) async fn changed(mut self) {
         let is_other = |view: &Arc<ClusterView>| PageVersion::of(view) != self.version;
         let is_gone = tokio::select! {

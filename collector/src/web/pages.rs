@@ -29,7 +29,7 @@ use super::maker::PageMaker;
 use super::outlook::VerdictOutlook;
 
 use super::target::{PagePlace, Target};
-use super::trends::TrendsMemory;
+use super::trends::TrendsCache;
 use crate::grpc::incidents::pending_reset;
 
 /// How long an open page caches the result of a full maintenance check, which queries Ceph.
@@ -43,10 +43,10 @@ const MAX_ENTRIES: usize = 1_000;
 
 /// Results that are cached between renderings of a page.
 #[derive(Default)]
-pub(super) struct PageMemory {
+pub(super) struct PageCache {
     asked: Option<(Instant, v1::Verdict)>,
     simulation: Option<Simulation>,
-    trends: TrendsMemory,
+    trends: TrendsCache,
 }
 
 /// The cached result of a failure simulation. It is valid until the cluster's `VerdictOutlook` is
@@ -59,23 +59,23 @@ struct Simulation {
 
 impl PageMaker {
     /// Renders the page, or an error page if that fails.
-    pub(super) async fn page(&self, target: &Target, memory: &mut PageMemory) -> RenderedPage {
+    pub(super) async fn render_page(&self, target: &Target, cache: &mut PageCache) -> RenderedPage {
         let mut result = match self.check_cluster() {
             Ok(()) => {
-                self.refresh_trends(target, &mut memory.trends).await;
-                self.page_at(&target.place, memory).await
+                self.refresh_trends(target, &mut cache.trends).await;
+                self.render_place(&target.place, cache).await
             }
             Err(status) => Err(status),
         };
         if let Ok(page) = &mut result {
-            memory.trends.add_plots(page);
+            cache.trends.add_plots(page);
         }
-        self.finished(result)
+        self.finish_page(result)
     }
 
     /// Completes a page with the reader's context, or turns an error into a page.
-    pub(super) fn finished(&self, result: Result<RenderedPage, Status>) -> RenderedPage {
-        let mut page = result.unwrap_or_else(|status| self.refused(&status));
+    pub(super) fn finish_page(&self, result: Result<RenderedPage, Status>) -> RenderedPage {
+        let mut page = result.unwrap_or_else(|status| self.error_page(&status));
 
         let sources = self.sources.as_ref();
         let reset = sources.and_then(|sources| pending_reset(&sources.view()));
@@ -91,7 +91,7 @@ impl PageMaker {
     }
 
     /// Renders the error page for a gRPC error status.
-    fn refused(&self, status: &Status) -> RenderedPage {
+    fn error_page(&self, status: &Status) -> RenderedPage {
         let (code, what, to_do) = match status.code() {
             Code::NotFound => (StatusCode::NOT_FOUND, "Not found", ""),
             Code::PermissionDenied => (
@@ -111,7 +111,7 @@ impl PageMaker {
                 "The page tries again by itself.",
             ),
         };
-        let page = rendered(&ErrorPage {
+        let page = to_rendered_page(&ErrorPage {
             context: self.context(),
             what,
             why: status.message(),
@@ -151,15 +151,15 @@ impl PageMaker {
             .unwrap_or_default()
     }
 
-    async fn page_at(
+    async fn render_place(
         &self,
         place: &PagePlace,
-        memory: &mut PageMemory,
+        cache: &mut PageCache,
     ) -> Result<RenderedPage, Status> {
         match place {
-            PagePlace::Cluster => self.first_screen(Mode::Live).await,
-            PagePlace::Wall(_) => self.first_screen(Mode::Wall).await,
-            PagePlace::Rules => Ok(rendered(&RulesPage {
+            PagePlace::Cluster => self.cluster_page(Mode::Live).await,
+            PagePlace::Wall(_) => self.cluster_page(Mode::Wall).await,
+            PagePlace::Rules => Ok(to_rendered_page(&RulesPage {
                 context: self.context(),
                 rule: None,
             })),
@@ -167,32 +167,32 @@ impl PageMaker {
                 let rule = rule::named(name);
                 let rule =
                     rule.ok_or_else(|| Status::not_found(format!("there is no rule {name:?}")))?;
-                Ok(rendered(&RulesPage {
+                Ok(to_rendered_page(&RulesPage {
                     context: self.context(),
                     rule: Some(rule),
                 }))
             }
-            PagePlace::Network => Ok(rendered(&NetworkPage {
+            PagePlace::Network => Ok(to_rendered_page(&NetworkPage {
                 context: self.context(),
                 network: &self.outlook()?.network,
             })),
-            PagePlace::WhatIf(words) => self.simulator(words, memory).await,
-            PagePlace::Node(name) => self.node(name, memory).await,
-            PagePlace::Guest(id) => self.guest(*id, memory).await,
-            PagePlace::Switch(id) => self.switch(id, memory).await,
-            PagePlace::History(range) => Ok(rendered(&HistoryPage {
+            PagePlace::WhatIf(words) => self.what_if_page(words, cache).await,
+            PagePlace::Node(name) => self.node_page(name, cache).await,
+            PagePlace::Guest(id) => self.guest_page(*id, cache).await,
+            PagePlace::Switch(id) => self.switch_page(id, cache).await,
+            PagePlace::History(range) => Ok(to_rendered_page(&HistoryPage {
                 context: self.context(),
                 status: &self.status().await?,
-                trends: &memory.trends.answer,
+                trends: &cache.trends.answer,
                 range: *range,
             })),
-            PagePlace::Incident(number) => self.incident(*number, memory).await,
+            PagePlace::Incident(number) => self.incident_page(*number, cache).await,
             PagePlace::Maintenance(target) => {
                 let wanted = BeginForm {
                     target: target.clone(),
                     ..BeginForm::default()
                 };
-                self.maintenance(&wanted, None).await
+                self.maintenance_page(&wanted, None).await
             }
         }
     }
@@ -211,16 +211,16 @@ impl PageMaker {
     }
 
     pub(super) async fn status(&self) -> Result<v1::ClusterStatus, Status> {
-        let mut response = self.whole_status(false).await?;
+        let mut response = self.fetch_status(false).await?;
         Ok(response.clusters.pop().unwrap_or_default())
     }
 
     async fn status_with_overview(&self) -> Result<v1::ClusterStatus, Status> {
-        let mut response = self.whole_status(true).await?;
+        let mut response = self.fetch_status(true).await?;
         Ok(response.clusters.pop().unwrap_or_default())
     }
 
-    async fn whole_status(&self, with_overview: bool) -> Result<v1::GetStatusResponse, Status> {
+    async fn fetch_status(&self, with_overview: bool) -> Result<v1::GetStatusResponse, Status> {
         let request = v1::GetStatusRequest {
             cluster: self.cluster_id(),
             with_closed_incidents: true,
@@ -230,8 +230,9 @@ impl PageMaker {
         Ok(response.into_inner())
     }
 
-    async fn first_screen(&self, mode: Mode<'_>) -> Result<RenderedPage, Status> {
-        let mut response = self.whole_status(true).await?;
+    /// Renders the cluster's overview page: live, as a wall screen, or with simulated failures.
+    async fn cluster_page(&self, mode: Mode<'_>) -> Result<RenderedPage, Status> {
+        let mut response = self.fetch_status(true).await?;
         let mut status = response.clusters.pop().unwrap_or_default();
         let mut take_downs = self.take_downs();
 
@@ -247,7 +248,7 @@ impl PageMaker {
         }
 
         let outlook = self.outlook.as_deref();
-        Ok(rendered(&ClusterPage {
+        Ok(to_rendered_page(&ClusterPage {
             context: self.context(),
             status: &status,
             collector_incidents: &response.collector_incidents,
@@ -259,30 +260,32 @@ impl PageMaker {
         }))
     }
 
-    async fn simulator(
+    /// Renders the overview page with the failures that the URL names as simulated.
+    async fn what_if_page(
         &self,
         words: &[String],
-        memory: &mut PageMemory,
+        cache: &mut PageCache,
     ) -> Result<RenderedPage, Status> {
         if words.is_empty() {
-            return self.first_screen(Mode::Choosing).await;
+            return self.cluster_page(Mode::Choosing).await;
         }
 
         let failures = failure::from_words(words);
-        let outcome = self.simulate(&failures, memory).await;
+        let outcome = self.simulate(&failures, cache).await;
         let outcome = outcome.as_ref().map_err(Status::message);
-        self.first_screen(Mode::Simulating(&failures, outcome))
+        self.cluster_page(Mode::Simulating(&failures, outcome))
             .await
     }
 
+    /// Predicts the effect of these failures. The result is cached until the outlook is recomputed.
     async fn simulate(
         &self,
         failures: &[v1::Failure],
-        memory: &mut PageMemory,
+        cache: &mut PageCache,
     ) -> Result<v1::WhatIfResponse, Status> {
-        let judged = self.outlook.as_ref().map(|outlook| outlook.judged());
-        if let Some(simulation) = &memory.simulation
-            && Some(simulation.of_outlook) == judged
+        let computed_at = self.outlook.as_ref().map(|outlook| outlook.computed_at());
+        if let Some(simulation) = &cache.simulation
+            && Some(simulation.of_outlook) == computed_at
             && simulation.failures == failures
         {
             return Ok(simulation.answer.clone());
@@ -294,7 +297,7 @@ impl PageMaker {
         };
         let answer = self.services.query().what_if(request).await?.into_inner();
 
-        memory.simulation = judged.map(|of_outlook| Simulation {
+        cache.simulation = computed_at.map(|of_outlook| Simulation {
             of_outlook,
             failures: failures.to_vec(),
             answer: answer.clone(),
@@ -302,7 +305,7 @@ impl PageMaker {
         Ok(answer)
     }
 
-    async fn node(&self, name: &str, memory: &mut PageMemory) -> Result<RenderedPage, Status> {
+    async fn node_page(&self, name: &str, cache: &mut PageCache) -> Result<RenderedPage, Status> {
         let status = self.status_with_overview().await?;
         let Some(details) = Details::of_node(&status, name) else {
             return Err(Status::not_found(format!(
@@ -311,7 +314,7 @@ impl PageMaker {
         };
 
         let take_down = self
-            .take_down(TakeDownTarget::Node(name.to_owned()), memory)
+            .take_down_verdict(TakeDownTarget::Node(name.to_owned()), cache)
             .await;
         let request = v1::ListHistoryRequest {
             node: name.to_owned(),
@@ -319,9 +322,9 @@ impl PageMaker {
             ..v1::ListHistoryRequest::default()
         };
         // The health is shown even if the store fails, or the node has no agent.
-        let history = self.history(request).await.unwrap_or_default();
+        let history = self.fetch_history(request).await.unwrap_or_default();
 
-        Ok(rendered(&ElementPage {
+        Ok(to_rendered_page(&ElementPage {
             context: self.context(),
             overview: status.overview(),
             details,
@@ -331,7 +334,7 @@ impl PageMaker {
         }))
     }
 
-    async fn guest(&self, id: u32, memory: &mut PageMemory) -> Result<RenderedPage, Status> {
+    async fn guest_page(&self, id: u32, cache: &mut PageCache) -> Result<RenderedPage, Status> {
         let status = self.status_with_overview().await?;
         let overview = status.overview();
         let (Some((node, _)), Some(details)) = (overview.guest(id), Details::of_guest(&status, id))
@@ -341,11 +344,11 @@ impl PageMaker {
 
         let crash = v1::failure::Part::Node(node.name.clone());
         let outcome = self
-            .simulate(&[crash.into()], memory)
+            .simulate(&[crash.into()], cache)
             .await
             .unwrap_or_default();
 
-        Ok(rendered(&ElementPage {
+        Ok(to_rendered_page(&ElementPage {
             context: self.context(),
             overview,
             details,
@@ -355,7 +358,7 @@ impl PageMaker {
         }))
     }
 
-    async fn switch(&self, id: &str, memory: &mut PageMemory) -> Result<RenderedPage, Status> {
+    async fn switch_page(&self, id: &str, cache: &mut PageCache) -> Result<RenderedPage, Status> {
         let status = self.status_with_overview().await?;
         let overview = status.overview();
         let (Some(switch), Some(details)) = (overview.switch(id), Details::of_switch(&status, id))
@@ -367,9 +370,9 @@ impl PageMaker {
             id: switch.id.clone(),
             name: switch.name.clone(),
         };
-        let take_down = self.take_down(target, memory).await;
+        let take_down = self.take_down_verdict(target, cache).await;
 
-        Ok(rendered(&ElementPage {
+        Ok(to_rendered_page(&ElementPage {
             context: self.context(),
             overview,
             details,
@@ -380,10 +383,10 @@ impl PageMaker {
     }
 
     /// Returns the shared verdict, or a full one if that needs an answer from Ceph.
-    async fn take_down(&self, target: TakeDownTarget, memory: &mut PageMemory) -> TakeDown {
+    async fn take_down_verdict(&self, target: TakeDownTarget, cache: &mut PageCache) -> TakeDown {
         let mut take_down = TakeDown::find(&self.take_downs(), target);
         if take_down.answer == TakeDownAnswer::Ask {
-            let verdict = self.full_check(&take_down.target, memory).await;
+            let verdict = self.full_check(&take_down.target, cache).await;
             take_down.answer = verdict.map_or(TakeDownAnswer::Unknown, TakeDownAnswer::Verdict);
         }
         take_down
@@ -394,9 +397,9 @@ impl PageMaker {
     async fn full_check(
         &self,
         target: &TakeDownTarget,
-        memory: &mut PageMemory,
+        cache: &mut PageCache,
     ) -> Result<v1::Verdict, Status> {
-        if let Some((asked, verdict)) = &memory.asked
+        if let Some((asked, verdict)) = &cache.asked
             && asked.elapsed() < FULL_CHECK_LIFETIME
         {
             return Ok(verdict.clone());
@@ -413,33 +416,33 @@ impl PageMaker {
 
         let asked = Instant::now();
         let verdict = self.services.gate().check(request).await?.into_inner();
-        memory.asked = Some((asked, verdict.clone()));
+        cache.asked = Some((asked, verdict.clone()));
         Ok(verdict)
     }
 
-    async fn incident(&self, number: u64, memory: &PageMemory) -> Result<RenderedPage, Status> {
+    async fn incident_page(&self, number: u64, cache: &PageCache) -> Result<RenderedPage, Status> {
         let status = self.status().await?;
         let incident = status.incident(number).ok_or_else(|| {
             Status::not_found(format!(
                 "incident {number} does not exist, or is no longer kept"
             ))
         })?;
-        let history = self.history(v1::ListHistoryRequest {
+        let history = self.fetch_history(v1::ListHistoryRequest {
             since_unix_ms: Some(incident.opened_unix_ms - BEFORE_INCIDENT_MS),
             ..v1::ListHistoryRequest::default()
         });
-        Ok(rendered(&IncidentPage {
+        Ok(to_rendered_page(&IncidentPage {
             context: self.context(),
             status: &status,
             incident,
             history: &history.await?,
-            changes: &memory.trends.answer.changes,
+            changes: &cache.trends.answer.changes,
         }))
     }
 
     /// Renders the maintenance page. After a submission, `wanted` has the form's values and
     /// `answer` the result.
-    pub(super) async fn maintenance(
+    pub(super) async fn maintenance_page(
         &self,
         wanted: &BeginForm,
         answer: Option<&v1::LeaseResponse>,
@@ -452,7 +455,7 @@ impl PageMaker {
         let (cluster, is_watch) = (self.cluster_id(), true);
         let request = v1::GetRolloutRequest { cluster, is_watch };
         let rollout = self.services.gate().get_rollout(request).await.ok();
-        Ok(rendered(&MaintenancePage {
+        Ok(to_rendered_page(&MaintenancePage {
             context: self.context(),
             leases: &leases.into_inner(),
             rollout: rollout.as_ref().map(tonic::Response::get_ref),
@@ -462,7 +465,7 @@ impl PageMaker {
         }))
     }
 
-    async fn history(
+    async fn fetch_history(
         &self,
         request: v1::ListHistoryRequest,
     ) -> Result<Vec<v1::HistoryEntry>, Status> {
@@ -488,7 +491,8 @@ impl PageMaker {
     }
 }
 
-pub(super) fn rendered(page: &dyn Page) -> RenderedPage {
+/// Renders a page's regions. [`PageMaker::finish_page`] adds the reader's context.
+pub(super) fn to_rendered_page(page: &dyn Page) -> RenderedPage {
     RenderedPage {
         title: page.title(),
         layout: page.layout(),
@@ -499,6 +503,6 @@ pub(super) fn rendered(page: &dyn Page) -> RenderedPage {
         cluster: None,
         can_act: false,
         code: StatusCode::OK,
-        made: Instant::now(),
+        rendered_at: Instant::now(),
     }
 }

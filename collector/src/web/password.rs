@@ -20,7 +20,7 @@ use views::settings::MIN_PASSWORD_CHARS;
 use super::server::WebServer;
 use super::visitor::Origin;
 use crate::authorization::peer::Peer;
-use crate::authorization::rate_limit::{REMEMBERED, RateLimit};
+use crate::authorization::rate_limit::{MAX_SOURCES, RateLimit};
 use crate::authorization::refusal::RefusalReason;
 use crate::identity::password::{StoredPassword, hash_error};
 use crate::identity::{Identities, IdentityError};
@@ -63,7 +63,7 @@ impl From<IdentityError> for PasswordError {
 }
 
 impl PasswordError {
-    pub(super) fn code(&self) -> StatusCode {
+    pub(super) fn http_status(&self) -> StatusCode {
         match self {
             Self::Wrong => StatusCode::UNAUTHORIZED,
             Self::TooManyGuesses => StatusCode::TOO_MANY_REQUESTS,
@@ -126,7 +126,7 @@ impl Guesses {
 
     /// Counts a guess before it is checked, so that parallel guesses cannot pass the limit.
     fn admit(&mut self, from: IpAddr, name: &str, now: Instant) -> bool {
-        let account = self.slot(name);
+        let account = self.account_slot(name);
         if self.by_source.is_too_many(from, now) || self.by_account.is_too_many(account, now) {
             return false;
         }
@@ -138,12 +138,13 @@ impl Guesses {
 
     fn refund(&mut self, from: IpAddr, name: &str) {
         self.by_source.refund(&from);
-        self.by_account.refund(&self.slot(name));
+        self.by_account.refund(&self.account_slot(name));
     }
 
-    /// All slots fit into the table, so a flood of invented names cannot push an account out.
-    fn slot(&self, name: &str) -> u64 {
-        self.hasher.hash_one(name) % REMEMBERED as u64
+    /// Maps an account name to one of a fixed number of counters, so that a flood of invented names
+    /// cannot push an account out of the table.
+    fn account_slot(&self, name: &str) -> u64 {
+        self.hasher.hash_one(name) % MAX_SOURCES as u64
     }
 }
 
@@ -168,8 +169,8 @@ impl PasswordLimits {
 }
 
 impl WebServer {
-    /// Returns the secret of a new session.
-    pub(super) async fn password_session(
+    /// Checks the name and the password, and returns the secret of a new session.
+    pub(super) async fn open_password_session(
         &self,
         form: &PasswordForm,
         origin: Origin,
@@ -182,7 +183,7 @@ impl WebServer {
         if stored.identity == Identity::collector_root() {
             block_in_place(|| self.identities.root_pem(Timestamp::now()))?;
         }
-        let person = self.person(origin.address, |known| known.identity == stored.identity);
+        let person = self.find_person(origin.address, |known| known.identity == stored.identity);
         let session = self.open_session(&person.ok_or(PasswordError::Wrong)?)?;
 
         // A change during the check, perhaps on another member, could not end this session.
@@ -192,7 +193,8 @@ impl WebServer {
         Ok(session)
     }
 
-    /// Returns the secret of the person's only session after the change.
+    /// Checks the old password and sets the new one, which ends all sessions. Returns the secret of
+    /// a new session.
     pub(super) async fn change_password(
         &self,
         person: &Peer,
@@ -209,6 +211,7 @@ impl WebServer {
         Ok(self.open_session(person)?)
     }
 
+    /// Hashes and stores a new password. Returns `false` if it was not stored.
     pub(super) async fn set_password(
         &self,
         person: &Peer,
@@ -222,6 +225,8 @@ impl WebServer {
         .await
     }
 
+    /// Verifies a typed password within the limits on guesses, and returns the stored record that
+    /// it matches.
     async fn check_password(
         &self,
         name: &str,
@@ -262,6 +267,7 @@ impl WebServer {
         Ok(stored)
     }
 
+    /// Runs password hashing on a blocking thread, at most `MAX_HASHING` at a time.
     async fn run_hashing<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Identities) -> Result<T, IdentityError> + Send + 'static,

@@ -25,7 +25,7 @@ const MAX_HEAD_BYTES: usize = 16 << 10;
 pub(crate) struct BrowserAdmission(pub(super) PageSettings);
 
 impl Admission for BrowserAdmission {
-    type Guest = UnauthenticatedClient;
+    type Client = UnauthenticatedClient;
 
     fn admit(
         &self,
@@ -35,10 +35,11 @@ impl Admission for BrowserAdmission {
         EnrolmentAdmission { longest: None }.admit(certificates, address)
     }
 
-    fn longest(&self) -> Option<Duration> {
+    fn max_lifetime(&self) -> Option<Duration> {
         None
     }
 
+    /// Answers a plain HTTP request with a redirect to HTTPS, and passes any other connection on.
     async fn intercept(&self, tcp: TcpStream) -> Option<TcpStream> {
         // An HTTP method begins with a capital, and TLS with the byte 22.
         let mut first = [0];
@@ -47,7 +48,7 @@ impl Admission for BrowserAdmission {
         }
 
         let redirect = service_fn(|request| {
-            let response = Redirect::to(&location(&self.0, &request)).into_response();
+            let response = Redirect::to(&https_redirect_url(&self.0, &request)).into_response();
             ready(Ok::<_, Infallible>(response))
         });
         let mut http = http1::Builder::new();
@@ -58,8 +59,9 @@ impl Admission for BrowserAdmission {
     }
 }
 
-/// Keeps the host that the browser has connected to, unless the page would refuse it.
-fn location<B>(settings: &PageSettings, request: &Request<B>) -> String {
+/// Returns the HTTPS URL for a plain HTTP request. It keeps the requested host, unless the page
+/// would refuse that.
+fn https_redirect_url<B>(settings: &PageSettings, request: &Request<B>) -> String {
     let host = request
         .headers()
         .get(HOST)
@@ -94,7 +96,10 @@ mod tests {
             ("pve-mon:1@evil.example", "/", HOME),
         ] {
             let request = Request::get(path).header(HOST, host).body(()).unwrap();
-            assert_eq!(location(&settings("[::]:7462", ""), &request), expected);
+            assert_eq!(
+                https_redirect_url(&settings("[::]:7462", ""), &request),
+                expected
+            );
         }
     }
 }

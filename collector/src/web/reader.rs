@@ -18,7 +18,7 @@ use views::frame::Frame;
 use views::live::SILENT_MS;
 use views::region::PageContext;
 
-use super::clusters::first_cluster;
+use super::clusters::redirect_to_first_cluster;
 use super::live::{PageKey, RenderedPage};
 use super::server::WebServer;
 use super::target::{PagePlace, Target};
@@ -50,7 +50,7 @@ pub(super) struct Reader {
 impl WebServer {
     /// Authenticates the reader of a page, or returns `None` if access is denied. The wall screen's
     /// page requires its key and does not accept a session.
-    pub(super) fn reader(&self, parts: &Parts, target: &Target) -> Option<Reader> {
+    pub(super) fn authenticate_reader(&self, parts: &Parts, target: &Target) -> Option<Reader> {
         if let PagePlace::Wall(key) = &target.place {
             let peer = self.key_holder(AccessTokenKind::Wall, key, LOCAL_ADDRESS)?;
             return Some(Reader {
@@ -60,7 +60,7 @@ impl WebServer {
             });
         }
 
-        let visitor = self.visitor(parts)?;
+        let visitor = self.authenticate_visitor(parts)?;
         let identity = &visitor.peer.identity;
         let (cluster, role) = (identity.cluster().cloned(), identity.role());
         let shared = Identity::person(cluster, role, NodeName::new(SHARED).ok()?).ok()?;
@@ -85,11 +85,23 @@ impl WebServer {
 
     /// Builds the response: the shared page content inside this visitor's layout. `live` is the URL
     /// of the page's live updates, or empty for none.
-    pub(super) fn answer(&self, page: &RenderedPage, visitor: &Visitor, live: &str) -> Response {
-        self.framed(page, Some(visitor), live)
+    pub(super) fn page_response(
+        &self,
+        page: &RenderedPage,
+        visitor: &Visitor,
+        live: &str,
+    ) -> Response {
+        self.framed_response(page, Some(visitor), live)
     }
 
-    fn framed(&self, page: &RenderedPage, person: Option<&Visitor>, live: &str) -> Response {
+    /// Wraps a rendered page in the site's layout, and adds an `ETag`. `person` is `None` for a
+    /// wall screen.
+    fn framed_response(
+        &self,
+        page: &RenderedPage,
+        person: Option<&Visitor>,
+        live: &str,
+    ) -> Response {
         let frame = Frame {
             context: PageContext {
                 links: &page.links,
@@ -124,7 +136,11 @@ pub(super) fn shared_reader(rights: &str) -> Option<Peer> {
 }
 
 /// Handles all read-only pages.
-pub(super) async fn show(State(server): State<Arc<WebServer>>, uri: Uri, parts: Parts) -> Response {
+pub(super) async fn serve_page(
+    State(server): State<Arc<WebServer>>,
+    uri: Uri,
+    parts: Parts,
+) -> Response {
     let base = server.settings.base.as_str();
     let path = uri.path().strip_prefix(base).unwrap_or_default();
     if path.is_empty() {
@@ -137,40 +153,40 @@ pub(super) async fn show(State(server): State<Arc<WebServer>>, uri: Uri, parts: 
         return StatusCode::NOT_FOUND.into_response();
     };
 
-    let Some(reader) = server.reader(&parts, &target) else {
-        return super::login::not_logged_in(&server);
+    let Some(reader) = server.authenticate_reader(&parts, &target) else {
+        return super::login::login_required_page(&server);
     };
     let _permit = match server.page_permit(&reader) {
         Ok(permit) => permit,
         Err(refused) => return refused.into_response(),
     };
 
-    let mut page = server.live_page(&PageKey {
+    let mut page = server.subscribe_to_page(&PageKey {
         rights: reader.rights.clone(),
         target: target.clone(),
     });
     // Require a recent rendering. If rendering stalls, an old page would look current.
     let is_recent = |page: &Option<Arc<RenderedPage>>| {
         page.as_ref()
-            .is_some_and(|page| page.made.elapsed() < MAX_PAGE_AGE)
+            .is_some_and(|page| page.rendered_at.elapsed() < MAX_PAGE_AGE)
     };
     let newest = timeout(TIMEOUT, page.wait_for(is_recent)).await;
     let Some(page) = newest.ok().and_then(|page| page.ok()?.clone()) else {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     };
 
-    if let Some(redirect) = first_cluster(&page, &target) {
+    if let Some(redirect) = redirect_to_first_cluster(&page, &target) {
         return redirect.into_response();
     }
 
     let live = form_urlencoded::Serializer::new(format!("{}/live?", server.settings.base))
         .append_pair("page", &format!("{path}?{query}"))
         .finish();
-    server.framed(&page, reader.person.as_ref(), &live)
+    server.framed_response(&page, reader.person.as_ref(), &live)
 }
 
 /// Serves a static file. Its name changes with its content, so it can be cached forever.
-pub(super) async fn asset(
+pub(super) async fn serve_asset(
     State(server): State<Arc<WebServer>>,
     Path(name): Path<String>,
     headers: HeaderMap,

@@ -11,42 +11,48 @@ use tower_http::compression::CompressionLayer;
 use super::browser_security::protect_browser;
 use super::compression::finish_compression;
 use super::server::WebServer;
-use super::validator::not_modified;
+use super::validator::reply_not_modified;
 use super::{api, badge, forms, forward, live, login, oidc, reader, search, settings_page};
 
 pub(super) fn routes(server: Arc<WebServer>) -> Router {
     let at = |path: &str| format!("{}{path}", server.settings.base);
     Router::new()
-        .route(&at("/live"), get(live::live))
+        .route(&at("/live"), get(live::stream_page_updates))
         .route(
             &at("/settings"),
-            get(settings_page::show).post(settings_page::test),
+            get(settings_page::show_settings).post(settings_page::test_receiver),
         )
-        .route(&at("/badge/{key}/{picture}"), get(badge::show))
-        .route(&at("/api/v1/{name}"), get(api::show))
+        .route(&at("/badge/{key}/{picture}"), get(badge::serve_badge))
+        .route(&at("/api/v1/{name}"), get(api::serve_api))
         .route(&at("/maintenance/begin"), post(forms::begin_maintenance))
         .route(&at("/maintenance/end"), post(forms::end_maintenance))
         .route(&at("/incidents/{number}/unmute"), post(forms::unmute))
         .route(&at("/incidents/{number}/mute"), post(forms::mute))
-        .route(&at("/search"), get(search::show))
-        .fallback(get(reader::show))
+        .route(&at("/search"), get(search::serve_search))
+        .fallback(get(reader::serve_page))
         // The routes above are about a cluster. Every member serves those below by itself.
-        .layer(from_fn_with_state(Arc::clone(&server), forward::to_decider))
+        .layer(from_fn_with_state(
+            Arc::clone(&server),
+            forward::forward_to_decider,
+        ))
         .route(
             &at("/login"),
-            get(login::show_help).post(login::with_password),
+            get(login::show_login_page).post(login::log_in_with_password),
         )
         .route(
             &at("/settings/password"),
-            get(settings_page::show).post(settings_page::change_password),
+            get(settings_page::show_settings).post(settings_page::change_password),
         )
-        .route(&at("/login/{link}"), get(login::show).post(login::log_in))
-        .route(&at("/oidc"), get(oidc::begin))
-        .route(&at("/oidc/back"), get(oidc::finish))
+        .route(
+            &at("/login/{link}"),
+            get(login::show_link_page).post(login::log_in_with_link),
+        )
+        .route(&at("/oidc"), get(oidc::begin_login))
+        .route(&at("/oidc/back"), get(oidc::finish_login))
         .route(&at("/logout"), post(login::log_out))
-        .route(&at("/assets/{name}"), get(reader::asset))
+        .route(&at("/assets/{name}"), get(reader::serve_asset))
         .layer(DefaultBodyLimit::max(forms::MAX_BODY_BYTES))
-        .layer(from_fn(not_modified))
+        .layer(from_fn(reply_not_modified))
         // The compression layer skips event streams and responses that are already compressed.
         .layer(CompressionLayer::new())
         .layer(map_response(finish_compression))

@@ -91,7 +91,7 @@ impl Web {
 
         let (router, refusals) = (routes(server), collector.refusals());
         let members = collector.member_connections();
-        let forwarded = forward::accept(router.clone());
+        let forwarded = forward::accept_forwarded(router.clone());
         async move {
             tokio::spawn(serve_members(members, forwarded, Arc::clone(&refusals)));
             tokio::select! {

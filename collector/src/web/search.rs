@@ -10,19 +10,19 @@ use tonic::Status;
 use views::search::{SearchPage, address};
 
 use super::maker::PageMaker;
-use super::pages::rendered;
+use super::pages::to_rendered_page;
 use super::server::WebServer;
-use super::target::last_value;
+use super::target::last_query_value;
 use super::visitor::Visitor;
 
-pub(super) async fn show(
+pub(super) async fn serve_search(
     State(server): State<Arc<WebServer>>,
     visitor: Visitor,
     uri: Uri,
 ) -> Response {
     let query = uri.query().unwrap_or_default();
-    let typed = last_value(query, "q");
-    let cluster = last_value(query, "cluster");
+    let typed = last_query_value(query, "q");
+    let cluster = last_query_value(query, "cluster");
     let maker = server.page_maker(&visitor.peer, &cluster).await;
 
     let found = search(&maker, &typed).await;
@@ -33,13 +33,13 @@ pub(super) async fn show(
     }
 
     let page = found.map(|found| {
-        rendered(&SearchPage {
+        to_rendered_page(&SearchPage {
             context: maker.context(),
             typed: typed.trim(),
             found: &found,
         })
     });
-    server.answer(&maker.finished(page), &visitor, "")
+    server.page_response(&maker.finish_page(page), &visitor, "")
 }
 
 async fn search(maker: &PageMaker, typed: &str) -> Result<v1::FindThingsResponse, Status> {

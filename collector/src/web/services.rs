@@ -33,7 +33,7 @@ impl LocalServices {
     }
 
     /// Returns clients that make their calls as `peer`.
-    pub(super) fn of(&self, peer: &Peer) -> PersonalServices {
+    pub(super) fn for_peer(&self, peer: &Peer) -> PersonalServices {
         let peer = peer.clone();
         let named = self
             .0

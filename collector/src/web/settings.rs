@@ -49,8 +49,10 @@ impl PageSettings {
         }
 
         let files = match &self.certificate {
-            Some((certificate, key)) => CertificateFiles::named(certificate.clone(), key.clone()),
-            None => CertificateFiles::own(state_dir, self.own_names())?,
+            Some((certificate, key)) => {
+                CertificateFiles::configured(certificate.clone(), key.clone())
+            }
+            None => CertificateFiles::self_signed(state_dir, self.own_names())?,
         };
         Ok(Some(files))
     }
@@ -62,7 +64,7 @@ impl PageSettings {
         }
 
         let scheme = if self.has_tls { "https" } else { "http" };
-        let host = match self.hosts().first() {
+        let host = match self.served_hosts().first() {
             Some(host) if self.listen.ip().is_unspecified() => {
                 format!("{host}:{}", self.listen.port())
             }
@@ -97,14 +99,16 @@ impl PageSettings {
         if !self.url.is_empty() || !self.listen.ip().is_unspecified() {
             return Vec::new();
         }
-        self.hosts()
+        self.served_hosts()
             .into_iter()
             .skip(1)
             .map(str::to_owned)
             .collect()
     }
 
-    fn hosts(&self) -> Vec<&str> {
+    /// Returns the collector's host names and addresses, without IPv6 ones if it listens only on
+    /// IPv4.
+    fn served_hosts(&self) -> Vec<&str> {
         let configured = self.addresses.iter().map(HostAddress::host);
         let mut hosts = Vec::new();
         for host in configured.chain(self.machine_hosts.iter().map(String::as_str)) {
@@ -116,6 +120,7 @@ impl PageSettings {
         hosts
     }
 
+    /// Returns the `HOST:PORT` part of the configured public URL.
     fn public_authority(&self) -> Option<&str> {
         self.url
             .split('/')
@@ -126,7 +131,7 @@ impl PageSettings {
     /// Returns the page's host names and addresses. The self-signed certificate lists them.
     fn own_names(&self) -> Vec<String> {
         let mut hosts = vec!["localhost", "127.0.0.1"];
-        hosts.extend(self.hosts());
+        hosts.extend(self.served_hosts());
         hosts.extend(self.public_authority().map(without_port));
         hosts
             .iter()

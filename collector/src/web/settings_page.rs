@@ -14,7 +14,7 @@ use views::alerting::test_sentence;
 use views::settings::SettingsPage;
 
 use super::forms::ClusterQuery;
-use super::pages::rendered;
+use super::pages::to_rendered_page;
 use super::password::{PasswordError, PasswordForm};
 use super::server::WebServer;
 use super::visitor::{Origin, Visitor};
@@ -29,22 +29,23 @@ pub(super) struct TestForm {
     receiver: String,
 }
 
-pub(super) async fn show(
+pub(super) async fn show_settings(
     State(server): State<Arc<WebServer>>,
     visitor: Visitor,
     Query(query): Query<ClusterQuery>,
 ) -> Response {
-    render(&server, &visitor, &query, StatusCode::OK, "").await
+    render_settings(&server, &visitor, &query, StatusCode::OK, "").await
 }
 
-pub(super) async fn test(
+/// Handles the form that sends a test alert, and shows the result on the Settings page.
+pub(super) async fn test_receiver(
     State(server): State<Arc<WebServer>>,
     visitor: Visitor,
     Query(query): Query<ClusterQuery>,
     Form(form): Form<TestForm>,
 ) -> Response {
     if form.token != visitor.form_token {
-        return render(
+        return render_settings(
             &server,
             &visitor,
             &query,
@@ -59,7 +60,7 @@ pub(super) async fn test(
     };
     let answer = server
         .services
-        .of(&visitor.peer)
+        .for_peer(&visitor.peer)
         .delivery()
         .test_receiver(request)
         .await;
@@ -75,7 +76,7 @@ pub(super) async fn test(
             (code, format!("No test was sent: {}.", status.message()))
         }
     };
-    render(&server, &visitor, &query, code, &result).await
+    render_settings(&server, &visitor, &query, code, &result).await
 }
 
 pub(super) async fn change_password(
@@ -86,7 +87,7 @@ pub(super) async fn change_password(
     Form(form): Form<PasswordForm>,
 ) -> Response {
     if form.token != visitor.form_token {
-        return render(
+        return render_settings(
             &server,
             &visitor,
             &query,
@@ -103,18 +104,18 @@ pub(super) async fn change_password(
                 PasswordError::Wrong => "The current password is wrong.".to_owned(),
                 _ => error.to_string(),
             };
-            return render(&server, &visitor, &query, error.code(), &why).await;
+            return render_settings(&server, &visitor, &query, error.http_status(), &why).await;
         }
     };
 
-    let cookie = server.cookie(&session, SESSION_LIFETIME.as_secs(), origin);
+    let cookie = server.session_cookie(&session, SESSION_LIFETIME.as_secs(), origin);
     let visitor = Visitor::new(visitor.peer, &session);
     let result = "Your password is changed, and your other logins have ended.";
-    let page = render(&server, &visitor, &query, StatusCode::OK, result).await;
+    let page = render_settings(&server, &visitor, &query, StatusCode::OK, result).await;
     ([(SET_COOKIE, cookie)], page).into_response()
 }
 
-async fn render(
+async fn render_settings(
     server: &WebServer,
     visitor: &Visitor,
     query: &ClusterQuery,
@@ -136,7 +137,7 @@ async fn render(
         .list_receivers(v1::ListReceiversRequest {})
         .await;
     let page = list.map(|list| {
-        let mut page = rendered(&SettingsPage {
+        let mut page = to_rendered_page(&SettingsPage {
             context: maker.context(),
             receivers: &list.get_ref().receivers,
             can_test: maker.can_act && identity.cluster().is_none(),
@@ -148,5 +149,5 @@ async fn render(
         page.code = code;
         page
     });
-    server.answer(&maker.finished(page), visitor, "")
+    server.page_response(&maker.finish_page(page), visitor, "")
 }

@@ -35,7 +35,7 @@ pub(super) enum PagePlace {
 
 impl Target {
     /// Like `parse`, for a path with its query.
-    pub(super) fn of_page(page: &str) -> Option<Self> {
+    pub(super) fn from_path_and_query(page: &str) -> Option<Self> {
         let (path, query) = page.split_once('?').unwrap_or((page, ""));
         Self::parse(path, query)
     }
@@ -49,10 +49,10 @@ impl Target {
         }
         let segments: Vec<&str> = decoded.iter().map(String::as_str).collect();
 
-        let value = |key: &str| last_value(query, key);
+        let value = |key: &str| last_query_value(query, key);
         let place = match segments.as_slice() {
             [""] if value("simulate").is_empty() && value("down").is_empty() => PagePlace::Cluster,
-            [""] => PagePlace::WhatIf(values(query, "down")),
+            [""] => PagePlace::WhatIf(query_values(query, "down")),
             ["network"] => PagePlace::Network,
             ["guest", id] => PagePlace::Guest(id.parse().ok()?),
             ["node", name] => PagePlace::Node((*name).to_owned()),
@@ -60,7 +60,7 @@ impl Target {
             ["history"] => PagePlace::History(TrendRange::from_word(&value("range"))),
             ["incidents", number] => PagePlace::Incident(number.parse().ok()?),
             ["maintenance"] => {
-                PagePlace::Maintenance(values(query, "target").pop().map(FormTarget::from))
+                PagePlace::Maintenance(query_values(query, "target").pop().map(FormTarget::from))
             }
             ["rules"] => PagePlace::Rules,
             ["rules", name] => PagePlace::Rule((*name).to_owned()),
@@ -76,12 +76,12 @@ impl Target {
 }
 
 /// Returns the last non-empty value of a query parameter, or an empty string.
-pub(super) fn last_value(query: &str, key: &str) -> String {
-    values(query, key).pop().unwrap_or_default()
+pub(super) fn last_query_value(query: &str, key: &str) -> String {
+    query_values(query, key).pop().unwrap_or_default()
 }
 
 /// Returns all non-empty values of a query parameter.
-pub(super) fn values(query: &str, key: &str) -> Vec<String> {
+pub(super) fn query_values(query: &str, key: &str) -> Vec<String> {
     let pairs = form_urlencoded::parse(query.as_bytes());
     let of_key = pairs.filter(|(name, value)| name == key && !value.is_empty());
     of_key.map(|(_, value)| value.into_owned()).collect()

@@ -22,13 +22,14 @@ const LATER_REGIONS: [&str; 2] = ["history", "lines"];
 
 /// The last trends of a page, and their plots. They change only with a new sample.
 #[derive(Default)]
-pub(super) struct TrendsMemory {
+pub(super) struct TrendsCache {
     read: Option<Instant>,
     pub(super) answer: v1::GetTrendsResponse,
     plots: Option<Region>,
 }
 
-impl TrendsMemory {
+impl TrendsCache {
+    /// Inserts the cached plots into the page, above its lists of events.
     pub(super) fn add_plots(&self, page: &mut RenderedPage) {
         let Some(plots) = &self.plots else {
             return;
@@ -44,11 +45,8 @@ impl TrendsMemory {
 impl PageMaker {
     /// Reads the page's trends if they are due. An error becomes part of them, so that the rest of
     /// the page stays.
-    pub(super) async fn refresh_trends(&self, target: &Target, memory: &mut TrendsMemory) {
-        if memory
-            .read
-            .is_some_and(|read| read.elapsed() < SAMPLE_EVERY)
-        {
+    pub(super) async fn refresh_trends(&self, target: &Target, cache: &mut TrendsCache) {
+        if cache.read.is_some_and(|read| read.elapsed() < SAMPLE_EVERY) {
             return;
         }
 
@@ -66,19 +64,15 @@ impl PageMaker {
             PagePlace::Incident(number) => (self.incident_trends(*number).await, None),
             _ => return,
         };
-        memory.read = Some(Instant::now());
-        memory.answer = answer.unwrap_or_else(|status| v1::GetTrendsResponse {
+        cache.read = Some(Instant::now());
+        cache.answer = answer.unwrap_or_else(|status| v1::GetTrendsResponse {
             error: Some(status.message().to_owned()),
             ..v1::GetTrendsResponse::default()
         });
 
         if !matches!(target.place, PagePlace::History(_)) {
             let choice = address.as_deref().map(|address| (address, range));
-            memory.plots = Some(views::trends::region(
-                self.context(),
-                &memory.answer,
-                choice,
-            ));
+            cache.plots = Some(views::trends::region(self.context(), &cache.answer, choice));
         }
     }
 

@@ -19,7 +19,7 @@ pub(super) fn etag<'a>(texts: impl IntoIterator<Item = &'a str>) -> Option<Heade
 }
 
 /// Middleware that replaces a response with 304 if the client already has it.
-pub(super) async fn not_modified(request: Request, next: Next) -> Response {
+pub(super) async fn reply_not_modified(request: Request, next: Next) -> Response {
     let known = request.headers().get(IF_NONE_MATCH).cloned();
     let mut response = next.run(request).await;
     let is_known = known.is_some_and(|known| matches_etag(&known, response.headers()));

@@ -41,8 +41,8 @@ impl FromRequestParts<Arc<WebServer>> for Visitor {
         parts: &mut Parts,
         server: &Arc<WebServer>,
     ) -> Result<Self, Response> {
-        let visitor = server.visitor(parts);
-        visitor.ok_or_else(|| super::login::not_logged_in(server))
+        let visitor = server.authenticate_visitor(parts);
+        visitor.ok_or_else(|| super::login::login_required_page(server))
     }
 }
 
@@ -66,7 +66,13 @@ pub(super) struct Origin {
 
 impl Origin {
     /// Formats a `Set-Cookie` value. A lifetime of 0 deletes the cookie.
-    pub(super) fn cookie(self, name: &str, value: &str, lifetime_s: u64, path: &str) -> String {
+    pub(super) fn set_cookie_value(
+        self,
+        name: &str,
+        value: &str,
+        lifetime_s: u64,
+        path: &str,
+    ) -> String {
         let secure = if self.is_secure { "; Secure" } else { "" };
         format!("{name}={value}; Max-Age={lifetime_s}; Path={path}; HttpOnly; SameSite=Lax{secure}")
     }
@@ -79,15 +85,15 @@ impl FromRequestParts<Arc<WebServer>> for Origin {
         parts: &mut Parts,
         server: &Arc<WebServer>,
     ) -> Result<Self, StatusCode> {
-        let origin = server.origin(parts);
+        let origin = server.request_origin(parts);
         origin.ok_or(StatusCode::INTERNAL_SERVER_ERROR)
     }
 }
 
 impl WebServer {
     /// Authenticates the request by its session or proxy login. Returns `None` if neither is valid.
-    pub(super) fn visitor(&self, parts: &Parts) -> Option<Visitor> {
-        let origin = self.origin(parts)?;
+    pub(super) fn authenticate_visitor(&self, parts: &Parts) -> Option<Visitor> {
+        let origin = self.request_origin(parts)?;
         if let Some(secret) = self.session_secret(&parts.headers)
             && let Some(peer) = self.session_peer(secret, origin.address)
         {
@@ -104,7 +110,7 @@ impl WebServer {
     }
 
     pub(super) fn session_secret<'a>(&self, headers: &'a HeaderMap) -> Option<&'a str> {
-        cookie(headers, &self.cookie_name())
+        cookie_value(headers, &self.cookie_name())
     }
 
     /// Returns the holder of a key of this kind. The key comes from the URL or from `Authorization:
@@ -115,7 +121,7 @@ impl WebServer {
         key: &str,
         address: SocketAddr,
     ) -> Option<Peer> {
-        let holder = self.holder(kind, key)?;
+        let holder = self.token_holder(kind, key)?;
         Some(Peer {
             identity: Identity::parse(&holder).ok()?,
             serial: String::new(),
@@ -124,8 +130,8 @@ impl WebServer {
     }
 
     fn session_peer(&self, secret: &str, address: SocketAddr) -> Option<Peer> {
-        let serial = self.holder(AccessTokenKind::Session, secret)?;
-        self.person(address, |known| known.serial == serial)
+        let serial = self.token_holder(AccessTokenKind::Session, secret)?;
+        self.find_person(address, |known| known.serial == serial)
     }
 
     /// Authenticates by proxy login. The request must come from a trusted proxy and have its
@@ -135,7 +141,7 @@ impl WebServer {
         let client = parts.extensions.get::<UnauthenticatedClient>()?;
         let secret = parts.headers.get(PROXY_SECRET)?;
         // Compare hashes, so that the timing reveals nothing about the secret.
-        let is_trusted_proxy = self.is_proxy(client.address.ip())
+        let is_trusted_proxy = self.is_trusted_proxy(client.address.ip())
             && fingerprint(secret.as_bytes()) == fingerprint(login.secret.get().as_bytes());
 
         let mut names = parts.headers.get_all(&login.user_header).iter();
@@ -150,12 +156,12 @@ impl WebServer {
     }
 
     pub(super) fn person_named(&self, name: &IdentityName, address: SocketAddr) -> Option<Peer> {
-        self.person(address, |known| known.identity.name() == name)
+        self.find_person(address, |known| known.identity.name() == name)
     }
 
     /// Returns the person with the newest matching certificate that is valid now, by the same rules
     /// as for the CLI.
-    pub(super) fn person(
+    pub(super) fn find_person(
         &self,
         address: SocketAddr,
         is_wanted: impl Fn(&StoredCertificate) -> bool,
@@ -177,7 +183,9 @@ impl WebServer {
         })
     }
 
-    pub(super) fn holder(&self, kind: AccessTokenKind, secret: &str) -> Option<String> {
+    /// Returns who a valid access token was issued to: a certificate's serial, or an identity for a
+    /// key.
+    pub(super) fn token_holder(&self, kind: AccessTokenKind, secret: &str) -> Option<String> {
         let found = self
             .identities
             .access_token_holder(kind, secret, Timestamp::now());
@@ -187,13 +195,13 @@ impl WebServer {
     }
 
     /// Determines the request's source. Forwarding headers count only from a trusted proxy.
-    fn origin(&self, parts: &Parts) -> Option<Origin> {
+    fn request_origin(&self, parts: &Parts) -> Option<Origin> {
         let client = parts.extensions.get::<UnauthenticatedClient>()?;
         let direct = Origin {
             address: client.address,
             is_secure: self.settings.has_tls,
         };
-        if !self.is_proxy(client.address.ip()) {
+        if !self.is_trusted_proxy(client.address.ip()) {
             return Some(direct);
         }
 
@@ -212,17 +220,17 @@ impl WebServer {
     /// Returns the last address that is not a trusted proxy. Earlier entries can be forged.
     fn last_untrusted_address(&self, list: &str) -> Option<IpAddr> {
         let mut addresses = list.rsplit(',').map_while(|ip| ip.trim().parse().ok());
-        addresses.find(|ip| !self.is_proxy(*ip))
+        addresses.find(|ip| !self.is_trusted_proxy(*ip))
     }
 
-    fn is_proxy(&self, ip: IpAddr) -> bool {
+    fn is_trusted_proxy(&self, ip: IpAddr) -> bool {
         let proxies = &self.settings.trusted_proxies;
         proxies.contains(&ip.to_canonical())
     }
 }
 
 /// Returns the value of the cookie with this name.
-pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+pub(super) fn cookie_value<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers
         .get_all(COOKIE)
         .iter()
@@ -232,7 +240,7 @@ pub(super) fn cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> 
 }
 
 /// Returns the key from `Authorization: Bearer KEY`.
-pub(super) fn bearer(headers: &HeaderMap) -> Option<&str> {
+pub(super) fn bearer_key(headers: &HeaderMap) -> Option<&str> {
     headers
         .get(AUTHORIZATION)?
         .to_str()

@@ -24,19 +24,19 @@ const CONF_FOR_MS: u64 = 600_000;
 pub struct NodelistVotes {
     /// The nodelist that more than half of the voters report.
     pub agreed: Option<BTreeSet<NodeName>>,
-    pub too_few: Option<TooFew>,
+    pub too_few: Option<MinorityNodelist>,
 }
 
 /// A changed nodelist without a majority. The nodes that report it may be right, lying or outdated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TooFew {
+pub struct MinorityNodelist {
     missing: Vec<NodeName>,
     new: Vec<NodeName>,
     supporters: Vec<NodeName>,
     voters: usize,
 }
 
-impl fmt::Display for TooFew {
+impl fmt::Display for MinorityNodelist {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             missing,
@@ -45,14 +45,14 @@ impl fmt::Display for TooFew {
             voters,
         } = self;
         let changes = match (missing.is_empty(), new.is_empty()) {
-            (false, true) => format!("has no {}", list(missing)),
-            (true, _) => format!("has {}, too", list(new)),
-            (false, false) => format!("has no {}, but {}", list(missing), list(new)),
+            (false, true) => format!("has no {}", join_names(missing)),
+            (true, _) => format!("has {}, too", join_names(new)),
+            (false, false) => format!("has no {}, but {}", join_names(missing), join_names(new)),
         };
         write!(
             f,
             "the nodelist of {} {changes}: only {} of {voters} enrolled nodes report this list, {} needed",
-            list(supporters),
+            join_names(supporters),
             supporters.len(),
             voters / 2 + 1
         )?;
@@ -68,21 +68,22 @@ impl fmt::Display for TooFew {
     }
 }
 
-pub(super) fn list(names: &[NodeName]) -> String {
+pub(super) fn join_names(names: &[NodeName]) -> String {
     let names: Vec<&str> = names.iter().map(NodeName::as_str).collect();
     names.join(", ")
 }
 
-/// Counts the current votes.
+/// Finds the nodelist that a majority of the enrolled nodes report, or else the changed list with
+/// the most support.
 ///
 /// A vote is the `config_version` and nodelist of a voter that is connected, quorate and listed in
-/// that nodelist. Other voters do not count, whatever the reason.
+/// that nodelist.
 pub fn count(view: &ClusterView, known: &Nodelist, now: Now) -> NodelistVotes {
     let mut votes: BTreeMap<(u64, BTreeSet<NodeName>), Vec<NodeName>> = BTreeMap::new();
     for name in &known.voters {
         if let Some(node) = view.nodes.get(name)
-            && is_reporting(node, now)
-            && let Some((version, list)) = nodelist(node, now)
+            && is_connected_and_quorate(node, now)
+            && let Some((version, list)) = reported_nodelist(node, now)
             && list.contains(name)
         {
             votes.entry((version, list)).or_default().push(name.clone());
@@ -101,7 +102,7 @@ pub fn count(view: &ClusterView, known: &Nodelist, now: Now) -> NodelistVotes {
         .into_iter()
         .filter(|((_, list), _)| *list != known.names)
         .max_by_key(|(_, supporters)| supporters.len());
-    let too_few = strongest.map(|((_, list), supporters)| TooFew {
+    let too_few = strongest.map(|((_, list), supporters)| MinorityNodelist {
         missing: known.names.difference(&list).cloned().collect(),
         new: list.difference(&known.names).cloned().collect(),
         supporters,
@@ -113,7 +114,7 @@ pub fn count(view: &ClusterView, known: &Nodelist, now: Now) -> NodelistVotes {
     }
 }
 
-fn is_reporting(node: &NodeView, now: Now) -> bool {
+fn is_connected_and_quorate(node: &NodeView, now: Now) -> bool {
     node.connection == ConnectionState::Connected && is_quorate(node, now)
 }
 
@@ -133,7 +134,7 @@ fn is_quorate(node: &NodeView, now: Now) -> bool {
 }
 
 /// Returns the `config_version` and the node names in the node's /etc/pve/corosync.conf.
-fn nodelist(node: &NodeView, now: Now) -> Option<(u64, BTreeSet<NodeName>)> {
+fn reported_nodelist(node: &NodeView, now: Now) -> Option<(u64, BTreeSet<NodeName>)> {
     let aged = node.facts.get(&Family::CorosyncConf)?;
     if aged.age_ms(now) > CONF_FOR_MS {
         return None;

@@ -170,14 +170,14 @@ fn after(first: NodeReport, second: NodeReport) -> NodelistVotes {
 }
 
 #[track_caller]
-fn too_few(first: NodeReport, second: NodeReport) -> TooFew {
+fn too_few(first: NodeReport, second: NodeReport) -> MinorityNodelist {
     let counted = after(first, second);
     assert_eq!(counted.agreed, None);
     counted.too_few.unwrap()
 }
 
 /// Returns the result when only pve-01 reports that pve-03 has left.
-fn one_vote() -> TooFew {
+fn one_vote() -> MinorityNodelist {
     too_few(node_report(4, &LEFT), node_report(3, &ALL))
 }
 
@@ -317,14 +317,14 @@ fn result_takes_effect_after_a_minute_without_change() {
     let one = Some(set(&["pve-03"]));
     let two = Some(set(&["pve-02", "pve-03"]));
     let mut settling = StableValue::default();
-    assert_eq!(settling.settled(one.clone(), at(0)), None);
-    assert_eq!(settling.settled(one.clone(), at(59)), None);
+    assert_eq!(settling.value_if_stable(one.clone(), at(0)), None);
+    assert_eq!(settling.value_if_stable(one.clone(), at(59)), None);
     // No result or a different one restarts the wait.
-    assert_eq!(settling.settled(None, at(60)), None);
-    assert_eq!(settling.settled(one, at(70)), None);
-    assert_eq!(settling.settled(two.clone(), at(130)), None);
-    assert_eq!(settling.settled(two.clone(), at(189)), None);
-    assert_eq!(settling.settled(two.clone(), at(190)), two);
+    assert_eq!(settling.value_if_stable(None, at(60)), None);
+    assert_eq!(settling.value_if_stable(one, at(70)), None);
+    assert_eq!(settling.value_if_stable(two.clone(), at(130)), None);
+    assert_eq!(settling.value_if_stable(two.clone(), at(189)), None);
+    assert_eq!(settling.value_if_stable(two.clone(), at(190)), two);
 }
 
 #[test]

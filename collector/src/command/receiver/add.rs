@@ -8,7 +8,7 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use facts::text::escape_unprintable;
 
 use super::prompt::{self, Round};
-use super::{ConfigArg, become_owner, reload, runtime};
+use super::{ConfigArg, reload_collector, single_thread_runtime, switch_to_state_dir_owner};
 use crate::config::Config;
 use crate::config::edit::ConfigText;
 use crate::exit::{note, print};
@@ -38,11 +38,11 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
 
     let mut draft = match &args.kind {
         Some(kind) => prompt::find_kind(kind)?,
-        None if can_ask => prompt::kind()?,
-        None => bail!("name the service: {}", prompt::kinds()),
+        None if can_ask => prompt::ask_for_kind()?,
+        None => bail!("name the service: {}", prompt::format_kind_list()),
     };
     for setting in &args.settings {
-        apply(&mut draft, setting)?;
+        apply_setting(&mut draft, setting)?;
     }
     let name = choose_name(&mut draft, &file.config.receivers.names())?;
 
@@ -52,25 +52,25 @@ pub(super) fn run(args: &Args) -> anyhow::Result<()> {
         } else {
             Round::Missing
         };
-        prompt::fill(&mut draft, round)?;
+        prompt::ask_until_complete(&mut draft, round)?;
     }
     check_complete(&draft)?;
 
-    while !args.no_test && !test(&file.with_receiver(&draft)?, &name)? {
+    while !args.no_test && !send_test_alert(&file.with_receiver(&draft)?, &name)? {
         ensure!(
-            can_ask && prompt::wants_retry()?,
+            can_ask && prompt::ask_whether_to_retry()?,
             "nothing was changed. Correct the settings, or add it anyway with --no-test"
         );
-        prompt::fill(&mut draft, Round::Correction)?;
+        prompt::ask_until_complete(&mut draft, Round::Correction)?;
     }
 
     let changed = file.change(|file| file.with_receiver(&draft))?;
-    report(&file, &name)?;
-    reload(&changed)
+    print_added_receiver(&file, &name)?;
+    reload_collector(&changed)
 }
 
 /// Applies `KEY=VALUE`. Errors do not repeat the argument, which can be a misplaced secret.
-fn apply(draft: &mut Draft, setting: &str) -> anyhow::Result<()> {
+fn apply_setting(draft: &mut Draft, setting: &str) -> anyhow::Result<()> {
     let (name, value) = setting.split_once('=').unwrap_or_default();
     let Some(key) = draft.key(name) else {
         let keys = Vec::from_iter(draft.keys.iter().map(|key| key.name));
@@ -90,7 +90,8 @@ fn apply(draft: &mut Draft, setting: &str) -> anyhow::Result<()> {
         .map_err(|why| anyhow!("`{}` {why}", key.name))
 }
 
-/// Without a given name, uses the first free one of `mail`, `mail-2` and so on.
+/// Returns the receiver's name, which must not be taken. If the draft has none, assigns the first
+/// free one of `mail`, `mail-2` and so on.
 fn choose_name(draft: &mut Draft, taken: &[&str]) -> anyhow::Result<String> {
     if let Some(name) = draft.name() {
         ensure!(
@@ -105,7 +106,7 @@ fn choose_name(draft: &mut Draft, taken: &[&str]) -> anyhow::Result<String> {
         number += 1;
         name = format!("{}-{number}", draft.kind);
     }
-    apply(draft, &format!("name={name}"))?;
+    apply_setting(draft, &format!("name={name}"))?;
     Ok(name)
 }
 
@@ -123,8 +124,9 @@ fn check_complete(draft: &Draft) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Tests in a child process, which gives up root. This process still needs root to write the file.
-fn test(file: &ConfigText, name: &str) -> anyhow::Result<bool> {
+/// Sends a test alert to a receiver, and returns whether it was delivered. A child process sends
+/// it, because that drops root, and this process still needs root to write the file.
+fn send_test_alert(file: &ConfigText, name: &str) -> anyhow::Result<bool> {
     const FAILED: &str = "cannot run the test";
     note("Sending a test alert...");
 
@@ -143,10 +145,11 @@ fn test(file: &ConfigText, name: &str) -> anyhow::Result<bool> {
     Ok(status.success())
 }
 
-/// The child process of [`test()`].
-pub(super) fn probe(name: &str) -> anyhow::Result<()> {
+/// Sends the test alert in the child process of [`send_test_alert`]. The configuration arrives on
+/// standard input.
+pub(super) fn run_test_child(name: &str) -> anyhow::Result<()> {
     let config: Config = config_file::parse(Path::new("-"), &io::read_to_string(io::stdin())?)?;
-    become_owner(&config)?;
+    switch_to_state_dir_owner(&config)?;
 
     let receiver = config.receivers.find(name)?.open()?;
     if receiver.kind == "proxmox" {
@@ -154,7 +157,9 @@ pub(super) fn probe(name: &str) -> anyhow::Result<()> {
             "Only the running collector reaches the nodes. Test it with `quorate alerts test`.",
         );
     }
-    if let Err(why) = runtime()?.block_on(test_message::send(&receiver, &Transport::new()?)) {
+    if let Err(why) =
+        single_thread_runtime()?.block_on(test_message::send(&receiver, &Transport::new()?))
+    {
         bail!("the test was not delivered: {}", escape_unprintable(&why));
     }
 
@@ -174,17 +179,17 @@ pub(super) fn probe(name: &str) -> anyhow::Result<()> {
     print("The test was delivered. Check that it reached you.")
 }
 
-fn report(before: &ConfigText, name: &str) -> anyhow::Result<()> {
+fn print_added_receiver(before: &ConfigText, name: &str) -> anyhow::Result<()> {
     print(format!("Added {name} to {}.", before.path.display()))?;
     if before.lacks_route(name) {
         print("No route led to it, so it got one for all warnings and critical alerts.")?;
     }
-    if before.filters_routes_to(name) {
+    if before.has_only_filtered_routes_to(name) {
         print(
             "All routes to it have filters, so it gets only the alerts that match. For all alerts, give it a [[route]] without filters.",
         )?;
     }
-    if before.is_public() {
+    if before.is_world_readable() {
         note(
             "warning: all users can read that file. If it has secrets, give it mode 0640 and the collector's group.",
         );

@@ -10,7 +10,7 @@ use anyhow::Context as _;
 use nix::sys::signal::{Signal, kill};
 use tokio::runtime::{Builder, Runtime};
 
-use super::{ConfigArg, become_owner};
+use super::{ConfigArg, switch_to_state_dir_owner};
 use crate::config::Config;
 use crate::config::edit::ConfigText;
 use crate::exit::{note, print};
@@ -38,28 +38,28 @@ pub(crate) enum ReceiverCommand {
 pub(crate) fn run(command: &ReceiverCommand) -> anyhow::Result<()> {
     match command {
         ReceiverCommand::Add(args) => add::run(args),
-        ReceiverCommand::Remove { config_file, name } => remove(config_file, name),
+        ReceiverCommand::Remove { config_file, name } => remove_receiver(config_file, name),
         ReceiverCommand::Trace(args) => trace::run(args),
-        ReceiverCommand::Probe { name } => add::probe(name),
+        ReceiverCommand::Probe { name } => add::run_test_child(name),
     }
 }
 
-fn remove(config_file: &ConfigArg, name: &str) -> anyhow::Result<()> {
+fn remove_receiver(config_file: &ConfigArg, name: &str) -> anyhow::Result<()> {
     let file = ConfigText::open(config_file.config.as_deref())?;
     let mut routes = String::new();
     let file = file.change(|file| {
-        routes = file.own_routes(name)?;
+        routes = file.exclusive_routes_text(name)?;
         file.without_receiver(name)
     })?;
 
     print(format!(
         "Removed {name}. The old file is {}.",
-        file.backup().display()
+        file.backup_path().display()
     ))?;
     if !routes.is_empty() {
         print(format!("Also removed its routes:\n{}", routes.trim_end()))?;
     }
-    if file.filters_all_routes() {
+    if file.are_all_routes_filtered() {
         note(
             "warning: all remaining routes have filters. An alert that matches none goes nowhere.",
         );
@@ -67,16 +67,17 @@ fn remove(config_file: &ConfigArg, name: &str) -> anyhow::Result<()> {
     if file.config.receivers.names().is_empty() {
         print("That was the last receiver. Add one with `quorate alerts add`.")?;
     }
-    reload(&file)
+    reload_collector(&file)
 }
 
-fn reload(file: &ConfigText) -> anyhow::Result<()> {
+/// Checks that the collector's user can read the changed file, then sends SIGHUP to the collector.
+fn reload_collector(file: &ConfigText) -> anyhow::Result<()> {
     // The collector's user controls the lock file, so root must not be the one who signals.
-    become_owner(&file.config)?;
+    switch_to_state_dir_owner(&file.config)?;
     Config::read(Some(&file.path)).context("the collector's user cannot load the file")?;
 
     let state_dir = &file.config.state_dir;
-    match running::find(state_dir).map(|collector| kill(collector, Signal::SIGHUP)) {
+    match running::collector_pid(state_dir).map(|collector| kill(collector, Signal::SIGHUP)) {
         Some(Ok(())) => print("The collector applies the change now.")?,
         _ => print(
             "Found no running collector. Run `systemctl reload-or-restart quorate-collector`.",
@@ -89,7 +90,7 @@ fn reload(file: &ConfigText) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn runtime() -> anyhow::Result<Runtime> {
+fn single_thread_runtime() -> anyhow::Result<Runtime> {
     Builder::new_current_thread()
         .enable_all()
         .build()

@@ -22,7 +22,7 @@ pub(super) enum Round {
     Correction,
 }
 
-pub(super) fn kinds() -> String {
+pub(super) fn format_kind_list() -> String {
     let kinds = Vec::from_iter(drafts().iter().map(|draft| draft.kind));
     let mut text = String::new();
     for line in kinds.chunks(KINDS_PER_LINE) {
@@ -31,7 +31,8 @@ pub(super) fn kinds() -> String {
     text
 }
 
-/// Accepts a service's own spelling, such as `Rocket.Chat`.
+/// Returns an empty receiver draft for the named service. Ignores case and punctuation, so that
+/// `Rocket.Chat` matches.
 pub(super) fn find_kind(typed: &str) -> anyhow::Result<Draft> {
     let mut wanted = typed.to_ascii_lowercase();
     wanted.retain(char::is_alphanumeric);
@@ -40,13 +41,13 @@ pub(super) fn find_kind(typed: &str) -> anyhow::Result<Draft> {
         Some(draft) => Ok(draft),
         None => bail!(
             "that service is not built in. These are:{}\nOther services work through mail, a webhook with a template, or a command.",
-            kinds()
+            format_kind_list()
         ),
     }
 }
 
-pub(super) fn kind() -> anyhow::Result<Draft> {
-    note(format!("Where should alerts go?{}", kinds()));
+pub(super) fn ask_for_kind() -> anyhow::Result<Draft> {
+    note(format!("Where should alerts go?{}", format_kind_list()));
     loop {
         match find_kind(&read_line("Service")?) {
             Ok(draft) => return Ok(draft),
@@ -56,14 +57,14 @@ pub(super) fn kind() -> anyhow::Result<Draft> {
 }
 
 /// Asks until the receiver is complete.
-pub(super) fn fill(draft: &mut Draft, mut round: Round) -> anyhow::Result<()> {
+pub(super) fn ask_until_complete(draft: &mut Draft, mut round: Round) -> anyhow::Result<()> {
     loop {
         if round == Round::Correction {
             note("Enter keeps the value in brackets, and - removes it.");
         }
         for key in draft.keys {
-            if is_asked(draft, key, round) {
-                ask(draft, key)?;
+            if should_ask_for(draft, key, round) {
+                ask_for_value(draft, key)?;
             }
         }
 
@@ -75,7 +76,7 @@ pub(super) fn fill(draft: &mut Draft, mut round: Round) -> anyhow::Result<()> {
     }
 }
 
-fn is_asked(draft: &Draft, key: &DeclaredKey, round: Round) -> bool {
+fn should_ask_for(draft: &Draft, key: &DeclaredKey, round: Round) -> bool {
     let is_needed = draft
         .conflicts()
         .iter()
@@ -90,7 +91,9 @@ fn is_asked(draft: &Draft, key: &DeclaredKey, round: Round) -> bool {
     }
 }
 
-fn ask(draft: &mut Draft, key: &DeclaredKey) -> anyhow::Result<()> {
+/// Prompts for one setting until the answer is valid. An empty answer keeps the value, and `-`
+/// removes it.
+fn ask_for_value(draft: &mut Draft, key: &DeclaredKey) -> anyhow::Result<()> {
     let mut question = match key.question {
         Some(Question::IfNeeded(text) | Question::Optional(text)) => text.to_owned(),
         None => key.name.to_owned(),
@@ -114,7 +117,7 @@ fn ask(draft: &mut Draft, key: &DeclaredKey) -> anyhow::Result<()> {
     }
 }
 
-pub(super) fn wants_retry() -> anyhow::Result<bool> {
+pub(super) fn ask_whether_to_retry() -> anyhow::Result<bool> {
     let answer = read_line("Correct the answers and try again? [Y/n]")?;
     Ok(!answer.trim().starts_with(['n', 'N']))
 }

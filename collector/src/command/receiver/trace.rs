@@ -31,32 +31,36 @@ pub(crate) struct Args {
     /// The receiver's name in the configuration
     receiver: String,
     /// The sample incident to send
-    #[arg(long, value_name = "SAMPLE", default_value = "switch-down", value_parser = samples())]
+    #[arg(long, value_name = "SAMPLE", default_value = "switch-down", value_parser = sample_name_parser())]
     incident: String,
     /// The kind of message
-    #[arg(long, value_name = "KIND", default_value = "opened", value_parser = kinds())]
+    #[arg(long, value_name = "KIND", default_value = "opened", value_parser = message_kind_parser())]
     kind: String,
     /// The receipt of an earlier test, which this one edits or replies to
     #[arg(long, value_name = "RECEIPT")]
     first: Option<String>,
 }
 
-fn samples() -> PossibleValuesParser {
+fn sample_name_parser() -> PossibleValuesParser {
     PossibleValuesParser::new(SAMPLES.iter().map(|(rule, _)| rule.name))
 }
 
-fn kinds() -> PossibleValuesParser {
+fn message_kind_parser() -> PossibleValuesParser {
     PossibleValuesParser::new(KINDS.map(MessageKind::name))
 }
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let config = args.config_file.read_as_owner()?;
     let receiver = config.receivers.find(&args.receiver)?.open()?;
-    let message = sample(args, Timestamp::now()).context("there is no such sample")?;
-    super::runtime()?.block_on(send(&receiver, &message, args.first.as_deref()))
+    let message = sample_message(args, Timestamp::now()).context("there is no such sample")?;
+    super::single_thread_runtime()?.block_on(send_and_print(
+        &receiver,
+        &message,
+        args.first.as_deref(),
+    ))
 }
 
-fn sample(args: &Args, now: Timestamp) -> Option<Message> {
+fn sample_message(args: &Args, now: Timestamp) -> Option<Message> {
     let (_, make) = SAMPLES
         .iter()
         .find(|(rule, _)| rule.name == args.incident)?;
@@ -76,7 +80,9 @@ fn sample(args: &Args, now: Timestamp) -> Option<Message> {
     })
 }
 
-async fn send(
+/// Sends the message, and prints request and response with secrets masked. `first` is the receipt
+/// of an earlier message to edit or reply to.
+async fn send_and_print(
     receiver: &OpenReceiver,
     message: &Message,
     first: Option<&str>,
@@ -185,7 +191,7 @@ fn describe_http(http: &HttpRequest) -> String {
     for (name, value) in &http.headers {
         text += &format!("{name}: {value}\n");
     }
-    format!("{text}\n{}\n", pretty(&http.body))
+    format!("{text}\n{}\n", pretty_body(&http.body))
 }
 
 fn describe_program(call: &ProgramCall) -> String {
@@ -193,7 +199,7 @@ fn describe_program(call: &ProgramCall) -> String {
     for (name, value) in &call.environment {
         text += &format!("{name}={value}\n");
     }
-    format!("{text}\n{}\n", pretty(&call.input))
+    format!("{text}\n{}\n", pretty_body(&call.input))
 }
 
 fn describe_mail(mail: &Mail) -> String {
@@ -226,13 +232,13 @@ fn describe_answer(answer: &ChatAnswer) -> String {
         }
     }
     if !answer.body.trim().is_empty() {
-        let _ = writeln!(text, "{}", pretty(&answer.body));
+        let _ = writeln!(text, "{}", pretty_body(&answer.body));
     }
     text
 }
 
 /// Pretty-prints JSON. In other text, replaces control characters with spaces.
-fn pretty(body: &str) -> String {
+fn pretty_body(body: &str) -> String {
     if let Ok(json) = serde_json::from_str::<Json>(body)
         && let Ok(indented) = serde_json::to_string_pretty(&json)
     {

@@ -174,7 +174,8 @@ impl FakeCephCluster {
     }
 
     async fn ask_with(&self, reuse: Reuse) -> Vec<CephAnswer> {
-        let mut answers = answers(&self.keeper, &Declarations::default(), &request(), reuse).await;
+        let mut answers =
+            ask_ok_to_stop(&self.keeper, &Declarations::default(), &request(), reuse).await;
         answers.sort_by_key(|answer| (answer.question.what, answer.node.clone()));
         answers
     }
@@ -234,7 +235,7 @@ async fn cluster_without_ceph_is_not_queried() {
     }
     let before = Instant::now();
     assert_eq!(
-        answers(&keeper, &Declarations::default(), &request(), Reuse::Recent).await,
+        ask_ok_to_stop(&keeper, &Declarations::default(), &request(), Reuse::Recent).await,
         []
     );
     assert_eq!(before.elapsed(), Duration::ZERO);

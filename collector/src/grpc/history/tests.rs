@@ -101,7 +101,7 @@ impl HistoryFixture {
             wanted,
             parts,
         };
-        let Ok(place) = reading.start().await else {
+        let Ok(place) = reading.start_cursor().await else {
             panic!("no start");
         };
         let Ok(_) = reading.send_entries(place).await else {
@@ -236,7 +236,7 @@ async fn cursor_beyond_the_ledger_is_refused() {
         },
         parts,
     };
-    let Err(HistoryStop::Failed(status)) = reading.start().await else {
+    let Err(HistoryStop::Failed(status)) = reading.start_cursor().await else {
         panic!("begun");
     };
     assert_eq!(status.code(), tonic::Code::OutOfRange);

@@ -76,10 +76,10 @@ async fn new_pmxcfs_hang_is_detected_before_verdict() {
         failed(ReadError::other("it did not answer")),
     )
     .await;
-    assert_eq!(hanging(&keeper).await, []);
+    assert_eq!(find_hanging_pmxcfs(&keeper).await, []);
     agent(&keeper, "pve-03", failed(ReadError::timeout("any wording"))).await;
     agent(&keeper, "pve-04", None).await;
-    let found = hanging(&keeper).await;
+    let found = find_hanging_pmxcfs(&keeper).await;
     let mut sentences: Vec<String> = found.iter().map(|one| one.text.to_string()).collect();
     sentences.sort_unstable();
     expect![[r#"
@@ -105,10 +105,10 @@ async fn queued_callers_share_one_answer() {
     let asked = agent(&keeper, "pve-02", Some(Answer::Json("true".to_owned()))).await;
     let first = tokio::spawn({
         let keeper = keeper.clone();
-        async move { hanging(&keeper).await }
+        async move { find_hanging_pmxcfs(&keeper).await }
     });
     tokio::time::sleep(Duration::from_millis(10)).await;
-    let both = async { tokio::join!(hanging(&keeper), hanging(&keeper)) };
+    let both = async { tokio::join!(find_hanging_pmxcfs(&keeper), find_hanging_pmxcfs(&keeper)) };
     let (one, other) = both.await;
     assert_eq!(first.await.unwrap(), one);
     assert_eq!(one, other);

@@ -26,7 +26,7 @@ impl Events {
     }
 
     /// Returns the persisted incidents. While the ledger is unwritable, includes pending steps.
-    pub(in crate::keeper) fn incidents_shown(&self, now: Now) -> Arc<Incidents> {
+    pub(in crate::keeper) fn incidents_for_view(&self, now: Now) -> Arc<Incidents> {
         let is_ahead = self.superseded.is_none() && self.write_error(now).is_some();
         Arc::clone(if is_ahead {
             self.steps.ahead()
@@ -35,28 +35,31 @@ impl Events {
         })
     }
 
+    /// Whether no read of the ledger has succeeded since the start.
     pub(in crate::keeper) fn is_unread(&self) -> bool {
         self.is_unread
     }
 
-    pub(in crate::keeper) fn steps_waiting(&self) -> usize {
+    pub(in crate::keeper) fn unsaved_incident_step_count(&self) -> usize {
         let in_flight = self.decision_in_flight();
-        self.steps.waiting() + in_flight.map_or(0, |decision| decision.transitions.len())
+        self.steps.queued_incident_count()
+            + in_flight.map_or(0, |decision| decision.transitions.len())
     }
 
-    pub(in crate::keeper) fn decide(&mut self, steps: Vec<IncidentTransition>) {
+    pub(in crate::keeper) fn queue_incident_steps(&mut self, steps: Vec<IncidentTransition>) {
         self.steps.decide(steps);
     }
 
     /// Returns the leases including unwritten changes, or `None` if no more changes can be made
     /// now.
     pub(in crate::keeper) fn leases(&self) -> Option<&Leases> {
-        self.is_known_and_own().then(|| self.steps.leases_ahead())
+        self.is_read_and_not_superseded()
+            .then(|| self.steps.leases_ahead())
     }
 
     /// Returns the persisted leases, or `None` if they are unknown.
-    pub(in crate::keeper) fn leases_kept(&self) -> Option<Arc<Leases>> {
-        self.is_known_and_own()
+    pub(in crate::keeper) fn persisted_leases(&self) -> Option<Arc<Leases>> {
+        self.is_read_and_not_superseded()
             .then(|| Arc::clone(&self.kept.leases))
     }
 
@@ -66,10 +69,11 @@ impl Events {
     }
 
     /// Returns the persisted alerts.
-    pub(in crate::keeper) fn alerts_kept(&self) -> Arc<Alerts> {
+    pub(in crate::keeper) fn persisted_alerts(&self) -> Arc<Alerts> {
         Arc::clone(&self.kept.alerts)
     }
 
+    /// Applies alert changes in memory, and queues them for the ledger.
     pub(in crate::keeper) fn decide_alerts(&mut self, steps: Vec<alert::AlertTransition>) {
         self.steps.decide_alerts(steps);
     }
@@ -87,12 +91,12 @@ impl Events {
     }
 
     /// Returns whether the ledger has been read and no writer with a higher epoch has taken over.
-    fn is_known_and_own(&self) -> bool {
+    fn is_read_and_not_superseded(&self) -> bool {
         !self.is_unread && self.superseded.is_none()
     }
 
     /// Records that these lease and alert changes will never be written.
-    pub(super) fn lose(
+    pub(super) fn record_lost_steps(
         &mut self,
         leases: impl IntoIterator<Item = lease::LeaseTransition>,
         alerts: impl IntoIterator<Item = alert::AlertTransition>,
@@ -103,19 +107,20 @@ impl Events {
             .extend(alerts.into_iter().map(StepOutcome::Lost));
     }
 
+    /// Applies lease changes in memory, and queues them for the ledger.
     pub(in crate::keeper) fn decide_leases(&mut self, steps: Vec<lease::LeaseTransition>) {
         self.steps.decide_leases(steps);
     }
 
     /// Takes the lease changes that were persisted or lost since the last call.
-    pub(in crate::keeper) fn take_lease_news(
+    pub(in crate::keeper) fn take_lease_outcomes(
         &mut self,
     ) -> Vec<StepOutcome<lease::LeaseTransition>> {
         std::mem::take(&mut self.lease_news)
     }
 
     /// Takes the alert changes that were persisted or lost since the last call.
-    pub(in crate::keeper) fn take_alert_news(
+    pub(in crate::keeper) fn take_alert_outcomes(
         &mut self,
     ) -> Vec<StepOutcome<alert::AlertTransition>> {
         std::mem::take(&mut self.alert_news)

@@ -12,7 +12,7 @@ use crate::keeper::{
 };
 
 impl KeeperState {
-    pub(super) fn welcome(
+    pub(super) fn send_welcome(
         &mut self,
         stream: StreamId,
         greeting: &Greeting,
@@ -32,6 +32,7 @@ impl KeeperState {
         self.send(stream, Message::Welcome(welcome));
     }
 
+    /// Answers a heartbeat, unless the last answer was recent.
     pub(super) fn answer_heartbeat(
         &mut self,
         stream: StreamId,
@@ -43,7 +44,7 @@ impl KeeperState {
             Some(_) => MEMBER_ANSWERS_EVERY_MS,
             None => ANSWER_EVERY_MS,
         };
-        let Some(open) = self.node(name).stream.as_mut() else {
+        let Some(open) = self.node_mut(name).stream.as_mut() else {
             return;
         };
 

@@ -36,7 +36,7 @@ impl KeeperState {
     /// Decides which alerts to send for the current incidents. Alerts continue even if another
     /// collector claims the cluster.
     pub(super) fn decide_alerts(&mut self, now: Now) {
-        self.follow_clock(now);
+        self.record_backward_clock_jump(now);
         let (name, found) = (self.cluster_name(), self.rules.findings());
         let votes = self.rules.votes();
 
@@ -64,7 +64,7 @@ impl KeeperState {
 
     /// Records the time before and after a jump back of the wall clock, so that reminders and mutes
     /// move with it.
-    fn follow_clock(&mut self, now: Now) {
+    fn record_backward_clock_jump(&mut self, now: Now) {
         let offset_ms = now.unix_ms.saturating_sub_unsigned(now.mono_ms);
         let before_ms = self.clock_offset_ms.replace(offset_ms).unwrap_or(offset_ms);
         let back_ms = before_ms.saturating_sub(offset_ms);
@@ -81,7 +81,7 @@ impl KeeperState {
     /// Records that an alert was delivered, or never will be. Ignores alerts that are no longer
     /// pending.
     pub fn settled(&mut self, step: AlertStep, now: Now) {
-        self.follow_clock(now);
+        self.record_backward_clock_jump(now);
         if self.is_pending_delivery(&step) {
             let at_unix_ms = now.unix_ms;
             self.events
@@ -113,14 +113,14 @@ impl KeeperState {
 
     /// Handles a request for a mute or its end. Returns the answer, or `None` if it
     /// will come as an output with the question's number.
-    pub fn ask_alerts(
+    pub fn request_mute_change(
         &mut self,
         question: u64,
         ask: &MuteRequest,
         now: Now,
     ) -> Option<AlertAnswer> {
         let not_now = |why: &str| Some(AlertAnswer::NotNow(why.to_owned()));
-        self.follow_clock(now);
+        self.record_backward_clock_jump(now);
         let (Some(alerts), Some(incidents)) = (self.events.alerts(), self.events.incidents())
         else {
             return not_now("another member has taken over the cluster");
@@ -147,8 +147,8 @@ impl KeeperState {
     }
 
     /// Answers the mute requests whose change was persisted or lost.
-    pub(super) fn answer_for_alerts(&mut self) {
-        for news in self.events.take_alert_news() {
+    pub(super) fn answer_mute_requests(&mut self) {
+        for news in self.events.take_alert_outcomes() {
             let (step, is_kept) = match news {
                 StepOutcome::Kept(step) => (step, true),
                 StepOutcome::Lost(step) => (step, false),
@@ -177,7 +177,7 @@ impl KeeperState {
         {
             return Arc::clone(ahead);
         }
-        self.events.alerts_kept()
+        self.events.persisted_alerts()
     }
 
     /// Returns the cluster's name, or its id while the name is unknown.

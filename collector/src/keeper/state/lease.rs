@@ -170,7 +170,7 @@ impl KeeperState {
             return self.answer_retry(question, lease, verdict);
         }
 
-        let (mut answer, step) = self.judge(&leases, ask, now);
+        let (mut answer, step) = self.decide_request(&leases, ask, now);
         let Some(step) = step else {
             if !answer.outcome.is_done() {
                 answer.lease = leases.current().cloned();
@@ -255,7 +255,7 @@ impl KeeperState {
 
     /// Decides a lease request. Returns the answer and, if the request changes something, the
     /// change to write.
-    fn judge(
+    fn decide_request(
         &self,
         leases: &Leases,
         ask: &LeaseRequest,
@@ -268,7 +268,7 @@ impl KeeperState {
                 let ending = LeaseEnding {
                     by,
                     reboot: *reboot,
-                    well_for_ms: self.rules.well_for_ms(now),
+                    well_for_ms: self.rules.healthy_for_ms(now),
                 };
                 let words = match reboot {
                     Reboot::AsPlanned => format!("ended by {}", short_name(by)),
@@ -311,6 +311,8 @@ impl KeeperState {
         (LeaseAnswer::new(outcome), step)
     }
 
+    /// Judges a request to begin a maintenance. Grants the lease if it is free, and the verdict
+    /// allows the work or is overridden.
     fn judge_begin(
         &self,
         leases: &Leases,
@@ -345,8 +347,8 @@ impl KeeperState {
     }
 
     /// Answers the lease requests whose change was persisted or lost.
-    pub(super) fn answer_for_leases(&mut self) {
-        for news in self.events.take_lease_news() {
+    pub(super) fn answer_finished_lease_requests(&mut self) {
+        for news in self.events.take_lease_outcomes() {
             let (step, is_kept) = match news {
                 StepOutcome::Kept(step) => (step, true),
                 StepOutcome::Lost(step) => (step, false),
@@ -360,6 +362,8 @@ impl KeeperState {
         }
     }
 
+    /// Sends each request its prepared answer if the change was persisted (`is_kept`), and
+    /// otherwise UNKNOWN.
     fn answer_lease_requests(&mut self, answered: Vec<PendingLease>, is_kept: bool) {
         for asked in answered {
             let response = if is_kept {
@@ -378,8 +382,10 @@ impl KeeperState {
         }
     }
 
-    pub(super) fn well_since_ms(&self, now: Now) -> Option<u64> {
-        let well_for_ms = self.rules.well_for_ms(now)?;
+    /// Returns the monotonic time since which the conditions for ending the current lease have
+    /// held.
+    pub(super) fn healthy_since_ms(&self, now: Now) -> Option<u64> {
+        let well_for_ms = self.rules.healthy_for_ms(now)?;
         Some(now.mono_ms.saturating_sub(well_for_ms))
     }
 }

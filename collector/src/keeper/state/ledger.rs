@@ -13,7 +13,7 @@ impl KeeperState {
     /// Records that the initial read failed. Until a read succeeds, incidents and alerts start from
     /// an empty state in memory, leases are unknown, and nothing is written.
     pub fn ledger_is_unread(&mut self, why: &str, now: Now) {
-        self.events.first_read_failed(why, now);
+        self.events.record_failed_first_read(why, now);
     }
 
     /// Returns the reason why the ledger cannot be written now, if any.
@@ -21,8 +21,9 @@ impl KeeperState {
         self.events.write_error(now)
     }
 
+    /// Handles the ledger's response to an append.
     pub fn appended(&mut self, appended: AppendOutcome, now: Now) {
-        let rows = self.events.appended(appended, now);
+        let rows = self.events.handle_append_outcome(appended, now);
         self.after_ledger_response(rows, now);
     }
 
@@ -30,9 +31,9 @@ impl KeeperState {
     /// taken afterwards.
     pub fn read(&mut self, read: Result<(Vec<LedgerRecord>, Snapshot), String>, now: Now) {
         if read.is_ok() && self.events.is_unread() {
-            self.rules.recall_again();
+            self.rules.schedule_baseline_restore();
         }
-        let rows = self.events.read(read, now);
+        let rows = self.events.handle_read_result(read, now);
         self.rules.schedule.stay_awake(now.mono_ms);
         self.after_ledger_response(rows, now);
     }
@@ -40,26 +41,27 @@ impl KeeperState {
     /// Answers the requests that waited for the ledger, and acknowledges the new events of `rows`.
     fn after_ledger_response(&mut self, rows: Vec<(NodeName, SpoolId)>, now: Now) {
         self.has_changed = true;
-        self.answer_for_leases();
-        self.answer_for_alerts();
+        self.answer_finished_lease_requests();
+        self.answer_mute_requests();
 
         for (name, spool) in rows {
             if let Some(open) = self.open_stream(&name)
                 && open.spool == spool
             {
                 let stream = open.id;
-                let up_to = self.events.kept_row(&name, spool).up_to;
+                let up_to = self.events.persisted_spool(&name, spool).up_to;
                 self.acknowledge_events(stream, spool.0, up_to);
             }
-            self.touch(&name);
+            self.mark_changed(&name);
         }
 
         for stream in self.events.streams_to_restart(now) {
-            self.end(stream, StreamRefusal::EventsNotTaken);
+            self.end_stream(stream, StreamRefusal::EventsNotTaken);
         }
         self.ask_ledger(now);
     }
 
+    /// Outputs the next append or read for the ledger, if one is due.
     pub(super) fn ask_ledger(&mut self, now: Now) {
         let Some(request) = self.events.next_request(now) else {
             return;
@@ -69,7 +71,7 @@ impl KeeperState {
         // would find a higher epoch and stop sending alerts.
         if self.own.member_epoch == Some(STAND_IN_EPOCH) {
             let why = self.events.write_error(now).unwrap_or_default();
-            self.events.read(Err(why), now);
+            self.events.handle_read_result(Err(why), now);
             return;
         }
 

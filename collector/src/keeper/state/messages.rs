@@ -8,20 +8,21 @@ use crate::keeper::fact_limits::MAX_CLUSTER_BYTES;
 use crate::keeper::intake::{FactsMessage, NewEvent};
 
 impl KeeperState {
-    pub(super) fn take_facts(
+    /// Stores a node's facts within its memory budget, and counts those that are too large.
+    pub(super) fn store_facts(
         &mut self,
         name: &NodeName,
         facts: FactsMessage,
         at: Now,
         boottime_ms: u64,
     ) {
-        let max_bytes = self.fact_budget(name);
-        let node = self.node(name);
+        let max_bytes = self.fact_budget_bytes(name);
+        let node = self.node_mut(name);
         let too_large = node.store_facts(facts, max_bytes, at, boottime_ms);
         self.too_large.facts = self.too_large.facts.saturating_add(too_large);
     }
 
-    pub(super) fn count_too_large(&mut self, events: &[NewEvent]) {
+    pub(super) fn count_oversized_events(&mut self, events: &[NewEvent]) {
         let too_large = events.iter().filter(|event| event.is_too_large).count();
         self.too_large.events = self.too_large.events.saturating_add(too_large as u64);
     }
@@ -50,7 +51,7 @@ impl KeeperState {
 
     /// Returns a node's memory budget for facts: what the other nodes leave, but at least an equal
     /// share.
-    fn fact_budget(&self, name: &NodeName) -> usize {
+    fn fact_budget_bytes(&self, name: &NodeName) -> usize {
         let mut used_by_others = 0;
         for (other, node) in &self.nodes {
             if other != name {

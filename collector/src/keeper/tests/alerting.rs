@@ -172,9 +172,10 @@ fn mute_needs_an_incident_and_delays_its_alerts() {
         until_unix_ms: harness.now.unix_ms + 150_000,
         ..NewMute::default()
     };
-    let refused = harness
-        .state
-        .ask_alerts(1, &MuteRequest::Begin(new.clone()), harness.now);
+    let refused =
+        harness
+            .state
+            .request_mute_change(1, &MuteRequest::Begin(new.clone()), harness.now);
     assert!(matches!(refused, Some(AlertAnswer::Refused(_))));
 
     let stream = harness.open(hello("pve-01"));
@@ -192,7 +193,7 @@ fn mute_needs_an_incident_and_delays_its_alerts() {
     assert_eq!(
         harness
             .state
-            .ask_alerts(2, &MuteRequest::Begin(new), harness.now),
+            .request_mute_change(2, &MuteRequest::Begin(new), harness.now),
         None
     );
     harness.work();

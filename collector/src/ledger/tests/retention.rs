@@ -128,17 +128,20 @@ async fn clock_jump_does_not_delete_history() {
     let ledger = new_ledger(dir.path());
     let kept = decision(1, vec![event("pve-01", 1, 0)]);
     ledger.append(&cluster(1), Revision(0), 1, kept).await;
-    assert_eq!(ledger.believed(DAY_MS).await.unwrap(), DAY_MS);
-    let jumped = ledger.believed(200 * DAY_MS).await.unwrap();
+    assert_eq!(ledger.clamp_clock_advance(DAY_MS).await.unwrap(), DAY_MS);
+    let jumped = ledger.clamp_clock_advance(200 * DAY_MS).await.unwrap();
     assert_eq!(jumped, 2 * DAY_MS);
     let retention = Retention::default();
     assert_eq!(ledger.retain(retention, jumped).await.unwrap(), 0);
     // The clock is corrected.
-    assert_eq!(ledger.believed(DAY_MS + 5).await.unwrap(), DAY_MS + 5);
+    assert_eq!(
+        ledger.clamp_clock_advance(DAY_MS + 5).await.unwrap(),
+        DAY_MS + 5
+    );
     for _ in 0..100 {
-        ledger.believed(200 * DAY_MS).await.unwrap();
+        ledger.clamp_clock_advance(200 * DAY_MS).await.unwrap();
     }
-    let late = ledger.believed(200 * DAY_MS).await.unwrap();
+    let late = ledger.clamp_clock_advance(200 * DAY_MS).await.unwrap();
     assert_eq!(ledger.retain(retention, late).await.unwrap(), 1);
 }
 

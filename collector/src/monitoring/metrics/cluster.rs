@@ -6,7 +6,7 @@ use health::cluster::ConnectionState;
 use health::state::votes::PartitionVotes;
 use judge::finding::Severity;
 
-use super::family::{MetricLines, seconds};
+use super::family::{MetricLines, ms_to_seconds};
 use super::snapshot::{ClusterMetrics, MetricsSnapshot};
 use crate::keeper::view::TooLarge;
 
@@ -23,7 +23,7 @@ const SEVERITIES: [(Severity, &str); 3] = [
 ];
 
 /// Adds one line for each cluster whose value is known.
-fn each<T: Display>(
+fn add_per_cluster<T: Display>(
     snapshot: &MetricsSnapshot,
     lines: &mut MetricLines<'_>,
     value: impl Fn(&ClusterMetrics) -> Option<T>,
@@ -36,21 +36,22 @@ fn each<T: Display>(
     }
 }
 
-fn votes(
+/// Adds one vote count for each cluster, taken from its quorate or largest partition.
+fn add_votes_per_cluster(
     snapshot: &MetricsSnapshot,
     lines: &mut MetricLines<'_>,
     value: impl Fn(&PartitionVotes) -> Option<u32>,
 ) {
-    each(snapshot, lines, |cluster| value(cluster.votes()?));
+    add_per_cluster(snapshot, lines, |cluster| value(cluster.votes()?));
 }
 
-pub(super) fn authority(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each(snapshot, lines, |cluster| {
+pub(super) fn write_is_authority(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_cluster(snapshot, lines, |cluster| {
         Some(u8::from(cluster.view.is_authority()))
     });
 }
 
-pub(super) fn nodes(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+pub(super) fn write_node_counts(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     for cluster in &snapshot.clusters {
         let view = &cluster.view;
         for (standing, word) in STANDINGS {
@@ -61,7 +62,7 @@ pub(super) fn nodes(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     }
 }
 
-pub(super) fn node_heard(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+pub(super) fn write_last_report_ages(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     for cluster in &snapshot.clusters {
         let view = &cluster.view;
         for (name, node) in &view.nodes {
@@ -71,39 +72,41 @@ pub(super) fn node_heard(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>
             if let Some(heard_at_ms) = heard_at_ms {
                 let ago_ms = cluster.now.mono_ms.saturating_sub(heard_at_ms);
                 let labels = [&view.name, view.cluster.as_str(), name.as_str()];
-                lines.add(&labels, seconds(ago_ms.cast_signed()));
+                lines.add(&labels, ms_to_seconds(ago_ms.cast_signed()));
             }
         }
     }
 }
 
-pub(super) fn quorate(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each(snapshot, lines, |cluster| {
+pub(super) fn write_is_quorate(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_cluster(snapshot, lines, |cluster| {
         cluster.is_quorate().map(u8::from)
     });
 }
 
-pub(super) fn votes_present(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    votes(snapshot, lines, |partition| partition.votes);
+pub(super) fn write_votes_present(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_votes_per_cluster(snapshot, lines, |partition| partition.votes);
 }
 
-pub(super) fn votes_expected(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    votes(snapshot, lines, |partition| partition.expected);
+pub(super) fn write_votes_expected(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_votes_per_cluster(snapshot, lines, |partition| partition.expected);
 }
 
-pub(super) fn votes_needed(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    votes(snapshot, lines, |partition| partition.needed);
+pub(super) fn write_votes_needed(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_votes_per_cluster(snapshot, lines, |partition| partition.needed);
 }
 
-pub(super) fn votes_margin(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    votes(snapshot, lines, PartitionVotes::spare_votes);
+pub(super) fn write_votes_margin(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_votes_per_cluster(snapshot, lines, PartitionVotes::spare_votes);
 }
 
 /// Adds the number of incidents. Omitted while the ledger is unwritable, because incidents cannot
 /// open or close then.
-pub(super) fn incidents(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+pub(super) fn write_incident_counts(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     let known = snapshot.clusters.iter();
-    for cluster in known.filter(|cluster| cluster.is_read() && cluster.view.are_alerts_kept) {
+    for cluster in
+        known.filter(|cluster| cluster.is_ledger_loaded() && cluster.view.are_alerts_kept)
+    {
         let view = &cluster.view;
         let mut open = view.incidents.all();
         open.retain(|incident| incident.is_open());
@@ -117,27 +120,31 @@ pub(super) fn incidents(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>)
 }
 
 /// Adds whether a lease is held. Only the collector that grants the cluster's leases reports this.
-pub(super) fn lease_held(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each(snapshot, lines, |cluster| {
+pub(super) fn write_lease_held(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_cluster(snapshot, lines, |cluster| {
         let leases = cluster.view.leases.as_ref();
         let leases = leases.filter(|_| cluster.view.is_authority())?;
         Some(u8::from(leases.current().is_some()))
     });
 }
 
-pub(super) fn events(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each(snapshot, lines, |cluster| {
-        cluster.is_read().then_some(cluster.view.last_place)
+pub(super) fn write_event_count(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_cluster(snapshot, lines, |cluster| {
+        cluster
+            .is_ledger_loaded()
+            .then_some(cluster.view.last_place)
     });
 }
 
-pub(super) fn ledger_revision(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each(snapshot, lines, |cluster| {
-        cluster.is_read().then_some(cluster.view.revision.0)
+pub(super) fn write_ledger_revision(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_cluster(snapshot, lines, |cluster| {
+        cluster
+            .is_ledger_loaded()
+            .then_some(cluster.view.revision.0)
     });
 }
 
-pub(super) fn too_large(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+pub(super) fn write_oversized_counts(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     for cluster in &snapshot.clusters {
         let view = &cluster.view;
         let TooLarge { facts, events } = view.too_large;
@@ -147,16 +154,18 @@ pub(super) fn too_large(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>)
     }
 }
 
-pub(super) fn alerts_owed(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each(snapshot, lines, |cluster| {
+pub(super) fn write_alerts_pending(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_cluster(snapshot, lines, |cluster| {
         cluster
-            .is_read()
+            .is_ledger_loaded()
             .then(|| cluster.view.alerts.pending().count())
     });
 }
 
-pub(super) fn alerts_given_up(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each(snapshot, lines, |cluster| {
-        cluster.is_read().then_some(cluster.view.alerts.given_up)
+pub(super) fn write_alerts_given_up(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_cluster(snapshot, lines, |cluster| {
+        cluster
+            .is_ledger_loaded()
+            .then_some(cluster.view.alerts.given_up)
     });
 }

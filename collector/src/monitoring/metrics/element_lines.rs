@@ -17,7 +17,7 @@ const STATES: [State; 5] = [
 ];
 
 /// Returns the value of `quorate_element_state`. A higher one is worse.
-fn number(state: State) -> u8 {
+fn state_gauge_value(state: State) -> u8 {
     match state {
         State::Working => 0,
         State::Assumed => 1,
@@ -27,7 +27,7 @@ fn number(state: State) -> u8 {
     }
 }
 
-pub(super) fn complete(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+pub(super) fn write_elements_complete(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     for cluster in &snapshot.clusters {
         let view = &cluster.view;
         let value = u8::from(cluster.elements.is_complete);
@@ -35,18 +35,18 @@ pub(super) fn complete(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) 
     }
 }
 
-pub(super) fn states(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+pub(super) fn write_element_states(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     for cluster in &snapshot.clusters {
         let (title, id) = (cluster.view.name.as_str(), cluster.view.cluster.as_str());
         for sample in &cluster.elements.samples {
             let Labels { kind, name, peer } = &sample.labels;
             let labels: [&str; 6] = [title, id, &sample.node, kind, name, peer];
-            lines.add(&labels, number(sample.state));
+            lines.add(&labels, state_gauge_value(sample.state));
         }
     }
 }
 
-pub(super) fn guests(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+pub(super) fn write_guest_counts(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     for cluster in &snapshot.clusters {
         let (title, id) = (cluster.view.name.as_str(), cluster.view.cluster.as_str());
         for (node, guests) in &cluster.elements.guests {
@@ -60,7 +60,7 @@ pub(super) fn guests(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
 }
 
 /// Adds one line for each port and bond whose value is known.
-fn each_interface<T: Display>(
+fn add_per_interface<T: Display>(
     snapshot: &MetricsSnapshot,
     lines: &mut MetricLines<'_>,
     value: impl Fn(&Measures) -> Option<T>,
@@ -80,7 +80,7 @@ fn each_interface<T: Display>(
 }
 
 /// Adds one line for each corosync link whose value is known.
-fn each_link<T: Display>(
+fn add_per_corosync_link<T: Display>(
     snapshot: &MetricsSnapshot,
     lines: &mut MetricLines<'_>,
     value: impl Fn(&Measures) -> Option<T>,
@@ -107,42 +107,42 @@ fn loss_ratio(measures: &Measures) -> Option<f64> {
     measures.loss_permille.map(|permille| permille as f64 / 1e3)
 }
 
-pub(super) fn interface_latency(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_interface(snapshot, lines, latency_seconds);
+pub(super) fn write_interface_latency(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_interface(snapshot, lines, latency_seconds);
 }
 
-pub(super) fn interface_loss(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_interface(snapshot, lines, loss_ratio);
+pub(super) fn write_interface_loss(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_interface(snapshot, lines, loss_ratio);
 }
 
-pub(super) fn receive_errors(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_interface(snapshot, lines, |measures| measures.receive_errors);
+pub(super) fn write_receive_errors(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_interface(snapshot, lines, |measures| measures.receive_errors);
 }
 
-pub(super) fn transmit_errors(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_interface(snapshot, lines, |measures| measures.transmit_errors);
+pub(super) fn write_transmit_errors(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_interface(snapshot, lines, |measures| measures.transmit_errors);
 }
 
-pub(super) fn missed_frames(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_interface(snapshot, lines, |measures| measures.missed_frames);
+pub(super) fn write_missed_frames(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_interface(snapshot, lines, |measures| measures.missed_frames);
 }
 
-pub(super) fn carrier_changes(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_interface(snapshot, lines, |measures| measures.carrier_changes);
+pub(super) fn write_carrier_changes(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_interface(snapshot, lines, |measures| measures.carrier_changes);
 }
 
-pub(super) fn link_latency(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_link(snapshot, lines, latency_seconds);
+pub(super) fn write_link_latency(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_corosync_link(snapshot, lines, latency_seconds);
 }
 
-pub(super) fn link_loss(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_link(snapshot, lines, loss_ratio);
+pub(super) fn write_link_loss(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_corosync_link(snapshot, lines, loss_ratio);
 }
 
-pub(super) fn link_errors(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_link(snapshot, lines, |measures| measures.transmit_errors);
+pub(super) fn write_link_errors(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_corosync_link(snapshot, lines, |measures| measures.transmit_errors);
 }
 
-pub(super) fn link_disconnects(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    each_link(snapshot, lines, |measures| measures.disconnects);
+pub(super) fn write_link_disconnects(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    add_per_corosync_link(snapshot, lines, |measures| measures.disconnects);
 }

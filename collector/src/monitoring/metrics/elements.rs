@@ -96,6 +96,7 @@ struct ClusterPass<'a, 'h> {
 }
 
 impl ClusterPass<'_, '_> {
+    /// Samples the cluster-wide elements, then each node's elements and guests.
     fn add_all(&mut self) {
         let health = self.health;
         for element in health.shared_elements() {
@@ -116,6 +117,8 @@ impl ClusterPass<'_, '_> {
         }
     }
 
+    /// Samples the state and the measurements of one element, if it has a series and fits the
+    /// limits.
     fn add(&mut self, node: &str, element: &Element, kinds: &InterfaceKinds<'_>) {
         let Some(labels) = labels_of(element, kinds) else {
             return;
@@ -171,7 +174,8 @@ impl ClusterPass<'_, '_> {
 /// The kind of each port and bond, by its name.
 type InterfaceKinds<'a> = BTreeMap<&'a str, &'static str>;
 
-/// Uses the node's last report, so that its labels stay the same while it is silent.
+/// Finds out which interfaces are ports and which are bonds. Uses the node's last report, so that
+/// its labels stay the same while it is silent.
 fn interface_kinds(node: &Node) -> InterfaceKinds<'_> {
     let mut kinds = BTreeMap::new();
     for link in node.seen.links().into_iter().flatten() {
@@ -185,7 +189,7 @@ fn interface_kinds(node: &Node) -> InterfaceKinds<'_> {
     kinds
 }
 
-/// Returns `None` for an element that has no series of its own.
+/// Returns the Prometheus labels of an element, or `None` if it has no series of its own.
 fn labels_of(element: &Element, kinds: &InterfaceKinds<'_>) -> Option<Labels> {
     let mut peer = String::new();
     let (kind, name) = match element {

@@ -18,6 +18,7 @@ pub(super) struct MetricFamily {
 }
 
 impl MetricFamily {
+    /// Appends the family's `# HELP` and `# TYPE` lines and its samples to `text`.
     pub(super) fn write(&'static self, snapshot: &MetricsSnapshot, text: &mut String) {
         let Self {
             name, kind, help, ..
@@ -39,7 +40,9 @@ impl MetricLines<'_> {
     pub(super) fn add(&mut self, labels: &[&str], value: impl Display) {
         debug_assert_eq!(labels.len(), self.family.labels.len());
         let named = self.family.labels.iter().zip(labels);
-        let named: Vec<String> = named.map(|(name, value)| label(name, value)).collect();
+        let named: Vec<String> = named
+            .map(|(name, value)| format_label(name, value))
+            .collect();
         let labels = match named.as_slice() {
             [] => String::new(),
             named => format!("{{{}}}", named.join(",")),
@@ -48,12 +51,12 @@ impl MetricLines<'_> {
     }
 }
 
-fn label(name: &str, value: &str) -> String {
+fn format_label(name: &str, value: &str) -> String {
     let value = value.replace('\\', r"\\").replace('"', "\\\"");
     format!("{name}=\"{}\"", value.replace('\n', r"\n"))
 }
 
 #[allow(clippy::cast_precision_loss, reason = "2^53 ms are 285,000 years")]
-pub(super) fn seconds(ms: i64) -> f64 {
+pub(super) fn ms_to_seconds(ms: i64) -> f64 {
     ms as f64 / 1000.0
 }

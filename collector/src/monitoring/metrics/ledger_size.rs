@@ -15,10 +15,10 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const LOG: &str = "-wal";
 
 /// Publishes the size periodically, for as long as the future is polled.
-pub(super) async fn measure(ledger: PathBuf, size: watch::Sender<Option<u64>>) {
+pub(super) async fn measure_periodically(ledger: PathBuf, size: watch::Sender<Option<u64>>) {
     loop {
         let ledger = ledger.clone();
-        let mut measuring = spawn_blocking(move || bytes(&ledger));
+        let mut measuring = spawn_blocking(move || size_on_disk_bytes(&ledger));
         let found = match timeout(TIMEOUT, &mut measuring).await {
             Ok(measured) => measured,
             Err(_) => {
@@ -33,7 +33,7 @@ pub(super) async fn measure(ledger: PathBuf, size: watch::Sender<Option<u64>>) {
 }
 
 /// Returns the size of the ledger and its log, or `None` if the ledger is inaccessible.
-fn bytes(ledger: &Path) -> Option<u64> {
+fn size_on_disk_bytes(ledger: &Path) -> Option<u64> {
     let file = metadata(ledger).ok()?.len();
     let mut log = ledger.as_os_str().to_owned();
     log.push(LOG);
@@ -50,10 +50,10 @@ mod tests {
     fn size_includes_write_ahead_log_and_is_unknown_without_a_ledger_file() {
         let dir = tempfile::tempdir().unwrap();
         let ledger = dir.path().join("ledger.db");
-        assert_eq!(bytes(&ledger), None);
+        assert_eq!(size_on_disk_bytes(&ledger), None);
         std::fs::write(&ledger, [0; 100]).unwrap();
-        assert_eq!(bytes(&ledger), Some(100));
+        assert_eq!(size_on_disk_bytes(&ledger), Some(100));
         std::fs::write(dir.path().join("ledger.db-wal"), [0; 20]).unwrap();
-        assert_eq!(bytes(&ledger), Some(120));
+        assert_eq!(size_on_disk_bytes(&ledger), Some(120));
     }
 }

@@ -62,7 +62,7 @@ impl ClusterMetrics {
     }
 
     /// Returns whether the cluster's state could be read from the ledger.
-    pub(super) fn is_read(&self) -> bool {
+    pub(super) fn is_ledger_loaded(&self) -> bool {
         self.view.leases.is_some()
     }
 

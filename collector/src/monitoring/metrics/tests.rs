@@ -130,7 +130,7 @@ pub(super) fn picture(views: Vec<ClusterView>) -> MetricsSnapshot {
 }
 
 fn written(view: ClusterView) -> String {
-    text(&picture(vec![view]))
+    render_snapshot(&picture(vec![view]))
 }
 
 /// Returns the samples whose name starts with `names`, without the cluster's labels.
@@ -183,7 +183,7 @@ fn unknown_values_are_omitted() {
         ledger_bytes: None,
         ..picture(Vec::new())
     };
-    let output = text(&no_size);
+    let output = render_snapshot(&no_size);
     assert_eq!(values(&output, "quorate_ledger_size_bytes"), [""; 0]);
 }
 
@@ -291,7 +291,7 @@ fn metrics_for_a_thousand_clusters_render_within_seconds() {
     });
     let picture = picture(views.collect());
     let begun = Instant::now();
-    let text = text(&picture);
+    let text = render_snapshot(&picture);
     let took = begun.elapsed();
     assert_eq!(
         text.matches("\nquorate_node_last_heard_age_seconds{")

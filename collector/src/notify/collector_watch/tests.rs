@@ -67,7 +67,7 @@ impl Harness {
                 receiver,
                 receipt: None,
             };
-            self.watch.record(step, self.now.unix_ms);
+            self.watch.record_step(step, self.now.unix_ms);
         }
     }
 

@@ -24,16 +24,16 @@ const TIMEOUT_OVER_ALL: Duration = Duration::from_secs(60);
 pub(super) async fn deliver(mail: &Mail) -> Result<ChatAnswer, String> {
     let envelope = Envelope::new(Some(mail.from.clone()), mail.to.clone());
     let envelope = envelope.map_err(|error| with_causes("the mail has no recipient", &error))?;
-    let transport = transport(&mail.server)?;
+    let transport = smtp_transport(&mail.server)?;
     let sending = transport.send_raw(&envelope, &mail.formatted);
     match tokio::time::timeout(TIMEOUT_OVER_ALL, sending).await {
-        Ok(Ok(response)) => Ok(answer(&response)),
-        Ok(Err(error)) => refused(&error),
+        Ok(Ok(response)) => Ok(answer_from_smtp_response(&response)),
+        Ok(Err(error)) => answer_from_smtp_error(&error),
         Err(_) => Err("the mail server took longer than 60 s".to_owned()),
     }
 }
 
-fn transport(server: &MailServer) -> Result<AsyncSmtpTransport<Tokio1Executor>, String> {
+fn smtp_transport(server: &MailServer) -> Result<AsyncSmtpTransport<Tokio1Executor>, String> {
     let parameters = || {
         TlsParameters::new(server.host.clone())
             .map_err(|error| with_causes("cannot set up TLS for this host name", &error))
@@ -53,7 +53,7 @@ fn transport(server: &MailServer) -> Result<AsyncSmtpTransport<Tokio1Executor>, 
     Ok(builder.build())
 }
 
-fn answer(response: &Response) -> ChatAnswer {
+fn answer_from_smtp_response(response: &Response) -> ChatAnswer {
     let lines: Vec<&str> = response.message().collect();
     ChatAnswer {
         status: response.code().into(),
@@ -63,7 +63,7 @@ fn answer(response: &Response) -> ChatAnswer {
 }
 
 /// Converts a negative SMTP reply to a response, and any other error to a message.
-fn refused(error: &SmtpError) -> Result<ChatAnswer, String> {
+fn answer_from_smtp_error(error: &SmtpError) -> Result<ChatAnswer, String> {
     let Some(code) = error.status() else {
         let why = if error.is_timeout() {
             "the mail server took longer than 20 s"

@@ -26,6 +26,7 @@ const CHECK_WITHIN: Duration = Duration::from_secs(4);
 /// The limit for an error text from a node.
 const MAX_ERROR_CHARS: usize = 200;
 
+/// Has a node of the alert's cluster pass the notification to Proxmox VE.
 pub(super) async fn deliver(keepers: &Keepers, call: &NodeCall) -> Result<ChatAnswer, String> {
     let wanted = call.cluster_id.as_deref();
     let mut clusters = Vec::new();
@@ -37,13 +38,20 @@ pub(super) async fn deliver(keepers: &Keepers, call: &NodeCall) -> Result<ChatAn
 
     // Another member has the cluster's agents, or no cluster has joined yet.
     if clusters.is_empty() {
-        return Ok(answer(UNWANTED, "no cluster reports to this collector"));
+        return Ok(answer_with_status(
+            UNWANTED,
+            "no cluster reports to this collector",
+        ));
     }
-    send(&clusters, &call.notification).await
+    send_through_best_node(&clusters, &call.notification).await
 }
 
-async fn send(clusters: &[Keeper], notification: &Notification) -> Result<ChatAnswer, String> {
-    let mut candidates = Candidates::check(clusters);
+/// Tries up to `MAX_SENDERS` nodes, the healthiest first, until one has sent the notification.
+async fn send_through_best_node(
+    clusters: &[Keeper],
+    notification: &Notification,
+) -> Result<ChatAnswer, String> {
+    let mut candidates = Candidates::start_health_checks(clusters);
     let (mut errors, mut has_candidate) = (Vec::new(), false);
     for _ in 0..MAX_SENDERS {
         let Some(candidate) = candidates.next_best().await else {
@@ -55,15 +63,15 @@ async fn send(clusters: &[Keeper], notification: &Notification) -> Result<ChatAn
         match candidate.notify(notification).await {
             Ok(NotificationOutcome::Delivered { failures }) => {
                 // A retry would repeat the alert at the targets that work.
-                let why = printable(&failures.join("; "));
+                let why = printable_error(&failures.join("; "));
                 if !why.is_empty() {
                     tracing::warn!(%node, "an alert missed a target of Proxmox VE: {why}");
                 }
-                return Ok(answer(DELIVERED, &why));
+                return Ok(answer_with_status(DELIVERED, &why));
             }
             Ok(NotificationOutcome::Unmatched) => {
                 let why = "no matcher in Datacenter → Notifications sends it to a target";
-                return Ok(answer(UNWANTED, why));
+                return Ok(answer_with_status(UNWANTED, why));
             }
             Ok(NotificationOutcome::Unsupported) => {}
             Err(why) => {
@@ -76,9 +84,12 @@ async fn send(clusters: &[Keeper], notification: &Notification) -> Result<ChatAn
     if !has_candidate {
         Err("no node answers, and only nodes can use Proxmox VE's notifications".to_owned())
     } else if errors.is_empty() {
-        Ok(answer(UNWANTED, "the nodes need Proxmox VE 8.2.3 or newer"))
+        Ok(answer_with_status(
+            UNWANTED,
+            "the nodes need Proxmox VE 8.2.3 or newer",
+        ))
     } else {
-        Ok(answer(FAILED, &errors.join("; ")))
+        Ok(answer_with_status(FAILED, &errors.join("; ")))
     }
 }
 
@@ -90,7 +101,8 @@ struct Candidate {
 }
 
 impl Candidate {
-    async fn check(keeper: Keeper, node: NodeName) -> Option<Self> {
+    /// Asks a node whether its `/etc/pve` works. Returns `None` if the node does not answer.
+    async fn check_health(keeper: Keeper, node: NodeName) -> Option<Self> {
         let asked = keeper.ask(&node, Question::EtcPve(EtcPve {}));
         let has_pmxcfs = match timeout(CHECK_WITHIN, asked).await.ok()? {
             Ok(_) => true,
@@ -115,7 +127,7 @@ impl Candidate {
                 serde_json::from_str(&json).map_err(|_| format!("{node} gave an unknown answer"))
             }
             Err(QuestionError::Failed { error, .. }) => {
-                Err(format!("{node}: {}", printable(&error.detail)))
+                Err(format!("{node}: {}", printable_error(&error.detail)))
             }
             Err(error) => Err(error.to_string()),
         }
@@ -132,12 +144,12 @@ struct Candidates {
 }
 
 impl Candidates {
-    fn check(clusters: &[Keeper]) -> Self {
+    fn start_health_checks(clusters: &[Keeper]) -> Self {
         let mut checks = JoinSet::new();
         for keeper in clusters {
             for (name, node) in &keeper.view().nodes {
                 if node.connection == ConnectionState::Connected && checks.len() < MAX_CANDIDATES {
-                    checks.spawn(Candidate::check(keeper.clone(), name.clone()));
+                    checks.spawn(Candidate::check_health(keeper.clone(), name.clone()));
                 }
             }
         }
@@ -147,6 +159,8 @@ impl Candidates {
         }
     }
 
+    /// Returns the next node that answers and has a working `/etc/pve`. The nodes without one come
+    /// last.
     async fn next_best(&mut self) -> Option<Candidate> {
         while let Some(checked) = self.checks.join_next().await {
             match checked.ok().flatten() {
@@ -159,7 +173,7 @@ impl Candidates {
     }
 }
 
-fn answer(status: u16, body: &str) -> ChatAnswer {
+fn answer_with_status(status: u16, body: &str) -> ChatAnswer {
     ChatAnswer {
         status,
         body: body.to_owned(),
@@ -167,7 +181,7 @@ fn answer(status: u16, body: &str) -> ChatAnswer {
     }
 }
 
-fn printable(text: &str) -> String {
+fn printable_error(text: &str) -> String {
     escape_unprintable(&cut(text, MAX_ERROR_CHARS))
 }
 
@@ -214,7 +228,7 @@ mod tests {
             text: "text".to_owned(),
         };
         let start = Instant::now();
-        let status = send(&[keeper], &notification).await.ok();
+        let status = send_through_best_node(&[keeper], &notification).await.ok();
         assert!(status.is_none() || start.elapsed() < CHECK_WITHIN);
 
         questions.retain(|count| count.load(Ordering::Relaxed) > 1);

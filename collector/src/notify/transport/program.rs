@@ -21,6 +21,7 @@ const OUTPUT_GRACE: Duration = Duration::from_millis(500);
 const MAX_OUTPUT_BYTES: usize = 4 * 1_024;
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
+/// Runs the program with the alert on standard input, and returns its exit code and output.
 pub(super) async fn deliver(
     command: &ProgramCall,
     time_limit: Duration,

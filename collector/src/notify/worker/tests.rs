@@ -130,11 +130,11 @@ impl Chat for LoggingChat {
         }))
     }
 
-    fn pause(&self) -> Duration {
+    fn min_request_interval(&self) -> Duration {
         Duration::from_secs(3)
     }
 
-    fn notifies_once(&self) -> bool {
+    fn notifies_once_per_thread(&self) -> bool {
         true
     }
 
@@ -232,7 +232,7 @@ async fn run(
             name: RECEIVER.to_owned(),
             kind: "webhook",
             chat: Box::new(chat),
-            place: String::new(),
+            config_hash: String::new(),
         }),
         news: keepers.alert_news(),
         keepers,
@@ -379,7 +379,9 @@ async fn critical_alert_that_arrives_during_a_pause_goes_next() {
     let arriving = async {
         sleep(Duration::from_secs(4)).await;
         let critical = step(1, (0, 100, MessageKind::Opened, Severity::Critical));
-        health.collector.send_modify(|own| own.record(critical, 0));
+        health
+            .collector
+            .send_modify(|own| own.record_step(critical, 0));
     };
     let (attempts, ()) = tokio::join!(running, arriving);
     assert_eq!(delivered(&attempts)[..4], [1, 2, 100, 3]);

@@ -15,7 +15,7 @@ use crate::authorization::refusal::RefusalReason;
 use crate::identity::IdentityError;
 use crate::identity::audit::AuditActor;
 use crate::identity::login_binding::{BindingError, ProviderUser};
-use crate::web::login::login_failed;
+use crate::web::login::login_error_page;
 use crate::web::server::WebServer;
 
 /// The reason why a user gets no session. The login page shows these messages.
@@ -57,14 +57,14 @@ impl NoAccount {
         if matches!(self, Self::Store(_) | Self::Aborted) {
             tracing::error!("a login by the provider failed: {}", error_chain(self));
             let why = "The login failed. The collector's log says why.";
-            return login_failed(server, StatusCode::SERVICE_UNAVAILABLE, why);
+            return login_error_page(server, StatusCode::SERVICE_UNAVAILABLE, why);
         }
 
         let more = format!("login by the provider: {self}");
         server
             .refusals
             .refuse(RefusalReason::NotAllowed, address, more);
-        login_failed(server, StatusCode::FORBIDDEN, &self.to_string())
+        login_error_page(server, StatusCode::FORBIDDEN, &self.to_string())
     }
 }
 

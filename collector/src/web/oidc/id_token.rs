@@ -75,9 +75,9 @@ pub(super) fn verify(
     validation.set_audience(&[expected.client]);
     validation.set_required_spec_claims(&["iss", "sub", "aud", "exp"]);
 
-    for key in keys.candidates(header.kid.as_ref()) {
+    for key in keys.signing_keys(header.kid.as_ref()) {
         let error = match jsonwebtoken::decode::<TokenClaims>(token, &key, &validation) {
-            Ok(token) => return token.claims.check(expected),
+            Ok(token) => return token.claims.check_party_and_nonce(expected),
             Err(error) => error,
         };
         return Err(match error.kind() {
@@ -93,7 +93,7 @@ pub(super) fn verify(
 
 impl ProviderKeys {
     /// Returns the signing keys with this id, or all of them if the token names none.
-    fn candidates(&self, id: Option<&String>) -> impl Iterator<Item = DecodingKey> {
+    fn signing_keys(&self, id: Option<&String>) -> impl Iterator<Item = DecodingKey> {
         self.keys
             .iter()
             .filter_map(|key| Jwk::deserialize(key).ok())
@@ -109,7 +109,7 @@ impl ProviderKeys {
 }
 
 impl TokenClaims {
-    fn check(self, expected: ExpectedToken<'_>) -> Result<Self, IdTokenError> {
+    fn check_party_and_nonce(self, expected: ExpectedToken<'_>) -> Result<Self, IdTokenError> {
         // The `azp` (authorized party) claim must name our client. It is required if there are
         // several audiences.
         let is_for_client = match &self.azp {

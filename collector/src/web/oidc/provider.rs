@@ -113,7 +113,10 @@ impl Provider {
     }
 
     /// Returns the URL where the browser logs in.
-    pub(super) async fn login_address(&self, attempt: &LoginAttempt) -> Result<String, OidcError> {
+    pub(super) async fn authorization_url(
+        &self,
+        attempt: &LoginAttempt,
+    ) -> Result<String, OidcError> {
         let metadata = self.metadata().await?;
         let challenge = URL_SAFE_NO_PAD.encode(fingerprint(attempt.verifier.as_bytes()));
         let query = Serializer::new(String::new())
@@ -132,16 +135,16 @@ impl Provider {
     }
 
     /// Exchanges the authorization code for tokens and returns the user and its name.
-    pub(super) async fn user_of(
+    pub(super) async fn exchange_code(
         &self,
         attempt: &LoginAttempt,
         code: &str,
     ) -> Result<(ProviderUser, String), OidcError> {
         let metadata = self.metadata().await?;
         let answer: TokenAnswer = self
-            .send(self.token_request(&metadata, attempt, code))
+            .request_json(self.token_request(&metadata, attempt, code))
             .await?;
-        let keys: ProviderKeys = self.get(&metadata.jwks_uri, None).await?;
+        let keys: ProviderKeys = self.get_json(&metadata.jwks_uri, None).await?;
 
         let settings = &self.settings;
         let expected = ExpectedToken {
@@ -161,7 +164,7 @@ impl Provider {
             && let (Some(address), Some(token)) =
                 (&metadata.userinfo_endpoint, &answer.access_token)
         {
-            let user_info: Map<String, Value> = self.get(address, Some(token)).await?;
+            let user_info: Map<String, Value> = self.get_json(address, Some(token)).await?;
             if user_info.get("sub") == Some(&subject) && user_info.contains_key(&settings.user) {
                 claims.others = user_info;
             }
@@ -189,7 +192,7 @@ impl Provider {
             "{}/.well-known/openid-configuration",
             issuer.trim_end_matches('/')
         );
-        let metadata: Arc<ProviderMetadata> = Arc::new(self.get(&address, None).await?);
+        let metadata: Arc<ProviderMetadata> = Arc::new(self.get_json(&address, None).await?);
         if metadata.issuer != *issuer {
             return Err(OidcError::OtherIssuer {
                 asked: issuer.clone(),
@@ -245,7 +248,7 @@ impl Provider {
         }
     }
 
-    async fn get<T: DeserializeOwned>(
+    async fn get_json<T: DeserializeOwned>(
         &self,
         address: &str,
         token: Option<&str>,
@@ -258,10 +261,13 @@ impl Provider {
             headers,
             body: String::new(),
         };
-        self.send(request).await
+        self.request_json(request).await
     }
 
-    async fn send<T: DeserializeOwned>(&self, request: HttpRequest) -> Result<T, OidcError> {
+    async fn request_json<T: DeserializeOwned>(
+        &self,
+        request: HttpRequest,
+    ) -> Result<T, OidcError> {
         let address = request.url.clone();
         let answer = self.transport.send(&ChatRequest::Http(request)).await;
         let answer = match answer {
@@ -297,7 +303,8 @@ fn user_name(claims: &Map<String, Value>, user: &str) -> Result<String, OidcErro
     Ok(name.to_owned())
 }
 
-/// Returns `None` if the claims do not say. Entra ID has its own claim, and Cognito sends a string.
+/// Whether the provider has verified the mail address, or `None` if the claims do not say. Entra ID
+/// has its own claim, and Cognito sends a string.
 fn is_mail_verified(claims: &Map<String, Value>) -> Option<bool> {
     let verified = claims.get("email_verified").or(claims.get("xms_edov"))?;
     Some(*verified == true || *verified == "true")

@@ -7,9 +7,9 @@ use facts::reading::Reading;
 use facts::report::NodeReport;
 use health::cluster::{Cluster, ConnectionState, NodeFacts};
 
+use super::super::render_snapshot;
 use super::super::snapshot::MetricsSnapshot;
 use super::super::tests::{NOW, picture, view};
-use super::super::text;
 use super::*;
 use crate::keeper::view::ClusterView;
 
@@ -67,7 +67,9 @@ impl Fixture {
         let picture = self.read(1);
         let id = &picture.clusters[0].view.cluster;
         let cluster = format!("cluster=\"pve\",cluster_id=\"{id}\"");
-        let output = text(&picture).replace(&cluster, "").replace("{,", "{");
+        let output = render_snapshot(&picture)
+            .replace(&cluster, "")
+            .replace("{,", "{");
 
         let mut values = BTreeMap::new();
         for line in output.lines() {
